@@ -1,11 +1,11 @@
 /**
- * A configuration as the body of a log entry: all that any member needs to know of the group. Final like the entry
- * format; golden bytes in `test/core/raft/configuration.test.ts`. Integers are big-endian.
+ * Encodes a configuration as the body of a log entry. Like the entry format, this format is frozen:
+ * `test/core/raft/configuration.test.ts` has golden bytes. Integers are big-endian.
  *
  * ```
- *  0  u8   version: 1; 2 in a group that was begun anew
- *  1  u32  highest replicaId ever given out
- *     u32  incarnation, above 1: in version 2 only
+ *  0  u8   version: 1, or 2 if the generation is above 1
+ *  1  u32  highest replicaId ever assigned
+ *     u32  generation (`incarnation`), in version 2 only
  *     u16  number of members
  *     each: u32 replicaId | u8 roles: 1 voter, 2 outgoing voter, 4 learner | u8 length | host, latin1
  * ```
@@ -13,17 +13,17 @@
 import { assert } from '../../base/assert.ts';
 import { noReplica, type Configuration, type ReplicaId } from './types.ts';
 
-const versions = { founded: 1, anew: 2 } as const;
+const versions = { initial: 1, withGeneration: 2 } as const;
 const headerBytes = 7;
-const incarnationBytes = 4;
+const generationBytes = 4;
 const Role = { voter: 1, outgoing: 2, learner: 4 } as const;
 
-/** The bytes are no configuration of a version known here: a newer writer, and the replica stops. */
+/** The bytes are not a configuration in a known version. A newer build may have written them. The replica stops. */
 export class ConfigurationFormatError extends Error {
   override readonly name = 'ConfigurationFormatError';
 }
 
-/** Before a group's first configuration is known: it decides nothing, and its member never campaigns. */
+/** Used until a group's first configuration is known. It has no quorum, and its member never campaigns. */
 export const emptyConfiguration: Configuration = {
   voters: [],
   votersOutgoing: [],
@@ -33,7 +33,7 @@ export const emptyConfiguration: Configuration = {
   hosts: new Map(),
 };
 
-/** Every member, each once, by ascending id. */
+/** All members in ascending order, without duplicates. */
 export function membersOf({ voters, votersOutgoing, learners }: Configuration): readonly ReplicaId[] {
   return [...new Set([...voters, ...votersOutgoing, ...learners])].sort((a, b) => a - b);
 }
@@ -42,16 +42,16 @@ export function encodeConfiguration(configuration: Configuration): Uint8Array {
   const members = membersOf(configuration);
   const hosts = members.map((id) => configuration.hosts.get(id) ?? '');
   const { incarnation } = configuration;
-  const isAnew = incarnation > 1;
+  const hasGeneration = incarnation > 1;
   const memberBytes = hosts.reduce((sum, host) => sum + 6 + host.length, 0);
-  const bytes = new Uint8Array(headerBytes + (isAnew ? incarnationBytes : 0) + memberBytes);
+  const bytes = new Uint8Array(headerBytes + (hasGeneration ? generationBytes : 0) + memberBytes);
   const view = new DataView(bytes.buffer);
-  view.setUint8(0, isAnew ? versions.anew : versions.founded);
+  view.setUint8(0, hasGeneration ? versions.withGeneration : versions.initial);
   view.setUint32(1, configuration.replicaIdMax);
   let at = 5;
-  if (isAnew) {
+  if (hasGeneration) {
     view.setUint32(at, incarnation);
-    at += incarnationBytes;
+    at += generationBytes;
   }
   view.setUint16(at, members.length);
   at += 2;
@@ -83,7 +83,7 @@ export function decodeConfiguration(bytes: Uint8Array): Configuration {
 
 function decode(view: DataView): Configuration {
   const version = view.getUint8(0);
-  if (version !== versions.founded && version !== versions.anew) {
+  if (version !== versions.initial && version !== versions.withGeneration) {
     throw new ConfigurationFormatError(`configuration version ${version}: this node supports 1 and 2`);
   }
   const replicaIdMax = view.getUint32(1) as ReplicaId;
@@ -94,9 +94,9 @@ function decode(view: DataView): Configuration {
   let previous: ReplicaId = noReplica;
   let at = 5;
   let incarnation = 1;
-  if (version === versions.anew) {
+  if (version === versions.withGeneration) {
     incarnation = view.getUint32(at);
-    at += incarnationBytes;
+    at += generationBytes;
     if (incarnation < 2) throw new ConfigurationFormatError(`a configuration names the incarnation ${incarnation}`);
   }
   const count = view.getUint16(at);
@@ -106,8 +106,8 @@ function decode(view: DataView): Configuration {
     const roles = view.getUint8(at + 4);
     const end = at + 6 + view.getUint8(at + 5);
     // A learner has no other role.
-    const isRoles = roles === Role.learner || (roles > 0 && roles < Role.learner);
-    if (id <= previous || id > replicaIdMax || !isRoles) {
+    const rolesAreValid = roles === Role.learner || (roles > 0 && roles < Role.learner);
+    if (id <= previous || id > replicaIdMax || !rolesAreValid) {
       throw new ConfigurationFormatError(`a configuration names replica ${id} with roles ${roles}`);
     }
     if (roles & Role.voter) voters.push(id);

@@ -17,7 +17,7 @@ export class LogDivergence extends Error {
   }
 }
 
-/** Compares the last position of the request that is committed here. By Log Matching, that covers all earlier ones. */
+/** Compares the request's last locally committed position. By Log Matching, that covers all earlier ones. */
 export function expectCommittedPrefix(member: Member, request: AppendEntriesRequest): void {
   const { log, commitIndex } = member;
   const { prevLogIndex, prevLogTerm, entries } = request;

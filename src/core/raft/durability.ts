@@ -1,40 +1,39 @@
 /**
- * What this member has handed to its disk, what has come back, and which messages wait for it.
+ * Tracks the writes handed out to storage, their completions, and the messages that wait for them.
  *
- * Safety (paper, figure 2: "updated on stable storage before responding"): a message that speaks of a term, a vote or
- * an entry leaves only once that is durable. Such messages are held here, travel with a hand-out, and are released by
- * its completion.
+ * Safety (paper, figure 2: "updated on stable storage before responding"): a message that depends on a term, a vote or
+ * an entry is sent only once that state is durable. It is held here, attached to the next write, and released when that
+ * write completes.
  *
- * Safety (the ABA race of asynchronous appends): a completion is matched to the hand-out it belongs to, never to an
- * index and a term. Truncation lowers what every outstanding hand-out still stands for, so that the late completion of
- * an entry that was since replaced, even by one that looks the same, counts for nothing; and it silences the replies
- * that ride with them. What lies below the truncation is untouched on disk and goes on counting.
+ * Safety (the ABA race of asynchronous appends): a completion is matched to its write by sequence number, never by
+ * index and term. A truncation lowers the last index of every pending write and drops the messages attached to them.
+ * The late completion of a replaced entry is therefore ignored, even if its replacement has the same index and term.
+ * Entries below the truncation are unchanged on disk and still count.
  */
 import { assert } from '../../base/assert.ts';
 import { appended, emptyList } from '../../base/lists.ts';
 import type { Entry, HardState, LogIndex, Message, Persist, SnapshotPoint, Term } from './types.ts';
 
-interface HandOut {
+interface PendingWrite {
   readonly hardState: HardState;
-  /** Completions are FIFO: with this one, everything up to here is durable, unless truncated since. */
+  /** Completions are FIFO, so the log is durable up to here once this write completes. A truncation lowers it. */
   lastIndex: LogIndex;
   truncatedSince: boolean;
 }
 
 export class Durability {
-  /** Of the newest hand-out, and of the newest that has come back: #completedSequence <= #sequence. */
+  /** Sequence numbers of the last write handed out and the last completed: #completedSequence <= #sequence. */
   #sequence = 0;
   #completedSequence = 0;
-  /** With `#handedOut`, the `HandOut` of the newest. Mostly no other is outstanding, and then nothing is made for it. */
+  /** With `#handedOut`, the fields of the newest write. Inlined to save an allocation when it is the only one. */
   #newestLastIndex = 0 as LogIndex;
   #newestTruncatedSince = false;
-  /** Outstanding before the newest, oldest first. */
-  #earlier: HandOut[] = emptyList();
+  /** The other pending writes, oldest first. */
+  #earlier: PendingWrite[] = emptyList();
   #held: Message[] = emptyList();
   #install: SnapshotPoint | undefined;
   #truncateFrom: LogIndex | undefined;
   #compactThrough: LogIndex | undefined;
-  /** Ticks since the oldest outstanding hand-out was made, or the one before it came back. */
   #waitedTicks = 0;
   #handedOutIndex: LogIndex;
   #durableIndex: LogIndex;
@@ -53,58 +52,57 @@ export class Durability {
     return this.#durableIndex;
   }
 
-  /** Entries up to here are on disk or on their way. */
+  /** Entries up to here are on disk or being written. */
   get handedOutIndex(): LogIndex {
     return this.#handedOutIndex;
   }
 
-  /** True when this very term and vote are durable. They never return to an earlier value, so equality is enough. */
+  /** True if this term and vote are durable. They never return to an earlier value, so equality is enough. */
   holds(state: HardState): boolean {
     return sameHardState(this.#durable, state);
   }
 
-  /** Keeps a message back until everything that the member holds now is durable. */
+  /** Holds a message until the member's current state is durable. */
   hold(message: Message): void {
     this.#held = appended(this.#held, message);
   }
 
-  /** The term moved on: what waited to be said in the old one is no longer said. */
+  /** Drops the held messages when the term changes, because they belong to the old term. */
   forgetHeld(): void {
     if (this.#held.length > 0) this.#held = emptyList();
   }
 
-  /** The log forgot `index` and all that follows. */
+  /** Records that the entries from `index` on were removed. */
   truncated(index: LogIndex): void {
-    this.#countUpTo((index - 1) as LogIndex);
+    this.#invalidateAbove((index - 1) as LogIndex);
     if (index > this.#handedOutIndex) return;
     this.#handedOutIndex = (index - 1) as LogIndex;
     this.#truncateFrom = Math.min(this.#truncateFrom ?? index, index) as LogIndex;
   }
 
   /**
-   * The whole log gave way to a snapshot. Safety: what is still under way was of the log before it, so none of it counts,
-   * and nothing is durable until the hand-out with the snapshot is.
+   * Records that a snapshot replaced the log. Safety: pending writes belong to the old log and no longer count. No
+   * index is durable until the write that installs the snapshot completes.
    */
   installed(point: SnapshotPoint): void {
-    this.#countUpTo(0 as LogIndex);
+    this.#invalidateAbove(0 as LogIndex);
     this.#handedOutIndex = point.index;
     this.#truncateFrom = undefined;
     this.#compactThrough = undefined;
     this.#install = point;
   }
 
-  /** Of what is on the disk or on its way there, nothing above `index` counts any more. */
-  #countUpTo(index: LogIndex): void {
-    for (const handOut of this.#earlier) {
-      handOut.lastIndex = Math.min(handOut.lastIndex, index) as LogIndex;
-      handOut.truncatedSince = true;
+  /** Stops counting entries above `index`, whether they are durable or being written. */
+  #invalidateAbove(index: LogIndex): void {
+    for (const write of this.#earlier) {
+      write.lastIndex = Math.min(write.lastIndex, index) as LogIndex;
+      write.truncatedSince = true;
     }
     this.#newestLastIndex = Math.min(this.#newestLastIndex, index) as LogIndex;
     this.#newestTruncatedSince = true;
     this.#durableIndex = Math.min(this.#durableIndex, index) as LogIndex;
   }
 
-  /** The log forgot all up to and with `through`. */
   compacted(through: LogIndex): void {
     this.#compactThrough = through;
   }
@@ -113,23 +111,23 @@ export class Durability {
     if (this.#isOutstanding()) this.#waitedTicks += 1;
   }
 
-  /** For so many ticks the disk has not completed what it was given; 0 when nothing is under way. */
+  /** Ticks for which storage has had a pending write and completed none. 0 if no write is pending. */
   get waitedTicks(): number {
     return this.#waitedTicks;
   }
 
-  /** True when there is anything to hand out. */
+  /** True if there is state to persist or a held message. */
   isDue(lastIndex: LogIndex, hardState: HardState): boolean {
     if (this.#install !== undefined || this.#compactThrough !== undefined) return true;
     return lastIndex > this.#handedOutIndex || this.#held.length > 0 || !sameHardState(this.#handedOut, hardState);
   }
 
-  /** `entries` are all those after `handedOutIndex`, `hardState` as it stands now. */
+  /** Creates the next write. `entries` are all those after `handedOutIndex`, and `hardState` is the current one. */
   handOut(entries: readonly Entry[], hardState: HardState): Persist {
     const truncateFrom = this.#truncateFrom;
     const first = entries[0]?.index;
     assert(first === undefined || first === this.#handedOutIndex + 1, 'entries are handed out without a gap');
-    assert(truncateFrom === undefined || truncateFrom === first, 'what is truncated is replaced in the same batch');
+    assert(truncateFrom === undefined || truncateFrom === first, 'truncated entries are replaced in the same batch');
     if (this.#isOutstanding()) this.#earlier = appended(this.#earlier, this.#newest());
     const changed = !sameHardState(this.#handedOut, hardState);
     const persist: Persist = {
@@ -153,8 +151,8 @@ export class Durability {
   }
 
   /**
-   * The oldest outstanding hand-out is durable. Returns the replies that may go now: none when the term has moved on
-   * or a truncation has overtaken them. (They would then be stale; a lost message is repaired, a false one is not.)
+   * Completes the oldest pending write and returns the messages that it releases. Returns none if the term has changed
+   * or the log was truncated since: they may no longer be true, and Raft tolerates a lost message but not a false one.
    */
   completed({ sequence, messagesAfterPersist }: Persist, currentTerm: Term): readonly Message[] {
     assert(
@@ -162,7 +160,7 @@ export class Durability {
       () => `completion ${sequence} out of order`,
     );
     const { hardState, lastIndex, truncatedSince } =
-      sequence === this.#sequence ? this.#newest() : (this.#earlier.shift() as HandOut);
+      sequence === this.#sequence ? this.#newest() : (this.#earlier.shift() as PendingWrite);
     this.#completedSequence = sequence;
     this.#waitedTicks = 0;
     if (this.#durable !== hardState) this.#durable = hardState;
@@ -174,7 +172,7 @@ export class Durability {
     return this.#completedSequence < this.#sequence;
   }
 
-  #newest(): HandOut {
+  #newest(): PendingWrite {
     return { hardState: this.#handedOut, lastIndex: this.#newestLastIndex, truncatedSince: this.#newestTruncatedSince };
   }
 }

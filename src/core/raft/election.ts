@@ -24,7 +24,7 @@ import {
   type VoteResponse,
 } from './types.ts';
 
-/** Asks the other voters whether an election would be won. Nothing on a leader or a non-voter. */
+/** Starts a pre-vote. Does nothing on a leader or a non-voter. */
 export function campaign(member: Member): void {
   if (!mayCampaign(member)) return;
   const role = becomePreCandidate(member);
@@ -43,24 +43,24 @@ function askForPreVote(member: Member, to: ReplicaId): void {
   send(member, { type: 'PreVoteRequest', from, to, term, lastLogIndex: log.lastIndex, lastLogTerm: log.lastTerm });
 }
 
-/** See `RaftCore.askStranger`. Safety: a yes counts for nothing, since votes are counted by the configuration here. */
+/** See `RaftCore.askStranger`. Safety: a grant is ignored, because only this member's configuration has voters. */
 export function askStranger(member: Member, to: ReplicaId): void {
   if (member.removed || leaderOf(member) !== noReplica || member.membership.peers.includes(to)) return;
   askForPreVote(member, to);
 }
 
-/** A disk that completes nothing can't take a vote, its own included: to ask for others' would only hold up the election. */
+/** A member with a stalled disk cannot persist its own vote, so its campaign would only delay the election. */
 function mayCampaign(member: Member): boolean {
   if (member.role.name === 'leader' || !isVoter(member)) return false;
   return member.durability.waitedTicks < member.limits.electionTicksMin;
 }
 
-/** By any configuration that may still be in force. */
+/** True if the member is a voter in any configuration that may still be in force. */
 export function isVoter({ configurations, replicaId, removed }: Member): boolean {
   return !removed && configurations.hasVoter(replicaId);
 }
 
-/** The leader asks this member to take over (thesis 3.10): no pre-vote, and the others set stickiness aside. */
+/** Leadership transfer (thesis 3.10): campaigns without a pre-vote, and the voters ignore leader stickiness. */
 export function handleTimeoutNow(member: Member): void {
   if (!mayCampaign(member) || leavesItToOthers(member)) return;
   becomePreCandidate(member);
@@ -68,44 +68,44 @@ export function handleTimeoutNow(member: Member): void {
 }
 
 /**
- * A round of ticks without a leader ends in a campaign. Who has no vote asks as well and counts no answer: if it was removed
- * and the word of it was lost, this is how it is told; and a leader that fell silent without it is woken.
+ * Campaigns when the election timeout expires. A non-voter also requests pre-votes, but ignores the responses. This
+ * lets it learn of its removal if the notice was lost, and wakes a leader that quiesced without it.
  */
 export function tickElection(member: Member): void {
   member.durability.tick();
   member.electionElapsed++;
-  if (member.electionElapsed < patience(member)) return;
+  if (member.electionElapsed < ticksUntilCampaign(member)) return;
   if (isVoter(member)) return campaign(member);
   if (member.removed) return;
-  // Its leader is forgotten, as by a voter that campaigns: a configuration that it lacks may have given it a vote that others need.
+  // Forget the leader, as a campaigning voter does. A configuration that this member lacks may have made it a voter,
+  // and a candidate may need its vote.
   becomeFollower(member, member.hardState.currentTerm, noReplica);
   restartElectionTimer(member);
   askForPreVotes(member);
 }
 
 /**
- * A member whose node is about to stop would only have to hand over what it wins. So it begins nothing by itself, and waits
- * for the longest election timeout beyond its own before it asks: whoever else could win has asked by then, with this
- * member's vote to be had as ever.
+ * A member whose node is shutting down would have to transfer any leadership that it won. It therefore ignores requests
+ * to campaign, and adds the longest election timeout to its own. By then every other voter has campaigned, and this
+ * member has voted as usual.
  *
- * That is a matter of order alone, and of how long there is no leader: safety rests on votes, which are given and counted by
- * the same rules. And it does not depend on anything that could be wrong, such as who seems to be in reach, or leaves as
- * well: where nobody else can win, because the others lag or all of them are about to stop, this one still asks in the end.
- * Alone in its group it has nobody to wait for.
+ * This affects only the order of campaigns and the time without a leader. Safety rests on the voting rules, which are
+ * unchanged. Liveness needs no knowledge of which peers are reachable or stopping: if no other voter can win, because
+ * they all lag or are stopping too, this member eventually campaigns. A sole voter does not wait.
  */
 export function leavesItToOthers({ standsBack, membership }: Member): boolean {
   return standsBack && membership.voterPeers.length > 0;
 }
 
-/** Ticks without a leader after which it campaigns. */
-function patience(member: Member): number {
+function ticksUntilCampaign(member: Member): number {
   const { electionTimeout, limits } = member;
   return leavesItToOthers(member) ? electionTimeout + limits.electionTicksMax : electionTimeout;
 }
 
 /**
- * A voter that has heard from a live leader within the minimum election timeout does not help to depose it, nor does
- * a leader, who steps down by itself once it hears from no quorum: a partitioned or removed member can't disturb.
+ * Leader stickiness (thesis 4.2.3): a follower that heard from its leader within the minimum election timeout ignores
+ * campaigns. So does the leader, which steps down by itself if it loses its quorum. A partitioned or removed member
+ * therefore cannot disrupt the group.
  */
 export function isLeaderAlive(member: Member): boolean {
   if (member.role.name === 'leader') return true;
@@ -114,8 +114,8 @@ export function isLeaderAlive(member: Member): boolean {
 }
 
 /**
- * Answers a pre-vote and changes nothing: no term, no vote, no timer. Nothing durable is promised, so a yes goes at
- * once. A no carries our term: it lifts an asker who was left behind, who could else never win nor learn why.
+ * A pre-vote changes no term, vote or timer. A grant promises nothing durable, so it is sent at once. A rejection
+ * carries this member's term, which updates a pre-candidate with a stale term that could otherwise never win.
  */
 export function handlePreVoteRequest(member: Member, request: PreVoteRequest): void {
   const { log, replicaId: from, hardState } = member;
@@ -135,11 +135,11 @@ export function refusePreVote(member: Member, request: PreVoteRequest): void {
   sendWhenDurable(member, refusal, 0 as LogIndex);
 }
 
-/** Paper 5.2 and 5.4.1: one vote per term, first come, only for a log at least as up to date. `request.term` is current. */
+/** Paper 5.2, 5.4.1: one vote per term, for the first candidate whose log is up to date. `request.term` is current. */
 export function handleVoteRequest(member: Member, request: VoteRequest): void {
   const { votedFor } = member.hardState;
-  const free = votedFor === request.from || (votedFor === noReplica && leaderOf(member) === noReplica);
-  const granted = free && member.log.isUpToDate({ index: request.lastLogIndex, term: request.lastLogTerm });
+  const canVote = votedFor === request.from || (votedFor === noReplica && leaderOf(member) === noReplica);
+  const granted = canVote && member.log.isUpToDate({ index: request.lastLogIndex, term: request.lastLogTerm });
   if (granted) {
     castVote(member, request.from);
     member.electionElapsed = 0;
@@ -147,7 +147,7 @@ export function handleVoteRequest(member: Member, request: VoteRequest): void {
   answerVote(member, request, granted);
 }
 
-/** Safety: a vote that was not durable before its answer could be given again, to another, after a crash. */
+/** Safety: the response waits until the vote is durable. Otherwise the member could crash and vote a second time. */
 export function answerVote(member: Member, request: VoteRequest, granted: boolean): void {
   const { replicaId: from, hardState } = member;
   const response: VoteResponse = {
@@ -162,35 +162,35 @@ export function answerVote(member: Member, request: VoteRequest, granted: boolea
   sendWhenDurable(member, response, 0 as LogIndex);
 }
 
-/** A yes carries the term that was asked for; one to an earlier question is dropped. */
+/** A grant carries the requested term. Grants from an earlier pre-vote are dropped. */
 export function handlePreVoteResponse(member: Member, response: PreVoteResponse): void {
   const { role, hardState } = member;
   if (role.name !== 'preCandidate') return;
   if (response.granted && response.term !== hardState.currentTerm + 1) return;
-  noteVote(member, role.votes, response);
+  recordVote(member, role.votes, response);
   countPreVotes(member);
 }
 
 export function handleVoteResponse(member: Member, response: VoteResponse): void {
   const { role } = member;
   if (role.name !== 'candidate') return;
-  noteVote(member, role.votes, response);
+  recordVote(member, role.votes, response);
   countVotes(member, role);
 }
 
-/** The first answer of a voter counts, whatever it repeats or takes back later. */
-function noteVote(
+/** Only a voter's first response counts. */
+function recordVote(
   member: Member,
   votes: Map<ReplicaId, boolean>,
   { from, granted }: PreVoteResponse | VoteResponse,
 ): void {
   const { voterPeers } = member.membership;
-  // Not of the configuration in force: it decides nothing. (Left out, say, and not told yet.)
+  // Ignore replicas that are not voters in the current configuration, such as one that was just removed.
   if (!voterPeers.includes(from)) return;
   if (!votes.has(from)) votes.set(from, granted);
 }
 
-/** The candidate's own vote, once durable: until then a crash could make it forget that it was cast. */
+/** Counts the candidate's own vote. It must be durable first, or a crash could erase it. */
 export function countOwnVote(member: Member, role: Candidate): void {
   if (role.votes.has(member.replicaId)) return;
   role.votes.set(member.replicaId, true);
@@ -205,13 +205,13 @@ function countPreVotes(member: Member): void {
   if (result === 'won') askForVotes(member, { transfer: false });
 }
 
-/** The requests wait for the candidate's own term and vote to be durable: a restart must not ask twice in one term. */
+/** The requests wait until the term and own vote are durable, so that a restart cannot campaign twice in one term. */
 function askForVotes(member: Member, { transfer }: { readonly transfer: boolean }): void {
   becomeCandidate(member);
   const { log, replicaId: from, hardState } = member;
-  const question = { lastLogIndex: log.lastIndex, lastLogTerm: log.lastTerm, transfer };
+  const fields = { lastLogIndex: log.lastIndex, lastLogTerm: log.lastTerm, transfer };
   for (const to of member.membership.voterPeers) {
-    const request: VoteRequest = { type: 'VoteRequest', from, to, term: hardState.currentTerm, ...question };
+    const request: VoteRequest = { type: 'VoteRequest', from, to, term: hardState.currentTerm, ...fields };
     sendWhenDurable(member, request, 0 as LogIndex);
   }
 }

@@ -24,44 +24,44 @@ export function handleAppendEntries(member: Member, request: AppendEntriesReques
   assert(entries.length === 0 || entries[0]?.index === prevLogIndex + 1, 'entries follow prevLogIndex');
   // The logs agree up to the commit index, so a prevLogIndex that was compacted away is no conflict.
   if (prevLogIndex > commitIndex && log.term(prevLogIndex) !== request.prevLogTerm) {
-    refuse(member, request);
+    rejectAppend(member, request);
     return;
   }
   adoptEntries(member, role, entries);
   const verifiedIndex = Math.max(lastNewIndex, commitIndex) as LogIndex;
   role.verifiedIndex = Math.max(role.verifiedIndex, verifiedIndex) as LogIndex;
-  // Safety: what follows in our log after the last entry of this very message may be an old leader's, so the commit
-  // index stops there (paper, figure 2, AppendEntries rule 5).
+  // Safety: entries after the last one of this request may be from an old leader, so the commit index stops there
+  // (paper, figure 2, AppendEntries rule 5).
   commitTo(member, Math.min(request.leaderCommit, lastNewIndex) as LogIndex);
   answerSuccess(member, request.from, verifiedIndex);
 }
 
-/** Says, once it is durable, that the log up to `index` is the leader's. */
+/** Acknowledges that the log matches the leader's up to `index`, once that much is durable. */
 export function answerSuccess(member: Member, leader: ReplicaId, index: LogIndex): void {
-  answer(member, leader, { success: true, index, hintIndex: 0 as LogIndex, hintTerm: 0 as Term });
+  respond(member, leader, { success: true, index, hintIndex: 0 as LogIndex, hintTerm: 0 as Term });
 }
 
-/** The leader names no more than it knows to be durable here, so there is nothing left to verify. */
+/** The leader caps `leaderCommit` at this follower's `matchIndex`, so no consistency check is needed. */
 export function handleHeartbeat(member: Member, heartbeat: Heartbeat): void {
   const wasGone = member.role.name === 'follower' && member.role.leaderGone;
   const role = follow(member, heartbeat.from);
   role.verifiedIndex = Math.max(role.verifiedIndex, heartbeat.leaderCommit) as LogIndex;
   commitTo(member, heartbeat.leaderCommit);
-  // The last word of a leader that is gone may come after the news: nobody would wake its followers again.
-  if (wasGone || !maybeFollowIntoSilence(member, heartbeat)) answerHeartbeat(member, heartbeat);
+  // A dead leader's last heartbeat may arrive after the news of its death. Nothing would wake a quiesced follower then.
+  if (wasGone || !maybeFollowIntoSilence(member, heartbeat)) respondToHeartbeat(member, heartbeat);
 }
 
 /**
- * Safety: what an answer confirms belongs to the leadership that asked. Whoever leads our term by now may have sent this heartbeat in an
- * earlier one: it would take the echo of that round and time for word on its own.
+ * Safety: the response does not echo the read round and log time. The sender may have been re-elected in the current
+ * term, and would count an echo from its earlier term as a confirmation of its new leadership.
  */
 function refuseOldHeartbeat(member: Member, heartbeat: Heartbeat): void {
-  answerHeartbeat(member, { from: heartbeat.from, readRound: 0, logTime: 0 });
+  respondToHeartbeat(member, { from: heartbeat.from, readRound: 0, logTime: 0 });
 }
 
-type Asked = Pick<Heartbeat, 'from' | 'readRound' | 'logTime'>;
+type EchoedFields = Pick<Heartbeat, 'from' | 'readRound' | 'logTime'>;
 
-function answerHeartbeat(member: Member, { from: to, readRound, logTime }: Asked): void {
+function respondToHeartbeat(member: Member, { from: to, readRound, logTime }: EchoedFields): void {
   const { replicaId: from, hardState } = member;
   const term = hardState.currentTerm;
   const response = { type: 'HeartbeatResponse', from, to, term, readRound, logTime, termStamp: 0 } as const;
@@ -82,8 +82,8 @@ export function follow(member: Member, leader: ReplicaId): Follower {
 }
 
 /**
- * Appends what is new. Truncates at the first entry whose term differs from ours and nowhere else: a late or repeated
- * request that covers less than we hold must not remove what a later one brought (paper, figure 2, rules 3 and 4).
+ * Appends the new entries, truncating only at the first entry whose term conflicts. A delayed or duplicate request must
+ * not remove entries that a later request appended (paper, figure 2, AppendEntries rules 3 and 4).
  */
 function adoptEntries(member: Member, role: Follower, entries: readonly Entry[]): void {
   const { log, commitIndex } = member;
@@ -116,32 +116,32 @@ function truncateFrom(member: Member, index: LogIndex): void {
 }
 
 /**
- * The logs don't meet at `prevLogIndex`. The hint is the last place where they still may: at or below it every entry
- * of ours whose term is above the leader's `prevLogTerm` is passed over at once. They do meet at our commit index.
+ * The logs do not match at `prevLogIndex`. The hint is the highest index at which they still can: it skips all local
+ * entries with a term above `prevLogTerm`. It is never below the commit index, where the logs are known to match.
  */
-function refuse(member: Member, request: AppendEntriesRequest): void {
+function rejectAppend(member: Member, request: AppendEntriesRequest): void {
   const { log, commitIndex } = member;
   const hintIndex = log.lastIndexUpToTerm(request.prevLogIndex, request.prevLogTerm, commitIndex);
   const hintTerm = log.term(hintIndex);
   assert(hintTerm !== undefined, 'a hint lies within the log');
-  answer(member, request.from, { success: false, index: request.prevLogIndex, hintIndex, hintTerm });
+  respond(member, request.from, { success: false, index: request.prevLogIndex, hintIndex, hintTerm });
 }
 
 type Outcome = Pick<AppendEntriesResponse, 'success' | 'index' | 'hintIndex' | 'hintTerm'>;
 
-/** A success speaks of entries up to its index: it waits until they are durable, new ones and repeated ones alike. */
-function answer(member: Member, to: ReplicaId, { success, index, hintIndex, hintTerm }: Outcome): void {
+/** A success waits until the entries up to `index` are durable, even if the request was a duplicate. */
+function respond(member: Member, to: ReplicaId, { success, index, hintIndex, hintTerm }: Outcome): void {
   const { replicaId: from, hardState } = member;
   const term = hardState.currentTerm;
   const response = { type: 'AppendEntriesResponse', from, to, term, success, index, hintIndex, hintTerm } as const;
   sendWhenDurable(member, response, success ? index : (0 as LogIndex));
 }
 
-/** Whoever leads in an older term learns ours and steps down (paper 5.1). This also frees a member stuck in a higher term. */
+/** Sends the current term to a stale leader, which steps down (paper 5.1). This frees a member in a higher term. */
 export function refuseOldLeader(member: Member, message: AppendEntriesRequest | Heartbeat): void {
   if (message.type === 'AppendEntriesRequest') {
     const index = message.prevLogIndex;
-    answer(member, message.from, { success: false, index, hintIndex: 0 as LogIndex, hintTerm: 0 as Term });
+    respond(member, message.from, { success: false, index, hintIndex: 0 as LogIndex, hintTerm: 0 as Term });
   } else {
     refuseOldHeartbeat(member, message);
   }

@@ -1,10 +1,10 @@
 /**
- * A follower's side of InstallSnapshot (paper, section 7, figure 13). The shell has received the state and staged it durably;
- * here is decided whether it is wanted.
+ * A follower's side of InstallSnapshot (paper, section 7, figure 13). The caller has received the snapshot and staged
+ * it durably. This module decides whether to install it.
  *
- * Safety: it replaces the whole log, so it is taken only when the log does not hold the snapshot's last entry. What lies at
- * or below the commit index is in the snapshot as well, as both are committed; what lies above it conflicts with it or
- * does not reach it, and the leader, whose log is longer, has all of it that was ever acknowledged.
+ * Safety: a snapshot replaces the whole log, so it is installed only if the log lacks its last entry. Entries up to the
+ * commit index are in the snapshot too, because both are committed. The remaining entries either conflict with the
+ * snapshot or end before it, and the leader's longer log has every one of them that was committed.
  */
 import { assert } from '../../base/assert.ts';
 import { expectCommittedTerm } from './divergence.ts';
@@ -15,7 +15,7 @@ import { type InstallResult, type InstallSnapshot, type LogIndex, noReplica } fr
 
 export function installSnapshot(member: Member, request: InstallSnapshot): InstallResult {
   const { index, snapshotTerm, term, from, configuration } = request;
-  assert(request.to === member.replicaId, 'a snapshot is installed by whom it was sent to');
+  assert(request.to === member.replicaId, 'a snapshot is installed by its addressee');
   if (term < member.hardState.currentTerm || member.removed) return 'not_needed';
   if (term > member.hardState.currentTerm) becomeFollower(member, term, noReplica);
   const role = follow(member, from);

@@ -1,6 +1,7 @@
 /**
- * What must hold of one member after every input, and between one and the next. O(1) each, always on: a member that
- * breaks one of these must stop before it speaks again. What spans members is checked by the tests and the simulator.
+ * The invariants of one member's state and transitions, checked after every input. The checks are O(1) and always on,
+ * because a member that violates one must stop before it sends another message. The tests and the simulator check the
+ * invariants that span members.
  */
 import { assert } from '../../base/assert.ts';
 import { leaderOf, type Member } from './member.ts';
@@ -28,15 +29,15 @@ export class Invariants {
     this.#lastIndex = member.log.lastIndex;
   }
 
-  /** Checks the state, then the way here from the state of the last call. */
+  /** Checks the state, and the transition since the previous call. */
   check(member: Member): void {
     checkState(member);
     const { hardState, role, log } = member;
     const leader = leaderOf(member);
-    assert(hardState.currentTerm >= this.#term, 'currentTerm never falls');
-    assert(member.commitIndex >= this.#commitIndex, 'commitIndex never falls');
+    assert(hardState.currentTerm >= this.#term, 'currentTerm never decreases');
+    assert(member.commitIndex >= this.#commitIndex, 'commitIndex never decreases');
     assert(member.applyingIndex >= this.#applyingIndex, 'nothing is handed out to apply twice');
-    assert(member.appliedIndex >= this.#appliedIndex, 'appliedIndex never falls');
+    assert(member.appliedIndex >= this.#appliedIndex, 'appliedIndex never decreases');
     if (hardState.currentTerm === this.#term) {
       assert(this.#votedFor === noReplica || hardState.votedFor === this.#votedFor, 'one vote per term (5.2)');
       assert(
@@ -44,18 +45,18 @@ export class Invariants {
         'one leader per term (5.2)',
       );
       if (this.#role === 'leader') {
-        assert(role.name === 'leader' || role.name === 'follower', 'a leader goes on or steps down');
+        assert(role.name === 'leader' || role.name === 'follower', 'a leader stays leader or becomes a follower');
         assert(log.lastIndex >= this.#lastIndex, 'a leader only appends (5.3)');
       }
       if (role.name === 'leader' && this.#role !== 'leader') {
         assert(this.#role === 'candidate', 'only a candidate of this term becomes its leader');
       }
     } else {
-      assert(role.name !== 'leader', 'a new term begins without a leader of its own');
+      assert(role.name !== 'leader', 'a member does not enter a term as its leader');
     }
     this.#term = hardState.currentTerm;
     this.#votedFor = hardState.votedFor;
-    // A store of what is no number costs V8's write barrier, though nothing changes.
+    // Storing a string triggers V8's write barrier even if the value is unchanged.
     if (this.#role !== role.name) this.#role = role.name;
     this.#leader = leader;
     this.#commitIndex = member.commitIndex;
@@ -67,11 +68,11 @@ export class Invariants {
 
 function checkState(member: Member): void {
   const { hardState, role, log, durability } = member;
-  assert(member.appliedIndex <= member.applyingIndex, 'applied only what was handed out');
-  assert(member.applyingIndex <= member.commitIndex, 'handed out only what is committed');
-  assert(member.commitIndex <= log.lastIndex, 'committed only what the log holds');
-  assert(durability.durableIndex <= durability.handedOutIndex, 'durable only what was handed out');
-  assert(durability.handedOutIndex <= log.lastIndex, 'handed out only what the log holds');
+  assert(member.appliedIndex <= member.applyingIndex, 'appliedIndex <= applyingIndex');
+  assert(member.applyingIndex <= member.commitIndex, 'applyingIndex <= commitIndex');
+  assert(member.commitIndex <= log.lastIndex, 'commitIndex <= lastIndex');
+  assert(durability.durableIndex <= durability.handedOutIndex, 'durableIndex <= handedOutIndex');
+  assert(durability.handedOutIndex <= log.lastIndex, 'handedOutIndex <= lastIndex');
   assert(log.lastTerm <= hardState.currentTerm, 'no entry from a later term');
   switch (role.name) {
     case 'leader':
@@ -84,7 +85,7 @@ function checkState(member: Member): void {
       assert(hardState.votedFor === member.replicaId, 'a candidate voted for itself');
       return;
     case 'follower':
-      assert(role.leader !== member.replicaId, 'a follower follows another');
+      assert(role.leader !== member.replicaId, 'a follower does not follow itself');
       return;
     case 'preCandidate':
       return;

@@ -31,7 +31,7 @@ import {
   type ReplicaId,
 } from './types.ts';
 
-/** Appends in memory; sending and persisting follow with the next Ready, together with whatever else is proposed. */
+/** Appends in memory. The next Ready sends and persists all entries proposed since the previous one. */
 export function propose(member: Member, role: Leader, kind: EntryKind, body: Uint8Array): ProposeResult {
   assert(kind === EntryKind.command, 'only commands are proposed');
   if (role.transfer !== undefined) return { type: 'transferring' };
@@ -54,7 +54,7 @@ export function changeConfiguration(member: Member, role: Leader, change: Config
   return { type: 'appended', index, term, configuration: plan.configuration };
 }
 
-/** Notes the commit index. Before the term's no-op is committed it may lag behind what an earlier leader answered. */
+/** Records the commit index for a read, but only once the no-op commits: until then it may be stale (thesis 6.4). */
 export function readIndex(member: Member, role: Leader, context: number): void {
   const noopCommitted = member.commitIndex >= role.termStartIndex;
   if (noopCommitted) role.reads.add(context, member.commitIndex);
@@ -62,8 +62,8 @@ export function readIndex(member: Member, role: Leader, context: number): void {
 }
 
 /**
- * The commit index for a read that nobody but `replica` has to confirm, in whatever way: undefined where that and this leader are no quorum, and while it is
- * not known yet what earlier leaders committed.
+ * The read index for a read that only `replica` has to confirm. Undefined if this leader and `replica` are not a
+ * quorum, or if the no-op is not committed yet.
  */
 export function readIndexWith(member: Member, role: Leader, replica: ReplicaId): LogIndex | undefined {
   if (member.commitIndex < role.termStartIndex) return undefined;
@@ -72,8 +72,8 @@ export function readIndexWith(member: Member, role: Leader, replica: ReplicaId):
 }
 
 /**
- * All that anybody has committed so far lies at or below it, if a quorum still follows this leader (thesis 6.4): its own no-op
- * stands behind whatever earlier leaders committed, of which it may not know yet how much that is.
+ * An upper bound on every index committed so far, provided that a quorum still follows this leader (thesis 6.4). The
+ * commit index may be stale before the no-op commits, but the no-op follows every entry that earlier leaders committed.
  */
 export function committedBound(member: Member, role: Leader): LogIndex {
   return Math.max(member.commitIndex, role.termStartIndex) as LogIndex;
@@ -85,7 +85,7 @@ export function tickLeader(member: Member, role: Leader): void {
   if (maybeFallSilent(member, role))
     return broadcastHeartbeat(member, role, { to: member.membership.peers, readRound: 0 });
   tickTransfer(member, role);
-  // A transfer that was given up has held this back.
+  // Resume a membership change that an aborted transfer delayed.
   finishChange(member, role);
   if (member.role !== role) return;
   member.electionElapsed++;
@@ -99,7 +99,7 @@ export function tickLeader(member: Member, role: Leader): void {
   }
   if (isHeartbeatDue(member, role)) {
     for (const progress of role.progress) progress.repairDue = true;
-    // With reads waiting, a round of its own: the messages of the last one may have been lost.
+    // Start a new round for pending reads, because the messages of the last round may have been lost.
     const readRound = role.reads.isWaiting() ? role.reads.startRound() : 0;
     broadcastHeartbeat(member, role, { to: member.membership.peers, readRound });
     confirmReads(member, role);
@@ -108,30 +108,33 @@ export function tickLeader(member: Member, role: Leader): void {
 }
 
 /**
- * While all followers take entries, these tell them all that a heartbeat would, and none is sent: with many groups that have a little to do each,
- * heartbeats were an eighth of what a put cost. Entries flow once there were some in two spans of a heartbeat in a row, until there are none in two; a single span
- * without any is mostly chance where few come. So followers hear from their leader every three spans at the latest, half of the shortest
- * election timeout. Whoever leaves entries unanswered for a span is sent a heartbeat at its end. Each follower has answered one before, and so knows the time.
+ * Heartbeats are suppressed while all followers accept entries, which carry the same information. With many lightly
+ * loaded groups, heartbeats were an eighth of the cost of a put.
+ *
+ * Suppression starts after two consecutive heartbeat intervals with entries and ends after two without, since one empty
+ * interval is common under light load. Followers therefore hear from the leader at least every three intervals, half
+ * the minimum election timeout. Entries that stay unacknowledged for an interval end the suppression at once. Every
+ * follower must first have acknowledged a heartbeat, which gives it the log time.
  */
 function isHeartbeatDue({ limits, log }: Member, role: Leader): boolean {
   if (role.heartbeatElapsed < limits.heartbeatTicks) return false;
   role.heartbeatElapsed = 0;
-  let allTook = true;
-  let allAnswered = true;
+  let allAccepted = true;
+  let allResponded = true;
   for (const progress of role.progress) {
     const { tookEntries, repairDue, matchIndex } = progress;
-    allTook &&= tookEntries;
-    allAnswered &&= !repairDue && (tookEntries || matchIndex >= role.heartbeatIndex);
+    allAccepted &&= tookEntries;
+    allResponded &&= !repairDue && (tookEntries || matchIndex >= role.heartbeatIndex);
     progress.tookEntries = false;
   }
-  if (!allAnswered) role.entriesFlow = false;
-  else if (allTook === role.tookEntries) role.entriesFlow = allTook;
-  role.tookEntries = allTook && allAnswered;
+  if (!allResponded) role.entriesFlow = false;
+  else if (allAccepted === role.tookEntries) role.entriesFlow = allAccepted;
+  role.tookEntries = allAccepted && allResponded;
   role.heartbeatIndex = log.lastIndex;
   return !role.entriesFlow || role.reads.isWaiting();
 }
 
-/** Check-quorum: whoever hears from no quorum may have been replaced. Each call begins a new span of listening. */
+/** Check-quorum: a leader that hears from no quorum may have been deposed. Each call starts a new interval. */
 function hasQuorumContact(member: Member, role: Leader): boolean {
   const { configuration } = member.membership;
   const active = isQuorum(
@@ -142,10 +145,10 @@ function hasQuorumContact(member: Member, role: Leader): boolean {
   return active;
 }
 
-/** What became due since the last Ready goes out together. */
+/** Sends the read round and the entries that have accumulated since the last Ready. */
 export function flushLeader(member: Member, role: Leader): void {
   if (role.reads.isRoundDue()) {
-    broadcastHeartbeat(member, role, { to: confirmersOf(member, role), readRound: role.reads.startRound() });
+    broadcastHeartbeat(member, role, { to: readRoundTargets(member, role), readRound: role.reads.startRound() });
     confirmReads(member, role);
   }
   if (role.replicationDue) {
@@ -155,22 +158,22 @@ export function flushLeader(member: Member, role: Leader): void {
 }
 
 /**
- * Whom a round of reads asks. Of three voters one other makes a quorum, and to ask both was a seventh of what a get cost: so it is the next one by
- * id, which spreads the questions as evenly as the leaderships; or the one after it, while the next has not answered the latest
- * round that the other has. Where nobody answers, the next heartbeat asks all, in a round of its own.
+ * With three voters, one follower completes the quorum, and asking both was a seventh of the cost of a get. The round
+ * goes to the next voter by id, which spreads the load as evenly as the leaderships, unless the other voter has
+ * acknowledged a later round. If no response arrives, the next heartbeat starts a new round with all peers.
  */
-function confirmersOf({ membership, replicaId }: Member, role: Leader): readonly ReplicaId[] {
+function readRoundTargets({ membership, replicaId }: Member, role: Leader): readonly ReplicaId[] {
   const { voterPeers, configuration } = membership;
-  const isOfThree = configuration.voters.length === 3 && configuration.votersOutgoing.length === 0;
-  // (A leader that was left out has three peers to ask.)
-  if (!isOfThree || voterPeers.length !== 2) return voterPeers;
+  const hasThreeVoters = configuration.voters.length === 3 && configuration.votersOutgoing.length === 0;
+  // A leader that is being removed has three voting peers.
+  if (!hasThreeVoters || voterPeers.length !== 2) return voterPeers;
   const [lower, higher] = [Math.min(...voterPeers) as ReplicaId, Math.max(...voterPeers) as ReplicaId];
   const [next, other] = lower < replicaId && higher > replicaId ? [higher, lower] : [lower, higher];
-  const isBehind = progressOf(role, next).acknowledgedRound < progressOf(role, other).acknowledgedRound;
-  return [isBehind ? other : next];
+  const nextLags = progressOf(role, next).acknowledgedRound < progressOf(role, other).acknowledgedRound;
+  return [nextLags ? other : next];
 }
 
-/** Reads that wait are confirmed by a round of their own, which asks all. False when none does. */
+/** Starts a new round with all voters for the pending reads. Returns false if there are none. */
 export function repeatReads(member: Member, role: Leader): boolean {
   if (!role.reads.isWaiting()) return false;
   broadcastHeartbeat(member, role, { to: member.membership.voterPeers, readRound: role.reads.startRound() });
@@ -188,13 +191,13 @@ function broadcastHeartbeat(
     const { matchIndex, held } = progressOf(role, to);
     if (held) continue;
     const leaderCommit = Math.min(commitIndex, matchIndex) as LogIndex;
-    // What time it is the replica writes into it on its way out.
+    // The replica fills in these fields when it sends the message.
     const stamp = { logTime: 0, freshIndex: 0 as LogIndex, freshTime: 0 };
     send(member, { ...stamp, type: 'Heartbeat', from, to, term, leaderCommit, readRound, quiesce });
   }
 }
 
-/** Sends to every follower what its window lets through. Followers at the same place share one array of entries. */
+/** Sends each follower as much as its window allows. Followers with the same `nextIndex` share one array. */
 function replicate(member: Member, role: Leader): void {
   const { log, limits } = member;
   let batch: readonly Entry[] | undefined;
@@ -217,7 +220,7 @@ function replicate(member: Member, role: Leader): void {
   }
 }
 
-/** What the follower needs next was compacted away. The shell sends the state instead, and reports its end. */
+/** The follower's next entry was compacted. The caller sends a snapshot and reports back with `snapshotEnded`. */
 function needsSnapshot(member: Member, to: ReplicaId, progress: Progress): void {
   progress.becomeSnapshot();
   rareOutputOf(member).snapshotsDue.push(to);
@@ -277,7 +280,7 @@ export function handleAppendEntriesResponse(member: Member, role: Leader, respon
   }
   const floor = Math.max(progress.matchIndex, log.firstIndex - 1) as LogIndex;
   const { hintIndex, hintTerm } = response;
-  // A log that ends before ours begins needs a snapshot: where the two might agree can't be found out here.
+  // If the follower's log ends before this log begins, no match can be found here, and it needs a snapshot.
   const hint =
     hintIndex < floor
       ? (Math.max(hintIndex, progress.matchIndex) as LogIndex)
@@ -299,9 +302,9 @@ export function handleHeartbeatResponse(member: Member, role: Leader, response: 
 }
 
 /**
- * What was sent may have been lost. A probe is repeated. To a follower in replication that has not answered for all,
- * an empty AppendEntries after the last entry sent asks whether it got there: yes frees the window, no leads back to
- * probing from `matchIndex`. It needs no room in the window, so a full one can't block it.
+ * Recovers from lost messages. In `probe`, the probe is repeated. In `replicate` with unacknowledged entries, an empty
+ * AppendEntries follows the last entry sent: a success frees the window, and a rejection restarts probing from
+ * `matchIndex`. The empty request bypasses the window, so a full window cannot block it.
  */
 function repair(
   member: Member,
@@ -321,10 +324,10 @@ function repair(
 }
 
 /**
- * Commits what a quorum holds durably, this leader itself included only as far as its own disk has got.
+ * Commits the highest index that is durable on a quorum. The leader counts only its own durable entries.
  *
- * Safety (paper 5.4.2, figure 8): only an entry of the current term is committed by counting, and all before it with
- * it. An entry of an earlier term may sit on a majority and still be replaced by a later leader.
+ * Safety (paper 5.4.2, figure 8): only an entry of the current term is committed by counting replicas, which commits
+ * all earlier entries too. An entry of an earlier term can be on a majority and still be overwritten by a later leader.
  */
 export function advanceCommit(member: Member, role: Leader): void {
   const { durability, replicaId, log, commitIndex } = member;
@@ -332,7 +335,7 @@ export function advanceCommit(member: Member, role: Leader): void {
     id === replicaId ? durability.durableIndex : progressOf(role, id).matchIndex,
   ) as LogIndex;
   if (index <= commitIndex || index < role.termStartIndex) return;
-  assert(log.term(index) === member.hardState.currentTerm, 'what follows the no-op is of the current term');
+  assert(log.term(index) === member.hardState.currentTerm, 'entries after the no-op have the current term');
   const firstOwn = Math.max(commitIndex + 1, role.termStartIndex) as LogIndex;
   role.uncommittedBytes -= log.bodyBytes(firstOwn, index);
   const before = member.isSettled ? undefined : member.configurations.newestCommitted;
@@ -342,7 +345,7 @@ export function advanceCommit(member: Member, role: Leader): void {
   maybeTellTransferee(member, role);
 }
 
-/** What becomes due once a configuration is committed: telling who was left out, and the end of the change. */
+/** Once a configuration is committed, notifies the removed replicas, releases new learners and continues the change. */
 function afterCommit(member: Member, role: Leader, before: ConfigurationAt): void {
   const { newestCommitted } = member.configurations;
   if (newestCommitted !== before) {
@@ -356,25 +359,25 @@ function afterCommit(member: Member, role: Leader, before: ConfigurationAt): voi
   finishChange(member, role);
 }
 
-/** Leaves the joint configuration, its own or an inherited one, once it is committed; a leader that is in no other goes. */
+/** Leaves a committed joint configuration, even an inherited one. Steps down if the final one omits this leader. */
 function finishChange(member: Member, role: Leader): void {
   if (member.isSettled) return;
   const { newest, newestCommitted } = member.configurations;
   if (newest !== newestCommitted || member.commitIndex < role.termStartIndex) return;
   const { configuration } = newest;
   if (configuration.votersOutgoing.length > 0) {
-    // While leadership is handed over nothing is appended: the next leader goes on with it.
+    // Nothing is appended during a leadership transfer. The next leader finishes the change.
     if (role.transfer !== undefined) return;
     appendCounted(member, role, EntryKind.configuration, encodeConfiguration(leaveJoint(configuration)));
     return;
   }
   if (configuration.voters.includes(member.replicaId)) return;
-  // Paper, section 6: a leader that is not in the new configuration leads until it is committed, and counts itself out.
+  // Paper, section 6: a leader that is not in the new configuration steps down once that is committed.
   handOverAndStepDown(member, role);
   member.removed = true;
 }
 
-/** Hands over the reads whose round a quorum has answered. Alone in its group, a leader is its own quorum. */
+/** Releases the reads whose round a quorum has acknowledged. A sole voter is its own quorum. */
 function confirmReads(member: Member, role: Leader): void {
   if (!role.reads.isWaiting()) return;
   const round = quorumValue(member.membership.configuration, (id) =>

@@ -1,35 +1,35 @@
 /**
- * The log as the core sees it: its newest entries in memory, older ones read through the LogReader.
+ * The Raft log. The newest entries are cached in memory, and older ones are read through the LogReader.
  *
- * In memory is at least everything not yet durable (nobody else has it) and everything not yet handed out to apply
- * (it is about to be read, unless that is held up). What is older stays until `cacheBytesMax` is exceeded, for followers that lag a little.
+ * The cache always holds the entries that are not durable, which exist nowhere else, and those about to be applied,
+ * unless applying is paused. Older entries stay for slightly lagging followers until `cacheBytesMax` is exceeded.
  */
 import { assert } from '../../base/assert.ts';
 import { appended, emptyList } from '../../base/lists.ts';
 import type { Entry, LogIndex, LogReader, SnapshotPoint, Term } from './types.ts';
 
-/** What an entry costs in memory besides its body, roughly: small commands must not make the cache a large one. */
+/** Approximate memory per entry besides its body, so that many small entries cannot exceed the cache limit. */
 const entryOverheadBytes = 128;
 
 export class RaftLog {
   readonly #stored: LogReader;
   readonly #cacheBytesMax: number;
-  /** Consecutive entries from `#cacheFirst` up to and with `#lastIndex`. */
+  /** Consecutive entries from `#cacheFirst` through `#lastIndex`. */
   #cache: Entry[] = emptyList();
   #cacheFirst: LogIndex;
-  /** Of the entry before `#cacheFirst`: each AppendEntries names it, and it may have just been let go. */
+  /** The term of the entry before `#cacheFirst`. AppendEntries needs it as `prevLogTerm` even after an eviction. */
   #termBeforeCache: Term;
   #cacheBytes = 0;
-  /** What the core still has of the log begins here; what is stored begins there too, once it was told. */
+  /** The stored log starts here too, once the compaction has been persisted. */
   #firstIndex: LogIndex;
-  /** Of the entry before `#firstIndex`; 0 at the beginning of a log. */
+  /** The term of the entry before `#firstIndex`, or 0 if the log was never compacted. */
   #termBefore: Term;
   #lastIndex: LogIndex;
   #lastTerm: Term;
-  /** From here on all entries are of `#lastTerm`; earlier ones may be. Nearly every term that is asked for is told by it, without a look at an entry. */
+  /** Entries from here on have `#lastTerm`, and earlier ones may. Most term lookups therefore read no entry. */
   #lastTermFrom = 0 as LogIndex;
 
-  /** `stored` must be durable as it stands. `cacheBytesMax` in bytes, 0 and up. */
+  /** All of `stored` must be durable. `cacheBytesMax` may be 0. */
   constructor(stored: LogReader, cacheBytesMax: number) {
     this.#stored = stored;
     this.#cacheBytesMax = cacheBytesMax;
@@ -67,10 +67,9 @@ export class RaftLog {
     return this.#storedTerm(index);
   }
 
-  /** Adds one entry, which follows the last one. */
   append(entry: Entry): void {
     assert(entry.index === this.#lastIndex + 1, 'entries are appended without a gap');
-    assert(entry.term >= this.#lastTerm, 'terms never fall along a log');
+    assert(entry.term >= this.#lastTerm, 'terms never decrease along a log');
     this.#cache = appended(this.#cache, entry);
     this.#cacheBytes += entry.body.length + entryOverheadBytes;
     this.#lastIndex = entry.index;
@@ -78,7 +77,7 @@ export class RaftLog {
     this.#lastTerm = entry.term;
   }
 
-  /** Forgets `index` and all that follows. The caller has checked that nothing of it is committed. */
+  /** Removes the entries from `index` on. The caller has checked that none is committed. */
   truncateFrom(index: LogIndex): void {
     assert(index >= this.#firstIndex && index <= this.#lastIndex, () => `no entry ${index} to truncate from`);
     const lastTerm = this.term((index - 1) as LogIndex);
@@ -94,8 +93,8 @@ export class RaftLog {
   }
 
   /**
-   * Consecutive entries from `from` towards `to`, both included, bodies of at most `bytesMax` bytes together but
-   * always one entry. May end early where memory begins: whoever wants more asks again.
+   * Returns consecutive entries from `from` to at most `to`, inclusive: at least one, and otherwise at most `bytesMax`
+   * bytes of bodies. The result may end early, where the cache begins.
    */
   entries(from: LogIndex, to: LogIndex, bytesMax: number): readonly Entry[] {
     assert(from >= this.#firstIndex && from <= to && to <= this.#lastIndex, () => `no entries ${from}..${to}`);
@@ -104,7 +103,7 @@ export class RaftLog {
       assert(entries[0]?.index === from, () => `stored log has no entry ${from}`);
       return entries;
     }
-    // With many groups mostly so: a list that is made with its entry costs a fraction of a slice.
+    // The common case with many groups. An array literal is much cheaper than a slice.
     if (from === to) return [this.#cached(from)];
     const start = from - this.#cacheFirst;
     const endMax = to - this.#cacheFirst + 1;
@@ -118,20 +117,20 @@ export class RaftLog {
     return this.#cache.slice(start, end);
   }
 
-  /** Forgets all up to and with `through`, of which the last entry stays known by its term. At least one entry is left. */
+  /** Removes the entries up to and including `through`, and keeps its term. At least one entry remains. */
   compact(through: LogIndex): void {
     assert(through >= this.#firstIndex && through < this.#lastIndex, () => `can't compact the log through ${through}`);
     const term = this.term(through);
-    assert(term !== undefined, 'what is compacted has a term');
+    assert(term !== undefined, 'the last compacted entry has a term');
     this.#firstIndex = (through + 1) as LogIndex;
     this.#termBefore = term;
     const count = this.#firstIndex - this.#cacheFirst;
     if (count <= 0) return;
-    this.#letGo(count);
+    this.#dropOldest(count);
     this.#termBeforeCache = term;
   }
 
-  /** The whole log gives way to a snapshot that ends at `point`. */
+  /** Replaces the whole log with a snapshot that ends at the given point. */
   reset({ index, term }: SnapshotPoint): void {
     this.#firstIndex = (index + 1) as LogIndex;
     this.#termBefore = term;
@@ -144,7 +143,7 @@ export class RaftLog {
     this.#lastTermFrom = index;
   }
 
-  /** Body bytes of the entries `from`..`to`, both included; all must still be in memory. O(entries named). */
+  /** Body bytes of the entries `from`..`to`, inclusive, which must all be cached. Linear in their number. */
   bodyBytes(from: LogIndex, to: LogIndex): number {
     let bytes = 0;
     for (let index = from; index <= to; index++) bytes += this.#cached(index).body.length;
@@ -152,19 +151,20 @@ export class RaftLog {
   }
 
   /**
-   * Lets go of the entries up to `to` when memory holds more than it may. The caller names only what is durable and handed out to apply. All of them go, as with
-   * many groups each has room for a few, and to look at old ones for what they take, or to move the rest, would cost more than they are worth.
+   * If the cache is over its limit, evicts all entries up to `to`, which must be durable and not about to be applied.
+   * With many groups each cache holds only a few entries, so sizing the old ones and moving the rest would cost more
+   * than a partial eviction saves.
    */
   evict(to: LogIndex): void {
     if (this.#cacheBytes <= this.#cacheBytesMax || to < this.#cacheFirst) return;
     const term = this.term(to);
-    assert(term !== undefined, 'what is let go is in the log');
+    assert(term !== undefined, 'evicted entries are in the log');
     this.#termBeforeCache = term;
-    this.#letGo(to - this.#cacheFirst + 1);
+    this.#dropOldest(to - this.#cacheFirst + 1);
   }
 
-  /** The oldest `count` of those in memory. What is left is counted anew if that is no more: it was looked at lately, the others were not. */
-  #letGo(count: number): void {
+  /** If few entries remain, recounts those, because unlike the dropped ones they were accessed recently. */
+  #dropOldest(count: number): void {
     const left = this.#cache.length - count;
     if (left <= count) {
       this.#cache = left === 0 ? emptyList() : left === 1 ? [this.#cached(this.#lastIndex)] : this.#cache.slice(count);
@@ -175,15 +175,15 @@ export class RaftLog {
     this.#cacheFirst = (this.#cacheFirst + count) as LogIndex;
   }
 
-  /** The election restriction (paper 5.4.1): a log that ends like this is at least as up to date as ours. */
+  /** The election restriction (paper 5.4.1): true if a log that ends at `last` is at least as up to date as ours. */
   isUpToDate(last: { readonly index: LogIndex; readonly term: Term }): boolean {
     return last.term > this.#lastTerm || (last.term === this.#lastTerm && last.index >= this.#lastIndex);
   }
 
   /**
-   * Fast back-up (paper 5.3, in the form of etcd's findConflictByTerm): the highest index in [floor, at] whose term is
-   * not above `term`, or `floor` if there is none. Two logs can only agree at or below it when the other one has
-   * `term` at `at`. Terms never fall along a log, so a binary search finds it.
+   * Fast log backtracking (paper 5.3, as in etcd's findConflictByTerm): the highest index in [floor, at] whose term is
+   * at most `term`, or `floor` if there is none. If the other log has `term` at `at`, the two can match only at or
+   * below this index. Terms never decrease along a log, so a binary search finds it.
    */
   lastIndexUpToTerm(at: LogIndex, term: Term, floor: LogIndex): LogIndex {
     let low = floor;

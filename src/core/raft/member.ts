@@ -1,6 +1,6 @@
 /**
- * The state of one member of a group and its changes of role. `raft.ts` gives it its inputs; `election.ts`,
- * `follower.ts` and `leader.ts` hold the rules of the roles; all other files of this folder only compute.
+ * The state of one group member, and its role transitions. `raft.ts` feeds it inputs. The rules of each role are in
+ * `election.ts`, `follower.ts` and `leader.ts`.
  */
 import { assert } from '../../base/assert.ts';
 import { appended } from '../../base/lists.ts';
@@ -24,11 +24,11 @@ import {
 
 export interface Follower {
   readonly name: 'follower';
-  /** `noReplica` until this term's leader has been heard. */
+  /** `noReplica` until a message from this term's leader arrives. */
   leader: ReplicaId;
-  /** The log up to here is known to equal this term's leader's: it never asks to truncate at or below it. */
+  /** The log is known to match this term's leader up to here, so that leader never truncates at or below it. */
   verifiedIndex: LogIndex;
-  /** The leader's process is known to be gone: it does not count as having been heard from. */
+  /** The leader's process is known to be dead, so leader stickiness does not apply. */
   leaderGone: boolean;
 }
 
@@ -39,43 +39,42 @@ export interface PreCandidate {
 
 export interface Candidate {
   readonly name: 'candidate';
-  /** One vote per voter: the first answer counts. Its own is added once it is durable. */
+  /** Each voter's first response. The candidate's own vote is added once it is durable. */
   readonly votes: Map<ReplicaId, boolean>;
 }
 
-/** Leadership on its way to another voter (thesis 3.10). Nothing is appended meanwhile. */
+/** A leadership transfer in progress (thesis 3.10). The leader appends nothing meanwhile. */
 export interface Transfer {
   readonly to: ReplicaId;
   elapsedTicks: number;
-  /** Since the last heartbeat. */
+  /** TimeoutNow was sent since the last heartbeat. */
   told: boolean;
 }
 
 export interface Leader {
   readonly name: 'leader';
-  /** All others who receive the log. Its own place is `durability.durableIndex`. */
+  /** One per peer. The leader's own match index is `durability.durableIndex`. */
   progress: readonly Progress[];
   transfer: Transfer | undefined;
-  /** Told in this term to take over: each may yet, even where its transfer was given up, for the word may come late. */
+  /** Replicas sent TimeoutNow in this term. The message may arrive late, even after the transfer was aborted. */
   readonly told: Set<ReplicaId>;
-  /** Ticks since there was anything to do. */
   idleTicks: number;
-  /** The term's no-op. What lies at or above it is of this term, what lies below is of earlier ones. */
+  /** The index of the term's no-op. Entries from here on are of this term, and those before are of earlier terms. */
   readonly termStartIndex: LogIndex;
   readonly reads: ReadRounds;
   /** Body bytes of this term's entries above the commit index. */
   uncommittedBytes: number;
-  /** Since the last heartbeat, in ticks. */
+  /** Ticks in the current heartbeat interval. */
   heartbeatElapsed: number;
-  /** The log's end when a heartbeat was last due, whether it was then sent or not. */
+  /** The last log index at the end of the previous heartbeat interval. */
   heartbeatIndex: LogIndex;
-  /** All followers took entries in the span before. */
+  /** All followers accepted entries in the previous heartbeat interval. */
   tookEntries: boolean;
-  /** They do so all the time: heartbeats are left out. */
+  /** Followers accept entries steadily, so heartbeats are suppressed. */
   entriesFlow: boolean;
-  /** For so many ticks another voter has had on its disk what this one's disk was given and did not complete. */
+  /** Ticks for which this leader's disk has been stalled while another voter's durable log was ahead. */
   overtakenTicks: number;
-  /** Some follower may be sent something: looked after once per Ready, so that proposals travel together. */
+  /** A follower may need entries. Handled once per Ready, so that proposals are batched. */
   replicationDue: boolean;
 }
 
@@ -88,11 +87,11 @@ export interface Member {
   readonly log: RaftLog;
   readonly durability: Durability;
   readonly configurations: Configurations;
-  /** Of the configuration in force. */
+  /** Derived from the newest configuration. */
   membership: Membership;
-  /** Nobody comes or goes: the configuration in force is committed and final, and this member votes by it. Most commits and ticks need to know no more. */
+  /** The newest configuration is committed, is not joint, and has this member as a voter. Enables fast paths. */
   isSettled: boolean;
-  /** `currentTerm` and `votedFor`. Replaced as a whole, so that what was handed out stays what it was. */
+  /** `currentTerm` and `votedFor`. Replaced rather than mutated, because pending writes refer to it. */
   hardState: HardState;
   role: Role;
   /** appliedIndex <= applyingIndex <= commitIndex <= log.lastIndex */
@@ -103,19 +102,19 @@ export interface Member {
   appliedIndex: LogIndex;
   /** See `RaftCore.holdCommitted`. */
   committedHeld: boolean;
-  /** Ticks since: a leader's word or a vote given (follower), the campaign's start, the last quorum check (leader). */
+  /** Ticks since the last leader contact or granted vote (follower), campaign start, or quorum check (leader). */
   electionElapsed: number;
-  /** In ticks; drawn anew for each campaign. */
+  /** In ticks. Randomized for each campaign. */
   electionTimeout: number;
-  /** Silent: time stands still for it until something happens. */
+  /** A quiesced member ignores ticks until it is woken. */
   quiesced: boolean;
-  /** Its node is about to stop: others are to lead. */
+  /** The node is shutting down, so this member lets other voters campaign first. */
   standsBack: boolean;
-  /** A committed configuration has left it out: it never votes, asks or leads again. */
+  /** A committed configuration has removed this member. It never votes, campaigns or leads again. */
   removed: boolean;
-  /** For the next Ready: may go at once. */
+  /** Messages for the next Ready that need not wait for the disk. */
   messages: Message[];
-  /** For the next Ready: what few have; undefined for none of it. */
+  /** Infrequent output for the next Ready, allocated on demand. */
   rareOutput: RareOutput | undefined;
   configurationChanged: boolean;
 }
@@ -126,12 +125,11 @@ export interface RareOutput {
   snapshotsDue: ReplicaId[];
 }
 
-/** To be added to: with what is in it there is something to hand out. */
+/** The caller must add to the result, because its mere existence makes `hasReady` true. */
 export function rareOutputOf(member: Member): RareOutput {
   return (member.rareOutput ??= { reads: [], readsRefused: [], snapshotsDue: [] });
 }
 
-/** Undefined for a replica that is no peer of this leader. */
 export function findProgress({ progress }: Leader, id: ReplicaId): Progress | undefined {
   return progress.find(({ replicaId }) => replicaId === id);
 }
@@ -141,28 +139,28 @@ export function leaderOf(member: Member): ReplicaId {
   return member.role.name === 'follower' ? member.role.leader : noReplica;
 }
 
-/** With the next Ready. What speaks of this member's term, vote or log may have to wait longer: see `sendWhenDurable`. */
+/** Queues a message for the next Ready. Use `sendWhenDurable` if it depends on this member's term, vote or log. */
 export function send(member: Member, message: Message): void {
   member.messages = appended(member.messages, message);
 }
 
 /**
- * Sends a message that speaks of this member's term and vote, and of its log up to `speaksOf`: at once if all of that
- * is durable, else once it is. With the completions in order it is enough to wait for the next hand-out.
+ * Sends a message once the current term and vote, and the log up to `logIndex`, are durable. Writes complete in order,
+ * so it is enough to wait for the next one.
  */
-export function sendWhenDurable(member: Member, message: Message, speaksOf: LogIndex): void {
+export function sendWhenDurable(member: Member, message: Message, logIndex: LogIndex): void {
   const { durability } = member;
-  if (durability.holds(member.hardState) && speaksOf <= durability.durableIndex) send(member, message);
+  if (durability.holds(member.hardState) && logIndex <= durability.durableIndex) send(member, message);
   else durability.hold(message);
 }
 
-/** Moves the commit index up to `index`, or does nothing when it is there already. */
+/** Raises the commit index to `index`. Never lowers it. */
 export function commitTo(member: Member, index: LogIndex): void {
   if (index <= member.commitIndex) return;
   assert(index <= member.log.lastIndex, () => `commit index ${index} beyond the log's end ${member.log.lastIndex}`);
   member.commitIndex = index;
   if (member.isSettled) return;
-  // A leader that is left out goes on until it has told the others: see `afterCommit` in leader.ts.
+  // A removed leader continues until it has notified the others: see `afterCommit` in `leader.ts`.
   for (const { configuration } of member.configurations.committed(index)) {
     if (member.role.name !== 'leader' && leavesOut(configuration, member.replicaId)) member.removed = true;
   }
@@ -175,7 +173,7 @@ function isSettled({ configurations, membership, replicaId }: Member): boolean {
   return isCommitted && votersOutgoing.length === 0 && voters.includes(replicaId);
 }
 
-/** A configuration was appended, truncated or installed: decisions are made by the newest from here on. */
+/** Switches to the newest configuration, after one was appended, truncated or installed. */
 export function adoptConfiguration(member: Member): void {
   const { role, log } = member;
   member.membership = membershipOf(member.configurations.newest.configuration, member.replicaId);
@@ -191,13 +189,13 @@ export function adoptConfiguration(member: Member): void {
 function newProgress(member: Member, id: ReplicaId, nextIndex: LogIndex): Progress {
   const { limits, membership, configurations } = member;
   const progress = new Progress(id, nextIndex, limits);
-  // A voter never waits: a quorum may need it. It was a learner of a committed configuration before.
+  // A voter is never held, because a quorum may need it. It was already a learner in a committed configuration.
   const isLearner = membership.configuration.learners.includes(id);
   progress.held = isLearner && !configurations.newestCommitted.configuration.hosts.has(id);
   return progress;
 }
 
-/** `term` is the current or a higher one. Whoever leads until now loses its waiting reads. */
+/** `term` is at least the current term. A leader that steps down rejects its pending reads. */
 export function becomeFollower(member: Member, term: Term, leader: ReplicaId): void {
   const { role } = member;
   if (role.name === 'leader') {
@@ -211,7 +209,7 @@ export function becomeFollower(member: Member, term: Term, leader: ReplicaId): v
   member.role = { name: 'follower', leader, verifiedIndex: 0 as LogIndex, leaderGone: false };
 }
 
-/** Thesis 9.6: asks around before it disturbs anyone; term and vote stay as they are. */
+/** Thesis 9.6: a pre-candidate keeps its term and vote, so that a campaign that cannot win disrupts nothing. */
 export function becomePreCandidate(member: Member): PreCandidate {
   assert(member.role.name !== 'leader' && !member.removed, 'neither a leader nor a removed replica campaigns');
   restartElectionTimer(member);
@@ -220,7 +218,7 @@ export function becomePreCandidate(member: Member): PreCandidate {
   return role;
 }
 
-/** Paper 5.2: a new term, a vote for itself. Neither is spoken of before both are durable. */
+/** Paper 5.2: increments the term and votes for itself. Both must be durable before it requests votes. */
 export function becomeCandidate(member: Member): Candidate {
   assert(member.role.name === 'preCandidate', 'only a pre-candidate becomes candidate');
   restartElectionTimer(member);
@@ -231,7 +229,7 @@ export function becomeCandidate(member: Member): Candidate {
   return role;
 }
 
-/** Begins the term with a no-op: only an entry of its own term tells a leader what is committed (paper 5.4.2, 8). */
+/** Appends a no-op: a leader learns the commit index only by committing an entry of its term (paper 5.4.2, 8). */
 export function becomeLeader(member: Member): Leader {
   const { log, hardState } = member;
   assert(member.role.name === 'candidate', 'only a candidate becomes leader');
@@ -277,7 +275,7 @@ export function castVote(member: Member, candidate: ReplicaId): void {
 
 function enterTerm(member: Member, term: Term): void {
   if (term === member.hardState.currentTerm) return;
-  assert(term > member.hardState.currentTerm, 'terms never go back');
+  assert(term > member.hardState.currentTerm, 'terms never decrease');
   member.hardState = { currentTerm: term, votedFor: noReplica };
   member.durability.forgetHeld();
 }

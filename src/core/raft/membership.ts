@@ -1,4 +1,4 @@
-/** Who is in the group: the configurations of the log, newest last, and the newest as one member sees it. */
+/** Group membership: the configurations in the log, and one member's view of the newest. */
 import { assert } from '../../base/assert.ts';
 import { decodeConfiguration, membersOf } from './configuration.ts';
 import {
@@ -10,12 +10,11 @@ import {
   type ReplicaId,
 } from './types.ts';
 
-/** A configuration worked out once and not once per message. */
+/** Peer lists, computed once per configuration rather than per message. */
 export interface Membership {
   readonly configuration: Configuration;
-  /** All others who receive the log: voters, outgoing voters and learners. */
+  /** All other members: voters, outgoing voters and learners. */
   readonly peers: readonly ReplicaId[];
-  /** Those of `peers` who vote. */
   readonly voterPeers: readonly ReplicaId[];
 }
 
@@ -26,9 +25,8 @@ export function membershipOf(configuration: Configuration, self: ReplicaId): Mem
 }
 
 /**
- * A configuration is in force from the moment that its entry is in the log (paper, section 6), committed or not, and no
- * longer once that entry is truncated: then the one before it is in force again. So all are kept above the newest
- * committed one.
+ * A configuration takes effect as soon as its entry is in the log, committed or not (paper, section 6). If that entry
+ * is truncated, the previous one applies again. This class therefore keeps the newest committed one and all later ones.
  */
 export class Configurations {
   /** By ascending index; the first is committed. */
@@ -43,14 +41,14 @@ export class Configurations {
     return this.#rows[this.#rows.length - 1] as ConfigurationAt;
   }
 
-  /** The newest that can't be rolled back any more, as of the last `committed`. */
+  /** As of the last call to `committed`. */
   get newestCommitted(): ConfigurationAt {
     return this.#rows[0] as ConfigurationAt;
   }
 
   /**
-   * Whether `id` votes by any of them. One that the newest leaves out is needed until that is committed: its log may be
-   * the only one that the others can't outdo (thesis 4.2.2).
+   * Whether `id` is a voter in any of the configurations. A removed voter is needed until its removal is committed,
+   * because its log may be the only one that is up to date enough to win an election (thesis 4.2.2).
    */
   hasVoter(id: ReplicaId): boolean {
     return this.#rows.some(({ configuration: { voters, votersOutgoing } }) => {
@@ -63,7 +61,7 @@ export class Configurations {
     this.#rows = [...this.#rows, { index, configuration: decodeConfiguration(body) }];
   }
 
-  /** Entries from `index` on are gone. Returns whether the configuration in force is another one now. */
+  /** Drops the configurations from `index` on. Returns whether the one in force changed. */
   truncateFrom(index: LogIndex): boolean {
     const kept = this.#rows.filter((row) => row.index < index);
     assert(kept.length > 0, 'the committed configuration is never truncated');
@@ -72,7 +70,7 @@ export class Configurations {
     return changed;
   }
 
-  /** Everything up to `commitIndex` is committed. Returns the configurations that this was true of for the first time. */
+  /** Advances to `commitIndex` and returns the newly committed configurations. */
   committed(commitIndex: LogIndex): readonly ConfigurationAt[] {
     if (this.#rows.length === 1) return [];
     const position = this.#rows.findLastIndex((row) => row.index <= commitIndex);
@@ -81,7 +79,7 @@ export class Configurations {
     return added;
   }
 
-  /** A snapshot's configuration takes the place of all, of later uncommitted ones too: their entries are gone with the log. */
+  /** A snapshot's configuration replaces all others, even later uncommitted ones, whose entries go with the log. */
   reset(installed: ConfigurationAt): void {
     this.#rows = [installed];
   }
@@ -91,7 +89,7 @@ export function isConfiguration(entry: Entry): boolean {
   return entry.kind === EntryKind.configuration;
 }
 
-/** Ids are never reused: whoever is named by no member list up to the highest id was left out for good. */
+/** Ids are never reused, so an id up to `replicaIdMax` that is not a member has been removed permanently. */
 export function leavesOut(configuration: Configuration, id: ReplicaId): boolean {
   return id <= configuration.replicaIdMax && !membersOf(configuration).includes(id);
 }

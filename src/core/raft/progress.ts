@@ -1,10 +1,11 @@
 /**
- * What a leader knows of one follower (paper, figure 2: `nextIndex`, `matchIndex`), and how it sends to it:
+ * A leader's view of one follower (paper, figure 2: `nextIndex`, `matchIndex`), in one of three states:
  *
- * - `probe`: it is not known where the logs meet. One AppendEntries at a time, the next after an answer or a heartbeat.
- * - `replicate`: they meet at `matchIndex`. AppendEntries are pipelined, `nextIndex` runs ahead of the answers, and a
- *   window bounds what is under way.
- * - `snapshot`: what it needs is no longer in the leader's log. It is sent a snapshot, and no entries until that has ended.
+ * - `probe`: the point where the logs match is unknown. The leader sends one AppendEntries, then waits for its response
+ *   or a heartbeat response.
+ * - `replicate`: the logs match at `matchIndex`. AppendEntries are pipelined within a window, and `nextIndex` advances
+ *   without waiting for responses.
+ * - `snapshot`: the follower needs compacted entries. It receives a snapshot, and no entries until that transfer ends.
  */
 import { assert } from '../../base/assert.ts';
 import type { LogIndex, ProgressStatus, RaftLimits, ReplicaId } from './types.ts';
@@ -18,21 +19,21 @@ export class Progress {
   #matchIndex = 0 as LogIndex;
   #nextIndex: LogIndex;
   #probeSent = false;
-  /** It answered in this term since the last check for a quorum. */
+  /** The follower has responded in this term since the last quorum check. */
   recentlyActive = false;
   #activeBefore = false;
-  /** It answered since the leader was last woken: what it said before a silence does not allow another one. */
+  /** The follower has responded since the leader last woke. Earlier responses do not allow quiescing again. */
   answeredSinceSilence = false;
-  /** It has taken entries since a heartbeat was last due. */
+  /** The follower has accepted entries in the current heartbeat interval. */
   tookEntries = false;
-  /** The newest ReadIndex round it has answered. */
+  /** The newest ReadIndex round that the follower has acknowledged. */
   acknowledgedRound = 0;
   /**
-   * Nothing is sent to a newcomer before the entry that brings it is committed: rolled back, its id may be given again, so
-   * until then no replica may come into being under it (ids are never reused).
+   * A new learner is sent nothing until the entry that adds it is committed. If that entry were truncated, its id could
+   * be assigned again, and two replicas must never be created with the same id.
    */
   held = false;
-  /** It has not answered the last heartbeat, or none yet: the first answer repairs what may have been lost, further ones don't. */
+  /** The last heartbeat is unacknowledged. Only its first response triggers the resending of lost messages. */
   repairDue = true;
 
   constructor(replicaId: ReplicaId, nextIndex: LogIndex, window: Window) {
@@ -45,7 +46,7 @@ export class Progress {
     return this.#state;
   }
 
-  /** The highest entry known to be durable there and equal to ours. Only grows within a term, but for `restarted`. */
+  /** The highest index known to match and be durable on the follower. Within a term, only `restarted` lowers it. */
   get matchIndex(): LogIndex {
     return this.#matchIndex;
   }
@@ -55,20 +56,19 @@ export class Progress {
     return this.#nextIndex;
   }
 
-  /** True when entries may be sent to it now. */
   canSend(): boolean {
     if (this.held) return false;
     if (this.#state === 'replicate') return !this.#inflight.isFull();
     return this.#state === 'probe' && !this.#probeSent;
   }
 
-  /** It said something in this term. */
+  /** Records a response in this term. */
   answered(): void {
     this.recentlyActive = true;
     this.answeredSinceSilence = true;
   }
 
-  /** An AppendEntries with entries up to `lastIndex` left (`nextIndex - 1` when it carried none). */
+  /** Records an AppendEntries with entries up to `lastIndex`, which is `nextIndex - 1` if it was empty. */
   sent(lastIndex: LogIndex, bodyBytes: number): void {
     assert(this.canSend(), 'sent to a follower that had to wait');
     if (this.#state === 'probe') {
@@ -80,7 +80,7 @@ export class Progress {
     this.#inflight.add(lastIndex, bodyBytes);
   }
 
-  /** It holds everything up to `index`. Returns whether that is more than was known. */
+  /** Records that the follower has the log up to `index`. Returns whether `matchIndex` advanced. */
   succeeded(index: LogIndex): boolean {
     const grew = index > this.#matchIndex;
     if (grew) this.#matchIndex = index;
@@ -91,8 +91,8 @@ export class Progress {
   }
 
   /**
-   * It refused an AppendEntries after `rejected`; the logs can't agree above `hint`. Returns whether that was news.
-   * Safety: `nextIndex` never falls to `matchIndex` or below; an answer to an older probe changes nothing.
+   * Handles the rejection of an AppendEntries with `prevLogIndex` = `rejected`. The logs cannot match above `hint`.
+   * Returns false, and changes nothing, if the rejection is stale. Safety: `nextIndex` stays above `matchIndex`.
    */
   refused(rejected: LogIndex, hint: LogIndex): boolean {
     if (this.#state === 'replicate') {
@@ -106,15 +106,15 @@ export class Progress {
     return true;
   }
 
-  /** The probe under way may have been lost: another one may go. */
+  /** Allows another probe, because the one in flight may have been lost. */
   allowProbe(): void {
     this.#probeSent = false;
   }
 
   /**
-   * Its process was started anew. Safety: what it acknowledged before is taken as unknown, in case its disk was put
-   * back to an older state; the one time that `matchIndex` falls within a term. What is committed stays committed.
-   * Probing begins at the log's end, where a member that lost nothing is found again at once.
+   * The follower's process restarted. Safety: its earlier acknowledgements are discarded, in case its disk was restored
+   * to an older state. This is the only time that `matchIndex` decreases within a term. The commit index is unaffected.
+   * Probing starts at the end of the log, so a follower that lost nothing matches at once.
    */
   restarted(lastIndex: LogIndex): void {
     this.#matchIndex = 0 as LogIndex;
@@ -127,17 +127,16 @@ export class Progress {
     this.repairDue = true;
   }
 
-  /** What it needs next was compacted away. */
   becomeSnapshot(): void {
     this.#become('snapshot');
   }
 
-  /** Its answers have brought it back to where the log begins. */
+  /** The follower has acknowledged entries up to the start of the leader's log. */
   leaveSnapshot(): void {
     this.#become('probe');
   }
 
-  /** The transfer has ended, well or not: a probe at the log's end is refused with the place where it is now. */
+  /** The transfer succeeded or failed. The response to a probe at the end of the log shows the follower's position. */
   snapshotEnded(lastIndex: LogIndex): void {
     this.#become('probe');
     this.#nextIndex = (lastIndex + 1) as LogIndex;
@@ -150,13 +149,13 @@ export class Progress {
     this.#inflight.clear();
   }
 
-  /** A new span of listening begins. */
+  /** Starts a new check-quorum interval. */
   listenAnew(): void {
     this.#activeBefore = this.recentlyActive;
     this.recentlyActive = false;
   }
 
-  /** It answered in this span or the one before: each begins with nobody heard of. */
+  /** The follower responded in this interval or the previous one. The current one alone may have only just begun. */
   get isThere(): boolean {
     return this.recentlyActive || this.#activeBefore;
   }
@@ -172,15 +171,15 @@ export class Progress {
   }
 }
 
-/** The AppendEntries sent and not yet answered, bounded by count and by bytes. */
+/** The unacknowledged AppendEntries, bounded by count and by bytes. */
 class Inflight {
   readonly #window: Window;
   #count = 0;
   #bytesTotal = 0;
-  /** Of the oldest, its last index and body bytes. With many groups it is mostly the only one, and nothing else is looked at. */
+  /** The oldest message's last index and body bytes. Inlined, because with many groups it is usually the only one. */
   #oldestLast = 0;
   #oldestBytes = 0;
-  /** Of the others the same, one behind the other: a ring. */
+  /** A ring buffer of (last index, body bytes) pairs for the other messages. */
   readonly #ring: number[] = [];
   #start = 0;
 
@@ -188,7 +187,7 @@ class Inflight {
     this.#window = window;
   }
 
-  /** Full by bytes once they have reached the bound: a single large message fits an empty window. */
+  /** The byte limit is checked before adding, so a single oversized message fits an empty window. */
   isFull(): boolean {
     return this.#count >= this.#window.inflightMessagesMax || this.#bytesTotal >= this.#window.inflightBytesMax;
   }
@@ -206,14 +205,14 @@ class Inflight {
     this.#bytesTotal += bytes;
   }
 
-  /** Answers may be lost, but the answer to a later one speaks for all before it. */
+  /** Acknowledgements are cumulative, so a later one covers any that were lost. */
   freeTo(index: LogIndex): void {
     while (this.#count > 0 && this.#oldestLast <= index) {
       this.#bytesTotal -= this.#oldestBytes;
       this.#count--;
       if (this.#count > 0) this.#takeOldest();
     }
-    // A window is empty most of the time: then the ring's first places serve again, which the processor still has at hand.
+    // The window is usually empty. Reusing the first slots keeps them in the CPU cache.
     if (this.#count === 0) this.#start = 0;
   }
 

@@ -1,20 +1,20 @@
 /**
- * Groups without work fall silent, so that idle partitions cost nothing: no ticks, no heartbeats (as CockroachDB's quiescent
- * ranges). A leader does so once every member holds all of its log and it is all committed; the last heartbeat says so.
+ * An idle group quiesces, like a range in CockroachDB: it stops ticks and heartbeats, and costs nothing. The leader
+ * quiesces once its whole log is committed and on every member, and announces this in a final heartbeat.
  *
- * Safety: silence grants nothing. A quiesced leader answers a read, like any other, only on the word of a quorum, given after
- * the read came; and votes are given by the same rules. What silence takes away is noticing by time that the other is gone: the
- * node does that for all its groups together and calls `wake` when the connection to a member's node is lost or made.
+ * Safety: quiescence grants no lease. A read still needs a quorum's confirmation after it arrives, and the voting rules
+ * are unchanged. The group only loses failure detection by timeout. The node does that for all its groups together, and
+ * calls `wake` when a connection to a member's node is lost or established.
  */
 import type { Leader, Member } from './member.ts';
 import type { Heartbeat, Message } from './types.ts';
 
-/** Once a tick. True when the leader falls silent now: a last heartbeat is due. */
+/** Called once per tick. Returns true if the leader quiesces now, and must send the final heartbeat. */
 export function maybeFallSilent(member: Member, role: Leader): boolean {
   const { quiesceTicks } = member.limits;
   role.idleTicks = isIdle(member, role) ? role.idleTicks + 1 : 0;
   if (quiesceTicks === 0 || role.idleTicks < quiesceTicks) return false;
-  // Whoever does not answer may be gone, and nobody would notice.
+  // A follower that has not responded may be down, which a quiesced group would not notice.
   for (const progress of role.progress) {
     if (!progress.recentlyActive || !progress.answeredSinceSilence) return false;
   }
@@ -22,7 +22,7 @@ export function maybeFallSilent(member: Member, role: Leader): boolean {
   return true;
 }
 
-/** All that there is is durable and known to be so everywhere. */
+/** The whole log is committed, applied and durable on every member, and no other work is pending. */
 function isIdle(member: Member, role: Leader): boolean {
   const { log, commitIndex, appliedIndex, durability, isSettled } = member;
   const { lastIndex } = log;
@@ -32,15 +32,15 @@ function isIdle(member: Member, role: Leader): boolean {
   return true;
 }
 
-/** A follower joins in when it holds no more than the leader says is committed; else it answers, and goes on counting. */
+/** A follower quiesces only if its whole log is committed and durable. Otherwise it responds and keeps ticking. */
 export function maybeFollowIntoSilence(member: Member, heartbeat: Heartbeat): boolean {
-  const isAll = member.commitIndex === member.log.lastIndex && heartbeat.leaderCommit === member.commitIndex;
+  const isFullyCommitted = member.commitIndex === member.log.lastIndex && heartbeat.leaderCommit === member.commitIndex;
   const isDurable = member.durability.durableIndex === member.log.lastIndex;
-  member.quiesced = heartbeat.quiesce && isAll && isDurable;
+  member.quiesced = heartbeat.quiesce && isFullyCommitted && isDurable;
   return member.quiesced;
 }
 
-/** Time goes on. A leader speaks at once, and has a whole election timeout to hear from a quorum. */
+/** Resumes ticking. A leader sends a heartbeat at the next tick, and has a full election timeout to reach a quorum. */
 export function wake(member: Member): void {
   if (!member.quiesced) return;
   member.quiesced = false;
@@ -51,11 +51,11 @@ export function wake(member: Member): void {
   member.role.heartbeatElapsed = member.limits.heartbeatTicks;
 }
 
-/** Late answers tell a silent group nothing; all else does. */
+/** Most messages wake a quiesced member, but late responses do not. */
 export function breaksSilence({ membership, log }: Member, message: Message): boolean {
   switch (message.type) {
     case 'PreVoteRequest':
-      // A stranger that could not win here may be a learner whose addition was rolled back: it asks for ever.
+      // A non-member that cannot win may be a learner whose addition was truncated. It requests pre-votes forever.
       return (
         membership.peers.includes(message.from) ||
         log.isUpToDate({ index: message.lastLogIndex, term: message.lastLogTerm })

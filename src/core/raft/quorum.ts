@@ -1,6 +1,6 @@
 /**
- * What a configuration decides: a majority of its voters, and within a change (joint consensus, paper section 6) also
- * a majority of the outgoing ones. All functions only compute, in O(voters).
+ * A quorum is a majority of the voters and, during joint consensus (paper, section 6), also a majority of the outgoing
+ * voters. All functions are pure.
  */
 import type { Configuration, ReplicaId } from './types.ts';
 
@@ -21,15 +21,15 @@ export function isQuorum(configuration: Configuration, holds: (replica: ReplicaI
 
 export type VoteResult = 'won' | 'lost' | 'pending';
 
-/** `votes` has true for a granted vote and false for a refused one. Lost: the missing votes can no longer turn it. */
+/** `votes` has true for a granted vote and false for a rejection. `lost`: the missing votes cannot make a quorum. */
 export function voteResult(configuration: Configuration, votes: ReadonlyMap<ReplicaId, boolean>): VoteResult {
   if (isQuorum(configuration, (voter) => votes.get(voter) === true)) return 'won';
   return isQuorum(configuration, (voter) => votes.get(voter) !== false) ? 'pending' : 'lost';
 }
 
-/** The highest value that more than half have reached. Of no voters: 0, so that nobody decides nothing. */
+/** The highest value that a majority has reached. 0 without voters, so an empty configuration commits nothing. */
 function majorityValue(voters: readonly ReplicaId[], reached: (replica: ReplicaId) => number): number {
-  // Nearly every group has three voters, and each answer that comes asks this: the middle of three needs no sorting.
+  // This runs for every response, and most groups have three voters, whose median needs no sorting.
   if (isThree(voters)) return middle(reached(voters[0]), reached(voters[1]), reached(voters[2]));
   const values = voters.map(reached).sort((a, b) => a - b);
   const majority = Math.floor(values.length / 2) + 1;

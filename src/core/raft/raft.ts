@@ -79,10 +79,10 @@ const none: readonly never[] = emptyList();
 export class Raft implements RaftCore {
   readonly #member: Member;
   readonly #invariants: Invariants;
-  /** What the last Ready said of the leadership. */
+  /** The leadership as of the last Ready. */
   #announced: Leadership;
 
-  /** Starts as a follower that knows no leader, with what its disk holds. `appliedIndex` is within the stored log. */
+  /** Starts from the stored state as a follower without a leader. `appliedIndex` must be within the stored log. */
   constructor(options: RaftOptions) {
     this.#member = newMember(options);
     this.#invariants = new Invariants(this.#member);
@@ -193,7 +193,7 @@ export class Raft implements RaftCore {
     if (role.name !== 'leader') return;
     wake(this.#member);
     findProgress(role, replica)?.restarted(this.#member.log.lastIndex);
-    // It is probed at once, and learns so who leads.
+    // Probe it at once, which also tells it who the leader is.
     role.replicationDue = true;
   }
 
@@ -205,27 +205,26 @@ export class Raft implements RaftCore {
     this.#invariants.check(member);
   }
 
-  /** The one in force: appended, perhaps not committed. */
+  /** The configuration in force, which may be uncommitted. */
   get configuration(): ConfigurationAt {
     return this.#member.configurations.newest;
   }
 
-  /** Of the configuration in force. */
+  /** The partition's generation, from the configuration in force. */
   get incarnation(): number {
     return this.#member.membership.configuration.incarnation;
   }
 
-  /** The newest that can't be rolled back any more, as far as this member knows. */
+  /** The newest configuration that this member knows to be committed. */
   get committedConfiguration(): ConfigurationAt {
     return this.#member.configurations.newestCommitted;
   }
 
-  /** Where the log begins; 1 at first. */
   get firstIndex(): LogIndex {
     return this.#member.log.firstIndex;
   }
 
-  /** Entries of the log, those that are in memory without reading: at least one, then up to about `bytesMax`. See `LogReader.entries`. */
+  /** Like `LogReader.entries`, but includes entries that are not durable, and reads cached ones from memory. */
   entries(from: LogIndex, to: LogIndex, bytesMax: number): readonly Entry[] {
     return this.#member.log.entries(from, to, bytesMax);
   }
@@ -326,7 +325,7 @@ export class Raft implements RaftCore {
 
   compact(through: LogIndex): void {
     const member = this.#member;
-    // A snapshot was installed since this was decided.
+    // A snapshot was installed after the caller chose `through`.
     if (through < member.log.firstIndex) return;
     assert(through <= member.appliedIndex, () => `entry ${through} is not applied and can't be forgotten`);
     member.log.compact(through);
@@ -355,11 +354,11 @@ export class Raft implements RaftCore {
 
 function newMember(options: RaftOptions): Member {
   const { replicaId, configuration, hardState, appliedIndex, limits, random } = options;
-  assert(limits.electionTicksMin > limits.heartbeatTicks, 'a leader is heard within the election timeout');
+  assert(limits.electionTicksMin > limits.heartbeatTicks, 'the election timeout exceeds the heartbeat interval');
   assert(limits.electionTicksMax >= limits.electionTicksMin, 'election timeouts form a range');
-  assert(limits.inflightMessagesMax > 0 && limits.inflightBytesMax > 0, 'the window lets something through');
+  assert(limits.inflightMessagesMax > 0 && limits.inflightBytesMax > 0, 'the window limits are positive');
   const log = new RaftLog(options.log, limits.logCacheBytesMax);
-  assert(appliedIndex >= log.firstIndex - 1, 'what was compacted is in the state machine');
+  assert(appliedIndex >= log.firstIndex - 1, 'compacted entries are applied');
   const member: Member = {
     replicaId,
     limits,
@@ -379,7 +378,7 @@ function newMember(options: RaftOptions): Member {
     electionTimeout: 0,
     quiesced: false,
     standsBack: false,
-    // What is applied is committed: the word that it was removed must not be lost with the process that heard it.
+    // Applied configurations are committed, so a removal survives a restart.
     removed: leavesOut(configuration.configuration, replicaId),
     messages: emptyList(),
     rareOutput: undefined,
@@ -390,7 +389,7 @@ function newMember(options: RaftOptions): Member {
   return member;
 }
 
-/** Configurations above what is applied are in force as well: they stand in the log. */
+/** Loads the configurations in the unapplied part of the log, which are in force too. */
 function readConfigurations(member: Member): void {
   const { log, configurations, appliedIndex, limits } = member;
   for (let next = (appliedIndex + 1) as LogIndex; next <= log.lastIndex;) {
@@ -402,46 +401,46 @@ function readConfigurations(member: Member): void {
   member.configurationChanged = false;
 }
 
-/** Terms first (paper 5.1), then what the message says. */
+/** Checks the message's term (paper 5.1), then dispatches it. */
 function receive(member: Member, message: Message): void {
-  // Each is read once: of messages of ten kinds V8 looks every field up anew.
+  // Read each field once. With ten message shapes, V8 needs a slow lookup for every access.
   const { type, from, to, term } = message;
-  // Meant for an earlier stay of this member, or led astray.
+  // The message is misrouted, or is for an earlier replica on this node.
   if (to !== member.replicaId || from === member.replicaId) return;
   if (member.removed) {
-    // It is over, but for whoever was removed as well and has nobody else to ask.
-    maybeTellOfRemoval(member, message);
+    // A removed replica only notifies other removed replicas, which may have no other peer left to ask.
+    maybeNotifyRemoved(member, message);
     return;
   }
-  if (type === 'ReplicaRemoved') return leave(member);
-  if (!maybeHear(member, message)) return;
+  if (type === 'ReplicaRemoved') return handleRemoval(member);
+  if (!acceptSender(member, message)) return;
   const { currentTerm } = member.hardState;
   if (term < currentTerm) {
-    receiveOld(member, message);
+    receiveStale(member, message);
     return;
   }
   if (term > currentTerm && !acceptTerm(member, message)) return;
   receiveCurrent(member, message);
 }
 
-/** A committed configuration has left this replica out. Whoever waits for it learns that it does not lead. */
-function leave(member: Member): void {
+/** A committed configuration has removed this replica. Stepping down fails its pending requests. */
+function handleRemoval(member: Member): void {
   wake(member);
   becomeFollower(member, member.hardState.currentTerm, noReplica);
   member.removed = true;
 }
 
 /**
- * A message may come from a replica that the configuration in force does not name. It may be new, named by an entry that has not
- * arrived here yet: its questions are answered by the same rules as everybody's (thesis 4.1), for it could else not be elected
- * by those who lag. Or it was removed, and does not know: then it is told. Its answers count for nothing either way.
+ * Filters messages from replicas outside the current configuration. The sender may have been added by an entry that has
+ * not arrived yet. Its requests follow the usual rules (thesis 4.1), or lagging voters could never elect it. If it was
+ * removed instead, it is notified. Its responses are ignored in both cases.
  */
-function maybeHear(member: Member, message: Message): boolean {
+function acceptSender(member: Member, message: Message): boolean {
   const { type, from } = message;
   switch (type) {
     case 'PreVoteRequest':
     case 'VoteRequest':
-      return isPeer(member, from) || !maybeTellOfRemoval(member, message);
+      return isPeer(member, from) || !maybeNotifyRemoved(member, message);
     case 'AppendEntriesResponse':
     case 'HeartbeatResponse':
       return isPeer(member, from);
@@ -454,8 +453,8 @@ function isPeer(member: Member, id: ReplicaId): boolean {
   return member.membership.peers.includes(id);
 }
 
-/** Answers the question of a replica that a committed configuration has left out. */
-function maybeTellOfRemoval(member: Member, { type, from: to }: Message): boolean {
+/** Responds to a vote request from a replica that a committed configuration has removed. */
+function maybeNotifyRemoved(member: Member, { type, from: to }: Message): boolean {
   if (type !== 'PreVoteRequest' && type !== 'VoteRequest') return false;
   if (!leavesOut(member.configurations.newestCommitted.configuration, to)) return false;
   const { replicaId: from, hardState } = member;
@@ -463,8 +462,8 @@ function maybeTellOfRemoval(member: Member, { type, from: to }: Message): boolea
   return true;
 }
 
-/** Questions of an older term are answered with ours, so that whoever was left behind catches up; answers are stale. */
-function receiveOld(member: Member, message: Message): void {
+/** Rejects a request from an older term with the current term, which updates the sender. Drops stale responses. */
+function receiveStale(member: Member, message: Message): void {
   switch (message.type) {
     case 'PreVoteRequest':
       refusePreVote(member, message);
@@ -488,17 +487,17 @@ function receiveOld(member: Member, message: Message): void {
   }
 }
 
-/** A higher term: joins it, where the message calls for that. Returns false when the message is to be ignored. */
+/** Adopts a higher term if the message requires it. Returns false if the message must be ignored. */
 function acceptTerm(member: Member, message: Message): boolean {
   switch (message.type) {
     case 'PreVoteRequest':
-      // Only a question; nobody has entered that term.
+      // The pre-candidate has not entered this term.
       return !isLeaderAlive(member);
     case 'VoteRequest':
       if (isLeaderAlive(member) && !message.transfer) return false;
       break;
     case 'PreVoteResponse':
-      // A yes carries the term that was asked for; a no carries the responder's own.
+      // A grant carries the requested term. A rejection carries the responder's own.
       if (message.granted) return true;
       break;
     default:
@@ -553,7 +552,7 @@ function takePersist(member: Member): Persist | undefined {
   return durability.handOut(entries, hardState);
 }
 
-/** The next chunk of what is committed; the rest follows in the next Ready. */
+/** The next batch of committed entries. The rest follows in later Readys. */
 function takeCommitted(member: Member): readonly Entry[] {
   const { commitIndex, applyingIndex, log, limits } = member;
   if (commitIndex === applyingIndex || isCommittedHeld(member)) return none;
@@ -566,7 +565,7 @@ function isCommittedHeld({ committedHeld, role, appliedIndex }: Member): boolean
   return committedHeld && !(role.name === 'leader' && appliedIndex >= role.termStartIndex);
 }
 
-/** What is held is read from the disk once its time has come: there may be any amount of it. */
+/** While applying is paused, the backlog is unbounded, so it may be evicted and read from disk later. */
 function evict(member: Member): void {
   const { log, durability, commitIndex, applyingIndex } = member;
   log.evict(Math.min(durability.durableIndex, isCommittedHeld(member) ? commitIndex : applyingIndex) as LogIndex);

@@ -1,9 +1,9 @@
 /**
- * ReadIndex on a leader (thesis 6.4): reads that wait together share a round of heartbeats.
+ * ReadIndex on a leader (thesis 6.4). Concurrent reads share one round of heartbeats.
  *
- * Safety: the commit index is noted first, then a round numbered after it is sent, and only an answer to that round or
- * a later one confirms the read. An answer says that its sender still followed this leader after the read began; from a
- * quorum, that no other leader had committed anything before. Round numbers only grow within a leadership.
+ * Safety: a read records the commit index first, and only responses to a round started after that can confirm it. Each
+ * response shows that its sender still followed this leader after the read began. A quorum of them shows that no newer
+ * leader had committed anything by then. Round numbers only increase within a term.
  */
 import { appended, emptyList } from '../../base/lists.ts';
 import type { LogIndex, ReadState } from './types.ts';
@@ -14,11 +14,11 @@ interface Round {
 }
 
 export class ReadRounds {
-  /** Asked for before the term's no-op was committed: the commit index means nothing yet. */
+  /** Reads that arrived before the term's no-op was committed, when the commit index may be stale. */
   #early: number[] = emptyList();
-  /** Noted, and not yet covered by a round. */
-  #noted: ReadState[] = emptyList();
-  /** Sent and not yet confirmed, oldest first. A later round's answer confirms the earlier ones too. */
+  /** Reads that have an index but no round yet. */
+  #unsent: ReadState[] = emptyList();
+  /** Unconfirmed rounds, oldest first. Confirming a round also confirms the earlier ones. */
   #sent: Round[] = emptyList();
   #newest = 0;
 
@@ -27,12 +27,11 @@ export class ReadRounds {
     return this.#newest;
   }
 
-  /** Remembers a read until the no-op is committed. */
   addEarly(context: number): void {
     this.#early = appended(this.#early, context);
   }
 
-  /** The term's no-op is committed: reads may begin. */
+  /** Called once the term's no-op is committed. */
   releaseEarly(commitIndex: LogIndex): void {
     if (this.#early.length === 0) return;
     for (const context of this.#early) this.add(context, commitIndex);
@@ -40,28 +39,28 @@ export class ReadRounds {
   }
 
   add(context: number, commitIndex: LogIndex): void {
-    this.#noted = appended(this.#noted, { context, index: commitIndex });
+    this.#unsent = appended(this.#unsent, { context, index: commitIndex });
   }
 
-  /** Reads wait and no round is under way that they would have to wait for. */
+  /** Reads are waiting for a round, and none is in flight. */
   isRoundDue(): boolean {
-    return this.#noted.length > 0 && this.#sent.length === 0;
+    return this.#unsent.length > 0 && this.#sent.length === 0;
   }
 
-  /** Reads wait, covered by a round or not. */
+  /** Reads are waiting for a round or for its confirmation. */
   isWaiting(): boolean {
-    return this.#noted.length > 0 || this.#sent.length > 0;
+    return this.#unsent.length > 0 || this.#sent.length > 0;
   }
 
-  /** Begins a round that covers all reads noted so far; returns its number, never used before. */
+  /** Starts a round for all reads added so far, and returns its number. */
   startRound(): number {
     this.#newest++;
-    if (this.#noted.length > 0) this.#sent = appended(this.#sent, { number: this.#newest, reads: this.#noted });
-    this.#noted = emptyList();
+    if (this.#unsent.length > 0) this.#sent = appended(this.#sent, { number: this.#newest, reads: this.#unsent });
+    this.#unsent = emptyList();
     return this.#newest;
   }
 
-  /** A quorum has answered `round` or later: takes out the reads of all rounds up to it. */
+  /** Removes and returns the reads of all rounds up to `round`, which a quorum has acknowledged. */
   confirmTo(round: number): readonly ReadState[] {
     const later = this.#sent.findIndex((sent) => sent.number > round);
     const confirmed = later < 0 ? this.#sent : this.#sent.slice(0, later);
@@ -71,7 +70,7 @@ export class ReadRounds {
 
   /** The contexts of all reads that still wait, oldest first. */
   contexts(): number[] {
-    const reads = [...this.#sent.flatMap((round) => round.reads), ...this.#noted];
+    const reads = [...this.#sent.flatMap((round) => round.reads), ...this.#unsent];
     return [...reads.map((read) => read.context), ...this.#early];
   }
 }

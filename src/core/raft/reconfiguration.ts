@@ -1,10 +1,10 @@
 /**
- * Changing the members (paper, section 6; thesis, chapter 4), on a leader. Newcomers come as learners, who decide nothing;
- * voters change by joint consensus, in which each decision needs a majority of both sets.
+ * Membership changes on a leader (paper, section 6; thesis, chapter 4). New members join as learners, which do not
+ * vote. Voters change by joint consensus, in which every decision needs a majority of both the old and the new set.
  *
- * Safety: one change at a time, so that two configurations next to each other always share a quorum; and none before an entry
- * of the leader's own term is committed (Ongaro's note of July 2015 on single-server changes): until then an uncommitted
- * change of an earlier leader may still be alive elsewhere, and the two would not know of each other.
+ * Safety: only one change runs at a time, so the quorums of consecutive configurations always overlap. No change starts
+ * before the leader has committed an entry of its own term (Ongaro's note of July 2015 on single-server changes). Until
+ * then, an earlier leader's uncommitted change may survive on another replica, and their quorums might not overlap.
  */
 import { membersOf } from './configuration.ts';
 import { findProgress, type Leader, type Member } from './member.ts';
@@ -13,7 +13,7 @@ import { type ChangeResult, type Configuration, type ConfigurationChange, noRepl
 type Planned = { readonly type: 'planned'; readonly configuration: Configuration };
 type Refused = Extract<ChangeResult, { readonly type: 'refused' }>;
 
-/** What `change` makes of the configuration in force, or why it can't be made now. */
+/** The configuration that results from `change`, or the reason why it is refused. */
 export function planChange(member: Member, role: Leader, change: ConfigurationChange): Planned | Refused {
   const { index, configuration } = member.configurations.newest;
   if (role.transfer !== undefined) return refused('a leadership transfer is in progress');
@@ -46,7 +46,7 @@ function addLearner(configuration: Configuration, host: string): Planned | Refus
 
 function removeLearner(configuration: Configuration, id: ReplicaId): Planned | Refused {
   if (!configuration.learners.includes(id)) return refused(`replica ${id} is not a learner`);
-  return planned(withOwnHosts({ ...configuration, learners: configuration.learners.filter((other) => other !== id) }));
+  return planned(pruneHosts({ ...configuration, learners: configuration.learners.filter((other) => other !== id) }));
 }
 
 function changeVoters(member: Member, role: Leader, voters: readonly ReplicaId[]): Planned | Refused {
@@ -55,7 +55,7 @@ function changeVoters(member: Member, role: Leader, voters: readonly ReplicaId[]
   const added = voters.filter((id) => !configuration.voters.includes(id));
   if (added.length === 0 && voters.length === configuration.voters.length) return refused('the voters are unchanged');
   for (const id of added) {
-    const problem = whyNoVoter(member, role, id);
+    const problem = promotionProblem(member, role, id);
     if (problem !== undefined) return refused(problem);
   }
   return planned({
@@ -66,8 +66,8 @@ function changeVoters(member: Member, role: Leader, voters: readonly ReplicaId[]
   });
 }
 
-/** One that lags or can't be reached would count in the majority and not help to make it. */
-function whyNoVoter(member: Member, role: Leader, id: ReplicaId): string | undefined {
+/** A lagging or unreachable voter would enlarge the quorum without helping to reach it. */
+function promotionProblem(member: Member, role: Leader, id: ReplicaId): string | undefined {
   const progress = findProgress(role, id);
   if (progress === undefined || !member.membership.configuration.learners.includes(id)) {
     return `replica ${id} is not a learner`;
@@ -79,18 +79,18 @@ function whyNoVoter(member: Member, role: Leader, id: ReplicaId): string | undef
   return progress.recentlyActive ? undefined : `replica ${id} has not responded recently`;
 }
 
-/** Out of the joint configuration, once it is committed: the outgoing voters that stay nothing else are gone. */
+/** The configuration that follows a committed joint one. Voters that were only outgoing are removed. */
 export function leaveJoint(configuration: Configuration): Configuration {
-  return withOwnHosts({ ...configuration, votersOutgoing: [] });
+  return pruneHosts({ ...configuration, votersOutgoing: [] });
 }
 
-/** Who was a member of `before` and is none of `after`. */
+/** The members of `before` that are not in `after`. */
 export function leftOut(before: Configuration, after: Configuration): readonly ReplicaId[] {
   const stay = new Set(membersOf(after));
   return membersOf(before).filter((id) => !stay.has(id) && id !== noReplica);
 }
 
-function withOwnHosts(configuration: Configuration): Configuration {
+function pruneHosts(configuration: Configuration): Configuration {
   const hosts = new Map(membersOf(configuration).map((id) => [id, configuration.hosts.get(id) ?? '']));
   return { ...configuration, hosts };
 }

@@ -1,15 +1,15 @@
 /**
- * A leader whose disk stands still. What it takes on is committed by its followers' disks, and an election leaves everybody without a leader for longer
- * than most disks stand still, so it leads on for a while. But a leader that can't write is none, where another can: in the end whoever is
- * ahead of it is brought up to date and takes over, so that nobody waits; where that comes to nothing, it steps down all the same.
+ * Handles a leader whose disk has stalled. The followers' disks can still commit its entries, and an election takes
+ * longer than most stalls, so it keeps leading for a while. If the stall continues while another voter can write, it
+ * transfers leadership to the most advanced voter, which avoids an election timeout. If that fails, it steps down.
  *
- * Safety does not hang on any of this: an entry counts here only once it is on this disk.
+ * Safety does not depend on this: the leader counts its own copy of an entry only once it is durable.
  */
 import { findProgress, type Leader, type Member } from './member.ts';
 import { handOverAndStepDown, transferLeadership } from './transfer.ts';
 import type { LogIndex, ReplicaId } from './types.ts';
 
-/** Once a tick. Returns whether it has stepped down. */
+/** Called once per tick. Returns whether the leader stepped down. */
 export function maybeGiveWay(member: Member, role: Leader): boolean {
   const { limits, membership, replicaId, durability } = member;
   if (durability.waitedTicks === 0 || role.progress.every(({ matchIndex }) => matchIndex <= durability.durableIndex)) {
@@ -25,17 +25,18 @@ export function maybeGiveWay(member: Member, role: Leader): boolean {
     return true;
   }
   if (role.overtakenTicks === limits.diskBehindTicksMax && role.transfer === undefined) {
-    const [heir] = voters
+    const [transferee] = voters
       .filter((id) => id !== replicaId)
       .toSorted((one, other) => matchIndex(other) - matchIndex(one));
-    if (heir !== undefined) transferLeadership(member, role, heir);
+    if (transferee !== undefined) transferLeadership(member, role, transferee);
   }
   return false;
 }
 
 /**
- * For how long this disk has completed nothing while another voter's was ahead of it. While nobody is ahead, all disks stand still (one machine's,
- * say, or under a flood), and an election, whose votes have to be written too, would only take the leader away for as long as that lasts.
+ * Counts the ticks for which this disk has been stalled while another voter's was ahead. If none is ahead, all disks
+ * are stalled, as on a shared machine or under overload. Votes need the disk too, so an election would only leave the
+ * group without a leader until the stall ends.
  */
 function countOvertaken({ durability }: Member, role: Leader, othersIndex: number): void {
   const isOvertaken = othersIndex > durability.durableIndex;

@@ -1,15 +1,15 @@
 /**
- * Handing leadership to another voter (thesis 3.10): proposals stop, the target is brought up to date, then told to campaign
- * at once, without pre-vote and with stickiness set aside. It ends with a higher term, or is given up after an election
- * timeout and proposals go on.
+ * Leadership transfer (thesis 3.10). The leader stops accepting proposals, brings the transferee up to date, and sends
+ * it TimeoutNow. The transferee campaigns at once, bypassing pre-vote and leader stickiness. The transfer ends with a
+ * higher term, or is aborted after an election timeout, and proposals resume.
  *
- * Safety does not rest on any of this: the target has to win an ordinary election. That all of the log is at the target and
- * committed before it is told keeps the hand-over short, and leaves nobody waiting for an answer from the old leader.
+ * Safety does not depend on this: the transferee must win an ordinary election. Waiting until it has the whole log, and
+ * all of that is committed, keeps the transfer short and leaves no client waiting on the old leader.
  */
 import { becomeFollower, findProgress, type Leader, type Member, send } from './member.ts';
 import { noReplica, type ReplicaId, type TransferResult } from './types.ts';
 
-/** A second request takes the place of the first. */
+/** A new request replaces a transfer in progress. */
 export function transferLeadership(member: Member, role: Leader, to: ReplicaId): TransferResult {
   const { configuration } = member.membership;
   if (to === member.replicaId) {
@@ -23,7 +23,7 @@ export function transferLeadership(member: Member, role: Leader, to: ReplicaId):
   return { type: 'started' };
 }
 
-/** Given up once an election would have been over: the target may be gone. */
+/** Aborts the transfer after an election timeout, because the transferee may be down. */
 export function tickTransfer(member: Member, role: Leader): void {
   const { transfer } = role;
   if (transfer === undefined) return;
@@ -31,7 +31,7 @@ export function tickTransfer(member: Member, role: Leader): void {
   if (transfer.elapsedTicks >= member.limits.electionTicksMin) role.transfer = undefined;
 }
 
-/** Called whenever the target or the commit index may have got on. */
+/** Called whenever the transferee's `matchIndex` or the commit index may have advanced. */
 export function maybeTellTransferee(member: Member, role: Leader): void {
   const { transfer } = role;
   if (member.role !== role || transfer === undefined || transfer.told) return;
@@ -39,21 +39,21 @@ export function maybeTellTransferee(member: Member, role: Leader): void {
   if (!complete) return;
   transfer.told = true;
   role.told.add(transfer.to);
-  tellToCampaign(member, transfer.to);
+  sendTimeoutNow(member, transfer.to);
 }
 
-/** With each heartbeat: the word may have been lost. */
+/** Resends TimeoutNow with each heartbeat, in case it was lost. */
 export function repeatToTransferee(member: Member, role: Leader): void {
   if (role.transfer === undefined) return;
   role.transfer.told = false;
   maybeTellTransferee(member, role);
 }
 
-/** Steps down in favour of the voter that can take over at once, if there is one. */
+/** Steps down, after sending TimeoutNow to an active, up-to-date voter if there is one. */
 export function handOverAndStepDown(member: Member, role: Leader): void {
   const { voters } = member.membership.configuration;
-  const heir = voters.find((id) => findProgress(role, id)?.isThere === true && isCaughtUp(member, role, id));
-  if (heir !== undefined) tellToCampaign(member, heir);
+  const transferee = voters.find((id) => findProgress(role, id)?.isThere === true && isCaughtUp(member, role, id));
+  if (transferee !== undefined) sendTimeoutNow(member, transferee);
   becomeFollower(member, member.hardState.currentTerm, noReplica);
 }
 
@@ -61,7 +61,7 @@ function isCaughtUp(member: Member, role: Leader, id: ReplicaId): boolean {
   return findProgress(role, id)?.matchIndex === member.log.lastIndex;
 }
 
-function tellToCampaign(member: Member, to: ReplicaId): void {
+function sendTimeoutNow(member: Member, to: ReplicaId): void {
   const { replicaId: from, hardState } = member;
   send(member, { type: 'TimeoutNow', from, to, term: hardState.currentTerm });
 }

@@ -1,6 +1,6 @@
 /**
- * The words of the Raft core: what goes in, what comes out. The names are the Raft paper's (Ongaro and Ousterhout 2014,
- * and Ongaro's thesis for pre-vote, ReadIndex and membership).
+ * The inputs and outputs of the Raft core. Names follow the Raft paper (Ongaro and Ousterhout 2014), and Ongaro's
+ * thesis for pre-vote, ReadIndex and membership changes. Comments in this folder cite them as "paper" and "thesis".
  */
 declare const brand: unique symbol;
 type Brand<T, Name extends string> = T & { readonly [brand]: Name };
@@ -9,12 +9,12 @@ type Brand<T, Name extends string> = T & { readonly [brand]: Name };
 export type Term = Brand<number, 'Term'>;
 /** 1 for the first entry of a log; 0 means "before the first". */
 export type LogIndex = Brand<number, 'LogIndex'>;
-/** One stay of one member in one group, 1 and up, never reused: whoever returns after losing its disk has a new one. */
+/** Identifies a replica within its group, from 1. Never reused: a node that rejoins after disk loss gets a new id. */
 export type ReplicaId = Brand<number, 'ReplicaId'>;
-/** Stands where there is no replica: no vote cast, no leader known. */
+/** No vote was cast, or no leader is known. */
 export const noReplica = 0 as ReplicaId;
 
-/** What an entry is to Raft. The numbers are stored and sent: they never change. */
+/** These numbers are stored and sent, so they must never change. */
 export const EntryKind = { noop: 0, command: 1, configuration: 2 } as const;
 export type EntryKind = (typeof EntryKind)[keyof typeof EntryKind];
 
@@ -23,11 +23,11 @@ export interface Entry {
   readonly index: LogIndex;
   readonly term: Term;
   readonly kind: EntryKind;
-  /** Empty for a no-op. Never written to after it is handed over. */
+  /** Empty for a no-op. Must not be modified once the core has it. */
   readonly body: Uint8Array;
 }
 
-/** What must be durable before a reply that speaks of it (paper, figure 2: "persistent state"). Written as one record. */
+/** Must be durable before any message that depends on it (paper, figure 2: "persistent state"). Written atomically. */
 export interface HardState {
   readonly currentTerm: Term;
   /** `noReplica` when no vote was cast in `currentTerm`. */
@@ -35,16 +35,16 @@ export interface HardState {
 }
 
 /**
- * Who counts. Outside a change `votersOutgoing` is empty; within one (joint consensus, paper section 6) a decision
- * needs a majority of `voters` and one of `votersOutgoing`. Learners receive the log and decide nothing.
+ * A group's members. `votersOutgoing` is empty except during joint consensus (paper, section 6), when a quorum needs a
+ * majority of both `voters` and `votersOutgoing`. Learners receive the log but do not vote.
  */
 export interface Configuration {
   readonly voters: readonly ReplicaId[];
   readonly votersOutgoing: readonly ReplicaId[];
   readonly learners: readonly ReplicaId[];
   /**
-   * The highest replicaId ever given out in this group: a newcomer gets the next one. Ids are never reused, so a
-   * committed configuration is the tombstone of every id up to this one that it does not name.
+   * The highest id ever assigned in this group. A new member gets the next one. Ids are never reused, so a committed
+   * configuration is a tombstone for every id up to this one that it does not list.
    */
   readonly replicaIdMax: ReplicaId;
   /**
@@ -52,57 +52,56 @@ export interface Configuration {
    * membership changes keep it.
    */
   readonly incarnation: number;
-  /** Where each member lives, by its id. Opaque to the core. */
+  /** The node of each member. Opaque to the core. */
   readonly hosts: ReadonlyMap<ReplicaId, string>;
 }
 
-/** A configuration and the index of the entry that brought it; 0 for the one that the group was founded with. */
+/** A configuration and the index of its entry, which is 0 for the bootstrap configuration. */
 export interface ConfigurationAt {
   readonly index: LogIndex;
   readonly configuration: Configuration;
 }
 
-/** What a leader may be asked to change. Ids are never reused: who returns comes as a newcomer. */
 export type ConfigurationChange =
-  /** A newcomer that lives at `host` receives the log and decides nothing. Its id is the next one. */
+  /** Adds a learner on `host`, with the next unused id. */
   | { readonly type: 'addLearner'; readonly host: string }
   | { readonly type: 'removeLearner'; readonly replicaId: ReplicaId }
   /** Keeps the members, and therefore every quorum. */
   | { readonly type: 'raiseIncarnation'; readonly incarnation: number }
-  /** By joint consensus. Voters that are new must be learners now, caught up and reachable; those left out are removed. */
+  /** Uses joint consensus. New voters must be reachable, caught-up learners. Omitted voters are removed. */
   | { readonly type: 'changeVoters'; readonly voters: readonly ReplicaId[] };
 
 export type ChangeResult =
   | { readonly type: 'appended'; readonly index: LogIndex; readonly term: Term; readonly configuration: Configuration }
   | { readonly type: 'not_leader'; readonly leader: ReplicaId }
-  /** Nothing was appended; `reason` says why, for people. */
+  /** Nothing was appended. `reason` is human-readable. */
   | { readonly type: 'refused'; readonly reason: string };
 
 export type TransferResult =
-  /** Under way: it ends with another leader, or is given up after an election timeout. */
+  /** The transfer ends with a new leader, or is aborted after an election timeout. */
   | { readonly type: 'started' }
-  /** The target leads already. */
+  /** The target is already the leader. */
   | { readonly type: 'done' }
   | { readonly type: 'not_leader'; readonly leader: ReplicaId }
   | { readonly type: 'refused'; readonly reason: string };
 
 interface Envelope {
-  /** The sender; a reply from an id that this group does not know, or no longer knows, is dropped. */
+  /** Responses from a replica outside the current configuration are dropped. */
   readonly from: ReplicaId;
-  /** The addressee; a message meant for an earlier stay of this member is dropped. */
+  /** A message for another id, such as an earlier replica on the same node, is dropped. */
   readonly to: ReplicaId;
   /** The sender's term; for a pre-vote, the term it would campaign in. */
   readonly term: Term;
 }
 
-/** Asks "would you vote for me?" without raising anyone's term (thesis 9.6). Answered from durable and volatile state; changes neither. */
+/** Asks whether the receiver would grant a vote (thesis 9.6). Changes no state on the receiver. */
 export interface PreVoteRequest extends Envelope {
   readonly type: 'PreVoteRequest';
   readonly lastLogIndex: LogIndex;
   readonly lastLogTerm: Term;
 }
 
-/** `term` is the term asked for when granted, the responder's own when refused. */
+/** `term` is the requested term if granted, and the responder's own term otherwise. */
 export interface PreVoteResponse extends Envelope {
   readonly type: 'PreVoteResponse';
   readonly granted: boolean;
@@ -112,7 +111,7 @@ export interface VoteRequest extends Envelope {
   readonly type: 'VoteRequest';
   readonly lastLogIndex: LogIndex;
   readonly lastLogTerm: Term;
-  /** A leadership transfer: the receiver sets leader stickiness aside (thesis 4.2.3). */
+  /** Set in a leadership transfer. The receiver ignores leader stickiness (thesis 4.2.3). */
   readonly transfer: boolean;
 }
 
@@ -128,7 +127,7 @@ export interface AppendEntriesRequest extends Envelope {
   readonly type: 'AppendEntriesRequest';
   readonly prevLogIndex: LogIndex;
   readonly prevLogTerm: Term;
-  /** Consecutive from `prevLogIndex + 1`; empty when only a probe. */
+  /** Consecutive from `prevLogIndex + 1`. A probe may have none. */
   readonly entries: readonly Entry[];
   readonly leaderCommit: LogIndex;
 }
@@ -136,47 +135,50 @@ export interface AppendEntriesRequest extends Envelope {
 export interface AppendEntriesResponse extends Envelope {
   readonly type: 'AppendEntriesResponse';
   readonly success: boolean;
-  /** On success: the last index that the request verified and that is durable here. On refusal: the request's `prevLogIndex`, so that an answer to an older probe is told apart. */
+  /**
+   * On success, the last index that matches and is durable. On rejection, the request's `prevLogIndex`, which lets the
+   * leader recognize a stale response.
+   */
   readonly index: LogIndex;
-  /** On refusal: where the leader may look next (conflict-term fast back-up, paper 5.3): an index not above the responder's log and its term there. 0 and 0 on success. */
+  /** On rejection, the highest index at which the logs may match, and its term (paper 5.3). On success, both are 0. */
   readonly hintIndex: LogIndex;
   readonly hintTerm: Term;
 }
 
-/** Keeps leadership known, moves `leaderCommit` (never above what the receiver is known to match) and carries a read round. */
+/** Asserts leadership, and carries a read round and the commit index, capped at the receiver's `matchIndex`. */
 export interface Heartbeat extends Envelope {
   readonly type: 'Heartbeat';
   readonly leaderCommit: LogIndex;
   /** The leader's newest ReadIndex round; 0 when no read waits. A round is never reused within a term. */
   readonly readRound: number;
-  /** Milliseconds of log time. Opaque to the core, which sends 0; the replica writes it on the way out and reads it on the way in. */
+  /** Log time in ms. Opaque to the core, which sends 0. The sending replica fills it in. */
   readonly logTime: number;
-  /** As opaque, sent as 0: see `cluster/replica/read/freshness.ts`. */
+  /** Opaque to the core, which sends 0: see `cluster/replica/read/freshness.ts`. */
   readonly freshIndex: LogIndex;
   readonly freshTime: number;
-  /** The leader falls silent behind this: a follower that holds nothing above `leaderCommit` stops its election timer. */
+  /** The leader quiesces after this message. A follower with no entries above `leaderCommit` quiesces too. */
   readonly quiesce: boolean;
 }
 
-/** "I still follow you in this very term": `term` equals the responder's currentTerm, or the leader does not count it. */
+/** Confirms that the responder still follows the leader. It counts only if `term` is the leader's current term. */
 export interface HeartbeatResponse extends Envelope {
   readonly type: 'HeartbeatResponse';
-  /** That of the heartbeat; 0, which confirms nothing, when the heartbeat was of an older term. */
+  /** Echoes the heartbeat's round. If the heartbeat was from an older term, it is 0, which confirms nothing. */
   readonly readRound: number;
-  /** The same. */
+  /** Echoed like `readRound`. */
   readonly logTime: number;
-  /** Opaque to the core, which sends 0: `ReplicaOptions.stamps` of the responder's replica, written on the way out. */
+  /** Opaque to the core, which sends 0. The responding replica fills it in from `ReplicaOptions.stamps`. */
   readonly termStamp: number;
 }
 
-/** Leadership transfer (thesis 3.10): the receiver campaigns at once, without pre-vote. Sent once its log is the leader's. */
+/** Leadership transfer (thesis 3.10): tells an up-to-date voter to campaign at once, without a pre-vote. */
 export interface TimeoutNow extends Envelope {
   readonly type: 'TimeoutNow';
 }
 
 /**
- * Tells a replica that a committed configuration has left it out. It stops for good; its data may be destroyed.
- * Never sent on the word of a configuration that could still be rolled back.
+ * Tells a replica that it was removed. It stops permanently, and its data may be destroyed. This is sent only for a
+ * committed configuration, because an uncommitted one could still be truncated.
  */
 export interface ReplicaRemoved extends Envelope {
   readonly type: 'ReplicaRemoved';
@@ -195,8 +197,8 @@ export type Message =
   | ReplicaRemoved;
 
 /**
- * The end of a snapshot transfer (paper, figure 13, InstallSnapshot): the state up to `index` is staged beside the
- * replica and durable. Handed to the core by the shell that received it; never a frame of its own.
+ * Ends a snapshot transfer (paper, figure 13): the state up to `index` is staged durably on the receiving node. That
+ * node passes this to its core. It is never sent over the network.
  */
 export interface InstallSnapshot extends Envelope {
   readonly type: 'InstallSnapshot';
@@ -205,7 +207,7 @@ export interface InstallSnapshot extends Envelope {
   readonly configuration: ConfigurationAt;
 }
 
-/** `not_needed`: the log holds it already, or its sender no longer leads; what was staged is dropped. */
+/** `not_needed`: the log already covers the snapshot, or its sender's term is stale. The staged data is dropped. */
 export type InstallResult = 'installing' | 'not_needed';
 
 /** The last entry that a snapshot covers. */
@@ -214,7 +216,7 @@ export interface SnapshotPoint {
   readonly term: Term;
 }
 
-/** The durable part of the log, read synchronously. What it returns has been verified; corruption throws and stops the node. */
+/** Reads the durable log synchronously and verifies it. Corruption throws, which stops the node. */
 export interface LogReader {
   /** The first index still stored; 1 until logs are compacted. */
   firstIndex(): LogIndex;
@@ -222,11 +224,11 @@ export interface LogReader {
   lastIndex(): LogIndex;
   /** Term at `index`, `firstIndex - 1` included; undefined outside. */
   term(index: LogIndex): Term | undefined;
-  /** Consecutive entries from `from` up to and with `to`, cut once their bodies exceed `bytesMax` (at least one is returned). */
+  /** Entries from `from` to `to`, inclusive, limited to `bytesMax` bytes of bodies. Returns at least one. */
   entries(from: LogIndex, to: LogIndex, bytesMax: number): readonly Entry[];
 }
 
-/** Named bounds of one group. Ticks are the node's `raft.tickMs`. */
+/** The limits of one group. A tick lasts `raft.tickMs`. */
 export interface RaftLimits {
   readonly heartbeatTicks: number;
   /** A follower waits a random number of ticks in [electionTicksMin, electionTicksMax] before it campaigns. */
@@ -234,14 +236,14 @@ export interface RaftLimits {
   readonly electionTicksMax: number;
   /** Body bytes in one AppendEntries (one larger entry may exceed it alone). */
   readonly appendBytesMax: number;
-  /** AppendEntries sent to one follower and not yet answered: how many, and their body bytes. */
+  /** The window of unacknowledged AppendEntries per follower, in messages and in body bytes. */
   readonly inflightMessagesMax: number;
   readonly inflightBytesMax: number;
   /** A learner may become a voter when it lacks no more entries than this. */
   readonly promotionLagMax: number;
-  /** A leader whose disk has completed nothing for so many ticks, while another voter's did, hands over. */
+  /** A leader transfers leadership once its disk has stalled for this many ticks while another voter's is ahead. */
   readonly diskBehindTicksMax: number;
-  /** Ticks without anything to do after which a leader lets its group fall silent; 0 for never. */
+  /** Idle ticks after which a leader quiesces its group. 0 disables quiescence. */
   readonly quiesceTicks: number;
   /** Body bytes proposed and not yet committed; above it a proposal is refused. */
   readonly uncommittedBytesMax: number;
@@ -251,44 +253,43 @@ export interface RaftLimits {
   readonly logCacheBytesMax: number;
 }
 
-/** What must be written, in this order within one atomic batch: truncate, append, hard state. Completions are FIFO. */
+/** One atomic write, in this order: truncate, append, hard state. Writes must complete in FIFO order. */
 export interface Persist {
-  /** Counts this replica's hand-outs: 1, 2, 3, ... */
+  /** Numbers this replica's writes, from 1. */
   readonly sequence: number;
   readonly hardState: HardState | undefined;
-  /** The whole log is replaced by a snapshot that ends here; entries may follow it. Before all else in the batch. */
+  /** Replaces the whole log with a snapshot that ends here, before the other steps. Entries may follow it. */
   readonly install: SnapshotPoint | undefined;
   /** Stored entries from here on are replaced. */
   readonly truncateFrom: LogIndex | undefined;
-  /** Stored entries up to and with this one are forgotten. */
+  /** Stored entries up to and including this one are deleted. */
   readonly compactThrough: LogIndex | undefined;
   readonly entries: readonly Entry[];
-  /** Replies that speak of what is written here. The core hands them back from `persisted`, never before. */
+  /** Messages that depend on this write. Do not send them directly: `persisted` returns those that are still valid. */
   readonly messagesAfterPersist: readonly Message[];
 }
 
-/** A read whose leadership was confirmed: answer it once `index` is applied. */
+/** A read for which a quorum has confirmed the leadership. Serve it once `index` is applied. */
 export interface ReadState {
   readonly context: number;
   readonly index: LogIndex;
 }
 
-/** All that one turn asks of the shell. */
+/** The work that the core hands to its caller. */
 export interface Ready {
   /** May be sent now. */
   readonly messages: readonly Message[];
-  /** Nothing to persist when undefined. */
   readonly persist: Persist | undefined;
-  /** To apply, consecutive, each once. Committed, though perhaps not yet durable here. */
+  /** Consecutive entries to apply, each delivered once. They are committed, but may not be durable locally yet. */
   readonly committed: readonly Entry[];
   readonly reads: readonly ReadState[];
-  /** Reads that can no longer be confirmed (leadership lost): certainly not answered from here. */
+  /** The contexts of reads that will never be confirmed, because this member lost its leadership. */
   readonly readsRefused: readonly number[];
   /** Set when role, term or known leader changed since the last Ready. */
   readonly leadership: Leadership | undefined;
-  /** Followers that need what was compacted away: each is to be sent a snapshot, and reported by `snapshotEnded`. */
+  /** Followers that need compacted entries. Send each a snapshot, then call `snapshotEnded`. */
   readonly snapshotsDue: readonly ReplicaId[];
-  /** Set when the configuration in force changed since the last Ready, forward or back. */
+  /** Set when the configuration in force changed since the last Ready, including by a truncation. */
   readonly configuration: ConfigurationAt | undefined;
 }
 
@@ -304,9 +305,9 @@ export type RoleName = 'follower' | 'preCandidate' | 'candidate' | 'leader';
 export type ProposeResult =
   | { readonly type: 'appended'; readonly index: LogIndex; readonly term: Term }
   | { readonly type: 'not_leader'; readonly leader: ReplicaId }
-  /** `uncommittedBytesMax` reached: nothing was appended, try again later. */
+  /** `uncommittedBytesMax` is reached. Nothing was appended, so the caller can retry later. */
   | { readonly type: 'overloaded' }
-  /** Leadership is being handed over: nothing was appended, the next leader takes it. */
+  /** A leadership transfer is in progress. Nothing was appended, so the caller can retry at the next leader. */
   | { readonly type: 'transferring' };
 
 export interface ProgressStatus {
@@ -314,7 +315,7 @@ export interface ProgressStatus {
   readonly matchIndex: LogIndex;
   readonly nextIndex: LogIndex;
   readonly state: 'probe' | 'replicate' | 'snapshot';
-  /** It answered within the last one or two minimum election timeouts. */
+  /** The follower responded within the last one to two minimum election timeouts. */
   readonly recentlyActive: boolean;
 }
 
@@ -326,11 +327,11 @@ export interface RaftStatus extends Leadership {
   readonly lastIndex: LogIndex;
   readonly firstIndex: LogIndex;
   readonly configuration: Configuration;
-  /** Silent: no ticks, no heartbeats. */
+  /** A quiesced member ignores ticks and sends no heartbeats. */
   readonly quiesced: boolean;
-  /** A committed configuration has left this replica out. */
+  /** A committed configuration has removed this replica. */
   readonly removed: boolean;
-  /** Whom leadership is being handed to; `noReplica` when to nobody. */
+  /** The target of the leadership transfer in progress, or `noReplica`. */
   readonly transferee: ReplicaId;
   /** Only on a leader. */
   readonly progress: readonly ProgressStatus[];
@@ -338,11 +339,11 @@ export interface RaftStatus extends Leadership {
 
 export interface RaftOptions {
   readonly replicaId: ReplicaId;
-  /** The one in force at `appliedIndex`; later ones are read from the log. */
+  /** The configuration in force at `appliedIndex`. Later ones are read from the log. */
   readonly configuration: ConfigurationAt;
   readonly hardState: HardState;
   readonly log: LogReader;
-  /** What the state machine already holds; nothing at or below it is handed out again. */
+  /** The state machine's last applied index. Entries up to it are not delivered again. */
   readonly appliedIndex: LogIndex;
   readonly limits: RaftLimits;
   /** Uniform in [0, 1): the only source of randomness. */
@@ -350,8 +351,8 @@ export interface RaftOptions {
 }
 
 /**
- * One member of one group as a deterministic state machine. The shell calls `step`, `tick`, `propose`, `readIndex`,
- * then takes a `ready()`, and reports back with `persisted` and `applied`.
+ * One group member as a deterministic state machine. The caller provides input with `step`, `tick`, `propose` and
+ * `readIndex`, carries out the work from `ready`, and reports back with `persisted` and `applied`.
  */
 export interface RaftCore {
   step(message: Message): void;
@@ -359,61 +360,61 @@ export interface RaftCore {
   /** Starts a (pre-)election at once instead of waiting for the timeout. Does nothing on a leader. */
   campaign(): void;
   propose(kind: EntryKind, body: Uint8Array): ProposeResult;
-  /** False when this is no leader (then nothing is remembered). `context` grows with each call. */
+  /** Requests a read index. Returns false and does nothing on a non-leader. `context` must increase with each call. */
   readIndex(context: number): boolean;
   /**
-   * On a leader: where a read may begin that only `replica` still has to confirm, by saying that it is in this term now. Undefined where that is not enough.
+   * On a leader, the index for a read that only `replica` has to confirm, by showing that it is still in this term.
+   * Undefined if the two are not a quorum, or if the term's no-op is not committed yet.
    */
   readIndexWith(replica: ReplicaId): LogIndex | undefined;
-  /** Who was asked to confirm reads may not have heard of it: asks all. False when none waits. */
+  /** Asks all voters to confirm the pending reads, in case a request was lost. Returns false if there are none. */
   repeatReads(): boolean;
-  /** On a leader: all that anybody has committed so far lies at or below it, if a quorum confirms later that it still led now. */
+  /** On a leader, an upper bound on every index committed so far. Valid once a quorum confirms the leadership. */
   committedBound(): LogIndex | undefined;
   hasReady(): boolean;
   ready(): Ready;
   /**
-   * While `isHeld`, no Ready has anything to apply: what is committed waits in the log, and those entries need not be in memory. But a leader goes on once it has applied its term's
-   * no-op: what comes after that it has proposed itself, and somebody waits for each answer.
+   * Pauses applying while `isHeld`: committed entries stay in the log, and need not stay in memory. A leader that has
+   * applied its no-op is exempt, because it proposed all later entries itself and clients are waiting for them.
    */
   holdCommitted(isHeld: boolean): void;
-  /** What `persist` names is durable. Returns the replies that may go now: none when a later term or truncation has overtaken it. */
+  /** Reports a write as durable. Returns the messages to send now: none after a term change or a truncation. */
   persisted(persist: Persist): readonly Message[];
-  /** The member behind `replica` was started anew: a leader no longer relies on what the earlier start had acknowledged. */
+  /** Reports that the process of `replica` restarted. A leader discards that replica's earlier acknowledgements. */
   peerRestarted(replica: ReplicaId): void;
   /** Everything up to `index` is in the state machine. */
   applied(index: LogIndex): void;
-  /** Hands leadership to another voter (thesis 3.10). */
+  /** Transfers leadership to another voter (thesis 3.10). */
   transferLeadership(to: ReplicaId): TransferResult;
   /**
-   * Whether this leader has told `replica`, in its term, to take over. If not, and no transfer to it is under way, certainly
-   * nothing comes of one that was; if so, it may yet win an election for it.
+   * Whether this leader has sent TimeoutNow to `replica` in this term. If so, that replica may still win an election.
+   * If not, an aborted transfer to it can have no effect.
    */
   toldToTakeOver(replica: ReplicaId): boolean;
   /** Changes the members. One change at a time, and only on a leader that has committed an entry of its term. */
   changeConfiguration(change: ConfigurationChange): ChangeResult;
   /**
-   * The process of `leader` is known to be gone: it no longer counts as having been heard from. Only ever a hint. Returns
-   * whether this member followed it, and so may campaign before its election timeout.
+   * Hints that the process of `leader` is dead, which ends leader stickiness. Returns whether this member is a voter
+   * that followed it, and so may campaign before its election timeout.
    */
   leaderGone(leader: ReplicaId): boolean;
   /**
-   * Without a leader: asks one for its pre-vote whom no configuration here names, and who is said to be a member. If this member was left out,
-   * and all whom it knows since as well, nobody else tells it.
+   * If there is no leader, requests a pre-vote from a reported member that the local configuration does not list. This
+   * is how a replica learns of its removal when all the peers that it knows have been removed too.
    */
   askStranger(replica: ReplicaId): void;
-  /** `leaderGone` was said of the leader that this member follows, and nothing was heard of it since. */
+  /** `leaderGone` was reported for this member's leader, which has sent nothing since. */
   readonly leaderIsGone: boolean;
-  /** The newest that this member has entered. */
   readonly term: Term;
-  /** This node stood still for so long that its leadership can't be relied on any more: steps down. */
+  /** Reports that the node stalled for too long to rely on its leadership. A leader steps down. */
   stalled(): void;
-  /** The node is about to stop: from now on this member campaigns only when nobody else has won for a long time. */
+  /** Reports that the node is shutting down. This member then campaigns only after a long time without a leader. */
   standBack(): void;
-  /** Ends the silence of a quiesced group: contact to a member was lost or made. */
+  /** Wakes a quiesced group, because a connection to a member was lost or established. */
   wake(): void;
-  /** Forgets the log up to and with `through`, which is applied, and whose state is durable. */
+  /** Discards the log up to and including `through`, which must be applied, with its state durable. */
   compact(through: LogIndex): void;
-  /** The transfer of a snapshot to `replica` has ended, well or not: what it still needs is found out by asking it. */
+  /** Reports that a snapshot transfer to `replica` succeeded or failed. The leader probes for its position. */
   snapshotEnded(replica: ReplicaId): void;
   installSnapshot(request: InstallSnapshot): InstallResult;
   status(): RaftStatus;

@@ -1,4 +1,4 @@
-/** A configuration as bytes: final, for they lie in every log. */
+/** The encoding of configurations, which is frozen because every log contains it. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import {
@@ -30,7 +30,7 @@ const joint: Configuration = {
   ]),
 };
 
-test('the bytes are these, for ever', () => {
+test('golden bytes', () => {
   expect(hexOf(encodeConfiguration(joint))).toBe(
     hexOf(
       bytesFrom(
@@ -46,7 +46,7 @@ test('the bytes are these, for ever', () => {
   expect(hexOf(encodeConfiguration(emptyConfiguration))).toBe('01000000000000');
 });
 
-test('a group that was begun anew says so, in bytes that an older program refuses by their version', () => {
+test('a later generation uses a version that older builds reject', () => {
   const alone: Configuration = {
     ...emptyConfiguration,
     voters: [replica(8)],
@@ -61,12 +61,12 @@ test('a group that was begun anew says so, in bytes that an older program refuse
   );
 });
 
-test('what is read is what was written', () => {
+test('a configuration round-trips', () => {
   expect(decodeConfiguration(encodeConfiguration(joint))).toEqual(joint);
   expect(decodeConfiguration(encodeConfiguration(emptyConfiguration))).toEqual(emptyConfiguration);
 });
 
-test('any configuration comes back whole, by ascending ids', () => {
+test('any configuration round-trips, sorted by id', () => {
   const member = fc.record({
     id: fc.integer({ min: 1, max: 0xffff_ffff }),
     roles: fc.constantFrom(1, 2, 3, 4),
@@ -101,14 +101,14 @@ test('any configuration comes back whole, by ascending ids', () => {
   );
 });
 
-test('bytes within a larger buffer are read in their place', () => {
+test('decodes a view into a larger buffer', () => {
   const bytes = encodeConfiguration(joint);
   const frame = Buffer.concat([Buffer.from('before'), bytes, Buffer.from('after')]);
   expect(decodeConfiguration(frame.subarray(6, 6 + bytes.length))).toEqual(joint);
 });
 
-describe('refused are', () => {
-  test('all beginnings of a configuration', () => {
+describe('the decoder rejects', () => {
+  test('every truncation of a configuration', () => {
     const bytes = encodeConfiguration(joint);
     for (let length = 0; length < bytes.length; length++) {
       expect(() => decodeConfiguration(bytes.subarray(0, length))).toThrow(
@@ -146,13 +146,13 @@ describe('refused are', () => {
   });
 });
 
-test('a host that does not fit is a mistake of who names it', () => {
+test('a host that cannot be encoded fails an assertion', () => {
   const named = (host: string) => configurationOf([1], { hosts: new Map([[replica(1), host]]) });
   expect(() => encodeConfiguration(named('x'.repeat(256)))).toThrow('a host has at most 255 characters');
   expect(() => encodeConfiguration(named('ž'))).toThrow('a host is latin1');
 });
 
-test('members are named once each, whatever their roles', () => {
+test('each member is listed once, whatever its roles', () => {
   expect(membersOf(joint)).toEqual([1, 2, 3, 4, 7]);
   expect(membersOf(emptyConfiguration)).toEqual([]);
 });

@@ -1,10 +1,10 @@
-/** The newest hand-out is kept apart from those before it: a truncation has to reach them all. */
+/** The newest pending write is stored separately from the others, and a truncation must affect them all. */
 import { expect, test } from 'vitest';
 import { Durability } from '../../../src/core/raft/durability.ts';
 import type { Message } from '../../../src/core/raft/types.ts';
 import { at, command, inTerm, replica } from './member.ts';
 
-test('hand-outs that a truncation overtook count up to it and release nothing; the one behind it does', () => {
+test('writes pending at a truncation count only up to it and release no messages, but the next write does', () => {
   const hardState = { currentTerm: inTerm(2), votedFor: replica(1) };
   const durability = new Durability({ lastIndex: at(0), hardState });
   const handOut = (index: number, term: number) => {

@@ -1,4 +1,4 @@
-/** One random history of a group, made by a seed: everything that can go wrong with it, and what must hold all the same. */
+/** One seeded random history of a group, with all kinds of faults and the invariants that must survive them. */
 import { membersOf } from '../../../src/core/raft/configuration.ts';
 import { leavesOut } from '../../../src/core/raft/membership.ts';
 import type { Configuration, ConfigurationChange, Message, RaftLimits } from '../../../src/core/raft/types.ts';

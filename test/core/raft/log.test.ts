@@ -1,4 +1,4 @@
-/** The log: newest entries in memory, older ones from the disk, and no way to tell from outside. */
+/** The log behaves the same whether its entries are cached or on disk. */
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { RaftLog } from '../../../src/core/raft/log.ts';
@@ -22,7 +22,7 @@ describe.each([0, 3, 6])('with %i of six entries on disk', (stored) => {
     expect([0, 1, 2, 3, 4, 5, 6, 7].map((index) => log.term(at(index)))).toEqual([0, ...terms, undefined]);
   });
 
-  test('it reads any range, in as many pieces as it takes', () => {
+  test('it reads any range, in as many chunks as needed', () => {
     const { log } = logOf(stored);
     for (let from = 1; from <= 6; from++) {
       const read = [];
@@ -33,14 +33,14 @@ describe.each([0, 3, 6])('with %i of six entries on disk', (stored) => {
     }
   });
 
-  test('a bound on bytes is kept, but one entry always comes', () => {
+  test('it respects the byte limit, but always returns one entry', () => {
     const { log } = logOf(stored);
     expect(log.entries(at(4), at(6), 8)).toEqual(entriesOfTerms(terms).slice(3, 5));
     expect(log.entries(at(4), at(6), 7)).toEqual(entriesOfTerms(terms).slice(3, 4));
     expect(log.entries(at(4), at(6), 0)).toEqual(entriesOfTerms(terms).slice(3, 4));
   });
 
-  test('truncated and appended to, it shows the new entries and not what the disk still has', () => {
+  test('after a truncation and an append, it returns the new entries and not those on disk', () => {
     const { log } = logOf(stored);
     log.truncateFrom(at(3));
     expect([log.lastIndex, log.lastTerm, log.term(at(3))]).toEqual([2, 1, undefined]);
@@ -57,7 +57,7 @@ describe.each([0, 3, 6])('with %i of six entries on disk', (stored) => {
   });
 });
 
-test('a snapshot that ends below where the last term began, or a cut there, leaves nothing of that term', () => {
+test('a snapshot or truncation before the start of the last term leaves no trace of that term', () => {
   const { log } = logOf(0);
   log.truncateFrom(at(3));
   for (let index = 3; index <= 7; index += 1) log.append(command({ index, term: index < 7 ? 1 : 6 }));
@@ -66,7 +66,7 @@ test('a snapshot that ends below where the last term began, or a cut there, leav
   expect([3, 4, 5].map((index) => log.term(at(index)))).toEqual([undefined, 7, undefined]);
 });
 
-test('gaps and falling terms are bugs', () => {
+test('gaps and decreasing terms fail an assertion', () => {
   const { log } = logOf(3);
   expect(() => log.append(command({ index: 8, term: 9 }))).toThrow('without a gap');
   expect(() => log.append(command({ index: 7, term: 4 }))).toThrow('terms never fall');
@@ -74,7 +74,7 @@ test('gaps and falling terms are bugs', () => {
 });
 
 describe('eviction', () => {
-  test('lets go of the oldest named entries only above the bound, and reads them from disk afterwards', () => {
+  test('drops the oldest entries only above the limit, and then reads them from disk', () => {
     const entries = entriesOfTerms(terms);
     const disk = new MemoryDisk();
     const log = new RaftLog(disk, 400);
@@ -95,7 +95,7 @@ describe('eviction', () => {
     expect(log.term(at(2))).toBe(1);
   });
 
-  test('lets go of the whole log where all of it is named, and goes on behind it', () => {
+  test('can empty the cache, after which appends continue', () => {
     const log = new RaftLog(new MemoryDisk(), 700);
     for (const entry of entriesOfTerms(terms)) log.append(entry);
     log.evict(at(6));
@@ -106,7 +106,7 @@ describe('eviction', () => {
     expect(log.entries(at(7), at(7), Infinity)).toEqual([next]);
   });
 
-  test('counts what is left, whether much or little of it went', () => {
+  test('tracks the remaining size after large and small evictions', () => {
     // Each takes 4 bytes and 128 besides.
     const log = new RaftLog(new MemoryDisk(), 400);
     const append = (from: number, to: number): void => {
@@ -136,7 +136,7 @@ describe('eviction', () => {
     expect([isLeft(8), isLeft(9)]).toEqual([false, true]);
   });
 
-  test('does nothing within the bound, nor to what it may not touch', () => {
+  test('does nothing within the limit, and keeps entries that are not evictable', () => {
     const roomy = new RaftLog(new MemoryDisk(), 1 << 20);
     const tight = new RaftLog(new MemoryDisk(), 0);
     for (const entry of entriesOfTerms(terms)) {
@@ -148,7 +148,7 @@ describe('eviction', () => {
     expect([roomy.bodyBytes(at(1), at(6)), tight.bodyBytes(at(1), at(6))]).toEqual([24, 24]);
   });
 
-  test('the term before what is left needs no disk, also once that is truncated, compacted or replaced', () => {
+  test('keeps the term before the cache in memory, also after a truncation, compaction or reset', () => {
     // Nothing is ever written there: whoever reads it fails.
     const log = new RaftLog(new MemoryDisk(), 0);
     for (const entry of entriesOfTerms(terms)) log.append(entry);
@@ -174,7 +174,7 @@ test('a compacted log still knows the term before its first entry, and nothing b
   expect([log.firstIndex, log.term(at(3)), log.term(at(4)), log.term(at(5))]).toEqual([5, undefined, 2, 2]);
 });
 
-test('a log compacted to its very end goes on from there', () => {
+test('a fully compacted log continues from its end', () => {
   const disk = new MemoryDisk({ entries: entriesOfTerms(terms) });
   disk.compactTo(6);
   const log = new RaftLog(disk, 0);
@@ -183,7 +183,7 @@ test('a log compacted to its very end goes on from there', () => {
   expect(log.lastIndex).toBe(7);
 });
 
-test('fast back-up finds the last place within bounds whose term is not above the one asked for', () => {
+test('backtracking finds the last index in range whose term is at most the given one', () => {
   const ascending = fc.array(fc.nat(3), { minLength: 1, maxLength: 20 }).map((steps) => {
     let term = 1;
     return steps.map((step) => (term += step));

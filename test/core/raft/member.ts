@@ -1,4 +1,4 @@
-/** One Raft member beside a disk in memory whose completions the test decides, and builders for what it is told. */
+/** One Raft member with an in-memory disk whose completions the test controls, and builders for its messages. */
 import { decodeConfiguration } from '../../../src/core/raft/configuration.ts';
 import { Raft } from '../../../src/core/raft/raft.ts';
 import {

@@ -1,7 +1,6 @@
 /**
- * A deterministic network of Raft members. Mail is delivered when the test says so, in the order sent unless it
- * reorders; links are cut, disks held, members crashed and restarted with what their disk had. Every applied entry and
- * every leader passes the safety judge.
+ * A deterministic network of Raft members. The test controls delivery and its order, cuts links, stalls disks, and
+ * crashes and restarts members. The safety checker sees every applied entry and every leader.
  */
 import { emptyConfiguration } from '../../../src/core/raft/configuration.ts';
 import type {

@@ -1,4 +1,4 @@
-/** How a leader follows one follower: probing, replicating within a window, and waiting for a snapshot. */
+/** A leader's view of one follower: probing, replicating within a window, and waiting for a snapshot. */
 import { describe, expect, test } from 'vitest';
 import { Progress } from '../../../src/core/raft/progress.ts';
 import { Random } from '../../../src/testing/sim/random.ts';
@@ -28,7 +28,7 @@ describe('probing', () => {
     expect(progress.canSend()).toBe(true);
   });
 
-  test('goes back to the hint on a refusal, but never up', () => {
+  test('moves back to the hint on a rejection, but never forward', () => {
     const progress = new Progress(replica(2), at(10), window);
     expect(progress.refused(at(9), at(4))).toBe(true);
     expect(shape(progress)).toEqual(['probe', 0, 5]);
@@ -36,7 +36,7 @@ describe('probing', () => {
     expect(shape(progress)).toEqual(['probe', 0, 4]);
   });
 
-  test('ignores a refusal of another probe than the one under way', () => {
+  test('ignores the rejection of a probe other than the one in flight', () => {
     const progress = new Progress(replica(2), at(10), window);
     progress.sent(at(9), 0);
     expect(progress.refused(at(7), at(2))).toBe(false);
@@ -44,7 +44,7 @@ describe('probing', () => {
     expect(progress.canSend()).toBe(false);
   });
 
-  test('never goes back to what is known to match', () => {
+  test('never moves back to matchIndex', () => {
     const progress = replicating(4);
     progress.sent(at(8), 1);
     expect(progress.refused(at(8), at(0))).toBe(true);
@@ -59,7 +59,7 @@ describe('probing', () => {
     expect(shape(progress)).toEqual(['replicate', 12, 13]);
   });
 
-  test('goes on after a success that says less than is known', () => {
+  test('continues after a success below matchIndex', () => {
     const progress = replicating(4);
     progress.refused(at(8), at(0));
     expect(progress.succeeded(at(3))).toBe(false);
@@ -68,7 +68,7 @@ describe('probing', () => {
 });
 
 describe('replicating', () => {
-  test('runs ahead of the answers until the window is full of messages', () => {
+  test("pipelines until the window's message limit", () => {
     const progress = replicating(0);
     for (const last of [1, 2, 3]) progress.sent(at(last), 1);
     expect(shape(progress)).toEqual(['replicate', 0, 4]);
@@ -81,7 +81,7 @@ describe('replicating', () => {
     expect(progress.canSend()).toBe(false);
   });
 
-  test('runs ahead of the answers until the window is full of bytes', () => {
+  test("pipelines until the window's byte limit", () => {
     const progress = replicating(0);
     progress.sent(at(1), 99);
     expect(progress.canSend()).toBe(true);
@@ -93,7 +93,7 @@ describe('replicating', () => {
     expect(progress.canSend()).toBe(true);
   });
 
-  test('the window counts exactly what is not answered, in whatever order it is sent and answered', () => {
+  test('the window counts exactly the unacknowledged messages, in any order of sends and responses', () => {
     const random = new Random(5);
     const draw = (below: number): number => random.whole(0, below - 1);
     const progress = replicating(0);
@@ -118,7 +118,7 @@ describe('replicating', () => {
     expect(fullest).toBeGreaterThan(100);
   });
 
-  test('matchIndex never goes back', () => {
+  test('matchIndex never decreases', () => {
     const progress = replicating(0);
     progress.sent(at(5), 1);
     expect(progress.succeeded(at(5))).toBe(true);
@@ -126,7 +126,7 @@ describe('replicating', () => {
     expect(shape(progress)).toEqual(['replicate', 5, 6]);
   });
 
-  test('a refusal leads back to probing from what matches; one of long ago does not', () => {
+  test('a rejection restarts probing from matchIndex, unless it is stale', () => {
     const progress = replicating(3);
     for (const last of [4, 5, 6]) progress.sent(at(last), 1);
     expect(progress.refused(at(3), at(1))).toBe(false);
@@ -163,7 +163,7 @@ test('while it needs a snapshot nothing is sent, and refusals change nothing', (
 });
 
 describe('a restart of the follower', () => {
-  test('makes what it had acknowledged unknown, and looks for it from the end of the log', () => {
+  test('discards its acknowledgements, and probes from the end of the log', () => {
     const progress = replicating(4);
     progress.sent(at(6), 1);
     progress.acknowledgedRound = 7;

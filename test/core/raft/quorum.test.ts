@@ -1,4 +1,4 @@
-/** What a configuration decides, against the definition spelled out the slow way. */
+/** Quorum calculations, compared with a naive implementation of the definition. */
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { isQuorum, quorumValue, voteResult } from '../../../src/core/raft/quorum.ts';
@@ -34,7 +34,7 @@ describe('quorumValue', () => {
     expect(quorumValue(configurationOf(voters), reached(values))).toBe(expected);
   });
 
-  test('within a change both majorities must have reached it', () => {
+  test('needs both majorities in a joint configuration', () => {
     const joint = { ...three, votersOutgoing: [3, 4, 5].map(replica) };
     expect(quorumValue(joint, reached([9, 9, 1, 7, 8]))).toBe(7);
     expect(quorumValue(joint, reached([9, 9, 1, 7, 0]))).toBe(1);
@@ -55,7 +55,7 @@ describe('quorumValue', () => {
 describe('votes', () => {
   const answers = fc.array(fc.constantFrom(true, false, undefined), { minLength: 7, maxLength: 7 });
 
-  test('are won or lost as soon as the missing ones can no longer turn it, for any configuration', () => {
+  test('are won or lost as soon as the missing ones cannot change the result, for any configuration', () => {
     fc.assert(
       fc.property(configurations, answers, (configuration, given) => {
         const votes = new Map<ReplicaId, boolean>();

@@ -1,9 +1,9 @@
 /**
- * Thousands of short random histories: messages lost, repeated and reordered, disks slow, members cut off and crashed, logs
- * compacted and snapshots sent instead, leadership handed over, members added, replaced and removed, silence and wrong news
- * of death. In each the safety properties hold at every step, no confirmed read is older than what was committed when it was
- * asked for, and once the faults end the group elects a leader, everyone applies the same, and whoever was removed knows it.
- * One seed makes one history; a failure names it, and `FLOTILLA_SEED=<seed>` runs it alone.
+ * Thousands of short random histories with lost, duplicated and reordered messages, slow disks, partitions, crashes,
+ * compaction, snapshots, leadership transfers, membership changes, quiescence and false death hints. The safety
+ * properties must hold at every step, and a confirmed read must include every entry committed before it began. Once the
+ * faults end, the group must elect a leader, all members must apply the same entries, and removed replicas must know of
+ * their removal. A failure prints its seed, and `FLOTILLA_SEED=<seed>` runs that history alone.
  */
 import { expect, test } from 'vitest';
 import type { Configuration } from '../../../src/core/raft/types.ts';
@@ -25,7 +25,7 @@ const only = process.env['FLOTILLA_SEED'];
 
 const totals = { ...noCounts, leaders: 0, applied: 0 };
 
-test.each(configurations)('$name: every promise is kept', ({ seeds: seedCount, configuration }) => {
+test.each(configurations)('$name: all invariants hold', ({ seeds: seedCount, configuration }) => {
   const seeds = only === undefined ? Array.from({ length: seedCount }, (_, seed) => seed) : [Number(only)];
   for (const seed of seeds) {
     const history = new History(seed, configuration);
@@ -41,7 +41,7 @@ test.each(configurations)('$name: every promise is kept', ({ seeds: seedCount, c
   }
 });
 
-test.skipIf(only !== undefined)('the histories were eventful, and so worth something', () => {
+test.skipIf(only !== undefined)('the histories cover enough events to be meaningful', () => {
   const count = configurations.reduce((sum, { seeds }) => sum + seeds, 0);
   const least = { leaders: 1.5, applied: 10, crashes: 2, reads: 0.5, changes: 0.5, transfers: 0.5, silences: 0.1 };
   const rare = { truncations: 0.05, installs: 0.03, removals: 0.05 };

@@ -1,4 +1,4 @@
-/** The paper's safety properties (figure 3), judged over all members while a test runs. */
+/** Checks the paper's safety properties (figure 3) across all members while a test runs. */
 import type { Entry } from '../../../src/core/raft/types.ts';
 import type { TestMember } from './member.ts';
 

@@ -1,4 +1,4 @@
-/** Sections 5.4.2 and 8: what a leader may call committed, and when it may answer reads. */
+/** Sections 5.4.2 and 8: when a leader may commit entries and serve reads. */
 import { expect, test } from 'vitest';
 import { appended, entriesOfTerms, noop, TestMember } from '../member.ts';
 
@@ -20,14 +20,14 @@ test('the no-op of the current term commits everything before it', () => {
   ]);
 });
 
-test('what was applied before a restart is not handed out again', () => {
+test('entries applied before a restart are not delivered again', () => {
   const leader = new TestMember({ entries: entriesOfTerms([1, 2]), appliedIndex: 1 });
   leader.becomeLeader();
   const { committed } = leader.receive(appended({ term: 3, index: 3 }));
   expect(committed.map((entry) => entry.index)).toEqual([2, 3]);
 });
 
-test('applied reports go forward and never beyond what was handed out', () => {
+test('the applied index only advances, and never passes the delivered entries', () => {
   const leader = new TestMember({ entries: entriesOfTerms([1, 2]) });
   leader.becomeLeader();
   leader.raft.step(appended({ term: 3, index: 3 }));

@@ -16,7 +16,7 @@ import {
 } from '../member.ts';
 import { Network } from '../network.ts';
 
-test('a member starts as follower, knows no leader and says nothing', () => {
+test('a member starts as a follower, knows no leader and sends nothing', () => {
   const member = new TestMember();
   expect(member.raft.hasReady()).toBe(false);
   expect(member.raft.status()).toEqual({
@@ -77,20 +77,20 @@ describe('heartbeats', () => {
   const [always, never] = [() => true, () => false];
   const all = [2, 4, 6, 8, 10, 12, 14, 16];
 
-  test('are left out while all followers take entries, once each has answered one', () => {
+  test('are suppressed while all followers accept entries, once each has acknowledged a heartbeat', () => {
     expect(beatsWith({ takes: always, answers: always })).toEqual([2, 4]);
     expect(beatsWith({ takes: always, answers: (from, tick) => from === 2 || tick >= 8 })).toEqual([2, 4, 6, 8, 10]);
     expect(beatsWith({ takes: always, answers: never })).toEqual(all);
   });
 
-  test('go on while any follower takes none, and come back after two intervals without entries', () => {
+  test('continue while any follower accepts no entries, and resume after two intervals without entries', () => {
     expect(beatsWith({ takes: (from) => from === 2, answers: always })).toEqual(all);
     expect(beatsWith({ takes: never, answers: always })).toEqual(all);
     expect(beatsWith({ takes: (_from, tick) => tick <= 9, answers: always })).toEqual([2, 4, 14, 16]);
   });
 });
 
-test('a follower whose timeout passes asks whether it would win, and changes neither term nor vote', () => {
+test('a follower that times out starts a pre-vote, and changes neither term nor vote', () => {
   const member = new TestMember({ entries: entriesOfTerms([1, 2]), votedFor: 3 });
   member.tick(limits.electionTicksMin - 1);
   expect(member.raft.hasReady()).toBe(false);
@@ -106,7 +106,7 @@ test('a follower whose timeout passes asks whether it would win, and changes nei
   expect(member.disk.hardState).toEqual({ currentTerm: 2, votedFor: 3 });
 });
 
-test('with enough yeses it raises its term, votes for itself, makes both durable, and only then asks for votes', () => {
+test('after winning the pre-vote it persists a new term and its own vote, and only then requests votes', () => {
   const member = new TestMember({ entries: entriesOfTerms([1, 2]) });
   member.raft.campaign();
   member.settle();
@@ -120,7 +120,7 @@ test('with enough yeses it raises its term, votes for itself, makes both durable
   ]);
 });
 
-test('a candidate without a majority asks around again in its term, and goes on to the next', () => {
+test('a candidate without a majority starts another pre-vote, and then moves to the next term', () => {
   const member = new TestMember();
   member.raft.campaign();
   member.receive(voted({ pre: true, term: 1, granted: true }));
@@ -134,7 +134,7 @@ test('a candidate without a majority asks around again in its term, and goes on 
   expect(member.raft.status()).toMatchObject({ role: 'candidate', term: 2, votedFor: 1 });
 });
 
-test('a yes that was given to an earlier question does not count', () => {
+test('a grant from an earlier pre-vote does not count', () => {
   const member = new TestMember({ term: 5 });
   member.raft.campaign();
   member.receive(voted({ pre: true, term: 7, granted: true }));
@@ -165,7 +165,7 @@ describe.each([
   });
 });
 
-test('a voter counts once, by its first answer, however often it is heard', () => {
+test("only a voter's first response counts", () => {
   const member = new TestMember({ configuration: configurationOf([1, 2, 3, 4, 5]) });
   member.raft.campaign();
   for (let count = 0; count < 3; count++) member.receive(voted({ pre: true, from: 2, term: 1, granted: true }));
@@ -178,7 +178,7 @@ test('a voter counts once, by its first answer, however often it is heard', () =
   expect(member.raft.status().role).toBe('candidate');
 });
 
-test('a vote of a learner elects nobody', () => {
+test("a learner's vote does not count", () => {
   const member = new TestMember({ configuration: configurationOf([1, 2, 3], { learners: [replica(4)] }) });
   member.raft.campaign();
   member.receive(voted({ pre: true, from: 4, term: 1, granted: true }));
@@ -206,7 +206,7 @@ describe('a vote', () => {
     { votedFor: 2, from: 2, granted: true },
     { votedFor: 3, from: 2, granted: false },
     { votedFor: 1, from: 2, granted: false },
-  ])('of one who voted for $votedFor in this term is given to 2: $granted', ({ votedFor, from, granted }) => {
+  ])('from a member that voted for $votedFor in this term is granted to 2: $granted', ({ votedFor, from, granted }) => {
     const member = new TestMember({ term: 1, votedFor });
     const { messages } = member.receive(voteRequest({ from, term: 1, last: [0, 0] }));
     expect(messages).toEqual([voted({ from: 1, to: from, term: 1, granted })]);
@@ -222,7 +222,7 @@ describe('a vote', () => {
     { own: [2], last: [9, 1], granted: false },
     { own: [], last: [0, 0], granted: true },
   ] as const)(
-    'for a log that ends with $last by one with the terms $own: $granted (5.4.1)',
+    'for a log that ends with $last, from a member with the terms $own: $granted (5.4.1)',
     ({ own, last, granted }) => {
       const member = new TestMember({ entries: entriesOfTerms(own) });
       expect(member.receive(preVoteRequest({ term: 3, last })).messages).toEqual([
@@ -235,7 +235,7 @@ describe('a vote', () => {
     },
   );
 
-  test('given restarts the timeout; a vote refused or a pre-vote does not', () => {
+  test('restarts the timeout if granted, unlike a rejection or a pre-vote', () => {
     const member = new TestMember({ entries: entriesOfTerms([1]) });
     member.tick(limits.electionTicksMin - 1);
     member.receive(preVoteRequest({ term: 2, last: [1, 1] }));
@@ -250,7 +250,7 @@ describe('a vote', () => {
     expect(generous.raft.status().role).toBe('follower');
   });
 
-  test('is not given by whoever follows a leader in this term', () => {
+  test('is not granted by a member that follows a leader in this term', () => {
     const member = new TestMember();
     member.receive(heartbeat({ from: 3, term: 1 }));
     member.tick(limits.electionTicksMin);
@@ -264,7 +264,7 @@ describe('a vote', () => {
   });
 });
 
-test('a new leader knows no match, probes from its end, and begins its term with a no-op', () => {
+test('a new leader resets matchIndex, probes from the end of its log, and appends a no-op', () => {
   const member = new TestMember({ entries: entriesOfTerms([1, 1]) });
   const { messages, leadership } = member.becomeLeader();
   expect(leadership.at(-1)).toEqual({ role: 'leader', term: 2, leader: 1 });
@@ -304,13 +304,13 @@ describe('timeouts', () => {
     expect([...seen].sort((a, b) => a - b)).toEqual(whole);
   });
 
-  test('are drawn anew for each campaign', () => {
+  test('are randomized for each campaign', () => {
     const draws = [0, 0.5, 0.99];
     const member = new TestMember({ random: () => draws.shift() ?? 0 });
     expect([ticksToCampaign(member), ticksToCampaign(member), ticksToCampaign(member)]).toEqual([10, 15, 19]);
   });
 
-  test('that are the same for two end in a split vote once, and not for ever', () => {
+  test('that coincide cause one split vote, not repeated ones', () => {
     // Three draws each: at the start, before the pre-vote, before the vote.
     const draws: Record<number, number[]> = { 1: [0, 0, 0.2], 2: [0, 0, 0.5], 3: [0.99] };
     const network = new Network({ random: (id) => draws[id]?.shift() ?? 0.99 });

@@ -1,4 +1,4 @@
-/** Section 5.3 and figure 2: how entries travel, and what a follower does with them. */
+/** Section 5.3 and figure 2: log replication on leaders and followers. */
 import { describe, expect, test } from 'vitest';
 import { EntryKind } from '../../../../src/core/raft/types.ts';
 import {
@@ -30,7 +30,7 @@ function settledLeader(options: ConstructorParameters<typeof TestMember>[0] = {}
 const propose = (leader: TestMember, body: string) => leader.raft.propose(EntryKind.command, bytesOf(body));
 
 describe('a leader', () => {
-  test('appends what is proposed and sends all of one turn to each follower in one AppendEntries, before its own disk is done', () => {
+  test("sends one turn's proposals to each follower in one AppendEntries, before its own write completes", () => {
     const leader = settledLeader();
     expect(propose(leader, 'a')).toEqual({ type: 'appended', index: 2, term: 1 });
     expect(propose(leader, 'b')).toEqual({ type: 'appended', index: 3, term: 1 });
@@ -56,7 +56,7 @@ describe('a leader', () => {
     expect(leader.raft.hasReady()).toBe(false);
   });
 
-  test('does not wait for answers while the window has room', () => {
+  test('pipelines messages while the window has space', () => {
     const leader = settledLeader();
     for (const [index, body] of [
       [2, 'a'],
@@ -79,7 +79,7 @@ describe('a leader', () => {
     }
   });
 
-  test('cuts what it sends into messages of bounded size', () => {
+  test('splits entries into messages of bounded size', () => {
     const leader = settledLeader({ limits: { appendBytesMax: 4 } });
     for (const body of ['aa', 'bb', 'c', 'too large', 'd']) propose(leader, body);
     const sent = leader.settle().messages.filter((message) => message.to === 2);
@@ -88,7 +88,7 @@ describe('a leader', () => {
     ]);
   });
 
-  test('commits what a majority holds durably, in order, and passes it on to apply (5.3)', () => {
+  test('commits entries that are durable on a majority, and delivers them in order (5.3)', () => {
     const leader = settledLeader();
     propose(leader, 'a');
     propose(leader, 'b');
@@ -106,14 +106,14 @@ describe('a leader', () => {
     { voters: 3, answers: [2], commits: true },
     { voters: 5, answers: [2], commits: false },
     { voters: 5, answers: [2, 5], commits: true },
-  ])('of $voters with answers from $answers commits: $commits', ({ voters, answers, commits }) => {
+  ])('of $voters with acknowledgements from $answers commits: $commits', ({ voters, answers, commits }) => {
     const leader = new TestMember({ configuration: configurationOf([1, 2, 3, 4, 5].slice(0, voters)) });
     leader.becomeLeader();
     for (const from of answers) leader.receive(appended({ from, term: 1, index: 1 }));
     expect(leader.raft.status().commitIndex).toBe(commits ? 1 : 0);
   });
 
-  test('does not count itself before its own disk is done', () => {
+  test('does not count itself before its own write completes', () => {
     const leader = settledLeader();
     leader.diskHeld = true;
     propose(leader, 'a');
@@ -134,14 +134,14 @@ describe('a leader', () => {
     expect(committed).toEqual([command({ index: 2, term: 1, body: 'a' })]);
   });
 
-  test('an answer of a learner moves nothing but its own progress', () => {
+  test("a learner's response advances only its own progress", () => {
     const leader = new TestMember({ configuration: configurationOf([1, 2, 3], { learners: [replica(4)] }) });
     leader.becomeLeader();
     leader.receive(appended({ from: 4, term: 1, index: 1 }));
     expect(leader.raft.status()).toMatchObject({ commitIndex: 0, progress: [{}, {}, { replicaId: 4, matchIndex: 1 }] });
   });
 
-  test('tells each follower of the commit index with the next AppendEntries or heartbeat, never above what it holds', () => {
+  test("sends the commit index with the next AppendEntries or heartbeat, capped at the follower's log", () => {
     const leader = settledLeader();
     propose(leader, 'a');
     leader.settle();
@@ -167,7 +167,7 @@ describe('a leader', () => {
     expect(propose(leader, '54321').type).toBe('appended');
   });
 
-  test('hands out what is committed in chunks of bounded size, without waiting for the earlier ones', () => {
+  test('delivers committed entries in bounded batches, without waiting for earlier ones', () => {
     const leader = settledLeader({ limits: { applyBytesMax: 4 } });
     for (const body of ['aa', 'bb', 'too large', 'c']) propose(leader, body);
     leader.settle();
@@ -179,7 +179,7 @@ describe('a leader', () => {
   });
 });
 
-test('whoever does not lead refuses proposals and reads, and names the leader it knows', () => {
+test('a non-leader rejects proposals and reads, and names the known leader', () => {
   const member = new TestMember();
   expect(propose(member, 'a')).toEqual({ type: 'not_leader', leader: 0 });
   member.receive(heartbeat({ from: 3, term: 1 }));
@@ -193,7 +193,7 @@ describe('a follower', () => {
     { own: [1, 2], prev: [0, 0] },
     { own: [1, 2], prev: [1, 1] },
     { own: [1, 2], prev: [2, 2] },
-  ] as const)('with terms $own accepts what follows $prev', ({ own, prev }) => {
+  ] as const)('with terms $own accepts entries after $prev', ({ own, prev }) => {
     const follower = new TestMember({ entries: entriesOfTerms(own) });
     expect(follower.receive(appendEntries({ term: 2, prev })).messages).toEqual([
       appended({ from: 1, to: 2, term: 2, index: prev[0] }),
@@ -206,7 +206,7 @@ describe('a follower', () => {
     { own: [1, 2], prev: [3, 3], hint: [2, 2] },
     { own: [1, 1, 1, 3, 3, 3], prev: [6, 2], hint: [3, 1] },
     { own: [2, 2, 2], prev: [3, 1], hint: [0, 0] },
-  ] as const)('with terms $own refuses what follows $prev and hints at $hint', ({ own, prev, hint }) => {
+  ] as const)('with terms $own rejects entries after $prev and hints at $hint', ({ own, prev, hint }) => {
     const follower = new TestMember({ entries: entriesOfTerms(own) });
     expect(follower.receive(appendEntries({ term: 4, prev })).messages).toEqual([
       refusedAppend({ from: 1, to: 2, term: 4, index: prev[0], hint }),
@@ -228,7 +228,7 @@ describe('a follower', () => {
     expect(follower.log).toEqual(entriesOfTerms(log));
   });
 
-  test('answers for new entries only once they are durable', () => {
+  test('acknowledges new entries only once they are durable', () => {
     const follower = new TestMember({ term: 1 });
     follower.diskHeld = true;
     const entries = entriesOfTerms([1, 1]);
@@ -240,7 +240,7 @@ describe('a follower', () => {
     expect(follower.completeWrite()).toEqual([appended({ from: 1, to: 2, term: 1, index: 2 })]);
   });
 
-  test('commits what the leader has committed, as far as this message reaches', () => {
+  test("adopts the leader's commit index up to the message's last entry", () => {
     const follower = new TestMember({ term: 1 });
     const entries = entriesOfTerms([1, 1, 1]);
     const given = follower.receive(appendEntries({ term: 1, prev: [0, 0], entries, leaderCommit: 2 }));
@@ -249,7 +249,7 @@ describe('a follower', () => {
     expect(follower.receive(heartbeat({ term: 1, leaderCommit: 1 })).committed).toEqual([]);
   });
 
-  test('answers heartbeats with the round they carry', () => {
+  test("echoes a heartbeat's read round", () => {
     const follower = new TestMember({ term: 1 });
     expect(follower.receive(heartbeat({ term: 1, readRound: 7 })).messages).toEqual([
       heartbeatAnswered({ from: 1, to: 2, term: 1, readRound: 7 }),
@@ -282,7 +282,7 @@ test('a leader brings any follower of figure 7 to its own log', () => {
   }
 });
 
-test('fast back-up passes over a whole term at once, not over one entry after the other', () => {
+test('backtracking skips a whole term at once', () => {
   const leader = entriesOfTerms([1, 1, ...Array.from({ length: 40 }, () => 5)]);
   const follower = entriesOfTerms([1, 1, ...Array.from({ length: 40 }, () => 3)]);
   const network = new Network({ logs: { 1: leader, 2: follower }, terms: { 3: 5 } });

@@ -1,4 +1,4 @@
-/** Section 5.1: terms are a logical clock; whoever is behind catches up, and what is behind is refused. */
+/** Section 5.1: terms are a logical clock. A stale member catches up, and a stale request is rejected. */
 import { describe, expect, test } from 'vitest';
 import {
   appended,
@@ -32,13 +32,13 @@ function memberAs(role: RoleName): TestMember {
 const roles: RoleName[] = ['follower', 'preCandidate', 'candidate', 'leader'];
 
 describe.each(roles)('a %s', (role) => {
-  test('that hears a leader of a higher term joins it as follower', () => {
+  test('that hears from a leader of a higher term becomes its follower', () => {
     const member = memberAs(role);
     member.receive(appendEntries({ from: 3, term: 5, prev: [0, 0] }));
     expect(member.raft.status()).toMatchObject({ role: 'follower', term: 5, votedFor: 0, leader: 3 });
   });
 
-  test('that is told of a higher term in an answer joins it, and knows no leader there', () => {
+  test('that sees a higher term in a response adopts it, without a known leader', () => {
     for (const answer of [
       voted({ term: 5, granted: false }),
       voted({ pre: true, term: 5, granted: false }),
@@ -51,7 +51,7 @@ describe.each(roles)('a %s', (role) => {
     }
   });
 
-  test('refuses what an older term asks, with its own term, and changes nothing', () => {
+  test('rejects requests from an older term with its own term, and changes nothing', () => {
     const member = memberAs(role);
     member.receive(voted({ pre: true, term: 4, granted: false }));
     const before = member.raft.status();
@@ -67,7 +67,7 @@ describe.each(roles)('a %s', (role) => {
     expect(member.raft.status()).toEqual(before);
   });
 
-  test('drops answers of an older term', () => {
+  test('drops responses from an older term', () => {
     const member = memberAs(role);
     member.receive(voted({ pre: true, term: 4, granted: false }));
     const before = member.raft.status();
@@ -82,7 +82,7 @@ describe.each(roles)('a %s', (role) => {
     expect(member.raft.status()).toEqual(before);
   });
 
-  test("drops what is meant for another stay of its own, its own words, and strangers' answers", () => {
+  test('drops messages for another replica id or from itself, and responses from non-members', () => {
     const member = memberAs(role);
     const before = member.raft.status();
     for (const message of [
@@ -97,7 +97,7 @@ describe.each(roles)('a %s', (role) => {
     expect(member.raft.status()).toEqual(before);
   });
 
-  test('hears a leader whom its configuration does not name, as it may have come with an entry not here yet', () => {
+  test('follows a leader outside its configuration, which a missing entry may have added', () => {
     const member = memberAs(role);
     expect(member.receive(heartbeat({ from: 9, term: 7 })).messages).toEqual([
       heartbeatAnswered({ from: 1, to: 9, term: 7 }),
@@ -106,7 +106,7 @@ describe.each(roles)('a %s', (role) => {
   });
 });
 
-test('a replica that was left out for good is told so, and not followed into its term', () => {
+test('a removed replica is notified, and its term is not adopted', () => {
   const member = new TestMember({ term: 1, configuration: configurationOf([1, 3, 4]) });
   const before = member.raft.status();
   const told = { type: 'ReplicaRemoved', from: 1, to: 2, term: 1 };
@@ -115,7 +115,7 @@ test('a replica that was left out for good is told so, and not followed into its
   expect(member.raft.status()).toEqual(before);
 });
 
-test('an answer to what was asked in an older term counts for nothing in a newer one', () => {
+test('a response to a request from an older term does not count in a newer one', () => {
   const leader = new TestMember({ entries: entriesOfTerms([1, 1]), term: 4 });
   leader.becomeLeader();
   leader.raft.readIndex(1);
@@ -132,7 +132,7 @@ test('an answer to what was asked in an older term counts for nothing in a newer
   expect(candidate.raft.status()).toMatchObject({ role: 'candidate', term: 5 });
 });
 
-test('a step down leaves no vote behind in the new term, and keeps it in the same one', () => {
+test('stepping down clears the vote in a new term, and keeps it in the same term', () => {
   const member = memberAs('candidate');
   member.receive(heartbeat({ from: 3, term: 1 }));
   expect(member.raft.status()).toMatchObject({ role: 'follower', term: 1, votedFor: 1, leader: 3 });
@@ -140,7 +140,7 @@ test('a step down leaves no vote behind in the new term, and keeps it in the sam
   expect(member.raft.status()).toMatchObject({ role: 'follower', term: 2, votedFor: 0, leader: 3 });
 });
 
-test('two leaders in one term are a broken promise, and stop the member', () => {
+test('two leaders in one term fail an assertion', () => {
   const follower = memberAs('follower');
   expect(() => follower.receive(heartbeat({ from: 3, term: 1 }))).toThrow('two leaders in term 1');
   const leader = memberAs('leader');

@@ -1,4 +1,4 @@
-/** Members that were cut off, left behind or too eager meet the rest of the group again. */
+/** Elections with partitioned, lagging and disruptive members. */
 import { describe, expect, test } from 'vitest';
 import {
   command,
@@ -15,7 +15,7 @@ import { Network } from '../network.ts';
 const statusOf = (network: Network, id: number) => network.member(id).raft.status();
 
 describe('duelling candidates', () => {
-  test('cut off from each other, only the one whom a majority hears wins; the other joins it later', () => {
+  test('that cannot reach each other: the one that reaches a majority wins, and the other follows later', () => {
     const network = new Network();
     network.cut(1, 3);
     network.cut(3, 1);
@@ -41,7 +41,7 @@ describe('duelling candidates', () => {
   });
 });
 
-test('duelling pre-candidates raise no term while nobody can win', () => {
+test('duelling pre-candidates raise no term while none can win', () => {
   const network = new Network();
   for (const [a, b] of [
     [1, 2],
@@ -72,7 +72,7 @@ test('a pre-candidate with an old log cannot win, and does not keep the others f
 });
 
 describe('a disruptive follower', () => {
-  test('that hears nothing for a while comes back in the old term and changes nothing', () => {
+  test('that receives nothing for a while returns in the old term and changes nothing', () => {
     const network = new Network();
     network.campaign(1);
     network.isolate(3);
@@ -84,7 +84,7 @@ describe('a disruptive follower', () => {
     expect(network.leaders()).toEqual([1]);
   });
 
-  test('that hears nothing but is heard is ignored, by the leader and by those who hear the leader', () => {
+  test('that can send but not receive is ignored by the leader and its followers', () => {
     const network = new Network();
     network.campaign(1);
     network.cut(1, 3);
@@ -94,7 +94,7 @@ describe('a disruptive follower', () => {
   });
 
   test.each([preVoteRequest, voteRequest])(
-    'is ignored until the leader has been silent for the minimum timeout',
+    'is ignored until the leader has been unresponsive for the minimum timeout',
     (ask) => {
       const member = new TestMember({ random: () => 0.99 });
       member.receive(heartbeat({ from: 3, term: 1 }));
@@ -106,7 +106,7 @@ describe('a disruptive follower', () => {
     },
   );
 
-  test('is heard at once when the leader itself has asked for the transfer', () => {
+  test('is accepted at once in a leadership transfer', () => {
     const member = new TestMember();
     member.receive(heartbeat({ from: 3, term: 1 }));
     expect(member.receive(voteRequest({ term: 2, last: [0, 0], transfer: true })).messages).toEqual([
@@ -114,7 +114,7 @@ describe('a disruptive follower', () => {
     ]);
   });
 
-  test('asking for a pre-vote is not heard as a leader: the silence goes on', () => {
+  test('does not reset election timers with its pre-vote requests', () => {
     const member = new TestMember();
     member.receive(heartbeat({ from: 3, term: 1 }));
     for (let tick = 1; tick < limits.electionTicksMin; tick++) {
@@ -126,8 +126,8 @@ describe('a disruptive follower', () => {
   });
 });
 
-describe('nobody is stuck for ever', () => {
-  test('a candidate left in a higher term is freed by its answer to the leader, and the group goes on above it', () => {
+describe('no member stays stuck', () => {
+  test('a candidate in a higher term is freed by its response to the leader, and the group moves to a later term', () => {
     const network = new Network({ terms: { 3: 9 } });
     network.isolate(3);
     network.campaign(1);
@@ -139,7 +139,7 @@ describe('nobody is stuck for ever', () => {
     for (const id of [1, 2, 3]) expect(statusOf(network, id)).toMatchObject({ leader, term: 10 });
   });
 
-  test('a member left in a lower term, with the longer log, is raised by a refusal and wins', () => {
+  test('a member with a lower term and the longer log learns the term from a rejection, and wins', () => {
     const network = new Network({
       logs: { 1: entriesOfTerms([1, 1]), 2: entriesOfTerms([1]), 3: entriesOfTerms([1]) },
       terms: { 1: 1, 2: 7, 3: 7 },
@@ -154,7 +154,7 @@ describe('nobody is stuck for ever', () => {
 });
 
 describe('check-quorum', () => {
-  test('a leader that hears from no majority steps down, and refuses what waits', () => {
+  test('a leader that hears from no majority steps down and rejects pending requests', () => {
     const network = new Network({ voters: [1, 2, 3, 4, 5] });
     network.campaign(1);
     for (const id of [3, 4, 5]) network.isolate(id);
@@ -176,7 +176,7 @@ describe('check-quorum', () => {
   });
 });
 
-test('a new leader replaces what an old one could not commit, and the old one follows', () => {
+test("a new leader overwrites the old leader's uncommitted entries, and the old leader follows", () => {
   const network = new Network();
   network.campaign(1);
   network.isolate(1);
@@ -190,7 +190,7 @@ test('a new leader replaces what an old one could not commit, and the old one fo
   expect(network.member(1).log).toEqual(network.member(2).log);
 });
 
-test('logs of five members that grew apart under many leaders become one', () => {
+test('five logs that diverged under many leaders converge', () => {
   const network = new Network({
     voters: [1, 2, 3, 4, 5],
     logs: {

@@ -1,4 +1,4 @@
-/** Figure 8 of the paper: an entry on a majority that a later leader still replaces, and one that nobody can. */
+/** Figure 8 of the paper: when an entry on a majority can still be overwritten, and when it cannot. */
 import { expect, test } from 'vitest';
 import { appendEntries, command, entriesOfTerms, limits, noop } from '../member.ts';
 import { Network } from '../network.ts';

@@ -1,4 +1,4 @@
-/** A group is founded, elects a leader, and takes its first commands. */
+/** A new group elects a leader and commits its first commands. */
 import { expect, test } from 'vitest';
 import { Network } from '../network.ts';
 
@@ -18,7 +18,7 @@ test('three members elect the one that campaigns, and apply what it proposes', (
   expect(network.appliedTexts(3)).toEqual(['a', 'b']);
 });
 
-test('without anybody asking, the first whose timeout passes campaigns and wins', () => {
+test('the first member to time out campaigns and wins', () => {
   const network = new Network();
   network.pass(9);
   expect(network.leaders()).toEqual([]);
@@ -29,7 +29,7 @@ test('without anybody asking, the first whose timeout passes campaigns and wins'
   expect(network.member(3).raft.status()).toMatchObject({ role: 'follower', term: 1, leader: 1, commitIndex: 1 });
 });
 
-test('a single voter elects itself and commits alone, each only after its own disk is done', () => {
+test('a single voter elects itself and commits alone, each only after its write completes', () => {
   const network = new Network({ voters: [1] });
   const member = network.member(1);
   member.diskHeld = true;

@@ -1,4 +1,4 @@
-/** Leadership goes from one member to another on request (thesis 3.10), or stays where it is when that fails. */
+/** Leadership transfer (thesis 3.10). If it fails, the leader stays. */
 import { describe, expect, test } from 'vitest';
 import { EntryKind } from '../../../../src/core/raft/types.ts';
 import {
@@ -38,7 +38,7 @@ function settledLeader(): TestMember {
   return leader;
 }
 
-test('to a follower that holds everything: it is told at once, wins the next term, and the others follow', () => {
+test('to an up-to-date follower: it gets TimeoutNow at once, wins the next term, and the others follow', () => {
   const network = led();
   expect(transfer(network, { from: 1, to: 3 })).toEqual({ type: 'started' });
   expect(statusOf(network, 1).transferee).toBe(3);
@@ -50,7 +50,7 @@ test('to a follower that holds everything: it is told at once, wins the next ter
   for (const id of [1, 2, 3]) expect(statusOf(network, id)).toMatchObject({ term: 2, leader: 3, transferee: 0 });
 });
 
-test('the target asks for votes without asking beforehand, and as one whom the leader sent', () => {
+test('the target skips the pre-vote and marks its vote requests as a transfer', () => {
   const member = new TestMember({ entries: entriesOfTerms([1]) });
   member.receive(heartbeat({ term: 1 }));
   expect(member.receive(timeoutNow({ term: 1 }))).toEqual({
@@ -60,7 +60,7 @@ test('the target asks for votes without asking beforehand, and as one whom the l
   });
 });
 
-test('while the others still hear the leader: their stickiness is set aside for this one question', () => {
+test('while the others still hear from the leader: they ignore stickiness for this request', () => {
   const network = led({ voters: [1, 2, 3, 4, 5] });
   network.pass(3);
   transfer(network, { from: 1, to: 2 });
@@ -76,7 +76,7 @@ test('while the leader has just checked for its quorum', () => {
   expect(network.leaders()).toEqual([2]);
 });
 
-test('to a follower that lags: first it is brought up to date, then told', () => {
+test('to a lagging follower: it catches up before it gets TimeoutNow', () => {
   const network = led();
   network.isolate(3);
   network.propose(1, 'a', 'b');
@@ -106,7 +106,7 @@ test('to a follower that needs a snapshot', () => {
   expect(network.appliedTexts(3)).toEqual(['a', 'b', 'c', 'd']);
 });
 
-test('the target is told only when all of the log is committed as well, and not only held by it', () => {
+test('the target gets TimeoutNow only once the whole log is also committed', () => {
   const leader = new TestMember({ configuration: configurationOf([1, 2, 3, 4, 5]) });
   leader.becomeLeader();
   leader.raft.transferLeadership(replica(2));
@@ -117,7 +117,7 @@ test('the target is told only when all of the log is committed as well, and not 
 });
 
 describe('there is nothing to do', () => {
-  test('to the leader itself, which is done, and takes back what was under way', () => {
+  test('to the leader itself, which succeeds and cancels a transfer in progress', () => {
     const network = led();
     network.isolate(2);
     transfer(network, { from: 1, to: 2 });
@@ -126,7 +126,7 @@ describe('there is nothing to do', () => {
     expect(network.member(1).raft.propose(EntryKind.command, bytesOf('a'))).toMatchObject({ type: 'appended' });
   });
 
-  test.each([9, 4])('to replica %i, which is none or a learner', (to) => {
+  test.each([9, 4])('to replica %i, which is unknown or a learner', (to) => {
     const network = led({ configuration: configurationOf([1, 2, 3], { learners: [replica(4)] }) });
     expect(transfer(network, { from: 1, to })).toEqual({ type: 'refused', reason: `replica ${to} is not a voter` });
     network.pass(2);
@@ -137,7 +137,7 @@ describe('there is nothing to do', () => {
     expect(transfer(led(), { from: 2, to: 3 })).toEqual({ type: 'not_leader', leader: 1 });
   });
 
-  test('for a learner or a leader that is told to campaign', () => {
+  test('for TimeoutNow to a learner or a leader', () => {
     const learner = new TestMember({ id: 4, configuration: configurationOf([1, 2, 3], { learners: [replica(4)] }) });
     expect(learner.receive(timeoutNow({ to: 4, term: 0 }))).toEqual(nothing);
     const leader = settledLeader();
@@ -145,14 +145,14 @@ describe('there is nothing to do', () => {
     expect(leader.raft.status().role).toBe('leader');
   });
 
-  test('for a word from an older term', () => {
+  test('for TimeoutNow from an older term', () => {
     const member = new TestMember({ term: 4 });
     expect(member.receive(timeoutNow({ term: 3 }))).toEqual(nothing);
     expect(member.raft.status()).toMatchObject({ role: 'follower', term: 4 });
   });
 });
 
-test('given up after an election timeout, in which nothing was appended, and proposals go on', () => {
+test('is aborted after an election timeout without appends, and proposals resume', () => {
   const network = led();
   network.isolate(3);
   transfer(network, { from: 1, to: 3 });
@@ -171,7 +171,7 @@ test('given up after an election timeout, in which nothing was appended, and pro
   expect(network.appliedTexts(2)).toEqual(['b']);
 });
 
-test('reads are answered while it is under way', () => {
+test('reads are served during a transfer', () => {
   const leader = settledLeader();
   leader.raft.transferLeadership(replica(2));
   leader.settle();
@@ -180,7 +180,7 @@ test('reads are answered while it is under way', () => {
   expect(leader.receive(heartbeatAnswered({ term: 1, readRound: 1 })).reads).toEqual([{ context: 1, index: 1 }]);
 });
 
-test('a vote asked for in a higher term meanwhile ends it: the leader joins that term', () => {
+test('a vote request with a higher term ends it, and the leader adopts that term', () => {
   const leader = settledLeader();
   leader.raft.transferLeadership(replica(2));
   leader.settle();
@@ -189,7 +189,7 @@ test('a vote asked for in a higher term meanwhile ends it: the leader joins that
   expect(leader.raft.transferLeadership(replica(3))).toEqual({ type: 'not_leader', leader: 0 });
 });
 
-test('its reads that wait are refused when it ends with another leader', () => {
+test('pending reads are rejected when it ends with another leader', () => {
   const network = led();
   network.cut(2, 1);
   network.cut(3, 1);
@@ -203,7 +203,7 @@ test('its reads that wait are refused when it ends with another leader', () => {
 });
 
 describe('a second request', () => {
-  test('to another takes the place of the first', () => {
+  test('to another target replaces the first', () => {
     const network = led();
     network.isolate(3);
     transfer(network, { from: 1, to: 3 });
@@ -213,7 +213,7 @@ describe('a second request', () => {
     expect(network.leaders()).toEqual([2]);
   });
 
-  test('to the same one changes nothing, and gives it no more time', () => {
+  test('to the same target changes nothing, and does not extend the timeout', () => {
     const network = led();
     network.isolate(3);
     transfer(network, { from: 1, to: 3 });
@@ -234,7 +234,7 @@ describe('a second request', () => {
   });
 });
 
-test('a word that was lost is repeated with each heartbeat', () => {
+test('a lost TimeoutNow is resent with each heartbeat', () => {
   const network = led();
   let lost = 0;
   network.filter((message) => message.type !== 'TimeoutNow' || ++lost > 2);
@@ -246,7 +246,7 @@ test('a word that was lost is repeated with each heartbeat', () => {
   expect(lost).toBe(3);
 });
 
-test('a word that comes twice is taken once', () => {
+test('a duplicate TimeoutNow has no effect', () => {
   const member = new TestMember();
   member.receive(heartbeat({ term: 1 }));
   expect(member.receive(timeoutNow({ term: 1 })).messages).toHaveLength(2);
@@ -254,7 +254,7 @@ test('a word that comes twice is taken once', () => {
   expect(member.raft.status()).toMatchObject({ role: 'candidate', term: 2 });
 });
 
-test('a target that dies on the way leaves the group with its leader', () => {
+test('the leader stays if the target dies during the transfer', () => {
   const network = led();
   transfer(network, { from: 1, to: 3 });
   network.crash(3);
@@ -265,7 +265,7 @@ test('a target that dies on the way leaves the group with its leader', () => {
   expect(network.appliedTexts(2)).toEqual(['a']);
 });
 
-test('a target that can not win, for another has gone on meanwhile, becomes a follower again', () => {
+test('a target that cannot win, because another member has advanced, becomes a follower again', () => {
   const network = led();
   network.isolate(3);
   network.propose(1, 'a');
@@ -280,7 +280,7 @@ test('a target that can not win, for another has gone on meanwhile, becomes a fo
   expect(network.appliedTexts(3)).toEqual(['a']);
 });
 
-test('voters outgoing in a change are no targets, and the incoming ones are', () => {
+test('in a joint configuration, incoming voters can be targets and outgoing ones cannot', () => {
   const network = led({ configuration: configurationOf([1, 2, 3], { learners: [replica(4)] }) });
   network.pass(1);
   network.change(1, { type: 'changeVoters', voters: [1, 2, 4].map(replica) });
@@ -293,7 +293,7 @@ test('voters outgoing in a change are no targets, and the incoming ones are', ()
   expect(statusOf(network, 3).removed).toBe(true);
 });
 
-test('a change whose end was held back by a transfer that came to nothing is ended all the same', () => {
+test('a membership change delayed by an aborted transfer still finishes', () => {
   const network = led({ configuration: configurationOf([1, 2, 3], { learners: [replica(4)] }) });
   network.pass(1);
   network.change(1, { type: 'changeVoters', voters: [1, 2, 4].map(replica) });
@@ -304,7 +304,7 @@ test('a change whose end was held back by a transfer that came to nothing is end
   expect(statusOf(network, 1).configuration).toMatchObject({ voters: [1, 2, 4], votersOutgoing: [] });
 });
 
-test('votes that a target collects are counted like any others: one no short of a majority keeps it waiting', () => {
+test("a target's votes are counted as usual, and it keeps waiting without a majority", () => {
   const member = new TestMember({ configuration: configurationOf([1, 2, 3, 4, 5]) });
   member.receive(heartbeat({ term: 1 }));
   member.receive(timeoutNow({ term: 1 }));

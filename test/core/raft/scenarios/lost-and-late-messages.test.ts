@@ -1,4 +1,4 @@
-/** Messages that are lost, repeated, late or in the wrong order: the log neither loses nor invents anything. */
+/** Lost, duplicated, delayed and reordered messages neither remove nor add log entries. */
 import { describe, expect, test } from 'vitest';
 import type { Message } from '../../../../src/core/raft/types.ts';
 import { EntryKind } from '../../../../src/core/raft/types.ts';
@@ -34,7 +34,7 @@ function proposeAll(leader: TestMember, count: number): Message[] {
 }
 
 describe('at a follower', () => {
-  test('a late AppendEntries that covers less than is held truncates nothing', () => {
+  test('a delayed AppendEntries with a prefix of the log truncates nothing', () => {
     const follower = new TestMember({ term: 1 });
     const entries = entriesOfTerms([1, 1, 1]);
     follower.receive(appendEntries({ term: 1, prev: [0, 0], entries }));
@@ -72,7 +72,7 @@ describe('at a follower', () => {
     expect(committed).toEqual(entries);
   });
 
-  test('what lies below the commit index is not compared, and counts as held', () => {
+  test('entries below the commit index count as matching', () => {
     const follower = new TestMember({ term: 1 });
     const entries = entriesOfTerms([1, 1, 1, 1]);
     follower.receive(appendEntries({ term: 1, prev: [0, 0], entries: entries.slice(0, 3), leaderCommit: 3 }));
@@ -96,7 +96,7 @@ describe('at a follower', () => {
     expect(follower.raft.status().lastIndex).toBe(5);
   });
 
-  test('a leader that asks to replace a committed entry has broken a promise, and stops the member', () => {
+  test('a request to overwrite a committed entry stops the member', () => {
     const follower = new TestMember({ entries: entriesOfTerms([1, 1]), appliedIndex: 1 });
     follower.receive(appendEntries({ term: 2, prev: [1, 1], entries: entriesOfTerms([2], 2), leaderCommit: 2 }));
     expect(() => follower.receive(heartbeat({ term: 2, leaderCommit: 9 }))).toThrow('commit index 9 beyond');
@@ -109,7 +109,7 @@ describe('at a follower', () => {
 });
 
 describe('at a leader', () => {
-  test('late and repeated answers take nothing back', () => {
+  test('delayed and duplicate responses do not reduce progress', () => {
     const leader = settledLeader();
     proposeAll(leader, 3);
     leader.receive(appended({ term: 1, index: 4 }));
@@ -120,7 +120,7 @@ describe('at a leader', () => {
     expect(leader.raft.status()).toEqual(before);
   });
 
-  test('a lost AppendEntries is noticed by the refusal of the next, and all from there is sent again', () => {
+  test('the rejection of the next AppendEntries reveals a lost one, and the entries are resent', () => {
     const leader = settledLeader();
     proposeAll(leader, 2);
     const { messages } = leader.receive(refusedAppend({ term: 1, index: 2, hint: [1, 1] }));
@@ -128,7 +128,7 @@ describe('at a leader', () => {
     expect(messages).toEqual([appendEntries({ from: 1, to: 2, term: 1, prev: [1, 1], entries, leaderCommit: 1 })]);
   });
 
-  test('when the last of them is lost, the answer to a heartbeat leads to a question, and its refusal to the repair', () => {
+  test('if the last one is lost, a heartbeat response triggers an empty AppendEntries, whose rejection repairs it', () => {
     const leader = settledLeader();
     proposeAll(leader, 2);
     leader.tick();
@@ -152,7 +152,7 @@ describe('at a leader', () => {
     expect(messages).toMatchObject([{ to: 2, prevLogIndex: 0, entries: [{ index: 1 }, { index: 2 }] }]);
   });
 
-  test('a follower that does not answer gets a full window and no more; one answer lets the rest go', () => {
+  test('an unresponsive follower gets only a full window, and one response releases the rest', () => {
     const leader = settledLeader({ limits: { inflightMessagesMax: 3 } });
     expect(proposeAll(leader, 6).map((message) => 'prevLogIndex' in message && message.prevLogIndex)).toEqual([
       1, 2, 3,
@@ -175,7 +175,7 @@ describe('at a leader', () => {
     expect(network.appliedTexts(3)).toEqual(['a', 'b', 'c', 'd', 'e', 'f']);
   });
 
-  test('when only the answers were lost nothing is sent twice', () => {
+  test('no entries are resent if only responses were lost', () => {
     const network = new Network();
     network.campaign(1);
     network.filter((message) => message.from !== 3 || message.type !== 'AppendEntriesResponse');
@@ -203,7 +203,7 @@ describe('at a leader', () => {
   });
 });
 
-test('a follower far behind is brought up from the disk, in pieces, when memory no longer has what it needs', () => {
+test('a follower that lags beyond the cache catches up from disk, in chunks', () => {
   const network = new Network({ limits: { logCacheBytesMax: 500, appendBytesMax: 10, inflightMessagesMax: 4 } });
   network.campaign(1);
   network.isolate(3);
@@ -217,7 +217,7 @@ test('a follower far behind is brought up from the disk, in pieces, when memory 
   expect(network.appliedTexts(3)).toEqual(texts);
 });
 
-test('a follower that needs what was compacted away waits for a snapshot, and nothing is sent to it meanwhile', () => {
+test('a follower that needs compacted entries is sent none while it waits for a snapshot', () => {
   const entries = entriesOfTerms([1, 1, 1, 1]);
   const network = new Network({ logs: { 1: entries, 2: entries } });
   network.disk(1).compactTo(3);

@@ -1,4 +1,4 @@
-/** Members come as learners, become voters by joint consensus, and go (paper, section 6; thesis, chapter 4). */
+/** Members join as learners, become voters by joint consensus, and leave (paper, section 6; thesis, chapter 4). */
 import { describe, expect, test } from 'vitest';
 import { encodeConfiguration } from '../../../../src/core/raft/configuration.ts';
 import { type Configuration, type ConfigurationChange, EntryKind } from '../../../../src/core/raft/types.ts';
@@ -63,7 +63,7 @@ function settledLeader(configuration: Configuration): TestMember {
 }
 
 describe('a learner', () => {
-  test('comes with the next id, receives the log, and counts in nothing', () => {
+  test('gets the next id, receives the log, and counts in no quorum', () => {
     const network = led();
     network.propose(1, 'a');
     expect(network.change(1, addLearner('n4'))).toEqual(withLearner);
@@ -76,7 +76,7 @@ describe('a learner', () => {
     expect(network.leaders()).toEqual([]);
   });
 
-  test('is founded by a snapshot where the beginning of the log is gone', () => {
+  test('starts from a snapshot if the log was compacted', () => {
     const network = led();
     network.propose(1, 'a', 'b');
     network.pass(1);
@@ -89,7 +89,7 @@ describe('a learner', () => {
     expect(statusOf(network, 4).configuration).toEqual(withLearner);
   });
 
-  test('becomes a voter, and the group is one of four', () => {
+  test('becomes the fourth voter', () => {
     const network = led({ configuration: withLearner });
     network.change(1, voters(1, 2, 3, 4));
     network.pass(2);
@@ -101,7 +101,7 @@ describe('a learner', () => {
     expect(network.leaders()).toContain(2);
   });
 
-  test('that has heard of no leader for its election timeout is there for whoever asks, from then on', () => {
+  test('grants votes once it has had no leader for its election timeout', () => {
     // It may have become a voter by an entry that it lacks.
     const learner = new TestMember({
       id: 4,
@@ -121,7 +121,7 @@ describe('a learner', () => {
     }
   });
 
-  test('is removed, told, and silent from then on', () => {
+  test('is removed and notified, and then sends nothing', () => {
     const network = led({ configuration: withLearner });
     network.change(1, { type: 'removeLearner', replicaId: replica(4) });
     network.pass(1);
@@ -131,7 +131,7 @@ describe('a learner', () => {
     expect(network.member(4).settle().messages).toEqual([]);
   });
 
-  test('that was removed and not told asks, and is told then', () => {
+  test('that missed its removal notice requests a pre-vote, and is notified then', () => {
     const network = led({ configuration: withLearner });
     network.filter((message) => message.to !== 4);
     network.change(1, { type: 'removeLearner', replicaId: replica(4) });
@@ -162,7 +162,7 @@ describe('a change is refused', () => {
     expect(reasonFor(leader, addLearner('n4'))).toBe('appended');
   });
 
-  test('while another is not committed, and while one of voters is not ended', () => {
+  test('while another is uncommitted, or a voter change is unfinished', () => {
     const leader = settledLeader(withLearner);
     expect(reasonFor(leader, addLearner('n5'))).toBe('appended');
     expect(reasonFor(leader, voters(1, 2, 3, 4))).toBe('the last change is not committed yet');
@@ -174,7 +174,7 @@ describe('a change is refused', () => {
     expect(reasonFor(leader, addLearner('n6'))).toBe('the last change is not committed yet');
   });
 
-  test('when a newcomer is no learner, lags, or has not answered', () => {
+  test('when a new voter is not a learner, lags, or has not responded', () => {
     const leader = settledLeader(withLearner);
     expect(reasonFor(leader, voters(1, 2, 9))).toBe('replica 9 is not a learner');
     for (let count = 0; count <= limits.promotionLagMax; count++) {
@@ -189,7 +189,7 @@ describe('a change is refused', () => {
     expect(reasonFor(leader, voters(1, 2, 4))).toBe('appended');
   });
 
-  test('when it changes nothing, leaves nobody, or doubles a host', () => {
+  test('when it changes nothing, leaves no voter, or duplicates a host', () => {
     const leader = settledLeader(withLearner);
     expect(reasonFor(leader, voters(3, 2, 1, 1))).toBe('the voters are unchanged');
     expect(reasonFor(leader, voters())).toBe('a group needs at least one voter');
@@ -253,7 +253,7 @@ describe('a change of voters', () => {
     expect(leader.raft.status().role).toBe('follower');
   });
 
-  test('is ended by the next leader, who inherits it committed or not', () => {
+  test('is finished by the next leader, whether or not it was committed', () => {
     for (const appliedIndex of [0, 2]) {
       const entries = [...entriesOfTerms([1]), configurationEntry(2, 1, joint)];
       const member = new TestMember({ entries, appliedIndex, configuration: withLearner });
@@ -264,7 +264,7 @@ describe('a change of voters', () => {
     }
   });
 
-  test('is undone when its entry is truncated, and the one before is in force again', () => {
+  test('is undone when its entry is truncated, which restores the previous configuration', () => {
     const member = new TestMember({ configuration: withLearner, term: 1 });
     const entry = configurationEntry(2, 1, joint);
     const given = member.receive(
@@ -279,7 +279,7 @@ describe('a change of voters', () => {
   });
 
   test.each([{ crashed: 1 }, { crashed: 2 }, { crashed: 3 }, { crashed: 4 }])(
-    'comes to one of its two ends whenever replica $crashed dies and comes back',
+    'ends in the old or the new configuration whenever replica $crashed crashes and restarts',
     ({ crashed }) => {
       // As many messages and writes as are needed for all of it, and more.
       for (let events = 0; events < 40; events++) {
@@ -318,8 +318,8 @@ describe('a change of voters', () => {
   });
 });
 
-describe('a leader that is left out', () => {
-  test('leads until that is committed, counts itself in nothing, then hands over and steps down', () => {
+describe('a leader that is removed', () => {
+  test('leads until that is committed without counting itself, then transfers leadership and steps down', () => {
     const leader = settledLeader(withLearner);
     leader.raft.changeConfiguration(voters(2, 3, 4));
     leader.settle();
@@ -335,7 +335,7 @@ describe('a leader that is left out', () => {
     expect(leader.raft.status()).toMatchObject({ role: 'follower', removed: true, commitIndex: 3 });
   });
 
-  test('hands over without a pause', () => {
+  test('transfers leadership without a pause', () => {
     const network = led({ configuration: withLearner });
     network.change(1, voters(2, 3, 4));
     network.run();
@@ -343,7 +343,7 @@ describe('a leader that is left out', () => {
     expect(statusOf(network, 1)).toMatchObject({ removed: true });
   });
 
-  test('and alone holds the word of it, is needed for the election that commits it (thesis 4.2.2)', () => {
+  test('and alone has that entry is needed for the election that commits it (thesis 4.2.2)', () => {
     // Replica 3 is dead. Replica 1 led, appended its own removal, and has told nobody: without it the others lack a majority
     // of the outgoing voters, and its log is longer than theirs.
     const before = configurationOf([1, 2, 3], { learners: [4, 5, 6].map(replica) });
@@ -362,7 +362,7 @@ describe('a leader that is left out', () => {
     expect(statusOf(network, 1).removed).toBe(true);
   });
 
-  test('alone in the group it leaves behind another alone', () => {
+  test('as the only voter is succeeded by another single voter', () => {
     const network = led({ configuration: configurationOf([1], { learners: [replica(2)] }) });
     network.change(1, voters(2));
     network.pass(20);
@@ -371,7 +371,7 @@ describe('a leader that is left out', () => {
   });
 });
 
-test('what a removed voter held up is committed by those who stay', () => {
+test('the remaining voters commit entries that a removed voter blocked', () => {
   const network = led({ voters: [1, 2] });
   network.change(1, voters(1));
   network.propose(1, 'a');
@@ -395,7 +395,7 @@ describe('a removed replica', () => {
     return network;
   }
 
-  test('that does not know it asks, is told, and disturbs nobody', () => {
+  test('that does not know it requests pre-votes, is notified, and disrupts nothing', () => {
     const network = leftOut();
     const { term } = statusOf(network, 1);
     network.campaign(3);
@@ -405,7 +405,7 @@ describe('a removed replica', () => {
     expect(statusOf(network, 1).term).toBe(term);
   });
 
-  test('elects nobody by its vote', () => {
+  test('has no vote that counts', () => {
     const candidate = new TestMember({ configuration: after });
     candidate.raft.campaign();
     candidate.receive(voted({ pre: true, from: 3, term: 1, granted: true }));
@@ -415,7 +415,7 @@ describe('a removed replica', () => {
     expect(candidate.raft.status().role).toBe('candidate');
   });
 
-  test('says and hears nothing any more, whatever it is told', () => {
+  test('ignores all messages and sends none', () => {
     const member = new TestMember({ term: 1 });
     member.receive(removedWord({ term: 1 }));
     expect(member.raft.status()).toMatchObject({ role: 'follower', removed: true });
@@ -433,7 +433,7 @@ describe('a removed replica', () => {
     expect(member.raft.propose(EntryKind.command, bytesOf('a'))).toEqual({ type: 'not_leader', leader: 0 });
   });
 
-  test('that follows and sees its own removal committed needs nobody to tell it', () => {
+  test('that sees its own removal committed needs no notice', () => {
     const member = new TestMember({ id: 3, configuration: withLearner, term: 1 });
     const entries = [configurationEntry(1, 1, joint), configurationEntry(2, 1, after)];
     member.receive(appendEntries({ from: 1, to: 3, term: 1, prev: [0, 0], entries, leaderCommit: 1 }));
@@ -442,7 +442,7 @@ describe('a removed replica', () => {
     expect(member.raft.removed).toBe(true);
   });
 
-  test('asks a stranger only without a leader, and is elected by no yes of one', () => {
+  test('contacts a non-member only without a leader, and does not count its grant', () => {
     const member = new TestMember({ configuration: configurationOf([1, 2, 3]), term: 1 });
     member.receive(heartbeat({ from: 2, term: 1 }));
     member.raft.askStranger(replica(7));
@@ -459,7 +459,7 @@ describe('a removed replica', () => {
     expect(member.raft.removed).toBe(true);
   });
 
-  test('tells whoever asks it and was removed as well', () => {
+  test('notifies other removed replicas that contact it', () => {
     const member = new TestMember({ configuration: configurationOf([2, 3, 5]), term: 1 });
     expect(member.raft.removed).toBe(true);
     expect(member.receive(preVoteRequest({ from: 4, term: 2, last: [9, 9] })).messages).toEqual([
@@ -467,7 +467,7 @@ describe('a removed replica', () => {
     ]);
   });
 
-  test('stays one when its process starts anew', () => {
+  test('stays removed after a restart', () => {
     const network = led({ configuration: withLearner });
     network.change(1, voters(2, 3, 4));
     network.pass(3);
@@ -479,7 +479,7 @@ describe('a removed replica', () => {
     expect(statusOf(network, 1)).toMatchObject({ role: 'follower', removed: true });
   });
 
-  test('a leader that hears so stops leading, and refuses the reads that wait', () => {
+  test('that leads steps down when notified, and rejects pending reads', () => {
     const leader = settledLeader(configurationOf([1, 2, 3]));
     leader.raft.readIndex(5);
     expect(leader.receive(removedWord({ term: 7 }))).toMatchObject({
@@ -489,7 +489,7 @@ describe('a removed replica', () => {
   });
 });
 
-test('ids are never given twice, not even when the last one is gone', () => {
+test('ids are never reused, even after the highest is removed', () => {
   const network = led();
   for (const id of [4, 5]) {
     expect(network.change(1, addLearner('n4')).learners).toEqual([id]);
@@ -500,7 +500,7 @@ test('ids are never given twice, not even when the last one is gone', () => {
   }
 });
 
-test('a stranger that may be new is given a vote by the rules for all', () => {
+test('an unknown candidate that may be a new member gets votes by the usual rules', () => {
   const member = new TestMember({ entries: entriesOfTerms([1]) });
   expect(member.receive(voteRequest({ from: 4, term: 2, last: [0, 0] })).messages).toEqual([
     voted({ from: 1, to: 4, term: 2, granted: false }),
@@ -510,7 +510,7 @@ test('a stranger that may be new is given a vote by the rules for all', () => {
   ]);
 });
 
-test('a newcomer that knows nobody campaigns never, and follows whoever writes to it', () => {
+test('a new replica without a configuration never campaigns, and follows the leader that contacts it', () => {
   const member = new TestMember({ id: 4, configuration: configurationOf([]) });
   member.tick(100);
   member.raft.campaign();

@@ -1,4 +1,4 @@
-/** The process of a leader is gone, or its disk is: others take over without waiting for a whole election timeout. */
+/** When a leader's process dies or its disk stalls, another voter takes over without a full election timeout. */
 import { describe, expect, test } from 'vitest';
 import { EntryKind } from '../../../../src/core/raft/types.ts';
 import {
@@ -34,7 +34,7 @@ function notice(network: Network, ...ids: readonly number[]): void {
   for (const id of ids) expect(network.member(id).raft.leaderGone(replica(1))).toBe(true);
 }
 
-describe('a leader whose process is gone', () => {
+describe('a dead leader', () => {
   test('is replaced at once when the followers know it', () => {
     const network = led();
     network.crash(1);
@@ -45,7 +45,7 @@ describe('a leader whose process is gone', () => {
     expect(statusOf(network, 3)).toMatchObject({ term: 2, leader: 2 });
   });
 
-  test('still holds those who do not know it: they vote only after the minimum timeout', () => {
+  test('keeps its stickiness at uninformed followers, which vote only after the minimum timeout', () => {
     const network = led();
     network.crash(1);
     notice(network, 2);
@@ -55,7 +55,7 @@ describe('a leader whose process is gone', () => {
     expect(network.leaders()).toHaveLength(1);
   });
 
-  test('is one among five that three have noticed', () => {
+  test('is replaced in a group of five once three have noticed', () => {
     const network = led({ voters: [1, 2, 3, 4, 5] });
     network.crash(1);
     notice(network, 2, 4, 5);
@@ -78,7 +78,7 @@ describe('a leader whose process is gone', () => {
   });
 });
 
-describe('the news', () => {
+describe('the hint that the leader is dead', () => {
   const following = (options: ConstructorParameters<typeof TestMember>[0] = {}) => {
     const member = new TestMember({ random: () => 0.99, ...options });
     member.receive(heartbeat({ term: 1 }));
@@ -86,7 +86,7 @@ describe('the news', () => {
   };
   const question = preVoteRequest({ from: 3, term: 2, last: [0, 0] });
 
-  test('sets stickiness aside, for pre-votes and votes', () => {
+  test('disables stickiness for pre-votes and votes', () => {
     const member = following();
     expect(member.receive(question)).toEqual(nothing);
     member.raft.leaderGone(replica(2));
@@ -97,7 +97,7 @@ describe('the news', () => {
   });
 
   test.each([heartbeat({ term: 1 }), appendEntries({ term: 1, prev: [0, 0] })])(
-    'is taken back by any word of the leader: $type',
+    'is cleared by any message from the leader: $type',
     (word) => {
       const member = following();
       member.raft.leaderGone(replica(2));
@@ -106,7 +106,7 @@ describe('the news', () => {
     },
   );
 
-  test('of somebody else, or on one who follows nobody, changes nothing', () => {
+  test('changes nothing if it names another replica, or if no leader is known', () => {
     const member = following();
     expect(member.raft.leaderGone(replica(3))).toBe(false);
     expect(member.receive(question)).toEqual(nothing);
@@ -125,7 +125,7 @@ describe('the news', () => {
     expect(learner.settle()).toEqual(nothing);
   });
 
-  test('that is wrong costs one election at most, and nothing that was committed', () => {
+  test('costs at most one election and no committed entry if it is wrong', () => {
     const network = led();
     network.propose(1, 'a');
     network.run();
@@ -139,7 +139,7 @@ describe('the news', () => {
     for (const id of [1, 2, 3]) expect(network.appliedTexts(id)).toEqual(['a', 'b']);
   });
 
-  test('that is wrong and not shared by the others does not even cost that', () => {
+  test('costs no election if it is wrong and only one follower has it', () => {
     const network = led();
     notice(network, 2);
     network.campaign(2);
@@ -165,10 +165,10 @@ test('a candidate stuck in a higher term is freed by the leader, who takes over 
   for (const id of [1, 2, 3]) expect(statusOf(network, id).leader).toBe(leader);
 });
 
-describe('a disk that completes nothing', () => {
+describe('a stalled disk', () => {
   const { diskBehindTicksMax, electionTicksMin } = limits;
 
-  test('leaves its leader in place for a while, as the others commit; then one takes over at once who has all of it', () => {
+  test('keeps its leader for a while as the others commit, and then an up-to-date voter takes over at once', () => {
     const network = led();
     network.member(1).diskHeld = true;
     network.propose(1, 'a');
@@ -182,7 +182,7 @@ describe('a disk that completes nothing', () => {
     expect(statusOf(network, 1)).toMatchObject({ role: 'follower', term: 2, leader: 2 });
   });
 
-  test('makes its leader step down where nobody can be brought up to date', () => {
+  test('makes its leader step down if no voter can catch up', () => {
     const network = led();
     network.member(1).diskHeld = true;
     network.propose(1, 'a');
@@ -195,7 +195,7 @@ describe('a disk that completes nothing', () => {
     expect(network.leaders()).toEqual([]);
   });
 
-  test('hands over to one who holds everything, though that is not committed', () => {
+  test('transfers leadership to a voter that has the whole log, even if that is not committed', () => {
     const network = led();
     network.member(1).diskHeld = true;
     network.member(2).diskHeld = true;
@@ -227,7 +227,7 @@ describe('a disk that completes nothing', () => {
     expect(network.appliedTexts(1)).toEqual(['a']);
   });
 
-  test('keeps a follower from campaigning, asked or not, until it has completed something', () => {
+  test('keeps a follower from campaigning, even on request, until a write completes', () => {
     const member = new TestMember({ entries: entriesOfTerms([1]) });
     member.diskHeld = true;
     member.receive(heartbeat({ term: 2 }));
@@ -242,7 +242,7 @@ describe('a disk that completes nothing', () => {
     );
   });
 
-  test('that is only slow makes nobody step down', () => {
+  test('that is only slow causes no step-down', () => {
     const leader = new TestMember();
     leader.becomeLeader();
     leader.diskHeld = true;
@@ -257,7 +257,7 @@ describe('a disk that completes nothing', () => {
     expect(leader.raft.status().role).toBe('leader');
   });
 
-  test.each([[[1]], [[1, 2, 3]]])('no more than any other in its group changes no leader: %j', (voters) => {
+  test.each([[[1]], [[1, 2, 3]]])("changes no leader if no other voter's disk is ahead: %j", (voters) => {
     const network = led({ voters });
     for (const id of voters) network.member(id).diskHeld = true;
     network.propose(1, 'a');
@@ -270,7 +270,7 @@ describe('a disk that completes nothing', () => {
     expect(network.appliedTexts(1)).toEqual(['a']);
   });
 
-  test('counts from when another got ahead of it, and anew once it has completed something', () => {
+  test('is timed from when another disk got ahead, and the timer restarts when a write completes', () => {
     const network = led();
     for (const id of [1, 2, 3]) network.member(id).diskHeld = true;
     network.propose(1, 'a');
@@ -289,7 +289,7 @@ describe('a disk that completes nothing', () => {
   });
 });
 
-test('a node that stood still steps down before it says anything', () => {
+test('a leader on a stalled node steps down before it sends anything', () => {
   const leader = new TestMember();
   leader.becomeLeader();
   leader.raft.readIndex(3);

@@ -1,4 +1,4 @@
-/** A group with nothing to do falls silent and costs nothing; whatever happens to it wakes it again. */
+/** An idle group quiesces and costs nothing. Any activity wakes it. */
 import { describe, expect, test } from 'vitest';
 import { EntryKind } from '../../../../src/core/raft/types.ts';
 import {
@@ -73,7 +73,7 @@ test('it costs nothing: no message, no Ready and no change in a thousand ticks',
   expect(network.ids.map((id) => statusOf(network, id))).toEqual(before);
 });
 
-test('the last heartbeat says so, reaches learners too, and is not answered', () => {
+test('the last heartbeat announces it, reaches learners too, and gets no response', () => {
   const leader = idleLeader({ configuration: configurationOf([1, 2, 3], { learners: [replica(4)] }) });
   leader.tick(quiesceTicks - 1);
   leader.settle();
@@ -92,11 +92,11 @@ test('the last heartbeat says so, reaches learners too, and is not answered', ()
   expect(follower.raft.quiesced).toBe(true);
 });
 
-test('a leader alone in its group falls silent too', () => {
+test('a single-member group quiesces too', () => {
   asleep({ voters: [1] });
 });
 
-test('with no limit set, never', () => {
+test('a group never quiesces if quiesceTicks is 0', () => {
   const leader = idleLeader({ limits: {} });
   for (let tick = 0; tick < 100; tick++) {
     leader.tick();
@@ -118,7 +118,7 @@ describe('a leader stays awake', () => {
     return !leader.raft.quiesced;
   }
 
-  test('but falls silent when nothing of this is so', () => {
+  test('but quiesces when none of these applies', () => {
     expect(idle(idleLeader())).toBe(false);
   });
 
@@ -143,7 +143,7 @@ describe('a leader stays awake', () => {
     expect(idle(leader)).toBe(true);
   });
 
-  test('while its own disk is not done', () => {
+  test('while its own write is pending', () => {
     const leader = idleLeader();
     leader.diskHeld = true;
     leader.raft.propose(EntryKind.command, bytesOf('a'));
@@ -166,7 +166,7 @@ describe('a leader stays awake', () => {
     expect(leader.raft.quiesced).toBe(false);
   });
 
-  test('while a follower does not answer, for nobody would notice that it is gone', () => {
+  test('while a follower is unresponsive, because its failure would go unnoticed', () => {
     const leader = idleLeader({ limits: { quiesceTicks: limits.electionTicksMin + 1 } });
     for (let tick = 0; tick < 40; tick++) {
       leader.tick();
@@ -182,14 +182,14 @@ describe('a leader stays awake', () => {
     expect(idle(leader, { unheard: [2, 3] })).toBe(true);
   });
 
-  test('while leadership is handed over', () => {
+  test('during a leadership transfer', () => {
     const leader = idleLeader({ limits: { quiesceTicks: 1 } });
     leader.raft.transferLeadership(replica(2));
     leader.tick(2);
     expect(leader.raft.quiesced).toBe(false);
   });
 
-  test('while a change of members is under way', () => {
+  test('during a membership change', () => {
     const leader = idleLeader({ configuration: configurationOf([1, 2, 3], { learners: [replica(4)] }) });
     leader.raft.changeConfiguration({ type: 'changeVoters', voters: [1, 2, 4].map(replica) });
     leader.settle();
@@ -201,21 +201,21 @@ describe('a leader stays awake', () => {
 describe('a follower stays awake', () => {
   const quiesce = heartbeat({ term: 1, leaderCommit: 1, quiesce: true });
 
-  test('when it holds more than the leader says is committed, and answers', () => {
+  test("and responds when it has entries above the leader's commit index", () => {
     const follower = new TestMember({ term: 1 });
     follower.receive(appendEntries({ term: 1, prev: [0, 0], entries: entriesOfTerms([1, 1]), leaderCommit: 1 }));
     expect(follower.receive(quiesce).messages).toEqual([heartbeatAnswered({ from: 1, to: 2, term: 1 })]);
     expect(follower.raft.quiesced).toBe(false);
   });
 
-  test('when it has committed more, so that the word is an old one', () => {
+  test('when it has committed more, so that the heartbeat is stale', () => {
     const follower = new TestMember({ term: 1 });
     follower.receive(appendEntries({ term: 1, prev: [0, 0], entries: entriesOfTerms([1, 1]), leaderCommit: 2 }));
     expect(follower.receive(quiesce).messages).toHaveLength(1);
     expect(follower.raft.quiesced).toBe(false);
   });
 
-  test('when its leader is known to be gone, so that the word is its last one', () => {
+  test('when its leader is known to be dead', () => {
     const follower = new TestMember({ term: 1 });
     follower.receive(appendEntries({ term: 1, prev: [0, 0], entries: entriesOfTerms([1]), leaderCommit: 1 }));
     expect(follower.raft.leaderGone(replica(2))).toBe(true);
@@ -226,7 +226,7 @@ describe('a follower stays awake', () => {
   });
 });
 
-describe('a silent leader is woken', () => {
+describe('a quiesced leader is woken', () => {
   const wakers: readonly { by: string; wake: (leader: TestMember) => unknown }[] = [
     { by: 'a proposal', wake: ({ raft }) => raft.propose(EntryKind.command, bytesOf('a')) },
     { by: 'a read', wake: ({ raft }) => raft.readIndex(1) },
@@ -239,7 +239,7 @@ describe('a silent leader is woken', () => {
     { by: 'an old leader', wake: ({ raft }) => raft.step(heartbeat({ term: 0 })) },
   ];
 
-  test.each(wakers)('by $by, and speaks with its next tick', ({ wake }) => {
+  test.each(wakers)('by $by, and sends a heartbeat at its next tick', ({ wake }) => {
     const leader = sleepingLeader();
     wake(leader);
     expect(leader.raft.quiesced).toBe(false);
@@ -252,21 +252,21 @@ describe('a silent leader is woken', () => {
     ]);
   });
 
-  test('a follower that was started anew is asked at once what it has, and so learns who leads', () => {
+  test('by a restarted follower, which it probes at once and so informs of the leader', () => {
     const leader = sleepingLeader();
     leader.raft.peerRestarted(replica(2));
     const { messages } = leader.settle();
     expect(messages.filter(({ to }) => to <= 3)).toMatchObject([{ type: 'AppendEntriesRequest', to: 2, entries: [] }]);
   });
 
-  test('and not by late answers', () => {
+  test('but not by late responses', () => {
     const leader = sleepingLeader();
     leader.receive(heartbeatAnswered({ term: 1 }));
     leader.receive(appended({ term: 1, index: 1 }));
     expect(leader.raft.quiesced).toBe(true);
   });
 
-  test('and not by the endless question of a learner whose addition was rolled back', () => {
+  test('but not by the endless pre-votes of a learner whose addition was rolled back', () => {
     const leader = sleepingLeader();
     expect(leader.receive(preVoteRequest({ from: 9, term: 2, last: [0, 0] }))).toEqual(nothing);
     expect(leader.raft.quiesced).toBe(true);
@@ -284,7 +284,7 @@ describe('a silent leader is woken', () => {
     expect(leader.raft.status().role).toBe('follower');
   });
 
-  test('and falls silent again once there is nothing more to do', () => {
+  test('and quiesces again once it is idle', () => {
     const network = asleep();
     network.propose(1, 'b');
     expect(silent(network)).toEqual([2, 3]);
@@ -296,7 +296,7 @@ describe('a silent leader is woken', () => {
   });
 });
 
-describe('a silent follower is woken', () => {
+describe('a quiesced follower is woken', () => {
   const wakers: readonly { by: string; wake: (follower: TestMember) => unknown }[] = [
     { by: 'a heartbeat', wake: ({ raft }) => raft.step(heartbeat({ term: 1, leaderCommit: 1 })) },
     {
@@ -313,7 +313,7 @@ describe('a silent follower is woken', () => {
     { by: 'standing still', wake: ({ raft }) => raft.stalled() },
   ];
 
-  test.each(wakers)('by $by, and counts the time again', ({ wake }) => {
+  test.each(wakers)('by $by, and resumes its election timer', ({ wake }) => {
     const follower = sleepingFollower();
     follower.tick(1000);
     wake(follower);
@@ -330,8 +330,8 @@ describe('a silent follower is woken', () => {
   });
 });
 
-describe('the group goes on', () => {
-  test('when a follower missed the last heartbeat: its question wakes the leader, and all fall silent anew', () => {
+describe('the group recovers', () => {
+  test('when a follower missed the last heartbeat: its pre-vote wakes the leader, and all quiesce again', () => {
     const network = new Network({ limits: { quiesceTicks } });
     network.campaign(1);
     network.pass(1);
@@ -345,7 +345,7 @@ describe('the group goes on', () => {
     expect(statusOf(network, 1).term).toBe(1);
   });
 
-  test('when its leader dies, once the shells have noticed', () => {
+  test('when its leader dies, once the nodes have noticed', () => {
     const network = asleep();
     network.crash(1);
     network.pass(100);
@@ -358,7 +358,7 @@ describe('the group goes on', () => {
     for (const id of network.ids) expect(network.appliedTexts(id)).toEqual(['a']);
   });
 
-  test('when a single shell has noticed', () => {
+  test('when a single node has noticed', () => {
     const network = asleep();
     network.crash(1);
     network.member(2).raft.wake();
@@ -366,14 +366,14 @@ describe('the group goes on', () => {
     expect(network.leaders()).toHaveLength(1);
   });
 
-  test('when a silent leader has stood still and steps down', () => {
+  test('when a quiesced leader has stalled and steps down', () => {
     const network = asleep();
     network.member(1).raft.stalled();
     network.pass(4 * limits.electionTicksMax);
     expect(network.leaders()).toHaveLength(1);
   });
 
-  test('when a follower comes back with nothing to do', () => {
+  test('when an up-to-date follower restarts', () => {
     const network = asleep();
     network.crash(3);
     network.restart(3, 2);
@@ -383,7 +383,7 @@ describe('the group goes on', () => {
   });
 });
 
-test('a read on a silent leader is answered only after a round that a quorum has answered', () => {
+test('a quiesced leader serves a read only after a quorum has acknowledged a round', () => {
   const leader = sleepingLeader();
   expect(leader.raft.readIndex(1)).toBe(true);
   expect(leader.settle()).toEqual({
@@ -393,7 +393,7 @@ test('a read on a silent leader is answered only after a round that a quorum has
   expect(leader.receive(heartbeatAnswered({ term: 1, readRound: 1 })).reads).toEqual([{ context: 1, index: 1 }]);
 });
 
-test('a silent leader that was replaced without knowing answers no read', () => {
+test('a quiesced leader that was deposed without knowing it serves no read', () => {
   const network = asleep();
   network.isolate(1);
   for (const id of [2, 3]) network.member(id).raft.wake();

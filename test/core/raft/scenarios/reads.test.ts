@@ -1,4 +1,4 @@
-/** ReadIndex: a read sees everything that was committed anywhere when it was asked for, or it is not answered. */
+/** ReadIndex: a read either sees every entry committed before it began, or is not served. */
 import { expect, test } from 'vitest';
 import { EntryKind, type Message } from '../../../../src/core/raft/types.ts';
 import {
@@ -25,7 +25,7 @@ function settledLeader(): TestMember {
 const round = (readRound: number, asked = [2, 3]) =>
   asked.map((to) => heartbeat({ from: 1, to, term: 1, leaderCommit: 1, readRound }));
 
-test('reads of one turn share a round, which asks no more than a majority takes, and are confirmed by its first answer', () => {
+test('reads of one turn share a round that goes to a bare majority, and its first response confirms them', () => {
   const leader = settledLeader();
   expect([leader.raft.readIndex(1), leader.raft.readIndex(2)]).toEqual([true, true]);
   expect(leader.settle()).toEqual({ ...nothing, messages: round(1, [2]) });
@@ -36,7 +36,7 @@ test('reads of one turn share a round, which asks no more than a majority takes,
   expect(leader.receive(heartbeatAnswered({ from: 2, term: 1, readRound: 1 })).reads).toEqual([]);
 });
 
-test('who does not answer a round is asked no more while another one does', () => {
+test('a follower that misses a round is skipped while another one responds', () => {
   const leader = settledLeader();
   const read = (context: number): Message[] => {
     leader.raft.readIndex(context);
@@ -56,7 +56,7 @@ test('who does not answer a round is asked no more while another one does', () =
   expect(read(3)).toEqual(round(4, [2]));
 });
 
-test('asked to repeat them, a leader asks all for the reads that wait, and goes on with whoever answers', () => {
+test('repeating the pending reads asks all voters, and later rounds go to the one that responds', () => {
   const leader = settledLeader();
   expect(leader.raft.repeatReads()).toBe(false);
   leader.raft.readIndex(1);
@@ -70,7 +70,7 @@ test('asked to repeat them, a leader asks all for the reads that wait, and goes 
   expect(leader.settle().messages).toEqual(round(3, [3]));
 });
 
-test('of three leaders each asks another one', () => {
+test('each of three leaders asks a different follower', () => {
   for (const [id, asked] of [
     [1, 2],
     [2, 3],
@@ -84,7 +84,7 @@ test('of three leaders each asks another one', () => {
   }
 });
 
-test('a read that comes while a round is under way is not covered by it, but by the next, which starts at once', () => {
+test('a read that arrives during a round joins the next one, which starts as soon as that ends', () => {
   const leader = settledLeader();
   leader.raft.readIndex(1);
   leader.settle();
@@ -100,7 +100,7 @@ test('a read that comes while a round is under way is not covered by it, but by 
   ]);
 });
 
-test('a read names the commit index of when it was asked for, not of when it was confirmed', () => {
+test('a read gets the commit index from when it arrived, not from when it was confirmed', () => {
   const leader = settledLeader();
   leader.raft.readIndex(1);
   leader.raft.propose(EntryKind.command, bytesOf('later'));
@@ -113,7 +113,7 @@ test('a read names the commit index of when it was asked for, not of when it was
   expect(leader.receive(heartbeatAnswered({ term: 1, readRound: 2 })).reads).toEqual([{ context: 2, index: 2 }]);
 });
 
-test('when a round is lost the next heartbeat begins another for all that wait, and either answer will do', () => {
+test('after a lost round the next heartbeat starts another for all pending reads, and either response counts', () => {
   const leader = settledLeader();
   leader.raft.readIndex(1);
   leader.settle();
@@ -129,7 +129,7 @@ test('when a round is lost the next heartbeat begins another for all that wait, 
   expect(leader.settle().messages).toEqual(round(0));
 });
 
-test('repeated answers of one follower are no majority', () => {
+test('duplicate responses from one follower are not a majority', () => {
   const leader = new TestMember({ configuration: configurationOf([1, 2, 3, 4, 5]) });
   leader.becomeLeader();
   for (const from of [2, 3, 4]) leader.receive(appended({ from, term: 1, index: 1 }));
@@ -150,7 +150,7 @@ test('a learner confirms nothing and is not asked', () => {
   expect(leader.receive(heartbeatAnswered({ from: 4, term: 1, readRound: 1 })).reads).toEqual([]);
 });
 
-test('within a change a round needs a majority of both', () => {
+test('in a joint configuration a round needs both majorities', () => {
   const leader = new TestMember({ configuration: configurationOf([1, 4, 5], { learners: [2, 3].map(replica) }) });
   leader.becomeLeader();
   for (const from of [2, 3, 4, 5]) leader.receive(appended({ from, term: 1, index: 1 }));
@@ -189,7 +189,7 @@ test('a single voter confirms its reads at once, but not before its no-op', () =
   expect(leader.takeReady()).toMatchObject({ messages: [], persist: undefined, reads: [{ context: 2, index: 1 }] });
 });
 
-test('whoever loses the leadership refuses all reads that wait, wherever they wait', () => {
+test('a leader that steps down rejects all pending reads, at every stage', () => {
   const leader = settledLeader();
   leader.raft.readIndex(1);
   leader.settle();
@@ -202,7 +202,7 @@ test('whoever loses the leadership refuses all reads that wait, wherever they wa
   expect(early.receive(heartbeat({ from: 3, term: 2 })).readsRefused).toEqual([3]);
 });
 
-test('a leader that was replaced without knowing it answers no read', () => {
+test('a leader that was deposed without knowing it serves no read', () => {
   const network = new Network();
   network.campaign(1);
   network.isolate(1);
@@ -221,7 +221,7 @@ test('a leader that was replaced without knowing it answers no read', () => {
   expect(network.readsRefused).toEqual([1]);
 });
 
-test('what a leader asked in an earlier term of its own confirms nothing in a later one', () => {
+test("responses to a leader's round from an earlier term confirm nothing in a later one", () => {
   const leader = new TestMember({ term: 1 });
   leader.becomeLeader();
   leader.receive(appended({ from: 3, term: 2, index: 1 }));

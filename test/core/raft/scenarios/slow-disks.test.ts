@@ -1,4 +1,4 @@
-/** Writes that are late, overtaken or lost: nothing is said of what a crash could take back. */
+/** Delayed, superseded and lost writes: no message depends on state that a crash could undo. */
 import { describe, expect, test } from 'vitest';
 import {
   appended,
@@ -22,7 +22,7 @@ function slowMember(options: ConstructorParameters<typeof TestMember>[0] = {}): 
 }
 
 describe('a vote', () => {
-  test('waits for the disk, given or refused, when it speaks of a new term', () => {
+  test('in a new term waits for the disk, whether granted or rejected', () => {
     const member = slowMember();
     expect(member.receive(voteRequest({ term: 3, last: [0, 0] })).messages).toEqual([]);
     expect(member.receive(voteRequest({ from: 3, term: 3, last: [0, 0] })).messages).toEqual([]);
@@ -34,7 +34,7 @@ describe('a vote', () => {
     ]);
   });
 
-  test('that a crash took back was never heard of, and may go to another', () => {
+  test('lost in a crash was never sent, and may go to another candidate', () => {
     const network = new Network();
     const voter = network.member(2);
     voter.diskHeld = true;
@@ -54,7 +54,7 @@ describe('a vote', () => {
     expect(network.leaders()).toEqual([3]);
   });
 
-  test('overtaken by a higher term is not given any more', () => {
+  test('superseded by a higher term is not sent', () => {
     const member = slowMember();
     member.receive(voteRequest({ term: 3, last: [0, 0] }));
     member.receive(voteRequest({ from: 3, term: 4, last: [0, 0] }));
@@ -62,7 +62,7 @@ describe('a vote', () => {
     expect(member.completeWrite()).toEqual([voted({ from: 1, to: 3, term: 4, granted: true })]);
   });
 
-  test('does not become durable by an earlier write, which knew nothing of it', () => {
+  test('is not made durable by an earlier write', () => {
     const member = slowMember();
     member.receive(voteRequest({ term: 3, last: [0, 0] }));
     member.receive(voteRequest({ from: 3, term: 4, last: [0, 0] }));
@@ -87,8 +87,8 @@ describe('a vote', () => {
   });
 });
 
-describe('an answer', () => {
-  test('of an old term that was still to be handed out is not given after the term moved on in the same turn', () => {
+describe('a response', () => {
+  test('held for an old term is dropped if the term changes in the same turn', () => {
     const member = slowMember({ term: 1 });
     member.raft.step(appendEntries({ term: 1, prev: [0, 0], entries: entriesOfTerms([1]) }));
     member.raft.step(heartbeat({ from: 3, term: 2 }));
@@ -121,7 +121,7 @@ describe('an answer', () => {
     expect(member.receive(message).messages).toEqual([answer]);
   });
 
-  test('for entries that a later leader has replaced meanwhile is not given', () => {
+  test('for entries that a later leader has overwritten meanwhile is not sent', () => {
     const member = slowMember({ term: 1 });
     member.receive(appendEntries({ term: 1, prev: [0, 0], entries: entriesOfTerms([1, 1]) }));
     member.receive(appendEntries({ from: 3, term: 2, prev: [1, 1], entries: entriesOfTerms([2], 2) }));
@@ -160,7 +160,7 @@ test('ABA: an entry is written, replaced and put back; only its second write cou
   expect(member.receive(again).messages).toEqual([appended({ from: 1, to: 2, term: 3, index: 1 })]);
 });
 
-test('what lies below a truncation goes on counting', () => {
+test('entries below a truncation still count', () => {
   const member = slowMember({ term: 1 });
   member.receive(appendEntries({ from: 2, term: 1, prev: [0, 0], entries: entriesOfTerms([1, 1]) }));
   member.receive(appendEntries({ from: 3, term: 2, prev: [1, 1], entries: entriesOfTerms([2], 2) }));
@@ -179,7 +179,7 @@ test('completions out of order are a bug', () => {
   expect(() => member.raft.persisted(member.writes[1]!)).toThrow('completion 2 out of order');
 });
 
-test('a leader with a slow disk is carried by its followers, and catches up', () => {
+test('a leader with a slow disk commits through its followers, and catches up', () => {
   const network = new Network();
   network.campaign(1);
   network.member(1).diskHeld = true;
@@ -192,7 +192,7 @@ test('a leader with a slow disk is carried by its followers, and catches up', ()
   expect(network.disk(1).lastIndex()).toBe(3);
 });
 
-test('what only memory has is sent from memory, however small the memory for it', () => {
+test('entries that are not durable are sent from memory, however small the cache', () => {
   const network = new Network({ voters: [1, 2, 3, 4, 5], limits: { logCacheBytesMax: 0 } });
   network.campaign(1);
   network.member(1).diskHeld = true;
@@ -220,7 +220,7 @@ test('a leader that crashes with unsynced entries finds them again at its follow
   for (const id of [1, 2, 3]) expect(network.appliedTexts(id)).toEqual(['kept by the others']);
 });
 
-test('when all crash before a majority was durable, nobody had heard of the write', () => {
+test('a write is not acknowledged if all members crash before it is durable on a majority', () => {
   const network = new Network();
   network.campaign(1);
   network.pass(1);

@@ -1,4 +1,4 @@
-/** A follower needs what its leader has compacted away, and gets the state instead of the log (paper, section 7). */
+/** A follower that needs compacted entries gets a snapshot instead (paper, section 7). */
 import { describe, expect, test } from 'vitest';
 import { encodeConfiguration } from '../../../../src/core/raft/configuration.ts';
 import { type Entry, EntryKind, type InstallSnapshot } from '../../../../src/core/raft/types.ts';
@@ -69,7 +69,7 @@ const configurationEntry = (index: number, term: number, configuration = configu
   body: encodeConfiguration(configuration),
 });
 
-test('a follower that was away is sent the state, then the entries after it, and applies what the others did', () => {
+test('a follower that was down gets a snapshot and the later entries, and reaches the same state', () => {
   const network = compacted();
   network.snapshotsHeld = true;
   network.heal();
@@ -82,7 +82,7 @@ test('a follower that was away is sent the state, then the entries after it, and
   expect(network.member(3).applied.map(({ index }) => index)).toEqual([1, 6]);
 });
 
-test('the leader says once who needs it, and until its shell reports the end sends nothing but heartbeats', () => {
+test('the leader requests a snapshot once, and sends only heartbeats until the transfer is reported as ended', () => {
   const network = compacted();
   network.snapshotsHeld = true;
   network.heal();
@@ -101,7 +101,7 @@ test('the leader says once who needs it, and until its shell reports the end sen
   expect(statusOf(network, 3)).toMatchObject({ role: 'follower', leader: 1 });
 });
 
-test('a transfer that failed is asked for again, and the second one succeeds', () => {
+test('a failed transfer is requested again, and the second one succeeds', () => {
   const network = compacted();
   network.snapshotsHeld = true;
   network.heal();
@@ -115,7 +115,7 @@ test('a transfer that failed is asked for again, and the second one succeeds', (
   expect(network.appliedTexts(3)).toEqual(['a', 'b', 'c', 'd']);
 });
 
-test('a transfer to one who died on the way goes on with the one who comes back', () => {
+test('a transfer to a follower that crashed continues after its restart', () => {
   const network = compacted();
   network.snapshotsHeld = true;
   network.heal();
@@ -129,7 +129,7 @@ test('a transfer to one who died on the way goes on with the one who comes back'
   expect(network.appliedTexts(3)).toEqual(['a', 'b', 'c', 'd']);
 });
 
-test('the report of a transfer that nobody waits for changes nothing', () => {
+test('reporting the end of an unexpected transfer changes nothing', () => {
   const network = compacted();
   const before = statusOf(network, 1);
   network.member(1).raft.snapshotEnded(replica(2));
@@ -155,7 +155,7 @@ test('a snapshot that the leader has compacted beyond meanwhile is followed by a
   expect(network.appliedTexts(3)).toEqual(['a', 'b', 'c', 'd', 'e', 'f', 'g']);
 });
 
-test('answers that show that it has got to the beginning of the log end its need by themselves', () => {
+test('acknowledgements up to the start of the log end the need for a snapshot', () => {
   const leader = new TestMember({ disk: compactedDisk(), appliedIndex: 3 });
   leader.becomeLeader();
   expect(leader.receive(refusedAppend({ term: 2, index: 4, hint: [1, 1] })).snapshotsDue).toEqual([2]);
@@ -173,8 +173,8 @@ function compactedDisk(): MemoryDisk {
   return disk;
 }
 
-describe('where the log begins', () => {
-  test('one that ends just before the first entry needs no snapshot', () => {
+describe("at the start of the leader's log", () => {
+  test('a follower whose log ends just before the first entry needs no snapshot', () => {
     const leader = new TestMember({ disk: compactedDisk(), appliedIndex: 3 });
     leader.becomeLeader();
     const given = leader.receive(refusedAppend({ term: 2, index: 4, hint: [3, 1] }));
@@ -182,14 +182,14 @@ describe('where the log begins', () => {
     expect(given.messages).toMatchObject([{ prevLogIndex: 3, prevLogTerm: 1, entries: [{ index: 4 }] }]);
   });
 
-  test('one that ends an entry earlier does', () => {
+  test('a follower whose log ends one entry earlier needs one', () => {
     const leader = new TestMember({ disk: compactedDisk(), appliedIndex: 3 });
     leader.becomeLeader();
     const given = leader.receive(refusedAppend({ term: 2, index: 4, hint: [2, 1] }));
     expect(given).toEqual({ ...nothing, snapshotsDue: [2] });
   });
 
-  test('one that ends there with another term does', () => {
+  test('a follower whose log ends there with another term needs one', () => {
     const leader = new TestMember({ disk: compactedDisk(), appliedIndex: 3 });
     leader.becomeLeader();
     const probed = leader.receive(refusedAppend({ term: 2, index: 4, hint: [3, 0] }));
@@ -200,7 +200,7 @@ describe('where the log begins', () => {
     });
   });
 
-  test('a leader whose whole log is a snapshot begins its term behind it', () => {
+  test('a leader whose whole log is a snapshot begins its term after it', () => {
     const member = new TestMember({ term: 5 });
     member.install(snapshot({ index: at(6) }));
     member.settle();
@@ -214,7 +214,7 @@ describe('where the log begins', () => {
 });
 
 describe('an install', () => {
-  test('takes the place of a log that ends before it, and is answered once it is durable', () => {
+  test('replaces a shorter log, and is acknowledged once it is durable', () => {
     const member = new TestMember({ entries: entriesOfTerms([1, 1]), term: 5 });
     member.diskHeld = true;
     expect(member.install(snapshot({ index: at(6) }))).toBe('installing');
@@ -245,7 +245,7 @@ describe('an install', () => {
     expect([member.disk.firstIndex(), member.disk.lastIndex(), member.disk.appliedIndex]).toEqual([7, 6, 6]);
   });
 
-  test('takes the place of entries that conflict with it, however long they are', () => {
+  test('replaces conflicting entries, however many', () => {
     const member = new TestMember({ entries: entriesOfTerms([1, 1, 3, 3, 3, 3]), term: 5 });
     expect(member.install(snapshot({ index: at(4) }))).toBe('installing');
     expect(member.settle().messages).toEqual([appended({ from: 1, to: 2, term: 5, index: 4 })]);
@@ -256,7 +256,7 @@ describe('an install', () => {
     expect(member.applied).toEqual(entries);
   });
 
-  test('leaves a log alone that holds its last entry, commits up to it, and is answered', () => {
+  test('keeps a log that has its last entry, commits up to it, and is acknowledged', () => {
     const entries = entriesOfTerms([4, 4, 4, 5]);
     const member = new TestMember({ entries });
     expect(member.install(snapshot({ index: at(3) }))).toBe('not_needed');
@@ -267,7 +267,7 @@ describe('an install', () => {
     expect(member.log).toEqual(entries);
   });
 
-  test('that is behind what is committed changes nothing, and is answered with what is', () => {
+  test('below the commit index changes nothing, and is acknowledged with the commit index', () => {
     const member = new TestMember({ term: 5 });
     const entries = entriesOfTerms([4, 4, 4, 4]);
     member.receive(appendEntries({ term: 5, prev: [0, 0], entries, leaderCommit: 4 }));
@@ -276,14 +276,14 @@ describe('an install', () => {
     expect(member.log).toEqual(entries);
   });
 
-  test('from an older term is not wanted, and not answered', () => {
+  test('from an older term is dropped without a response', () => {
     const member = new TestMember({ term: 6 });
     expect(member.install(snapshot({ index: at(3) }))).toBe('not_needed');
     expect(member.settle()).toEqual(nothing);
     expect(member.raft.status()).toMatchObject({ lastIndex: 0, leader: 0 });
   });
 
-  test('from a newer term is joined there', () => {
+  test('from a newer term moves the receiver to that term', () => {
     const member = new TestMember({ term: 3, votedFor: 3 });
     expect(member.install(snapshot({ index: at(3) }))).toBe('installing');
     expect(member.raft.status()).toMatchObject({ role: 'follower', term: 5, votedFor: 0, leader: 2 });
@@ -300,7 +300,7 @@ describe('an install', () => {
     expect(member.raft.status()).toMatchObject({ role: 'follower', term: 5, votedFor: 1, leader: 2 });
   });
 
-  test('brings its configuration, over a later one that was not committed', () => {
+  test('replaces a later uncommitted configuration with its own', () => {
     const rejected = configurationOf([1, 2], { votersOutgoing: [1, 2, 3].map(replica) });
     const entries = [...entriesOfTerms([1]), configurationEntry(2, 2, rejected), command({ index: 3, term: 2 })];
     const member = new TestMember({ entries, term: 5 });
@@ -316,7 +316,7 @@ describe('an install', () => {
     expect(member.raft.configuration).toEqual(configuration);
   });
 
-  test('that leaves its receiver out removes it', () => {
+  test('whose configuration omits the receiver removes it', () => {
     const member = new TestMember({ term: 5 });
     const configuration = { index: at(1), configuration: configurationOf([2, 3, 4]) };
     member.install(snapshot({ index: at(2), configuration }));
@@ -325,7 +325,7 @@ describe('an install', () => {
     expect(member.settle().leadership).toMatchObject([{ role: 'follower' }]);
   });
 
-  test('before a newer one can be followed by it at once, and only the newer is durable', () => {
+  test('can be followed at once by a newer one, and only the newer is persisted', () => {
     const member = new TestMember({ term: 5 });
     member.install(snapshot({ index: at(3) }));
     member.install(snapshot({ index: at(8) }));
@@ -335,7 +335,7 @@ describe('an install', () => {
 });
 
 describe('the disk', () => {
-  test('what was under way when a snapshot came counts for nothing when it completes', () => {
+  test('writes that were pending when a snapshot arrived do not count when they complete', () => {
     const member = new TestMember({ term: 5 });
     member.diskHeld = true;
     // Entries of a leader that has lost: they reach beyond the snapshot.
@@ -366,7 +366,7 @@ describe('the disk', () => {
     expect(member.disk.entriesStored).toEqual(entries);
   });
 
-  test('what was to be truncated or compacted, and not handed over yet, is no more: the snapshot replaces all', () => {
+  test('a snapshot supersedes a truncation or compaction that was not handed out yet', () => {
     const member = new TestMember({ entries: entriesOfTerms([1, 1, 1]), term: 5 });
     member.receive(heartbeat({ term: 5, leaderCommit: 2 }));
     member.raft.compact(at(1));
@@ -412,7 +412,7 @@ describe('the disk', () => {
     expect(network.appliedTexts(3)).toEqual(['a', 'b', 'c', 'd']);
   });
 
-  test('a vote that waits for the disk when a snapshot comes is given by what the log was', () => {
+  test('a vote that is waiting for the disk when a snapshot arrives is based on the previous log', () => {
     const member = new TestMember({ entries: entriesOfTerms([1, 1]), term: 4 });
     member.diskHeld = true;
     member.receive(voteRequest({ term: 5, last: [6, 4] }));
@@ -433,7 +433,7 @@ describe('compaction', () => {
     return member;
   };
 
-  test('reaches the disk with the next hand-out, and the log begins behind it', () => {
+  test('reaches the disk with the next write, and the log starts after it', () => {
     const member = settled();
     member.raft.compact(at(3));
     expect(member.raft.hasReady()).toBe(true);
@@ -444,7 +444,7 @@ describe('compaction', () => {
     expect(member.raft.hasReady()).toBe(false);
   });
 
-  test('may be asked for twice, or when a snapshot has gone further', () => {
+  test('may be requested twice, or below a snapshot', () => {
     const member = settled();
     member.raft.compact(at(3));
     member.settle();
@@ -457,14 +457,14 @@ describe('compaction', () => {
     expect(member.raft.status().firstIndex).toBe(10);
   });
 
-  test('of what is not applied, or of everything, is a mistake of the shell', () => {
+  test('of unapplied entries, or of the whole log, fails an assertion', () => {
     expect(() => settled().raft.compact(at(5))).toThrow('entry 5 is not applied');
     const member = settled();
     member.receive(heartbeat({ term: 1, leaderCommit: 5 }));
     expect(() => member.raft.compact(at(5))).toThrow("can't compact the log through 5");
   });
 
-  test('leaves followers that hold enough alone', () => {
+  test('does not affect followers that have enough entries', () => {
     const network = new Network();
     network.campaign(1);
     network.propose(1, 'a', 'b');
@@ -499,11 +499,11 @@ describe('compaction', () => {
     return leader;
   }
 
-  test('under a window that waits for lost answers turns to a snapshot with the next heartbeat', () => {
+  test('turns a window that waits for lost responses into a snapshot at the next heartbeat', () => {
     expect(leaderWithFullWindow().receive(heartbeatAnswered({ term: 1 })).snapshotsDue).toEqual([2]);
   });
 
-  test('asks for no snapshot any more once its leader has stepped down', () => {
+  test('requests no snapshot once the leader has stepped down', () => {
     const leader = leaderWithFullWindow();
     leader.raft.step(heartbeatAnswered({ term: 1 }));
     leader.raft.step(heartbeat({ from: 3, term: 3 }));

@@ -1,4 +1,4 @@
-/** A member whose node is about to stop stands back: it helps to elect others, and is elected where nobody else can be. */
+/** A member whose node is shutting down votes for others, and is elected only if no other voter can be. */
 import { expect, test } from 'vitest';
 import { heartbeat, limits, TestMember, timeoutNow } from '../member.ts';
 import { Network, type NetworkOptions } from '../network.ts';
@@ -24,7 +24,7 @@ function campaigners(network: Network): Set<number> {
   return asked;
 }
 
-test('it lets the leader be lost, and votes for the one who notices after it', () => {
+test('it does not campaign when the leader is lost, and votes for a member that times out later', () => {
   const network = led();
   network.member(2).raft.standBack();
   const asked = campaigners(network);
@@ -34,7 +34,7 @@ test('it lets the leader be lost, and votes for the one who notices after it', (
   expect(asked).not.toContain(2);
 });
 
-test('nor does it campaign because the leader is known to be gone, or when it is told to take over', () => {
+test('it does not campaign on a hint that the leader is dead, or on TimeoutNow', () => {
   const network = led();
   const { raft } = network.member(2);
   raft.standBack();
@@ -47,14 +47,14 @@ test('nor does it campaign because the leader is known to be gone, or when it is
   expect(told.receive(timeoutNow({ term: 1 })).messages).toEqual([]);
 });
 
-test('it leads on when it leads, as long as nobody takes over', () => {
+test('as leader it keeps leading until another member takes over', () => {
   const network = led();
   network.member(1).raft.standBack();
   network.pass(5 * electionTicksMax);
   expect(network.leaders()).toEqual([1]);
 });
 
-test('alone in its group it is elected as ever', () => {
+test('as the only voter it is elected as usual', () => {
   const byItself = new Network({ voters: [1] });
   byItself.member(1).raft.standBack();
   byItself.campaign(1);
@@ -65,7 +65,7 @@ test('alone in its group it is elected as ever', () => {
   expect(byTime.leaders()).toEqual([1]);
 });
 
-test('when the only other one within reach lags, nobody else can win: it is elected, only later', () => {
+test('if the only other reachable voter lags, it is elected after a delay', () => {
   const network = led();
   network.isolate(3);
   network.propose(1, 'a');
@@ -80,7 +80,7 @@ test('when the only other one within reach lags, nobody else can win: it is elec
   expect(network.appliedTexts(3)).toEqual(['a']);
 });
 
-test('when all are about to stop, one is elected all the same', () => {
+test('if all members are shutting down, one is still elected', () => {
   const network = led();
   for (const id of network.ids) network.member(id).raft.standBack();
   network.isolate(1);
@@ -88,7 +88,7 @@ test('when all are about to stop, one is elected all the same', () => {
   expect(network.leaders().filter((id) => id !== 1)).toHaveLength(1);
 });
 
-test('an election that it had begun before goes on', () => {
+test('a campaign that it had already started continues', () => {
   const network = new Network();
   network.member(2).raft.campaign();
   network.member(2).raft.standBack();
