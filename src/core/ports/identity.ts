@@ -2,26 +2,26 @@
 import type { NodeId } from './ids.ts';
 
 /**
- * How far the founding of the cluster has come on this node. `founding` is the canonical JSON of the founders' list,
- * partition count and replication factor: the partition map follows from it alone, whatever the config says later.
+ * This node's bootstrap progress. `founding` is the canonical JSON of the initial members, the partition count and the
+ * replication factor. It alone determines the initial partition map, even if the settings change later.
  */
 export type FormationState =
   | { readonly phase: 'unformed' }
   | { readonly phase: 'prepared'; readonly clusterId: string; readonly founding: string }
   | { readonly phase: 'formed'; readonly clusterId: string; readonly founding: string };
 
-/** Who this process is. `clusterId` and `nonce` are 32 lower-case hex digits. */
+/** `clusterId` and `nonce` are 32 lower-case hex digits. */
 export interface NodeIdentity {
   readonly nodeId: NodeId;
   readonly clusterName: string;
-  /** One higher at each start, durable before the node connects to anyone. */
+  /** Incremented at each start, and durable before the node opens any connection. */
   readonly incarnation: number;
-  /** Random at each start: two copies of one directory are told apart by it. */
+  /** Random for each start. Distinguishes two copies of one data directory. */
   readonly nonce: string;
   readonly formation: FormationState;
 }
 
-/** What was last seen of a peer. A lower incarnation, or an equal one with another nonce, is an old copy of its disk. */
+/** A peer's last known start. A lower incarnation, or an equal one with another nonce, means a stale data directory. */
 export interface PeerIncarnation {
   readonly incarnation: number;
   readonly nonce: string;
@@ -39,10 +39,10 @@ export interface StoredLevels {
 export interface IdentityStore {
   identity(): NodeIdentity;
   peer(nodeId: NodeId): PeerIncarnation | undefined;
-  /** The partition map as it was last stored here: plain JSON, whose shape the reader checks. */
+  /** The last stored partition map, as plain JSON. The caller validates it. */
   map(): unknown;
   saveMap(map: object): void;
-  /** This node is a member from now on, with this incarnation at least. */
+  /** Records that this node has become a member, and raises its incarnation to at least `incarnation`. */
   admit(formation: FormationState, incarnation: number, levels: StoredLevels, authPromised: boolean): void;
   /** Stores the levels, if given, in the same write. */
   saveFormation(state: FormationState, levels?: StoredLevels): void;

@@ -1,20 +1,19 @@
-/** The names of nodes, partitions and replicas. */
+/** Identifiers of nodes, partitions and replicas. */
 import type { LogIndex, ReplicaId, Term } from '../raft/types.ts';
 
 declare const brand: unique symbol;
 
-/** 0 is the metadata group; data groups start at 1; never reused. At most 2^32 - 2: the last number stands for the node itself on disk. */
+/** 0 is the metadata group, and data groups start at 1. Never reused. On disk, 2^32 - 1 is reserved for the node. */
 export type PartitionId = number & { readonly [brand]: 'PartitionId' };
 /** A node's configured name, 1 to 64 of [A-Za-z0-9._-]. */
 export type NodeId = string & { readonly [brand]: 'NodeId' };
 
-/** Where one replica of a partition lives. */
 export interface ReplicaDescriptor {
   readonly replicaId: ReplicaId;
   readonly nodeId: NodeId;
 }
 
-/** Who leads a partition, as far as a node knows. The hint with the newest term wins. */
+/** A partition's leader, as far as a node knows. The hint with the highest term wins. */
 export interface LeaderHint {
   readonly nodeId: NodeId;
   readonly term: Term;

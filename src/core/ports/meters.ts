@@ -1,8 +1,8 @@
 /** The measurements that storage and snapshot transfer report for `/metrics`. */
 
-/** Told of each synced batch of a database. */
+/** Observes each synced batch of a database. */
 export interface StorageMeter {
-  /** A batch begins to be written. Returns what to call once it is durable. */
+  /** Called when the write starts. Returns a function to call once the batch is durable. */
   batchBegun(database: 'log' | 'state', batch: { readonly items: number; readonly bytes: number }): () => void;
 }
 
@@ -12,8 +12,8 @@ export interface SnapshotReadings {
   /** Outgoing transfers that keep failing. */
   readonly failing: number;
   readonly sentBytes: number;
-  /** Transfers that came to an end, by what came of them. */
+  /** Finished transfers, counted by outcome. */
   readonly ended: Readonly<Record<string, number>>;
-  /** States that replicas here took over. */
+  /** Snapshots that local replicas have installed. */
   readonly installed: number;
 }

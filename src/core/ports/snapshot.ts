@@ -1,4 +1,4 @@
-/** What a replica and the snapshot receiver of its node exchange. */
+/** The interface between a replica and its node's snapshot receiver. */
 import type { MachineState } from '../kv/types.ts';
 import type { InstallSnapshot } from '../raft/types.ts';
 import type { BetweenReplicas, PartitionId } from './ids.ts';

@@ -13,156 +13,156 @@ import type {
 import type { Entry, HardState, LogIndex, LogReader, ReplicaId, SnapshotPoint } from '../raft/types.ts';
 import type { PartitionId } from './ids.ts';
 
-/** The room on the disk that a node's data lie on. */
+/** Measures the disk that holds the node's data. */
 export interface DiskSpace {
   /**
-   * Calls back once with the bytes that may still be written there; undefined when the system does not say. By callback, so that one
-   * which knows answers at once.
+   * Calls back once with the free bytes, or with undefined if the system does not report them. A callback lets an
+   * implementation respond synchronously.
    */
   measure(then: (freeBytes: number | undefined, totalBytes?: number) => void): void;
 }
 
-/** One replica's part of the next group commit: its Raft state. Within it: install, truncate, append, hard state, compact. */
+/** One replica's Raft state for the next group commit, in order: install, truncate, append, hard state, compact. */
 export interface LogWrite {
   readonly partition: PartitionId;
   /**
-   * The whole log gives way to the staged snapshot that ends here; `entries` may follow it. From the call on reads see the
-   * snapshot's state. Only what `completeSnapshot` completed, above all that was applied here.
+   * Replaces the whole log with the staged snapshot that ends here. `entries` may follow it. Reads see the snapshot's
+   * state from this call on. The snapshot must be complete (`completeSnapshot`) and beyond the applied index.
    */
   readonly install?: SnapshotPoint | undefined;
   readonly hardState: HardState | undefined;
   readonly truncateFrom: LogIndex | undefined;
   readonly entries: readonly Entry[];
   /**
-   * Entries up to and with this one are forgotten; nothing, when they were before. Safety: only what the durable state
-   * covers (`durableAppliedIndex`). All of them are deleted in one batch, so a long way is better gone in steps.
+   * Deletes the entries up to and including this index, if any remain. They are deleted in one batch, so compact a long
+   * range in steps. Safety: it must not exceed `durableAppliedIndex`.
    */
   readonly compactThrough?: LogIndex | undefined;
 }
 
 /** A configuration as the state machine's database keeps it. */
 export interface StoredConfiguration {
-  /** Of the entry that brought it. */
+  /** The index of the configuration entry. */
   readonly index: LogIndex;
-  /** Body of the configuration entry (core/raft/configuration.ts), never empty. Opaque here. */
+  /** The entry's body (`core/raft/configuration.ts`), never empty. Opaque to storage. */
   readonly body: Uint8Array;
 }
 
-/** What is known of one group after opening. A group never written to has term 0, no vote, an empty log and state. */
+/** A group's state after opening. A group that was never written has term 0, no vote, and an empty log and state. */
 export interface RecoveredGroup {
-  /** Which stay of the member this is; undefined for one that the partition map names, or that was never written to. */
+  /** Undefined if the partition map provides the id, or if the replica was never written. */
   readonly replicaId: ReplicaId | undefined;
   readonly hardState: HardState;
   readonly machineState: MachineState;
-  /** The configuration in force at `machineState.appliedIndex`; undefined: the one the group was founded with. */
+  /** The configuration in force at `machineState.appliedIndex`. Undefined for the bootstrap configuration. */
   readonly configuration: StoredConfiguration | undefined;
-  /** Bytes of the stored log, roughly, for deciding when to compact it. */
+  /** The approximate size of the stored log, for deciding when to compact it. */
   readonly logBytes: number;
 }
 
-/** A replica that a committed configuration has left out. */
+/** A replica that a committed configuration has removed. */
 export interface RemovedReplica {
   readonly replicaId: ReplicaId;
-  /** Body of the newest committed configuration that it knows. */
+  /** The body of the newest committed configuration that the replica knows. */
   readonly configuration: Uint8Array;
 }
 
 /**
- * A replica of this node that must never speak again: what it has stored is not what it had said, so it may have forgotten votes and
- * acknowledged entries. Its group does not know that by itself.
+ * A quarantined local replica, which must never send another message. Its stored state differs from what it
+ * acknowledged, so it may have lost votes and entries. Its group cannot detect that by itself.
  */
 export interface ReplicaDoubt {
   readonly partition: PartitionId;
   readonly replicaId: ReplicaId;
-  /** What was found, in words. */
+  /** A human-readable description of the finding. */
   readonly reason: string;
-  /** Its group goes on without it, and what it had stored is gone: only the group may still lack a replica. */
+  /** The group has removed the replica, and its data is deleted. The group may still need a replacement. */
   readonly isGone: boolean;
 }
 
-/** One for each partition at most. All of it is durable when a call returns; a store that can't have it so throws. */
+/** At most one record per partition. Every change is durable when the call returns, or the call throws. */
 export interface ReplicaDoubts {
   all(): readonly ReplicaDoubt[];
-  /** In place of an earlier one of the partition. */
+  /** Replaces the partition's previous record. */
   put(doubt: ReplicaDoubt): void;
   forget(partition: PartitionId): void;
 }
 
 /** Keeps the tokens of the last confirmed policy. */
 export interface KnownTokensStore {
-  /** Plain JSON, whose shape the reader checks. */
+  /** Returns plain JSON, which the caller validates. */
   load(): unknown;
   /** The previous tokens are gone when it returns, even if the new ones could not be written. */
   save(tokens: readonly object[]): void;
 }
 
-/** Replicas of a partition that lived on this node and never come back: a committed configuration had left each of them out. */
+/** A partition's former replicas on this node. Committed configurations removed them, so they never return. */
 export interface DeadReplicas {
-  /** All ids up to it; 0 for none. */
+  /** Covers all ids up to this one. 0 if there are none. */
   readonly through: ReplicaId;
-  /** Body of the newest committed configuration that the last of them knew; undefined where nobody died. */
+  /** The body of the newest committed configuration that the last such replica knew. Undefined if there is none. */
   readonly configuration: Uint8Array | undefined;
-  /** Something of the last of them is still stored: nobody comes into being here until it is gone. */
+  /** The last such replica still has stored data. No new replica can be created here until that is deleted. */
   readonly remains: boolean;
 }
 
-/** A consistent view of one partition's durable state, of the moment when it was opened. Holds resources until it is closed. */
+/** A point-in-time view of one partition's durable state. Holds resources until it is closed. */
 export interface StateSnapshot {
   /** Its applied index and term are the snapshot's point. */
   readonly machineState: MachineState;
   readonly configuration: StoredConfiguration | undefined;
   /**
-   * One read at a time. The records are put together in `memory`, so those of the last read with it are gone from the call on.
-   * Rejects with a StorageDamage for a record that does not verify, and once it is closed.
+   * Only one read may run at a time. The records are assembled in `memory`, which overwrites the previous chunk.
+   * Rejects with a StorageDamage if a record fails verification. Also rejects after `close`.
    */
   read(after: Uint8Array | undefined, bytesMax: number, memory: Scratch): Promise<SnapshotChunk>;
   close(): void;
 }
 
-/** The next records in key order after a key: at least one if there is any, about as many bytes as were asked for. */
+/** The next records in key order: about the requested number of bytes, and at least one record if any remain. */
 export interface SnapshotChunk {
-  /** Made and read by storage alone: checksummed, opaque to everybody else. */
+  /** Checksummed, and opaque outside storage. */
   readonly records: Buffer;
-  /** The last key in it, where the next read goes on; undefined when it holds none. */
+  /** The chunk's last key, after which the next read continues. Undefined if the chunk is empty. */
   readonly last: Uint8Array | undefined;
-  /** Nothing comes after it. */
+  /** This is the last chunk. */
   readonly done: boolean;
 }
 
 /**
- * One partition's durable state of one index, read from the disk from its beginning to its end, verified and summed up. Holds resources
- * until it is closed.
+ * Reads one partition's whole durable state at one index from disk, verifies it, and computes its digest. Holds
+ * resources until it is closed.
  */
 export interface StateReading {
   readonly machineState: MachineState;
   /**
-   * Verifies the next records: at least one if there is any, about so many bytes. One call at a time. Rejects with a StorageDamage for a
-   * record that does not verify, and once it is closed.
+   * Verifies about `bytesMax` bytes of records, and at least one if any remain. Only one call may run at a time.
+   * Rejects with a StorageDamage if a record fails verification. Also rejects after `close`.
    */
   read(bytesMax: number): Promise<ReadPart>;
-  /** Once all is read. */
+  /** Available once all records are read. */
   digest(): StateDigest;
   close(): void;
 }
 
 export interface ReadPart {
   readonly bytes: number;
-  /** Nothing comes after it. */
+  /** This is the last part. */
   readonly done: boolean;
 }
 
-/** What a state comes to: replicas that have applied the same entries have the same one, wherever and how often it was carried. */
+/** Replicas that have applied the same entries have the same digest, even if they got their state from snapshots. */
 export interface StateDigest {
-  /** Of how it is summed up. Digests of different versions say nothing of each other. */
+  /** The version of the algorithm. Digests of different versions cannot be compared. */
   readonly version: number;
   readonly sum: Uint8Array;
   readonly records: number;
   readonly bytes: number;
-  /** Where what is stored is not as much as its own machine state says: in words. */
+  /** Describes the mismatch if the stored records disagree with the counts in the machine state. */
   readonly miscounted: string | undefined;
 }
 
-/** One partition's applied state as it was when the view was opened, durable or not. Holds resources until it is closed. */
+/** One partition's applied state, durable or not, when the view was opened. Holds resources until it is closed. */
 export interface StateView {
   /** Includes expired keys. Rejects like `Storage.values`, and once the view is closed. */
   values(range: KeyRange): Promise<RangePage>;
@@ -173,17 +173,17 @@ export interface StateView {
   close(): void;
 }
 
-/** Waits for the moment at which a partition's durable state is that of one index. */
+/** Waits until a partition's durable state is at exactly one applied index. */
 export interface StateTrap {
   /**
-   * Undefined when that moment will not come: the state was replaced by one of a later index, or the trap was taken back. Rejects when the
-   * storage fails or closes, and with a StorageDamage when the machine state can't be believed.
+   * Resolves with undefined if the barrier is cancelled or a snapshot skips the index. Rejects if the storage fails or
+   * closes, and with a StorageDamage if the machine state is corrupt.
    */
   readonly sprung: Promise<StateReading | undefined>;
   takeBack(): void;
 }
 
-/** A place in an order by time: behind all that have an earlier time, and behind those of this time with a lower name. */
+/** A position in an index that is ordered by time and then by name. */
 export interface TimePlace {
   /** Log time, ms. */
   readonly at: number;
@@ -194,73 +194,74 @@ export type LeaseTableName = 'records' | 'attachments';
 
 export interface TimeRange {
   readonly after: TimePlace | undefined;
-  /** Log time, ms; up to and with it. */
+  /** Log time in ms, inclusive. */
   readonly through: number;
-  /** So many at most. */
   readonly limit: number;
 }
 
-/** Keys with `from` <= key < `to`, by their bytes; without `to` there is no upper end. */
+/** Keys with `from` <= key < `to` in byte order. Without `to`, there is no upper bound. */
 export interface ValueRange extends KeyRange {
-  /** Log time, ms: what was due by then is named apart. 0 for nothing. */
+  /** Log time in ms. Keys that have expired by then are returned in `due` instead. 0 treats none as expired. */
   readonly dueBy: number;
-  /** So many of those at most, 1 and up. */
+  /** The maximum number of expired keys, at least 1. */
   readonly dueMax: number;
 }
 
 export interface ValuePage extends RangePage {
-  /** What lies between the values and is due. */
+  /** The expired keys among the scanned ones. */
   readonly due: readonly DueKey[];
 }
 
 /**
- * Durable storage of one node, all its groups together.
+ * The durable storage of all of a node's groups.
  *
- * Safety: nothing is ever written without fsync. What `appendLog` hands over goes out in synced batches with whatever
- * else waits, in order; `onDurable` runs after the fsync returned and the high-water mark was written, in the order of
- * the calls. What `stageState` hands over never is durable before the `appendLog`s that came before it. A failed batch is never retried: `onFailure` runs once, no `onDurable` runs
- * after it, and the node stops.
+ * Safety:
+ * - Every write is fsynced. `appendLog` writes are batched with other pending writes, in order.
+ * - `onDurable` callbacks run in call order, after the fsync has returned and the high-water mark is written.
+ * - A `stageState` write never becomes durable before the `appendLog` writes that preceded it.
+ * - A failed batch is never retried: `onFailure` runs once, no `onDurable` runs after it, and the node stops.
  */
 export interface Storage {
   /** Groups with at least one record. */
   partitions(): readonly PartitionId[];
   /**
-   * A replica comes into being that the partition map does not name: its id is stored with whatever is stored of it first. It is
-   * above all that are dead here.
+   * Creates a replica that the partition map does not list. Its id is stored with its first write, and must be above
+   * the ids of the partition's dead replicas.
    */
   foundGroup(partition: PartitionId, replicaId: ReplicaId): void;
   dead(partition: PartitionId): DeadReplicas;
   /**
-   * Destroys all that is stored of a replica, which must never be asked for anything again. First one record makes its id dead,
-   * and all lower ones; from when that is durable on the rest follows, in bounded steps and over as many starts as it takes.
-   * Resolves once nothing is left: then a replica with a higher id may come into being. Rejects when the storage fails
-   * or is closed before; it goes on by itself at the next opening.
+   * Deletes all data of a replica, which must not be accessed again. First, one record marks its id and all lower ones
+   * as dead. Once that is durable, the data is deleted in bounded steps. Resolves when nothing remains, and a replica
+   * with a higher id may then be created. Rejects if the storage fails or closes first. The deletion then resumes at
+   * the next start.
    *
-   * Safety: only behind a committed configuration that leaves the replica out.
+   * Safety: call this only after a committed configuration has removed the replica.
    */
   destroyGroup(partition: PartitionId, dead: RemovedReplica): Promise<void>;
   group(partition: PartitionId): RecoveredGroup;
   log(partition: PartitionId): LogReader;
-  /** Sees what was staged, durable or not. */
+  /** Includes staged changes, durable or not. */
   state(partition: PartitionId): StateReader;
   appendLog(write: LogWrite, onDurable: () => void): void;
   /**
-   * Keys by the time at which they are due, oldest first: those of the state as it is when this resolves, and perhaps some that
-   * were changed while it read. Rejects when the storage fails or closes.
+   * Keys in order of expiry time. The result reflects the state when the promise resolves, but may also include keys
+   * that changed during the read. Rejects if the storage fails or closes.
    */
   dueKeys(partition: PartitionId, range: TimeRange): Promise<readonly DueKey[]>;
   /**
-   * Values in the order of their keys, as they are when it is called, staged ones too. Rejects when the storage fails or closes, and with a
-   * StorageDamage for a record that does not verify: where it names a partition, only whoever asked can tell the node.
+   * Values in key order as of the call, including staged ones. Rejects if the storage fails or closes, and with a
+   * StorageDamage if a record fails verification. If that error names a partition, the caller must report it to the
+   * node.
    */
   values(partition: PartitionId, range: ValueRange): Promise<ValuePage>;
-  /** Results that are kept for repeats by the time at which they were, likewise. */
+  /** Like `dueKeys`, for idempotency records in order of the time when they were recorded. */
   rememberedResults(partition: PartitionId, range: TimeRange): Promise<readonly RememberedAt[]>;
-  /** The rows of a lease table by the revision of their lease record, which takes the place of the time, likewise. */
+  /** Like `dueKeys`, for the rows of a lease table. The lease record's revision takes the place of the time. */
   leaseIndex(partition: PartitionId, table: LeaseTableName, range: TimeRange): Promise<readonly TimePlace[]>;
   /**
-   * Applied changes; until they are durable they are read from memory. `configuration`: a configuration entry was applied. `kept`: what is to
-   * be kept of the entry, for as long as the log has it, for those who want to hear again what it changed.
+   * Stages applied changes, which are read from memory until they are durable. `configuration` is set if the entry was
+   * a configuration. `kept` is the entry's change record for watches, which is stored for as long as the entry.
    */
   stageState(
     partition: PartitionId,
@@ -269,44 +270,47 @@ export interface Storage {
     configuration?: StoredConfiguration,
     kept?: Uint8Array,
   ): void;
-  /** What was kept of an applied entry that the log has; undefined when nothing was. Throws a StorageDamage. */
+  /** The change record of an applied entry that is still in the log, if it has one. May throw a StorageDamage. */
   keptChanges(partition: PartitionId, index: LogIndex): Uint8Array | undefined;
-  /** The applied index up to which this partition's state is durable: the log may be compacted up to it and no further. */
+  /** The applied index of the partition's durable state. The log must not be compacted beyond it. */
   durableAppliedIndex(partition: PartitionId): LogIndex;
   openSnapshot(partition: PartitionId): StateSnapshot;
   /** The view stays readable even if the replica is destroyed or installs a snapshot. */
   openView(partition: PartitionId): StateView;
   /**
-   * Opens the state as it is at exactly `index`, now or when it has come so far, for whoever sums it up. Undefined when it is beyond that
-   * already. One at a time for each partition.
+   * Opens the state at exactly `index` for a digest, now or once that index is reached. Returns undefined if the state
+   * is already beyond it. Each partition can have one barrier at a time.
    */
   trapState(partition: PartitionId, index: LogIndex): StateTrap | undefined;
   /**
-   * Empties the staging area beside the live state, in bounded batches; resolves once that is durable. Whatever an earlier
-   * transfer left there is gone, a completed snapshot too. Called again while it works, it gives the same answer.
+   * Clears the staging area in bounded batches, even if it holds a complete snapshot. Resolves once that is durable.
+   * Concurrent calls share one result.
    */
   beginSnapshot(partition: PartitionId): Promise<void>;
   /**
-   * Verifies one chunk and stages it; resolves once it is durable. The same chunk may come again. Rejects with a
-   * SnapshotDamage, and stages none of it, when a record does not verify; this node's own disk is not in doubt then.
-   * `records` is looked at until it settles, and not any more then.
+   * Verifies and stages one chunk, and resolves once it is durable. Duplicate chunks are allowed. If a record fails
+   * verification, stages nothing and rejects with a SnapshotDamage, which does not implicate the local disk. The caller
+   * may reuse `records` once the promise settles.
    */
   stageSnapshotChunk(partition: PartitionId, records: Buffer): Promise<void>;
   /**
-   * All chunks are staged: records what state they make. Resolves once durable; after it `appendLog({ install })` may be
-   * called. Rejects with a SnapshotDamage when what was staged is not as many keys and bytes as `machineState` says.
+   * Records the state of a fully staged snapshot. Resolves once that is durable, after which `appendLog({ install })`
+   * may be called. Rejects with a SnapshotDamage if the staged key and byte counts differ from `machineState`.
    */
   completeSnapshot(
     partition: PartitionId,
     machineState: MachineState,
     configuration: StoredConfiguration | undefined,
   ): Promise<void>;
-  /** Called at the end of a loop turn: starts a batch of what waits for the log if none is under way. Staged state gathers for `stateFlushDelayMs`. */
+  /**
+   * Called at the end of an event loop turn. Starts a batch of the pending log writes, unless one is in flight. Staged
+   * state accumulates for `stateFlushDelayMs`.
+   */
   flush(): void;
-  /** Bytes that wait or are being written. Above `storage.pendingBytesMax` the node refuses proposals. */
+  /** Bytes that are queued or being written. Above `storage.pendingBytesMax`, the node refuses proposals. */
   pendingBytes(): number;
-  /** Of these, what waits for the state's disk. Above `storage.pendingBytesMax` replicas apply nothing. */
+  /** The part of `pendingBytes` that is staged state. Above `storage.pendingBytesMax`, replicas pause applying. */
   stagedBytes(): number;
-  /** Writes what waits, then closes. Staging that needs more than one batch is broken off, and its promise rejects. */
+  /** Flushes pending writes, then closes. Staging that needs more than one batch is aborted and rejects. */
   close(): Promise<void>;
 }

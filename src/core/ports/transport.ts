@@ -3,12 +3,12 @@ import type { Message } from '../raft/types.ts';
 import type { NodeId, PartitionId } from './ids.ts';
 
 /**
- * A node has two connections to a peer: main, always kept up, for Raft's messages and short requests; bulk, made when it
- * is needed and only in a formed cluster, for requests so large that heartbeats must not queue behind them.
+ * A node has two connections to each peer. `main` is always open, and carries Raft messages and short requests. `bulk`
+ * is opened on demand, only after bootstrap, for large requests that would delay heartbeats.
  */
 export type Lane = 'main' | 'bulk';
 
-/** One node's question to another for all its replicas together: see `server/node/groups/term-stamps.ts`. The partition it is sent with means nothing. */
+/** Covers all replicas of a node (`server/node/groups/term-stamps.ts`). The partition it is sent with is ignored. */
 export interface TermStampRequest {
   readonly type: 'TermStampRequest';
   /** The caller's start counter. Its rounds are numbered separately in each start. */
@@ -16,7 +16,7 @@ export interface TermStampRequest {
   readonly round: number;
 }
 
-/** Repeats what the request said. */
+/** Echoes the request's fields. */
 export interface TermStampResponse extends Omit<TermStampRequest, 'type'> {
   readonly type: 'TermStampResponse';
   readonly termStamp: number;
@@ -26,21 +26,20 @@ export type NodeMessage = TermStampRequest | TermStampResponse;
 
 export type PeerMessage = Message | NodeMessage;
 
-/** Frames to other nodes. `send` neither blocks nor throws: what can't be queued is dropped, and Raft repairs. */
+/** Sends frames to other nodes. `send` neither blocks nor throws. It drops what it cannot queue, and Raft resends. */
 export interface Transport {
-  /** Queues; all messages of a loop turn to one peer leave in one write at `flush`. */
+  /** Queues a message. `flush` sends all queued messages to a peer in one write. */
   send(to: NodeId, partition: PartitionId, message: PeerMessage): void;
   flush(): void;
   /**
-   * One question, one answer, for what is not Raft (forwarding, formation, status). `payload` is any value msgpack
-   * carries. Fails with a `RequestFailure`; `sent: false` means that not one byte left, so nothing can have happened.
-   * `lane` is main when left out. What is sent on one lane neither waits for the other nor keeps an order with it.
+   * A request and response outside Raft, such as forwarding, bootstrap or status. `payload` is any value that msgpack
+   * can encode. Rejects with a `RequestFailure`. `lane` defaults to `main`. The lanes are independent and unordered.
    *
-   * Safety: on the bulk lane a byte string that ends the payload (it is one, or its last property is) is not copied. It must stay as
-   * it is until the request is fulfilled, and for ever when it is rejected: nobody knows then whether it is still being sent.
+   * Safety: on the bulk lane, a byte string that is the payload or its last property is not copied. The caller must not
+   * modify it until the promise resolves, and never if it rejects, because it may then still be in the send queue.
    */
   request(to: NodeId, kind: string, payload: unknown, timeoutMs: number, lane?: Lane): Promise<unknown>;
-  /** Peers whose main lane is established now. */
+  /** Whether the main lane to the peer is established. */
   connected(to: NodeId): boolean;
 }
 
@@ -48,19 +47,19 @@ export interface TransportHandlers {
   /** Called in arrival order; must not throw. */
   onMessage(from: NodeId, partition: PartitionId, message: PeerMessage): void;
   /**
-   * Safety: byte strings in a payload that came on the bulk lane lie in memory that serves again once the promise has settled. What is
-   * to be kept of them is copied.
+   * Safety: on the bulk lane, byte strings in `payload` refer to a buffer that is reused once the promise settles. The
+   * handler must copy any that it keeps.
    */
   onRequest(from: NodeId, kind: string, payload: unknown, lane: Lane): Promise<unknown>;
   onPeerUp(peer: NodeId): void;
-  /** The main lane to the peer was lost. The loss of a bulk lane is told to nobody but those whose requests it fails. */
+  /** The main lane to the peer was lost. The loss of a bulk lane only fails the requests on it. */
   onPeerDown(peer: NodeId, reason: string): void;
   /**
-   * After `onPeerDown`, at most once for each: the main lane was dialed again (at once, unless it had been up only for a
-   * moment) and refused, because nobody listens at the peer's address. Its process is gone. Only ever a hint.
+   * Hints that the peer's process is dead: a new connection on the main lane was refused. Called at most once after
+   * each `onPeerDown`. The redial is immediate, unless the lost connection was very short-lived.
    */
   onPeerRefused(peer: NodeId): void;
-  /** An attempt to dial the main lane failed. If the peer refused the handshake, `reason` contains what it said. */
+  /** An attempt to dial the main lane failed. If the peer refused the handshake, `reason` includes its explanation. */
   onDialFailed?(peer: NodeId, reason: string): void;
 }
 
@@ -71,24 +70,24 @@ export interface Exclusions {
   ofCertificate(serial: string): string | undefined;
 }
 
-/** Why a `Transport.request` has no answer. */
+/** The reason why a `Transport.request` got no response. */
 export interface RequestFailure {
   readonly type: 'request_failure';
-  /** False: certainly never sent. True: it may have been acted upon. */
+  /** If false, no byte was sent, so the request had no effect. If true, the peer may have executed it. */
   readonly sent: boolean;
   readonly reason: string;
 }
 
-/** What both ends of a peer connection say first. */
+/** The handshake message that both ends of a peer connection send first. */
 export interface Hello {
-  /** What the connection is for; the answer names the same. */
+  /** The reply repeats the dialer's lane. */
   readonly lane: Lane;
   /** The highest feature level that the sender's build supports. */
   readonly featureLevel: number;
-  /** 32 hex digits; undefined while the sender is not formed. */
+  /** 32 hex digits. Undefined until the sender has bootstrapped. */
   readonly clusterId: string | undefined;
   readonly nodeId: NodeId;
-  /** Whom the sender means to talk to; a listener with another name refuses. */
+  /** The intended receiver. A listener with another id refuses the connection. */
   readonly to: NodeId;
   readonly incarnation: number;
   readonly nonce: string;
