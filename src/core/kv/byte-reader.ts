@@ -1,12 +1,12 @@
-/** Reads the parts of a command one after the other, never beyond its end. */
+/** A sequential, bounds-checked reader for encoded commands. */
 import { readU16, readU32, readU64, viewOf } from '../../base/bytes.ts';
 
-/** The bytes are no command of a version known here. Stored entries are checksummed: this means a newer writer, and the replica stops. */
+/** The bytes are not a known command. Entries are checksummed, so a newer build wrote them. The replica stops. */
 export class CommandFormatError extends Error {
   override readonly name = 'CommandFormatError';
 }
 
-/** Of a command most parts are read where they lie: a view of its own costs more than what it shows. */
+/** Reads most fields in place, because creating a view costs more than decoding a small field. */
 export class ByteReader {
   readonly #bytes: Buffer;
   readonly #end: number;
@@ -18,7 +18,6 @@ export class ByteReader {
     this.#end = end;
   }
 
-  /** The next byte, which stays the next one. */
   peek(): number {
     const byte = this.u8();
     this.#at -= 1;
@@ -76,18 +75,18 @@ export class ByteReader {
     return items;
   }
 
-  /** A reader of the next `length` bytes alone. */
+  /** A reader limited to the next `length` bytes. */
   part(length: number): ByteReader {
     const at = this.#move(length);
     return new ByteReader(this.#bytes, at, at + length);
   }
 
-  /** A view of all that is left. */
+  /** A view of the remaining bytes. */
   rest(): Buffer {
     return this.bytes(this.#end - this.#at);
   }
 
-  /** Fails when anything is left behind `what`. */
+  /** Throws if any bytes remain. `what` names the decoded item in the error. */
   end(what: string): void {
     if (this.#at !== this.#end) throw new CommandFormatError(`trailing bytes after ${what}`);
   }

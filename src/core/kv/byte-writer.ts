@@ -1,4 +1,4 @@
-/** The counterpart of `ByteReader`, for encodings off the hot path. Throws a RangeError for a value that does not fit. */
+/** The counterpart of `ByteReader`, for use off the hot path. Throws a RangeError for a value that does not fit. */
 import { writeU64 } from '../../base/bytes.ts';
 
 export class ByteWriter {

@@ -14,8 +14,8 @@
  * 4 computed  u16 content type length | content type | u32 value length | value          (version 2)
  * ```
  *
- * In version 3, `u32 generation | u64 revision` follows the version byte. The changes then have that version, which is of
- * the entry that prepared their transaction.
+ * In version 3, `u32 generation | u64 revision` follows the version byte. The changes then have that version, which is
+ * of the entry that prepared their transaction.
  *
  * Version 2 is written only for a computed value, so a node without such commands in its log can still be downgraded.
  */

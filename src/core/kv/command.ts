@@ -42,7 +42,7 @@ export interface DecodedCommand {
   readonly command: Command;
 }
 
-/** Encodes with an empty stamp. The format allows keys of 1 to 65,535 bytes; `limits.keyBytesMax` is checked earlier. */
+/** Leaves the stamp empty. The format allows keys of 1 to 65,535 bytes; `limits.keyBytesMax` is checked earlier. */
 export function encodeCommand(command: Command, dedup?: Dedup): Buffer {
   const headBytes = commandHeaderBytes + (dedup === undefined ? 0 : dedupBytes(dedup));
   const body = Buffer.allocUnsafe(headBytes + anyCommand.bytes(command));
@@ -68,7 +68,7 @@ export function stampedTime(body: Uint8Array): number {
   return readU64(asBuffer(body), 4);
 }
 
-/** Keys and values are views of `body`. Throws a CommandFormatError for anything that `encodeCommand` does not write. */
+/** Keys and values are views of `body`. Throws a CommandFormatError for bytes that `encodeCommand` never writes. */
 export function decodeCommand(body: Buffer): DecodedCommand {
   const version = body.length > 0 ? body[0] : undefined;
   if (version !== commandVersion) {

@@ -258,7 +258,7 @@ export class EntryEffects {
   #touch(key: Uint8Array): Touched {
     const known = this.#find(key);
     if (known !== undefined) return known;
-    const touched = this.#look(key);
+    const touched = this.#load(key);
     this.#touched = appended(this.#touched, touched);
     this.#byName?.set(nameOf(key), touched);
     return touched;
@@ -275,7 +275,7 @@ export class EntryEffects {
   }
 
   /** An expired key is removed before any command sees it. */
-  #look(key: Uint8Array): Touched {
+  #load(key: Uint8Array): Touched {
     const original = this.#reader.header(key);
     const expired = original !== undefined && isDue(original, this.logTime);
     return { key, original, expired, current: expired ? undefined : 'original', lease: undefined };

@@ -11,12 +11,12 @@ import type { CommandResult, Dedup, RememberedResult, RequestName, StateReader }
 /** A digest is the first 16 bytes of a SHA-256. */
 export const dedupDigestBytes = 16;
 /** A name's length is one byte. */
-export const requestNameBytesMax = 255;
+const requestNameBytesMax = 255;
 
 /** Why a request with an idempotency key is neither applied nor replayed. */
 type Rejection = Extract<CommandResult, { type: 'key_reused' | 'session_expired' }>;
 
-/** Runs `effect` and records its result, unless the name already has one. Results that decide nothing are not recorded. */
+/** Runs `effect` and records its result, unless the name already has one. Inconclusive results are not recorded. */
 export function runOnce<Result extends CommandResult>(
   entry: EntryEffects,
   dedup: Dedup,

@@ -1,6 +1,7 @@
 /**
  * The records of transactions that span partitions. `commands/two-phase.ts` changes them, and
- * `server/service/transactions/coordinator.ts` explains the protocol. Integers are big-endian, and a list has a u16 count.
+ * `server/service/transactions/coordinator.ts` explains the protocol. Integers are big-endian, and a list has a u16
+ * count.
  *
  * ```
  * id        u32 home | u64 revision of the home's prepare
@@ -36,7 +37,7 @@ interface Timed {
   readonly timeoutMs: number;
 }
 
-/** A partition's share of an unfinished transaction. It locks the share's keys, and its writes will have its version. */
+/** A partition's share of an unfinished transaction. It locks the share's keys, and its writes get its version. */
 export interface Intent extends Timed, Version {
   readonly type: 'intent';
   /** Without duplicates. */

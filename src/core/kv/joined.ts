@@ -1,13 +1,13 @@
-/** Lone puts and deletes as the items of one batch command. */
+/** Combines single puts and deletes into one batch command. */
 import { commandHeaderBytes, commandVersion } from './command.ts';
 import { batchCode } from './commands/batch.ts';
 import { remove } from './commands/delete.ts';
 import { put } from './commands/put.ts';
 
-/** Before each item's operation: no dedup block, and a u32 length. */
+/** The bytes before each item's operation: an empty idempotency block and a u32 length. */
 const itemHeadBytes = 1 + 4;
 
-/** The key, one character a byte, of an encoded put or delete that came without an idempotency key; undefined for any other command. */
+/** The key, as latin1, of an encoded put or delete without an idempotency key. Undefined for other commands. */
 export function loneKey(body: Buffer): string | undefined {
   const code = body[commandHeaderBytes];
   if (body[1] !== 0 || (code !== put.code && code !== remove.code)) return undefined;
@@ -15,7 +15,7 @@ export function loneKey(body: Buffer): string | undefined {
   return body.toString('latin1', from, from + body.readUInt16BE(from - 2));
 }
 
-/** Of encoded commands that have a `loneKey`: one that does what they do, in their order, with a result for each. Not stamped. */
+/** Encodes an unstamped batch of the commands, in order, with a result for each. All must have a `loneKey`. */
 export function joinCommands(bodies: readonly Buffer[]): Buffer {
   const bytes = bodies.reduce((sum, body) => sum + itemHeadBytes + body.length - commandHeaderBytes, 0);
   const joined = Buffer.allocUnsafe(commandHeaderBytes + 2 + bytes);

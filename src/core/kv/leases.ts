@@ -1,7 +1,7 @@
 /**
- * The records of leases. A lease lives in one data partition, its home, which alone measures its time. Another partition
- * that holds keys of the lease has a stub for it. `commands/lease.ts` changes the records, and `server/service/leases/` explains
- * the protocol between partitions. Integers are big-endian.
+ * The records of leases. A lease lives in one data partition, its home, which alone measures its time. Another
+ * partition that holds keys of the lease has a stub for it. `commands/lease.ts` changes the records, and
+ * `server/service/leases/` explains the protocol between partitions. Integers are big-endian.
  *
  * ```
  * id      u32 home | u64 revision of the grant

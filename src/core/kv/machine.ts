@@ -3,15 +3,14 @@
  * reaches the same state and results. Nothing here may depend on clocks, randomness, locale or configuration. Time
  * comes from the entries.
  *
- * The order of checks is: a partition that is closed for a restore refuses the command, a command on locked keys changes
- * nothing, a retry gets the recorded result, a command for another range epoch changes nothing, expired keys that the
- * command accesses are removed, conditions are checked, and then the command takes effect.
+ * The order of checks is: a partition that is closed for a restore refuses the command, a command on locked keys
+ * changes nothing, a retry gets the recorded result, a command for another range epoch changes nothing, expired keys
+ * that the command accesses are removed, conditions are checked, and then the command takes effect.
  */
 import { asBuffer } from '../../base/bytes.ts';
 import { changesToKeep } from './changes.ts';
 import { decodeCommand } from './command.ts';
 import { anyCommand, type Command } from './commands/table.ts';
-import { transactionReadBytesMax } from './commands/transaction.ts';
 import { EntryEffects } from './entry-effects.ts';
 import { runOnce } from './idempotency.ts';
 import { isRestoring } from './restore-record.ts';
@@ -52,9 +51,6 @@ export interface Applied {
   readonly kept: Uint8Array | undefined;
   readonly state: MachineState;
 }
-
-/** The largest encoded result: the values that a transaction reads, and some hundred bytes per operation. */
-export const resultBytesMax = transactionReadBytesMax + 1024 * 1024;
 
 /** An entry without a command, such as a term's no-op, moves only the applied index. */
 export function applyNoop(state: MachineState, entry: { readonly index: number; readonly term: number }): MachineState {
@@ -109,7 +105,7 @@ function isLocked(reader: StateReader, command: Command): boolean {
   return table.hasLocks && command.type !== 'sweep' && anyCommand.keys(command).some((key) => table.isLocked(key));
 }
 
-/** Sweeps go on, so that imported keys expire. A refusal is not recorded for retries, which may succeed later. */
+/** Sweeps still run, so that imported keys expire. A refusal is not recorded, because a retry may succeed. */
 function runInRestore(effects: EntryEffects, command: Command): CommandResult {
   const isAllowed = command.type === 'restore' || command.type === 'sweep';
   return isAllowed ? run(effects, command, undefined) : { type: 'restoring' };

@@ -17,11 +17,11 @@ export interface RestoreRecord {
   readonly attempt: number;
   /** The partition's generation when it last served clients. */
   readonly servedGeneration: number;
-  /** The backup that was sealed in. Empty until then, and after an abort. */
+  /** The id of the sealed backup. Empty before the seal, and after an abort. */
   readonly backupId: string;
 }
 
-/** Stands for the record of a partition that no restore has reached. It is never stored. */
+/** The default for a partition that has never taken part in a restore. It is never stored. */
 export const neverRestored: RestoreRecord = { phase: 'open', attempt: 0, servedGeneration: 0, backupId: '' };
 
 export function isRestoring({ phase }: RestoreRecord): boolean {

@@ -1,6 +1,6 @@
 /**
- * The bytes of a command's result: kept for its repeats, and sent between nodes. Integers are big-endian; the layouts stand
- * beside the codes. Golden bytes in `test/core/kv/result-codec.test.ts` hold them still.
+ * Encodes a command's result, which is stored for retries and sent between nodes. Integers are big-endian, and each
+ * code documents its layout. `test/core/kv/result-codec.test.ts` has golden bytes.
  */
 import { writeU64 } from '../../base/bytes.ts';
 import { ByteReader, CommandFormatError } from './byte-reader.ts';
@@ -35,9 +35,9 @@ const Code = {
   restoring: 9,
   /** u8 accepted, version, u64 keys, restore record */
   restore: 10,
-  /** u16 results, each as here */
+  /** u16 count, encoded results */
   batch: 16,
-  /** u8 succeeded, u16 results, each as here */
+  /** u8 succeeded, u16 count, encoded results */
   transaction: 17,
   /** u32 expired, u32 forgotten */
   swept: 18,
@@ -50,7 +50,7 @@ const Code = {
   leases: 22,
   /** u8 more, u16 count, each: u16 length, key */
   keys: 23,
-  /** u64 revision, u8 holds, the results of `then` and of `otherwise`, each as here */
+  /** u64 revision, u8 holds, the encoded results of `then` and of `otherwise` */
   prepared: 40,
   /** u8 position in `settledStates`, the decision of a commit (`intents.ts`) */
   settled: 41,

@@ -1,13 +1,13 @@
 /**
- * The revision of a write: the Raft index of its entry, and in a partition that was begun anew a long way above it.
+ * A write's revision is the Raft index of its entry, plus an offset for the partition's generation.
  *
- * What was lost had indexes above the last one that was left, and they are given out again. As a revision none may come twice: conditions name
- * revisions alone, and whoever compares two takes the higher one for the later. So each incarnation has revisions of its own, above all of the
- * one before. A log of 2^44 entries takes five years at 100,000 a second, and 2^53 has room for 512 incarnations.
+ * A forced recovery loses the end of the log, and those indexes are used again. Revisions must never repeat, because
+ * conditions can name a revision alone and clients treat a higher one as later. Each generation therefore has its own
+ * range, above the previous one. 2^44 entries take five years at 100,000 a second, and 2^53 allows 512 generations.
  */
-const revisionsApart = 2 ** 44;
+const revisionsPerGeneration = 2 ** 44;
 
-/** `incarnation`: of the partition, 1 as it was founded. */
+/** `incarnation` is the partition's generation, which is 1 at bootstrap. */
 export function revisionOf(incarnation: number, index: number): number {
-  return (incarnation - 1) * revisionsApart + index;
+  return (incarnation - 1) * revisionsPerGeneration + index;
 }

@@ -6,8 +6,8 @@
  * Safety: a write is applied only if it certainly has not been before.
  * - The record shows that for its own and for later sequence numbers. Earlier ones are rejected.
  * - A missing record shows it only if the session never had one here. Sessions are ordered by the time in their id, and
- *   removing a record raises the partition's horizon to that time. A session at or below the horizon is never recreated.
- *   Only the order matters: a wrong clock can make sessions expire early, but cannot apply a write twice.
+ *   removing a record raises the partition's horizon to that time. A session at or below the horizon is never
+ *   recreated. Only the order matters: a wrong clock can make sessions expire early, but cannot apply a write twice.
  *
  * A session's request name starts with a zero byte, which no other name does. Integers are big-endian.
  *

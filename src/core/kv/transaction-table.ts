@@ -6,7 +6,7 @@ import { asBuffer } from '../../base/bytes.ts';
 import { formatTransactionId, type Intent, type TransactionId, type TransactionRecord } from './intents.ts';
 
 /** Per partition. Part of the format: replicas with different limits would diverge. */
-export const transactionRecordsMax = 4096;
+const transactionRecordsMax = 4096;
 /** A prepare is rejected once the intents of its partition hold this much. Part of the format. */
 export const intentBytesMax = 8 * 1024 * 1024;
 

@@ -1,4 +1,4 @@
-/** The words of the state machine: values, commands, results, and what it reads and writes. */
+/** The state machine's types: values, results, and the state that it reads and writes. */
 import type { RestoreResult } from './commands/restore.ts';
 import type { RestoreRecord } from './restore-record.ts';
 import type { Decision, TransactionRecord } from './intents.ts';
@@ -11,20 +11,20 @@ export interface ValueRecord {
   readonly value: Uint8Array;
   /** Empty for `application/octet-stream`, which is never stored. */
   readonly contentType: string;
-  /** Of the write that made it: its place in the partition's history (`revision.ts`). */
+  /** The revision of the write that stored the value (`revision.ts`). */
   readonly revision: number;
-  /** The partition's incarnation at that write; with `revision` it makes the ETag. */
+  /** The partition's generation at that write. Together with `revision`, it forms the ETag. */
   readonly incarnation: number;
-  /** Log time in ms at which it is due; 0 for never. */
+  /** The expiry time in ms of log time, or 0 for none. */
   readonly expiresAt: number;
 }
 
-/** By then it is over, and the key is as good as absent. `logTime`: ms. */
+/** Whether a key has expired by `logTime`, in ms. An expired key counts as absent. */
 export function isDue({ expiresAt }: { readonly expiresAt: number }, logTime: number): boolean {
   return expiresAt !== 0 && expiresAt <= logTime;
 }
 
-/** A record without its value: what most commands need to know of a key. */
+/** A record without its value, which most commands do not need. */
 export interface RecordHeader {
   readonly valueBytes: number;
   readonly revision: number;
@@ -32,7 +32,7 @@ export interface RecordHeader {
   readonly expiresAt: number;
 }
 
-/** Which write made a value; as a header it is the ETag. No two writes to one partition share one. */
+/** Identifies the write that stored a value, and appears in HTTP as the ETag. Unique within a partition. */
 export interface Version {
   readonly incarnation: number;
   readonly revision: number;
@@ -60,38 +60,38 @@ export interface SessionRecord {
   readonly results: Map<number, RecordedResult>;
 }
 
-/** The record's name tells which of the two it is. */
+/** The record's name determines its type. */
 export type IdempotencyRecord = RememberedResult | SessionRecord;
 
-/** A key and when it is due, in ms of log time; the version is the one that is due then. */
+/** A key's expiry time in ms of log time, and the version that expires then. */
 export interface DueKey extends Version {
   readonly key: Uint8Array;
   readonly expiresAt: number;
 }
 
-/** A result and since when it is kept, in ms of log time. */
+/** An idempotency record's name, and the log time in ms from which its retention counts. */
 export interface RememberedAt {
   readonly name: RequestName;
   readonly at: number;
 }
 
-/** What is read at once of the keys with `from` <= key < `to`, by their bytes; without `to` there is no upper end. */
+/** One read of the keys with `from` <= key < `to` in byte order. Without `to`, there is no upper bound. */
 export interface KeyRange {
   readonly from: Uint8Array;
   readonly to: Uint8Array | undefined;
-  /** From the end backwards. */
+  /** Reads in descending order. */
   readonly reverse: boolean;
-  /** So many at most, 1 and up. */
+  /** The maximum number of keys, at least 1. */
   readonly limit: number;
-  /** Keys and values together; the first one comes whatever it takes. */
+  /** Limits the total size of keys and values. The first record is returned whatever its size. */
   readonly bytesMax: number;
-  /** Values are left out: they come with no bytes. */
+  /** Returns empty values. */
   readonly keysOnly: boolean;
   /** Only the first key of each folder is needed, without its value. A node of an earlier version returns them all. */
   readonly folding?: Folding | undefined;
   /** Sets `leased` on the values. A node of an earlier version ignores it, and has no leases. */
   readonly markLeased?: true;
-  /** The page ends before a locked key instead of waiting for it. A node of an earlier version ignores it, and waits. */
+  /** The page ends before a locked key instead of waiting for it. A node of an earlier version waits anyway. */
   readonly stopsAtLock?: true;
 }
 
@@ -113,19 +113,19 @@ export interface KeyValue {
 /** A part of a range, in the order of reading. */
 export interface RangePage {
   readonly values: readonly KeyValue[];
-  /** The key behind which there are more; undefined when there are none. There may be more though no value is here. */
+  /** The key after which the range continues, or undefined at its end. It may be set even if `values` is empty. */
   readonly moreAfter: Uint8Array | undefined;
-  /** With `stopsAtLock`: the page has all keys before this locked one, where the range continues. `moreAfter` is unset. */
+  /** With `stopsAtLock`: the locked key at which the page ends and the range continues. `moreAfter` is unset. */
   readonly lockedAt?: Uint8Array | undefined;
 }
 
-/** A command's name among its repeats: the idempotency key, and behind it the position in a batch. */
+/** Identifies a command across retries: the idempotency key, followed by the position in a batch. */
 export type RequestName = Uint8Array;
 
 /** Reads the state as of everything applied so far, flushed or not. A corrupt record throws. */
 export interface StateReader {
   get(key: Uint8Array): ValueRecord | undefined;
-  /** Far cheaper than `get` for keys used lately. */
+  /** Much cheaper than `get` for recently used keys. */
   header(key: Uint8Array): RecordHeader | undefined;
   /** Every request checks it, so it is kept in memory. */
   restoreRecord(): RestoreRecord;
@@ -140,7 +140,7 @@ export interface StateReader {
   attachment(key: Uint8Array): Attachment | undefined;
 }
 
-/** `expiresBefore`: when the record that gives way was due, 0 for never: the index of due times loses that entry. */
+/** `expiresBefore` is the replaced record's expiry time, or 0. Storage removes that entry from the expiry index. */
 export type StateWrite =
   | { readonly type: 'put'; readonly key: Uint8Array; readonly record: ValueRecord; readonly expiresBefore: number }
   | { readonly type: 'delete'; readonly key: Uint8Array; readonly expiresBefore: number }
@@ -171,25 +171,25 @@ export type StateWrite =
   | { readonly type: 'horizon'; readonly issuedAt: number }
   | { readonly type: 'forget'; readonly name: RequestName; readonly at: number };
 
-/** The part of the state that is not keys: written in the same batch as the writes it belongs to. */
+/** The state machine's metadata. It is stored in the same batch as the writes that it describes. */
 export interface MachineState {
   /** The index and term of the last applied entry. */
   readonly appliedIndex: number;
   readonly appliedTerm: number;
-  /** Log time in ms of the newest applied entry that carries one; never goes back. */
+  /** Log time in ms of the newest applied command. It never decreases. */
   readonly logTime: number;
-  /** How many keys, and the bytes of keys and values together. Keys that are due count until they are taken out. */
+  /** The number of keys, and the total size of keys and values. Expired keys count until they are removed. */
   readonly keys: number;
   readonly bytes: number;
-  /** How many of the keys have a time at which they are due. */
+  /** The number of keys with an expiry time. */
   readonly expiring: number;
-  /** Results that are kept for repeats. */
+  /** The number of idempotency records. */
   readonly remembered: number;
 }
 
 /**
- * What must hold of a key for a command to change it (RFC 9110, section 13.1). `any`: that there is one. A list: that the
- * value is one of these versions.
+ * The preconditions of a write (RFC 9110, section 13.1). `any` matches an existing key, and a list matches a value with
+ * one of those versions.
  */
 export interface Conditions {
   readonly match: 'any' | readonly Version[] | undefined;
@@ -198,10 +198,10 @@ export interface Conditions {
 
 export const unconditional: Conditions = { match: undefined, noneMatch: undefined };
 
-/** A command's idempotency key, and what tells its repeat from another request under the same one. */
+/** A command's idempotency key, and a digest that distinguishes a retry from another request with the same key. */
 export interface Dedup {
   readonly name: RequestName;
-  /** `dedupDigestBytes` of them. */
+  /** `dedupDigestBytes` long. */
   readonly digest: Uint8Array;
 }
 
@@ -250,7 +250,6 @@ export type Trial =
       readonly reason: RejectionReason;
     };
 
-/** What one command came to. */
 export type CommandResult =
   | OperationResult
   | { readonly type: 'batch'; readonly results: readonly OperationResult[] }
@@ -278,10 +277,10 @@ export type CommandResult =
   | RestoreResult
   /** The partition is closed for a restore: nothing was changed. */
   | { readonly type: 'restoring' }
-  /** The range moved on between the door and apply: nothing was changed; ask again by the newer map. */
+  /** The range epoch changed between routing and apply: nothing was changed. Retry with the newer map. */
   | { readonly type: 'wrong_epoch'; readonly epoch: number };
 
-/** A change that watchers will hear of. One entry changes a key once, whatever its operations did on the way. */
+/** A change reported to watchers. It is the entry's net effect on a key, even if several operations wrote it. */
 export type StateEvent =
   | { readonly type: 'put'; readonly key: Uint8Array; readonly record: ValueRecord }
   | { readonly type: 'delete'; readonly key: Uint8Array; readonly revision: number }

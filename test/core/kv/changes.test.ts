@@ -1,4 +1,4 @@
-/** What entries changed is told again from their bytes and what was kept of them: the same as when they were applied, whatever they were. */
+/** Watch events derived from an entry and its change record equal those produced when it was applied. */
 import { describe, expect, test } from 'vitest';
 import { changesOf, changesToKeep, type Change } from '../../../src/core/kv/changes.ts';
 import { encodeCommand, stampCommand } from '../../../src/core/kv/command.ts';
@@ -46,7 +46,7 @@ function apply(partition: Partition, command: Command, when: Parameters<Partitio
   return { kept, before: asChanges(events, incarnation, first?.revision ?? 0), again: again.map(words) };
 }
 
-describe('nothing is kept of an entry that did all that it says', () => {
+describe('an entry that takes full effect needs no change record', () => {
   const partition = new Partition();
   test.each<[string, Command]>([
     ['a put', put('a', 'one')],
@@ -71,7 +71,7 @@ describe('nothing is kept of an entry that did all that it says', () => {
   });
 });
 
-describe('what an entry did not do is kept', () => {
+describe('an entry that deviates from its command has a change record', () => {
   test.each<[string, Command, readonly string[]]>([
     ['a condition that does not hold', put('a', 'two', absent), []],
     ['a key that is not there', remove('none'), []],
@@ -102,14 +102,14 @@ describe('what an entry did not do is kept', () => {
     expect(before.length).toBe(changes.length);
   });
 
-  test('a key that was due when it was touched, and comes again', () => {
+  test('a key that had expired when it was accessed, and is recreated', () => {
     const partition = new Partition();
     apply(partition, put('a', 'one', unconditional, 10));
     const { again } = apply(partition, put('a', 'two', absent), { logTime: 2000 });
     expect(again).toEqual(['expire a at 1-2', 'put a two () at 1-2']);
   });
 
-  test('a repeat, and a command for another range', () => {
+  test('a retry, and a command for another range', () => {
     const partition = new Partition();
     const dedup = named('one');
     expect(apply(partition, put('a', 'one'), { dedup }).again).toHaveLength(1);
@@ -118,7 +118,7 @@ describe('what an entry did not do is kept', () => {
   });
 });
 
-test('any entries at all: told again as they were told first', () => {
+test('derived events equal the original ones for arbitrary entries', () => {
   const random = new Random(1, 'changes');
   const partition = new Partition();
   let logTime = 1000;

@@ -1,4 +1,4 @@
-/** The command format is final: what is written today must be read by every later version. */
+/** The command format is frozen: every later version must read these bytes. */
 import { describe, expect, test } from 'vitest';
 import fc from 'fast-check';
 import { CommandFormatError, decodeCommand, encodeCommand, stampCommand } from '../../../src/core/kv/command.ts';
@@ -194,7 +194,7 @@ const commands: fc.Arbitrary<Command> = fc.oneof(
   }),
 );
 
-test('every command comes back as it went in', () => {
+test('every command round-trips', () => {
   fc.assert(
     fc.property(commands, dedups, (command, dedup) => {
       expect(decodeCommand(stamped(command, dedup))).toEqual({ stamp, dedup, command });
@@ -202,7 +202,7 @@ test('every command comes back as it went in', () => {
   );
 });
 
-test('a command that was cut short or padded is refused or is another command, never read beyond its end', () => {
+test('a truncated or padded command is rejected or decodes as another, and is never read beyond its end', () => {
   const whole = stamped(del('some key', match(1, 2)), named('x'));
   for (let length = 0; length < whole.length; length += 1) {
     expect(() => decodeCommand(whole.subarray(0, length))).toThrow(CommandFormatError);
@@ -210,7 +210,7 @@ test('a command that was cut short or padded is refused or is another command, n
   expect(() => decodeCommand(Buffer.concat([whole, Buffer.alloc(1)]))).toThrow(CommandFormatError);
 });
 
-test('a version, flag or operation from the future is refused by name', () => {
+test('an unknown version, flag or operation is rejected by name', () => {
   const future = (offset: number, value: number) => {
     const body = stamped(del('k'));
     body[offset] = value;

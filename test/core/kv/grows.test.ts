@@ -1,4 +1,4 @@
-/** Which commands a disk that is nearly full still takes. */
+/** The commands that a nearly full disk still accepts. */
 import { expect, test } from 'vitest';
 import { anyCommand, type Command, type Operation } from '../../../src/core/kv/commands/table.ts';
 import { get, put, del } from './partition.ts';

@@ -1,11 +1,11 @@
-/** Writes that share an entry do what they do alone. */
+/** Writes have the same effect in a shared entry as in separate ones. */
 import { expect, test } from 'vitest';
 import { decodeCommand, encodeCommand } from '../../../src/core/kv/command.ts';
 import { joinCommands, loneKey } from '../../../src/core/kv/joined.ts';
 import type { Command } from '../../../src/core/kv/commands/table.ts';
 import { del, get, named, put } from './partition.ts';
 
-test('only lone puts and deletes without an idempotency key have a lone key', () => {
+test('only single puts and deletes without an idempotency key can be batched', () => {
   expect(loneKey(encodeCommand(put('k/ü', 'v', { ttlMs: 5 })))).toBe(Buffer.from('k/ü').toString('latin1'));
   expect(loneKey(encodeCommand(del('k')))).toBe('k');
   expect(loneKey(encodeCommand(put('k', 'v'), named('name', 1)))).toBeUndefined();
@@ -18,7 +18,7 @@ test('only lone puts and deletes without an idempotency key have a lone key', ()
   for (const command of others) expect(loneKey(encodeCommand(command))).toBeUndefined();
 });
 
-test('what is joined is the very batch that one would have encoded of the same operations', () => {
+test('batching encoded commands gives the same bytes as encoding a batch of their operations', () => {
   const operations = [
     put('a', 'one', { ttlMs: 60_000, conditions: { match: 'any', noneMatch: undefined } }),
     del('b', { match: undefined, noneMatch: [{ incarnation: 4, revision: 9 }] }),

@@ -1,4 +1,4 @@
-/** What one committed entry does to a partition. */
+/** The effect of one committed entry on a partition. */
 import { beforeEach, describe, expect, test } from 'vitest';
 import { CommandFormatError } from '../../../src/core/kv/command.ts';
 import { transactionReadBytesMax, type Comparison } from '../../../src/core/kv/commands/transaction.ts';
@@ -41,7 +41,7 @@ describe('put', () => {
     expect(partition.state).toMatchObject({ appliedIndex: 2, keys: 1, bytes: 5 });
   });
 
-  test('a key that is deleted and made again has a new revision', () => {
+  test('a key that is deleted and recreated has a new revision', () => {
     partition.apply(put('a', 'one'));
     partition.apply(del('a'));
     expect(result(put('a', 'one'))).toEqual(putAt(3, true));
@@ -49,7 +49,7 @@ describe('put', () => {
 });
 
 describe('delete', () => {
-  test('removes what is there and says so', () => {
+  test('removes an existing key and reports it', () => {
     partition.apply(put('a', 'one'));
     const key = Buffer.from('a');
     expect(partition.apply(del('a'))).toEqual({
@@ -61,7 +61,7 @@ describe('delete', () => {
     });
   });
 
-  test('finds nothing where nothing is, and changes nothing but the applied index', () => {
+  test('reports an absent key, and changes only the applied index', () => {
     expect(partition.apply(del('a'))).toEqual({
       writes: [],
       result: { type: 'not_found' },
@@ -92,7 +92,7 @@ describe('conditions', () => {
     expect(result(del('a', change))).toEqual({ type: 'deleted', revision: 5 });
   });
 
-  test('If-Match with an ETag holds for that value alone, and one of several will do', () => {
+  test('If-Match holds only for the value with that ETag, or with any of several', () => {
     partition.apply(put('a', 'one'));
     expect(result(put('a', 'two', { conditions: match(9) }))).toEqual(failed(1));
     expect(result(put('a', 'two', { conditions: match(9, 1) }))).toEqual(putAt(3, false));
@@ -101,13 +101,13 @@ describe('conditions', () => {
     expect(result(del('a', match(3)))).toEqual(absent);
   });
 
-  test('an ETag of another incarnation of the partition does not match', () => {
+  test('an ETag from another generation does not match', () => {
     partition.apply(put('a', 'one'));
     const conditions = { match: [{ incarnation: incarnation + 1, revision: 1 }], noneMatch: undefined };
     expect(result(put('a', 'two', { conditions }))).toEqual(failed(1));
   });
 
-  test('what a partition writes once it was begun anew has a revision above all that it ever gave', () => {
+  test('revisions in a new generation exceed all earlier ones', () => {
     partition.apply(put('a', 'one'));
     const anew = result(put('b', 'two'), { incarnation: 2 });
     expect(anew).toEqual({ type: 'put', revision: 2 ** 44 + 2, incarnation: 2, created: true, expiresAt: 0 });
@@ -123,7 +123,7 @@ describe('conditions', () => {
     expect(result(put('a', 'two', { conditions: noneMatch(7) }))).toEqual(putAt(3, false));
   });
 
-  test('an old ETag does not match the key made anew with the same value', () => {
+  test('an old ETag does not match a key recreated with the same value', () => {
     partition.apply(put('a', 'one'));
     partition.apply(del('a'));
     partition.apply(put('a', 'one'));
@@ -152,7 +152,7 @@ describe('time to live', () => {
     expect(result(del('a'), { logTime: 99_000 })).toEqual({ type: 'deleted', revision: 3 });
   });
 
-  test('one millisecond before it is due a key is there; once due it is taken out before anything else is done to it', () => {
+  test('a key exists until its expiry time, and is then removed before any operation on it', () => {
     partition.apply(live('a', 500));
     expect(result(put('a', 'y', { ttlMs: 500 }), { logTime: 1499 })).toEqual(putAt(2, false, 1999));
     const again = partition.apply(put('a', 'z'), { logTime: 1999 });
@@ -164,7 +164,7 @@ describe('time to live', () => {
     expect(again.state).toMatchObject({ keys: 1, bytes: 2, expiring: 0 });
   });
 
-  test('a due key is absent to a delete, to conditions and to a get, and is gone after them', () => {
+  test('an expired key is absent for a delete, a condition and a get, which remove it', () => {
     for (const touch of [
       (): unknown => result(del('a'), { logTime: 1500 }),
       (): unknown => result(put('a', 'y', { conditions: match(1) }), { logTime: 1500 }),
@@ -186,7 +186,7 @@ describe('sweep', () => {
       { logTime },
     );
 
-  test('takes out what is due, and tells watchers', () => {
+  test('removes expired keys and notifies watchers', () => {
     partition.apply(put('a', 'x', { ttlMs: 500 }));
     const swept = sweep('a', 1, 1500);
     expect(swept.result).toEqual({ type: 'swept', expired: 1, forgotten: 0 });
@@ -195,13 +195,13 @@ describe('sweep', () => {
     expect(partition.state).toMatchObject({ keys: 0, bytes: 0, expiring: 0 });
   });
 
-  test('leaves what is not due by the log, whatever its proposer thought', () => {
+  test('keeps a key that has not expired in log time, even if the proposer lists it', () => {
     partition.apply(put('a', 'x', { ttlMs: 500 }));
     expect(sweep('a', 1, 1499).result).toMatchObject({ expired: 0 });
     expect(partition.value('a')).toBe('x');
   });
 
-  test('that comes late leaves a key that was renewed meanwhile', () => {
+  test('that is delayed keeps a key that was renewed meanwhile', () => {
     partition.apply(put('a', 'x', { ttlMs: 500 }));
     partition.apply(put('a', 'y', { ttlMs: 5000 }), { logTime: 1400 });
     expect(sweep('a', 1, 1600).result).toMatchObject({ expired: 0 });
@@ -211,7 +211,7 @@ describe('sweep', () => {
     expect(partition.value('a')).toBe('z');
   });
 
-  test('forgets a result by its name and time, and not a later one of that name', () => {
+  test('removes an idempotency record by name and time, and keeps a later one of that name', () => {
     partition.apply(put('a', 'x'), { dedup: named('r') });
     const forget = (at: number) => result({ type: 'sweep', expire: [], forget: [{ name: Buffer.from('r'), at }] });
     expect(forget(999)).toMatchObject({ forgotten: 0 });
@@ -222,8 +222,8 @@ describe('sweep', () => {
   });
 });
 
-describe('repeats', () => {
-  test('a repeat gets the first answer again and changes nothing', () => {
+describe('retries', () => {
+  test('a retry gets the original result and changes nothing', () => {
     const first = partition.apply(put('a', 'x'), { dedup: named('r') });
     partition.apply(put('a', 'y'));
     const repeat = partition.apply(put('a', 'x'), { dedup: named('r') });
@@ -232,7 +232,7 @@ describe('repeats', () => {
     expect(partition.state).toMatchObject({ appliedIndex: 3, remembered: 1 });
   });
 
-  test('the same name for another request changes nothing and says so', () => {
+  test('reusing a name for another request is rejected and changes nothing', () => {
     partition.apply(put('a', 'x'), { dedup: named('r', 1) });
     expect(partition.apply(put('a', 'y'), { dedup: named('r', 2) })).toMatchObject({
       result: { type: 'key_reused' },
@@ -241,7 +241,7 @@ describe('repeats', () => {
     });
   });
 
-  test('what found nothing or failed its condition is replayed as well', () => {
+  test('not_found and a failed condition are replayed too', () => {
     partition.apply(del('a'), { dedup: named('r') });
     partition.apply(put('a', 'x', { conditions: match(7) }), { dedup: named('s') });
     partition.apply(put('a', 'x'));
@@ -256,7 +256,7 @@ describe('repeats', () => {
     expect(partition.value('a')).toBe('x');
   });
 
-  test('a refusal is not kept: nothing was decided', () => {
+  test('a refusal is not recorded', () => {
     expect(result(put('a', 'x'), { rangeEpoch: 2, dedup: named('r') })).toEqual({ type: 'wrong_epoch', epoch: 1 });
     expect(partition.apply(put('a', 'x'), { dedup: named('r') })).toMatchObject({
       result: { type: 'put' },
@@ -264,7 +264,7 @@ describe('repeats', () => {
     });
   });
 
-  test('a repeat is answered although the range has moved on since', () => {
+  test('a retry is replayed even after the range epoch changed', () => {
     partition.apply(put('a', 'x'), { dedup: named('r') });
     expect(partition.apply(put('a', 'x'), { rangeEpoch: 2, dedup: named('r') }).replayed).toBe(true);
   });
@@ -296,7 +296,7 @@ describe('batch', () => {
   const batch = (...operations: Operation[]) =>
     partition.apply({ type: 'batch', items: operations.map((operation) => ({ operation, dedup: undefined })) });
 
-  test('runs in order, each operation seeing the ones before it; watchers hear of the end alone', () => {
+  test('runs in order, each operation sees the earlier ones, and watchers see only the net effect', () => {
     partition.apply(put('b', 'old'));
     const { result, events, writes } = batch(
       put('a', '1'),
@@ -323,13 +323,13 @@ describe('batch', () => {
     expect(partition.state).toMatchObject({ keys: 1, bytes: 2 });
   });
 
-  test('what is made and deleted within it leaves no trace', () => {
+  test('a key created and deleted within it leaves no trace', () => {
     const { writes, events } = batch(put('a', '1'), del('a'));
     expect({ writes, events }).toEqual({ writes: [], events: [] });
     expect(partition.state).toMatchObject({ keys: 0, bytes: 0 });
   });
 
-  test('one operation that fails its condition does not keep the others', () => {
+  test('a failed condition does not block the other operations', () => {
     expect(batch(put('a', '1', { conditions: match(5) }), put('b', '2')).result).toMatchObject({
       results: [{ type: 'condition_failed' }, { type: 'put' }],
     });
@@ -363,7 +363,7 @@ describe('transaction', () => {
     expect(succeeds({ version: { incarnation, revision: 0 } })).toBe(false);
   });
 
-  test('runs one branch or the other, whole', () => {
+  test('runs exactly one whole branch', () => {
     const compare = [{ ...open, exists: true }];
     const transaction = {
       type: 'transaction' as const,
@@ -381,7 +381,7 @@ describe('transaction', () => {
   });
 });
 
-test('a transaction that would read too much changes nothing, and is not kept for repeats', () => {
+test('a transaction that would read too much changes nothing, and is not recorded for retries', () => {
   const half = 'x'.repeat(transactionReadBytesMax / 2);
   partition.apply(put('a', half));
   partition.apply(put('b', half));
@@ -405,7 +405,7 @@ test('a command routed under another epoch changes nothing', () => {
   expect(partition.state).toMatchObject({ appliedIndex: 3, keys: 1, bytes: 4 });
 });
 
-test('log time never goes back, whatever an entry carries', () => {
+test('log time never decreases, whatever an entry carries', () => {
   partition.apply(put('a', ''), { logTime: 5000 });
   partition.apply(put('a', ''), { logTime: 3000 });
   expect(partition.state.logTime).toBe(5000);

@@ -1,4 +1,4 @@
-/** One partition's state in plain maps, changed by nothing but what its entries come to. */
+/** One partition's state in plain maps, changed only by applying entries. */
 import { encodeCommand, stampCommand } from '../../../src/core/kv/command.ts';
 import { applyCommand, emptyMachineState, type Applied } from '../../../src/core/kv/machine.ts';
 import { neverRestored } from '../../../src/core/kv/restore-record.ts';

@@ -1,4 +1,4 @@
-/** Results are kept on disk for repeats: their bytes are final. */
+/** Results are stored for retries, so their format is frozen. */
 import { expect, test } from 'vitest';
 import { CommandFormatError } from '../../../src/core/kv/byte-reader.ts';
 import { decodeResult, encodeResult } from '../../../src/core/kv/result-codec.ts';
@@ -31,7 +31,7 @@ test.each(golden)('%j', (result, bytes) => {
   expect(decodeResult(Buffer.from(bytes, 'hex'))).toEqual(result);
 });
 
-test.each(golden)('%j cut short or padded is refused', (_result, hex) => {
+test.each(golden)('%j is rejected when truncated or padded', (_result, hex) => {
   const bytes = Buffer.from(hex, 'hex');
   for (let length = 0; length < bytes.length; length += 1) {
     expect(() => decodeResult(bytes.subarray(0, length))).toThrow(CommandFormatError);
@@ -39,7 +39,7 @@ test.each(golden)('%j cut short or padded is refused', (_result, hex) => {
   expect(() => decodeResult(Buffer.concat([bytes, Buffer.alloc(1)]))).toThrow(CommandFormatError);
 });
 
-test('a result from the future is refused by name', () => {
+test('an unknown result type is rejected by name', () => {
   expect(() => decodeResult(Buffer.from([15]))).toThrow('unknown result type 15');
   expect(() => decodeResult(Buffer.from([0x10, 0, 1, 0x10, 0, 0]))).toThrow('unknown result type 16');
 });

@@ -1,5 +1,6 @@
 /**
- * The steps of a restore in one partition. `server/service/restore/` runs them in all partitions, and argues why that is safe.
+ * The steps of a restore in one partition. `server/service/restore/` runs them in all partitions, and has the
+ * overall safety argument.
  *
  * ```
  * open --close--> closed --load--> loading --seal--> sealed --commit--> committed
@@ -99,7 +100,7 @@ function close(entry: EntryEffects, attempt: number): boolean {
   if (attempt <= record.attempt) return attempt === record.attempt && record.phase === 'closed';
   if (record.phase === 'committed') return false;
   if (record.phase === 'open' && (entry.keysBefore > 0 || entry.transactions.size > 0)) {
-    // Recorded all the same, so that a late `close` of this or an earlier attempt is refused once the keys are gone.
+    // Still record the attempt, so that a late `close` of this or an earlier one is refused once the keys are gone.
     entry.setRestoreRecord({ ...record, attempt });
     return false;
   }
@@ -124,7 +125,7 @@ function advance(entry: EntryEffects, command: RestoreCommand): boolean {
       for (const key of command.keys) entry.delete(key);
       return true;
     case 'load': {
-      // Imports produce no watch events. A new generation expires every cursor, so that no watcher misses them silently.
+      // Imports produce no watch events. A new generation expires every cursor, so no watcher misses them silently.
       const isRaised = entry.incarnation >= command.generation && entry.incarnation > servedGeneration;
       return enter('loading', phase === 'closed' && isEmpty && isRaised);
     }

@@ -1,4 +1,4 @@
-/** What a command module supplies. `table.ts` lists the modules. */
+/** The interface of a command module. `table.ts` lists the modules. */
 import type { ByteReader } from '../byte-reader.ts';
 import type { EntryEffects } from '../entry-effects.ts';
 import type { CommandResult, OperationResult } from '../types.ts';
@@ -19,7 +19,7 @@ export interface CommandSpec<Command, Result = CommandResult> {
   /** Must be deterministic, and must never change once released: replicas of all versions apply the same log. */
   apply(entry: EntryEffects, command: Command): Result;
   /**
-   * What the command does to each key when all goes as written, in order. Only deviations from this are stored for
+   * The command's changes to each key, in order, assuming that it succeeds. Only deviations from this are stored for
    * watchers (`changes.ts`), so it must never change either.
    */
   implies(command: Command): readonly ImpliedChange[];

@@ -13,7 +13,7 @@ import { touch } from './touch.ts';
 import { transactionOf } from './transaction.ts';
 import { twoPhaseOf } from './two-phase.ts';
 
-/** What a batch or a transaction can contain. */
+/** The operations that a batch or a transaction can contain. */
 const operations = {
   put,
   delete: remove,
@@ -24,9 +24,9 @@ const operations = {
 
 export const anyOperation: NestedOperations<Operation> = dispatch(operations);
 
-export const transaction = transactionOf(anyOperation);
+const transaction = transactionOf(anyOperation);
 
-/** What a log entry can be. */
+/** The commands that a log entry can hold. */
 const commands = {
   put,
   delete: remove,

@@ -1,6 +1,6 @@
 /**
- * The steps of a transaction that spans partitions (`server/service/transactions/coordinator.ts`). An intent locks its keys:
- * until it is gone, `machine.ts` applies no other command that names one of them.
+ * The steps of a transaction that spans partitions (`server/service/transactions/coordinator.ts`). An intent locks its
+ * keys: until it is gone, `machine.ts` applies no other command that names one of them.
  *
  * Safety: finishing runs the chosen branch again, with the version and log time of the prepare. Its keys cannot have
  * changed, so it does exactly what the prepare reported. `two-phase-codec.ts` has the encoding.
@@ -128,8 +128,8 @@ function settle(shares: Shares, entry: EntryEffects, command: Exclude<TwoPhaseSt
 }
 
 /**
- * A lease that has ended since the prepare cannot fail the transaction any more. Its cleanup may already be over, so the
- * keys that the branch attaches to it are deleted at once.
+ * A lease that has ended since the prepare cannot fail the transaction any more. Its cleanup may already be over, so
+ * the keys that the branch attaches to it are deleted at once.
  */
 function runBranch(shares: Shares, entry: EntryEffects, intent: Intent, branch: Decision['branch']): void {
   if (branch === 'neither') return;

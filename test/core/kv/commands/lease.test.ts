@@ -93,7 +93,7 @@ test('only the stub that was opened becomes active, and it never opens again', (
   expect(putKey()).toEqual(rejected);
 });
 
-test('the end of a lease deletes exactly the attached versions, and watchers are told so', () => {
+test('the end of a lease deletes exactly the attached versions, and notifies watchers', () => {
   const partition = withLease();
   const keys = ['kept', 'touched', 'overwritten', 'incremented', 'twice', 'undone'];
   for (const key of keys.slice(0, 4)) partition.apply(put(key, '1', { lease }));

@@ -142,7 +142,7 @@ describe('the encoding', () => {
     expect(decodeCommand(body).command).toEqual(command);
   });
 
-  test('of a damaged step is refused, or is exactly that of another step', () => {
+  test('of a corrupt step is rejected, or is exactly that of another step', () => {
     const damage = fc.tuple(fc.constantFrom(...golden), fc.nat(), fc.nat(127), fc.nat(3));
     const property = fc.property(damage, ([[step], at, byte, cut]) => {
       const whole = encodeCommand({ type: 'restore', attempt: 259, ...step });
