@@ -1,4 +1,4 @@
-/** The CA files of a cluster directory. `ca.pem` lists two CAs while one replaces the other, and `ca.key` picks the signer. */
+/** A cluster directory's CA files. During a CA rotation, `ca.pem` lists both, and `ca.key` selects the signer. */
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -22,7 +22,7 @@ export interface NodeSubject extends Validity {
   readonly hosts: readonly string[];
 }
 
-export const caDays = 3650;
+const caDays = 3650;
 /** Apple's systems reject server certificates that are valid for more than 825 days. */
 export const nodeDays = 730;
 export const dayMs = 86_400_000;

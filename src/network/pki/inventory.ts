@@ -1,4 +1,4 @@
-/** What `flotilla init` records about a cluster, so that `flotilla cert` works after the nodes' directories are gone. */
+/** The record of a cluster from `flotilla init`, so that `flotilla cert` works without the nodes' directories. */
 import { nodeIdPattern } from '../../api/member-fields.ts';
 import { formatNode, hostLabel, hostPort, parseHost, parseNodes, type NodeAddress } from './node-list.ts';
 import { SetupError } from './setup-error.ts';

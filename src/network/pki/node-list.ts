@@ -69,7 +69,7 @@ export function repeatPerHost(entries: readonly string[], count: number): readon
   );
 }
 
-/** The node's `host` label, which nodes on one machine share. Two names of a machine are not recognized, except these. */
+/** The `host` label that nodes on one machine share. Only loopback aliases are recognized as the same machine. */
 export function hostLabel({ host }: Pick<NodeAddress, 'host'>): string {
   return host === 'localhost' || host === '::1' ? '127.0.0.1' : host;
 }

@@ -38,8 +38,8 @@ export function stopAccepting(server: Server): Promise<void> {
 
 /**
  * Passes new connections to `onConnection` instead of Node's HTTP parser. Returns a function that hands one to the
- * parser, at once or later. Returns undefined if Node does not attach its parser through an event listener, which is not
- * documented. Node then reads each connection itself, and `onConnection` must not.
+ * parser, at once or later. Returns undefined if Node does not attach its parser through an event listener, which is
+ * not documented. Node then reads each connection itself, and `onConnection` must not.
  */
 export function interceptConnections(
   server: http.Server,

@@ -1,6 +1,6 @@
 /**
- * Lets all sockets read into one shared buffer. By default, Node allocates 64 KiB for each read, shrinks it and wraps it
- * in a Buffer, which takes 4 of the 20 µs of CPU time that a minimal server spends on a small request.
+ * Lets all sockets read into one shared buffer. By default, Node allocates 64 KiB for each read, shrinks it and wraps
+ * it in a Buffer, which takes 4 of the 20 µs of CPU time that a minimal server spends on a small request.
  *
  * The next read on any socket overwrites the buffer, so a receiver must copy what it keeps before it returns.
  */

@@ -1,6 +1,6 @@
 /**
- * Stands between a listener and its protocol: tells TLS from plaintext by the first byte, performs the handshake, and
- * bounds the number and the lifetime of connections that have not got that far.
+ * Sits between a listener and its protocol. It detects TLS from the first byte, performs the handshake, and limits the
+ * number and lifetime of connections that have not completed it.
  */
 import { constants } from 'node:crypto';
 import type { Socket } from 'node:net';
@@ -10,7 +10,7 @@ import type { Credentials } from './tls-credentials.ts';
 
 export interface TlsAcceptorOptions {
   readonly certificates: Pick<Certificates, 'current'>;
-  /** A peer must present a certificate that the CA signed. The caller still has to check whom it names. */
+  /** A peer must present a certificate that the CA signed. The caller must still check the name in it. */
   readonly callers: 'clients' | 'peers';
   readonly allowsPlaintext: boolean;
   readonly timeoutMs: number;

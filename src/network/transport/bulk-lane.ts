@@ -1,19 +1,19 @@
 /**
- * The bulk lane to one peer: a connection of its own for requests so large that nothing else may queue behind them. It is
- * dialed when a request needs it and closed when none did for a while. It stands on the main lane, whose owner opens
- * and closes it: a peer that can't be reached is dialed again on the main lane only.
+ * The bulk lane to one peer: a separate connection for large requests, so that they do not delay other traffic. It is
+ * dialed on demand and closed when idle. It is available only while the main lane is up, and only the main lane redials
+ * an unreachable peer.
  */
 import type { TransportContext } from './context.ts';
 import { Outbound, type PeerAddress } from './outbound.ts';
 import { payloadBytes } from './payloads.ts';
 import { requestFailure, type EncodedRequest } from './requests.ts';
 
-/** Made while the connection is being dialed. */
+/** A request that waits for the connection to open. */
 interface WaitingRequest {
   readonly request: EncodedRequest;
   /** By the monotonic clock. */
   readonly endsAtMs: number;
-  readonly resolve: (answer: Promise<unknown>) => void;
+  readonly resolve: (response: Promise<unknown>) => void;
   readonly fail: (reason: string) => void;
   readonly cancelTimeout: () => void;
 }
@@ -40,11 +40,11 @@ export class BulkLane {
     return this.#waitingBytes + (this.#outbound?.queuedBytes ?? 0);
   }
 
-  /** Waits for the connection, if there is none yet, within its time; fails as never sent if none comes. */
+  /** Waiting for the connection counts toward `timeoutMs`. If it does not open, fails with `sent: false`. */
   request(request: EncodedRequest, timeoutMs: number): Promise<unknown> {
     this.#usedAtMs = this.#context.clock.monotonicMs();
     if (this.#outbound?.up) return this.#outbound.request(request, timeoutMs);
-    const refusal = this.#noRoom(request);
+    const refusal = this.#capacityProblem(request);
     if (refusal !== undefined) return Promise.reject(requestFailure({ sent: false, reason: refusal }));
     this.#outbound ??= this.#dial();
     return this.#wait(request, timeoutMs);
@@ -63,7 +63,7 @@ export class BulkLane {
     this.#outbound?.dropRevoked();
   }
 
-  /** The next request dials anew. */
+  /** The next request dials again. */
   close(reason: string): void {
     const outbound = this.#outbound;
     this.#outbound = undefined;
@@ -71,7 +71,7 @@ export class BulkLane {
     this.#failWaiting(reason);
   }
 
-  #noRoom({ payload }: EncodedRequest): string | undefined {
+  #capacityProblem({ payload }: EncodedRequest): string | undefined {
     const { requestsMax, peerQueueBytesMax } = this.#context.config;
     const { nodeId } = this.#address();
     if (this.#waiting.size >= requestsMax) return `${requestsMax} requests to ${nodeId} are already pending`;

@@ -1,6 +1,6 @@
 /**
- * One socket that speaks frames, whoever dialed. It cuts what arrives into frames, gathers what is sent into one write
- * per flush, bounds both, and closes exactly once with a reason.
+ * A framed connection, inbound or outbound. It splits incoming bytes into frames, batches outgoing frames into one
+ * write per flush, bounds both buffers, and closes exactly once with a reason.
  */
 import type { Socket } from 'node:net';
 import type { TransportConfig } from '../../config/config.ts';
@@ -18,14 +18,14 @@ import type { EncodedRequest } from './requests.ts';
 import { frameOverheadBytes, FrameType, WireError } from './wire.ts';
 
 export interface ConnectionHandlers {
-  /** Before `establish` only a hello or a refusal comes here. `body` is what the frame was decoded from: see `lendPayloads`. */
+  /** Before `establish`, only a hello or a refusal is delivered. `body` is the raw frame: see `lendPayloads`. */
   onFrame(frame: Frame, body: Buffer): void;
-  /** Once. */
+  /** Called exactly once. */
   onClosed(end: ConnectionEnd): void;
 }
 
 export interface ConnectionEnd {
-  /** `lost` by the peer or the network; `closed` by this node; `nobody_listens`: there is no process at that address. */
+  /** `lost`: ended by the peer or the network. `closed`: by this node. `nobody_listens`: the connection was refused. */
   readonly kind: 'bad_frame' | 'nobody_listens' | 'lost' | 'closed';
   readonly reason: string;
 }
@@ -40,10 +40,10 @@ export class Connection {
   readonly #outbox: FrameOutbox;
   #decodeRequest = decodePayload;
   #phase: 'handshake' | 'established' | 'draining' | 'closed' = 'handshake';
-  #heard = false;
+  #hasReceived = false;
   #silentBeats = 0;
 
-  /** `open` makes the socket, or takes it over, and has it tell of what arrives: see `read-in-place.ts`. */
+  /** `open` creates or adopts the socket, and passes its input to `onBytes`: see `../sockets/read-in-place.ts`. */
   constructor(open: (onBytes: OnBytes) => Socket, config: TransportConfig, handlers: ConnectionHandlers) {
     this.#config = config;
     this.#handlers = handlers;
@@ -52,7 +52,7 @@ export class Connection {
     const socket = open((bytes) => this.#receive(bytes));
     this.socket = socket;
     socket.setNoDelay(true);
-    // The peer ends a connection only by going away: nothing more will be answered.
+    // The protocol has no half-close, so no more responses will come.
     socket.on('end', () => this.#fail('lost', 'closed by the peer'));
     socket.on('close', () => this.#fail('lost', 'closed by the peer'));
     socket.on('error', (error: NodeJS.ErrnoException) =>
@@ -60,19 +60,19 @@ export class Connection {
     );
   }
 
-  /** The handshake is done on this side: any frame may come, up to the full size. */
+  /** Ends the handshake on this side. From now on, frames of any type and up to the full size are accepted. */
   establish(): void {
     this.#phase = 'established';
     this.#inbox.bodyBytesMax = this.#config.frameBytesMax + 1;
   }
 
-  /** Requests that come in are not copied from now on: their byte strings are views on the frame's body, until that is given back. */
+  /** Stops copying incoming requests. Their byte strings are then views of the frame's body, valid until `giveBack`. */
   lendPayloads(): void {
     this.#decodeRequest = decodeInPlace;
     this.#inbox.memory = new FrameMemory(this.#config.bulkSpareBytesMax);
   }
 
-  /** Nobody looks any more at what was decoded from `body`: its memory serves for a later frame. */
+  /** Recycles `body` for a later frame. Nothing decoded from it may be used afterwards. */
   giveBack(body: Buffer): void {
     this.#inbox.memory?.giveBack(body);
   }
@@ -81,16 +81,16 @@ export class Connection {
     return this.#phase === 'closed';
   }
 
-  /** Bytes that wait here and in the socket. */
+  /** Bytes queued here and in the socket. */
   get queuedBytes(): number {
     return this.#outbox.bytes + this.socket.writableLength;
   }
 
-  /** A message that carries entries is dropped when the queue is full; all others may use the reserve above it. */
+  /** A message with entries is dropped when the queue is full. Other messages may use the control reserve. */
   sendMessage(partition: PartitionId, message: PeerMessage): SendResult {
     const length = messageBytes(message);
     const isControl = message.type !== 'AppendEntriesRequest' || message.entries.length === 0;
-    const result = this.#room(length, isControl);
+    const result = this.#checkCapacity(length, isControl);
     if (result === 'queued') this.#outbox.addMessage(partition, message, length);
     return result;
   }
@@ -118,7 +118,7 @@ export class Connection {
     return this.#sendFrame(FrameType.request, 4 + 1 + kind.length + head.length, write, { tail });
   }
 
-  /** A small answer may use the reserve: of a write that was applied, it is all that its caller learns. */
+  /** A small response may use the reserve, because it is the caller's only confirmation of an applied write. */
   sendResponse(id: number, payload: Uint8Array): SendResult {
     const isControl = payload.length <= this.#config.smallAnswerBytesMax;
     const write = (page: Buffer, at: number): void => {
@@ -137,32 +137,32 @@ export class Connection {
     return this.#sendFrame(FrameType.failure, 4 + text.length, write, { isControl: true });
   }
 
-  /** Hands all that waits to the socket in one write. Returns whether there was anything. */
+  /** Passes all queued frames to the socket in one write. Returns whether there were any. */
   flush(): boolean {
     if (this.#outbox.bytes === 0 || this.#phase === 'closed') return false;
-    const pieces = this.#outbox.take();
-    if (pieces.length === 1) {
-      this.socket.write(pieces[0] as Buffer);
+    const chunks = this.#outbox.take();
+    if (chunks.length === 1) {
+      this.socket.write(chunks[0] as Buffer);
       return true;
     }
     this.socket.cork();
-    for (const piece of pieces) this.socket.write(piece);
+    for (const chunk of chunks) this.socket.write(chunk);
     this.socket.uncork();
     return true;
   }
 
   /**
-   * Called every `pingIntervalMs`. Silence is counted in beats, not read from a clock: a node that was itself paused
-   * finds one beat gone by, not the whole pause, and does not drop peers that were there all the time.
+   * Called every `pingIntervalMs`. The timeout counts calls instead of reading a clock. A node that was itself paused
+   * therefore sees only one interval, and does not drop healthy peers.
    */
   beat(): void {
-    this.#silentBeats = this.#heard ? 0 : this.#silentBeats + 1;
-    this.#heard = false;
+    this.#silentBeats = this.#hasReceived ? 0 : this.#silentBeats + 1;
+    this.#hasReceived = false;
     if (this.#silentBeats * this.#config.pingIntervalMs < this.#config.silenceTimeoutMs) return;
     this.close(`nothing received for ${this.#config.silenceTimeoutMs} ms`);
   }
 
-  /** Reads no more; what still gets sent goes out before the connection ends with `endAfterWrites`. */
+  /** Stops reading. Frames can still be sent until `endAfterWrites`. */
   drain(): void {
     if (this.#phase === 'closed') return;
     this.#phase = 'draining';
@@ -175,7 +175,7 @@ export class Connection {
     this.endAfterWrites(reason);
   }
 
-  /** Like `close`, but what was sent reaches the peer if it still reads. */
+  /** Like `close`, but first writes the queued frames. */
   endAfterWrites(reason: string): void {
     this.flush();
     this.#finish({ kind: 'closed', reason }, () => {
@@ -184,7 +184,7 @@ export class Connection {
     });
   }
 
-  /** At once: what waits is lost. */
+  /** Closes at once and discards the queued frames. */
   close(reason: string): void {
     this.#fail('closed', reason);
   }
@@ -206,12 +206,12 @@ export class Connection {
     write: (page: Buffer, at: number) => void,
     { isControl = false, tail }: { readonly isControl?: boolean; readonly tail?: Uint8Array } = {},
   ): SendResult {
-    const result = this.#room(length + (tail?.length ?? 0), isControl);
+    const result = this.#checkCapacity(length + (tail?.length ?? 0), isControl);
     if (result === 'queued') this.#outbox.addFrame(type, length, write, tail);
     return result;
   }
 
-  #room(length: number, isControl: boolean): SendResult {
+  #checkCapacity(length: number, isControl: boolean): SendResult {
     if (this.#phase === 'closed') return 'closed';
     if (length > this.#config.frameBytesMax) return 'too_large';
     const queueBytesMax = this.#config.peerQueueBytesMax + (isControl ? this.#config.controlReserveBytes : 0);
@@ -220,14 +220,14 @@ export class Connection {
 
   #receive(chunk: Buffer): void {
     if (this.#phase === 'closed' || this.#phase === 'draining') return;
-    this.#heard = true;
+    this.#hasReceived = true;
     this.#inbox.push(chunk);
     for (;;) {
-      // A handler's exception is a bug of this node and must surface: only the decoding is guarded.
+      // Only decoding errors are caught. An exception from a handler is a local bug and must propagate.
       const next = this.#nextFrame();
       if (next === undefined) return;
       this.#handlers.onFrame(next.frame, next.body);
-      // Of any other frame nothing is kept.
+      // Only requests keep references to their body.
       if (next.frame.type !== 'request') this.giveBack(next.body);
       if (this.#phase !== 'established') return;
     }
@@ -249,7 +249,7 @@ export class Connection {
   }
 }
 
-/** Refused at each of its addresses, when its name has more than one: else the others have said nothing. */
+/** If the name has several addresses, all must have refused. Any other failure is inconclusive. */
 function isRefused(error: NodeJS.ErrnoException): boolean {
   const attempts: readonly unknown[] = error instanceof AggregateError ? error.errors : [error];
   return attempts.every((attempt) => attempt instanceof Error && 'code' in attempt && attempt.code === 'ECONNREFUSED');

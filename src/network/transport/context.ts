@@ -1,4 +1,4 @@
-/** What both directions of a transport share: who this node is, its limits, and where what arrives goes. */
+/** State shared by a transport's inbound and outbound connections: the node's identity, limits and handlers. */
 import type { TransportConfig } from '../../config/config.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { Clock } from '../../base/clock.ts';
@@ -40,8 +40,8 @@ export function helloTo(self: TransportSelf, { to, lane }: { readonly to: NodeId
 }
 
 /**
- * Why not to talk to the sender of `hello`; undefined when all is well. A node that is not formed yet may talk to one
- * that is, because that is how it gets formed; `carriesRaft` decides what they may talk about.
+ * The reason to refuse the sender of `hello`, or undefined. A node without a cluster id may connect to one that has it,
+ * because bootstrap needs that. `carriesRaft` restricts what such a connection carries.
  */
 export function refusalOf(
   hello: Hello,
@@ -53,15 +53,15 @@ export function refusalOf(
   if (self.clusterId !== undefined && hello.clusterId !== undefined && self.clusterId !== hello.clusterId) {
     return `this node belongs to cluster ${self.clusterId}, ${hello.nodeId} to cluster ${hello.clusterId}`;
   }
-  // A snapshot is Raft's state: what is said below of Raft's messages holds for all that is bulk.
+  // Snapshots are Raft state, so the rule in `carriesRaft` applies to the whole bulk lane.
   if (hello.lane === 'bulk' && !carriesRaft(self, hello))
     return 'the bulk lane requires both nodes to be in the same formed cluster';
   return context.exclusions?.ofNode(hello) ?? context.verifyHello(hello);
 }
 
 /**
- * Safety: terms and votes mean something within one cluster only. A connection carries Raft when both ends said the same
- * cluster id in its handshake; when either had none then, it never does, whatever becomes known later.
+ * Safety: terms and votes are meaningful only within one cluster. A connection carries Raft messages only if both ends
+ * sent the same cluster id in its handshake. If either had none, it never does, even once the id is known.
  */
 export function carriesRaft(self: TransportSelf, hello: Hello): boolean {
   return self.clusterId !== undefined && self.clusterId === hello.clusterId;

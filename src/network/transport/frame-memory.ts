@@ -1,17 +1,17 @@
 /**
- * Memory that the bodies of large frames are gathered in, one after the other. Fresh memory for each would be cheap to
- * take and dear to give up: it lies outside V8's heap, and V8 collects all of its garbage whenever enough of that has come
- * together, in several threads, while everybody else on the machine waits.
+ * A pool of buffers for the bodies of large frames. A new buffer per frame would be cheap to allocate but expensive to
+ * free: buffers are outside V8's heap, and enough of them trigger a full, multithreaded garbage collection that delays
+ * other work on the machine.
  *
- * Safety: a body is lent out, and serves again only once it was given back. So whoever forgets to costs an allocation,
- * and never somebody else's bytes.
+ * Safety: a buffer is reused only after it is returned. Failing to return one costs an allocation, but never corrupts
+ * data.
  */
 
-/** The least that is taken at once: what is spare then fits nearly every frame that spans several reads. */
+/** The minimum allocation, so that a spare buffer fits nearly every frame that spans several reads. */
 const bytesMin = 64 * 1024;
 
 export class FrameMemory {
-  /** Above it what is given back is dropped: the garbage collector has it. */
+  /** Returned buffers beyond this total are left to the garbage collector. */
   readonly #spareBytesMax: number;
   readonly #own = new WeakSet<ArrayBufferLike>();
   #spare: ArrayBufferLike[] = [];
@@ -20,22 +20,22 @@ export class FrameMemory {
     this.#spareBytesMax = spareBytesMax;
   }
 
-  /** `length` bytes that nobody else looks at; what they hold is not defined. */
+  /** Returns `length` bytes for the caller's exclusive use. Their contents are unspecified. */
   lend(length: number): Buffer {
     const found = this.#spare.findIndex(({ byteLength }) => byteLength >= length);
-    const [memory = this.#make(length)] = found < 0 ? [] : this.#spare.splice(found, 1);
+    const [memory = this.#allocate(length)] = found < 0 ? [] : this.#spare.splice(found, 1);
     return Buffer.from(memory, 0, length);
   }
 
-  /** Nobody looks at what was lent any more. Does nothing for memory that is not from here, or was given back already. */
+  /** The caller must not use the buffer afterwards. Ignores one that is not from this pool or was already returned. */
   giveBack({ buffer }: Buffer): void {
     if (!this.#own.has(buffer) || this.#spare.includes(buffer)) return;
     const spareBytes = this.#spare.reduce((sum, { byteLength }) => sum + byteLength, 0);
     if (spareBytes + buffer.byteLength <= this.#spareBytesMax) this.#spare.push(buffer);
   }
 
-  /** A power of two, so that frames of about the same size can take each other's place. */
-  #make(length: number): ArrayBufferLike {
+  /** Rounds up to a power of two, so that frames of similar size can reuse each other's buffers. */
+  #allocate(length: number): ArrayBufferLike {
     const { buffer } = Buffer.allocUnsafeSlow(Math.max(bytesMin, 2 ** Math.ceil(Math.log2(length))));
     this.#own.add(buffer);
     return buffer;

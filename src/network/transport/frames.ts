@@ -1,4 +1,4 @@
-/** Every frame as a value: the one place where bytes of another node become something this node acts on. */
+/** Decodes frames. All bytes from other nodes pass through here before this node acts on them. */
 import { unreachable } from '../../base/assert.ts';
 import type { Hello } from '../../core/ports/transport.ts';
 import { decodeHello } from './hello.ts';
@@ -8,19 +8,19 @@ import { FrameType, WireError, WireReader } from './wire.ts';
 
 export type Frame =
   | { readonly type: 'hello'; readonly hello: Hello }
-  /** The listener's answer to a hello it does not accept; it closes the connection behind it. */
+  /** The listener's response to a rejected hello, after which it closes the connection. */
   | { readonly type: 'refusal'; readonly reason: string }
   | { readonly type: 'raft'; readonly envelopes: readonly RaftEnvelope[] }
   | { readonly type: 'ping' }
   | { readonly type: 'pong' }
   | { readonly type: 'request'; readonly id: number; readonly kind: string; readonly payload: unknown }
   | { readonly type: 'response'; readonly id: number; readonly payload: unknown }
-  /** The request's handler failed, or the node would not run it. */
+  /** The request's handler failed, or the node refused to run it. */
   | { readonly type: 'failure'; readonly id: number; readonly reason: string };
 
 /**
- * `body` is a frame's type and payload, its checksum verified. Throws a WireError; keeps nothing of `body`, unless the
- * payload of a request is decoded in place.
+ * `body` is a frame's type and payload, with a verified checksum. Throws a WireError. The result does not refer to
+ * `body`, unless `decodeRequest` decodes in place.
  */
 export function decodeFrame(body: Buffer, decodeRequest: (reader: WireReader) => unknown = decodePayload): Frame {
   const reader = new WireReader(body, 1);

@@ -1,16 +1,16 @@
-/** The handshake's two frames: who speaks, to whom, for which cluster; or why not. */
+/** The handshake's frames: the hello, which names the sender, the receiver and the cluster, and the refusal. */
 import { assert } from '../../base/assert.ts';
 import { writeU64 } from '../../base/bytes.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
 import type { Hello, Lane } from '../../core/ports/transport.ts';
 import { WireError, type WireReader } from './wire.ts';
 
-/** "FLOT": a peer connection begins with it (behind the frame's header), whatever the protocol version. */
-export const magic = 0x46_4c_4f_54;
-/** Both ends must speak the same one: it names the layout of all that follows. */
-export const protocolVersion = 4;
+/** "FLOT". It follows the first frame's header in every protocol version. */
+const magic = 0x46_4c_4f_54;
+/** Determines the layout of everything that follows, so both ends must have the same one. */
+const protocolVersion = 4;
 
-/** The numbers are sent: they never change. */
+/** These numbers are sent, so they must never change. */
 const laneNumbers = { main: 1, bulk: 2 } as const satisfies Record<Lane, number>;
 const idBytes = 16;
 const nodeIdPattern = /^[A-Za-z0-9._-]{1,64}$/;
@@ -47,7 +47,7 @@ export function encodeHello(page: Buffer, at: number, hello: Hello): number {
   return page.writeUInt16BE(0, at);
 }
 
-/** Throws a WireError that says what is wrong. The authentication blob is passed over: no scheme is agreed yet. */
+/** Throws a WireError. Skips the authentication field, for which no scheme is defined. */
 export function decodeHello(reader: WireReader): Hello {
   if (reader.u32() !== magic) throw new WireError('not a Flotilla node: the magic number is missing');
   const version = reader.u16();
@@ -88,7 +88,7 @@ function decodeNodeId(reader: WireReader): NodeId {
   return text as NodeId;
 }
 
-/** A reason as it travels: UTF-8, cut to a bounded length. */
+/** Encodes a reason as UTF-8, truncated to `reasonBytesMax`. */
 export function reasonToBytes(reason: string): Buffer {
   return Buffer.from(reason).subarray(0, reasonBytesMax);
 }

@@ -1,6 +1,6 @@
 /**
- * Cuts the stream of received chunks into frames. Nothing is copied for a frame that lies within one chunk, and it is good for as long as that chunk;
- * one that spans several is gathered elsewhere, each byte copied once: in fresh memory, or in one that has served before.
+ * Splits received chunks into frames. A frame within one chunk is not copied, and is valid as long as that chunk. A
+ * frame that spans chunks is copied once, into a new or pooled buffer.
  */
 import { readU32, viewOf, writeBytes } from '../../base/bytes.ts';
 import { crc32 } from 'node:zlib';
@@ -11,13 +11,13 @@ import { frameHeaderBytes, WireError } from './wire.ts';
 const nothing = Buffer.alloc(0);
 
 export class FrameInbox {
-  /** Largest type and payload together. A length is believed only up to here, and only then is memory taken for it. */
+  /** The limit on a frame's type and payload. The announced length is checked before any memory is allocated. */
   bodyBytesMax: number;
-  /** Where frames are gathered that outlast their chunk: all of them, when it is set. Without it, fresh memory for each that spans chunks. */
+  /** If set, every frame is copied into a buffer from this pool, so that it can outlive its chunk. */
   memory: FrameMemory | undefined;
   #chunk: Buffer = nothing;
   #at = 0;
-  /** A header that is split over chunks is put together here. */
+  /** Assembles the header, which may be split across chunks. */
   readonly #header = Buffer.alloc(frameHeaderBytes);
   #headerFilled = 0;
   /** The body of a frame that spans chunks, and how much of it has arrived. */
@@ -29,7 +29,7 @@ export class FrameInbox {
     this.bodyBytesMax = bodyBytesMax;
   }
 
-  /** Gives the next received bytes, once `next` has said that it needs them. They are looked at no more once it says so again. */
+  /** Call it only after `next` has returned undefined. `chunk` is in use until `next` returns undefined again. */
   push(chunk: Buffer): void {
     assert(this.#at === this.#chunk.length, 'a chunk is pushed when the one before is used up');
     this.#chunk = chunk;
@@ -37,8 +37,9 @@ export class FrameInbox {
   }
 
   /**
-   * The next frame's type and payload, its checksum verified. A view of the chunk, or of memory that nothing else is written to until
-   * it is given back to `memory`. Undefined when more bytes are needed. Throws a WireError; the stream is then of no more use.
+   * Returns the next frame's type and payload with a verified checksum, or undefined if more bytes are needed. The
+   * result is a view of the chunk, or a buffer that stays intact until it is returned to `memory`. Throws a WireError,
+   * after which the stream is unusable.
    */
   next(): Buffer | undefined {
     if (this.#body === undefined) {
@@ -68,7 +69,7 @@ export class FrameInbox {
     return this.#headerFilled === frameHeaderBytes;
   }
 
-  /** Moves what the chunk has, up to what `target` lacks from `filled` on. */
+  /** Copies as much of the chunk as fits into `target`, starting at `filled`. */
   #copyTo(target: Buffer, filled: number): number {
     const copied = Math.min(target.length - filled, this.#chunk.length - this.#at);
     if (copied > 0) writeBytes(target, viewOf(this.#chunk, this.#at, (this.#at += copied)), filled);

@@ -1,10 +1,10 @@
-/** Warnings that another machine can cause: at most one line a second of each kind, so that none can fill the disk. */
+/** Logs at most one warning of each kind per second, so that a remote machine cannot fill the disk. */
 import type { Logger } from '../../base/logger.ts';
 import type { Clock } from '../../base/clock.ts';
 
 const intervalMs = 1000;
 
-/** The kinds are few and known, so that what is remembered of them is bounded. */
+/** A fixed set, which bounds the state kept per kind. */
 export type WarningKind =
   | 'bad_frame'
   | 'connection_refused'

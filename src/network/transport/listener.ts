@@ -1,6 +1,7 @@
-/** The connections that other nodes made to this one: Raft messages and requests come in here, answers go back. */
+/** Inbound connections from other nodes. They deliver Raft messages and requests, and carry the responses back. */
 import type { Server, Socket } from 'node:net';
 import { AssertionError } from '../../base/assert.ts';
+import { errorMessage } from '../../base/errors.ts';
 import type { Address } from '../sockets/dial.ts';
 import { createPeerServer, listen } from '../sockets/listen.ts';
 import { readInPlace } from '../sockets/read-in-place.ts';
@@ -13,7 +14,7 @@ import type { Frame } from './frames.ts';
 import { encodePayload } from './payloads.ts';
 import { createPeerAcceptor, impersonation, revocation } from './peer-tls.ts';
 
-/** The peer listener could not start. `code` is stable; the message names the address for a person. */
+/** The peer listener could not start. `code` is stable, and the message includes the address. */
 export class ListenError extends Error {
   override readonly name = 'ListenError';
   readonly code: 'port_in_use' | 'listen_failed';
@@ -45,7 +46,7 @@ interface Inbound {
   readonly isStranger: boolean;
   /** Requests whose handlers still run. */
   requestsRunning: number;
-  /** Made before the cluster id was known: ends once nothing runs any more. */
+  /** The connection predates the cluster id, and closes once no request is running. */
   draining: boolean;
 }
 
@@ -78,12 +79,12 @@ export class Listener {
     this.#server = createPeerServer(acceptor === undefined ? onAccepted : (socket) => acceptor.accept(socket));
   }
 
-  /** Resolves with the port, which is a free one where 0 was asked for; rejects with a ListenError. */
+  /** Resolves with the port, which is a free one if 0 was given. Rejects with a ListenError. */
   async listen(at: Address): Promise<number> {
     const port = await listen(this.#server, at).catch((error: unknown) => {
       throw new ListenError(at, error as NodeJS.ErrnoException);
     });
-    // Out of file descriptors, say: the connection is lost, the listener is not.
+    // An error such as running out of file descriptors loses one connection, but the listener continues.
     this.#server.on('error', (error) => this.#context.logger.error({ error: error.message }, 'peer listener'));
     return port;
   }
@@ -112,7 +113,7 @@ export class Listener {
     }
   }
 
-  /** Ends all connections; those on which requests are being answered, once they are. */
+  /** Closes each connection once its running requests have been answered. */
   drain(reason: string): void {
     for (const connection of [...this.#pending]) connection.close(reason);
     for (const inbound of [...this.#established]) {
@@ -200,8 +201,8 @@ export class Listener {
   #welcome(connection: Connection, hello: Hello): Inbound {
     const peer = hello.nodeId;
     const { lane, incarnation } = hello;
-    // A node has one outbound connection to us on each lane. The newest is it; an older one is a leftover that has not
-    // noticed yet, and so is all that an earlier start of that node had dialed.
+    // A peer has one outbound connection per lane, so any older one on this lane is stale. So are all connections from
+    // an earlier start of that peer.
     for (const older of [...this.#established]) {
       if (older.peer !== peer || (older.lane !== lane && older.incarnation === incarnation)) continue;
       older.connection.close('replaced by a newer connection');
@@ -231,7 +232,7 @@ export class Listener {
     const { handlers, warnings } = this.#context;
     switch (frame.type) {
       case 'raft':
-        if (inbound.lane === 'bulk') return this.#hangUp(inbound, 'a raft frame on the bulk lane');
+        if (inbound.lane === 'bulk') return this.#closeForBadFrame(inbound, 'a raft frame on the bulk lane');
         if (!inbound.carriesRaft) {
           warnings.warn('raft_before_formation', 'Raft messages outside a formed cluster: dropped', { peer });
           return;
@@ -249,11 +250,11 @@ export class Listener {
       case 'pong':
       case 'response':
       case 'failure':
-        return this.#hangUp(inbound, `unexpected ${frame.type} frame`);
+        return this.#closeForBadFrame(inbound, `unexpected ${frame.type} frame`);
     }
   }
 
-  #hangUp({ peer, lane, connection }: Inbound, reason: string): void {
+  #closeForBadFrame({ peer, lane, connection }: Inbound, reason: string): void {
     this.#context.warnings.warn('bad_frame', 'unexpected frame: connection closed', { peer, lane, reason });
     connection.close(reason);
   }
@@ -266,8 +267,9 @@ export class Listener {
       return;
     }
     inbound.requestsRunning++;
-    void this.#answer(inbound, request).finally(() => {
-      // Safety: not before the handler is done with what the request carries, and its answer, which may be a part of it, is encoded.
+    void this.#respond(inbound, request).finally(() => {
+      // Safety: the buffer is recycled only after the handler has finished and its response, which may refer to the
+      // request's bytes, is encoded.
       connection.giveBack(body);
       inbound.requestsRunning--;
       setImmediate(() => {
@@ -277,17 +279,17 @@ export class Listener {
     });
   }
 
-  async #answer({ peer, lane, connection }: Inbound, { id, kind, payload }: ReceivedRequest): Promise<void> {
+  async #respond({ peer, lane, connection }: Inbound, { id, kind, payload }: ReceivedRequest): Promise<void> {
     try {
       const result = encodePayload(await this.#context.handlers.onRequest(peer, kind, payload, lane));
       const sent = connection.sendResponse(id, result);
-      // Whoever asked would wait for it in vain, to the end of its time.
+      // Without a failure frame, the caller would wait until its timeout.
       if (sent === 'too_large') connection.sendFailure(id, 'the response exceeds frameBytesMax');
       if (sent === 'queue_full') connection.sendFailure(id, 'too many responses are queued for this peer');
     } catch (error) {
-      // A broken assertion is a bug: it goes on to stop the process.
+      // A failed assertion is a bug, and must stop the process.
       if (error instanceof AssertionError) throw error;
-      connection.sendFailure(id, error instanceof Error ? error.message : String(error));
+      connection.sendFailure(id, errorMessage(error));
     }
   }
 

@@ -1,6 +1,7 @@
-/** One direction between two nodes of the network in memory: its rule, its connection, and what is under way over it. */
+/** One direction between two nodes of the in-memory network: its rule, its connection and its traffic in flight. */
 import { asBuffer } from '../../base/bytes.ts';
 import type { Clock } from '../../base/clock.ts';
+import { errorMessage } from '../../base/errors.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { Lane, PeerMessage, TransportHandlers } from '../../core/ports/transport.ts';
 import { decodeFrame } from './frames.ts';
@@ -13,15 +14,15 @@ import { WireReader } from './wire.ts';
 
 const pageBytes = 4096;
 
-/** How a link treats what is sent over it. Answers to a request travel back on the request's own link. */
+/** How a link treats its traffic. A response returns on the link of its request. */
 export interface LinkRule {
-  /** `cut`: both ends know that they are not connected. `black_hole`: connected, and nothing ever arrives. */
+  /** `cut`: both ends know that they are disconnected. `black_hole`: connected, but nothing arrives. */
   readonly state: 'open' | 'cut' | 'black_hole';
-  /** Between flush and arrival. A smaller one set later lets messages overtake each other. */
+  /** The time from flush to arrival. Lowering it lets later messages overtake earlier ones. */
   readonly delayMs: number;
-  /** The same for requests on the bulk lane; they never hold up the main one. */
+  /** The delay on the bulk lane, which never holds up the main lane. */
   readonly bulkDelayMs: number;
-  /** Asked for each Raft message. */
+  /** Called for each Raft message. */
   readonly drops: (partition: PartitionId, message: PeerMessage) => boolean;
 }
 
@@ -57,7 +58,7 @@ export class Link {
   readonly #requests: RequestTable;
   #rule: LinkRule = { ...openLink, state: 'cut' };
   #connected = false;
-  /** Grows with every loss of the connection: what was under way before arrives no more. */
+  /** Incremented at each disconnect, which discards everything in flight. */
   #epoch = 0;
 
   constructor(ends: LinkEnds, handlers: LinkHandlers, clock: Clock) {
@@ -74,7 +75,7 @@ export class Link {
   setRule(rule: LinkRule): void {
     this.#rule = rule;
     if (rule.state === 'cut' && this.#connected) this.#disconnect({ tellSender: true }, 'the link was cut');
-    if (rule.state !== 'cut' && !this.#connected) this.#arrange(() => this.#connect());
+    if (rule.state !== 'cut' && !this.#connected) this.#schedule(() => this.#connect());
   }
 
   close({ tellSender }: { tellSender: boolean }): void {
@@ -88,40 +89,40 @@ export class Link {
   }
 
   flush(): void {
-    for (const piece of this.#outbox.take()) this.#arrange(() => this.#deliver(piece));
+    for (const chunk of this.#outbox.take()) this.#schedule(() => this.#deliver(chunk));
   }
 
   async request({ kind, payload, timeoutMs, lane }: LinkRequest): Promise<unknown> {
     if (!this.#connected) throw requestFailure({ sent: false, reason: `not connected to ${this.ends.to}` });
     const { payload: encoded } = encodeRequest(kind, payload, lane);
     const id = this.#requests.nextId();
-    this.#arrange(() => void this.#answer(id, kind, { payload: encoded, lane }), lane);
-    const answer = this.#requests.add(id, timeoutMs);
+    this.#schedule(() => void this.#respond(id, kind, { payload: encoded, lane }), lane);
+    const response = this.#requests.add(id, timeoutMs);
     this.#requests.markSent();
-    return answer;
+    return response;
   }
 
-  async #answer(id: number, kind: string, { payload, lane }: Carried): Promise<void> {
+  async #respond(id: number, kind: string, { payload, lane }: Carried): Promise<void> {
     const epoch = this.#epoch;
     const bytes = arrived(payload);
     let settle: () => void;
     try {
       const lent = decodeInPlace(new WireReader(bytes, 0));
       const result = await this.handlers.receiver.onRequest(this.ends.from, kind, lent, lane);
-      const answer = decodePayload(new WireReader(asBuffer(encodePayload(result)), 0));
-      settle = () => this.#requests.settle(id, answer);
+      const response = decodePayload(new WireReader(asBuffer(encodePayload(result)), 0));
+      settle = () => this.#requests.settle(id, response);
     } catch (error) {
-      const reason = error instanceof Error ? error.message : String(error);
+      const reason = errorMessage(error);
       settle = () => this.#requests.fail(id, reason);
     } finally {
       if (lane === 'bulk') takeBack(bytes);
     }
-    if (epoch === this.#epoch) this.#arrange(settle, lane);
+    if (epoch === this.#epoch) this.#schedule(settle, lane);
   }
 
-  #deliver(piece: Buffer): void {
-    const inbox = new FrameInbox(piece.length);
-    inbox.push(piece);
+  #deliver(chunk: Buffer): void {
+    const inbox = new FrameInbox(chunk.length);
+    inbox.push(chunk);
     for (let body = inbox.next(); body !== undefined; body = inbox.next()) {
       const frame = decodeFrame(body);
       if (frame.type !== 'raft') continue;
@@ -146,8 +147,8 @@ export class Link {
     if (wasConnected && tellSender) this.handlers.sender.onPeerDown(this.ends.to, reason);
   }
 
-  /** Runs `event` after the lane's delay, if the link still stands as it does now. */
-  #arrange(event: () => void, lane: Lane = 'main'): void {
+  /** Runs `event` after the lane's delay, unless the link disconnects first. */
+  #schedule(event: () => void, lane: Lane = 'main'): void {
     const epoch = this.#epoch;
     if (this.#connected && this.#rule.state === 'black_hole') return;
     this.#clock.after(lane === 'main' ? this.#rule.delayMs : this.#rule.bulkDelayMs, () => {

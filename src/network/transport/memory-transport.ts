@@ -1,7 +1,7 @@
 /**
- * A network in one process, for tests and simulation: N nodes, and for each direction between two of them a link whose
- * fate the test decides. Time is the clock's, so a virtual one decides when things arrive. All that passes is encoded
- * and decoded as on TCP: nobody shares memory, and what can't travel fails here too.
+ * An in-process network for tests and simulation, with a controllable link for each direction between two nodes.
+ * Delivery follows the given clock, which may be virtual. Everything is encoded and decoded as on TCP, so nodes share
+ * no memory, and values that cannot be encoded fail here too.
  */
 import type { Clock } from '../../base/clock.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
@@ -10,7 +10,7 @@ import { Link, openLink, type LinkEnds, type LinkHandlers, type LinkRule } from 
 import { requestFailure } from './requests.ts';
 
 export interface MemoryTransport extends Transport {
-  /** The node is gone: peers see it go down, and are refused when they dial again; what is under way to it or from it is lost. */
+  /** Simulates a dead process. Peers see it go down, their redials are refused, and its traffic in flight is lost. */
   close(): void;
 }
 
@@ -24,7 +24,7 @@ export class MemoryNetwork {
     this.#clock = clock;
   }
 
-  /** The node can be reached from now on; a name can join again after its transport was closed. */
+  /** Makes the node reachable. An id can join again after its transport was closed. */
   join(nodeId: NodeId, handlers: TransportHandlers): MemoryTransport {
     if (this.#handlers.has(nodeId)) throw new Error(`node ${nodeId} is on the network already`);
     const links = new Map<NodeId, Link>();
@@ -38,14 +38,14 @@ export class MemoryNetwork {
     return this.#transport(nodeId, links);
   }
 
-  /** Changes how one direction behaves from now on; what is left out stays as it is. */
+  /** Changes the rule of one direction. Omitted fields keep their values. */
   setLink({ from, to }: LinkEnds, change: Partial<LinkRule>): void {
     const rule = { ...this.#rule({ from, to }), ...change };
     this.#rules.set(JSON.stringify([from, to]), rule);
     this.#links.get(from)?.get(to)?.setRule(rule);
   }
 
-  /** Both directions between each two nodes of different sides. */
+  /** Sets both directions between every two nodes on different sides. */
   partition(sides: readonly (readonly NodeId[])[], state: LinkRule['state'] = 'cut'): void {
     for (const side of sides) {
       for (const other of sides) {
@@ -55,7 +55,7 @@ export class MemoryNetwork {
     }
   }
 
-  /** Every link is open, without delay or drops. */
+  /** Opens every link, without delay or drops. */
   heal(): void {
     this.#rules.clear();
     for (const links of this.#links.values()) for (const link of links.values()) link.setRule(openLink);
@@ -95,7 +95,7 @@ export class MemoryNetwork {
     links.clear();
   }
 
-  /** A link over which nothing passes tells nothing, and neither does a node that is back by then. */
+  /** Reports a refused redial, unless either direction is blocked or the node has restarted by then. */
   #dialAgain({ ends: { from, to }, handlers }: Link, links: ReadonlyMap<NodeId, Link>): void {
     const back = { from: to, to: from };
     this.#clock.after(this.#rule({ from, to }).delayMs + this.#rule(back).delayMs, () => {

@@ -1,6 +1,6 @@
 /**
- * Raft messages on the wire, written by hand because nearly all traffic is these. A Raft frame's payload is one message
- * after the other; docs/peer-protocol.md has the layouts. Entry bodies travel as the bytes they are.
+ * The wire format of Raft messages. It has its own codec because they are nearly all of the traffic. A Raft frame's
+ * payload is a sequence of messages, with entry bodies unchanged. docs/peer-protocol.md has the layouts.
  */
 import { assert, unreachable } from '../../base/assert.ts';
 import { writeBytes, writeU32, writeU64 } from '../../base/bytes.ts';
@@ -11,7 +11,7 @@ import type { PartitionId } from '../../core/ports/ids.ts';
 import type { PeerMessage } from '../../core/ports/transport.ts';
 import { WireError, type WireReader } from './wire.ts';
 
-/** The numbers are sent: they never change. */
+/** These numbers are sent, so they must never change. */
 const MessageType = {
   PreVoteRequest: 1,
   PreVoteResponse: 2,
@@ -27,15 +27,15 @@ const MessageType = {
   TermStampResponse: 12,
 } as const satisfies Record<PeerMessage['type'], number>;
 
-/** Type and partition: what every message begins with. */
+/** Every message begins with its type and partition. */
 const addressBytes = 1 + 4;
-/** From, to and term go on from there in every message of a group. */
+/** A group's message continues with from, to and term. */
 const envelopeBytes = addressBytes + 4 + 4 + 8;
-/** Term, kind, length: what stands before each body. The index follows from the message's `prevLogIndex`. */
+/** Term, kind and length precede each body. The index follows from the message's `prevLogIndex`. */
 const entryHeaderBytes = 8 + 1 + 4;
 const indexMax = Number.MAX_SAFE_INTEGER;
 
-/** A message and the group it belongs to, if it is one's. */
+/** `partition` is ignored for node-level messages. */
 export interface RaftEnvelope {
   readonly partition: PartitionId;
   readonly message: PeerMessage;
@@ -76,9 +76,9 @@ export function messageBytes(message: PeerMessage): number {
 }
 
 /**
- * Writes one message at `at`; returns its end. `page` has `messageBytes(message)` bytes of room there.
+ * Writes one message at `at` and returns its end. `page` must have `messageBytes(message)` bytes free there.
  *
- * Each case takes its message apart by itself: where messages of all kinds are read in one place, V8 looks each field up anew.
+ * Each case destructures its own message, because a read that sees all message shapes needs a slow lookup in V8.
  */
 export function encodeMessage(page: Buffer, at: number, { partition, message }: RaftEnvelope): number {
   writeU32(page, partition, at + 1);
@@ -144,7 +144,7 @@ export function encodeMessage(page: Buffer, at: number, { partition, message }: 
   }
 }
 
-/** All of it but the partition. Returns where the message's own fields begin. */
+/** Writes the envelope except for the partition. Returns the offset of the message's own fields. */
 function writeEnvelope(
   page: Buffer,
   at: number,
@@ -167,7 +167,7 @@ function encodeAppendEntries(page: Buffer, at: number, message: AppendEntriesReq
   at += 28;
   let next: number = prevLogIndex;
   for (const { index, term: entryTerm, kind, body } of entries) {
-    // The receiver counts on from prevLogIndex: a gap here would put an entry under another's index there.
+    // The receiver derives the indexes from prevLogIndex, so a gap would store an entry at the wrong index.
     assert(index === ++next, 'entries are consecutive from prevLogIndex + 1');
     writeU64(page, entryTerm, at);
     page[at + 8] = kind;
@@ -179,7 +179,7 @@ function encodeAppendEntries(page: Buffer, at: number, message: AppendEntriesReq
   return at;
 }
 
-/** All messages of a Raft frame, or none: anything wrong throws a WireError. Keeps nothing of the frame's memory. */
+/** Decodes all messages of a Raft frame, or throws a WireError. The result does not refer to the frame's memory. */
 export function decodeMessages(reader: WireReader): readonly RaftEnvelope[] {
   const envelopes: RaftEnvelope[] = [];
   while (reader.remaining() > 0) envelopes.push(decodeMessage(reader));
@@ -190,9 +190,9 @@ function decodeMessage(reader: WireReader): RaftEnvelope {
   const type = reader.u8();
   const partition = reader.u32() as PartitionId;
   if (type === MessageType.TermStampRequest || type === MessageType.TermStampResponse) {
-    const asked = { incarnation: reader.u64(), round: reader.u64() };
-    if (type === MessageType.TermStampRequest) return { partition, message: { type: 'TermStampRequest', ...asked } };
-    return { partition, message: { type: 'TermStampResponse', ...asked, termStamp: reader.u64() } };
+    const fields = { incarnation: reader.u64(), round: reader.u64() };
+    if (type === MessageType.TermStampRequest) return { partition, message: { type: 'TermStampRequest', ...fields } };
+    return { partition, message: { type: 'TermStampResponse', ...fields, termStamp: reader.u64() } };
   }
   const from = replicaId(reader);
   const to = replicaId(reader);
@@ -259,9 +259,9 @@ function decodeContent(
 }
 
 /**
- * Bodies are copied out of the frame. They live in Raft's cache, which is bounded by their bytes; a view would pin all it was received with: an entry of 300
- * bytes of a quiet group a frame of 64 KiB or more full of busy groups' traffic. A small body pins 8 KiB at most, which it mostly shares with others that live as
- * long: memory of its own for each was a hundredth of what a put cost with many groups.
+ * Bodies are copied out of the frame, because Raft's cache is bounded by their size. As a view, a 300-byte entry of a
+ * quiet group could pin a frame of 64 KiB or more. A small copy pins at most an 8 KiB pool page, mostly shared with
+ * entries of similar lifetime. A separate allocation for each was 1% of the cost of a put with many groups.
  */
 function decodeEntries(
   reader: WireReader,
@@ -275,7 +275,7 @@ function decodeEntries(
   let termBefore = prevLogTerm;
   for (let i = 0; i < count; i++) {
     const entryTerm = reader.u64() as Term;
-    // Terms never fall along a log, and a leader has no entry of a later term than its own (paper, 5.1 and 5.3).
+    // Terms never decrease along a log, and never exceed the leader's term (paper 5.1, 5.3).
     if (entryTerm === 0 || entryTerm < termBefore || entryTerm > term)
       throw new WireError(`invalid entry term ${entryTerm}`);
     const kind = entryKind(reader);

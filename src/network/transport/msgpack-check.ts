@@ -1,83 +1,83 @@
 /**
- * Walks a msgpack value without making anything of it. A decoder allocates an array of the length that the bytes
- * announce, and 5 bytes announce four billion: this check comes first, so that what is decoded never takes more than a
- * constant times the bytes that have arrived. Layout: https://github.com/msgpack/msgpack/blob/master/spec.md
+ * Validates a msgpack value without decoding it. A decoder allocates arrays of the announced length, and 5 bytes can
+ * announce four billion items. This check runs first, so that decoding uses memory proportional to the bytes received.
+ * Layout: https://github.com/msgpack/msgpack/blob/master/spec.md
  */
 import { WireError, WireReader } from './wire.ts';
 
-/** As deep as the encoder goes. */
+/** The encoder's depth limit. */
 const depthMax = 100;
 
 /** Throws a WireError unless `bytes` is exactly one complete value, nested at most 100 deep. */
 export function checkMsgpack(bytes: Buffer): void {
   const reader = new WireReader(bytes, 0);
-  /** How many values are still to come at each level, outermost first. */
-  const toCome = [1];
-  while (toCome.length > 0) {
-    const level = toCome.length - 1;
-    const left = toCome[level] as number;
+  /** The number of unread values at each level, outermost first. */
+  const remaining = [1];
+  while (remaining.length > 0) {
+    const level = remaining.length - 1;
+    const left = remaining[level] as number;
     if (left === 0) {
-      toCome.pop();
+      remaining.pop();
       continue;
     }
-    toCome[level] = left - 1;
-    const children = passValue(reader);
+    remaining[level] = left - 1;
+    const children = skipValue(reader);
     if (children === 0) continue;
-    // Each value takes at least one byte, so no honest count exceeds what is left.
+    // Each value takes at least one byte, so a valid count cannot exceed the remaining bytes.
     if (children > reader.remaining()) throw new WireError(`msgpack: ${children} values announced, too few bytes`);
-    if (toCome.length > depthMax) throw new WireError(`msgpack: nested deeper than ${depthMax}`);
-    toCome.push(children);
+    if (remaining.length > depthMax) throw new WireError(`msgpack: nested deeper than ${depthMax}`);
+    remaining.push(children);
   }
   reader.end();
 }
 
-/** Passes over one value's own bytes; returns how many values it contains. */
-function passValue(reader: WireReader): number {
+/** Skips one value's own bytes, and returns the number of values nested in it. */
+function skipValue(reader: WireReader): number {
   const head = reader.u8();
   if (head <= 0x7f || head >= 0xe0) return 0; // small integers
   if (head <= 0x8f) return 2 * (head & 0x0f);
   if (head <= 0x9f) return head & 0x0f;
-  if (head <= 0xbf) return pass(reader, head & 0x1f);
+  if (head <= 0xbf) return skip(reader, head & 0x1f);
   switch (head) {
     case 0xc0: // nil, false, true
     case 0xc2:
     case 0xc3:
       return 0;
-    case 0xc4: // binary and string by size of their length
+    case 0xc4: // binary and string, by the width of their length
     case 0xd9:
-      return pass(reader, reader.u8());
+      return skip(reader, reader.u8());
     case 0xc5:
     case 0xda:
-      return pass(reader, reader.u16());
+      return skip(reader, reader.u16());
     case 0xc6:
     case 0xdb:
-      return pass(reader, reader.u32());
-    case 0xc7: // extensions: a type byte more
-      return pass(reader, reader.u8() + 1);
+      return skip(reader, reader.u32());
+    case 0xc7: // extensions, which also have a type byte
+      return skip(reader, reader.u8() + 1);
     case 0xc8:
-      return pass(reader, reader.u16() + 1);
+      return skip(reader, reader.u16() + 1);
     case 0xc9:
-      return pass(reader, reader.u32() + 1);
+      return skip(reader, reader.u32() + 1);
     case 0xcc: // integers and floats by width
     case 0xd0:
-      return pass(reader, 1);
+      return skip(reader, 1);
     case 0xcd:
     case 0xd1:
-      return pass(reader, 2);
+      return skip(reader, 2);
     case 0xca:
     case 0xce:
     case 0xd2:
-      return pass(reader, 4);
+      return skip(reader, 4);
     case 0xcb:
     case 0xcf:
     case 0xd3:
-      return pass(reader, 8);
+      return skip(reader, 8);
     case 0xd4: // fixed extensions of 1, 2, 4, 8, 16 bytes, and the type byte
     case 0xd5:
     case 0xd6:
     case 0xd7:
     case 0xd8:
-      return pass(reader, 1 + 2 ** (head - 0xd4));
+      return skip(reader, 1 + 2 ** (head - 0xd4));
     case 0xdc:
       return reader.u16();
     case 0xdd:
@@ -91,7 +91,7 @@ function passValue(reader: WireReader): number {
   }
 }
 
-function pass(reader: WireReader, length: number): 0 {
+function skip(reader: WireReader, length: number): 0 {
   reader.view(length);
   return 0;
 }

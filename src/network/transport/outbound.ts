@@ -1,4 +1,4 @@
-/** One connection that this node dials to a peer, on either lane, from the first packet to its end. */
+/** The lifecycle of one outbound connection to a peer, on either lane. */
 import type { Socket } from 'node:net';
 import { hostNames } from '../../base/host-names.ts';
 import { dial, dialTls, type Address } from '../sockets/dial.ts';
@@ -20,17 +20,17 @@ export interface PeerAddress {
 }
 
 export type OutboundEnd =
-  /** It was up for so many milliseconds. */
+  /** The connection had been established for `upMs`. */
   | { readonly type: 'lost'; readonly reason: string; readonly upMs: number }
-  /** Refused by the machine: there is no listener at the address. */
+  /** The connection was refused, because no process listens at the address. */
   | { readonly type: 'nobody_listens'; readonly reason: string }
-  /** The peer's machine took the connection, and it ended before a word was said. */
+  /** The connection was accepted, but ended before the peer's hello. */
   | { readonly type: 'cut_short'; readonly reason: string }
   | { readonly type: 'failed'; readonly reason: string };
 
 export interface OutboundHandlers {
   onUp(): void;
-  /** Once, unless `close` was called. All requests have failed. */
+  /** Called once, after all requests have failed. Not called after `close`. */
   onEnded(end: OutboundEnd): void;
 }
 
@@ -87,7 +87,7 @@ export class Outbound {
         if (!this.up) this.#connection.close(`no handshake within ${config.handshakeTimeoutMs} ms`);
       });
       if (!dialsTls(tls)) return greet();
-      // Safety: nothing is sent or believed until the certificate has proved the peer's id (see peer-tls.ts).
+      // Safety: nothing is sent or trusted until the certificate has proved the peer's id (see peer-tls.ts).
       this.#phase = 'securing';
       socket.once('secureConnect', greet);
     });
@@ -114,7 +114,7 @@ export class Outbound {
     return this.#connection.sendMessage(partition, message);
   }
 
-  /** Only when up. */
+  /** The connection must be up. */
   request(request: EncodedRequest, timeoutMs: number): Promise<unknown> {
     const { config } = this.#options.context;
     const { nodeId } = this.#options.address;
@@ -149,7 +149,7 @@ export class Outbound {
     if (revoked !== undefined) this.#refused(revoked);
   }
 
-  /** At once, and without a call to `onEnded`. Requests that wait fail. */
+  /** Closes at once, without calling `onEnded`. Pending requests fail. */
   close(reason: string): void {
     this.#phase = 'ended';
     this.#connection.close(reason);
@@ -185,9 +185,9 @@ export class Outbound {
 
   #finishHandshake(hello: Hello): void {
     const { address, lane, context, handlers } = this.#options;
-    const refusal = this.#wrongAnswer(hello) ?? refusalOf(hello, context);
+    const refusal = this.#helloMismatch(hello) ?? refusalOf(hello, context);
     if (refusal !== undefined) return this.#refused(refusal);
-    // Meeting a new start of the peer may have changed its address, which closes this connection.
+    // Verifying a restarted peer's hello may have changed its address, which closes this connection.
     if (this.#phase === 'ended') return;
     this.#connection.establish();
     this.#phase = 'up';
@@ -197,7 +197,7 @@ export class Outbound {
     handlers.onUp();
   }
 
-  #wrongAnswer(hello: Hello): string | undefined {
+  #helloMismatch(hello: Hello): string | undefined {
     const { address, lane } = this.#options;
     if (hello.nodeId !== address.nodeId) return `${hello.nodeId} responded at the address of ${address.nodeId}`;
     if (hello.lane !== lane) return `${hello.nodeId} accepted the ${lane} connection as ${hello.lane}`;

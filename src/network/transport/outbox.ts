@@ -1,8 +1,8 @@
 /**
- * What waits to be written to one connection, already as bytes. Frames are built in pages: while the open frame has room
- * Raft messages join it; what does not fit begins a new page. A body is copied once, into the page, which the socket
- * then writes from. Pages are never reused: a write under way keeps its page alive, and nobody else can overwrite it.
- * A frame's tail is not copied: the socket writes it from where its owner has it.
+ * The encoded frames that wait to be written to one connection. Frames are built in pages. Raft messages share the open
+ * frame while they fit, and otherwise start a new page. A body is copied once, into the page that the socket writes
+ * from. Pages are never reused, so a write in flight cannot be overwritten. A frame's tail is not copied: the socket
+ * writes it from the caller's memory.
  */
 import { asBuffer, viewOf } from '../../base/bytes.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
@@ -15,19 +15,18 @@ const nothing = Buffer.alloc(0);
 export class FrameOutbox {
   readonly #pageBytes: number;
   #page: Buffer = nothing;
-  /** What stands in the page and was not taken yet begins here. */
+  /** The start of the page's bytes that have not been taken yet. */
   #from = 0;
   #end = 0;
-  /** Where the Raft frame begins that still takes messages; -1 for none. */
+  /** The offset of the Raft frame that still accepts messages, or -1. */
   #openFrame = -1;
-  #pieces: Buffer[] = [];
+  #chunks: Buffer[] = [];
   #bytes = 0;
 
   constructor(pageBytes: number) {
     this.#pageBytes = pageBytes;
   }
 
-  /** Bytes that wait here. */
   get bytes(): number {
     return this.#bytes;
   }
@@ -43,7 +42,7 @@ export class FrameOutbox {
     this.#advance(length);
   }
 
-  /** One frame of any other type. `write` fills `length` bytes of payload that begin at `at`; `tail` ends it. */
+  /** Adds a non-Raft frame. `write` fills in `length` bytes of payload at `at`, and `tail` follows them. */
   addFrame(type: FrameType, length: number, write: (page: Buffer, at: number) => void, tail?: Uint8Array): void {
     this.#reserve(frameOverheadBytes + length);
     const start = this.#end;
@@ -52,17 +51,17 @@ export class FrameOutbox {
     if (tail === undefined || tail.length === 0) return sealFrame(this.#page, { start, end: this.#end, type });
     sealFrame(this.#page, { start, end: this.#end, type, tail });
     this.#cut();
-    this.#pieces.push(asBuffer(tail));
+    this.#chunks.push(asBuffer(tail));
     this.#bytes += tail.length;
   }
 
-  /** All that waits, in order: pieces of whole frames, but for tails, which are pieces by themselves. The outbox is empty afterwards. */
+  /** Removes and returns all queued bytes, in order. Each chunk holds whole frames, except that a tail is separate. */
   take(): readonly Buffer[] {
     this.#cut();
-    const pieces = this.#pieces;
-    this.#pieces = [];
+    const chunks = this.#chunks;
+    this.#chunks = [];
     this.#bytes = 0;
-    return pieces;
+    return chunks;
   }
 
   #advance(length: number): void {
@@ -89,7 +88,7 @@ export class FrameOutbox {
   #cut(): void {
     this.#closeFrame();
     if (this.#end === this.#from) return;
-    this.#pieces.push(viewOf(this.#page, this.#from, this.#end));
+    this.#chunks.push(viewOf(this.#page, this.#from, this.#end));
     this.#from = this.#end;
   }
 }

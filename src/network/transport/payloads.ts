@@ -1,19 +1,20 @@
 /**
- * What a request or an answer carries: one msgpack value. On the main lane it is copied at both ends. On the bulk lane the
- * byte string that matters is large, so it is copied at neither: it is sent from where it lies, and lent to whoever
- * answers. `Transport.request` and `TransportHandlers.onRequest` say how long each must leave it alone, and may look at it.
+ * The payload of a request or response is one msgpack value. On the main lane, both ends copy it. On the bulk lane, the
+ * large final byte string is sent from the caller's memory and lent to the handler, without a copy. `Transport.request`
+ * and `TransportHandlers.onRequest` define how long each side may use it.
  */
 import { decode, Encoder } from '@msgpack/msgpack';
+import { errorMessage } from '../../base/errors.ts';
 import { checkMsgpack } from './msgpack-check.ts';
 import { WireError, type WireReader } from './wire.ts';
 
 const encoder = new Encoder({ ignoreUndefined: true });
 const noBytes = Buffer.alloc(0);
 
-/** A payload as it travels: `tail` directly behind `head`. */
+/** On the wire, `tail` directly follows `head`. */
 export interface EncodedPayload {
   readonly head: Uint8Array;
-  /** The caller's own memory: the socket writes from it, so whoever asks leaves it alone until there is an answer. */
+  /** The caller's own memory, which the socket writes from. The caller must not modify it before the response. */
   readonly tail: Uint8Array;
 }
 
@@ -21,20 +22,20 @@ export function payloadBytes({ head, tail }: EncodedPayload): number {
   return head.length + tail.length;
 }
 
-/** Properties that are undefined are left out. Throws for what msgpack can't carry (functions, cycles, symbols). */
+/** Omits undefined properties. Throws for values that msgpack cannot encode: functions, cycles and symbols. */
 export function encodePayload(payload: unknown): Uint8Array {
   return encoder.encode(payload);
 }
 
-/** msgpack's header of any byte string: its kind, and a u32 of its length. */
+/** The msgpack header that fits a byte string of any size: a type byte and a u32 length. */
 const bin32 = 0xc6;
 const bin32HeaderBytes = 1 + 4;
-/** And all of an empty one, as the encoder writes it: its kind, and a u8. */
+/** The encoder writes an empty byte string as a type byte and a u8 length. */
 const emptyBinBytes = 1 + 1;
 
-/** The same, but a byte string that ends the payload stays where it is. */
+/** Like `encodePayload`, but does not copy a byte string that ends the payload. */
 export function encodeInPlace(payload: unknown): EncodedPayload {
-  const ending = endingIn(payload);
+  const ending = splitTail(payload);
   if (ending === undefined) return { head: encodePayload(payload), tail: noBytes };
   const { emptied, tail } = ending;
   const encoded = encoder.encodeSharedRef(emptied);
@@ -46,8 +47,8 @@ export function encodeInPlace(payload: unknown): EncodedPayload {
   return { head, tail };
 }
 
-/** The byte string that stands last in a payload, and the payload with an empty one in its place. */
-function endingIn(payload: unknown): { readonly emptied: unknown; readonly tail: Uint8Array } | undefined {
+/** Returns the payload's final byte string, and the payload with an empty one in its place. */
+function splitTail(payload: unknown): { readonly emptied: unknown; readonly tail: Uint8Array } | undefined {
   if (payload instanceof Uint8Array) return { emptied: noBytes, tail: payload };
   if (typeof payload !== 'object' || payload === null || Array.isArray(payload)) return undefined;
   const [name, tail] = Object.entries(payload).at(-1) ?? [];
@@ -55,12 +56,12 @@ function endingIn(payload: unknown): { readonly emptied: unknown; readonly tail:
   return { emptied: { ...payload, [name]: noBytes }, tail };
 }
 
-/** The rest of the frame as one msgpack value. Byte strings in it are views on a copy made here, not on the frame. */
+/** Decodes the rest of the frame as one msgpack value. Its byte strings are views of a copy, not of the frame. */
 export function decodePayload(reader: WireReader): unknown {
   return decodeBytes(Buffer.from(reader.view(reader.remaining())));
 }
 
-/** The same without the copy: byte strings in it are views on the frame. */
+/** Like `decodePayload`, but its byte strings are views of the frame. */
 export function decodeInPlace(reader: WireReader): unknown {
   return decodeBytes(reader.view(reader.remaining()));
 }
@@ -70,16 +71,16 @@ function decodeBytes(bytes: Buffer): unknown {
   try {
     return decode(bytes);
   } catch (error) {
-    throw new WireError(`msgpack: ${error instanceof Error ? error.message : String(error)}`);
+    throw new WireError(`msgpack: ${errorMessage(error)}`);
   }
 }
 
-/** What networks in memory do instead of sending: they read the caller's memory when the payload arrives, no earlier than a socket might. */
+/** For in-memory networks: reads the caller's memory on delivery, which is as late as a socket could. */
 export function arrived({ head, tail }: EncodedPayload): Buffer {
   return Buffer.concat([head, tail]);
 }
 
-/** And instead of using lent memory again: whoever has kept a view of it finds something else there. */
+/** For in-memory networks: overwrites a lent buffer, as reuse would, to expose handlers that keep a view of it. */
 export function takeBack(bytes: Buffer): void {
   bytes.fill(0xdb);
 }

@@ -1,6 +1,6 @@
 /**
- * One other node, as this node talks to it: the main lane, kept up by dialing again whenever it is lost, and the bulk
- * lane beside it. Raft messages and requests leave here; only answers come back here. What the peer asks comes in by the listener.
+ * The outbound side of one peer: the main lane, which is redialed whenever it is lost, and the bulk lane. These
+ * connections send Raft messages and requests, and receive only responses. The peer's requests arrive at the listener.
  */
 import { formatAddress } from '../../base/addresses.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
@@ -23,7 +23,7 @@ type PeerState =
   | { readonly type: 'dialed'; readonly outbound: Outbound }
   | { readonly type: 'closed' };
 
-/** A restart cuts a handshake or two short. A port without TLS cuts them all. */
+/** A restart aborts one or two handshakes. A port without TLS aborts them all. */
 const cutsBeforeWarning = 4;
 
 export class Peer {
@@ -35,11 +35,11 @@ export class Peer {
   /** Why the last attempt failed, by address. Empty while connected. */
   readonly #dialFailures = new Map<string, string>();
   #state: PeerState = { type: 'closed' };
-  /** Connections that failed or were lost soon, since the last one that lasted; 0 means that the next is dialed at once. */
+  /** Failed or short-lived connections since the last stable one. At 0, the next dial is immediate. */
   #failures = 1;
-  /** An established connection was lost, and nothing since has shown what became of the peer. */
-  #lossOpen = false;
-  /** Handshakes in a row that the peer cut short. */
+  /** An established connection was lost, and no dial has yet shown whether the peer is alive. */
+  #lossUnexplained = false;
+  /** Consecutive handshakes that the peer aborted. */
   #cuts = 0;
   #droppedMessages = 0;
 
@@ -59,7 +59,7 @@ export class Peer {
     this.#address = stays ? current : preferred;
     if (stays) return;
     this.#dialFailures.clear();
-    this.#lossOpen = false;
+    this.#lossUnexplained = false;
     this.redial('no longer at this address');
   }
 
@@ -105,7 +105,7 @@ export class Peer {
     return this.bulk.request(encodeRequest(kind, payload, lane), timeoutMs);
   }
 
-  /** The main lane's. Requests leave with the loop turn that made them, on both lanes. */
+  /** Flushes the main lane. Requests on both lanes flush themselves at the end of the event loop turn. */
   flush(): void {
     this.#established?.flush();
   }
@@ -129,14 +129,14 @@ export class Peer {
     this.#dial();
   }
 
-  /** Gives up the connections, whatever their state, and makes a new one at once. */
+  /** Closes the connections in any state, and dials again at once. */
   redial(reason: string): void {
     this.close(reason);
     this.#failures = 1;
     this.#dial();
   }
 
-  /** Waiting requests fail; nothing is dialed until `dialNow` or `redial`. */
+  /** Fails pending requests, and stops dialing until `dialNow` or `redial`. */
   close(reason: string): void {
     const state = this.#state;
     const wasUp = this.up;
@@ -158,7 +158,7 @@ export class Peer {
       context: this.#context,
       handlers: {
         onUp: () => {
-          this.#lossOpen = false;
+          this.#lossUnexplained = false;
           this.#dialFailures.clear();
           this.#context.handlers.onPeerUp(this.#address.nodeId);
         },
@@ -174,28 +174,28 @@ export class Peer {
   #onEnded(end: OutboundEnd): void {
     const { handlers, config } = this.#context;
     const { nodeId } = this.#address;
-    const lossWasOpen = this.#lossOpen;
+    const wasUnexplained = this.#lossUnexplained;
     this.#countCuts(end);
     if (end.type !== 'lost') this.#addressFailed(end);
     switch (end.type) {
       case 'lost':
-        this.#lossOpen = true;
-        // One that was up only for a moment may be lost again at once: then the delays go on growing.
+        this.#lossUnexplained = true;
+        // A short-lived connection does not reset the backoff, because the next one may be lost at once too.
         if (end.upMs >= config.reconnectDelayMsMax) this.#failures = 0;
         this.#dialLater();
         this.bulk.close(end.reason);
         return handlers.onPeerDown(nodeId, end.reason);
       case 'nobody_listens':
-        this.#lossOpen = false;
+        this.#lossUnexplained = false;
         this.#dialLater();
-        if (lossWasOpen) handlers.onPeerRefused(nodeId);
+        if (wasUnexplained) handlers.onPeerRefused(nodeId);
         return;
       case 'cut_short':
-        // A process that dies may lose its connections a moment before its listener: the machine still accepts, and
-        // resets. The next attempt tells.
+        // A dying process may lose its connections just before its listener, so the kernel still accepts and then
+        // resets. The next attempt is conclusive.
         return this.#dialLater();
       case 'failed':
-        this.#lossOpen = false;
+        this.#lossUnexplained = false;
         return this.#dialLater();
     }
   }
@@ -213,7 +213,7 @@ export class Peer {
     const isFirst = this.#dialFailures.size === 0;
     this.#dialFailures.set(formatAddress(this.#address), reason);
     // After a loss, only the same address can show whether the process is gone.
-    if (type === 'cut_short' && this.#lossOpen && isFirst) return;
+    if (type === 'cut_short' && this.#lossUnexplained && isFirst) return;
     const next = (this.#addresses.indexOf(this.#address) + 1) % this.#addresses.length;
     this.#address = this.#addresses[next] ?? this.#address;
   }
@@ -224,7 +224,7 @@ export class Peer {
     this.#state = { type: 'waiting', cancel };
   }
 
-  /** None after a connection that lasted; then doubling bounds, and a random point within, so that nodes don't dial in step. */
+  /** No delay after a stable connection. Then exponential backoff with jitter, so that nodes do not dial in step. */
   #delayMs(): number {
     if (this.#failures === 0) return 0;
     const { reconnectDelayMsMin: min, reconnectDelayMsMax: max } = this.#context.config;

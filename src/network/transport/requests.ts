@@ -1,12 +1,12 @@
-/** Requests and answers: their layout behind the frame's header, and the table of those that wait. */
+/** Encodes requests, and tracks those that wait for a response. */
 import type { Clock } from '../../base/clock.ts';
 import type { Lane, RequestFailure } from '../../core/ports/transport.ts';
 import { encodeInPlace, encodePayload, type EncodedPayload } from './payloads.ts';
 
-/** A request's kind travels behind one length byte. */
-export const kindBytesMax = 255;
+/** The length of a request's kind is one byte. */
+const kindBytesMax = 255;
 
-/** A request as it travels, behind its id. */
+/** The part of a request frame that follows its id. */
 export interface EncodedRequest {
   readonly kind: Buffer;
   readonly payload: EncodedPayload;
@@ -14,7 +14,7 @@ export interface EncodedRequest {
 
 const noTail = Buffer.alloc(0);
 
-/** Throws a RequestFailure for what can't travel. */
+/** Throws a RequestFailure if the request cannot be encoded. */
 export function encodeRequest(kind: string, payload: unknown, lane: Lane): EncodedRequest {
   const kindText = Buffer.from(kind);
   if (kindText.length > kindBytesMax) throw requestFailure({ sent: false, reason: 'the kind is too long' });
@@ -26,15 +26,15 @@ export function encodeRequest(kind: string, payload: unknown, lane: Lane): Encod
   }
 }
 
-/** An Error too, so that it carries a stack where it surfaces unhandled. */
+/** Also an Error, so that an unhandled one has a stack trace. */
 export function requestFailure({ sent, reason }: { sent: boolean; reason: string }): Error & RequestFailure {
   return Object.assign(new Error(reason), { type: 'request_failure' as const, sent, reason });
 }
 
 interface WaitingRequest {
-  /** Undefined once it is settled: what the table has held may outlive it for long, and no answer is to hang on that. */
+  /** Cleared once settled, because this object can stay reachable for long and must not retain the response. */
   settlement: Settlement | undefined;
-  /** Some of its bytes may have left. Never goes back to false. */
+  /** Some of its bytes may have been sent. Never reset. */
   sent: boolean;
 }
 
@@ -44,7 +44,7 @@ interface Settlement {
   readonly cancelTimeout: () => void;
 }
 
-/** The requests of one connection that wait for their answers. Each is settled exactly once. */
+/** The pending requests of one connection. Each is settled exactly once. */
 export class RequestTable {
   readonly #clock: Clock;
   readonly #waiting = new Map<number, WaitingRequest>();
@@ -59,7 +59,7 @@ export class RequestTable {
     return this.#waiting.size;
   }
 
-  /** A number that no waiting request has. There are far fewer of them than 2^32. */
+  /** An id that no pending request has. The loop ends because far fewer than 2^32 are pending. */
   nextId(): number {
     do {
       this.#lastId = (this.#lastId + 1) >>> 0;
@@ -67,11 +67,12 @@ export class RequestTable {
     return this.#lastId;
   }
 
-  /** The request is queued, and not yet sent. The promise settles by `timeoutMs` at the latest. */
+  /** Registers a queued, unsent request. The promise settles within `timeoutMs`. */
   add(id: number, timeoutMs: number): Promise<unknown> {
     return new Promise((resolve, reject) => {
       const cancelTimeout = this.#clock.after(timeoutMs, () => {
-        // Safety: if it is still queued, it leaves with the next flush and may be acted upon, so it is not "not sent".
+        // Safety: a request that is still queued goes out with the next flush and may be executed, so it counts as
+        // sent.
         request.sent = true;
         this.fail(id, `no response within ${timeoutMs} ms`);
       });
@@ -88,7 +89,7 @@ export class RequestTable {
     this.#unsent = [];
   }
 
-  /** An answer to a request that has timed out finds nobody, which is fine. */
+  /** Ignores the response to a request that has timed out. */
   settle(id: number, value: unknown): void {
     this.#remove(id)?.settlement.resolve(value);
   }

@@ -21,15 +21,15 @@ export interface TransportOptions {
   readonly tls?: PeerTls | undefined;
   readonly handlers: TransportHandlers;
   /**
-   * Why to refuse the sender of `hello`, undefined to accept it: an incarnation that has been overtaken, say. Called in
-   * each handshake, whoever dialed, after the transport's own checks (certificate, addressee, cluster id) and before
-   * anything else of that connection is looked at. What must be remembered of the peer is to be durable when this returns.
+   * Returns the reason to refuse the sender of `hello`, such as a stale incarnation, or undefined to accept it. Called
+   * in every handshake, inbound or outbound, after the transport's own checks (certificate, addressee, cluster id) and
+   * before any other frame is processed. Any state that it records about the peer must be durable when it returns.
    */
   readonly verifyHello: (hello: Hello) => string | undefined;
   /** Checked before `verifyHello`, and again by `dropExcluded`. */
   readonly exclusions?: Exclusions | undefined;
   readonly clock: Clock;
-  /** Uniform in [0, 1): spreads reconnects. */
+  /** Uniform in [0, 1), for reconnect jitter. */
   readonly random: () => number;
   readonly logger: Logger;
 }
@@ -45,28 +45,28 @@ export interface PeerStatistics {
   readonly queuedBytes: number;
   readonly bulkConnected: boolean;
   readonly bulkQueuedBytes: number;
-  /** Raft messages dropped since the peer was named: queue full, too large, or not connected. */
+  /** Raft messages dropped since the peer was added: queue full, too large, or not connected. */
   readonly droppedMessages: number;
 }
 
 export interface TcpTransport extends Transport {
   readonly port: number;
-  /** The other nodes, all of them (this node may be among them and is passed over). What changed is dialed anew. */
+  /** Replaces the set of peers, ignoring this node's own entry. Peers whose address changed are redialed. */
   setPeers(peers: readonly PeerAddress[]): void;
   /**
-   * The cluster is formed. Closes what was connected before and connects again, because only a connection on which both
-   * ends named the cluster carries Raft. Requests that peers made and that are being answered are still answered;
-   * requests of this node that wait fail with `sent: true`.
+   * Called once the cluster has bootstrapped. Reconnects to all peers, because a connection carries Raft messages only
+   * if both ends named the cluster in its handshake. Inbound requests in flight still get their responses. Pending
+   * outbound requests fail with `sent: true`.
    */
   setClusterId(clusterId: string): void;
   /** Closes the connections that `exclusions` would refuse now. `setPeers` closes those dialed to a removed node. */
   dropExcluded(): void;
   statistics(): readonly PeerStatistics[];
-  /** Waiting requests fail; no handler is called any more. Resolves once all sockets are closed. */
+  /** Fails pending requests and stops calling handlers. Resolves once all sockets are closed. */
   close(): Promise<void>;
 }
 
-/** Listens, and resolves once it does; rejects with a ListenError. Dials nobody before `setPeers`. */
+/** Resolves once listening, or rejects with a ListenError. Dials no peer before `setPeers`. */
 export async function startTransport(options: TransportOptions): Promise<TcpTransport> {
   const transport = new TcpNodeTransport(options);
   await transport.listen(options.listen);
@@ -99,7 +99,7 @@ class TcpNodeTransport implements TcpTransport {
       inboundAddress,
       ...ports,
     };
-    // A peer that reaches us is up, and so is its listener, most likely: no need to wait out the delay.
+    // A peer that connects to this node is probably listening too, so dial it without waiting for the backoff.
     this.#listener = new Listener(this.#context, {
       onMet: (peer) => this.#peers.get(peer)?.dialNow(),
       isKnown: (peer) => this.#peers.has(peer),
@@ -196,7 +196,7 @@ class TcpNodeTransport implements TcpTransport {
     });
   }
 
-  /** Whoever closed the transport may have let go of what the handlers act on. */
+  /** After `close`, the owner may have released the resources that the handlers use. */
   #handlersUntilClosed(handlers: TransportHandlers): TransportHandlers {
     return {
       onMessage: (from, partition, message) => {

@@ -1,12 +1,12 @@
 /**
- * The frame: what every connection between nodes is made of. docs/peer-protocol.md has all layouts byte by byte.
+ * The framing of all connections between nodes. docs/peer-protocol.md has every layout.
  *
  *     u32 length | u32 crc32 of the next `length` bytes | u8 type | payload (length - 1 bytes)
  */
 import { crc32 } from 'node:zlib';
 import { readU16, readU32, readU64, viewOf, writeBytes, writeU32 } from '../../base/bytes.ts';
 
-/** The numbers are sent: they never change. */
+/** These numbers are sent, so they must never change. */
 export const FrameType = {
   hello: 1,
   refusal: 2,
@@ -24,21 +24,21 @@ export const frameHeaderBytes = 8;
 /** The smallest frame: header and type. */
 export const frameOverheadBytes = frameHeaderBytes + 1;
 
-/** What arrived is not what this protocol says. Never a bug of this node: the connection is closed and a line logged. */
+/** The received bytes violate the protocol. This is not a local bug, so the node logs it and closes the connection. */
 export class WireError extends Error {
   override readonly name = 'WireError';
 }
 
-/** Where a frame lies in a page. */
+/** A frame's position in a page. */
 export interface FramePlace {
   readonly start: number;
   readonly end: number;
   readonly type: FrameType;
-  /** The end of its payload, if that lies elsewhere. */
+  /** The end of the payload, if it is stored outside the page. */
   readonly tail?: Uint8Array;
 }
 
-/** Completes the frame in [start, end): its payload stands already from `start + frameOverheadBytes` on. */
+/** Writes the header and type of the frame in [start, end). The payload must be at `start + frameOverheadBytes`. */
 export function sealFrame(page: Buffer, { start, end, type, tail }: FramePlace): void {
   const body = start + frameHeaderBytes;
   page[body] = type;
@@ -47,10 +47,7 @@ export function sealFrame(page: Buffer, { start, end, type, tail }: FramePlace):
   writeU32(page, tail === undefined ? checksum : crc32(tail, checksum), start + 4);
 }
 
-/**
- * Reads one frame's content front to back. Every read checks that the bytes are there, and every number that it is in
- * range, before anything is made of it; what is wrong throws a WireError.
- */
+/** Reads a frame sequentially. Every read checks its bounds and the value's range, and throws a WireError. */
 export class WireReader {
   readonly #bytes: Buffer;
   #at: number;
@@ -96,7 +93,7 @@ export class WireReader {
     return viewOf(this.#bytes, at, at + length);
   }
 
-  /** A copy, which outlives the frame. What is small shares Node's pages of 8 KiB with others. */
+  /** A copy, which outlives the frame. Small copies share Node's 8 KiB pool pages. */
   copy(length: number): Buffer {
     const bytes = this.view(length);
     const copy = Buffer.allocUnsafe(length);

@@ -1,4 +1,4 @@
-/** The bulk lane over TCP: made when it is needed, out of the way of everything else, gone when it is idle. */
+/** The bulk lane over TCP: it opens on demand, does not delay other traffic, and closes when idle. */
 import { describe, expect, it } from 'vitest';
 import type { TcpTransport } from '../../../src/network/transport/tcp-transport.ts';
 import { failureOf } from './contract.ts';
@@ -43,7 +43,7 @@ describe('a bulk connection', () => {
     expect(bed.witnessA.peerEvents).toEqual(['b up']);
   });
 
-  it('is not idle while a request waits for its answer', async () => {
+  it('is not idle while a request is pending', async () => {
     const config = { ...quickConfig, bulkIdleMs: 50 };
     const [a] = await bed.startPair({ config }, { config });
     let answer: (value: unknown) => void = () => undefined;
@@ -55,7 +55,7 @@ describe('a bulk connection', () => {
     expect(await waiting).toBe('late');
   });
 
-  it('carries what was asked while it was dialed, once it is up', async () => {
+  it('sends the requests made while dialing, once it is up', async () => {
     const [a, listener] = await startTowards({}, { bulk: 'silent' });
     const waiting = [1, 2].map((n) => failureOf(a.request(nodeB, 'x', n, 5000, 'bulk')));
     await until('the hello is there', () => listener.peers[1]?.frames.length === 1);
@@ -67,7 +67,7 @@ describe('a bulk connection', () => {
     await Promise.all(waiting);
   });
 
-  it('that does not come up fails each request within its own time, as never sent', async () => {
+  it('that does not come up fails each request within its timeout, as never sent', async () => {
     const [a, listener] = await startTowards(
       { config: { ...quickConfig, handshakeTimeoutMs: 200 } },
       { bulk: 'silent' },
@@ -80,7 +80,7 @@ describe('a bulk connection', () => {
     expect(bed.witnessA.peerEvents).toEqual(['b up']);
   });
 
-  it('that is answered for another lane is given up', async () => {
+  it('that is accepted as another lane is closed', async () => {
     const [a] = await startTowards({}, { bulk: 'as main' });
     const failure = await failureOf(a.request(nodeB, 'x', 1, 1000, 'bulk'));
     expect(failure).toEqual({ sent: false, reason: 'no bulk connection to b: b accepted the bulk connection as main' });
@@ -128,7 +128,7 @@ describe('a bulk connection', () => {
   });
 });
 
-it('takes large requests in where it has taken in others that are answered, and nowhere else', async () => {
+it('reuses only the buffers of large requests that have been answered', async () => {
   const [a] = await bed.startPair();
   const memory: unknown[] = [];
   let answer: (value: unknown) => void = () => undefined;
@@ -150,7 +150,7 @@ it('takes large requests in where it has taken in others that are answered, and 
 });
 
 describe('the loss of', () => {
-  it('a bulk connection fails what waits there and is no loss of the peer', async () => {
+  it('a bulk connection fails its pending requests, and the peer stays up', async () => {
     const [a, listener] = await startTowards();
     const onMain = failureOf(a.request(nodeB, 'x', 1, 60_000));
     const onBulk = failureOf(a.request(nodeB, 'x', 1, 60_000, 'bulk'));
@@ -169,14 +169,14 @@ describe('the loss of', () => {
     await Promise.all([onMain, again]);
   });
 
-  it('a silent bulk connection is noticed like any other', async () => {
+  it('an unresponsive bulk connection is detected like any other', async () => {
     const [a] = await startTowards({}, { main: 'answering' });
     const failure = await failureOf(a.request(nodeB, 'x', 1, 60_000, 'bulk'));
     expect(failure).toEqual({ sent: true, reason: 'bulk connection to b lost: nothing received for 200 ms' });
     expect(bed.witnessA.peerEvents).toEqual(['b up']);
   });
 
-  it('the main connection takes the bulk one along', async () => {
+  it('the main connection closes the bulk one too', async () => {
     const [a, listener] = await startTowards();
     const waiting = failureOf(a.request(nodeB, 'x', 1, 60_000, 'bulk'));
     await until('up', () => bulkUp(a));
@@ -189,7 +189,7 @@ describe('the loss of', () => {
 });
 
 describe('both lanes', () => {
-  it('are closed when the peer is no longer there to be talked to, and what waits fails', async () => {
+  it('are closed when the peer is removed, and pending requests fail', async () => {
     const [a, listener] = await startTowards();
     const waiting = failureOf(a.request(nodeB, 'x', 1, 60_000, 'bulk'));
     await until('up', () => bulkUp(a));
@@ -198,7 +198,7 @@ describe('both lanes', () => {
     await until('both are closed', () => listener.peers.length === 2 && listener.peers.every((peer) => peer.closed));
   });
 
-  it('carry nothing bulk before the cluster is formed, and are made anew then', async () => {
+  it('carry no bulk requests before bootstrap, and reconnect after it', async () => {
     const unformed: NodeChanges = { self: { clusterId: undefined } };
     const [a, b] = await bed.startPair({}, unformed);
     const failure = await failureOf(a.request(nodeB, 'x', 1, 1000, 'bulk'));
@@ -209,7 +209,7 @@ describe('both lanes', () => {
     expect(bed.witnessA.refused).toEqual([]);
   });
 
-  it('are closed at shutdown, and what waits fails', async () => {
+  it('are closed at shutdown, and pending requests fail', async () => {
     const [a] = await bed.startPair();
     bed.witnessB.answer = () => new Promise(() => undefined);
     const waiting = failureOf(a.request(nodeB, 'x', 1, 60_000, 'bulk'));

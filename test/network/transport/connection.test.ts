@@ -1,4 +1,4 @@
-/** How a connection says what became of it. That it is refused is only said when each address of the peer was. */
+/** How a connection reports its end. It counts as refused only if every address of the peer refused it. */
 import { Socket } from 'node:net';
 import { expect, it } from 'vitest';
 import { Connection, type ConnectionEnd } from '../../../src/network/transport/connection.ts';

@@ -1,4 +1,4 @@
-/** What every transport promises, whatever it is made of. Run over TCP and over memory. */
+/** The contract of every transport. It runs over TCP and in memory. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
 import type { RequestFailure, Transport } from '../../../src/core/ports/transport.ts';
@@ -37,14 +37,14 @@ export function transportContract(name: string, makeNetwork: () => ContractNetwo
 
     afterEach(() => network.stop());
 
-    it('tells each node once of each peer that comes up', () => {
+    it('notifies each node once of each peer that comes up', () => {
       for (const [nodeId, witness] of witnesses) {
         const others = [nodeA, nodeB, nodeC].filter((other) => other !== nodeId);
         expect([...witness.peerEvents].sort()).toEqual(others.map((other) => `${other} up`));
       }
     });
 
-    it('delivers messages to the node they are for, in order, with group and sender', async () => {
+    it('delivers messages to their addressee in order, with group and sender', async () => {
       for (let round = 1; round <= 100; round++) a.send(nodeB, group, heartbeat(round));
       a.send(nodeC, group, heartbeat(1000));
       a.flush();
@@ -69,13 +69,13 @@ export function transportContract(name: string, makeNetwork: () => ContractNetwo
       expect(bodies[1]?.toString()).toBe('small');
     });
 
-    it('drops what is sent to a node that nobody knows', () => {
+    it('drops messages to an unknown node', () => {
       a.send('nobody' as NodeId, group, heartbeat(1));
       a.flush();
       expect(a.connected('nobody' as NodeId)).toBe(false);
     });
 
-    it('answers a request with what the handler returns, many at a time, each its own', async () => {
+    it("gives each of many concurrent requests its handler's result", async () => {
       witnessB.answer = (kind, payload) => Promise.resolve({ kind, payload });
       const payloads = [1, 'text', [1, [2]], { a: { b: null } }, true, 2 ** 40];
       const answers = await Promise.all(payloads.map((payload) => a.request(nodeB, 'echo', payload, 1000)));
@@ -83,12 +83,12 @@ export function transportContract(name: string, makeNetwork: () => ContractNetwo
       expect(witnessB.requests.map(({ from }) => from)).toEqual(payloads.map(() => nodeA));
     });
 
-    it('carries byte strings in requests and leaves out what is undefined', async () => {
+    it('carries byte strings in requests and omits undefined properties', async () => {
       const answer = await a.request(nodeB, 'echo', { key: Buffer.from([0, 255]), absent: undefined }, 1000);
       expect(answer).toEqual({ key: Buffer.from([0, 255]) });
     });
 
-    it('matches answers to requests when they come in another order', async () => {
+    it('matches out-of-order responses to their requests', async () => {
       const release = new Map<unknown, () => void>();
       witnessB.answer = (_, payload) => new Promise((resolve) => release.set(payload, () => resolve(payload)));
       const first = a.request(nodeB, 'slow', 'first', 1000);
@@ -100,7 +100,7 @@ export function transportContract(name: string, makeNetwork: () => ContractNetwo
       expect(await first).toBe('first');
     });
 
-    it('fails a request whose handler fails, with the reason, as one that may have been acted upon', async () => {
+    it('fails a request whose handler fails, with the reason, as possibly executed', async () => {
       witnessB.answer = () => Promise.reject(new Error('no such thing'));
       expect(await failureOf(a.request(nodeB, 'x', 1, 1000))).toEqual({ sent: true, reason: 'no such thing' });
       witnessB.answer = () => {
@@ -109,7 +109,7 @@ export function transportContract(name: string, makeNetwork: () => ContractNetwo
       expect(await failureOf(a.request(nodeB, 'x', 1, 1000))).toEqual({ sent: true, reason: 'thrown at once' });
     });
 
-    it('fails a request whose answer cannot be encoded', async () => {
+    it('fails a request whose response cannot be encoded', async () => {
       witnessB.answer = () => Promise.resolve(() => 'a function');
       expect(await failureOf(a.request(nodeB, 'x', 1, 1000))).toMatchObject({ sent: true });
     });
@@ -119,7 +119,7 @@ export function transportContract(name: string, makeNetwork: () => ContractNetwo
       expect(witnessB.requests).toEqual([]);
     });
 
-    it('fails a request that is not answered in time; the late answer harms nobody', async () => {
+    it('fails a request that times out, and ignores its late response', async () => {
       let answerLate: (value: unknown) => void = () => undefined;
       witnessB.answer = () => new Promise((resolve) => (answerLate = resolve));
       const failure = await failureOf(a.request(nodeB, 'slow', 1, 30));
@@ -152,7 +152,7 @@ export function transportContract(name: string, makeNetwork: () => ContractNetwo
       expect(witnessA.peerEvents.filter((event) => event.startsWith('b'))).toEqual(['b up']);
     });
 
-    it('lends what comes on the bulk lane while it is being answered, and gives away what comes on the main one', async () => {
+    it('lends bulk payloads for the duration of the handler, and copies payloads on the main lane', async () => {
       const ask = (kind: string, fill: number, lane: 'main' | 'bulk') =>
         a.request(nodeB, kind, { bytes: Buffer.alloc(300_000, fill) }, 5000, lane);
       let answer: (value: unknown) => void = () => undefined;
@@ -168,7 +168,7 @@ export function transportContract(name: string, makeNetwork: () => ContractNetwo
       await slow;
     });
 
-    it('is done with the memory that a bulk request was sent from once that is answered', async () => {
+    it("releases the caller's memory once a bulk request has its response", async () => {
       const arrived: (number | undefined)[] = [];
       witnessB.answer = (_, payload) => Promise.resolve(arrived.push(onlyByteOf(payload as Uint8Array)));
       const memory = Buffer.alloc(1 << 20);
@@ -193,7 +193,7 @@ export function transportContract(name: string, makeNetwork: () => ContractNetwo
       expect(await failure(nodeB, 1, 1000)).toMatchObject({ sent: false });
     });
 
-    it('says once of a peer that is gone that nobody is there, after saying that it is down', async () => {
+    it('reports a dead peer as down, and then once as refused', async () => {
       await network.kill(nodeB);
       const witnessC = witnesses.get(nodeC) as Witness;
       await until('both are told', () => witnessA.refused.length > 0 && witnessC.refused.length > 0);
@@ -207,7 +207,7 @@ export function transportContract(name: string, makeNetwork: () => ContractNetwo
       expect(a.connected(nodeC)).toBe(true);
     });
 
-    it('fails what waits for an answer when the peer dies, as perhaps acted upon, and says that it is down', async () => {
+    it('fails pending requests as possibly executed when the peer dies, and reports it as down', async () => {
       witnessB.answer = () => new Promise(() => undefined);
       const waiting = failureOf(a.request(nodeB, 'x', 1, 60_000));
       await until('it arrived', () => witnessB.requests.length === 1);

@@ -1,17 +1,17 @@
-/** Memory that frames are gathered in: whose it is, and when it serves again. */
+/** Ownership and reuse of pooled frame buffers. */
 import { expect, it } from 'vitest';
 import { FrameMemory } from '../../../src/network/transport/frame-memory.ts';
 
 const kibibyte = 1024;
 
-it('is never lent to two at a time', () => {
+it('is never lent to two borrowers at once', () => {
   const memory = new FrameMemory(1024 * kibibyte);
   const lent = Array.from({ length: 4 }, () => memory.lend(100 * kibibyte));
   expect(new Set(lent.map(({ buffer }) => buffer)).size).toBe(4);
   expect(lent.map(({ length }) => length)).toEqual(lent.map(() => 100 * kibibyte));
 });
 
-it('serves again once it was given back, for a frame of another length too, and then for one alone', () => {
+it('is reused once returned, even for another length, by one borrower', () => {
   const memory = new FrameMemory(1024 * kibibyte);
   const first = memory.lend(130 * kibibyte);
   memory.giveBack(first);
@@ -22,7 +22,7 @@ it('serves again once it was given back, for a frame of another length too, and 
   expect(memory.lend(130 * kibibyte).buffer).not.toBe(first.buffer);
 });
 
-it('that is too small is passed over', () => {
+it('that is too small is skipped', () => {
   const memory = new FrameMemory(1024 * kibibyte);
   const small = memory.lend(1);
   memory.giveBack(small);
@@ -38,7 +38,7 @@ it('is kept up to a bound, and dropped above it', () => {
   expect(again.map((buffer) => lent.some((one) => one.buffer === buffer))).toEqual([true, true, false]);
 });
 
-it('that came from elsewhere is not taken', () => {
+it('from outside the pool is not accepted', () => {
   const memory = new FrameMemory(1024 * kibibyte);
   const foreign = Buffer.alloc(100 * kibibyte);
   memory.giveBack(foreign);

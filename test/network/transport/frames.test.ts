@@ -1,4 +1,4 @@
-/** The frame and the handshake: their bytes, which never change, and everything that is refused. */
+/** The frozen encodings of frames and the handshake, and the input that is rejected. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
@@ -104,28 +104,24 @@ describe('the stream of chunks', () => {
     expect(received(...Array.from(stream, (_, i) => stream.subarray(i, i + 1)))).toEqual(frames);
   });
 
-  it(
-    'costs time in proportion to its length: a large frame in small chunks is gathered once',
-    { timeout: 5000 },
-    () => {
-      const large = append(1, [Buffer.alloc(8 << 20, 1)]);
-      const outbox = new FrameOutbox(100);
-      outbox.addMessage(group, large, messageBytes(large));
-      const bytes = Buffer.concat(outbox.take());
-      const inbox = new FrameInbox(bytes.length);
-      let whole: Buffer | undefined;
-      // Gathering 131,072 chunks by concatenation would move 512 GiB.
-      for (let at = 0; at < bytes.length; at += 64) {
-        inbox.push(bytes.subarray(at, at + 64));
-        whole = inbox.next();
-      }
-      expect(whole?.equals(bytes.subarray(8))).toBe(true);
-    },
-  );
+  it('takes linear time: a large frame in small chunks is copied once', { timeout: 5000 }, () => {
+    const large = append(1, [Buffer.alloc(8 << 20, 1)]);
+    const outbox = new FrameOutbox(100);
+    outbox.addMessage(group, large, messageBytes(large));
+    const bytes = Buffer.concat(outbox.take());
+    const inbox = new FrameInbox(bytes.length);
+    let whole: Buffer | undefined;
+    // Gathering 131,072 chunks by concatenation would move 512 GiB.
+    for (let at = 0; at < bytes.length; at += 64) {
+      inbox.push(bytes.subarray(at, at + 64));
+      whole = inbox.next();
+    }
+    expect(whole?.equals(bytes.subarray(8))).toBe(true);
+  });
 });
 
 describe('the receiver refuses', () => {
-  it('every frame with any one byte changed, in the header to anything, behind it in any one bit or all', () => {
+  it('every frame with one byte changed: to any value in the header, and in one bit or all bits after it', () => {
     const flips = Array.from({ length: 255 }, (_, i) => i + 1);
     for (const frame of [helloFrame(unformed), raftFrame(1), plainFrame(FrameType.ping)]) {
       const bytes = Buffer.concat([frame, Buffer.alloc(bodyBytesMax)]);
@@ -142,7 +138,7 @@ describe('the receiver refuses', () => {
     }
   });
 
-  it('a length above the bound as soon as the header is there, before memory is taken for it', () => {
+  it('a length above the limit as soon as the header arrives, before allocating memory', () => {
     const header = Buffer.from('ffffffff00000000', 'hex');
     expect(() => received(header)).toThrow('4294967295 bytes');
     header.writeUInt32BE(bodyBytesMax + 1);
@@ -171,14 +167,14 @@ describe('the receiver refuses', () => {
     expect(() => received(response)).toThrow('4294967295 values announced');
   });
 
-  it('requests and answers cut short', () => {
+  it('truncated requests and responses', () => {
     expect(() => received(plainFrame(FrameType.request, Buffer.from([0, 0, 1])))).toThrow(WireError);
     expect(() => received(plainFrame(FrameType.request, Buffer.from([0, 0, 0, 1, 9, 65])))).toThrow(WireError);
     expect(() => received(plainFrame(FrameType.response, Buffer.from([0, 0, 0, 1])))).toThrow(WireError);
     expect(() => received(plainFrame(FrameType.failure, Buffer.from([0])))).toThrow(WireError);
   });
 
-  it('hellos that are wrong anywhere', () => {
+  it('hellos with any invalid field', () => {
     const payload = helloFrame(helloFrom(nodeA, nodeB)).subarray(9);
     const changed = (at: number, byte: number): Buffer => {
       const copy = Buffer.from(payload);
@@ -206,7 +202,7 @@ describe('the receiver refuses', () => {
   });
 });
 
-it('any hello comes back as it was sent', () => {
+it('any hello round-trips', () => {
   const hex32 = fc.stringMatching(/^[0-9a-f]{31}[1-9a-f]$/);
   const name = fc.stringMatching(/^[A-Za-z0-9._-]{1,64}$/).map((text) => text as NodeId);
   const hello = fc.record({
@@ -241,7 +237,7 @@ it('random bytes on any frame type give a frame or a WireError, and nothing else
 describe('the outbox', () => {
   const length = messageBytes(heartbeat(0));
 
-  it('puts what fits into one frame, in one piece', () => {
+  it('puts messages that fit into one frame and one chunk', () => {
     const outbox = new FrameOutbox(9 + 10 * length);
     for (let round = 1; round <= 10; round++) outbox.addMessage(group, heartbeat(round), length);
     expect(outbox.bytes).toBe(9 + 10 * length);
@@ -276,7 +272,7 @@ describe('the outbox', () => {
     ]);
   });
 
-  it('gives the tail of a frame as it lies, the frame being what it would be in one piece', () => {
+  it("passes a frame's tail without copying, and the bytes equal those of a contiguous frame", () => {
     const [head, tail] = [Buffer.from([0, 0, 1, 2, 3, 103, 101, 116]), encodePayload(Buffer.alloc(500, 3))];
     const outbox = new FrameOutbox(1000);
     outbox.addMessage(group, heartbeat(9), length);
@@ -290,7 +286,7 @@ describe('the outbox', () => {
     expect(outbox.bytes).toBe(0);
   });
 
-  it('never writes to what it has given away', () => {
+  it('never overwrites bytes that were taken', () => {
     const outbox = new FrameOutbox(1000);
     outbox.addMessage(group, heartbeat(1), length);
     const given = outbox.take();

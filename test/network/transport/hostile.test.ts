@@ -1,4 +1,4 @@
-/** What comes to the peer port from strangers, old copies and broken nodes: it is closed and logged, and goes no further. */
+/** Invalid input on the peer port from unknown, stale or broken nodes is logged, and its connection is closed. */
 import { crc32 } from 'node:zlib';
 import { pino } from 'pino';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
@@ -41,7 +41,7 @@ afterEach(async () => {
   for (const cleanUp of cleanUps.toReversed()) await cleanUp();
 });
 
-describe('a listener that a stranger talks to', () => {
+describe('a listener with an unknown caller', () => {
   const garbage: readonly (readonly [string, Buffer])[] = [
     ['an HTTP request', Buffer.from('GET / HTTP/1.1\r\nHost: localhost\r\n\r\n')],
     ['a TLS hello', Buffer.from('16030100c8010000c40303', 'hex')],
@@ -54,7 +54,7 @@ describe('a listener that a stranger talks to', () => {
     ['a refusal', frameOf(FrameType.refusal, Buffer.from('no'))],
   ];
 
-  it.each(garbage)('closes the connection on %s and says so in the log', async (_, bytes) => {
+  it.each(garbage)('closes the connection on %s and logs it', async (_, bytes) => {
     await startA();
     const stranger = await RawPeer.dial(node.port);
     stranger.socket.write(bytes);
@@ -76,7 +76,7 @@ describe('a listener that a stranger talks to', () => {
     await expectStillServing();
   });
 
-  it('keeps only so many connections that have not shaken hands', async () => {
+  it('limits the connections that have not completed the handshake', async () => {
     await startA({ config: { ...quickConfig, pendingConnectionsMax: 2, handshakeTimeoutMs: 60_000 } });
     const first = await RawPeer.dial(node.port);
     const second = await RawPeer.dial(node.port);
@@ -88,7 +88,7 @@ describe('a listener that a stranger talks to', () => {
     await expectStillServing();
   });
 
-  it('logs one line a second of each kind, however much comes, and counts the others', async () => {
+  it('logs one line per second of each kind, and counts the rest', async () => {
     let now = 0;
     await startA({ clock: stoppedClock(() => now) });
     await sendGarbage(20);
@@ -123,7 +123,7 @@ describe('a handshake is refused, with the reason to the peer and to the log,', 
     expect(warnings).toMatchObject([{ kind: 'handshake_failed', reason: expect.stringContaining(reason) as string }]);
   });
 
-  it.each(cases.slice(0, 3))('by the node that dialed, when the answer comes %s', async (_, hello) => {
+  it.each(cases.slice(0, 3))('by the dialing node, when the response comes %s', async (_, hello) => {
     await startA({ verifyHello });
     const listener = await rawListener(welcomes(hello.nodeId, hello.to, hello));
     cleanUps.push(() => listener.close());
@@ -134,7 +134,7 @@ describe('a handshake is refused, with the reason to the peer and to the log,', 
     expect(warnings).toMatchObject([{ kind: 'handshake_failed', peer: nodeB }]);
   });
 
-  it('and Raft that was sent along with the hello goes nowhere', async () => {
+  it('and Raft messages sent with the hello are dropped', async () => {
     await startA({ verifyHello });
     const peer = await RawPeer.dial(node.port);
     peer.sendHello(helloFrom(nodeB, nodeA, { incarnation: 4 }));
@@ -143,7 +143,7 @@ describe('a handshake is refused, with the reason to the peer and to the log,', 
     expect(witness.messages).toEqual([]);
   });
 
-  it('by a node that tells who answers at the address of another', async () => {
+  it('by a dialer that finds another node at the address', async () => {
     await startA();
     const listener = await rawListener(welcomes(nodeC, nodeA));
     cleanUps.push(() => listener.close());
@@ -157,7 +157,7 @@ describe('a handshake is refused, with the reason to the peer and to the log,', 
   }
 });
 
-describe('a peer that has shaken hands and then goes wrong', () => {
+describe('a peer that misbehaves after the handshake', () => {
   const wrong: readonly (readonly [string, Buffer])[] = [
     ['a wrong checksum', corrupted(frameOf(FrameType.ping))],
     ['a frame above frameBytesMax', frameHeader(quickConfig.frameBytesMax + 2)],
@@ -233,7 +233,7 @@ describe('on the bulk lane', () => {
     expect([newer.closed, newerMain.closed]).toEqual([false, false]);
   });
 
-  it('a connection of an earlier start ends when the peer shows up anew, on whatever lane', async () => {
+  it('a connection from an earlier start closes when the restarted peer connects on any lane', async () => {
     await startA(neverSilent);
     const bulk = await RawPeer.shakeHands(node.port, bulkHello);
     await RawPeer.shakeHands(node.port, helloFrom(nodeB, nodeA, { incarnation: 2 }));
@@ -260,7 +260,7 @@ it('the newest connection of a peer replaces its older one', async () => {
   expect(newer.closed).toBe(false);
 });
 
-it('messages are sent only once both ends have shaken hands', async () => {
+it('messages are sent only after both ends have completed the handshake', async () => {
   await startA();
   const listener = await rawListener();
   cleanUps.push(() => listener.close());

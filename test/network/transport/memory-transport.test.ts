@@ -1,4 +1,4 @@
-/** The network under a test's control, on a clock under its control too. What all transports promise: contract.ts. */
+/** The in-memory network with a controlled clock. contract.ts has the tests that all transports share. */
 import { beforeEach, describe, expect, it } from 'vitest';
 import type { Clock } from '../../../src/base/clock.ts';
 import { MemoryNetwork, type MemoryTransport } from '../../../src/network/transport/memory-transport.ts';
@@ -92,7 +92,7 @@ describe('a link', () => {
     expect(witnessA.rounds()).toEqual([2]);
   });
 
-  it('that is cut loses what was under way, fails what waits, and both are told', async () => {
+  it('that is cut loses its traffic in flight, fails pending requests, and notifies both ends', async () => {
     network.setLink({ from: nodeA, to: nodeB }, { delayMs: 10 });
     sendRound(1);
     const waiting = failureOf(a.request(nodeB, 'x', 1, 1000));
@@ -126,8 +126,8 @@ describe('a link', () => {
   });
 });
 
-describe('a node that is gone', () => {
-  it('is told of after a round trip, unless it is back by then', async () => {
+describe('a dead node', () => {
+  it('is reported as refused after a round trip, unless it has restarted', async () => {
     network.setLink({ from: nodeA, to: nodeB }, { delayMs: 10 });
     network.setLink({ from: nodeB, to: nodeA }, { delayMs: 5 });
     b.close();
@@ -144,18 +144,21 @@ describe('a node that is gone', () => {
     expect(witnessA.refused).toEqual([nodeB]);
   });
 
-  it.each(['cut', 'black_hole'] as const)('behind a link that is %s is not, in either direction', async (state) => {
-    const witnessC = new Witness();
-    network.join(nodeC, witnessC);
-    await clock.advance(0);
-    network.setLink({ from: nodeA, to: nodeB }, { state });
-    network.setLink({ from: nodeB, to: nodeC }, { state });
-    b.close();
-    await clock.advance(100);
-    expect([witnessA.refused, witnessC.refused]).toEqual([[], []]);
-  });
+  it.each(['cut', 'black_hole'] as const)(
+    'is not reported over a link that is %s in either direction',
+    async (state) => {
+      const witnessC = new Witness();
+      network.join(nodeC, witnessC);
+      await clock.advance(0);
+      network.setLink({ from: nodeA, to: nodeB }, { state });
+      network.setLink({ from: nodeB, to: nodeC }, { state });
+      b.close();
+      await clock.advance(100);
+      expect([witnessA.refused, witnessC.refused]).toEqual([[], []]);
+    },
+  );
 
-  it('is not told to one that is gone itself', async () => {
+  it('is not reported to another dead node', async () => {
     b.close();
     a.close();
     await clock.advance(100);
@@ -163,7 +166,7 @@ describe('a node that is gone', () => {
   });
 });
 
-it('a link that is cut and open again is no refusal', async () => {
+it('a link that is cut and reopened causes no refusal', async () => {
   network.partition([[nodeA], [nodeB]]);
   await clock.advance(100);
   network.heal();
@@ -195,6 +198,6 @@ it('rules outlive a node: one that joins again is as cut off as before', async (
   expect(a.connected(nodeB)).toBe(true);
 });
 
-it('a name is on the network once', () => {
+it('a node id can join only once at a time', () => {
   expect(() => network.join(nodeA, witnessA)).toThrow('on the network already');
 });

@@ -1,4 +1,4 @@
-/** The hot messages' bytes, which never change, and what the decoder refuses. */
+/** The frozen encodings of Raft messages, and the input that the decoder rejects. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { Entry, EntryKind, LogIndex, Message, ReplicaId, Term } from '../../../src/core/raft/types.ts';
@@ -98,7 +98,7 @@ describe('the bytes of each message', () => {
 });
 
 describe('any message', () => {
-  it('comes back as it was sent, alone or behind others', () => {
+  it('round-trips, alone or after others', () => {
     fc.assert(
       fc.property(fc.array(anyMessage(), { maxLength: 5 }), (messages) => {
         const bytes = Buffer.concat(messages.map((message) => encoded(message)));
@@ -108,7 +108,7 @@ describe('any message', () => {
     );
   });
 
-  it('is refused when it is cut short anywhere, or has a byte too many', () => {
+  it('is rejected when truncated anywhere or followed by an extra byte', () => {
     fc.assert(
       fc.property(anyMessage(), (message) => {
         const bytes = encoded(message);
@@ -191,7 +191,7 @@ it('a body outlives its frame, and keeps no more than a page in memory besides i
   }
 });
 
-it('a log with a gap is a bug of the sender, not something to send', () => {
+it('entries with a gap fail an assertion in the sender', () => {
   const gap: Message = {
     type: 'AppendEntriesRequest',
     ...envelope,

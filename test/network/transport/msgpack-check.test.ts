@@ -1,4 +1,4 @@
-/** The walk over msgpack that comes before decoding: it accepts what the encoder makes and bounds what the decoder takes. */
+/** The check before msgpack decoding accepts all encoder output and bounds the decoder's memory. */
 import { decode, encode } from '@msgpack/msgpack';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
@@ -63,7 +63,7 @@ describe('refuses', () => {
     expect(() => check(0xa5, 0x61)).toThrow('truncated');
   });
 
-  it('nothing, more than one value, and the byte that is never used', () => {
+  it('empty input, more than one value, and the reserved byte', () => {
     expect(() => check()).toThrow(WireError);
     expect(() => check(0xc0, 0xc0)).toThrow('1 trailing bytes');
     expect(() => check(0xc1)).toThrow('never used');

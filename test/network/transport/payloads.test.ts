@@ -1,4 +1,4 @@
-/** What requests carry: the same value whichever way it is encoded and decoded, and no copy where none is wanted. */
+/** Payloads decode to the same value with or without copying, and in-place coding makes no copy. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { asBuffer } from '../../../src/base/bytes.ts';
@@ -26,7 +26,7 @@ describe('a payload that is encoded in place', () => {
     expect(arrived(encodeInPlace(payload)).toString('hex')).toBe(hex.replaceAll(' ', ''));
   });
 
-  it('ends in the very memory of its last byte string, and in a copy of no other', () => {
+  it('shares the memory of its last byte string, and of no other', () => {
     const { head, tail } = encodeInPlace(chunk);
     expect(tail).toBe(chunk.records);
     expect(asBuffer(head).includes('records')).toBe(true); // the name
@@ -45,7 +45,7 @@ describe('a payload that is encoded in place', () => {
     expect(encodeInPlace(payload)).toEqual({ head: encodePayload(payload), tail: Buffer.alloc(0) });
   });
 
-  it('is read as what it would have been', () => {
+  it('decodes to the same value as a copied one', () => {
     const bytes = fc.uint8Array({ maxLength: 300, size: 'max' });
     const name = fc.string().filter((text) => text !== '__proto__');
     const payloads = fc.oneof(bytes, fc.dictionary(name, fc.oneof(bytes, fc.integer(), fc.constant(undefined))));

@@ -1,4 +1,4 @@
-/** Whom a node dials, where, how soon, and how often. */
+/** Dialing peers: addresses, backoff and failure detection. */
 import dns, { type LookupAddress } from 'node:dns';
 import { createServer } from 'node:net';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
@@ -13,7 +13,7 @@ import { addressOf, clusterId, nodeA, nodeB, quickConfig, systemClock, until, Wi
 const bed = TestBed.forEachTest();
 
 describe('peers', () => {
-  it('may be named before they are there, and are reached once they are', async () => {
+  it('may be added before they listen, and are reached once they do', async () => {
     const a = await bed.start(nodeA);
     const reserved = await freePort();
     a.setPeers([addressOf(nodeB, { port: reserved })]);
@@ -22,7 +22,7 @@ describe('peers', () => {
     await until('up', () => a.connected(nodeB));
   });
 
-  it('are dialed at once when they show up here, whatever the delay', async () => {
+  it('are dialed at once when they connect to this node, whatever the backoff', async () => {
     const config = { ...quickConfig, reconnectDelayMsMin: 60_000, reconnectDelayMsMax: 60_000 };
     const a = await bed.start(nodeA, { config });
     const reserved = await freePort();
@@ -32,7 +32,7 @@ describe('peers', () => {
     await until('up both ways', () => a.connected(nodeB) && b.connected(nodeA));
   });
 
-  it('that move are reached at their new address, and nobody is left at the old one', async () => {
+  it('that move are reached at their new address, and the old connection is closed', async () => {
     const old = await bed.listen(welcomes(nodeB, nodeA));
     const a = await bed.start(nodeA);
     a.setPeers([addressOf(nodeB, old)]);
@@ -75,7 +75,7 @@ describe('peers', () => {
     await until('up at the new address', () => a.connected(nodeB) && moved.statistics()[0]?.inbound === true);
   });
 
-  it('named again at the same address keep their connection; this node itself is passed over', async () => {
+  it("set again with the same address keep their connection, and this node's own entry is ignored", async () => {
     const [a, b] = await bed.startPair();
     a.setPeers([addressOf(nodeB, b), addressOf(nodeA, a)]);
     expect(a.connected(nodeB)).toBe(true);
@@ -101,7 +101,7 @@ describe('peers', () => {
     expect(delays.slice(0, 8)).toEqual([15, 25, 45, 55, 55, 55, 55, 55]);
   });
 
-  it('lost after a while are dialed again at once; lost again and again, with delays', async () => {
+  it('are redialed at once after a stable connection, and with backoff after repeated losses', async () => {
     const delays: number[] = [];
     let now = 0;
     const config = { ...quickConfig, reconnectDelayMsMin: 10, reconnectDelayMsMax: 100, pingIntervalMs: 77_000 };
@@ -128,7 +128,7 @@ describe('peers', () => {
 });
 
 describe('a peer whose connection was lost', () => {
-  it('and at whose address nobody listens any more is told of, once, however often it is dialed', async () => {
+  it('is reported as refused once if nothing listens at its address, however often it is dialed', async () => {
     const attempts: number[] = [];
     const [a, listener] = await bed.startTowards(welcomes(nodeB, nodeA), { clock: countingDials(attempts) });
     await until('up', () => a.connected(nodeB));
@@ -140,7 +140,7 @@ describe('a peer whose connection was lost', () => {
     expect(bed.witnessA.peerEvents).toEqual(['b up', 'b down']);
   });
 
-  it('is told of by the very first attempt, which is made at once when the connection had lasted', async () => {
+  it('is reported at the first redial, which is immediate after a stable connection', async () => {
     let now = 0;
     const delays: number[] = [];
     const config = { ...quickConfig, reconnectDelayMsMin: 60_000, reconnectDelayMsMax: 60_001 };
@@ -161,7 +161,7 @@ describe('a peer whose connection was lost', () => {
     expect(delays).toHaveLength(2);
   });
 
-  it('and that is there again, the same or another start of it, is not', async () => {
+  it('is not reported if it is reachable again, restarted or not', async () => {
     const [a, listener] = await bed.startTowards(welcomes(nodeB, nodeA));
     for (const round of [1, 2]) {
       await until('up', () => listener.peers.length === round && a.connected(nodeB));
@@ -172,7 +172,7 @@ describe('a peer whose connection was lost', () => {
     expect(bed.witnessA.peerEvents).toEqual(['b up', 'b down', 'b up', 'b down', 'b up']);
   });
 
-  it('and that then refuses the handshake, or says nothing, is not, not even when it is gone later', async () => {
+  it('is not reported if it then rejects the handshake or does not respond, even if it dies later', async () => {
     const attempts: number[] = [];
     for (const answer of [(peer: RawPeer) => peer.send(FrameType.refusal, Buffer.from('no')), () => undefined]) {
       const witness = new Witness();
@@ -193,7 +193,7 @@ describe('a peer whose connection was lost', () => {
     }
   });
 
-  it('and whose machine takes one more connection and drops it, while the process dies, is told of', async () => {
+  it('is reported if its dying process accepts and drops one more connection', async () => {
     const listener = await bed.listen((peer) => {
       if (listener.peers.length === 1) return welcomes(nodeB, nodeA)(peer);
       peer.socket.destroy();
@@ -207,7 +207,7 @@ describe('a peer whose connection was lost', () => {
     expect(listener.peers).toHaveLength(2);
   });
 
-  it('by this node itself is not: new cluster id, no longer a peer, never connected', async () => {
+  it('is not reported if this node closed it or never connected', async () => {
     const attempts: number[] = [];
     const clock = countingDials(attempts);
     const [a, listener] = await bed.startTowards(welcomes(nodeB, nodeA), { clock, self: { clusterId: undefined } });

@@ -1,4 +1,4 @@
-/** A peer that the test plays by hand, byte for byte: what no well-behaved node would do is done here. */
+/** A peer that the test controls byte by byte, so that it can violate the protocol. */
 import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
 import { once } from 'node:events';
 import type { NodeId } from '../../../src/core/ports/ids.ts';

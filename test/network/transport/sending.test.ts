@@ -1,4 +1,4 @@
-/** What leaves a node: frames, requests, their bytes, and the bounds of all of it. */
+/** Outgoing frames and requests: their encodings and limits. */
 import type { Socket } from 'node:net';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { messageBytes } from '../../../src/network/transport/messages.ts';
@@ -43,7 +43,7 @@ describe('a peer that does not read', () => {
     expect(queued()).toBeGreaterThan(config.peerQueueBytesMax - messageBytes(entries) - 10);
   });
 
-  it('still gets votes and heartbeats, up to the reserve, behind what waits', async () => {
+  it('still gets votes and heartbeats, up to the reserve, after the queued entries', async () => {
     // Small appends fill what the large ones left.
     const small = append(1, [Buffer.alloc(10)]);
     const before = dropped();
@@ -80,10 +80,10 @@ describe('a peer that does not read', () => {
   }
 });
 
-describe('a peer that asks for more than it reads', () => {
+describe('a peer that requests more than it reads', () => {
   const small = Buffer.from('what a write came to');
 
-  it('is told which answers found no room, and gets small ones behind those that wait', async () => {
+  it('gets failures for responses that do not fit, and small responses after the queued ones', async () => {
     const config = { ...quickConfig, silenceTimeoutMs: 60_000, peerQueueBytesMax: 1 << 20 };
     const a = await bed.start(nodeA, { config });
     const peer = await RawPeer.shakeHands(a.port, helloFrom(nodeB, nodeA));
@@ -125,7 +125,7 @@ describe('sending', () => {
     expect(raft).toEqual([500]);
   });
 
-  it('drops and counts a message that no frame can hold; others go on', async () => {
+  it('drops and counts a message too large for a frame, and still sends the others', async () => {
     const config = { ...quickConfig, frameBytesMax: 1000 };
     const [a] = await bed.startPair({ config }, { config });
     a.send(nodeB, group, append(1, [Buffer.alloc(1000)]));
@@ -138,7 +138,7 @@ describe('sending', () => {
     expect((await failureOf(a.request(nodeB, 'x', 1, 1000))).reason).toBe('the response exceeds frameBytesMax');
   });
 
-  it('writes requests in their final bytes', async () => {
+  it('encodes requests as their golden bytes', async () => {
     const [a, listener] = await bed.startTowards(welcomes(nodeB, nodeA));
     await until('up', () => a.connected(nodeB));
     const waiting = failureOf(a.request(nodeB, 'get', { a: 1 }, 60_000));
@@ -148,7 +148,7 @@ describe('sending', () => {
     expect(await waiting).toMatchObject({ sent: true });
   });
 
-  it('writes answers and failures in their final bytes', async () => {
+  it('encodes responses and failures as their golden bytes', async () => {
     const a = await bed.start(nodeA);
     const peer = await RawPeer.shakeHands(a.port, helloFrom(nodeB, nodeA));
     peer.send(FrameType.request, Buffer.from([0, 0, 1, 2, 1, 65, 0xc0]));
@@ -172,7 +172,7 @@ describe('sending', () => {
 describe('requests', () => {
   const config = { ...quickConfig, requestsMax: 3 };
 
-  it('wait in bounded number: one more fails at once, as never sent', async () => {
+  it('are limited while pending: one more fails at once, as never sent', async () => {
     const [a] = await bed.startPair({ config }, {});
     bed.witnessB.answer = () => new Promise(() => undefined);
     const waiting = [1, 2, 3].map((n) => failureOf(a.request(nodeB, 'x', n, 50)));
@@ -185,7 +185,7 @@ describe('requests', () => {
     expect(await a.request(nodeB, 'x', 5, 1000)).toBe('room again');
   });
 
-  it('run in bounded number, too: whoever asked gave up, but their handlers have not ended', async () => {
+  it("are limited at the receiver too, where handlers can outlive their callers' timeouts", async () => {
     const [a] = await bed.startPair({}, { config });
     const ends: ((value: unknown) => void)[] = [];
     bed.witnessB.answer = () => new Promise((resolve) => ends.push(resolve));

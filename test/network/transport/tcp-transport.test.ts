@@ -1,4 +1,4 @@
-/** The life of connections over TCP: formed and unformed, stuck, silent, lost, overfull. Hostile peers: hostile.test.ts. */
+/** The lifecycle of TCP connections: bootstrap, stalls, timeouts and shutdown. See also hostile.test.ts. */
 import { describe, expect, it } from 'vitest';
 import { ListenError } from '../../../src/network/transport/listener.ts';
 import { FrameType } from '../../../src/network/transport/wire.ts';
@@ -31,7 +31,7 @@ describe('listening', () => {
     expect((error as Error).message).toBe(`peer listener: can't listen on 127.0.0.1:${a.port}: the port is in use`);
   });
 
-  it('on an address that is not of this machine fails with another', async () => {
+  it('on a non-local address fails with another code', async () => {
     const error: unknown = await startNode(nodeA, bed.witnessA, { listen: { host: '192.0.2.1', port: 0 } }).catch(
       (reason: unknown) => reason,
     );
@@ -39,7 +39,7 @@ describe('listening', () => {
   });
 });
 
-describe('forming', () => {
+describe('bootstrap', () => {
   const unformed: NodeChanges = { self: { clusterId: undefined } };
 
   it('nodes without a cluster id carry requests, and no Raft in either direction', async () => {
@@ -62,7 +62,7 @@ describe('forming', () => {
     expect(bed.witnessB.messages).toEqual([]);
   });
 
-  it('once formed, all connections are made anew, and these carry Raft', async () => {
+  it('after bootstrap, all connections are reopened and carry Raft', async () => {
     const [a, b] = await bed.startPair(unformed, unformed);
     a.setClusterId(clusterId);
     await until('a is back', () => a.connected(nodeB) && b.connected(nodeA));
@@ -81,7 +81,7 @@ describe('forming', () => {
     expect([bed.witnessB.rounds(), bed.witnessA.rounds()]).toEqual([[2], [3]]);
   });
 
-  it('a request that makes its handler form the cluster is still answered', async () => {
+  it('a request whose handler sets the cluster id still gets its response', async () => {
     const [a, b] = await bed.startPair({}, unformed);
     bed.witnessB.answer = async () => {
       b.setClusterId(clusterId);
@@ -95,7 +95,7 @@ describe('forming', () => {
     await until('delivery', () => bed.witnessB.messages.length === 1);
   });
 
-  it('says the same cluster id twice without harm', async () => {
+  it('setting the same cluster id twice is harmless', async () => {
     const [a] = await bed.startPair();
     a.setClusterId(clusterId);
     expect(a.connected(nodeB)).toBe(true);
@@ -103,8 +103,8 @@ describe('forming', () => {
   });
 });
 
-describe('a peer that is there and does nothing', () => {
-  it('accepts and never says hello: given up after the handshake timeout, and dialed again', async () => {
+describe('an unresponsive peer', () => {
+  it('that accepts but sends no hello is redialed after the handshake timeout', async () => {
     const config = { ...quickConfig, handshakeTimeoutMs: 50 };
     const [, listener] = await bed.startTowards(() => undefined, { config });
     await until('three attempts', () => listener.peers.length >= 3);
@@ -112,7 +112,7 @@ describe('a peer that is there and does nothing', () => {
     expect(bed.witnessA.peerEvents).toEqual([]);
   });
 
-  it('falls silent after the handshake: its requests fail, it is down, and dialed again', async () => {
+  it('that stops after the handshake fails its requests, is reported down, and is redialed', async () => {
     const [a] = await bed.startTowards(welcomes(nodeB, nodeA));
     await until('up', () => a.connected(nodeB));
     const failure = await failureOf(a.request(nodeB, 'x', 1, 60_000));
@@ -121,7 +121,7 @@ describe('a peer that is there and does nothing', () => {
     expect(bed.witnessA.peerEvents).toEqual(['b up', 'b down', 'b up']);
   });
 
-  it('dialed in and fell silent: its connection is closed', async () => {
+  it('that dialed in and then stopped has its connection closed', async () => {
     const a = await bed.start(nodeA);
     const silent = await RawPeer.shakeHands(a.port, helloFrom(nodeB, nodeA));
     await until('closed', () => silent.closed);
@@ -144,7 +144,7 @@ describe('a peer that is there and does nothing', () => {
   });
 });
 
-it('a closed transport calls nobody, refuses politely, and leaves the port free', async () => {
+it('a closed transport calls no handler, rejects requests, and frees its port', async () => {
   const [a, b] = await bed.startPair();
   const waiting = failureOf(a.request(nodeB, 'x', 1, 1000));
   const events = bed.witnessA.peerEvents.length;

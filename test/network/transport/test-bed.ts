@@ -1,4 +1,4 @@
-/** Two nodes over TCP, or one and a peer played by hand; all is closed after each test. */
+/** Two nodes over TCP, or one node and a scripted peer. Everything is closed after each test. */
 import { afterEach, beforeEach } from 'vitest';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
 import type { TcpTransport } from '../../../src/network/transport/tcp-transport.ts';

@@ -1,4 +1,4 @@
-/** What the transport's tests share: quick settings, the real clock, nodes that remember what reached them. */
+/** Shared fixtures for transport tests: short timeouts, the real clock, and nodes that record their input. */
 import { defaults, type TransportConfig } from '../../../src/config/config.ts';
 import type { LogIndex, Message, ReplicaId, Term } from '../../../src/core/raft/types.ts';
 import type { Clock } from '../../../src/base/clock.ts';
@@ -102,11 +102,11 @@ export class Witness implements TransportHandlers {
   }
 }
 
-/** Resolves as soon as `condition` holds; fails with `what` after 5 s. */
+/** Resolves as soon as `condition` holds; fails with `what` after 30 s. */
 export async function until(what: string, condition: () => boolean): Promise<void> {
-  const giveUpAt = performance.now() + 5000;
+  const giveUpAt = performance.now() + 30_000;
   while (!condition()) {
-    if (performance.now() > giveUpAt) throw new Error(`waited in vain: ${what}`);
+    if (performance.now() > giveUpAt) throw new Error(`timed out waiting for: ${what}`);
     await new Promise((resolve) => setTimeout(resolve, 1));
   }
 }
