@@ -3,17 +3,20 @@ export class AssertionError extends Error {
   override readonly name = 'AssertionError';
 }
 
-/** States what the code relies on. `message` says which rule broke; pass a function where building it costs something. */
+/** `message` states the rule that must hold. Pass a function if the message is expensive to build. */
 export function assert(condition: unknown, message: string | (() => string)): asserts condition {
   if (!condition) fail(message);
 }
 
-/** Apart, so that `assert` is small enough for V8 to inline it everywhere (27 bytes of bytecode): then no function is made for a message that is not needed. */
+/**
+ * Separate, so that `assert` is small enough (27 bytes of bytecode) for V8 to inline it everywhere. An unused message
+ * closure is then never allocated.
+ */
 function fail(message: string | (() => string)): never {
   throw new AssertionError(typeof message === 'string' ? message : message());
 }
 
-/** Ends a switch over a tagged union: the compiler refuses it while a case is missing. */
+/** Ends a switch over a tagged union, and fails to compile if a case is missing. */
 export function unreachable(value: never): never {
   throw new AssertionError(`unreachable: ${JSON.stringify(value)}`);
 }

@@ -1,13 +1,13 @@
 /**
- * A token bucket as virtual scheduling (the generic cell rate algorithm, ITU-T I.371): instead of filling a bucket by a
- * timer it keeps the moment at which the bytes granted so far are paid for. Whoever asks is granted in order.
+ * A token bucket implemented by virtual scheduling (the generic cell rate algorithm, ITU-T I.371). Instead of refilling
+ * on a timer, it tracks the time at which all granted bytes are paid for. Requests are granted in order.
  */
 import type { Clock } from './clock.ts';
 
 export interface ByteGrant {
-  /** Resolves when the bytes may go, or at once when cancelled: never rejects. */
+  /** Resolves when the bytes may be sent, or at once when cancelled. Never rejects. */
   readonly granted: Promise<void>;
-  /** The bytes stay paid for. */
+  /** Cancelling does not refund the bytes. */
   readonly cancel: () => void;
 }
 
@@ -18,7 +18,7 @@ export class ByteRate {
   /** Monotonic ms. */
   #paidAt = -Infinity;
 
-  /** After a pause `burstBytes` go at once; over any time t no more than `burstBytes` + one grant + t × the rate. */
+  /** After a pause, `burstBytes` pass at once. Any period t grants at most `burstBytes` + one grant + t × rate. */
   constructor(clock: Clock, rate: { readonly bytesPerSecondMax: number; readonly burstBytes: number }) {
     this.#clock = clock;
     this.#bytesPerMs = rate.bytesPerSecondMax / 1000;
@@ -42,7 +42,7 @@ export class ByteRate {
     };
   }
 
-  /** What was granted by an estimate turned out `bytes` larger, or smaller when negative. */
+  /** Corrects an estimated grant by `bytes`, which is negative if the estimate was too high. */
   correct(bytes: number): void {
     this.#paidAt += bytes / this.#bytesPerMs;
   }

@@ -1,14 +1,15 @@
 /**
- * Fixed-width unsigned integers as every format of ours writes them: big-endian, so that encoded keys sort by number.
- * 64-bit fields hold JavaScript's exact integers, 0 to 2^53 - 1; a larger one on disk or on the wire is corruption.
+ * Fixed-width unsigned integers. All formats use big-endian, so that encoded keys sort numerically. 64-bit fields hold
+ * JavaScript's safe integers, 0 to 2^53 - 1. A larger value on disk or on the wire is corruption.
  *
- * These functions stand in for Buffer's own methods wherever each write passes. V8 optimises code beside the running program, and can't tell there whether the name of a
- * method may be an index of the array (in Node 20): so it leaves `bytes.subarray(...)` to be looked up at each call, and Node's own methods are full of such calls.
- * Measured: a view takes 65 instead of 145 ns, a copy of 20 bytes 115 instead of 205, a 32-bit field 5 instead of 14.
+ * These functions replace Buffer's methods on the write path. In Node 20, V8's background optimizer cannot rule out
+ * that a method name is an array index, so `bytes.subarray(...)` is looked up on every call, as are many calls within
+ * Node's own methods. Measured: a view takes 65 ns instead of 145, a 20-byte copy 115 instead of 205, and a 32-bit
+ * field 5 instead of 14.
  */
 const TWO_32 = 0x1_0000_0000;
 
-/** What every typed array has from the prototype of all of them. */
+/** Members of the prototype that all typed arrays share. */
 const typedArray = Object.getOwnPropertyDescriptors(Object.getPrototypeOf(Uint8Array.prototype)) as unknown as {
   readonly buffer: { readonly get: (this: Uint8Array) => ArrayBufferLike };
   readonly byteOffset: { readonly get: (this: Uint8Array) => number };
@@ -36,19 +37,19 @@ function viewConstructor(): ViewConstructor {
   } as unknown as ViewConstructor;
 }
 
-/** The same memory from `from` up to `to`, as `subarray` has it; throws a RangeError where that would shorten the view. */
+/** Like `subarray`, but throws a RangeError instead of clamping the range. */
 export function viewOf(bytes: Buffer, from: number, to: number): Buffer {
-  // Others' bytes may lie around these in the same memory.
+  // The underlying ArrayBuffer may hold unrelated data on either side.
   expectWithin(bytes, from, to);
   return new View(bufferOf.call(bytes), byteOffsetOf.call(bytes) + from, to - from);
 }
 
-/** Copies all of `source` to `offset`; throws a RangeError when there is no room for it. */
+/** Copies `source` to `offset`. Throws a RangeError if it does not fit. */
 export function writeBytes(bytes: Buffer, source: Uint8Array, offset: number): void {
   set.call(bytes, source, offset);
 }
 
-/** Writes `value` as 2 bytes at `offset`; returns their end. Throws a RangeError when either is out of range, as do all below. */
+/** Returns the end offset. Like the functions below, throws a RangeError for a value or offset that is out of range. */
 export function writeU16(bytes: Buffer, value: number, offset: number): number {
   if ((value & 0xffff) !== value) throw doesNotFit(value, 2);
   expectWithin(bytes, offset, offset + 2);
@@ -62,7 +63,7 @@ export function readU16(bytes: Buffer, offset: number): number {
   return (byteAt(bytes, offset) << 8) | byteAt(bytes, offset + 1);
 }
 
-/** Writes `value` as 4 bytes at `offset`; returns their end. */
+/** Returns the end offset. */
 export function writeU32(bytes: Buffer, value: number, offset: number): number {
   if (value >>> 0 !== value) throw doesNotFit(value, 4);
   expectWithin(bytes, offset, offset + 4);
@@ -70,7 +71,7 @@ export function writeU32(bytes: Buffer, value: number, offset: number): number {
   return offset + 4;
 }
 
-/** The lowest 32 bits of `value`. Only for an offset that was checked. */
+/** Writes the low 32 bits of `value`. The caller checks the offset. */
 function setWord(bytes: Buffer, value: number, offset: number): void {
   bytes[offset] = value >>> 24;
   bytes[offset + 1] = value >>> 16;
@@ -83,13 +84,13 @@ export function readU32(bytes: Buffer, offset: number): number {
   return wordAt(bytes, offset);
 }
 
-/** Only for an offset that was checked. */
+/** The caller checks the offset. */
 function wordAt(bytes: Buffer, offset: number): number {
   const high = (byteAt(bytes, offset) << 24) | (byteAt(bytes, offset + 1) << 16);
   return (high | (byteAt(bytes, offset + 2) << 8) | byteAt(bytes, offset + 3)) >>> 0;
 }
 
-/** Only for an offset that was checked. */
+/** The caller checks the offset. */
 function byteAt(bytes: Buffer, offset: number): number {
   return bytes[offset] as number;
 }
@@ -98,7 +99,7 @@ function expectWithin({ length }: Buffer, from: number, to: number): void {
   if (!(from >= 0 && from <= to && to <= length)) throw notWithin(length, from, to);
 }
 
-// Errors are made apart: V8 inlines so many bytes of code into a function and no more, and counts those that never run.
+// Errors are built in separate functions, because V8's inlining budget also counts code that never runs.
 function notWithin(length: number, from: number, to: number): RangeError {
   return new RangeError(`not all of ${from} to ${to} is within ${length} bytes`);
 }
@@ -107,7 +108,7 @@ function doesNotFit(value: number, length: number): RangeError {
   return new RangeError(`${value} does not fit in ${length} bytes`);
 }
 
-/** Writes `value` as 8 bytes at `offset`; throws a RangeError for what `readU64` would not read back: it must never get into a log. */
+/** Throws a RangeError for a value that `readU64` would reject, so that it never reaches a log. */
 export function writeU64(bytes: Buffer, value: number, offset: number): void {
   if (value >>> 0 !== value) return writeLargeU64(bytes, value, offset);
   expectWithin(bytes, offset, offset + 8);
@@ -122,17 +123,17 @@ function writeLargeU64(bytes: Buffer, value: number, offset: number): void {
   writeU32(bytes, value - high * TWO_32, offset + 4);
 }
 
-/** Reads 8 bytes at `offset`; throws a RangeError for what is above 2^53 - 1. */
+/** Throws a RangeError for a value above 2^53 - 1. */
 export function readU64(bytes: Buffer, offset: number): number {
   expectWithin(bytes, offset, offset + 8);
   const high = wordAt(bytes, offset);
   if (high >= 0x20_0000) throw new RangeError(`64-bit field at ${offset} exceeds 2^53 - 1`);
   const low = wordAt(bytes, offset + 4);
-  // A sum with a float is one, whatever it comes to, and V8 rebuilds each object whose field was an integer before.
+  // The sum would be a float even if small, and V8 migrates every object whose field held an integer before.
   return high === 0 ? low : high * TWO_32 + low;
 }
 
-/** The same memory seen as a Buffer; nothing is copied. */
+/** Returns a Buffer over the same memory, without copying. */
 export function asBuffer(bytes: Uint8Array): Buffer {
   return Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }
@@ -154,10 +155,7 @@ export function prefixEnd(prefix: Uint8Array): Buffer | undefined {
   return undefined;
 }
 
-/**
- * Memory that bytes are put together in, one time after the other: what is made of it must have been copied, or be of no more use,
- * by the next time.
- */
+/** A reusable buffer. Its contents are valid only until the next `take`. */
 export class Scratch {
   #bytes: Buffer;
 
@@ -165,7 +163,7 @@ export class Scratch {
     this.#bytes = Buffer.allocUnsafeSlow(length);
   }
 
-  /** At least `length` bytes; what they held before is lost. */
+  /** Returns at least `length` bytes with unspecified contents. */
   take(length: number): Buffer {
     const had = this.#bytes.length;
     if (had < length) this.#bytes = Buffer.allocUnsafeSlow(Math.max(length, 2 * had));

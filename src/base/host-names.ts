@@ -120,7 +120,7 @@ export class HostNames {
   }
 
   /**
-   * Options for a socket or an agent. A name that has never resolved fails after `waitMs`, while its lookup goes on.
+   * Options for a socket or an agent. A name that has never resolved fails after `waitMs`, while its lookup continues.
    * `fallback` supplies one more address to try while DNS has a problem.
    */
   socketOptions(

@@ -1,9 +1,9 @@
 /**
- * Where a key lives. Frozen for good: a change would lose every stored key (`test/base/key-hash.test.ts` holds golden
- * vectors).
+ * Hashes keys to partitions. This function is frozen, because a change would make every stored key unreachable.
+ * `test/base/key-hash.test.ts` has golden vectors.
  *
- * FNV-1a, 32 bits (Fowler, Noll, Vo; draft-eastlake-fnv), finished with murmur3's `fmix32` (Appleby): FNV-1a alone
- * leaves the upper bits of short, sequential keys alike, and the upper bits decide the partition.
+ * It is 32-bit FNV-1a (Fowler, Noll, Vo; draft-eastlake-fnv), finished with murmur3's `fmix32` (Appleby). FNV-1a alone
+ * gives short, sequential keys similar upper bits, and the upper bits select the partition.
  */
 const fnvOffsetBasis = 0x811c9dc5;
 const fnvPrime = 0x01000193;
@@ -13,8 +13,8 @@ const closeBrace = 0x7d;
 const utf8 = new TextEncoder();
 
 /**
- * The place of `key` in the hash space, 0 to 2^32 - 1. The first `{…}` with something inside is the key's tag, and only
- * the tag is hashed: keys that share it share a partition.
+ * Returns 0 to 2^32 - 1. The first non-empty `{…}` is the key's tag. If there is one, only the tag is hashed, so keys
+ * with the same tag share a partition.
  */
 export function keyHash(key: Uint8Array): number {
   let hash = fnvOffsetBasis;
@@ -41,7 +41,7 @@ export function throughTag(key: Uint8Array): Uint8Array | undefined {
   return undefined;
 }
 
-/** The hash of a name of ours (node ids, partition names): places points on the ring. */
+/** Hashes node ids and partition names to points on the placement ring. */
 export function textHash(text: string): number {
   const bytes = utf8.encode(text);
   return hashRange(bytes, 0, bytes.length);

@@ -1,17 +1,14 @@
-/** Cut from a list of objects: to V8 `[]` is one of small integers, and whoever sees both kinds has to tell them apart each time. */
+/** Sliced from an array of objects. V8 types `[]` as small integers, which would make its users polymorphic. */
 const empty: unknown[] = [{}].slice(1);
 
-/**
- * An empty list for `appended`, which puts a new one in its place: always the same, as a new one each time would be one object more to make, and to collect.
- * Nobody may add to it otherwise.
- */
+/** A shared empty list, which saves an allocation. Never modify it: use `appended`, which returns a new list. */
 export function emptyList<T>(): T[] {
   return empty as T[];
 }
 
 /**
- * `list` with `item` behind it: a new one, or the same. For lists of which most never get a fourth item: whenever one has to grow, V8
- * puts room for sixteen more, and there are dozens of such lists in each write.
+ * Returns `list` followed by `item`, in a new array or the same one. For lists that rarely exceed three items: `push`
+ * makes V8 reserve sixteen more slots, and each write creates dozens of such lists.
  */
 export function appended<T>(list: T[], item: T): T[] {
   if (list.length === 0) return [item];
@@ -22,8 +19,8 @@ export function appended<T>(list: T[], item: T): T[] {
 }
 
 /**
- * Values by small whole numbers, as partitions have. With many of them each look into a Map is two or three at memory that no cache of the processor holds, and
- * here it is one that mostly is.
+ * A map with small integer keys, such as partition ids. With many entries, a Map lookup misses the CPU cache two or
+ * three times. This needs one memory access, which usually hits.
  */
 export class Numbered<Value extends object> {
   readonly #values: (Value | undefined)[] = [];
@@ -40,7 +37,7 @@ export class Numbered<Value extends object> {
     if (this.#values[number] !== undefined) this.#values[number] = undefined;
   }
 
-  /** Those that there are now, in the order of their numbers. */
+  /** A copy of the values, in key order. */
   values(): readonly Value[] {
     return Object.values(this.#values).filter((value) => value !== undefined);
   }

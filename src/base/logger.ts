@@ -1,4 +1,4 @@
-/** Structured logs on stderr: JSON lines, or one readable line each when a person watches. */
+/** Structured logs on stderr, as JSON lines or in a human-readable format. */
 import { pino } from 'pino';
 
 /** The logger writes these fields on every line. `nodeId` is the node that logs; name another node `peer`. */
@@ -32,7 +32,7 @@ function renameReserved(fields: Record<string, unknown>): Record<string, unknown
   );
 }
 
-/** Logs nothing: for tests of rooms that want a logger. */
+/** For tests of modules that need a logger. */
 export const silentLogger: Logger = pino({ level: 'silent' });
 
 const levelNames = new Map([

@@ -1,6 +1,6 @@
 /**
- * Keeps one token from exhausting a table that all tokens share. A token may use nine tenths of the space that the other
- * tokens leave. A single application thus keeps most of the capacity, and several greedy tokens still leave some.
+ * Keeps one token from exhausting a table that all tokens share. A token may use nine tenths of the space that the
+ * other tokens leave. A single application thus keeps most of the capacity, and several greedy tokens still leave some.
  *
  * An owner is the id of a token, which survives rotation, or empty for a caller without one.
  */
@@ -30,7 +30,7 @@ export class Quotas {
     return detailPrefix + detail;
   }
 
-  /** Returns a message if `owner` may not add `count` more to a table of which it has `own` and all owners have `total`. */
+  /** Returns a message if `owner` may not add `count` items. It already has `own` of the table's `total`. */
   checkShare(name: keyof typeof sharedTables, { owner, own, total, count, capacity }: Share): string | undefined {
     if (owner === '' || own + count <= shareOf(capacity, total - own) || !this.areEnforced) return undefined;
     const { what, advice } = sharedTables[name];

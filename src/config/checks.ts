@@ -1,4 +1,4 @@
-/** What makes a configuration sound: each key by itself (ajv, from the schema), then keys against each other. */
+/** Validates a configuration: first each setting against the schema, with ajv, then the settings against each other. */
 import { Ajv, type ErrorObject } from 'ajv';
 import { isLoopback } from '../base/loopback.ts';
 import { defaults, type Config } from './config.ts';
@@ -6,18 +6,18 @@ import { isSection, type Schema } from './declaration.ts';
 import { configKeys, configSchema } from './schema.ts';
 import { memberFields } from './sections/bootstrap.ts';
 
-/** One thing wrong. `expected` is undefined for a key that doesn't exist. */
+/** `expected` is undefined for an unknown setting. */
 export interface Problem {
   readonly path: string;
   readonly expected: string | undefined;
   readonly found: unknown;
-  /** Where it was given, when that is not where the key's value came from. */
+  /** Where the problem was found, if that differs from the source of the setting's value. */
   readonly source?: string;
 }
 
 /**
- * Types and ranges. At most one problem for each key. Our own schema and our own defaults are held to the standard by a test, not
- * here: each node's start waits for this, and most keys are what they are by default.
+ * Checks types and ranges, and reports at most one problem per setting. To keep startup fast, it skips the schema
+ * itself and the settings that have their default. A test validates those.
  */
 export function checkKeys(candidate: Readonly<Record<string, unknown>>): Problem[] {
   const trusted = { meta: false, validateSchema: false, code: { optimize: false } } as const;
@@ -28,7 +28,7 @@ export function checkKeys(candidate: Readonly<Record<string, unknown>>): Problem
   return [...new Map(problems.map((problem) => [problem.path, problem])).values()];
 }
 
-/** As ajv reads it; without the keys that a candidate leaves as they are trusted to be. */
+/** Converts the schema for ajv. With `known`, omits the settings in which `candidate` equals `trusted`. */
 export function toJsonSchema(
   schema: Schema,
   known?: { readonly candidate: unknown; readonly trusted: unknown },
@@ -84,20 +84,19 @@ function expectation(path: string): string {
   return (configKeys.get(`${first}.${second}`) ?? configKeys.get(first))?.expected ?? 'an object';
 }
 
-/** Rules between keys. Called with a configuration whose every key passed by itself. */
+/** Checks the rules between settings. Each setting must already have passed `checkKeys`. */
 export function checkTogether(config: Config): Problem[] {
   return [
     ...timing(config),
     ...sizes(config),
     ...addresses(config),
     ...tlsFiles(config),
-    ...founding(config),
-    ...belonging(config),
+    ...initialMembers(config),
+    ...bootstrapOrJoin(config),
   ];
 }
 
-/** A node founds a cluster, or joins one. */
-function belonging({ bootstrap, join }: Config): Problem[] {
+function bootstrapOrJoin({ bootstrap, join }: Config): Problem[] {
   if (bootstrap === undefined && join === undefined) {
     return [
       {
@@ -114,7 +113,7 @@ function belonging({ bootstrap, join }: Config): Problem[] {
 function timing({ raft, snapshots, storage, transport, limits }: Config): Problem[] {
   const heartbeatMs = raft.heartbeatTicks * raft.tickMs;
   return rules([
-    // One lost heartbeat, or two, must not start an election.
+    // Two lost heartbeats must not start an election.
     [
       raft.electionTicksMin >= 3 * raft.heartbeatTicks,
       'raft.electionTicksMin',
@@ -152,21 +151,21 @@ function timing({ raft, snapshots, storage, transport, limits }: Config): Proble
       `at least limits.requestTimeoutMsDefault (${limits.requestTimeoutMsDefault})`,
       limits.requestTimeoutMsMax,
     ],
-    // Node refuses a server whose headers may take longer than the request.
+    // Node rejects a server whose header timeout exceeds its request timeout.
     [
       limits.receiveTimeoutMs >= limits.headersTimeoutMs,
       'limits.receiveTimeoutMs',
       `at least limits.headersTimeoutMs (${limits.headersTimeoutMs})`,
       limits.receiveTimeoutMs,
     ],
-    // One lost word must not let in what the disk has no room for.
+    // One lost low-space report must not admit writes that the disk cannot hold.
     [
       storage.diskToldMs >= 3 * storage.diskCheckMs,
       'storage.diskToldMs',
       `at least 3 x storage.diskCheckMs (${3 * storage.diskCheckMs} milliseconds)`,
       storage.diskToldMs,
     ],
-    // A transfer's connection outlasts the wait for one chunk.
+    // A transfer's connection must outlast the wait for one chunk.
     [
       transport.bulkIdleMs >= snapshots.chunkTimeoutMs,
       'transport.bulkIdleMs',
@@ -176,16 +175,16 @@ function timing({ raft, snapshots, storage, transport, limits }: Config): Proble
   ]);
 }
 
-/** The largest value with its key, and the fields around them, must pass every bound on its way, or it could never be written. */
+/** The largest value, with its key and fields, must fit every limit on the write path, or it could never be written. */
 function sizes({ raft, snapshots, storage, transport, limits }: Config): Problem[] {
   const single = limits.valueBytesMax + limits.keyBytesMax + fieldBytes;
   const largest = Math.max(single, limits.commandBytesMax);
   const perEntry = `the largest command, or value with its key and fields (${largest} bytes)`;
-  // A message of entries, or a chunk of a snapshot, is full only once something has passed its bound.
+  // An AppendEntries message or a snapshot chunk can exceed its limit by one item.
   const filled = raft.appendBytesMax >= snapshots.chunkBytes ? 'raft.appendBytesMax' : 'snapshots.chunkBytes';
   const frame = largest + Math.max(raft.appendBytesMax, snapshots.chunkBytes);
   return rules([
-    // A key may come wholly percent-encoded, three characters a byte, after the route.
+    // A fully percent-encoded key takes three characters per byte, in addition to the route.
     [
       limits.urlBytesMax > 3 * limits.keyBytesMax,
       'limits.urlBytesMax',
@@ -205,7 +204,7 @@ function sizes({ raft, snapshots, storage, transport, limits }: Config): Problem
       `at least raft.appendBytesMax (${raft.appendBytesMax})`,
       raft.inflightBytesMax,
     ],
-    // A follower that lags is a reason to keep more of the log, never less.
+    // A lagging follower can only increase how much of the log is retained.
     [
       raft.logBytesMax >= raft.logKeepBytes,
       'raft.logBytesMax',
@@ -275,16 +274,16 @@ function tlsFiles({ tls }: Config): Problem[] {
   ]);
 }
 
-function founding({ nodeId, bootstrap }: Config): Problem[] {
+function initialMembers({ nodeId, bootstrap }: Config): Problem[] {
   if (bootstrap === undefined) return [];
-  const founders = bootstrap.nodes;
-  const self = founders.find((founder) => founder.nodeId === nodeId);
-  const ids = founders.map((founder) => founder.nodeId);
+  const members = bootstrap.nodes;
+  const self = members.find((entry) => entry.nodeId === nodeId);
+  const ids = members.map((entry) => entry.nodeId);
   return rules([
     [self !== undefined, 'bootstrap.nodes', `this node (${nodeId}) among the initial members`, ids],
     [new Set(ids).size === ids.length, 'bootstrap.nodes', 'a different nodeId for each initial member', ids],
     ...(['peer', 'http'] as const).map((field): Rule => {
-      const given = founders.map((founder) => founder[field]);
+      const given = members.map((entry) => entry[field]);
       return [
         new Set(given).size === given.length,
         'bootstrap.nodes',
@@ -293,15 +292,14 @@ function founding({ nodeId, bootstrap }: Config): Problem[] {
       ];
     }),
     [
-      bootstrap.replicationFactor <= founders.length,
+      bootstrap.replicationFactor <= members.length,
       'bootstrap.replicationFactor',
-      `at most the number of initial members (${founders.length})`,
+      `at most the number of initial members (${members.length})`,
       bootstrap.replicationFactor,
     ],
   ]);
 }
 
-/** Holds or not, then: the key to mend, what was expected, what was found. */
 type Rule = readonly [holds: boolean, path: string, expected: string, found: unknown];
 
 function rules(list: readonly Rule[]): Problem[] {

@@ -192,18 +192,18 @@ function refuseAccidentalStore(draft: Draft, emptyPaths: readonly string[]): voi
 
 /** Fills in defaults that depend on other settings. With no file, `bootstrap` or `join`, the node runs alone. */
 function derive(draft: Draft, file: string | undefined): void {
-  const byItself = file === undefined && !draft.has('bootstrap.nodes');
-  const alone = byItself && !draft.has('join');
+  const isQuickStart = file === undefined && !draft.has('bootstrap.nodes');
+  const alone = isQuickStart && !draft.has('join');
   const fill = (path: string, value: unknown): void => {
     if (!draft.has(path)) draft.set(path, value, 'derived');
   };
   if (alone) fill('nodeId', 'n1');
-  if (byItself && draft.has('nodeId')) {
+  if (isQuickStart && draft.has('nodeId')) {
     fill('dataDir', `data/${String(draft.get('nodeId'))}`);
     fill('http.port', 7001);
   }
   const httpPort = draft.get('http.port');
-  if (byItself && typeof httpPort === 'number') fill('peer.port', httpPort + 100);
+  if (isQuickStart && typeof httpPort === 'number') fill('peer.port', httpPort + 100);
   fill('http.host', '127.0.0.1');
   fill('peer.host', '127.0.0.1');
   for (const mode of ['tls.http', 'tls.peer']) {
@@ -235,9 +235,9 @@ function derive(draft: Draft, file: string | undefined): void {
 }
 
 function ownEntry(draft: Draft): Record<string, unknown> | undefined {
-  const founders = draft.get('bootstrap.nodes');
-  if (!Array.isArray(founders)) return undefined;
-  return (founders as unknown[]).filter(isPlainObject).find((founder) => founder['nodeId'] === draft.get('nodeId'));
+  const members = draft.get('bootstrap.nodes');
+  if (!Array.isArray(members)) return undefined;
+  return (members as unknown[]).filter(isPlainObject).find((member) => member['nodeId'] === draft.get('nodeId'));
 }
 
 /** The bind address in advertised form. Undefined for a wildcard, which other hosts cannot connect to. */

@@ -10,7 +10,7 @@ export const minuteMs = 60_000;
 export const hourMs = 60 * minuteMs;
 export const dayMs = 24 * hourMs;
 
-/** What every declaration states, whatever its type. */
+/** The options common to all types of setting. */
 type Options<Value> = Default<Value> & {
   /** Markdown for the reference. */
   readonly description: string;

@@ -4,7 +4,7 @@ import { isSection } from './declaration.ts';
 import { configKeys, configSchema } from './schema.ts';
 import { suggestion } from './nearest-key.ts';
 
-/** One key of the result. */
+/** A setting's final value and its source. */
 export interface Setting {
   readonly path: string;
   readonly value: unknown;
@@ -12,7 +12,7 @@ export interface Setting {
   readonly source: string;
 }
 
-/** The configuration while it is put together. Only keys of the schema are ever set: `__proto__` is just an unknown one. */
+/** A configuration being assembled. Only the schema's settings are stored, so `__proto__` is just an unknown one. */
 export class Draft {
   readonly notices: string[] = [];
   readonly #problems: Problem[] = [];
@@ -30,7 +30,7 @@ export class Draft {
     return this.#values.has(path);
   }
 
-  /** A key refused already isn't refused a second time for having no, or another, value because of that. */
+  /** Keeps only a setting's first problem. Later ones, such as a missing value, usually follow from it. */
   add(problem: Problem): void {
     if (!this.#problems.some(({ path }) => path === problem.path)) this.#problems.push(problem);
   }
@@ -41,7 +41,7 @@ export class Draft {
 
   /** One line for each: the key, what was expected, what was found and where. */
   problemLines(): string[] {
-    // What follows from a wrong value is not a mistake of its own.
+    // A problem in a derived value is usually a consequence of another problem.
     const own = this.#problems.filter(({ path, source }) => (source ?? this.sourceOf(path)) !== 'derived');
     const shown = own.length > 0 ? own : this.#problems;
     return shown.map((problem) => describeProblem(problem, problem.source ?? this.sourceOf(problem.path)));

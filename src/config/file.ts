@@ -1,6 +1,7 @@
 /** Reads a configuration file: a JSON object that may have comments and trailing commas. */
 import { readFileSync } from 'node:fs';
 import { getNodeValue, parseTree, printParseErrorCode, visit, type JSONVisitor } from 'jsonc-parser';
+import { errorMessage } from '../base/errors.ts';
 import type { Problem } from './checks.ts';
 import { decodeText } from '../base/text-encoding.ts';
 
@@ -47,7 +48,7 @@ export function readConfigFile(file: string): ConfigFile {
     return { type: 'ok', content: content as Record<string, unknown>, notices };
   } catch (error) {
     if (error instanceof SyntaxProblem) return bad(error.message, error.found, `${file}, ${error.position}`);
-    return bad('a readable JSON file', error instanceof Error ? error.message : String(error));
+    return bad('a readable JSON file', errorMessage(error));
   }
 }
 

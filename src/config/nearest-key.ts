@@ -7,7 +7,7 @@ export function suggestion(name: string): string {
   const lastPart = (path: string): string => path.slice(path.lastIndexOf('.') + 1);
   const distance = (path: string): number => {
     const whole = editDistance(name.toLowerCase(), spell(path).toLowerCase());
-    // A key under the wrong section, or under none, is nearer to its namesake than to a neighbour that only looks alike.
+    // For a setting in the wrong section, or in none, prefer the same name elsewhere over a similar-looking one.
     const namesake = editDistance(lastPart(name).toLowerCase(), spell(lastPart(path)).toLowerCase());
     return Math.min(whole, 0.5 + namesake);
   };

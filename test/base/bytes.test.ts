@@ -8,7 +8,7 @@ const widths = [
 ];
 
 describe.each(widths)('a field of $name', ({ bytes: width, max, write, read }) => {
-  test('is big-endian, and read as it was written', () => {
+  test('is big-endian and round-trips', () => {
     for (const value of [0, 1, 0x7f, 0x80, 0x1234, Math.floor(max / 2), Math.ceil(max / 2), max]) {
       const bytes = Buffer.alloc(width + 2, 0xaa);
       write(bytes, value, 1);
@@ -17,13 +17,13 @@ describe.each(widths)('a field of $name', ({ bytes: width, max, write, read }) =
     }
   });
 
-  test('takes no other number, and nothing changes', () => {
+  test('rejects other numbers without writing', () => {
     const bytes = Buffer.alloc(width);
     for (const value of [max + 1, -1, 0.5, NaN, Infinity]) expect(() => write(bytes, value, 0)).toThrow(RangeError);
     expect(bytes).toEqual(Buffer.alloc(width));
   });
 
-  test('lies within its bytes, whatever is around them in the same memory', () => {
+  test('stays within its buffer, even if the underlying memory is larger', () => {
     const bytes = Buffer.alloc(width + 4).subarray(2, width + 2);
     for (const offset of [-1, 1, width, NaN]) {
       expect(() => write(bytes, 1, offset)).toThrow(RangeError);
@@ -32,7 +32,7 @@ describe.each(widths)('a field of $name', ({ bytes: width, max, write, read }) =
   });
 });
 
-test('a view is a Buffer of the same memory, and never of more than it is made of', () => {
+test('a view is a Buffer over the same memory, and never exceeds its source', () => {
   const bytes = Buffer.from('0123456789').subarray(2, 8);
   const view = viewOf(bytes, 1, 4);
   expect(Buffer.isBuffer(view)).toBe(true);
@@ -51,7 +51,7 @@ test('a view is a Buffer of the same memory, and never of more than it is made o
   }
 });
 
-test('bytes are copied where there is room for all of them', () => {
+test('bytes are copied only if all of them fit', () => {
   const bytes = Buffer.from('abcdef');
   writeBytes(bytes, Buffer.from('XY'), 4);
   expect(bytes.toString()).toBe('abcdXY');

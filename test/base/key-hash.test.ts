@@ -23,11 +23,11 @@ const golden: readonly (readonly [Uint8Array, number])[] = [
   [bytes('x'.repeat(1024)), 0x7e62ef62],
 ];
 
-test.each(golden)('the hash of %s is what it always was', (key, hash) => {
+test.each(golden)('the hash of %s matches its golden vector', (key, hash) => {
   expect(keyHash(key)).toBe(hash);
 });
 
-test('a tag is hashed instead of the key, whatever stands around it', () => {
+test('a tag is hashed instead of the key, whatever surrounds it', () => {
   const tag42 = 0x28ec2cbd;
   for (const key of ['{42}', 'cart{42}', '{42}cart', 'a{42}b{43}', '{}{42}', 'x{}y{42}z', '}{42}']) {
     expect(keyHash(bytes(key)), key).toBe(tag42);

@@ -1,14 +1,14 @@
 import { expect, test } from 'vitest';
 import { appended, emptyList, Numbered } from '../../src/base/lists.ts';
 
-test('a list grows by one, and the empty one that all share stays empty', () => {
+test('appending grows a list, and the shared empty list stays empty', () => {
   let list = emptyList<number>();
   for (const item of [1, 2, 3, 4]) list = appended(list, item);
   expect(list).toEqual([1, 2, 3, 4]);
   expect(emptyList()).toEqual([]);
 });
 
-test('values by number are found, replaced and taken out, and listed in the order of their numbers', () => {
+test('an integer map finds, replaces and deletes values, and lists them in key order', () => {
   const values = new Numbered<{ readonly name: string }>();
   for (const number of [7, 0, 300, 3]) values.set(number, { name: `n${number}` });
   values.set(3, { name: 'another' });
@@ -25,7 +25,7 @@ test('values by number are found, replaced and taken out, and listed in the orde
   expect(values.values().map(({ name }) => name)).toEqual(['n0', 'another', 'n300']);
 });
 
-test('a number far beyond the others takes no room for those between', () => {
+test('a very large key allocates no memory for the keys below it', () => {
   const values = new Numbered<object>();
   const [near, far] = [{}, {}];
   values.set(1, near);
@@ -34,7 +34,7 @@ test('a number far beyond the others takes no room for those between', () => {
   expect(values.values()).toEqual([near, far]);
 });
 
-test('whoever goes through the values may change them meanwhile', () => {
+test('the map may be modified while its values are iterated', () => {
   const values = new Numbered<{ readonly number: number }>();
   for (const number of [1, 2, 3]) values.set(number, { number });
   const seen: number[] = [];

@@ -1,4 +1,4 @@
-/** Where a value comes from, and what a user is told when one is wrong. */
+/** The precedence of settings, and the errors for invalid ones. */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -57,7 +57,7 @@ function loaded(result: ConfigurationResult): ConfigurationResult & { type: 'ok'
 }
 
 describe('the layers', () => {
-  it('rank flags over environment over file over default, and remember which it was', () => {
+  it('rank flags over environment over file over default, and record the source', () => {
     const file = writeFile({ ...good, raft: { tickMs: 30, heartbeatTicks: 1, electionTicksMax: 40 } });
     const environment = { FLOTILLA_RAFT_TICK_MS: '20', FLOTILLA_RAFT_HEARTBEAT_TICKS: '3' };
     const { config, settings } = loaded(load({ file, environment, flags: [set('raft.tickMs=10')] }));
@@ -123,14 +123,14 @@ describe('the schema', () => {
     }
   });
 
-  it('takes the example of a config file as far as it is built', () => {
+  it('accepts the example configuration file', () => {
     const file = writeFile({ ...good, clusterName: 'dev', labels: { zone: 'a' }, join: [], insecure: false });
     expect(load({ file }).type).toBe('ok');
   });
 });
 
-describe('a store of one node', () => {
-  it('follows from a port and a directory, and says aloud what it is', () => {
+describe('a single-node store', () => {
+  it('needs only a port and a directory, and prints a notice', () => {
     const { config, notices } = loaded(
       load({
         flags: [
@@ -155,7 +155,7 @@ describe('a store of one node', () => {
     ]);
   });
 
-  it('is not what a file without founders means', () => {
+  it('is not implied by a file without initial members', () => {
     const { bootstrap: _, ...withoutFounders } = good;
     expect(problems(load({ file: writeFile(withoutFounders) }))).toEqual([
       'bootstrap.partitions: expected a whole number from 1 to 4096, found nothing',
@@ -358,14 +358,14 @@ describe('one clear line for each mistake', () => {
     ]);
   });
 
-  it('when peer.addresses holds something else than addresses', () => {
+  it('when peer.addresses holds something other than addresses', () => {
     const file = writeFile({ ...good, peer: { port: 7101, addresses: { n2: 'http://db2:7101' } } });
     expect(problems(load({ file }))).toEqual([
       expect.stringMatching(/^peer\.addresses.*like \{ "n2": "10.0.0.2:7101" \}/),
     ]);
   });
 
-  it('when two founders are the same', () => {
+  it('when two initial members are the same', () => {
     const nodes = [founders[0], founders[0], founders[2]];
     const lines = problems(load({ file: writeFile({ ...good, bootstrap: { ...good.bootstrap, nodes } }) }));
     expect(lines[0]).toBe(
@@ -382,7 +382,7 @@ describe('one clear line for each mistake', () => {
     ]);
   });
 
-  it('when the file is not there', () => {
+  it('when the file does not exist', () => {
     expect(problems(load({ file: '/nowhere/node.json' }))[0]).toMatch(
       /^config \(file \/nowhere\/node.json\): expected a readable JSON file, found "ENOENT/,
     );
@@ -390,7 +390,7 @@ describe('one clear line for each mistake', () => {
 });
 
 describe('the environment', () => {
-  it('only points out a variable it does not know', () => {
+  it('only warns of an unknown variable', () => {
     const environment = {
       FLOTILLA_PORT: '7001',
       FLOTILLA_RAFT_TICKMS: '5',
