@@ -1,35 +1,35 @@
 /**
- * Whether a history is linearizable: whether one order of its operations, in which each takes effect once between its call and
- * its return, explains every answer. Keys are independent of each other, so each is checked by itself (P-compositionality,
- * Horn and Kroening, "Faster linearizability checking via P-compositionality", 2015). `search.ts` says how.
+ * Checks that a history is linearizable: some order of its operations, in which each takes effect once between its call
+ * and its return, explains every response. Keys are independent, so each is checked separately (Horn and Kroening,
+ * "Faster linearizability checking via P-compositionality", 2015). `search.ts` has the algorithm.
  */
 import { prepare } from './register.ts';
 import { Search } from './search.ts';
 import type { Operation } from './types.ts';
 
 export interface CheckOptions {
-  /** Moves tried on one key before giving up; default 2,000,000, some seconds. The same on every machine. */
+  /** The limit on search steps per key. Default 2,000,000, a few seconds. It does not depend on the machine. */
   readonly stepsMax?: number;
-  /** Gives up `msMax` after the start, by a clock in ms; default: never. */
+  /** Gives up `msMax` milliseconds after the start. Default: no time limit. */
   readonly time?: { readonly nowMs: () => number; readonly msMax: number };
 }
 
 export type CheckResult =
   | { readonly type: 'linearizable'; readonly keys: number; readonly operations: number; readonly steps: number }
   | Violation
-  /** Neither shown nor refuted within the bounds: not a pass. */
+  /** The search ran out of steps or time. This is not a pass. */
   | { readonly type: 'undecided'; readonly keys: readonly string[]; readonly steps: number };
 
-/** The first key, by appearance, that has no order, and the smallest prefix of its history that has none. */
+/** The first key that is not linearizable, and the shortest prefix of its history that shows it. */
 export interface Violation {
   readonly type: 'violation';
   readonly key: string;
   readonly reason: string;
-  /** The answer that no order explains, first, and others that it contradicts, if it does so by itself. */
+  /** The response that no order explains, followed by any that it contradicts directly. */
   readonly unplaced: readonly Operation[];
-  /** What happened until just before that answer, in an order that explains it; writes of unknown outcome only if they are needed. */
+  /** A valid order of the operations before that response, with only the writes of unknown outcome that it needs. */
   readonly linearized: readonly Operation[];
-  /** Writes under way or of unknown outcome then that `linearized` does without. */
+  /** The other writes that were in flight or had an unknown outcome at that time. */
   readonly pending: readonly Operation[];
 }
 
@@ -71,7 +71,7 @@ interface Impossible {
   readonly type: 'impossible';
   readonly reason: string;
   readonly operations: readonly Operation[];
-  /** Where to look first for the answer that is too much: it is seldom another one than that of this time. */
+  /** The likely time of the first response that cannot be explained. The bisection starts there. */
   readonly at: number;
 }
 
@@ -92,8 +92,8 @@ function attempt(operations: readonly Operation[], budget: Budget): Attempt {
 }
 
 /**
- * A prefix of a linearizable history is linearizable, so the shortest one that isn't is found by halving. A prefix that the
- * budget does not suffice for counts as one that might be: then a longer one is named than there had to be.
+ * Finds the shortest prefix that is not linearizable by bisection, since every prefix of a linearizable history is
+ * linearizable. An undecided prefix counts as linearizable, so the reported one may be longer than necessary.
  */
 function violation(key: string, operations: readonly Operation[], failure: Impossible, budget: Budget): Violation {
   const answered = operations
@@ -122,7 +122,7 @@ function violation(key: string, operations: readonly Operation[], failure: Impos
   return { type: 'violation', key, reason: bad.failure.reason, unplaced, linearized: good.order, pending };
 }
 
-/** What was known when so many answers were there, each with its original: what was under way then has an unknown outcome. */
+/** The history up to the given number of responses, mapped to its originals. Calls in flight become `unknown`. */
 function prefix(
   operations: readonly Operation[],
   answered: readonly Operation[],
@@ -159,7 +159,7 @@ class Budget {
     this.#stepsOfKey = 0;
   }
 
-  /** Looks at the clock at the first step of a key, and then now and again. */
+  /** Reads the clock at the first step of a key, and then every 512 steps. */
   maySpend(): boolean {
     if (this.#stepsOfKey >= this.#stepsMax || (this.#stepsOfKey % 512 === 0 && this.#isOver())) return false;
     this.#stepsOfKey += 1;

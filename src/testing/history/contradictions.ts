@@ -1,4 +1,4 @@
-/** What is wrong with the operations on one key in any order, and can be told without a search. */
+/** Finds violations on one key that hold in every order, and therefore need no search. */
 import { wrongExpiry } from './due-times.ts';
 import { isRefused, Kind, type Known, type Puts } from './known.ts';
 import type { Operation } from './types.ts';
@@ -6,11 +6,11 @@ import type { Operation } from './types.ts';
 export interface Contradiction {
   readonly reason: string;
   readonly operations: readonly Operation[];
-  /** When the last of the answers was there that cannot be together. */
+  /** The time of the last of the conflicting responses. */
   readonly at: number;
 }
 
-/** `known` are the answered operations by call; `puts` those of each value, answered or of unknown outcome. */
+/** `known` are the completed operations in call order. `puts` also covers those of unknown outcome, by value. */
 export function contradiction(known: readonly Known[], puts: ReadonlyMap<string, Puts>): Contradiction | undefined {
   return (
     unwrittenRead(known, puts) ??
@@ -21,7 +21,7 @@ export function contradiction(known: readonly Known[], puts: ReadonlyMap<string,
   );
 }
 
-/** A condition that failed though the answer says that it held, or that held though it did not. */
+/** A write that was rejected although its own response shows that its condition held, or the reverse. */
 function wrongRefusal(known: readonly Known[]): Contradiction | undefined {
   for (const { operation, return: returned } of known) {
     const { condition, output } = operation;
@@ -38,7 +38,7 @@ function wrongRefusal(known: readonly Known[]): Contradiction | undefined {
   return undefined;
 }
 
-/** A get of what nobody had begun to write when it returned. */
+/** A get that returned a value before any put of it had begun. */
 function unwrittenRead(known: readonly Known[], puts: ReadonlyMap<string, Puts>): Contradiction | undefined {
   for (const { operation, kind, return: returned } of known) {
     if (kind !== Kind.seesValue) continue;
@@ -52,7 +52,7 @@ function unwrittenRead(known: readonly Known[], puts: ReadonlyMap<string, Puts>)
   return undefined;
 }
 
-/** Revisions that contradict each other in any order: each is of one write, and a get tells that of the write which it saw. */
+/** Each revision belongs to one write, and a get must report the revision of the write that it saw. */
 function wrongRevision(known: readonly Known[], puts: ReadonlyMap<string, Puts>): Contradiction | undefined {
   const writers = new Map<number, Known>();
   for (const put of known) {
@@ -82,7 +82,7 @@ function twoRevisions(reason: string, one: Known, other: Known): Contradiction {
   return { reason, operations: [one.operation, other.operation], at: Math.max(one.return, other.return) };
 }
 
-/** A get of a value that was overwritten or deleted, between its last put's return and the get's call. */
+/** A get of a value that was overwritten or deleted between the return of its last put and the call of the get. */
 function staleRead(known: readonly Known[], puts: ReadonlyMap<string, Puts>): Contradiction | undefined {
   const changes = known.filter(({ kind }) => kind === Kind.writes || kind === Kind.removes);
   /** For each change, the one that returned first among it and those called later. */
@@ -102,7 +102,7 @@ function staleRead(known: readonly Known[], puts: ReadonlyMap<string, Puts>): Co
   return undefined;
 }
 
-/** The index of the first of them, by call, that was called after `time`. */
+/** The index of the first operation that was called after `time`. */
 function firstCalledAfter(byCall: readonly Known[], time: number): number {
   let [from, to] = [0, byCall.length];
   while (from < to) {

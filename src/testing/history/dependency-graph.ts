@@ -30,8 +30,8 @@ export class DependencyGraph<Node> {
   }
 
   /**
-   * Adds the transitive reduction of "ended before the other began". The frontier holds the ended nodes that no other ended
-   * node follows. They were all concurrent, so a node gets at most as many edges as there are clients.
+   * Adds the transitive reduction of "ended before the other began". The frontier holds the ended nodes that no other
+   * ended node follows. They were all concurrent, so a node gets at most as many edges as there are clients.
    */
   addRealTime(nodes: Iterable<Node>, intervalOf: (node: Node) => Interval): void {
     const events = [...nodes].flatMap((node) => {

@@ -1,13 +1,13 @@
-/** A history and what is wrong with it, in words for a person. */
+/** Formats operations and violations as text. */
 import { revisionOf } from './register.ts';
 import type { Violation } from './check.ts';
 import type { Operation } from './types.ts';
 
-/** As many as one can look through; the last ones matter most. */
+/** The limit per section. The last lines are kept, because they matter most. */
 const linesMax = 12;
 
-/** One line, like `[12.5, 14.1] c3 get -> "v7", revision 12`: when it was called and returned, by whom, and the answer. */
-export function describeOperation(operation: Operation): string {
+/** One line with the interval, client, request and response, such as `[12.5, 14.1] c3 get -> "v7", revision 12`. */
+function describeOperation(operation: Operation): string {
   const { process, output, call, return: returned, outcome } = operation;
   const asked = askedWords(operation);
   return `[${call}, ${outcome === 'unknown' ? 'unknown' : (returned ?? '')}] ${process} ${asked} -> ${answer()}`;
@@ -44,7 +44,7 @@ function createdWords(created: boolean | undefined): string[] {
   return [created ? 'created' : 'replaced'];
 }
 
-/** The key, what could not be placed, and what came before it. */
+/** Lists the key, the operations that no order explains, and those that preceded them. */
 export function describeViolation({ key, reason, unplaced, linearized, pending }: Violation): string[] {
   const [culprit, ...contradicted] = unplaced.map(describeOperation);
   return [

@@ -1,14 +1,14 @@
 /**
- * When values with a time to live may be gone. Only the log's time counts, which answers tell: a value is never gone before the
- * time at which it is due, and nobody is shown it from that time on.
+ * Checks TTLs against the log time that responses report. A value never vanishes before its expiry time, and is never
+ * returned from that time on.
  */
 import type { Contradiction } from './contradictions.ts';
 import { Kind, type Known, type Puts } from './known.ts';
 import type { Operation } from './types.ts';
 
 /**
- * For each value, by its number: from when on it may be gone. Of a put whose answer was lost nobody may ever be told the time; then
- * it may be gone at any time, which accepts too much and never too little.
+ * The earliest log time at which each value may vanish, by value number. If no response reports a put's expiry time,
+ * its value may vanish at any time. That can miss a violation, but never reports a false one.
  */
 export function dueTimes(operations: readonly Operation[], puts: ReadonlyMap<string, Puts>): Float64Array {
   const dueAt = new Float64Array(puts.size).fill(Infinity);
@@ -32,7 +32,7 @@ function toldByReaders(operations: readonly Operation[]): Map<string, number> {
   return told;
 }
 
-/** An answer that tells a time which can't be: when it was already over, or another than others were told. */
+/** Finds a get of an expired value, a TTL that appeared or vanished, or a revision with two expiry times. */
 export function wrongExpiry(known: readonly Known[], puts: ReadonlyMap<string, Puts>): Contradiction | undefined {
   const byRevision = new Map<number, Known>();
   for (const one of known) {

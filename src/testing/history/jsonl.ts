@@ -6,7 +6,7 @@ export type HistoryRead =
   /** `line` counts from 1. */
   | { readonly type: 'malformed'; readonly line: number; readonly problem: string };
 
-/** Reads decoded text as it comes, cut anywhere, and stops at the first line that is no operation. Empty lines are passed over. */
+/** Parses text that may be split anywhere. Skips blank lines, and stops at the first malformed one. */
 export async function readHistory(chunks: AsyncIterable<string> | Iterable<string>): Promise<HistoryRead> {
   const operations: Operation[] = [];
   let line = 0;
@@ -20,7 +20,7 @@ export async function readHistory(chunks: AsyncIterable<string> | Iterable<strin
   return { type: 'ok', operations };
 }
 
-/** One line, with its end. */
+/** Includes the trailing newline. */
 export function formatOperation({
   process,
   op,

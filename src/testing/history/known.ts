@@ -1,37 +1,37 @@
 /** What the responses in a history say about one key. */
 import type { Operation, RefusedOutput } from './types.ts';
 
-/** What an answered operation asks of the state it meets, and does to it. */
+/** What a completed operation requires of the key's state, and how it changes that state. */
 export const Kind = {
-  /** A get that found nothing, a delete that deleted nothing, a condition that failed as there was nothing. */
+  /** A get, delete or failed condition that found the key absent. */
   seesAbsence: 0,
   seesValue: 1,
   writes: 2,
   removes: 3,
-  /** A condition that failed: its answer names the revision that was there, and not the value. */
+  /** A failed condition. Its response reports the current revision, but not the value. */
   seesRevision: 4,
 } as const;
 export type Kind = (typeof Kind)[keyof typeof Kind];
 
-/** What a put's `created`, and a condition that held, say of the state before it. */
+/** The state before a put, as implied by `created` or by a condition that held. */
 export const Before = { any: 0, absent: 1, present: 2 } as const;
 export type Before = (typeof Before)[keyof typeof Before];
 
-/** An answered operation. */
+/** A completed operation: one whose outcome is `ok`. */
 export interface Known {
   readonly operation: Operation;
   readonly call: number;
   readonly return: number;
   readonly kind: Kind;
   readonly before: Before;
-  /** A number for each value ever put, or `none`. */
+  /** The number of the value that it wrote or saw, or `none`. */
   value: number;
   readonly revision: number | undefined;
-  /** The rank of the revision that must have been there, or `none`: then `before` says all. */
+  /** The rank of the revision that its condition required. With `none`, only `before` applies. */
   requires: number;
-  /** The log's time when it was answered, the greatest number where that is not known: what is due by then may be gone. */
+  /** The log time of the response, or the largest number if unknown. Values that expire by then may be absent. */
   readonly at: number;
-  /** The position of its revision among all that were answered, or `none`. */
+  /** The position of its revision among all reported revisions, or `none`. */
   rank: number;
 }
 
@@ -40,7 +40,7 @@ export interface Puts {
   /** The value's number. */
   readonly value: number;
   count: number;
-  /** The first by call, and the first whose revision nobody was told. */
+  /** The first put by call time. `firstWithoutRevision` is the first whose revision was not reported. */
   readonly first: Operation;
   firstWithoutRevision: Operation | undefined;
   /** When the last one returned, Infinity while one may still take effect. */

@@ -1,9 +1,9 @@
 /**
- * Checks that a history of transactions on lists is strictly serializable, following Kingsbury and Alvaro, "Elle: Inferring
- * Isolation Anomalies from Experimental Observations" (2020).
+ * Checks that a history of transactions on lists is strictly serializable, following Kingsbury and Alvaro, "Elle:
+ * Inferring Isolation Anomalies from Experimental Observations" (2020).
  *
- * Each element is appended to its key once. A read therefore shows which transactions wrote the key and in what order, so
- * dependencies are inferred without a search. The time is near-linear in the size of the history, provided that few
+ * Each element is appended to its key once. A read therefore shows which transactions wrote the key and in what order,
+ * so dependencies are inferred without a search. The time is near-linear in the size of the history, provided that few
  * acknowledged appends to a key remain unread.
  */
 import { DependencyGraph, type Dependency, type DependencyKind } from './dependency-graph.ts';

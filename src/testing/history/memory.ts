@@ -1,18 +1,19 @@
-/** What the search has been through, so that it goes nowhere twice: exact, a hash only finds the place to look. */
+/** Memoizes the configurations that the search has visited. Hash collisions cannot cause a false match. */
 
 /**
- * The configurations met: each is a few whole numbers that must be equal, and two amounts of which less is as good. One that
- * has been met with at most these amounts need not be searched again: whatever would complete this one had completed that.
+ * A configuration consists of integers, which must match exactly, and two counts of writes used. One that was visited
+ * with counts no higher need not be searched again, because any order that completes it would have completed the
+ * earlier one.
  */
 export class Memory {
   /** For each slot the start of an entry in `#entries`, plus one; 0 for none. Its length is a power of two. */
   #slots = new Int32Array(1 << 8);
-  /** One after the other: hash, length of the numbers, the amounts, the numbers. */
+  /** Consecutive entries, each with its hash, the length of `numbers`, the two amounts and the numbers. */
   #entries = new Int32Array(1 << 12);
   #end = 0;
   #count = 0;
 
-  /** Whether it is new; then it is remembered. */
+  /** Stores the configuration and returns true, unless an earlier one covers it. */
   add(numbers: readonly number[], amounts: readonly [number, number]): boolean {
     const hash = hashOf(numbers);
     const mask = this.#slots.length - 1;
@@ -79,14 +80,14 @@ function hashOf(numbers: readonly number[]): number {
 }
 
 /**
- * How much of each pool was used, as one number: equal amounts have equal numbers. A list of cells from the highest pool
- * down, each kept once (hash-consing). Pools are used roughly in their order, so that a change is near the list's head.
+ * Gives each combination of per-pool usage counts a unique id. The counts form a hash-consed list from the highest pool
+ * down. Pools are used roughly in ascending order, so most changes are near the head.
  */
 export class Amounts {
   readonly #cells: { readonly pool: number; readonly amount: number; readonly rest: number }[] = [];
   readonly #ids = new Map<string, number>();
 
-  /** The number of what `before` (0: nothing) becomes when one more of `pool` is used. */
+  /** Returns the id of `before` with one more use of `pool`. Id 0 means that no pool was used. */
   add(before: number, pool: number): number {
     const passed: number[] = [];
     let at = before;

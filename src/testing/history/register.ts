@@ -1,6 +1,6 @@
 /**
- * The operations on one key, brought into the form that the search works on: numbers in arrays, in the order of their calls.
- * What no order of the operations could explain is found here already, without a search.
+ * Converts the operations on one key to the numeric form that the search uses, sorted by call time. Violations that
+ * need no search are reported here.
  */
 import { assert } from '../../base/assert.ts';
 import { contradiction, type Contradiction } from './contradictions.ts';
@@ -8,28 +8,28 @@ import { dueTimes } from './due-times.ts';
 import { Before, isRefused, Kind, type Known, type Puts } from './known.ts';
 import type { DeleteOutput, GetOutput, Operation, PutOutput } from './types.ts';
 
-/** Stands for a value, or a rank, where there is none. */
+/** No value, or no rank. */
 export const none = -1;
 
-/** Writes of unknown outcome that are as good as each other, in the order of their calls: the first is always there first. */
+/** Interchangeable writes of unknown outcome in call order, so an earlier one is always available first. */
 export interface Pool {
-  /** What they write, or `none`. */
+  /** The value that they write, or `none`. */
   readonly value: number;
   readonly operations: Operation[];
 }
 
-/** The two pools that are always there, maybe empty; after them one for each value that has a reader. */
+/** These two pools always exist, and may be empty. One pool follows for each value that was read. */
 export const deletesPool = 0;
 export const unreadPutsPool = 1;
 
 export interface Register {
-  /** By call. */
+  /** In call order. */
   readonly known: readonly Known[];
   readonly pools: readonly Pool[];
   readonly values: number;
-  /** For each value, the log's time from which on it may be gone: Infinity for never. */
+  /** For each value, the earliest log time at which it may vanish. Infinity if it never expires. */
   readonly dueAt: Float64Array;
-  /** For each rank whether an answered put had that revision; else only a put of unknown revision can have had it. */
+  /** For each rank, whether a completed put reported it. If not, it belongs to a put whose revision is unknown. */
   readonly rankIsOfPut: readonly boolean[];
 }
 
@@ -37,7 +37,7 @@ export type Prepared =
   | { readonly type: 'ready'; readonly register: Register }
   | ({ readonly type: 'impossible' } & Contradiction);
 
-/** `operations` are of one key, in any order. */
+/** `operations` must all have the same key, and may be in any order. */
 export function prepare(operations: readonly Operation[]): Prepared {
   const byCall = operations.filter(mayTakeEffect).sort((one, other) => one.call - other.call);
   const puts = putsOf(byCall);
@@ -125,7 +125,7 @@ export function revisionOf({ output }: Pick<Operation, 'output'>): number | unde
   return 'refused' in output ? (output.refused ?? undefined) : output.revision;
 }
 
-/** Who was told a revision by a condition that failed has seen the value that others tell with it, if anyone does. */
+/** A failed condition reports only a revision. It saw the value that other responses report with that revision. */
 function nameSeenValues(known: readonly Known[]): void {
   const values = new Map<number, number>();
   for (const { kind, value, revision } of known) {
@@ -136,7 +136,7 @@ function nameSeenValues(known: readonly Known[]): void {
   }
 }
 
-/** Sets `rank`: every revision that anyone was told is of a write that took effect, and they took effect in this order. */
+/** Sets `rank`. Every reported revision belongs to a write that took effect, and they did so in revision order. */
 function rankRevisions(known: readonly Known[]): boolean[] {
   const ofPut = new Map<number, boolean>();
   for (const { kind, revision } of known) {
@@ -151,7 +151,7 @@ function rankRevisions(known: readonly Known[]): boolean[] {
   }
   for (const one of known) {
     if (one.revision !== undefined) one.rank = ranks.get(one.revision) ?? none;
-    // Only of a revision that somebody was told before: then the search knows it whenever it is there.
+    // Only if the revision was reported before this call, so that the search knows its rank whenever it is current.
     const wanted =
       one.kind === Kind.writes || one.kind === Kind.removes ? one.operation.condition?.revision : undefined;
     if (typeof wanted === 'number' && (toldAt.get(wanted) ?? Infinity) < one.call)
@@ -170,7 +170,7 @@ function poolsOf(byCall: readonly Operation[], known: readonly Known[], puts: Re
   const ofValue = new Map<number, Pool>();
   for (const operation of byCall) {
     if (operation.outcome !== 'unknown') continue;
-    // Its value may be gone again before anyone sees it: then it has done what a delete does.
+    // Its value may expire before any read, in which case it has the effect of a delete.
     if (operation.op === 'put' && operation.ttl !== undefined) deletes.operations.push(operation);
     const value = operation.op === 'delete' ? none : (puts.get(operation.input ?? '')?.value ?? none);
     let pool = operation.op === 'delete' ? deletes : read.has(value) ? ofValue.get(value) : unreadPuts;

@@ -1,34 +1,34 @@
 /**
- * Looks for an order of the operations on one key that explains every answer: the search of Wing and Gong ("Testing and
- * verifying concurrent objects", 1993) with the memory of Lowe ("Testing for linearizability", 2017).
+ * Searches for an order of the operations on one key that explains every response. This is the algorithm of Wing and
+ * Gong ("Testing and verifying concurrent objects", 1993) with Lowe's memoization ("Testing for linearizability",
+ * 2017).
  *
- * A configuration is the set of answered operations placed so far, the register's state and what was used of the writes of
- * unknown outcome. The next operation may be any that was called before all others left have returned. The set is kept as
- * the last one placed, by call, and the `holes` before it: those overlap its call, so there are never more of them than
- * were under way at one time, however long the history.
+ * A configuration consists of the completed operations placed so far, the register's state, and the unknown writes
+ * (those of unknown outcome) used so far. An operation may come next if no unplaced one returned before its call. The
+ * placed set is stored as its last member in call order and the `holes` before it. Holes overlap that member's call, so
+ * their number is bounded by the concurrency, however long the history is.
  *
- * What follows keeps the search narrow. Each rule leaves out only orders for which another one is still tried ("complete"),
- * and every order found obeys every answer ("sound").
+ * These rules prune the search. Each skips an order only if an equivalent one is still tried (completeness), and every
+ * order found explains every response (soundness).
  *
- * 1. An operation that the state explains and that changes nothing is placed at once, without an alternative: in any order
- *    that completes this configuration it can be moved to the front.
- * 2. A write of unknown outcome takes effect only directly before an answered operation that the state without it does not
- *    explain. In any order, look at such a write and at the next answered operation: of several unknown writes between
- *    two answered operations only the last one is seen, so leave out the others. If the answered operation is explained
- *    without the write, then either it overwrites what the write did, so leave the write out, or it changes nothing, so
- *    let the write take effect after it. Unknown writes have no return, so later is always allowed; repeat until none is left.
- * 3. Unknown writes of one effect are interchangeable, and one that may take effect now always may: only their number
- *    counts, and they are used in the order of their calls. Puts of values that nobody read are of one effect. An order
- *    with fewer used is as good as any with more, which the memory knows.
- * 4. Where any value will do (before `created: false`, `deleted: true`) one that nobody is left to read is taken, if there is
- *    one: had the order another put there, and this one later or never, the two could change places.
- * 5. Every revision that was told is of a write that took effect, and they grow: the next write with a revision is the one
- *    with the next higher revision, or none of the rest can be explained.
- * 6. A state is not left while answered gets of it are missing that no put that is left could explain.
- * 7. Of operations that ask and do the same and may all come next, only the one that returned first is tried: in any order
- *    that begins with another one the two can change places.
- * 8. A value with a time to live may be gone once its time is over, by the log's time that answers tell. It goes only directly before an
- *    answered operation that finds nothing, for the reason of rule 2: it may always go later.
+ * 1. A read-only operation that the state explains is placed at once, with no alternative. In any order that completes
+ *    the configuration, it can be moved to the front.
+ * 2. An unknown write takes effect only directly before a completed operation that needs it. Of consecutive unknown
+ *    writes only the last is visible, so the others can be dropped. If the next operation is explained without the
+ *    write, it either overwrites it, so the write can be dropped, or changes nothing, so the write can follow it. An
+ *    unknown write has no return, so it can always move later. Repeating this removes every unneeded one.
+ * 3. Unknown writes with the same effect are interchangeable, and stay available once they are. Only their number
+ *    matters, and they are used in call order. All puts of unread values have the same effect. A configuration that has
+ *    used fewer is at least as good as one that has used more, which the memoization exploits.
+ * 4. Where any value will do (before `created: false` or `deleted: true`), one without remaining readers is preferred.
+ *    An order that uses another put here, and this one later or never, stays valid if the two are swapped.
+ * 5. Reported revisions belong to writes that took effect, and they increase. The next write with a revision must
+ *    therefore have the next higher one.
+ * 6. A state is not left while it has unplaced readers that no remaining put could explain.
+ * 7. Among candidates with the same precondition and effect, only the one that returned first is tried. An order that
+ *    begins with another stays valid if the two are swapped.
+ * 8. A value may expire once the log time in a response has reached its expiry time. It does so only directly before a
+ *    completed operation that finds the key absent, because it can always expire later, as in rule 2.
  */
 import { Amounts, Memory } from './memory.ts';
 import { Before, Kind, type Known } from './known.ts';
@@ -37,13 +37,13 @@ import type { Operation } from './types.ts';
 
 export type Verdict = 'linearizable' | 'impossible' | 'undecided';
 
-/** A move is an answered operation and what must take effect directly before it: a pool's next operation, or nothing. */
+/** A move is a completed operation and the pool whose next write precedes it. This stands for no pool. */
 const directly = -1;
 
-/** The value that is there has become due and is gone. It needs no write, and may happen whenever it is true. */
+/** In place of a pool: the current value expires, which uses no write. */
 const expiry = -3;
 
-/** In the state, after a put that nobody reads: some value. */
+/** The state after a put whose value is never read. */
 const unreadValue = -2;
 
 /** The configuration in which a choice was made. */
@@ -55,7 +55,7 @@ interface Choice {
   readonly bound: number;
   readonly amounts: number;
   readonly placed: number;
-  /** Where its moves begin in the list of all that are yet to try. */
+  /** The start of its moves in the stack of untried moves. */
   readonly movesFrom: number;
 }
 
@@ -73,31 +73,31 @@ export class Search {
   /** The last operation placed, by call, and those before it that are not placed. */
   #last = none;
   #holes: number[] = [];
-  /** The state: what value is there (`none`: nothing), and its revision's rank if it is known. */
+  /** The register's state: its value (`none` if absent), and the rank of its revision if that is known. */
   #value = none;
   #rank = none;
   /** The highest rank so far. */
   #bound = none;
-  /** Of every pool from the third on; the first two are in `#used`. */
+  /** The id of the usage counts of all pools except the first two, which are compared through `#used`. */
   #amounts = 0;
 
-  /** All placed, in order: the index of an answered operation, or ~pool. */
+  /** The order so far. Each element is the index of a completed operation, or `~pool`. */
   readonly #placed: number[] = [];
   readonly #used: Int32Array;
-  /** Of each value, answered gets not yet placed, and puts that may still be. */
+  /** For each value, the number of unplaced readers. `#writersLeft` counts the puts that can still be placed. */
   readonly #readersLeft: Int32Array;
   readonly #writersLeft: Int32Array;
   readonly #readersOfRankLeft: Int32Array;
   #absenceSeersLeft = 0;
   #removersLeft: number;
-  /** The latest that everything answered before it could be placed. */
+  /** The latest time before which all responses could be placed. */
   #reached = -Infinity;
 
   readonly #memory = new Memory();
   readonly #allAmounts = new Amounts();
   /** Moves yet to try, two numbers each. */
   readonly #moves: number[] = [];
-  /** Those of one configuration, while they are gathered. */
+  /** The moves of the current configuration, while they are collected. */
   readonly #direct: number[] = [];
   readonly #deletes: number[] = [];
   readonly #through: number[] = [];
@@ -127,7 +127,7 @@ export class Search {
     }
   }
 
-  /** `maySpend` is asked before each step, a move tried: false ends the search. */
+  /** `maySpend` is called before each move. If it returns false, the search ends undecided. */
   run(maySpend: () => boolean): Verdict {
     const choices: Choice[] = [];
     this.#placeSeers();
@@ -151,7 +151,7 @@ export class Search {
     return 'impossible';
   }
 
-  /** What was placed, in order, with the writes of unknown outcome that took effect: after success, everything. */
+  /** The placed operations in order, including the unknown writes that took effect. */
   order(): Operation[] {
     const used = this.#pools.map(() => 0);
     return this.#placed.flatMap((placed) => {
@@ -162,7 +162,7 @@ export class Search {
     });
   }
 
-  /** When the first answer came that could not be placed, in the order that came furthest. */
+  /** The time of the first response that could not be placed, in the order that got furthest. */
   reached(): number {
     return this.#reached;
   }
@@ -182,7 +182,7 @@ export class Search {
     );
   }
 
-  /** What is called after this must wait: someone who is not placed has returned. */
+  /** The earliest return of an unplaced operation. Operations that were called later cannot be placed yet. */
   #horizon(): number {
     let horizon = this.#earliestReturn[this.#last + 1] ?? Infinity;
     for (const hole of this.#holes) horizon = Math.min(horizon, this.#at(hole).return);
@@ -247,7 +247,7 @@ export class Search {
     this.#amounts = amounts;
   }
 
-  /** What needs no unknown write is tried before what does, puts before deletes, and else the earlier call first. */
+  /** Tries moves that need no unknown write first, then puts before deletes, then earlier calls first. */
   #addMoves(): void {
     const mayLeave = this.#mayLeave();
     const horizon = this.#horizon();
@@ -280,7 +280,7 @@ export class Search {
   #isSame(one: Known, other: Known): boolean {
     const asks = one.kind === other.kind && one.before === other.before && one.requires === other.requires;
     const does = one.value === other.value && one.rank === other.rank;
-    // What is due for the one may not be due for the other.
+    // With TTLs, a value may have expired at the log time of one but not of the other.
     return asks && does && (!this.#expires || one.at === other.at);
   }
 
@@ -289,9 +289,9 @@ export class Search {
     const isAbsent = this.#value === none;
     if (kind === Kind.seesRevision && value === none) return this.#addMovesOfRevision(index, mayLeave, horizon);
     if (kind === Kind.seesValue || kind === Kind.seesRevision) {
-      // An explained seer is placed by now, so that an answered put of this revision would have to come first.
+      // Rule 1 has placed all reads that the state explains, so the completed put of this revision must come first.
       if (rank !== none && this.#rankIsOfPut[rank] === true) return;
-      // The revision of the present value was not known: it may be this. Then no further put is needed for it.
+      // The current value's revision is unknown and may be this one, in which case no further put is needed.
       if (value === this.#value && rank !== none && this.#rank === none) this.#direct.push(index, directly);
       else if (mayLeave) this.#addThrough(index, this.#poolOfValue[value] ?? none, horizon);
       return;
@@ -307,7 +307,7 @@ export class Search {
     } else this.#addThroughAnyPut(index, horizon);
   }
 
-  /** Nobody tells the value of this revision, so only a put of unknown outcome can have had it: any of them. */
+  /** No response reports the value of this revision, so it may belong to any put of unknown outcome. */
   #addMovesOfRevision(index: number, mayLeave: boolean, horizon: number): void {
     if (this.#rankIsOfPut[this.#at(index).rank] === true) return;
     if (this.#value !== none && this.#rank === none) this.#direct.push(index, directly);
@@ -380,7 +380,7 @@ export class Search {
     } else if (rank !== none) this.#rank = rank;
   }
 
-  /** Adds an operation to what is left, or takes it away. */
+  /** Adjusts the counts of unplaced operations. */
   #count(index: number, change: 1 | -1): void {
     const { kind, value, rank } = this.#at(index);
     if (kind === Kind.seesAbsence) this.#absenceSeersLeft += change;

@@ -1,8 +1,9 @@
 /**
  * The transactional workload of the simulator and of `flotilla chaos`, which each supply a `TransactionStore`.
  *
- * Lists: the store has no append operation, so a client reads lists, compares their ETags and puts longer ones. A comparison
- * that holds is recorded as a read. Bank: accounts start absent, which counts as 0, so their total is always 0.
+ * Lists: the store has no append operation, so a client reads lists, compares their ETags and puts longer ones. A
+ * comparison that holds is recorded as a read. Bank: accounts start absent, which counts as 0, so their total is always
+ * 0.
  */
 import { findAnomaly, type ListStep, type ListTransaction } from './list-append.ts';
 
@@ -103,7 +104,7 @@ export class TransactionClients {
     this.#imbalance ??= `the accounts total ${total} instead of 0 in ${source}: ${balances}`;
   }
 
-  /** Describes what went wrong. Empty if nothing did. */
+  /** Empty if there are none. */
   anomalies(): string[] {
     return [...(findAnomaly(this.history)?.lines ?? []), ...(this.#imbalance === undefined ? [] : [this.#imbalance])];
   }

@@ -1,62 +1,62 @@
-/** What one client asked, what it was told and when: one line of a recorded history. */
+/** One request of a recorded history, with its response and times. */
 export interface Operation {
-  /** Who asked. It orders nothing: only `call` and `return` do. */
+  /** The client. It implies no order; only `call` and `return` do. */
   readonly process: number | string;
   readonly op: 'put' | 'get' | 'delete';
   readonly key: string;
   /** The value of a put; null for the others. */
   readonly input: string | null;
-  /** Of a put or delete: what had to hold of the key; left out: nothing. */
+  /** The precondition of a put or delete, if any. */
   readonly condition?: Condition;
-  /** Of a put: how long its value lives, in ms of the log's time; left out: for ever. */
+  /** The TTL of a put, in milliseconds of log time. Without it, the value never expires. */
   readonly ttl?: number;
-  /** The log's time when it was answered, ms. Left out: nothing is known of it. */
+  /** The log time of the response in milliseconds, if known. */
   readonly at?: number;
-  /** The answer; null for a get that found nothing, and wherever there was no answer. */
+  /** The response. Null for a get that found nothing, and if the outcome is not `ok`. */
   readonly output: PutOutput | GetOutput | DeleteOutput | RefusedOutput | null;
-  /** Any unit of one monotonic clock, for all operations of a history. */
+  /** In any unit. All times of a history must come from one monotonic clock. */
   readonly call: number;
-  /** At or after `call`; null when it never returned. An operation precedes another if it returned before that one's call. */
+  /** At least `call`, or null if it never returned. The operation precedes all that were called after this time. */
   readonly return: number | null;
   readonly outcome: Outcome;
 }
 
 /**
- * `ok`: answered. `unknown`: it may have taken effect, may take effect at any later time, or never, whatever `return` says.
- * `failed`: it certainly was not applied and never will be.
+ * `ok` got a response. `unknown` may take effect at any time after its call, even after `return`, or never. `failed`
+ * was not applied and never will be.
  */
 export type Outcome = 'ok' | 'unknown' | 'failed';
 
-/** The revision that the key's value must have, `any` for whichever, or null: the key must be absent. */
+/** The revision that the key must have. `any` requires it to exist, and null requires it to be absent. */
 export interface Condition {
   readonly revision: number | 'any' | null;
 }
 
-/** What an answer leaves out is not checked. */
+/** Omitted fields are not checked. */
 export interface PutOutput {
-  /** Whether the key was not there before. */
+  /** Whether the key was absent before. */
   readonly created?: boolean;
-  /** Grows from write to write of one key. */
+  /** Increases with each write to the key. */
   readonly revision?: number;
-  /** The log's time at which the value is due, ms; 0 for never. */
+  /** The log time at which the value expires, in milliseconds. 0 means never. */
   readonly expiresAt?: number;
 }
 
 export interface GetOutput {
   readonly value: string;
-  /** That of the put which wrote the value. */
+  /** The revision of the put that wrote the value. */
   readonly revision?: number;
-  /** As of the put. */
+  /** The expiry time that the put set. */
   readonly expiresAt?: number;
 }
 
 export interface DeleteOutput {
-  /** Whether the key was there. */
+  /** Whether the key existed. */
   readonly deleted: boolean;
 }
 
-/** Of a put or delete whose condition did not hold: nothing was changed. */
+/** The response to a put or delete whose condition failed. Nothing was changed. */
 export interface RefusedOutput {
-  /** The revision of the value that was there; null where there was none. */
+  /** The key's current revision, or null if it was absent. */
   readonly refused: number | null;
 }

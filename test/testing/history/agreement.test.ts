@@ -1,4 +1,4 @@
-/** The checker and the brute-force one give the same verdict on small histories of every kind, good and bad. */
+/** The checker agrees with a brute-force search on small valid and invalid histories. */
 import { expect, test } from 'vitest';
 import { checkHistory } from '../../../src/testing/history/check.ts';
 import type { Operation } from '../../../src/testing/history/types.ts';
@@ -6,10 +6,10 @@ import { isLinearizable } from './brute-force.ts';
 import { linearizableHistory, seeded } from './generator.ts';
 
 const histories = 10_000;
-/** Too long for all orders, but linearizable because of how they were made. */
+/** Too long for brute force, but linearizable by construction. */
 const longer = 4000;
 
-test(`${histories} small random histories get the verdict that all orders tried one by one give`, () => {
+test(`${histories} small random histories get the same verdict as by brute force`, () => {
   let good = 0;
   for (let seed = 1; seed <= histories; seed += 1) {
     const operations = smallHistory(seed);
@@ -27,7 +27,7 @@ test(`${histories} small random histories get the verdict that all orders tried 
   expect(good / histories).toBeLessThan(0.7);
 });
 
-test(`${longer} longer histories of a register that keeps its word are accepted`, () => {
+test(`${longer} longer histories of a correct register are accepted`, () => {
   for (let seed = 1; seed <= longer; seed += 1) {
     const random = seeded(seed);
     const shape = {
@@ -44,7 +44,7 @@ test(`${longer} longer histories of a register that keeps its word are accepted`
   }
 });
 
-/** With what was under way at the answer of `culprit` taken for unknown, as it was then. */
+/** The history as of the response to `culprit`, in which operations in flight have an unknown outcome. */
 function answeredBefore(operations: readonly Operation[], culprit: Operation): Operation[] {
   return operations.map((operation) =>
     operation.return !== null && operation.return >= culprit.return!
@@ -53,7 +53,7 @@ function answeredBefore(operations: readonly Operation[], culprit: Operation): O
   );
 }
 
-/** One key, few values, whole times, so that many are equal; often with an answer or two changed. */
+/** One key, few values and integer times, so that many coincide. Often one or two responses are changed. */
 function smallHistory(seed: number): Operation[] {
   const random = seeded(seed);
   const operations = linearizableHistory(

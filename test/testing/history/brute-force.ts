@@ -1,21 +1,21 @@
-/** The definition, taken at its word: all orders are tried, without any shortcut that could share a mistake with the checker. */
+/** Checks linearizability by trying all orders, so it cannot share a faulty shortcut with the checker. */
 import type { GetOutput, Operation, PutOutput } from '../../../src/testing/history/types.ts';
 
 interface State {
   readonly value: string | null;
-  /** Of the write that wrote the value: undefined while nobody has told it. */
+  /** The revision of the current value, or undefined if no response has reported it yet. */
   readonly revision: number | undefined;
-  /** The highest that was told of a write so far. */
+  /** The highest revision so far. */
   readonly newest: number;
-  /** By the log's time; Infinity for never. */
+  /** In log time. Infinity means never. */
   readonly dueAt: number;
-  /** When the latest that is gone was due: no answer that comes after that is of an earlier time. */
+  /** The latest expiry time of a value that has vanished. No later response may have an earlier log time. */
   readonly since: number;
 }
 
 type Due = ReadonlyMap<string, number>;
 
-/** Whether the operations, all of one key, are linearizable. For a handful of them: the time is factorial. */
+/** Whether the operations on one key are linearizable. It takes factorial time. */
 export function isLinearizable(operations: readonly Operation[]): boolean {
   const counting = operations.filter(({ outcome }) => outcome !== 'failed');
   if (tellsWrongTime(counting)) return false;
@@ -32,7 +32,7 @@ function canFinish(left: readonly Operation[], state: State, due: Due): boolean 
   return left.some((next) => {
     if (answered.some((other) => other.return! < next.call) || (next.at ?? Infinity) < state.since) return false;
     const states = [state];
-    // Whoever is answered later than it is due may have found it gone.
+    // A response after the expiry time may find the key absent.
     if (next.outcome === 'ok' && state.dueAt < Infinity && (next.at ?? Infinity) >= state.dueAt)
       states.push({ ...state, value: null, revision: undefined, dueAt: Infinity, since: state.dueAt });
     return states.some((before) => {
@@ -43,7 +43,7 @@ function canFinish(left: readonly Operation[], state: State, due: Due): boolean 
   });
 }
 
-/** When each value is due, as far as anyone was told; a time to live that nobody knows the end of may be over at once. */
+/** The reported expiry time of each value. If none was reported, a value with a TTL may expire at once. */
 function told(operations: readonly Operation[]): Due {
   const due = new Map<string, number>();
   for (const { op, input, ttl } of operations)
@@ -63,7 +63,7 @@ function tellsWrongTime(operations: readonly Operation[]): boolean {
   });
 }
 
-/** The condition of a write of unknown outcome is passed over, as the checker does. */
+/** Like the checker, it ignores the condition of a write of unknown outcome. */
 function afterUnknown({ op, input }: Operation, state: State, due: Due): State {
   if (op === 'get') return state;
   const dueAt = op === 'put' ? due.get(input!)! : Infinity;

@@ -1,4 +1,4 @@
-/** Operations of one key, written down shortly. */
+/** Shorthands for operations on one key. */
 import type { Operation } from '../../../src/testing/history/types.ts';
 
 type Times = readonly [number, number];
@@ -10,7 +10,7 @@ export function put(input: string, times: Times, output: Operation['output'] = {
   return { ...common, op: 'put', input, output, ...timed(times), outcome: 'ok' };
 }
 
-/** What it read, with or without its revision; null: nothing. */
+/** The value read, with or without its revision. Null if the key was absent. */
 export function get(read: string | readonly [string, number] | null, times: Times): Operation {
   const [value, revision] = typeof read === 'string' ? [read] : (read ?? []);
   const output = value === undefined ? null : revision === undefined ? { value } : { value, revision };

@@ -1,4 +1,4 @@
-/** What a store that keeps its word can have answered, and what it can't. */
+/** Histories that a linearizable store can and cannot produce. */
 import { describe, expect, it } from 'vitest';
 import { checkHistory, type Violation } from '../../../src/testing/history/check.ts';
 import { describeViolation } from '../../../src/testing/history/describe.ts';
@@ -24,11 +24,11 @@ const good: readonly (readonly [string, readonly Operation[]])[] = [
   ],
   ['an unknown put that never does', [first, unknown(put('never', [1, 2])), get('one', [90, 91])]],
   [
-    'an unknown put whose revision a get tells',
+    'an unknown put whose revision a get reports',
     [first, unknown(put('x', [1, 2])), get(['x', 3], [2, 3]), put('y', [4, 5], { revision: 5 })],
   ],
   [
-    'an unknown put that only shows in what a put is told',
+    'an unknown put that shows only in the response to another put',
     [unknown(put('x', [0, 1])), put('a', [2, 3], { created: false })],
   ],
   ['an unknown delete between two gets', [first, unknown(remove(true, [1, 2])), get('one', [3, 4]), get(null, [5, 6])]],
@@ -46,11 +46,11 @@ const good: readonly (readonly [string, readonly Operation[]])[] = [
       get(['x', 3], [8, 9]),
     ],
   ],
-  ['a failed put that nobody saw', [first, failed(put('x', [2, 3])), get('one', [4, 5])]],
-  ['a get without an answer', [first, unknown(get('gone', [2, 3])), failed(get('gone', [2, 3]))]],
+  ['a failed put that is never read', [first, failed(put('x', [2, 3])), get('one', [4, 5])]],
+  ['a get without a response', [first, unknown(get('gone', [2, 3])), failed(get('gone', [2, 3]))]],
   ['a delete of nothing', [remove(false, [0, 1]), first, remove(true, [2, 3]), remove(false, [4, 5])]],
   [
-    'puts and deletes that were told in one order only',
+    'puts and deletes whose responses allow only one order',
     [
       put('a', [0, 9], { created: true }),
       remove(true, [0, 9]),
@@ -120,7 +120,7 @@ const bad: readonly (readonly [string, readonly Operation[], Operation])[] = [
   ['a delete that found something', [remove(true, [-2, -1]), first], remove(true, [-2, -1])],
   ['two deletes of one value', [first, remove(true, [2, 9]), remove(true, [2, 8])], remove(true, [2, 9])],
   [
-    'a put that created what was there',
+    'a put that created an existing key',
     [first, put('b', [2, 3], { created: true })],
     put('b', [2, 3], { created: true }),
   ],
@@ -163,7 +163,7 @@ describe('a history is accepted with', () => {
   });
 });
 
-describe('a history is refused with', () => {
+describe('a history is rejected with', () => {
   it.each(bad)('%s', (_, operations, culprit) => {
     expect(isLinearizable(operations)).toBe(false);
     const { key, unplaced } = violation(operations);
@@ -171,8 +171,8 @@ describe('a history is refused with', () => {
   });
 });
 
-describe('what is wrong', () => {
-  it('is told of the key, with the order up to it and what it contradicts', () => {
+describe('a violation', () => {
+  it('names the key, the order before it, and the operations that it contradicts', () => {
     const late = unknown(put('late', [1, 2]));
     const operations = [first, second, late, get('two', [4, 5]), get('one', [6, 7]), get('one', [8, 9])];
     const after = put('other', [20, 21]);
@@ -205,12 +205,12 @@ describe('what is wrong', () => {
     for (const [, operations] of good) expect(checkHistory(operations.toReversed()).type).toBe('linearizable');
   });
 
-  it('is told the same way each time', () => {
+  it('is reported the same way each time', () => {
     for (const [, operations] of bad) expect(checkHistory(operations)).toEqual(checkHistory(operations));
   });
 });
 
-describe('an answer that its operation cannot have', () => {
+describe('a response of the wrong type for its operation', () => {
   it.each([
     ['a put', { ...first, output: { deleted: true } }],
     ['a put', { ...first, output: null }],

@@ -1,4 +1,4 @@
-/** `flotilla check`, the built program: what it says, and the code with which it ends. */
+/** Tests the output and exit codes of the built `flotilla check`. */
 import { spawn } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -29,14 +29,14 @@ function check(...words: readonly string[]): Promise<Finished> {
 
 const stale = [put('one', [0, 1]), put('two', [2, 3]), get('two', [4, 5]), get('one', [6, 7])];
 
-test('a linearizable history ends with 0 and a summary', async () => {
+test('a linearizable history exits with 0 and a summary', async () => {
   const shape = { operations: 1500, clients: 5, keys: 3, unknownShare: 0.05, deleteShare: 0.1 };
   const finished = await check(file(lines(linearizableHistory(shape, seeded(1)))));
   expect(finished).toMatchObject({ code: 0, stderr: '' });
   expect(finished.stdout).toMatch(/^history\.jsonl: linearizable: 1,500 operations on 3 keys, checked in [0-9]+ ms\n$/);
 });
 
-test('a violation ends with 1, the key and the operations', async () => {
+test('a violation exits with 1, and prints the key and the operations', async () => {
   expect(await check(file(lines(stale)))).toEqual({
     code: 1,
     stderr: '',
@@ -55,7 +55,7 @@ test('a violation ends with 1, the key and the operations', async () => {
   });
 });
 
-test('running out of time ends with 1, and is said not to be a pass', async () => {
+test('a timeout exits with 1, and is not reported as a pass', async () => {
   const shape = { operations: 20_000, clients: 10, keys: 1, unknownShare: 0.05, deleteShare: 0.1 };
   const finished = await check('--seconds', '0', file(lines(linearizableHistory(shape, seeded(1)))));
   expect(finished).toMatchObject({ code: 1, stderr: '' });
@@ -76,14 +76,14 @@ test('- reads standard input', async () => {
 
 test.each([
   ['no file named', [], "flotilla: missing required argument 'history'\n"],
-  ['a file that is not there', ['absent.jsonl'], 'flotilla: absent.jsonl: no such file\n'],
+  ['a missing file', ['absent.jsonl'], 'flotilla: absent.jsonl: no such file\n'],
   ['a directory', ['.'], 'flotilla: .: EISDIR: illegal operation on a directory, read\n'],
   [
-    'a time that is none',
+    'an invalid time',
     ['--seconds', 'soon', 'x'],
     "flotilla: option '--seconds <seconds>' argument 'soon' is invalid. Expected a number of seconds.\n",
   ],
-])('%s is wrong usage: 2', async (_, words, stderr) => {
+])('%s is a usage error and exits with 2', async (_, words, stderr) => {
   expect(await check(...words)).toEqual({ code: 2, stdout: '', stderr });
 });
 
@@ -94,6 +94,6 @@ test.each([
     'flotilla: history.jsonl, line 5: invalid JSON; expected one complete object per line, without comments, trailing commas or NaN\n',
   ],
   ['an empty file', '\n', 'flotilla: history.jsonl: the history contains no operations\n'],
-])('%s is no history: 2', async (_, content, stderr) => {
+])('%s is not a history and exits with 2', async (_, content, stderr) => {
   expect(await check(file(content))).toEqual({ code: 2, stdout: '', stderr });
 });

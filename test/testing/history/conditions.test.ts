@@ -1,6 +1,6 @@
 /**
- * Conditions and times to live: what a store that keeps its word can have answered, and what it can't. The checker against all orders
- * tried one by one, on small histories of a store that is simulated here, as they are and with an answer changed.
+ * Tests conditions and TTLs with fixed histories, and compares the checker with brute force on small generated ones,
+ * some of which have a changed response.
  */
 import { describe, expect, test } from 'vitest';
 import { checkHistory } from '../../../src/testing/history/check.ts';
@@ -28,24 +28,21 @@ function at(time: number, operation: Operation): Operation {
 }
 
 const good: readonly (readonly [string, readonly Operation[]])[] = [
-  ['a put of the revision that is there', [first, only(1, put('b', [2, 3], { created: false, revision: 2 }))]],
-  ['one of another, refused', [first, second, refused(1, 4, put('b', [4, 5]))]],
-  ['one for an absent key, refused', [first, refused(null, 1, put('b', [2, 3]))]],
-  ['one for whatever is there, with nothing there', [refused('any', null, put('b', [2, 3]))]],
+  ['a put that requires the current revision', [first, only(1, put('b', [2, 3], { created: false, revision: 2 }))]],
+  ['a rejected put that requires another revision', [first, second, refused(1, 4, put('b', [4, 5]))]],
+  ['a rejected put that requires an absent key', [first, refused(null, 1, put('b', [2, 3]))]],
+  ['a put that requires any revision of an absent key', [refused('any', null, put('b', [2, 3]))]],
   [
-    'of two at once for one revision the one, then the other refused',
+    'two concurrent puts for one revision, of which one is rejected',
     [first, only(1, put('a', [2, 9], { created: false, revision: 2 })), refused(1, 2, put('b', [2, 9]))],
   ],
   [
-    'a refusal that tells of an unknown put',
+    'a rejection that reveals an unknown put',
     [first, unknown(put('x', [2, 3])), refused(1, 5, remove(true, [4, 5])), second],
   ],
-  ['nothing there once it is due', [mortal, at(50, get(null, [2, 3]))]],
-  ['created anew once it is due', [mortal, at(51, put('b', [2, 3], { created: true, revision: 2 }))]],
-  [
-    'an unknown put that was due before anyone saw it',
-    [first, { ...unknown(put('x', [2, 3])), ttl: 1 }, get(null, [4, 5])],
-  ],
+  ['a key that is absent after it expires', [mortal, at(50, get(null, [2, 3]))]],
+  ['a key that is created again after it expires', [mortal, at(51, put('b', [2, 3], { created: true, revision: 2 }))]],
+  ['an unknown put that expired before any read', [first, { ...unknown(put('x', [2, 3])), ttl: 1 }, get(null, [4, 5])]],
 ];
 
 const bad: readonly (readonly [string, readonly Operation[]])[] = [
@@ -59,35 +56,38 @@ const bad: readonly (readonly [string, readonly Operation[]])[] = [
   ],
   ['a put of a revision that is gone', [first, remove(true, [1, 2]), only(1, put('b', [3, 4], { revision: 2 }))]],
   ['a put for an absent key that replaced', [first, only(null, put('b', [2, 3], { created: false, revision: 2 }))]],
-  ['a refusal though it held', [first, refused(1, 1, put('b', [2, 3]))]],
-  ['a refusal by a revision that is gone', [first, second, refused(4, 1, put('b', [4, 5]))]],
-  ['a refusal by a revision that nobody can have written', [first, refused(1, 7, put('b', [4, 5]))]],
-  ['gone before it is due', [mortal, at(49, get(null, [2, 3]))]],
-  ['created anew before it is due', [mortal, at(49, put('b', [2, 3], { created: true, revision: 2 }))]],
-  ['there though it is due', [mortal, at(50, { ...get('one', [2, 3]), output: { value: 'one', expiresAt: 50 } })]],
-  ['back after it was gone', [mortal, at(50, get(null, [2, 3])), get('one', [4, 5])]],
+  ['a rejection although the condition held', [first, refused(1, 1, put('b', [2, 3]))]],
+  ['a rejection that reports an overwritten revision', [first, second, refused(4, 1, put('b', [4, 5]))]],
+  ['a rejection that reports a revision that no put can have written', [first, refused(1, 7, put('b', [4, 5]))]],
+  ['a key that is absent before it expires', [mortal, at(49, get(null, [2, 3]))]],
+  ['a key that is created again before it expires', [mortal, at(49, put('b', [2, 3], { created: true, revision: 2 }))]],
   [
-    'due at another time than was said',
+    'a key that is read after it expires',
+    [mortal, at(50, { ...get('one', [2, 3]), output: { value: 'one', expiresAt: 50 } })],
+  ],
+  ['a key that returns after it expired', [mortal, at(50, get(null, [2, 3])), get('one', [4, 5])]],
+  [
+    'an expiry time that changes',
     [mortal, { ...get('one', [2, 3]), output: { value: 'one', revision: 1, expiresAt: 60 } }],
   ],
   [
-    'there for ever',
+    'a key that loses its TTL',
     [
       { ...unknown(put('one', [0, 1])), ttl: 5 },
       { ...get('one', [2, 3]), output: { value: 'one', expiresAt: 0 } },
     ],
   ],
-  ['gone though it was put for ever', [first, at(1000, get(null, [2, 3]))]],
+  ['a key without a TTL that vanishes', [first, at(1000, get(null, [2, 3]))]],
 ];
 
-describe('what can be', () => {
+describe('valid histories', () => {
   test.each(good)('%s', (_what, operations) => {
     expect(checkHistory(operations).type).toBe('linearizable');
     expect(isLinearizable(operations)).toBe(true);
   });
 });
 
-describe('what can not be', () => {
+describe('invalid histories', () => {
   test.each(bad)('%s', (_what, operations) => {
     const result = checkHistory(operations);
     expect(result.type).toBe('violation');
@@ -95,7 +95,7 @@ describe('what can not be', () => {
   });
 });
 
-test('they survive as lines of JSON', () => {
+test('conditions and TTLs survive a round trip through JSON lines', () => {
   for (const operation of [...good, ...bad].flatMap(([, operations]) => operations)) {
     expect(parseOperation(formatOperation(operation))).toEqual({ type: 'ok', operation });
   }
@@ -103,7 +103,7 @@ test('they survive as lines of JSON', () => {
 
 const histories = 6000;
 
-test(`${histories} small histories: nothing that has an order is refused, and little without one passes`, () => {
+test(`${histories} small histories: no valid one is rejected, and few invalid ones pass`, () => {
   const counts = { good: 0, bad: 0, missed: 0 };
   for (let seed = 1; seed <= histories; seed += 1) {
     const operations = history(seed);
@@ -118,12 +118,12 @@ test(`${histories} small histories: nothing that has an order is refused, and li
   }
   expect(counts.good).toBeGreaterThan(histories / 4);
   expect(counts.bad).toBeGreaterThan(histories / 4);
-  // It takes too much to be possible where nobody was told when a value is due, or which revision a condition meant, and where an answer
-  // is of an earlier time than what it can only follow: in such short histories about one in eleven.
+  // The checker is too lenient if no response reports an expiry time or a condition's revision, or if a response has an
+  // earlier log time than one that it must follow. That affects about one in eleven of these histories.
   expect(counts.missed / counts.bad).toBeLessThan(0.12);
 });
 
-/** Of a store that keeps its word; of two thirds of them an answer is changed. */
+/** A history of a correct store. In two thirds of them one response is changed. */
 function history(seed: number): Operation[] {
   const random = seeded(seed);
   const whole = (end: number): number => Math.floor(random() * end);

@@ -1,7 +1,7 @@
-/** Histories of a register that keeps its word, from a seed: linearizable by construction. */
+/** Generates histories of a correct register from a seed. They are linearizable by construction. */
 import type { Operation } from '../../../src/testing/history/types.ts';
 
-/** Uniform in [0, 1), from a whole number (mulberry32). */
+/** Uniform in [0, 1), from an integer seed (mulberry32). */
 export function seeded(seed: number): () => number {
   let state = seed;
   return () => {
@@ -18,21 +18,21 @@ export interface HistoryShape {
   readonly keys: number;
   readonly unknownShare: number;
   readonly failedShare?: number;
-  /** Of the operations; half of the others are puts. */
+  /** A share of all operations. Half of the others are puts. */
   readonly deleteShare: number;
   /** Default: every put has a value of its own. */
   readonly values?: number;
-  /** Share of the answers that tell it; default: all. */
+  /** The share of responses that report it. Default: all. */
   readonly revisionShare?: number;
 }
 
 interface Planned {
   readonly operation: Omit<Operation, 'output'>;
-  /** When it takes effect; Infinity: never. */
+  /** When it takes effect. Infinity means never. */
   readonly at: number;
 }
 
-/** In the order of the calls. */
+/** In call order. */
 export function linearizableHistory(shape: HistoryShape, random: () => number): Operation[] {
   const planned = plan(shape, random);
   const answers = new Map<Planned, Operation['output']>();
@@ -85,7 +85,7 @@ function plan(shape: HistoryShape, random: () => number): Planned[] {
     return drawn < shape.unknownShare + (shape.failedShare ?? 0) ? 'failed' : 'ok';
   }
 
-  /** Of those of unknown outcome a third soon, a third much later, a third never. */
+  /** Of the operations with unknown outcome, a third take effect soon, a third much later, and a third never. */
   function effectAt(outcome: Operation['outcome'], call: number, end: number): number {
     if (outcome === 'failed') return Infinity;
     if (outcome === 'ok') return call + random() * (end - call);

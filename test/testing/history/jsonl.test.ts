@@ -1,4 +1,4 @@
-/** Histories as text: what is written is read again, and what is no history is refused with its line. */
+/** A formatted history can be parsed again, and a malformed one is rejected with its line number. */
 import { describe, expect, it } from 'vitest';
 import { formatOperation, parseOperation, readHistory } from '../../../src/testing/history/jsonl.ts';
 import { failed, get, put, remove, unknown } from './build.ts';
@@ -17,24 +17,24 @@ describe('a written history', () => {
   ];
   const text = operations.map(formatOperation).join('');
 
-  it('is read again as it was, one line each', async () => {
+  it('has one line per operation, and is parsed back unchanged', async () => {
     expect(text.split('\n')).toHaveLength(operations.length + 1);
     expect(await readHistory([text])).toEqual({ type: 'ok', operations });
   });
 
-  it('may be cut anywhere on its way, and need not end its last line', async () => {
+  it('may be split anywhere, and need not end with a newline', async () => {
     const chunks = text.trimEnd().match(/[^]{1,7}/gu)!;
     expect(await readHistory(chunks)).toEqual({ type: 'ok', operations });
   });
 
-  it('may hold empty lines, line ends of Windows and further fields', async () => {
+  it('may contain blank lines, Windows line endings and extra fields', async () => {
     const read = await readHistory([`\n${line}\r\n\r\n${line.replace('{', '{"node":"n1",')}\n`]);
     expect(read).toMatchObject({ type: 'ok', operations: [get(null, [1, 2]), get(null, [1, 2])] });
   });
 });
 
-describe('a line that is no operation', () => {
-  it('is named by its number', async () => {
+describe('a malformed line', () => {
+  it('is reported with its number', async () => {
     expect(await readHistory([`${line}\n\n${line}\n{"process":`])).toEqual({
       type: 'malformed',
       line: 4,
@@ -66,7 +66,7 @@ describe('a line that is no operation', () => {
     [{ op: 'put', input: 'x' }, '"output" of a put must be { "created": boolean, "revision": whole number }'],
     [{ op: 'put', input: 'x', output: { created: 1 } }, '"created" must be a boolean'],
     [{ op: 'delete', output: {} }, '"output" of a delete must be { "deleted": boolean }'],
-  ])('is refused with the reason: %j', (change, problem) => {
+  ])('is rejected with the reason: %j', (change, problem) => {
     const fields = { ...(JSON.parse(line) as object), ...change };
     expect(parseOperation(JSON.stringify(fields))).toEqual({ type: 'malformed', problem });
   });

@@ -1,9 +1,9 @@
-/** What the search remembers: nothing is forgotten, nothing is taken for something else. */
+/** The memoization of the search never forgets a configuration or confuses two. */
 import { expect, test } from 'vitest';
 import { Amounts, Memory } from '../../../src/testing/history/memory.ts';
 import { seeded } from './generator.ts';
 
-test('amounts have one number, whatever the order in which they came about', () => {
+test('equal usage counts get the same id, whatever the order of their uses', () => {
   const amounts = new Amounts();
   const numbers = new Map<string, number>();
   const random = seeded(1);

@@ -1,4 +1,4 @@
-/** Good histories with one answer made wrong, so that it is certainly wrong: all of them are refused. */
+/** Valid histories become invalid when one response is falsified, and must all be rejected. */
 import { expect, test } from 'vitest';
 import { checkHistory } from '../../../src/testing/history/check.ts';
 import type { GetOutput, Operation, PutOutput } from '../../../src/testing/history/types.ts';
@@ -8,9 +8,9 @@ const histories = 150;
 
 type Mutation = (operations: readonly Operation[], random: () => number) => readonly [Operation, Operation] | undefined;
 
-/** In histories with one key, a value of its own for each put, and without deletes. */
+/** For histories with one key, a distinct value for each put, and no deletes. */
 const mutations: Readonly<Record<string, Mutation>> = {
-  'a get of a value that nobody put': (operations, random) => {
+  'a get of a value that was never put': (operations, random) => {
     const found = pick(operations.filter(isFound), random);
     return found && [found, { ...found, output: { value: 'never put' } }];
   },

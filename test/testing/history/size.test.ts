@@ -1,12 +1,11 @@
-/** Large histories are checked in no time, good ones and bad ones; what is too hard is never a pass. */
-import { performance } from 'node:perf_hooks';
+/** Large histories are checked efficiently, and one that is too hard never passes. */
 import { expect, test } from 'vitest';
 import { checkHistory, type CheckResult } from '../../../src/testing/history/check.ts';
 import type { Operation } from '../../../src/testing/history/types.ts';
 import { linearizableHistory, seeded, type HistoryShape } from './generator.ts';
 
-/** Many times what it takes: on a busy machine too this tells a slip into exponential search. */
-const msMax = 5000;
+/** Several times what the search needs, and far less than an exponential one would. */
+const stepsMax = 200_000;
 
 const typical: HistoryShape = { operations: 60_000, clients: 10, keys: 40, unknownShare: 0.03, deleteShare: 0.1 };
 const shapes: readonly (readonly [string, HistoryShape])[] = [
@@ -23,28 +22,28 @@ const shapes: readonly (readonly [string, HistoryShape])[] = [
 
 test.each(shapes)('%s', (_, shape) => {
   const operations = linearizableHistory(shape, seeded(1));
-  const accepted = timed(operations);
+  const accepted = counted(operations);
   expect(accepted.result).toMatchObject({ type: 'linearizable', keys: shape.keys, operations: shape.operations });
   const last = operations.findLastIndex(({ op, output }) => op === 'get' && output !== null);
   const stale = operations.find(
     ({ op, output, key }) => op === 'put' && output !== null && key === operations[last]!.key,
   )!;
-  // Of few values an old one may well be there again.
+  // With few distinct values, an old one may have been written again.
   for (const value of shape.values === undefined ? ['never put', stale.input!] : ['never put']) {
-    const refused = timed(operations.with(last, { ...operations[last]!, output: { value } }));
+    const refused = counted(operations.with(last, { ...operations[last]!, output: { value } }));
     expect(refused.result.type).toBe('violation');
-    expect(refused.tookMs).toBeLessThan(msMax);
+    expect(refused.steps).toBeLessThan(stepsMax);
   }
-  expect(accepted.tookMs).toBeLessThan(msMax);
+  expect(accepted.steps).toBeLessThan(stepsMax);
 });
 
-test('too few steps are undecided, never a pass, and name the keys', () => {
+test('running out of steps is undecided, not a pass, and names the keys', () => {
   const operations = linearizableHistory({ ...typical, operations: 2000, keys: 2 }, seeded(1));
   const result = checkHistory(operations, { stepsMax: 10 });
   expect(result).toEqual({ type: 'undecided', keys: expect.arrayContaining(['k0', 'k1']) as unknown, steps: 20 });
 });
 
-test('too little time is undecided, by the clock given', () => {
+test('running out of time on the given clock is undecided', () => {
   const operations = linearizableHistory({ ...typical, operations: 2000, keys: 1 }, seeded(1));
   let nowMs = 0;
   const nextMs = (): number => nowMs++;
@@ -52,20 +51,21 @@ test('too little time is undecided, by the clock given', () => {
   expect(checkHistory(operations, { time: { nowMs: nextMs, msMax: 1000 } }).type).toBe('linearizable');
 });
 
-test('a violation is one even where the steps do not suffice to find its smallest prefix', () => {
+test('a violation is reported even if the steps do not suffice to find its shortest prefix', () => {
   const hard = linearizableHistory({ ...typical, operations: 2000, keys: 1 }, seeded(1));
   const wrong = { ...hard.find(({ op }) => op === 'get')!, call: 1e6, return: 1e6, output: { value: 'never put' } };
   expect(checkHistory([...hard, wrong], { stepsMax: 10 })).toMatchObject({ type: 'violation', unplaced: [wrong] });
 });
 
-test('one key that is refused counts for more than another that is undecided', () => {
+test('a violation on one key takes precedence over an undecided key', () => {
   const hard = linearizableHistory({ ...typical, operations: 2000, keys: 1 }, seeded(1));
   const wrong = { ...hard.find(({ op }) => op === 'get')!, key: 'wrong', output: { value: 'never put' } };
   expect(checkHistory([...hard, wrong], { stepsMax: 10 })).toMatchObject({ type: 'violation', key: 'wrong' });
 });
 
-function timed(operations: readonly Operation[]): { readonly result: CheckResult; readonly tookMs: number } {
-  const startedAt = performance.now();
-  const result = checkHistory(operations);
-  return { result, tookMs: performance.now() - startedAt };
+/** A violation reports no steps, so this bounds them by the clock readings, of which there is one per 512 steps. */
+function counted(operations: readonly Operation[]): { readonly result: CheckResult; readonly steps: number } {
+  let readings = 0;
+  const result = checkHistory(operations, { time: { nowMs: () => readings++, msMax: Infinity } });
+  return { result, steps: 512 * readings };
 }
