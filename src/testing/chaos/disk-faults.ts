@@ -1,4 +1,4 @@
-/** What can happen to a disk, and to the power. */
+/** Disk faults and power cuts. */
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Response, TestNode } from '../cluster.ts';
 import type { FaultyDisks } from './disk.ts';
@@ -7,13 +7,13 @@ import type { Rig } from './rig.ts';
 
 const MiB = 1024 * 1024;
 
-/** A node whose disk fails ends within this time, or it would never. */
+/** A node must exit within this time after its syncs begin to fail. */
 const stopsWithinMs = 10_000;
-/** Once a disk is low, some write is refused within this time, or none would be. */
+/** A write must be rejected within this time after a disk runs low on space. */
 const refusesWithinMs = 10_000;
-/** A callback that takes longer is no event loop's. */
+/** No realistic callback blocks the event loop for longer. */
 const blockedMsMax = 2000;
-/** Names of keys, so many that some of them lie where the disk is low. */
+/** Enough distinct keys that some have a replica on the full disk. */
 const probes = 20;
 
 export const diskFaults = {
@@ -25,7 +25,7 @@ export const diskFaults = {
       words: victims.map(({ nodeId }) => nodeId).join(', '),
       lastsMs: random.magnitude(20, 500),
       begin: async () => {
-        // The slower the disk, the more lies between written and synced.
+        // A slower disk leaves more data written but not synced.
         const syncDelayMs = random.whole(5, 60);
         for (const { nodeId } of victims) disksOf(rig).set(nodeId, { syncDelayMs });
         await delay(random.whole(100, 300));
@@ -37,7 +37,7 @@ export const diskFaults = {
       },
       end: async () => {
         await rig.restart(victims);
-        // All that was ever promised had been synced: a node that finds something missing had promised too early.
+        // Acknowledged data must be synced, so a node that finds some missing acknowledged it too early.
         const aside = victims.flatMap((victim) => rig.setAside(victim)).filter((name) => !asideBefore.has(name));
         if (aside.length > 0)
           throw new Error(`data directories were quarantined after a power cut: ${aside.join(', ')}`);
@@ -54,7 +54,7 @@ export const diskFaults = {
     return victim.nodeId;
   }),
   'full disk': disk(async (rig, victim, random) => {
-    // Below what a node keeps free, and far above where it stops: whatever is under way has room.
+    // Below the node's reserve, but far above the level at which it stops, so writes in flight still fit.
     const freeMiB = random.whole(500, 1000);
     disksOf(rig).set(victim.nodeId, { freeBytes: freeMiB * MiB });
     await refusesOnlyWrites(rig);
@@ -104,7 +104,7 @@ function disk(
   };
 }
 
-/** Resolves once a write was refused for lack of room, under a key that can be read and deleted even so. Throws when it is otherwise. */
+/** Waits until a put is rejected for lack of space, and checks that its key can still be read and deleted. */
 async function refusesOnlyWrites(rig: Rig): Promise<void> {
   const startedAt = performance.now();
   for (let probe = 0; performance.now() - startedAt < refusesWithinMs; probe += 1) {
@@ -122,7 +122,7 @@ async function refusesOnlyWrites(rig: Rig): Promise<void> {
   throw new Error(`no write was rejected within ${refusesWithinMs} ms of a disk running low on space`);
 }
 
-/** Resolves when the node has ended by itself. Throws when it goes on although its disk fails. */
+/** Waits for the node to exit by itself. Throws if it keeps running on a failing disk. */
 async function stopped(node: TestNode): Promise<void> {
   let timer: NodeJS.Timeout | undefined;
   const late = new Promise<never>((_, reject) => {

@@ -1,20 +1,23 @@
 /*
- * A disk that can be made to misbehave. Preloaded into a node, it stands before the C library's fsync, fdatasync, write, pwrite, statfs and
- * unlink, and before fwrite_unlocked, by which LevelDB writes: within the C library nothing can stand.
+ * Injects disk faults. Preloaded into a node, this library wraps fsync, fdatasync, write, pwrite, statfs and unlink. It
+ * also wraps fwrite_unlocked, which LevelDB uses, because calls within the C library cannot be intercepted.
  *
- * It notes, for each file, how much of it a power cut would leave: when a sync succeeds it appends a line "inode birth-time size" to
- * CHAOS_SYNC_NOTES. The size is the one before the call: what is written meanwhile may or may not be covered. The birth time (ns)
- * tells a file from an earlier one whose inode it was given. A line is one write to a file opened for appending, so lines of several
- * threads and processes don't mix. The notes need no fsync: they only have to outlive the processes.
+ * It records how much of each file would survive a power cut: a successful sync appends "inode birth-time size" to the
+ * file CHAOS_SYNC_NOTES. The size is taken before the call, since concurrent writes may not be covered. The birth time
+ * (ns) distinguishes files that reuse an inode. Each line is one write with O_APPEND, so lines from different threads
+ * and processes do not interleave. The notes only have to outlive the processes, so they need no fsync.
  *
- * A pwrite to a file opened with O_DSYNC is a write and a sync in one. All that is said here of an fdatasync holds for it, but that it is for
- * its own bytes alone, and that the size noted is the one after the call.
+ * A pwrite to a file opened with O_DSYNC counts as an fdatasync of its own bytes. Its size is taken after the call.
  *
- * CHAOS_DISK_CONTROL names a file of numbers (`struct control`), which the rig may change at any time: what each fdatasync takes longer, us; whether
- * syncs stand still; the errno with which they fail, after they did nothing; whether the disk is full; how many bytes are free, -1 for as many as
- * there are; whether the event loop, which waits in epoll_pwait, does not come back from there; and what each KiB that a file has grown by since its
- * last sync makes an fdatasync longer, us: so much the disk takes in a second. From the free bytes, what is appended is taken off here, and what is removed
- * given back; so says statfs, and what does not fit is refused. The node has no other room: whoever believes statfs never meets the refusal.
+ * CHAOS_DISK_CONTROL names a file that holds a `struct control`, which the rig may change at any time:
+ * - sync_delay_us: extra time per fdatasync.
+ * - stalled: syncs block.
+ * - sync_errno: syncs do nothing and fail with this error.
+ * - full: writes fail with ENOSPC.
+ * - free_bytes: the free space that statfs reports, or -1 for the real value. Appends reduce it and unlinks restore it.
+ *   A write that does not fit fails, so a node that respects statfs never gets ENOSPC.
+ * - loop_blocked: the event loop does not return from epoll_pwait.
+ * - sync_us_per_kib: extra time per KiB that the file has grown since its last sync, which limits throughput.
  */
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -69,7 +72,7 @@ static void note(const struct statx *file) {
   char line[96];
   int length = snprintf(line, sizeof line, "%llu %lld%09u %llu\n", (unsigned long long)file->stx_ino,
                         (long long)file->stx_btime.tv_sec, file->stx_btime.tv_nsec, (unsigned long long)file->stx_size);
-  /* A missing note would pass for a lost sync. */
+  /* A missing note would look like a lost sync. */
   if (notes < 0 || written(notes, line, (size_t)length) != length) abort();
   close(notes);
 }
@@ -80,7 +83,7 @@ static struct statx described(int fd) {
   return file;
 }
 
-/* Asked before anything is done. Does not return while the disk stands still. */
+/* Call this before syncing. It blocks while the disk is stalled. */
 static int failing(void) {
   while (control()->stalled) usleep(1000);
   if (control()->sync_errno == 0) return 0;
@@ -101,10 +104,10 @@ static int synced(const char *name, int fd) {
 
 int fsync(int fd) { return synced("fsync", fd); }
 
-/* Of files that are open: by number, which none gives up before it is closed. LevelDB's logs are replaced by new, empty ones. */
+/* Sizes are tracked by descriptor. A descriptor is reused after a close, as when LevelDB starts a new, empty log. */
 #define FILES_MAX 4096
 
-/* What it has grown by since this was last asked of it. */
+/* The growth of the file since the last call. */
 static long long grown(int fd) {
   static long long sizes[FILES_MAX];
   struct stat file;
@@ -120,12 +123,12 @@ static void take_time(long long bytes) {
 }
 
 int fdatasync(int fd) {
-  /* Asked each time: what was synced while the disk was quick is not to be paid for later. */
+  /* Always call `grown`, so that bytes synced while the disk was fast are not charged later. */
   take_time(grown(fd));
   return synced("fdatasync", fd);
 }
 
-/* The node's own words (0 to 2) and what is no file of a disk get through. `more`: what it makes the file larger. */
+/* Descriptors 0 to 2 and non-regular files are exempt. `more` is the number of bytes by which the file grows. */
 static int refused(int fd, long long more) {
   struct stat file;
   int limited = control()->free_bytes >= 0;
@@ -138,7 +141,7 @@ static int refused(int fd, long long more) {
   return 1;
 }
 
-/* Beyond its end; what stands there is written over, which needs no room. */
+/* Counts only bytes beyond the end of the file, because overwriting needs no space. */
 static long long growth(int fd, off_t end) {
   struct stat file;
   return fstat(fd, &file) != 0 || end <= file.st_size ? 0 : end - file.st_size;
@@ -165,10 +168,10 @@ static ssize_t written_and_synced(int fd, const void *bytes, size_t size, off_t 
   if (failing()) return -1;
   ssize_t result = written_at(fd, bytes, size, at);
   if (result <= 0) return result;
-  /* All of the file is on the disk, as the rest of it was written in the same way. */
+  /* The whole file is durable, because its other bytes were also written with O_DSYNC. */
   struct statx file = described(fd);
   note(&file);
-  /* An fdatasync that follows is not to take the time for these bytes again. */
+  /* Keeps a later fdatasync from being charged for these bytes again. */
   grown(fd);
   return result;
 }
@@ -180,7 +183,7 @@ ssize_t pwrite(int fd, const void *bytes, size_t size, off_t at) {
 
 ssize_t pwrite64(int fd, const void *bytes, size_t size, off_t at) { return pwrite(fd, bytes, size, at); }
 
-/* (In parentheses, as it may be a macro, too.) */
+/* The name is in parentheses because it may also be a macro. */
 size_t(fwrite_unlocked)(const void *bytes, size_t size, size_t count, FILE *file) {
   static fwrite_call real;
   if (real == NULL) real = (fwrite_call)dlsym(RTLD_NEXT, "fwrite_unlocked");
@@ -209,7 +212,7 @@ int unlink(const char *path) {
   return result;
 }
 
-/* As if a callback ran on and on: only the loop's thread stands still. What the kernel and other threads do goes on. */
+/* Simulates a long callback: only the event loop's thread blocks, while the kernel and other threads continue. */
 int epoll_pwait(int fd, struct epoll_event *events, int most, int timeout, const sigset_t *signals) {
   static epoll_call real;
   if (real == NULL) real = (epoll_call)dlsym(RTLD_NEXT, "epoll_pwait");

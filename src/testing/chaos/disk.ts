@@ -1,10 +1,10 @@
 /**
- * Real disks that can be made to misbehave: slow, standing still, failing, full, and cut off from power.
+ * Makes real disks slow, stalled, failing or full, and simulates power cuts.
  *
- * SIGKILL alone loses nothing, as the page cache outlives the process. So nodes run with `disk.c` preloaded, which notes each file's
- * length as a sync of it returns: it believes the system calls, not the program. A positional write to a file opened with O_DSYNC is a
- * sync, too, here and below. At a power cut, at its worst, what was synced is there and nothing else. Not covered: names. A file's
- * entry in its directory is taken to survive with the file (ext4 does that when a new file is fsynced).
+ * SIGKILL alone loses nothing, because the page cache outlives the process. Nodes therefore run with `disk.c`
+ * preloaded, which records each file's length at every sync, including positional writes with O_DSYNC. It trusts the
+ * system calls, not the program. A power cut is the worst case: only synced data survives. Directory entries are not
+ * modelled and are assumed to survive with their file, as on ext4 when a new file is fsynced.
  */
 import { spawnSync } from 'node:child_process';
 import { existsSync, readdirSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs';
@@ -12,24 +12,24 @@ import { constants } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
-/** The same place seen from `src/testing/chaos` and from `dist/testing/chaos`. */
+/** Resolves to the same file from `src/testing/chaos` and `dist/testing/chaos`. */
 const source = fileURLToPath(new URL('../../../src/testing/chaos/disk.c', import.meta.url));
 const compileMsMax = 60_000;
 
 export interface DiskConditions {
-  /** What each fdatasync takes longer, ms. */
+  /** Extra time per fdatasync. */
   readonly syncDelayMs: number;
-  /** And for each KiB to be synced, ms: a disk that takes only so much in a second. */
+  /** Extra time per KiB synced, which limits throughput. */
   readonly syncMsPerKiB: number;
   /** Syncs do not return. */
   readonly stalled: boolean;
   /** Syncs return an I/O error. */
   readonly failing: boolean;
-  /** Nothing more can be written. */
+  /** Writes fail with ENOSPC. */
   readonly full: boolean;
-  /** So much room is left, and less with all that is written, more with what is removed. Undefined: as much as there is. */
+  /** The free space, which writes reduce and deletions restore. Undefined means the real free space. */
   readonly freeBytes: number | undefined;
-  /** No fault of a disk, and made in the same way: the event loop stands still. */
+  /** Blocks the event loop. This is not a disk fault, but uses the same library. */
   readonly loopBlocked: boolean;
 }
 
@@ -43,7 +43,7 @@ const sound: DiskConditions = {
   loopBlocked: false,
 };
 
-/** Where things stand in the control file, and how long that is: see `disk.c`. */
+/** Offsets in `struct control` of `disk.c`, and its size. */
 const freeBytesAt = 16;
 const loopBlockedAt = 24;
 const syncPerKiBAt = 28;
@@ -70,7 +70,7 @@ export class FaultyDisks {
     return disks;
   }
 
-  /** What a node of this name must have in its environment. */
+  /** The environment variables that the node's process needs. */
   environment(nodeId: string): Readonly<Record<string, string>> {
     this.set(nodeId, {});
     return {
@@ -80,7 +80,7 @@ export class FaultyDisks {
     };
   }
 
-  /** From now on; what is left out is as in a sound disk. */
+  /** Replaces the disk's conditions. Omitted fields become those of a healthy disk. */
   set(nodeId: string, change: Partial<DiskConditions>): void {
     const { syncDelayMs, syncMsPerKiB, stalled, failing, full, freeBytes, loopBlocked } = { ...sound, ...change };
     const words = [syncDelayMs * 1000, stalled ? 1 : 0, failing ? constants.errno.EIO : 0, full ? 1 : 0];
@@ -89,18 +89,18 @@ export class FaultyDisks {
     control.set(Buffer.from(BigInt64Array.of(BigInt(freeBytes ?? -1)).buffer), freeBytesAt);
     control.set(Buffer.from(Uint32Array.of(loopBlocked ? 1 : 0).buffer), loopBlockedAt);
     control.set(Buffer.from(Uint32Array.of(syncMsPerKiB * 1000).buffer), syncPerKiBAt);
-    // In place: the nodes have it mapped.
+    // Overwrite in place, because the node has the file mapped.
     writeFileSync(this.#control(nodeId), control, { flag: openFlag(this.#control(nodeId)) });
   }
 
-  /** What is left of the bytes that were said to be free. */
+  /** The remainder of the configured `freeBytes`. */
   freeBytes(nodeId: string): number | undefined {
     const left =
       new BigInt64Array(new Uint8Array(readFileSync(this.#control(nodeId))).buffer, freeBytesAt, 1)[0] ?? -1n;
     return left < 0n ? undefined : Number(left);
   }
 
-  /** Cuts all files below `dataDir` back to what was synced, and those never synced to nothing. Returns bytes kept and cut. */
+  /** Truncates each file below `dataDir` to its last synced length, or to 0. Returns the bytes kept and cut. */
   cutPower(dataDir: string): { readonly kept: number; readonly cut: number } {
     const points = this.#syncPoints();
     let kept = 0;
@@ -118,12 +118,12 @@ export class FaultyDisks {
     return { kept, cut };
   }
 
-  /** Of all files, what was noted so far. For an earlier cluster in the same directory. */
+  /** Discards all sync records, such as those of an earlier cluster in the same directory. */
   forget(): void {
     rmSync(this.#notes(), { force: true });
   }
 
-  /** Length in bytes of each file at its last sync, by inode and time of birth. */
+  /** The length in bytes of each file at its last sync, by inode and birth time. */
   #syncPoints(): ReadonlyMap<string, number> {
     const points = new Map<string, number>();
     for (const line of readFileSync(this.#notes(), 'utf8').trimEnd().split('\n')) {

@@ -1,4 +1,4 @@
-/** What can happen to a machine, each as something that begins, lasts, and is over. */
+/** The faults of a chaos run. Each begins, lasts for a while, and ends. */
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Random } from '../sim/random.ts';
 import type { TestNode } from '../cluster.ts';
@@ -8,16 +8,16 @@ import type { Rig } from './rig.ts';
 import { trafficFaults } from './traffic-faults.ts';
 
 export interface Fault {
-  /** To whom, and how. */
+  /** Describes the target and the parameters. */
   readonly words: string;
-  /** From when it has begun until it is to end, ms. */
+  /** The time between `begin` and `end`. */
   readonly lastsMs: number;
   begin(): Promise<void>;
-  /** Resolves when what was broken is whole again. */
+  /** Resolves when the fault is undone. */
   end(): Promise<void>;
 }
 
-/** May ask the cluster who leads. */
+/** May query the cluster for its leaders. */
 export type FaultMaker = (rig: Rig, random: Random) => Promise<Fault>;
 
 const kill = (choose: (rig: Rig) => Promise<readonly TestNode[]>): FaultMaker => {
@@ -32,7 +32,7 @@ const kill = (choose: (rig: Rig) => Promise<readonly TestNode[]>): FaultMaker =>
   };
 };
 
-/** `change` is made to the links once it begins; all heal at its end. */
+/** Applies `change` to the links when the fault begins, and heals all links when it ends. */
 function network(
   change: (rig: Rig, victim: TestNode, random: Random) => string | Promise<string>,
   [shortestMs, longestMs] = [500, 5000] as readonly [number, number],
@@ -67,7 +67,7 @@ const processFaults = {
       lastsMs: random.magnitude(50, 500),
       begin: async () => {
         await rig.kill([victim]);
-        // Into whatever it does then: it has not said yet that it is ready.
+        // Kill it at a random point of its startup.
         const started = rig.restart([victim]).catch(() => undefined);
         await delay(random.magnitude(20, 800));
         await rig.kill([victim]);
@@ -118,7 +118,7 @@ const networkFaults = {
     return `${victim.nodeId} and ${other.nodeId}`;
   }),
   bridge: network((rig, victim, random) => {
-    // All see the victim, and the others fall into two halves.
+    // The others split into two halves, which both still reach the victim.
     const others = random.shuffle(rig.others(victim));
     const half = others.length >> 1;
     for (const { nodeId: one } of others.slice(0, half)) {
@@ -181,7 +181,7 @@ export const faults = { ...processFaults, ...networkFaults, ...diskFaults, ...fi
 export type FaultKind = keyof typeof faults;
 export const faultKinds = Object.keys(faults) as readonly FaultKind[];
 
-/** Those that take a disk made for it (`disk.ts`). */
+/** The faults that need the preloaded library (`disk.ts`). */
 export const needsDisks: ReadonlySet<string> = new Set(Object.keys(diskFaults));
 
 function names(nodes: readonly TestNode[]): string {

@@ -1,4 +1,4 @@
-/** What can happen to one file of a node's data directory: while the node is stopped, or behind its back. */
+/** Faults that corrupt or wipe a node's data directory, while it is stopped or running. */
 import {
   closeSync,
   copyFileSync,
@@ -17,7 +17,7 @@ import type { TestNode } from '../cluster.ts';
 import type { FaultMaker } from './faults.ts';
 import type { Rig } from './rig.ts';
 
-/** Between an old file and the new one in whose place it comes back. */
+/** How far a file is rolled back. */
 const olderByMs = 300;
 
 export const fileFaults = {
@@ -44,7 +44,7 @@ export const fileFaults = {
         }
         await rig.kill([victim], random.chance(0.5) ? 'SIGKILL' : 'SIGTERM');
         if (isRollBack) {
-          // Its name may be gone by now; then it is a file of long ago that is there again.
+          // The file may have been deleted meanwhile, in which case an obsolete file reappears.
           copyFileSync(old, file);
           rmSync(old);
           words = `${victim.nodeId}: ${nameIn(victim, file)} rolled back by ${olderByMs} ms`;
@@ -69,7 +69,7 @@ export const fileFaults = {
         words = `${victim.nodeId}: ${unlessGone(() => damage(victim, random.pick(filesOf(victim)), random))}`;
       },
       end: async () => {
-        // Unless it has died of it, as of a table cut short that it had mapped.
+        // The corruption may have killed it, for example by truncating a table that it had mapped.
         if (victim.state === 'running') await rig.kill([victim], 'SIGTERM');
         else await rig.gone([victim]);
         await rig.restart([victim]);
@@ -104,7 +104,7 @@ export const fileFaults = {
         await rig.kill([victim]);
         rmSync(victim.dataDir, { recursive: true });
         for (let killed = 0; killed < kills; killed += 1) {
-          // Into whatever it does then: being let in, taking states, installing them.
+          // Kill it at a random point of rejoining, receiving snapshots or installing them.
           const started = rig.restart([victim]).catch(() => undefined);
           await delay(random.magnitude(200, 4000));
           await rig.kill([victim]);
@@ -119,7 +119,7 @@ export const fileFaults = {
   },
 } satisfies Record<string, FaultMaker>;
 
-/** LevelDB itself removes files all the time: where one has gone meanwhile, another is chosen. */
+/** Retries if the chosen file has vanished, because LevelDB deletes files all the time. */
 function unlessGone<T>(attempt: () => T): T {
   for (;;) {
     try {
@@ -130,7 +130,7 @@ function unlessGone<T>(attempt: () => T): T {
   }
 }
 
-/** Says what was done. A file of nothing stays as it is, unless it is removed. */
+/** Corrupts the file and describes how. An empty file can only be removed. */
 function damage(node: TestNode, file: string, random: Random): string {
   const name = nameIn(node, file);
   const { size } = statSync(file);
@@ -161,7 +161,7 @@ function damage(node: TestNode, file: string, random: Random): string {
     : `${length} bytes of ${name} overwritten at offset ${at} of ${size}`;
 }
 
-/** All but those that are only locked. */
+/** All files except lock files. */
 function filesOf({ dataDir }: TestNode): readonly string[] {
   return readdirSync(dataDir, { recursive: true, encoding: 'utf8' })
     .map((name) => join(dataDir, name))
@@ -172,7 +172,7 @@ function nameIn({ dataDir }: TestNode, file: string): string {
   return file.slice(dataDir.length + 1);
 }
 
-/** What it set aside is of no use any more: another disk would be full of it. */
+/** Waits for the node to recover, and deletes its quarantined directories so that they do not fill the disk. */
 async function whole(rig: Rig, node: TestNode): Promise<void> {
   await rig.ready(node);
   for (const directory of rig.setAside(node)) rmSync(directory, { recursive: true });

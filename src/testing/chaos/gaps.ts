@@ -1,23 +1,23 @@
-/** How long a partition took no write. */
+/** Measures how long a partition acknowledged no write. */
 import type { RecordedWrite } from './load.ts';
 
 export interface Gap {
   readonly ms: number;
   readonly partition: number;
-  /** When it began, ms of the load's clock. */
+  /** The start, in milliseconds on the load's clock. */
   readonly from: number;
 }
 
 export interface Gaps {
-  /** The longest of those that began while what was wrong was so. */
+  /** The longest gap that began during the fault. */
   readonly during: Gap;
-  /** Of those that began when it had ended. */
+  /** The longest gap that began after the fault. */
   readonly after: Gap;
 }
 
 /**
- * The longest times within [from, to], ms of the load's clock, in which no write to one partition was acknowledged, of all partitions
- * the worst: begun before and after `ends`. A partition to which nothing was written then does not count as served.
+ * Finds the longest gaps of any partition within [from, to], separately for those that began before and after `ends`.
+ * Times are milliseconds on the load's clock. A partition that was sent no writes counts as unavailable.
  */
 export function longestGaps(
   writes: readonly RecordedWrite[],
@@ -34,7 +34,7 @@ export function longestGaps(
     else after = longer(after, gap);
     last.set(partition, at);
   };
-  // Within the load they stand in the order in which they ended.
+  // The load records writes in the order in which they ended.
   for (let at = firstEndedAfter(writes, from); at < writes.length; at += 1) {
     const write = writes[at];
     if (write === undefined || write.endedAt > to) break;

@@ -1,16 +1,16 @@
-/** What the network between the nodes is like at this moment: for each pair and each direction, as bytes travel. */
+/** The current state of the network, for each pair of nodes and each direction. */
 
-/** Of all bytes that travel from one node to another, over whichever connection. */
+/** Applies to all bytes from one node to another, on any connection. */
 export interface Condition {
-  /** Nothing arrives, and nobody is told: packets get lost. What TCP would send again arrives once this is over. */
+  /** Packets are dropped silently. The data arrives once this ends, as TCP would retransmit it. */
   readonly lost: boolean;
-  /** Added to what loopback takes, ms. */
+  /** Added to the loopback latency. */
   readonly delayMs: number;
-  /** At most so much a second. Infinite: as fast as it goes. */
+  /** The bandwidth limit, or Infinity. */
   readonly bytesPerSecond: number;
 }
 
-/** Done once to the next bytes on the way: a flipped bit, or the half of them and then the connection's end. */
+/** Applied once to the next bytes: flips a bit, or delivers half of them and closes the connection. */
 export type Damage = 'flip' | 'cut';
 
 const healthy: Condition = { lost: false, delayMs: 0, bytesPerSecond: Infinity };
@@ -33,7 +33,7 @@ export class Links {
     this.#damages.set(`${from} ${to}`, damage);
   }
 
-  /** What is to be done to the bytes that travel now; asked for once. */
+  /** Returns the pending corruption for this link, and clears it. */
   takeDamage(from: string, to: string): Damage | undefined {
     const damage = this.#damages.get(`${from} ${to}`);
     this.#damages.delete(`${from} ${to}`);
@@ -46,7 +46,7 @@ export class Links {
     this.#changed();
   }
 
-  /** Returns how to stop listening. */
+  /** Returns a function that unsubscribes. */
   onChange(listener: () => void): () => void {
     this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);

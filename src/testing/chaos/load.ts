@@ -1,6 +1,6 @@
 /**
- * Recorded load on a cluster: writers and readers that go through any running node, by redirect or by forwarding (`ways.ts`), and note
- * what they were answered as `versions.ts` wants it.
+ * Writers and readers that send requests through any running node, by redirect or forwarding (`ways.ts`), and record
+ * the responses in the form that `versions.ts` checks.
  */
 import { performance } from 'node:perf_hooks';
 import type { TestCluster, TestNode } from '../cluster.ts';
@@ -10,19 +10,19 @@ import { Ways, type Route } from './ways.ts';
 
 export interface LoadOptions {
   readonly cluster: TestCluster;
-  /** Each has a key of its own, of a partition that it stays in. */
+  /** Each writer has its own key, and always writes to the same partition. */
   readonly writersPerPartition: number;
-  /** Requests begun in a second, as far as there are idle writers: a paced closed loop, or with a very high number one without pauses. */
+  /** The pace of a closed loop: a write starts only if a writer is idle. A very high rate removes all pauses. */
   readonly writesPerSecond: number;
   readonly readsPerSecond: number;
   /** Default 400. */
   readonly readsInFlightMax?: number;
   /**
-   * The longest deadline of a request; each asks for something between half of it and it, so that some end at every point of
-   * an election. A node that does not answer is given up one second later.
+   * The longest request timeout. Each request uses 50 to 100% of it, so that deadlines fall in every phase of an
+   * election. The client gives up one second after the deadline.
    */
   readonly timeoutMs: number;
-  /** Connections to each node that are kept for the next request. */
+  /** Idle connections to keep per node. */
   readonly idleConnectionsMax?: number;
   /** In [0, 1). Default: `Math.random`. */
   readonly random?: () => number;
@@ -33,7 +33,7 @@ export interface RecordedWrite extends Write {
 }
 
 interface Writer {
-  /** In braces within the key: all keys of a writer are in one partition. */
+  /** The hash tag, which keeps all keys of a writer in one partition. */
   readonly tag: string;
   readonly partition: number;
   /** A new key after each unknown outcome (see `versions.ts`). */
@@ -53,7 +53,7 @@ const secureOverdueSecondsMax = 0.02;
 export class Load {
   readonly writes: RecordedWrite[] = [];
   readonly reads: Read[] = [];
-  /** Answers that no node may give, in words. */
+  /** Describes the responses that no correct node can give. */
   readonly unexpected: string[] = [];
   readonly #options: LoadOptions;
   readonly #client: HttpClient;
@@ -64,12 +64,12 @@ export class Load {
   readonly #ways: Ways;
   readonly #startedAt = performance.now();
   readonly #underWay = new Set<Promise<void>>();
-  /** Seconds from the start: what was due by then has begun. */
+  /** All requests scheduled up to this many seconds after the start have begun or were dropped. */
   #begunUntil = 0;
   #writesInFlight = 0;
   #readsInFlight = 0;
   #pump: NodeJS.Timeout | undefined;
-  /** Called once so many writes are in flight. */
+  /** `reached` is called once this many writes are in flight. */
   #awaited: { readonly writes: number; readonly reached: () => void } | undefined;
 
   constructor(options: LoadOptions, writers: readonly Writer[]) {
@@ -84,13 +84,13 @@ export class Load {
     this.#pump = setInterval(() => this.#begin(), pumpIntervalMs);
   }
 
-  /** Resolves in the turn of the loop after one in which at least so many writes were in flight: the moment to kill somebody. */
+  /** Resolves one event loop turn after at least this many writes were in flight, a good moment to kill a node. */
   async writesInFlight(writes: number): Promise<void> {
     await new Promise<void>((resolve) => (this.#awaited = { writes, reached: resolve }));
     await new Promise((resolve) => setImmediate(resolve));
   }
 
-  /** Begins nothing more and resolves once everything is answered or given up. */
+  /** Starts no more requests, and waits for those in flight. */
   async stop(): Promise<void> {
     clearInterval(this.#pump);
     this.#pump = undefined;
@@ -98,8 +98,8 @@ export class Load {
   }
 
   /**
-   * Reads every key ever written, through all nodes in turn, again until it is answered; the reads join the history. Throws when a
-   * node stops meanwhile: it has found something out, and would never answer.
+   * Reads every key through the nodes in turn, retries until it succeeds, and adds the reads to the history. Throws if
+   * a node exits meanwhile, because it has detected a problem and would never respond.
    */
   async readBack(): Promise<History> {
     const { nodes } = this.#options.cluster;
@@ -124,7 +124,7 @@ export class Load {
     this.#begunUntil = now;
     const due = (perSecond: number): number =>
       Math.floor(this.#begunUntil * perSecond) - Math.floor(before * perSecond);
-    // What is due and has nobody idle for it is not made up for later: it would come as a storm.
+    // Writes that find no idle writer are dropped, because catching up later would cause a burst.
     const writers = this.#idle.splice(0, due(this.#options.writesPerSecond));
     for (const writer of writers) this.#track(this.#writeOnce(writer));
     const { readsPerSecond, readsInFlightMax = defaultReadsInFlightMax } = this.#options;
@@ -166,14 +166,14 @@ export class Load {
 
   async #readOnce(): Promise<void> {
     this.#readsInFlight += 1;
-    // The newest keys, mostly: the others' writers have left them.
+    // Prefer the newest keys, because older ones are no longer written.
     const recent = Math.min(this.#keys.length, 64);
     const key = this.#keys[this.#keys.length - 1 - Math.floor(this.#random() * recent)];
     if (key !== undefined) await this.#read(key, this.#anyNode(), this.#anyRoute());
     this.#readsInFlight -= 1;
   }
 
-  /** Returns whether it was answered. */
+  /** Returns whether the read succeeded. */
   async #read(key: string, node: TestNode, route: Route): Promise<boolean> {
     const startedAt = performance.now();
     const answer = await this.#ask('GET', key, node, route);
@@ -233,7 +233,7 @@ export class Load {
     return node;
   }
 
-  /** Those that nobody stopped on purpose; they may be dying. Where there is none, all. */
+  /** The nodes that were not stopped on purpose, some of which may be dying. All nodes if there are none. */
   #entrances(): readonly TestNode[] {
     const { nodes } = this.#options.cluster;
     const running = nodes.filter(({ state }) => state === 'running');

@@ -1,13 +1,13 @@
-/** One direction of one connection: takes what one socket brings and gives it to the other as the link between the two allows. */
+/** One direction of a proxied connection. Copies bytes between two sockets, subject to the link's conditions. */
 import type { Socket } from 'node:net';
 import type { Links } from './links.ts';
 
-/** What may wait here; beyond it the sender is held back, as a full receive window would. */
+/** Above this many buffered bytes the sender is paused, as by a full receive window. */
 const waitingBytesMax = 1 << 20;
 
 interface Piece {
   readonly bytes: Buffer;
-  /** Not before then, ms. */
+  /** The earliest delivery time, in milliseconds. */
   readonly at: number;
 }
 
@@ -23,7 +23,7 @@ export class Pipe {
   #timer: NodeJS.Timeout | undefined;
   #sourceEnded = false;
 
-  /** `route`: from whom to whom these bytes travel. */
+  /** `route` is the sending and the receiving node. */
   constructor(source: Socket, target: Socket, links: Links, route: readonly [string, string]) {
     this.#source = source;
     this.#target = target;
@@ -70,7 +70,7 @@ export class Pipe {
       this.#pass(next.bytes);
     }
     if (this.#waitingBytes <= waitingBytesMax / 2) this.#source.resume();
-    // An end is a packet too: while packets get lost nobody hears of it.
+    // A FIN is a packet too, so it is not delivered while packets are dropped.
     if (this.#sourceEnded && this.#waiting.length === 0 && !lost) this.#target.end();
   }
 

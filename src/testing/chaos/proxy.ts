@@ -1,6 +1,6 @@
 /**
- * Stands at a node's advertised peer address, before the node itself: all that other nodes say to it, and it to them on the same
- * connection, goes through here. The dialer is identified by its source address if it has its own, or else by its hello.
+ * A proxy at a node's advertised peer address. It carries both directions of every connection that other nodes open to
+ * it. The dialer is identified by its source address if it has its own, or else by its hello.
  */
 import { connect, createServer, type Server, type Socket } from 'node:net';
 import { decodeFrame } from '../../network/transport/frames.ts';
@@ -11,7 +11,7 @@ import type { SourceAddresses } from './source-addresses.ts';
 
 export interface PeerProxyOptions {
   readonly nodeId: string;
-  /** Where the node itself listens, on 127.0.0.1. */
+  /** The port on 127.0.0.1 on which the node itself listens. */
   readonly target: number;
   readonly links: Links;
   readonly sources?: SourceAddresses | undefined;
@@ -48,7 +48,7 @@ export class PeerProxy {
     });
   }
 
-  /** Connections are refused from now on, as they are where no process listens any more. Those there are end with the node's own. */
+  /** Refuses new connections and closes existing ones, as happens when the node's process exits. */
   async stopListening(): Promise<void> {
     const server = this.#server;
     this.#server = undefined;
@@ -105,7 +105,7 @@ export class PeerProxy {
     this.#relays.add(relay);
     socket.setNoDelay(true);
     upstream.setNoDelay(true);
-    // A connection that breaks takes the other one along: a machine whose packets get lost would say nothing, but then its process lives.
+    // An error on one side closes the other at once. Silent packet loss, where the process lives on, is up to `Pipe`.
     for (const [one, other] of [
       [socket, upstream],
       [upstream, socket],
@@ -128,8 +128,8 @@ export class PeerProxy {
 }
 
 /**
- * With RST, where that can be. On one that is being ended libuv refuses it (EINVAL), and Node then neither closes the handle nor forgets
- * it: the process turns in a circle at its exit.
+ * Sends RST if possible. On a socket that is shutting down, libuv rejects the reset with EINVAL. Node then neither
+ * closes nor releases the handle, and the process spins at exit.
  */
 function reset(socket: Socket): void {
   if (socket.connecting || socket.writableEnded) socket.destroy();
@@ -138,9 +138,9 @@ function reset(socket: Socket): void {
 
 type Dialer =
   | { readonly type: 'known'; readonly nodeId: string }
-  /** The hello is not whole yet. */
+  /** The hello is incomplete. */
   | { readonly type: 'unfinished' }
-  /** No node of ours. */
+  /** Not a node of this cluster. */
   | { readonly type: 'stranger' };
 
 function dialerOf(bytes: Buffer): Dialer {

@@ -1,13 +1,13 @@
-/** Whether all replicas hold the same: each is read by itself, without asking the leader. */
+/** Checks that all replicas hold the same values, by reading each locally without involving the leader. */
 import { setTimeout as delay } from 'node:timers/promises';
 import { HttpClient } from '../http.ts';
 import type { TestCluster, TestNode } from '../cluster.ts';
 
-/** A follower applies a little after its leader. */
+/** Followers apply entries slightly later than their leader. */
 const agreeWithinMs = 20_000;
 const tryEveryMs = 100;
 
-/** The keys under which nodes differ in the end, with what each holds. */
+/** Describes each key on which the nodes still differ after the time limit. */
 export async function differences({ nodes, ca, token }: TestCluster, keys: readonly string[]): Promise<string[]> {
   const client = new HttpClient({ ca, token });
   const differing: string[] = [];
@@ -32,7 +32,7 @@ export async function differences({ nodes, ca, token }: TestCluster, keys: reado
   return differing;
 }
 
-/** By its own replica, however old that may be: every node of a rig holds every partition. */
+/** A stale read from the node's own replica. Every node of a rig holds every partition. */
 async function heldBy(client: HttpClient, node: TestNode, key: string): Promise<string> {
   const url = `${node.url}/v1/kv/${encodeURIComponent(key)}?consistency=stale`;
   try {

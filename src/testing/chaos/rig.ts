@@ -1,4 +1,4 @@
-/** A cluster of real processes, everything about which can be made to go wrong. */
+/** A cluster of real processes with hooks for injecting faults. */
 import { mkdirSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
@@ -16,9 +16,9 @@ export interface RigOptions {
   readonly settings?: ClusterSettings;
   /** The nodes require TLS and tokens. */
   readonly secure?: boolean;
-  /** Default: that of this program. */
+  /** Default: this build's `startCluster`. */
   readonly startCluster?: typeof startCluster;
-  /** How long a node may take to be ready again. */
+  /** The time limit for a restarted node to become ready. */
   readonly restartMsMax?: number;
 }
 
@@ -29,7 +29,7 @@ const believedPollMs = 250;
 export class Rig {
   readonly cluster: TestCluster;
   readonly links: Links;
-  /** Why disks can't be made to misbehave here. */
+  /** A string gives the reason why disk faults are unavailable on this machine. */
   readonly disks: FaultyDisks | string;
   readonly #directory: string;
   readonly #proxies: ReadonlyMap<string, PeerProxy>;
@@ -53,7 +53,7 @@ export class Rig {
     this.#restartMsMax = parts.restartMsMax;
   }
 
-  /** Rejects with the reason when the cluster does not start, and leaves nothing behind. */
+  /** Cleans up and rejects if the cluster does not start. */
   static async start({ nodes, partitions, settings, secure = false, ...options }: RigOptions): Promise<Rig> {
     const directory = mkdtempSync(join(tmpdir(), 'flotilla-chaos-'));
     const dataRoot = join(directory, 'nodes');
@@ -63,7 +63,7 @@ export class Rig {
     const sources = secure ? new SourceAddresses() : undefined;
     const proxies = new Map<string, PeerProxy>();
     const peerFront = async (nodeId: string, target: number): Promise<number> => {
-      // Of an attempt to start that has failed.
+      // A failed attempt to start may have left a proxy behind.
       await proxies.get(nodeId)?.stopListening();
       const proxy = new PeerProxy({ nodeId, target, links, sources });
       const [port = 0] = await freePorts(1);
@@ -103,7 +103,7 @@ export class Rig {
     return this.nodes.filter((other) => other !== node);
   }
 
-  /** Whoever leads most comes first, by what the first running node knows. */
+  /** The nodes by descending number of leaderships, according to the first running node. */
   async byLeading(): Promise<readonly TestNode[]> {
     const answer = await this.cluster.request('GET', '/v1/cluster/partitions');
     const partitions = answer.json() as readonly { readonly leader: string | null }[];
@@ -111,23 +111,23 @@ export class Rig {
     return this.nodes.toSorted((one, other) => leads(other) - leads(one));
   }
 
-  /** All at once. From then on their peer addresses refuse connections, as where no process is. */
+  /** Kills the nodes at the same time. Their proxies then refuse connections, like a port without a process. */
   async kill(nodes: readonly TestNode[], signal: 'SIGKILL' | 'SIGTERM' = 'SIGKILL'): Promise<void> {
     await Promise.all(nodes.map((node) => node.kill(signal)));
     await this.gone(nodes);
   }
 
-  /** These have ended by themselves. */
+  /** Closes the proxies of nodes that have exited. */
   async gone(nodes: readonly TestNode[]): Promise<void> {
     await Promise.all(this.#proxiesOf(nodes).map((proxy) => proxy.stopListening()));
   }
 
-  /** From now on a node may find at any time what it can't believe. */
+  /** Declares that files are corrupted on purpose, so that a quarantine is expected from now on. */
   damagesFiles(): void {
     this.#filesDamaged = true;
   }
 
-  /** Rejects once a node has set its data directory aside, though nothing had damaged it: it has promised what it did not keep. */
+  /** Rejects if a node quarantines its data directory although no corruption was injected. */
   unbelieved(): Promise<never> {
     return new Promise((_, reject) => {
       this.#believedTimer = setInterval(() => {
@@ -160,7 +160,7 @@ export class Rig {
     }
   }
 
-  /** Resolves when this node, which runs, holds all that it should. */
+  /** Waits until a running node reports that it is ready. */
   async ready(node: TestNode): Promise<void> {
     const endsAt = performance.now() + this.#restartMsMax;
     let last = 'no response';
@@ -172,7 +172,7 @@ export class Rig {
     throw new Error(`${node.nodeId} has not recovered ${this.#restartMsMax} ms after starting: ${last}`);
   }
 
-  /** The data directories that this node could not believe. */
+  /** The data directories that this node has quarantined. */
   setAside({ dataDir }: TestNode): readonly string[] {
     const root = dirname(dataDir);
     const prefixes = ['damaged', 'old'].map((kind) => `${basename(dataDir)}.${kind}-`);
@@ -181,7 +181,7 @@ export class Rig {
       .map((name) => join(root, name));
   }
 
-  /** The same for all links that begin or end at this node, or only those. */
+  /** Drops the packets on the node's incoming links, outgoing links or both. */
   cutOff(node: TestNode, direction: 'in' | 'out' | 'both'): void {
     for (const { nodeId } of this.others(node)) {
       if (direction !== 'out') this.links.set(nodeId, node.nodeId, { lost: true });
@@ -189,7 +189,7 @@ export class Rig {
     }
   }
 
-  /** Connections between two nodes end with RST. */
+  /** Resets the connections between two nodes with RST. */
   reset(one: TestNode, other: TestNode): void {
     this.#proxies.get(one.nodeId)?.resetAll(other.nodeId);
     this.#proxies.get(other.nodeId)?.resetAll(one.nodeId);

@@ -1,6 +1,7 @@
-/** A run: a cluster under recorded load to which one thing after the other happens; then all of it is checked. */
+/** A chaos run injects one fault at a time into a cluster under recorded load, and then checks the history. */
 import { performance } from 'node:perf_hooks';
 import { setTimeout as delay } from 'node:timers/promises';
+import { errorMessage } from '../../base/errors.ts';
 import { checkHistory } from '../history/check.ts';
 import { describeViolation } from '../history/describe.ts';
 import { Random } from '../sim/random.ts';
@@ -17,35 +18,35 @@ import { waysOf } from './ways.ts';
 export interface RunOptions extends RigOptions {
   readonly seed: number;
   readonly seconds: number;
-  /** Of the writes, and as many reads. */
+  /** The rate of writes, and also of reads. */
   readonly perSecond: number;
   readonly kinds: readonly FaultKind[];
-  /** It goes on for longer than `seconds` until so many kinds of fault have happened, and so many writes. */
+  /** The run continues beyond `seconds` until it has this many kinds of fault and this many writes. */
   readonly atLeast?: { readonly kinds: number; readonly writes: number };
-  /** Hears what happens. */
+  /** Receives progress messages. */
   readonly say: (line: string) => void;
 }
 
 export interface RunResult {
   readonly totals: Totals;
-  /** What no store that keeps its word can have answered, in words. */
+  /** Describes the violations that were found. */
   readonly broken: readonly string[];
 }
 
 const requestTimeoutMs = 1500;
-/** Between two faults: long enough that most of the next one's gap is its own. */
+/** Long enough that one fault adds little to the write gap of the next. */
 const pauseMs = 300;
-/** Once nothing is wrong any more, every partition takes a write within this time, or never. */
+/** Every partition must accept a write within this time after a fault ends. */
 const wellWithinMs = 30_000;
-/** For one history: some hundred MB of memory, and a minute. */
+/** Limits the check of one history to a few hundred MB of memory and about a minute. */
 const stepsMax = 10_000_000;
 
 /** The kinds that can be tried on this machine. */
-export function possibleKinds(rig: Rig): readonly FaultKind[] {
+function possibleKinds(rig: Rig): readonly FaultKind[] {
   return typeof rig.disks === 'string' ? faultKinds.filter((kind) => !needsDisks.has(kind)) : faultKinds;
 }
 
-/** Rejects when the cluster does not recover, or a node does what no fault explains: the reason ends with what the nodes said last. */
+/** Rejects, with the nodes' last log lines, if the cluster does not recover or a node fails without a fault. */
 export async function run(options: RunOptions): Promise<RunResult> {
   const { seed, perSecond, say } = options;
   const rig = await Rig.start(options);
@@ -98,13 +99,13 @@ export async function run(options: RunOptions): Promise<RunResult> {
     };
     return { totals, broken };
   } catch (error) {
-    throw new Error(`${error instanceof Error ? error.message : String(error)}\n${lastWords(rig)}`, { cause: error });
+    throw new Error(`${errorMessage(error)}\n${lastWords(rig)}`, { cause: error });
   } finally {
     await rig.close();
   }
 }
 
-/** One fault after the other, in an order of the seed's. Returns what each kind came to. */
+/** Injects faults in an order that the seed determines. Returns the totals of each kind. */
 async function inflictAll(rig: Rig, load: Load, options: RunOptions): Promise<Totals['kinds']> {
   const { seed, seconds, partitions, say, atLeast = { kinds: 1, writes: 0 } } = options;
   const random = new Random(seed, 'chaos');
@@ -135,7 +136,7 @@ async function inflictAll(rig: Rig, load: Load, options: RunOptions): Promise<To
   return kinds;
 }
 
-/** Returns the longest gaps in writes from its beginning until all is well again. */
+/** Returns the longest write gaps between the start of the fault and the cluster's recovery. */
 async function inflict(
   rig: Rig,
   load: Load,
@@ -166,7 +167,7 @@ async function inflict(
   return gaps;
 }
 
-/** Resolves when every partition has acknowledged a write that was begun after now. */
+/** Resolves when every partition has acknowledged a write that began after this call. */
 async function untilWell(load: Load, partitions: number): Promise<void> {
   const since = performance.now();
   const waiting = new Set(Array.from({ length: partitions }, (_, index) => index + 1));

@@ -3,7 +3,7 @@
  * The proxy needs no keys, so faults hit the real handshakes and the encrypted bytes.
  */
 
-/** Runs in the node's process before the program. `net.connect` passes its options in an array, `tls.connect` does not. */
+/** Runs in the node before the program. `net.connect` passes its options in an array, and `tls.connect` does not. */
 const preload = (address: string): string => `
   import { Socket } from 'node:net';
   const { connect } = Socket.prototype;

@@ -1,13 +1,13 @@
-/** What was done and seen over all runs: kept in a file, so that counts add up. */
+/** Totals over all runs. They can be kept in a file, so that counts accumulate. */
 import { readFileSync, renameSync, writeFileSync } from 'node:fs';
 
 export interface KindTotal {
   readonly count: number;
-  /** Of each, the longest time without a write that began while it lasted, ms. The newest; so many that percentiles mean something. */
+  /** For each recent fault, the longest write gap that began during it. Enough are kept for percentiles. */
   readonly gapsMs: readonly number[];
-  /** The longest of all. */
+  /** Also covers the gaps that are no longer in `gapsMs`. */
   readonly longestGapMs: number;
-  /** The same of those that began after its end: while a node starts again and comes to itself. None in totals of earlier programs. */
+  /** The same for gaps that began after the fault, as while a node restarts. Missing in files from older versions. */
   readonly afterMs?: readonly number[];
   readonly longestAfterMs?: number;
 }
@@ -21,11 +21,11 @@ export interface Totals {
   /** Acknowledged transactions on several keys, and the atomic reads of the bank among them. */
   readonly transactions: number;
   readonly audits: number;
-  /** Histories checked, and what was found. */
+  /** Histories checked, and how many of them were illegal or undecided. */
   readonly histories: number;
   readonly illegal: number;
   readonly undecided: number;
-  /** Of replicas with one another, and how many of them differed. */
+  /** Replica comparisons, and how many of them found a difference. */
   readonly comparisons: number;
   readonly differing: number;
   readonly kinds: Readonly<Record<string, KindTotal>>;
@@ -82,7 +82,7 @@ export function sum(one: KindTotal | undefined, other: KindTotal): KindTotal {
   };
 }
 
-/** None when there is no such file yet. Throws when it holds something else. */
+/** Returns empty totals if the file does not exist. Throws if it contains anything else. */
 export function readTotals(file: string): Totals {
   let text: string;
   try {
@@ -98,7 +98,7 @@ export function readTotals(file: string): Totals {
   return { ...noTotals, ...parsed };
 }
 
-/** Whole or not at all: a run may be interrupted at any time. */
+/** Replaces the file atomically, because a run may be interrupted at any time. */
 export function writeTotals(file: string, totals: Totals): void {
   writeFileSync(`${file}.new`, `${JSON.stringify(totals, undefined, 2)}\n`);
   renameSync(`${file}.new`, file);

@@ -1,4 +1,4 @@
-/** What clients can do to a node: too many, too slow, all at one key, too much at a time. */
+/** Hostile traffic: too many connections, slow senders, a hot key and large values. */
 import { connect, type Socket } from 'node:net';
 import { setTimeout as delay } from 'node:timers/promises';
 import { connect as connectTls } from 'node:tls';
@@ -52,7 +52,7 @@ export const trafficFaults = {
   ),
 } satisfies Record<string, FaultMaker>;
 
-/** Requests that nobody records, one after the other from each of so many. */
+/** Runs `senders` closed loops of requests, which are not recorded in the history. */
 function traffic(send: (url: string, client: HttpClient, turn: number) => Promise<void>, senders: number): FaultMaker {
   return async (rig, random) => {
     const node = random.pick(rig.nodes);

@@ -1,4 +1,4 @@
-/** Runs the list-append and bank clients of `testing/history/transaction-clients.ts` over REST, through any running node. */
+/** Runs the clients of `testing/history/transaction-clients.ts` over REST, through any running node. */
 import { performance } from 'node:perf_hooks';
 import { setTimeout as delay } from 'node:timers/promises';
 import {
@@ -63,7 +63,7 @@ export class TransactionLoad {
     await this.#running;
   }
 
-  /** Reads the final state, and describes what went wrong. Empty if nothing did. */
+  /** Reads the final state, and describes any anomalies. */
   async check(): Promise<string[]> {
     const endsAt = performance.now() + readBackWithinMs;
     while (!(await this.clients.readBack())) {

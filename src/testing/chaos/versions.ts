@@ -1,8 +1,8 @@
 /**
- * What clients did and saw, and whether a store that keeps its word can have answered so.
+ * Checks that a history of versioned writes and reads is linearizable and durable.
  *
- * Each key has one writer that writes the versions 1, 2, 3 … one after the other, and a new key after a write whose outcome it
- * did not learn: so every version that is read tells which write it is of, and how many came before.
+ * Each key has one writer, which writes versions 1, 2, 3 and so on in sequence, and moves to a new key after an unknown
+ * outcome. A version that is read therefore identifies its write and all earlier ones.
  */
 import { checkHistory } from '../history/check.ts';
 import { describeViolation } from '../history/describe.ts';
@@ -13,31 +13,31 @@ export type WriteOutcome = 'acknowledged' | 'not_applied' | 'unknown';
 
 export interface Write {
   readonly key: string;
-  /** 1 and up; a write that was not applied uses its version up. */
+  /** Starts at 1. A write that was not applied still uses up its version. */
   readonly version: number;
-  /** All times are ms of one monotonic clock: before the request was sent, after its answer was read. */
+  /** Milliseconds on one monotonic clock, taken before the request was sent and after the response was read. */
   readonly startedAt: number;
   readonly endedAt: number;
   readonly outcome: WriteOutcome;
-  /** Where the outcome is from, for whoever has to find out why. */
+  /** Describes the response, for debugging. */
   readonly answer?: string;
 }
 
 export interface Read {
   readonly key: string;
-  /** 0: there was no such key. */
+  /** 0 if the key was absent. */
   readonly version: number;
   readonly startedAt: number;
   readonly endedAt: number;
 }
 
-/** Only answered operations; a write that got no answer is `unknown`, a read that got none shows nothing. */
+/** A write without a response is recorded as `unknown`. A read without one is omitted. */
 export interface History {
   readonly writes: readonly Write[];
   readonly reads: readonly Read[];
 }
 
-/** What a linearizable, durable store can't have answered so, in words. Empty: all is well. */
+/** Describes a response that a linearizable, durable store could not have given. Empty if there is none. */
 export function violations(history: History): string[] {
   const result = checkHistory(operationsOf(history));
   switch (result.type) {
@@ -54,7 +54,7 @@ export function operationsOf({ writes, reads }: History): Operation[] {
   return [...writes.map(putOf), ...reads.map(getOf)];
 }
 
-/** A version grows from write to write, like a revision, and is checked as one. */
+/** Versions increase with each write, so they are checked as revisions. */
 function putOf({ key, version, startedAt, endedAt, outcome, answer }: Write): Operation {
   const told = { process: `writer${answer === undefined ? '' : ` (${answer})`}`, op: 'put', key } as const;
   const times = { input: String(version), call: startedAt, return: endedAt };

@@ -1,7 +1,7 @@
 /**
- * Which way each write to a partition goes in: through which node, and by redirect or by forwarding. No two under way go the same way
- * while there is another. Clients of a node that stands still wait for it; were all of a partition's allowed to, what is measured
- * would be their patience, and not for how long the partition took no write.
+ * Chooses a path for each write: a node, and either redirect or forwarding. Concurrent writes to a partition use
+ * different paths while any is free. If they all waited for one stalled node, a write gap would measure the client's
+ * timeout instead of the partition's unavailability.
  */
 import type { TestNode } from '../cluster.ts';
 
@@ -14,7 +14,7 @@ export interface Way {
 
 const routes: readonly Route[] = ['redirect', 'forward'];
 
-/** So many writers of a partition find a way each. */
+/** The number of distinct paths to a partition. */
 export function waysOf(nodes: number): number {
   return nodes * routes.length;
 }
@@ -24,12 +24,12 @@ export class Ways {
   /** By partition, node and route. */
   readonly #taken = new Map<string, number>();
 
-  /** `random`: in [0, 1). */
+  /** `random` returns a number in [0, 1). */
   constructor(random: () => number) {
     this.#random = random;
   }
 
-  /** One of those that are taken by the fewest. Give it back at the end. */
+  /** Takes one of the least used paths. The caller must release it. */
   take(partition: number, nodes: readonly TestNode[]): Way {
     const all = nodes.flatMap((node) => routes.map((route): Way => ({ node, route })));
     const takenBy = all.map((way) => this.#taken.get(nameOf(partition, way)) ?? 0);

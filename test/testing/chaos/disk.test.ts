@@ -1,4 +1,4 @@
-/** The library that stands between a node and its disk: what it says is free, what it refuses, and what it gives back. */
+/** Tests the preloaded disk fault library: free space, rejected writes, delays and power cuts. */
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -30,9 +30,14 @@ const prelude = `
   const { O_CREAT, O_DSYNC, O_WRONLY } = fs.constants;
   const openSynced = (name) => fs.openSync(name, O_CREAT | O_DSYNC | O_WRONLY);
   const writeAt = (file, KiB, at) => fs.writeSync(file, Buffer.alloc(KiB * 1024), 0, KiB * 1024, at);
+  const setMsPerKiB = (ms) =>
+    fs.writeSync(fs.openSync(process.env.CHAOS_DISK_CONTROL, 'r+'), Uint32Array.of(ms * 1000), 0, 4, 28);
 `;
 
-/** What a program says that runs on such a disk, and what is left of its room. */
+/** The tests raise the cost per KiB until bytes that are wrongly charged take this long, which no busy machine adds. */
+const wronglyChargedMs = 40_000;
+
+/** Runs a program on such a disk, and returns its output and the remaining free space. */
 function run(disk: Partial<DiskConditions>, script: string): { readonly said: unknown[]; readonly left: unknown } {
   const environment = disks.environment('n1');
   disks.set('n1', disk);
@@ -49,7 +54,7 @@ function run(disk: Partial<DiskConditions>, script: string): { readonly said: un
   return { said, left: disks.freeBytes('n1') };
 }
 
-test('statfs says what is free; what is written is taken off, what does not fit is refused, what is removed is given back', () => {
+test('statfs reports the free space, which writes reduce and deletions restore; a write that does not fit fails', () => {
   const story = run(
     { freeBytes: 100 * KiB },
     `say(free());
@@ -67,36 +72,40 @@ test('statfs says what is free; what is written is taken off, what does not fit 
   expect(story.left).toBe(100 * KiB);
 });
 
-test('a slow disk takes its time for each sync, and for what is to be synced, but for nothing twice', () => {
+test('a slow disk delays each sync by a fixed time and by its new bytes, and charges no byte twice', () => {
   const story = run(
     { syncDelayMs: 20, syncMsPerKiB: 10 },
     `const file = fs.openSync('a', 'w');
-     for (const addedKiB of [0, 10, 0]) {
+     for (const addedKiB of [0, 10]) {
        fs.writeSync(file, Buffer.alloc(addedKiB * 1024));
        say(msOf(() => fs.fdatasyncSync(file)));
-     }`,
+     }
+     setMsPerKiB(${wronglyChargedMs / 10});
+     say(msOf(() => fs.fdatasyncSync(file)));`,
   );
   const took = story.said as number[];
-  // A busy machine adds to each of them, and takes nothing away.
+  // A busy machine can only add time.
   for (const [index, leastMs] of [20, 120, 20].entries()) expect(took[index]).toBeGreaterThanOrEqual(leastMs);
-  expect(took[2]).toBeLessThan(took[1] ?? 0);
+  expect(took[2]).toBeLessThan(wronglyChargedMs);
 });
 
-test('a write to a file opened with O_DSYNC takes the time of a sync, for what it writes and nothing else', () => {
+test('a write with O_DSYNC takes the time of a sync of its own bytes', () => {
   const story = run(
     { syncDelayMs: 20, syncMsPerKiB: 10 },
     `const file = openSynced('a');
      for (const KiB of [20, 1, 20]) say(msOf(() => writeAt(file, KiB, 0)));
+     setMsPerKiB(${wronglyChargedMs / 20});
      say(msOf(() => fs.fdatasyncSync(file)));
      const other = fs.openSync('b', 'w');
-     say(msOf(() => writeAt(other, 20, 0)));`,
+     say(msOf(() => writeAt(other, 20, 0)));
+     say(msOf(() => fs.writeSync(file, 'x', 0)));`,
   );
   const took = story.said as number[];
   for (const [index, leastMs] of [220, 30, 220, 20, 0].entries()) expect(took[index]).toBeGreaterThanOrEqual(leastMs);
-  for (const index of [1, 3, 4]) expect(took[index]).toBeLessThan(220);
+  for (const index of [3, 4, 5]) expect(took[index]).toBeLessThan(wronglyChargedMs);
 });
 
-test('on a failing disk such a write fails and has done nothing, and on a full one it is refused', () => {
+test('a write with O_DSYNC fails without effect on a failing or full disk', () => {
   const script = `
     const file = openSynced('a');
     say(codeOf(() => writeAt(file, 1, 0)));
@@ -107,13 +116,13 @@ test('on a failing disk such a write fails and has done nothing, and on a full o
   expect(run({ full: true }, script).said).toEqual(['ENOSPC', 0, 'ENOSPC']);
 });
 
-test('a power cut leaves what such writes wrote, and nothing of others that no sync followed', () => {
+test('a power cut keeps writes with O_DSYNC, and drops unsynced ones', () => {
   const story = run(
     {},
     `const file = openSynced('a');
      const other = fs.openSync('b', 'w');
      writeAt(other, 5, 0);
-     // As a node does it: on another thread.
+     // On another thread, as a node does.
      fs.write(file, Buffer.alloc(3 * 1024), 0, 3 * 1024, 0, () => {
        writeAt(file, 1, 0);
        say(process.cwd());
@@ -122,12 +131,12 @@ test('a power cut leaves what such writes wrote, and nothing of others that no s
   expect(disks.cutPower(String(story.said[0]))).toEqual({ kept: 3 * KiB, cut: 5 * KiB });
 });
 
-test('without a bound all is as it is', () => {
+test('without a limit the real disk is used', () => {
   const story = run({}, `fs.writeFileSync('a', 'x'); fs.unlinkSync('a'); say(free() > 0);`);
   expect(story).toEqual({ said: [true], left: undefined });
 });
 
-test('LevelDB meets it as any program does', () => {
+test('the limit also applies to LevelDB', () => {
   const story = run(
     { freeBytes: 200 * KiB },
     `const { ClassicLevel } = require('classic-level');

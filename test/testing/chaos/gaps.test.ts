@@ -8,21 +8,21 @@ function write(partition: number, endedAt: number, outcome: RecordedWrite['outco
   return { key: `${partition}`, version: 1, startedAt: endedAt - 1, endedAt, outcome, partition };
 }
 
-test('the longest time without an acknowledged write, of the worst partition', () => {
+test('finds the longest time without an acknowledged write in any partition', () => {
   const writes = [write(1, 90), write(1, 110), write(2, 120), write(1, 180, 'unknown'), write(1, 250), write(2, 260)];
   const gaps = longestGaps(writes, 2, { from: 100, ends: 260, to: 300 });
   expect(gaps.during).toEqual({ ms: 140, partition: 1, from: 110 });
   expect(gaps.after).toEqual({ ms: 40, partition: 2, from: 260 });
 });
 
-test('what was before does not count, and what is missing at the end does', () => {
+test('ignores writes before the interval, and counts a gap at its end', () => {
   const during = (writes: readonly RecordedWrite[]): number =>
     longestGaps(writes, 1, { from: 100, ends: 300, to: 300 }).during.ms;
   expect(during([write(1, 50)])).toBe(200);
   expect(during([write(1, 110), write(1, 400)])).toBe(190);
 });
 
-test('a gap belongs to when it began, however long it lasts', () => {
+test('a gap is classified by its start, however long it lasts', () => {
   const writes = [write(1, 110), write(1, 199), write(1, 290), write(1, 450)];
   const gaps = longestGaps(writes, 1, { from: 100, ends: 200, to: 460 });
   expect(gaps.during).toEqual({ ms: 91, partition: 1, from: 199 });

@@ -1,7 +1,7 @@
-/** What stands between the nodes: it must do what is asked of it, and nothing else. */
+/** The proxy between nodes must inject the requested faults, and no others. */
 import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net';
 import { once } from 'node:events';
-import { afterEach, beforeEach, expect, test, vi } from 'vitest';
+import { afterEach, beforeEach, expect, test } from 'vitest';
 import { Links } from '../../../src/testing/chaos/links.ts';
 import { PeerProxy } from '../../../src/testing/chaos/proxy.ts';
 import { encodeHello, helloBytes } from '../../../src/network/transport/hello.ts';
@@ -12,7 +12,7 @@ let links: Links;
 let proxy: PeerProxy;
 let node: Server;
 let port: number;
-/** What the node behind the proxy was sent, and the connections on which it was. */
+/** The bytes and connections that reached the node behind the proxy. */
 let arrived: Buffer[];
 let sockets: Socket[];
 const dialed: Socket[] = [];
@@ -46,13 +46,13 @@ afterEach(async () => {
 test('bytes pass both ways, the hello first', async () => {
   const socket = await dial('n1');
   socket.write('more');
-  await vi.waitFor(() => expect(text()).toBe(`${hello('n1').toString('latin1')}more`));
+  await expect.poll(text).toBe(`${hello('n1').toString('latin1')}more`);
   const heard = once(socket, 'data');
   sockets[0]?.write('answer');
   expect(String((await heard)[0])).toBe('answer');
 });
 
-test('whoever does not say who he is goes no further', async () => {
+test('a dialer without a valid hello is disconnected', async () => {
   const socket = connect({ port, host: '127.0.0.1' });
   dialed.push(socket);
   socket.write(Buffer.alloc(64, 7));
@@ -60,9 +60,9 @@ test('whoever does not say who he is goes no further', async () => {
   expect(sockets).toEqual([]);
 });
 
-test('what is lost one way arrives when it is over, in its order; the other way goes on', async () => {
+test('data blocked in one direction arrives in order afterwards, and the other direction still works', async () => {
   const socket = await dial('n1');
-  await vi.waitFor(() => expect(arrived.length).toBeGreaterThan(0));
+  await expect.poll(() => arrived.length).toBeGreaterThan(0);
   arrived.length = 0;
   links.set('n1', 'n2', { lost: true });
   socket.write('one ');
@@ -72,12 +72,12 @@ test('what is lost one way arrives when it is over, in its order; the other way 
   expect(String((await heard)[0])).toBe('still heard');
   expect(text()).toBe('');
   links.heal();
-  await vi.waitFor(() => expect(text()).toBe('one two'));
+  await expect.poll(text).toBe('one two');
 });
 
-test('the end of a connection is not heard of while packets get lost', async () => {
+test('a close is not delivered while packets are dropped', async () => {
   const socket = await dial('n1');
-  await vi.waitFor(() => expect(sockets).toHaveLength(1));
+  await expect.poll(() => sockets).toHaveLength(1);
   links.set('n1', 'n2', { lost: true });
   let ended = false;
   sockets[0]?.on('end', () => (ended = true));
@@ -85,17 +85,17 @@ test('the end of a connection is not heard of while packets get lost', async () 
   await new Promise((resolve) => setTimeout(resolve, 50));
   expect(ended).toBe(false);
   links.heal();
-  await vi.waitFor(() => expect(ended).toBe(true));
+  await expect.poll(() => ended).toBe(true);
 });
 
-test('delay is added, and a rate is kept', async () => {
+test('adds delay and limits bandwidth', async () => {
   const socket = await dial('n1');
-  await vi.waitFor(() => expect(arrived.length).toBeGreaterThan(0));
+  await expect.poll(() => arrived.length).toBeGreaterThan(0);
   links.set('n1', 'n2', { delayMs: 60 });
   const from = performance.now();
   arrived.length = 0;
   socket.write('late');
-  await vi.waitFor(() => expect(text()).toBe('late'));
+  await expect.poll(text).toBe('late');
   expect(performance.now() - from).toBeGreaterThanOrEqual(59);
   links.set('n1', 'n2', { delayMs: 0, bytesPerSecond: 100_000 });
   const sentAt = performance.now();
@@ -103,17 +103,17 @@ test('delay is added, and a rate is kept', async () => {
     socket.write(Buffer.alloc(1000));
     await new Promise((resolve) => setTimeout(resolve, 2));
   }
-  await vi.waitFor(() => expect(text()).toHaveLength('late'.length + 10_000));
+  await expect.poll(text).toHaveLength('late'.length + 10_000);
   expect(performance.now() - sentAt).toBeGreaterThanOrEqual(80);
 });
 
-test('a bit is flipped once, and a frame cut once, with the connection', async () => {
+test('flips one bit, and cuts one frame and its connection', async () => {
   const socket = await dial('n1');
-  await vi.waitFor(() => expect(arrived.length).toBeGreaterThan(0));
+  await expect.poll(() => arrived.length).toBeGreaterThan(0);
   arrived.length = 0;
   links.damageNext('n1', 'n2', 'flip');
   socket.write('aaaa');
-  await vi.waitFor(() => expect(text()).toBe('aa`a'));
+  await expect.poll(text).toBe('aa`a');
   links.damageNext('n1', 'n2', 'cut');
   const over = once(sockets[0] as Socket, 'end');
   socket.write('bbbb');
@@ -123,14 +123,14 @@ test('a bit is flipped once, and a frame cut once, with the connection', async (
 
 test('connections to one node are reset, and the others stay', async () => {
   const [first, third] = [await dial('n1'), await dial('n3')];
-  await vi.waitFor(() => expect(sockets).toHaveLength(2));
+  await expect.poll(() => sockets).toHaveLength(2);
   const failed = once(first, 'error');
   proxy.resetAll('n1');
   expect((await failed)[0]).toMatchObject({ code: 'ECONNRESET' });
   expect(third.destroyed).toBe(false);
 });
 
-test('while the node is gone its address refuses, and listens again after', async () => {
+test('refuses connections while the node is down, and accepts them again afterwards', async () => {
   await proxy.stopListening();
   const socket = connect({ port, host: '127.0.0.1' });
   dialed.push(socket);

@@ -1,4 +1,4 @@
-/** A checker that accepts everything would make every test that uses it worthless: here are histories that it must refuse. */
+/** Tests the version checker, including histories that it must reject. Many other tests depend on it. */
 import { expect, test } from 'vitest';
 import { violations, type Read, type Write, type WriteOutcome } from '../../../src/testing/chaos/versions.ts';
 
@@ -13,7 +13,7 @@ function read(version: number, [startedAt, endedAt]: readonly [number, number]):
 const first = write(1, [0, 10], 'acknowledged');
 const second = write(2, [20, 30], 'acknowledged');
 
-test('a history in which everyone sees the newest version is accepted', () => {
+test('a history in which every read sees the newest version is accepted', () => {
   const reads = [read(0, [-2, -1]), read(1, [11, 12]), read(1, [21, 22]), read(2, [25, 26]), read(2, [31, 32])];
   expect(violations({ writes: [first, second], reads })).toEqual([]);
 });
@@ -22,7 +22,7 @@ test('a read that overlaps a write may see the version before it or the new one'
   expect(violations({ writes: [first], reads: [read(0, [1, 2]), read(1, [9, 11])] })).toEqual([]);
 });
 
-test('a read begun after an acknowledgement and seeing less is a lost or stale write', () => {
+test('a read that misses an earlier acknowledged write is rejected', () => {
   expect(violations({ writes: [first, second], reads: [read(1, [31, 32])] }).slice(0, 2)).toEqual([
     'key "k" is not linearizable: a get returned a value that had already been overwritten or deleted',
     '  [31, 32] reader get -> "1", revision 1',
@@ -30,7 +30,7 @@ test('a read begun after an acknowledgement and seeing less is a lost or stale w
   expect(violations({ writes: [first], reads: [read(0, [11, 12])] })).not.toEqual([]);
 });
 
-test('a read begun after another read and seeing less went back in time, whatever became of the write', () => {
+test('a read that sees an older version than an earlier read is rejected, whatever the outcome of the write', () => {
   const reads = [read(2, [22, 23]), read(1, [24, 25])];
   expect(violations({ writes: [first, write(2, [20, 90], 'unknown')], reads }).slice(0, 2)).toEqual([
     'key "k" is not linearizable: no ordering of the earlier operations explains this result',
@@ -57,21 +57,21 @@ test('a write answered "not applied" is never seen', () => {
   ]);
 });
 
-test('a version from nowhere, or from the future, is refused', () => {
+test('a read of a version that was never written, or not yet, is rejected', () => {
   expect(violations({ writes: [first], reads: [read(7, [11, 12])] })).not.toEqual([]);
   expect(violations({ writes: [first, second], reads: [read(2, [15, 19])] })).not.toEqual([]);
 });
 
-test('keys are judged each by itself', () => {
+test('keys are checked separately', () => {
   const other: Write = { ...second, key: 'other' };
   expect(violations({ writes: [first, other], reads: [read(1, [31, 32])] })).toEqual([]);
 });
 
-test('a version that does not grow is refused: the writer or the store made it up', () => {
+test('a version that does not increase is rejected', () => {
   expect(violations({ writes: [second, write(1, [40, 50], 'acknowledged')], reads: [] })).not.toEqual([]);
 });
 
-test('the answer that a write got is told with it', () => {
+test('a violation includes the response to the write', () => {
   const answered = { ...first, answer: '201 through n1' };
   expect(violations({ writes: [answered], reads: [read(0, [11, 12])] })).toContain(
     '  [0, 10] writer (201 through n1) put "1" -> done, revision 1',

@@ -8,13 +8,13 @@ function words({ node, route }: Way): string {
   return `${node.nodeId} ${route}`;
 }
 
-test('as many as there are ways go by another one each', () => {
+test('concurrent writes take different paths while any is free', () => {
   const ways = new Ways(Math.random);
   const taken = Array.from({ length: waysOf(nodes.length) }, () => words(ways.take(1, nodes)));
   expect(new Set(taken).size).toBe(6);
 });
 
-test('one that was given back is taken again, however long the others are', () => {
+test('a released path is reused while the others are still taken', () => {
   const ways = new Ways(Math.random);
   const taken = Array.from({ length: waysOf(nodes.length) }, () => ways.take(1, nodes));
   const given = taken[3] as Way;
@@ -24,7 +24,7 @@ test('one that was given back is taken again, however long the others are', () =
   }
 });
 
-test('other partitions have ways of their own, and more than there are ways share them evenly', () => {
+test('each partition has its own paths, and excess writes share them evenly', () => {
   const ways = new Ways(() => 0);
   expect(words(ways.take(1, nodes))).toBe(words(ways.take(2, nodes)));
   const counts = new Map<string, number>();
