@@ -1,6 +1,6 @@
 /**
- * Two rules on digests. The state of an index comes to the same in all replicas whose disks are whole, whatever is written, moved or installed
- * meanwhile; so nobody who is whole is ever told that it differs. And who is not is told.
+ * Checks two properties of scrubbing. Healthy replicas have the same digest at the same index, whatever is written,
+ * moved or installed meanwhile, so none is ever reported as different. A corrupt replica is eventually reported.
  */
 import type { NodeId, PartitionId } from '../../../core/ports/ids.ts';
 import type { StateDigest } from '../../../core/ports/storage.ts';
@@ -12,29 +12,29 @@ interface Summed {
 }
 
 export class DigestJudge {
-  /** States that were summed up. */
+  /** The number of digests computed. */
   count = 0;
-  /** Hears of each replica that is told that it differs. */
+  /** Called for each replica that is reported as different. */
   onTold: (nodeId: NodeId, partition: PartitionId, reason: string) => void = () => undefined;
   readonly #violated: (violation: unknown) => void;
-  /** The first that was known, by partition and index. */
+  /** The first digest seen, by partition and index. */
   readonly #summed = new Map<string, Summed>();
-  /** Replicas that were damaged. */
+  /** The number of replicas that were corrupted. */
   damaged = 0;
-  /** A value of the partition is not what it was on these nodes' disks, and they do not know it. */
+  /** Replicas with a corrupt value that has not been detected yet. */
   readonly #rotten = new Set<string>();
 
   constructor(violated: (violation: unknown) => void) {
     this.#violated = violated;
   }
 
-  /** From now on one value of the partition is damaged on its disk, for good. */
+  /** Records that a value of this replica is now permanently corrupt on disk. */
   rotten(nodeId: NodeId, partition: PartitionId): void {
     this.damaged += 1;
     this.#rotten.add(`${nodeId}/${partition}`);
   }
 
-  /** A replica has summed up its state of `index`. */
+  /** A replica has computed the digest of its state at `index`. */
   summed(nodeId: NodeId, partition: PartitionId, { index, digest }: { index: number; digest: StateDigest }): void {
     this.count += 1;
     if (this.#rotten.has(`${nodeId}/${partition}`)) return;
@@ -53,17 +53,17 @@ export class DigestJudge {
 
   told(nodeId: NodeId, partition: PartitionId, reason: string): void {
     this.onTold(nodeId, partition, reason);
-    // From here on another replica is to live there, which is whole.
+    // A healthy replica will replace this one.
     if (this.#rotten.delete(`${nodeId}/${partition}`)) return;
     this.#violated(new Violation('digests', `${nodeId} is whole, and is told: ${reason}`, partition));
   }
 
-  /** The replica there was left out of its group, for whatever reason: nobody compares it any more. */
+  /** The replica was removed from its group, so it is no longer compared. */
   leftOut(nodeId: NodeId, partition: PartitionId): void {
     this.#rotten.delete(`${nodeId}/${partition}`);
   }
 
-  /** Some that are damaged and do not know it, in words; undefined when there are none. */
+  /** Lists the replicas whose corruption is still undetected, or returns undefined if there are none. */
   unfound(): string | undefined {
     return this.#rotten.size === 0 ? undefined : [...this.#rotten].join(', ');
   }

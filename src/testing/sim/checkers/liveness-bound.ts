@@ -1,7 +1,7 @@
 /**
- * How long a partition may go without a write once faults have stopped. The drawn network goes on losing and delaying messages, and
- * damaged disks keep their nodes away for good: where few are left to spare, an election succeeds only if nearly every message of it
- * arrives. So the bound follows from what was drawn, and one that would let less than nearly all healthy runs pass would find no bugs.
+ * The time that a partition may take to accept a write after faults stop. The seed's network keeps losing and delaying
+ * messages, and nodes with corrupt disks stay down. With few voters to spare, an election needs nearly all its messages
+ * to arrive. The bound is therefore derived from the seed's parameters, so that nearly all correct runs pass.
  */
 import type { LinkQuality } from '../world/network.ts';
 
@@ -10,25 +10,25 @@ export interface LivenessBoundOptions {
   /** Sizes that groups may have, in voters. */
   readonly votersMin: number;
   readonly votersMax: number;
-  /** Nodes that stay away for good. */
+  /** The number of nodes that stay down. */
   readonly away: number;
-  /** From one candidacy to the next at most, ms. */
+  /** The longest time between two campaigns. */
   readonly electionTimeoutMs: number;
 }
 
-/** What suffices wherever the network is good enough: several elections, one after another, and a client that asks again. */
+/** Enough on a good network for several consecutive elections and a client's retry. */
 export const livenessMs = 5000;
-/** So seldom may a run without any bug take longer than the bound. */
+/** The accepted probability that a correct run exceeds the bound. */
 const falseAlarmChance = 1e-6;
 /**
- * Where a candidacy fails more often than it succeeds, a few of them may not do. Above that five seconds do, though by this reckoning
- * they need not always: a late message is mostly in time all the same. (Of 5,000 seeds one took longer, and there it was 1 in 20.)
+ * Below this chance that a campaign succeeds, the bound is extended. Above it five seconds suffice in practice, as most
+ * late messages still arrive in time. Of 5,000 seeds one took longer, and its chance was 1 in 20.
  */
 const scarce = 0.5;
-/** Of a candidacy: the pre-vote, the vote, and the entry with which the new leader commits. Each asks all and needs a majority. */
+/** The round trips of a campaign, each of which needs a majority: pre-vote, vote and the new leader's first commit. */
 const phases = 3;
 
-/** Milliseconds, `livenessMs` or more. */
+/** At least `livenessMs`. */
 export function livenessBoundMs(options: LivenessBoundOptions): number {
   const { quality, votersMin, votersMax, electionTimeoutMs } = options;
   const inTime = (1 - quality.lossChance) * (1 - quality.stragglerChance);
@@ -43,7 +43,7 @@ export function livenessBoundMs(options: LivenessBoundOptions): number {
   return Math.max(livenessMs, candidacies * electionTimeoutMs);
 }
 
-/** The chance that of `count` independent events of one chance `needed` or more happen. */
+/** The probability that at least `needed` of `count` independent events occur, each with probability `chance`. */
 function atLeast(needed: number, count: number, chance: number): number {
   let sum = 0;
   let ways = 1;

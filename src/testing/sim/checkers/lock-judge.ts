@@ -1,6 +1,7 @@
 /**
- * Checks what the contenders for one lock were told. Times are virtual ms. A response may be delayed, so each one proves
- * only that something was true between its request and its arrival.
+ * Checks that the tokens of one lock are distinct and held in ascending order, that no ended lease is granted the lock,
+ * and that a fenced counter loses no update. Times are virtual ms. A response may be delayed, so each one proves only
+ * that something was true between its request and its arrival.
  */
 import { Violation } from '../violation.ts';
 
@@ -36,7 +37,7 @@ export class LockJudge {
     if (!this.#endedBy.has(lease)) this.#endedBy.set(lease, now);
   }
 
-  /** A holder has read the counter and written back `count`, one more, on the condition that it still had the lock. */
+  /** A holder has read the counter and written back `count`, one more, on the condition that it still held the lock. */
   counted({ token, count, sentAt, receivedAt }: Omit<ObservedGrant, 'lease'> & { readonly count: number }): void {
     if (this.#counts.has(count)) fail(`an update was lost: the fenced counter was raised to ${count} twice`);
     this.#counts.set(count, { receivedAt });

@@ -1,38 +1,39 @@
 /**
- * The log's time of each partition, as answers tell it, against true time: it goes as fast as the clocks that it is made of. No jump of a
- * wall clock moves it, and no change of leader holds it up or hurries it.
+ * Checks that each partition's log time, as reported in responses, advances at the rate of true time. Neither wall
+ * clock jumps nor leader changes may stall it or move it ahead.
  *
- * With clocks that run up to `drift` too fast or too slow, no replica's log time gains or loses more than that share of true time; two
- * replicas may differ by what they have drifted apart since the beginning, and a change of leader shows that difference. Nodes that were
- * started anew may lead together before they have heard what the time is, and have then lost what passed since the last entry: so once
- * a node was started anew, nothing is said about time that was lost. And a replica knows the time as of the heartbeat that came over fastest: at
- * each change of leader what that took may be lost, which is much where a link is clogged. None is ever gained, whoever led in between. Nor is anything said before
- * the first write: until then nothing holds on to what the time was, and nothing grows old by it.
+ * Clocks run up to `drift` too fast or slow, so log time may gain or lose that share of true time. Two replicas may
+ * have drifted apart since the run began, which a leader change reveals. Log time may lose more, but never gain more:
+ * - A follower knows it only as of the fastest heartbeat, so each leader change may lose one message delay, which is
+ *   long on a clogged link.
+ * - Restarted nodes may elect a leader before they learn the time, which loses all time since the last entry. Losses
+ *   are therefore not checked after any restart.
+ * - Before the first write, log time is not durable and nothing can expire, so nothing is checked.
  *
- * What was lost may be found again, until a write of that term holds on to the loss: of those who lead after a restart that cost them some
- * time, and only serve reads, no log tells. Should all who heard them be started anew in their turn, one who kept more may lead next and
- * go by that. So what reads are told binds their own term alone, what writes are told binds all that follow.
+ * Lost time may return until a write records the loss. A leader that lost time and serves only reads leaves no trace in
+ * the log. If its followers restart, the next leader may have a later time. A read therefore bounds only later readings
+ * in its own term, while a write bounds all later readings.
  */
 import type { PartitionId } from '../../../core/ports/ids.ts';
 import { Violation } from '../violation.ts';
 
-/** Whole ms at both ends, and what the first word of the time took to come over. */
+/** Covers rounding to whole milliseconds, and the delay of the first message that carried the time. */
 const slackMs = 250;
 
 interface Reading {
   readonly logTime: number;
   readonly term: number;
-  /** True time, ms: within these it was read. */
+  /** The reading was taken between these true times, in milliseconds. */
   readonly from: number;
   readonly to: number;
 }
 
-/** Of one partition. */
+/** The readings of one partition that later ones are compared with. */
 interface Told {
   readonly first: Reading;
-  /** Of those that answered a write, the reading that allows the least to all that follow. */
+  /** The reading from a write that gives the tightest upper bound for all later readings. */
   written: Reading;
-  /** The one that allows the least to what follows in its term. */
+  /** The reading that gives the tightest upper bound within the latest term. */
   ofTerm: Reading;
 }
 
@@ -42,14 +43,14 @@ export class LogClockJudge {
   readonly #restarted: () => boolean;
   readonly #told = new Map<PartitionId, Told>();
 
-  /** `oneWayMsMax`: what a message may have taken until now. */
+  /** `oneWayMsMax` returns the longest message delay that was possible so far. */
   constructor(drift: number, oneWayMsMax: () => number, restarted: () => boolean) {
     this.#drift = drift;
     this.#oneWayMsMax = oneWayMsMax;
     this.#restarted = restarted;
   }
 
-  /** `written`: the answer was to a command in the log. */
+  /** `written` is true if the response was to a command in the log. */
   told(partition: PartitionId, reading: Reading & { readonly written: boolean }): void {
     const told = this.#told.get(partition);
     if (told === undefined) {
@@ -71,7 +72,7 @@ export class LogClockJudge {
     if (reading.logTime > this.#most(binding, reading.to) + apart) fail('went ahead', binding);
     if (reading.logTime - told.first.logTime < least && !this.#restarted()) fail('fell behind', told.first);
     if (reading.written) told.written = this.#slower(told.written, reading);
-    // (An answer of an earlier term may come late.)
+    // A response from an earlier term may arrive late.
     if (reading.term > told.ofTerm.term) told.ofTerm = reading;
     else if (reading.term === told.ofTerm.term) told.ofTerm = this.#slower(told.ofTerm, reading);
   }
@@ -81,7 +82,7 @@ export class LogClockJudge {
     return this.#most(other, later) < this.#most(one, later) ? other : one;
   }
 
-  /** What the log's time may be by `to`, going on from `since`. */
+  /** The highest possible log time at true time `to`, extrapolated from `since`. */
   #most(since: Reading, to: number): number {
     return since.logTime + (1 + this.#drift) * (to - since.from);
   }

@@ -1,6 +1,6 @@
 /**
- * A node that finds corruption must not quarantine the only copy of a partition, whatever the target replication factor.
- * No fault corrupts such a disk, because the data could not be repaired, so this check asks for the node's decision.
+ * A node that finds corruption must not quarantine the only copy of a partition, whatever the target replication
+ * factor. No fault corrupts such a disk, because it could not be repaired, so this check asks for the node's decision.
  *
  * The node decides by its stored map, so the rule applies once that map lists the group's only voter.
  */

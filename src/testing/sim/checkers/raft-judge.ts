@@ -1,51 +1,48 @@
 /**
- * Judges Raft while a simulation runs: told of all that every replica writes, applies and sends, it throws a `Violation`
- * at the first rule that is broken. The rules are the paper's figures 3 and 13 and the thesis's chapter 4, and what they
- * rest on: what is said was durable, and what was durable stays. It shares no code with what it judges but the codec of
- * configuration entries, and costs a few look-ups per event.
+ * Checks Raft's safety during a simulation. It observes everything that a replica writes, applies and sends, and throws
+ * a `Violation` at the first broken rule. The rules are those of the paper's figures 3 and 13 and the thesis's chapter
+ * 4, and the durability that they assume. It shares only the configuration codec with the code under test, and costs a
+ * few lookups per event. A replica is created by its first `started` call, on any node.
  *
- * Each rule's name, as `Violation.judge`:
+ * The rules, by the names that violations report:
  *
- * - `election safety` (5.2): one leader per term, elected by durable votes of a majority, two of them within a change of
- *   members, of the configuration in its log; a crash ends its leadership.
- * - `leader append-only` (5.3): a leader never removes an entry of its log, nor sends what is not in it.
- * - `log matching` (5.3): index and term name one entry, and one log before it.
- * - `leader completeness` (5.4): whoever leads holds all that was committed in earlier terms.
- * - `state machine safety` (5.4.3): all apply the same entries, with the same changes, to the same state.
- * - `applied in order`: each index once per start, without a gap, but for a snapshot.
- * - `applied uncommitted`, `commit quorum` (5.3, 5.4.2, 6): committed is what a quorum of the leader's configuration
- *   holds durably, up to an entry of the leader's own term.
- * - `commit index`: a leader's commit index never goes back; a heartbeat's is durable at its receiver (docs/raft.md).
- * - `freshness`: a heartbeat's word on what was committed by which time holds, and so does what a command's time says of that (cluster/replica/read/freshness.ts).
- * - `durable term and vote`, `durable log` (figure 2): what was announced as durable survives every crash.
- * - `recovered state`: a disk holds all that was announced and the first few of the writes that were not, and no machine
- *   state that its log does not cover, nor a log that begins beyond its machine state.
- * - `spoke too early` (figure 2): no message speaks of a term, a vote or an entry that is not durable.
- * - `false match` (5.3): a success to a leader means that leader's entries.
- * - `acknowledged entry lost`, `committed entry lost`: what a leader was told or what is committed is never truncated.
+ * - `election safety` (5.2): a term has one leader, elected by durable votes from a quorum of the configuration in its
+ *   log. A crash ends its leadership.
+ * - `leader append-only` (5.3): a leader never removes entries from its log, and sends only entries that are in it.
+ * - `log matching` (5.3): an index and a term identify one entry and the log before it.
+ * - `leader completeness` (5.4): a leader has all entries that were committed in earlier terms.
+ * - `state machine safety` (5.4.3): all replicas apply the same entries, with the same changes and resulting state.
+ * - `applied in order`: between restarts, each index is applied once, and only a snapshot skips any.
+ * - `applied uncommitted`, `commit quorum` (5.3, 5.4.2, 6): an entry is committed only if a quorum of the leader's
+ *   configuration durably holds it, and it or a later one is of the leader's term.
+ * - `commit index`: a leader's never decreases, and a heartbeat's is durable at its receiver (docs/raft.md).
+ * - `freshness`: heartbeats and command timestamps correctly bound what was committed by a given log time
+ *   (cluster/replica/read/freshness.ts).
+ * - `durable term and vote`, `durable log` (figure 2): writes that were reported durable survive every crash.
+ * - `recovered state`: a disk holds all durable writes and a prefix of the pending ones. Its applied index is neither
+ *   beyond the end of its log nor before the compacted prefix.
+ * - `spoke too early` (figure 2): no message vouches for a term, vote or entry that is not durable.
+ * - `false match` (5.3): a successful response means that the follower has that leader's entries.
+ * - `acknowledged entry lost`, `committed entry lost`: acknowledged and committed entries are never truncated.
  *
- * Of what is forgotten:
+ * Compaction and snapshots:
  *
- * - `compaction` (7): a log forgets only what was applied and whose state is durable; a leader sends nothing that follows
- *   what it has forgotten.
- * - `snapshot point` (figure 13): a snapshot is committed and whole, takes its replica forward, and drops no entries that
- *   follow it in a log that holds its last one.
- * - `stored configuration`: with each state goes the configuration that it covers.
+ * - `compaction` (7): only entries whose applied state is durable are compacted, and a leader sends none of them.
+ * - `snapshot point` (figure 13): a snapshot is committed, complete and ahead of its replica. A log that has its last
+ *   entry keeps the later ones.
+ * - `stored configuration`: each state is stored with the configuration that it covers.
  *
- * Of members:
+ * Membership:
  *
- * - `joint steps` (6): voters change only through a joint configuration, and were learners before.
- * - `one change at a time`, `change without a committed entry in the term` (thesis 4.1, and Ongaro's mail of 2015).
- * - `replica ids`: an id is given once, above all before, and stands for one stay on one node.
- * - `removed replica speaks`: whoever has applied that it was left out votes no more and campaigns no more.
- * - `told removed falsely`, `destroyed too early`: only behind a committed configuration that leaves the replica out.
- * - `transfer to a lagging target` (thesis 3.10): TimeoutNow goes to a voter that holds the leader's whole log durably.
- * - `quiesce`: a group falls silent once all is committed and all members hold it durably.
- * - `redundancy`: no change leaves fewer voters that have their disks than there were, or than is asked for.
- * - `directory`: what is recorded as a group's members was committed in it before, as a whole change; and no replica lives on a node that is
- *   recorded as removed.
- *
- * A replica comes into being with its first `started`, on any node, under an id above all that were given before.
+ * - `joint steps` (6): voters change only through a joint configuration, and new voters were learners first.
+ * - `one change at a time`, `change without a committed entry in the term` (thesis 4.1, and Ongaro's post of 2015).
+ * - `replica ids`: an id is assigned once, is higher than all earlier ones, and stays on one node.
+ * - `removed replica speaks`: a replica that has applied its own removal neither votes nor campaigns.
+ * - `told removed falsely`, `destroyed too early`: both actions require that the replica's removal is committed.
+ * - `transfer to a lagging target` (thesis 3.10): TimeoutNow goes to a voter that durably holds the whole log.
+ * - `quiesce`: a group quiesces only when its whole log is committed and durable on all members.
+ * - `redundancy`: no change reduces the number of voters with intact disks below the required minimum.
+ * - `directory`: it lists only committed, non-joint configurations, and a removed node hosts no replica.
  */
 import type { MachineState, StateWrite } from '../../../core/kv/types.ts';
 import {
@@ -79,19 +76,18 @@ export interface JudgeCounts {
   readonly elections: number;
   /** Entries known to be committed. */
   readonly committed: number;
-  /** Events judged. */
+  /** Events checked. */
   readonly checks: number;
-  /** Logs that gave way to a snapshot. */
+  /** Snapshots installed. */
   readonly installs: number;
-  /** Times that a log was cut at its front. */
   readonly compactions: number;
-  /** Words from a leader to take over from it. */
+  /** TimeoutNow messages sent. */
   readonly transfers: number;
-  /** Replicas whose destruction was begun, counted again where a crash came before anything of it was durable. */
+  /** Destructions begun. One that a crash undid is counted again. */
   readonly destructions: number;
-  /** Replicas that came into being where one had been destroyed before. */
+  /** Replicas created on a node where an earlier one was destroyed. */
   readonly returns: number;
-  /** Times that a leader let its group fall silent, counted by follower. */
+  /** Heartbeats that quiesced a follower. */
   readonly silences: number;
 }
 
@@ -99,16 +95,16 @@ interface Recovered {
   readonly hardState: HardState;
   readonly log: LogReader;
   readonly machineState: MachineState;
-  /** In force at `machineState.appliedIndex`; undefined: the founding one. */
+  /** Active at `machineState.appliedIndex`. Undefined for the bootstrap configuration. */
   readonly configuration?: StoredConfiguration | undefined;
 }
 
 export class RaftJudge {
-  /** Hears of a new leader as it speaks for the first time. */
+  /** Called when a new leader sends its first message. */
   onElected: (partition: PartitionId) => void = () => undefined;
   /** Called when the controller has recorded a move that leaves a group with fewer voters, on the `target` nodes. */
   onShrinking: (target: readonly NodeId[]) => void = () => undefined;
-  /** Whether a node is down for good, as far as the world that it lives in goes: then nobody waits for its word. */
+  /** Whether a node is permanently down. It may then be removed without confirming that it hosts no replica. */
   isLost: (nodeId: NodeId) => boolean = () => false;
   readonly #founders: (partition: PartitionId) => readonly ReplicaDescriptor[];
   readonly #wholeVotersMin: number;
@@ -127,7 +123,7 @@ export class RaftJudge {
     returns: 0,
   };
 
-  /** `founders` make the configuration that a partition begins with. No change leaves fewer whole voters than `wholeVotersMin`, or than there were. */
+  /** The first argument gives each partition's initial members. The second is the minimum for `redundancy`. */
   constructor(founders: (partition: PartitionId) => readonly ReplicaDescriptor[], wholeVotersMin = 0) {
     this.#founders = founders;
     this.#wholeVotersMin = wholeVotersMin;
@@ -143,8 +139,8 @@ export class RaftJudge {
   }
 
   /**
-   * A replica (re)started: what its disk came back with, which is taken for durable from now on. A damaged disk may have
-   * gone back to an older machine state: the log makes it good.
+   * A replica started or restarted with this state, which counts as durable from now on. A corrupt disk may have an
+   * older machine state, which the log repairs.
    */
   started(key: ReplicaKey, { hardState, log, machineState, configuration }: Recovered, damaged = false): void {
     const partition = this.#partition(key.partition);
@@ -165,19 +161,19 @@ export class RaftJudge {
     replica.led = 0;
   }
 
-  /** Its node has found that what it stores can't be believed. */
+  /** Its node has found its data corrupt and quarantined it. */
   inDoubt(key: ReplicaKey): void {
     const replica = recordOf(this.#partition(key.partition), key);
     replica.inDoubt = true;
     replica.up = false;
   }
 
-  /** A node has started, on a disk that holds these and no others. */
+  /** A node has started with exactly these replicas on its disk. */
   opened(nodeId: NodeId, keys: ReadonlyMap<PartitionId, ReplicaKey>): void {
     for (const [id, partition] of this.#partitions) checkPresent(partition, nodeId, keys.get(id)?.replicaId);
   }
 
-  /** The process died. What it had handed over may still be on the disk. */
+  /** The process died. Its pending writes may still have reached the disk. */
   crashed(key: ReplicaKey): void {
     const replica = recordOf(this.#partition(key.partition), key);
     replica.up = false;
@@ -185,7 +181,7 @@ export class RaftJudge {
     replica.leading = 0;
   }
 
-  /** All that it holds is being destroyed, and it does nothing any more. A crash may still bring it back whole. */
+  /** The replica has stopped, and its data is being deleted. A crash may still bring it back intact. */
   destroyed(key: ReplicaKey): void {
     const partition = this.#partition(key.partition);
     const replica = recordOf(partition, key);
@@ -198,13 +194,13 @@ export class RaftJudge {
     replica.leading = 0;
   }
 
-  /** All that it held is gone from the disk: nothing may bring it back. */
+  /** The replica's data is deleted, so it must never start again. */
   gone(key: ReplicaKey): void {
     const replica = recordOf(this.#partition(key.partition), key);
     replica.gone = true;
   }
 
-  /** The node's disk is gone. To the rules its replicas are as if they were down for good: what they held was held, and none of them ever starts again. */
+  /** The node's disk was wiped. Its replicas never start again, but their earlier acknowledgements still count. */
   emptied(nodeId: NodeId): void {
     for (const { roster } of this.#partitions.values()) {
       for (const replica of roster.all()) if (replica.nodeId === nodeId) replica.gone = true;
@@ -218,12 +214,12 @@ export class RaftJudge {
     }
   }
 
-  /** Whether every group would keep a majority of whole replicas without that node's disk, whatever becomes of changes that are under way. */
+  /** Whether every group would keep a quorum without this node's disk, however its pending changes end. */
   bearsLossOf(nodeId: NodeId): boolean {
     return [...this.#partitions.values()].every((partition) => bearsLoss(partition, nodeId));
   }
 
-  /** A record of the directory was applied, by which these are a group's voters: the group has to have them, for good. */
+  /** A directory record that lists these voters was applied. The group must have committed them. */
   listed(id: PartitionId, replicas: readonly ReplicaDescriptor[]): void {
     checkListed(this.#partition(id), replicas);
   }
@@ -241,23 +237,23 @@ export class RaftJudge {
     return configuration.members.find((member) => configuration.isSoleVoter(member))?.nodeId;
   }
 
-  /** A record of the directory, the write `index` of its group, was applied, by which the node is no member any more: nothing may live there. */
+  /** The directory's entry `index` removed this node from the cluster, so it must host no replica. */
   retired(nodeId: NodeId, index: number): void {
-    // Whoever applies it later may do so when the node has come back.
+    // A lagging replica may apply the entry after the node has rejoined.
     if (index <= this.#retiredThrough) return;
     this.#retiredThrough = index;
     if (this.isLost(nodeId)) return;
     for (const partition of this.#partitions.values()) checkRetired(partition, nodeId);
   }
 
-  /** A node speaks in the name of a replica that does not live there. */
+  /** A node sends a message on behalf of a replica that it does not host. */
   sentForDead(key: ReplicaKey, message: Message): void {
     const partition = this.#partition(key.partition);
     this.#tally.checks += 1;
     checkSpokenForDead(partition, recordOf(partition, key), message);
   }
 
-  /** Handed to the storage, not durable yet: the replica's log in memory changes now. */
+  /** A write was submitted to storage. It changes the log in memory, but is not durable yet. */
   appended(key: ReplicaKey, write: JudgedWrite): void {
     const [partition, replica] = this.#event(key);
     if (!replica.up) return;
@@ -267,7 +263,7 @@ export class RaftJudge {
     judgeClaims(partition, replica);
   }
 
-  /** The same write's `onDurable` runs. */
+  /** Storage is about to call the write's `onDurable`. */
   durable(key: ReplicaKey, write: JudgedWrite): void {
     const [partition, replica] = this.#event(key);
     if (!replica.up) return;
@@ -278,7 +274,7 @@ export class RaftJudge {
     if (write.hardState !== undefined) partition.voteDurable(replica, write.hardState);
   }
 
-  /** Applied: what changed, the machine state after it, and the configuration when the entry brings one. */
+  /** An entry was applied, with these changes and this resulting state. Only a configuration entry passes one. */
   staged(
     key: ReplicaKey,
     writes: readonly StateWrite[],
@@ -314,7 +310,7 @@ export class RaftJudge {
     }
   }
 
-  /** The storage says that the state after `appliedIndex` is durable. Before each write that compacts. */
+  /** Storage reports that the state at `appliedIndex` is durable. Call this before each write that compacts. */
   stateDurable(key: ReplicaKey, appliedIndex: LogIndex): void {
     const [partition, replica] = this.#event(key);
     if (!replica.up) return;
@@ -325,7 +321,7 @@ export class RaftJudge {
     replica.stateDurable = Math.max(replica.stateDurable, appliedIndex);
   }
 
-  /** A snapshot is whole beside the state and durable: what it makes. Before the write that installs it. */
+  /** A snapshot with this state is completely and durably staged. Call this before the write that installs it. */
   snapshotStaged(key: ReplicaKey, machineState: MachineState, configuration: StoredConfiguration | undefined): void {
     const [partition, replica] = this.#event(key);
     if (!replica.up) return;
@@ -334,12 +330,12 @@ export class RaftJudge {
     replica.staged = { index: appliedIndex as LogIndex, term: appliedTerm as KnownEntry['term'] };
   }
 
-  /** The staging area is emptied: what was staged is gone. */
+  /** The staging area was cleared. */
   snapshotDropped(key: ReplicaKey): void {
     this.#event(key)[1].staged = undefined;
   }
 
-  /** Left the replica towards a peer. */
+  /** The replica sent a message to a peer. */
   sent(key: ReplicaKey, message: Message): void {
     const [partition, replica] = this.#event(key);
     if (replica.inDoubt) partition.fail('dead replicas', `${replica.name} is in doubt, and sends a ${message.type}`);

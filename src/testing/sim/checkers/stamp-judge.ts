@@ -1,6 +1,7 @@
 /**
- * What one start of a node says of all its replicas' terms at once, held against what each of them says: reads rest on it (`server/node/groups/term-stamps.ts`). A
- * client notices only if it reads from a leader that was replaced within the last 100 ms and does not know yet.
+ * Checks that a node's term stamp changes whenever one of its replicas enters a new term. Reads rely on that
+ * (`server/node/groups/term-stamps.ts`). A client would notice a violation only by reading from a leader that was
+ * deposed in the last 100 ms and does not know it yet. One instance covers one start of a node.
  */
 import type { Term } from '../../../core/raft/types.ts';
 import type { NodeId, PartitionId } from '../../../core/ports/ids.ts';
@@ -8,16 +9,16 @@ import { Violation } from '../violation.ts';
 
 export class StampJudge {
   readonly #nodeId: NodeId;
-  /** The newest that was said. */
+  /** The latest stamp that the node reported. */
   #termStamp = 0;
-  /** In which term each replica was said to be under it. */
+  /** The term that each replica reported under that stamp. */
   readonly #terms = new Map<PartitionId, Term>();
 
   constructor(nodeId: NodeId) {
     this.#nodeId = nodeId;
   }
 
-  /** A replica says its term and the node's stamp; 0 for none. */
+  /** A replica reported its term and the node's stamp. A stamp of 0 means none. */
   said(partition: PartitionId, term: Term, termStamp: number): void {
     if (termStamp === 0) return;
     if (termStamp !== this.#termStamp) this.#terms.clear();
@@ -26,14 +27,14 @@ export class StampJudge {
     this.#terms.set(partition, term);
   }
 
-  /** The node says that its stamp is this. */
+  /** The node confirmed that this is its current stamp. */
   confirmed(termStamp: number, termOf: (partition: PartitionId) => Term | undefined): void {
     if (termStamp !== this.#termStamp) return;
     for (const [partition, term] of this.#terms) this.#check(partition, term, termOf(partition));
   }
 
   #check(partition: PartitionId, before: Term | undefined, now: Term | undefined): void {
-    // One that is not there any more, or not known yet, enters no term.
+    // A replica that is gone, or has not reported yet, has not changed its term.
     if (before === now || before === undefined || now === undefined) return;
     const told = `${this.#nodeId} has had the stamp ${this.#termStamp} since its replica was in term ${before}, which is in term ${now}`;
     throw new Violation('term stamp', told, partition);

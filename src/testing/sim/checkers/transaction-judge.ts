@@ -1,7 +1,7 @@
 /**
- * What the history of single keys can't tell: that a command on several keys is one. A pair of keys is always written together, to the
- * same value, and so is never found apart; and a counter that grows by one where nobody else has changed it ends at the number of
- * those who were told that they did so, and no more than those who never heard.
+ * Checks that multi-key commands are atomic, which single-key histories cannot show. Two keys that are always written
+ * together with the same value are never seen to differ. A counter that is raised by compare-and-set ends at the number
+ * of acknowledged increments, plus at most those of unknown outcome.
  */
 import { countOf, type Asked } from '../workload/requests.ts';
 import type { Told } from '../workload/answers.ts';
@@ -20,7 +20,7 @@ export class TransactionJudge {
     if (what === 'count') for (const one of told) this.#count(one);
   }
 
-  /** `value` is what a counter had in the end. */
+  /** Checks the final value of a counter. */
   ended(key: string, value: string | undefined): void {
     const count = this.#counts.get(key);
     if (count === undefined) return;

@@ -22,7 +22,7 @@ export interface KeyVersion {
 /** The keys that an entry changed. */
 type Entry = ReadonlyMap<string, KeyVersion>;
 
-/** The writes of a transaction that spans partitions have the revision of its prepare, not of the entry that applies them. */
+/** The writes of a cross-partition transaction have the revision of its prepare, not of the entry that applies them. */
 class Prepares {
   /** By the index of a prepare, the index of the entry that removed its intent. */
   readonly settledAt = new Map<number, number>();
@@ -102,7 +102,7 @@ export class WatchJudge {
     return this.#entriesOf(partition).get(index);
   }
 
-  /** The first entry with changes behind `after` and before `to`. */
+  /** The first entry with changes between `after` and `to`, both exclusive. */
   firstBetween(partition: PartitionId, after: number, to: number): number | undefined {
     const entries = this.#entriesOf(partition);
     for (let index = after + 1; index < to; index += 1) if (entries.has(index)) return index;
@@ -118,12 +118,12 @@ export class WatchJudge {
   }
 }
 
-/** What one watcher has been told so far. */
+/** Tracks and checks the events that one watcher has received. */
 export class Told {
   readonly #judge: WatchJudge;
   readonly #at = new Map<PartitionId, { index: number; keys: Set<string> }>();
 
-  /** Begins where the first bookmark says. */
+  /** `from` is the position of the first bookmark. */
   constructor(judge: WatchJudge, from: Positions) {
     this.#judge = judge;
     for (const [partition, { index }] of from) this.#at.set(partition, { index, keys: new Set() });
@@ -143,7 +143,7 @@ export class Told {
     }
     const written = this.#judge.entry(partition, index)?.get(key);
     const hasValue = written?.value !== undefined;
-    // A key that was due and is put in the same entry is told of twice: that it expired, and that it was put.
+    // A put over an expired key produces two events in one entry: the expiry and the put.
     const isRight = hasValue === (type === 'put') || (type === 'expire' && hasValue);
     if (written === undefined || !isRight) {
       throw new Violation(
@@ -169,7 +169,7 @@ export class Told {
     at.keys.add(name);
   }
 
-  /** All up to there was told, by the word of the node. Throws a Violation. */
+  /** The node claims to have delivered everything up to these positions. Throws a Violation. */
   bookmark(positions: Positions): void {
     for (const [partition, { index, done }] of positions) {
       const at = this.#place(partition);
@@ -182,7 +182,7 @@ export class Told {
     }
   }
 
-  /** Whether it has heard of everything that is known to have been applied. */
+  /** Returns a partition with applied changes that the watcher has not received, if any. */
   missing(partitions: readonly PartitionId[]): PartitionId | undefined {
     return partitions.find((partition) => {
       const { index } = this.#place(partition);
@@ -190,7 +190,7 @@ export class Told {
     });
   }
 
-  /** The entry where it is was told wholly, and between it and `to` there is nothing. */
+  /** Checks that the current entry was delivered completely, and that no change lies between it and `to`. */
   #expectWhole(
     partition: PartitionId,
     at: { readonly index: number; readonly keys: ReadonlySet<string> },

@@ -1,4 +1,4 @@
-/** What the history of single keys can't tell: commands on several keys are one, and the log's time goes with true time. */
+/** Checks beyond single-key histories: multi-key commands are atomic, and log time follows true time. */
 import { describe, expect, test } from 'vitest';
 import type { Operation } from '../../../../src/testing/history/types.ts';
 import type { PartitionId } from '../../../../src/core/ports/ids.ts';
@@ -25,11 +25,11 @@ function counted(number: number, outcome: Operation['outcome'] = 'ok'): Told {
 
 describe('a pair that is always written together', () => {
   test.each([
-    ['is found together', [read('left', 'v1'), read('right', 'v1')], false],
+    ['is read with equal values', [read('left', 'v1'), read('right', 'v1')], false],
     ['is not there at all', [read('left', null), read('right', null)], false],
-    ['is found apart', [read('left', 'v1'), read('right', 'v2')], true],
-    ['is found half', [read('left', 'v1'), read('right', null)], true],
-    ['is found to be of two commands', [read('left', 'v1', 1), read('right', 'v1', 2)], true],
+    ['is read with different values', [read('left', 'v1'), read('right', 'v2')], true],
+    ['is read with one key absent', [read('left', 'v1'), read('right', null)], true],
+    ['is read from two different commands', [read('left', 'v1', 1), read('right', 'v1', 2)], true],
   ])('%s', (_what, told, isViolation) => {
     const judged = (): void => new TransactionJudge().settled(asked('pair'), told);
     if (isViolation) expect(judged).toThrow('found apart');
@@ -39,9 +39,9 @@ describe('a pair that is always written together', () => {
 
 describe('a counter', () => {
   test.each([
-    ['ends where it was counted up to', [counted(1), counted(2)], '2 by v9', undefined],
-    ['may have been counted by who never heard', [counted(1), counted(2, 'unknown')], '2 by v9', undefined],
-    ['may not have been', [counted(1), counted(2, 'unknown')], '1 by v9', undefined],
+    ['ends at the number of acknowledged increments', [counted(1), counted(2)], '2 by v9', undefined],
+    ['may include increments of unknown outcome', [counted(1), counted(2, 'unknown')], '2 by v9', undefined],
+    ['may omit increments of unknown outcome', [counted(1), counted(2, 'unknown')], '1 by v9', undefined],
     ['has lost a count', [counted(1), counted(2)], '1 by v9', 'counted up to 1'],
     ['was lost', [counted(1)], undefined, 'counted up to 0'],
     ['has a count too many', [counted(1), counted(2, 'failed')], '2 by v9', 'counted up to 2'],
@@ -57,17 +57,17 @@ describe('a counter', () => {
   });
 });
 
-describe("the log's time", () => {
+describe('log time', () => {
   const written = true;
   const term = 1;
   const oneWayMs = (): number => 500;
   const first = { logTime: 1000, term, from: 0, to: 10, written };
 
   test.each([
-    ['goes with true time', 0, false, 11_000, undefined],
+    ['advances with true time', 0, false, 11_000, undefined],
     ['went ahead', 0, false, 3_600_000, 'went ahead'],
     ['fell behind', 0, false, 9_000, 'fell behind'],
-    ['fell behind as a node was started anew', 0, true, 9_000, undefined],
+    ['fell behind after a node restarted', 0, true, 9_000, undefined],
     ['went ahead no more than clocks may', 0.1, false, 13_000, undefined],
     ['went further', 0.1, false, 15_000, 'went ahead'],
   ])('%s', (_what, drift, restarted, logTime, problem) => {
@@ -78,7 +78,7 @@ describe("the log's time", () => {
     else expect(judged).toThrow(problem);
   });
 
-  test('never makes up for what it has lost: that keys were given their ends by', () => {
+  test('never regains lost time, from which expiry times were computed', () => {
     const judge = new LogClockJudge(0, oneWayMs, () => true);
     judge.told(p1, first);
     judge.told(p1, { logTime: 2000, term, from: 10_000, to: 10_010, written });
@@ -87,7 +87,7 @@ describe("the log's time", () => {
     expect(madeUp).toThrow('went ahead');
   });
 
-  test('may lose at each change of leader what a message takes, and no more', () => {
+  test('may lose one message delay at each leader change, and no more', () => {
     const judge = new LogClockJudge(0, oneWayMs, () => false);
     judge.told(p1, first);
     const told = (logTime: number) => (): void =>
@@ -96,7 +96,7 @@ describe("the log's time", () => {
     expect(told(9_600)).toThrow('fell behind');
   });
 
-  test('begins with the first write: a read before it says nothing', () => {
+  test('is not checked before the first write', () => {
     const judge = new LogClockJudge(0, oneWayMs, () => false);
     judge.told(p1, { ...first, logTime: 5_000_000, written: false });
     judge.told(p1, first);

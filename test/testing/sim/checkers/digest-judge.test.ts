@@ -1,4 +1,4 @@
-/** What is judged of states that are summed up, and of who is told that it differs; and a world in which values rot. */
+/** Tests the digest checker, and simulations with silently corrupted values. */
 import { expect, test } from 'vitest';
 import type { NodeId, PartitionId } from '../../../../src/core/ports/ids.ts';
 import type { StateDigest } from '../../../../src/core/ports/storage.ts';
@@ -20,7 +20,7 @@ function at(index: number, sum: string, miscounted?: string): { readonly index: 
   return { index, digest: { version: 1, sum: Buffer.from(sum), records: 1, bytes: 10, miscounted } };
 }
 
-test('whole replicas come to the same at an index, and may come to another at the next', () => {
+test('healthy replicas have the same digest at an index, which may differ at the next', () => {
   const summed = judged((judge) => {
     for (const node of [n1, n2, n3]) judge.summed(node, p1, at(5, 'five'));
     judge.summed(n1, p1, at(6, 'six'));
@@ -29,7 +29,7 @@ test('whole replicas come to the same at an index, and may come to another at th
   expect(summed).toEqual([]);
 });
 
-test('one that comes to something else breaks the rule, unless its disk was damaged', () => {
+test('a different digest is a violation unless the disk was corrupted', () => {
   expect(judged((judge) => [judge.summed(n1, p1, at(5, 'a')), judge.summed(n2, p1, at(5, 'b'))])).toEqual([
     'Violation: the state of index 5 comes to 61 on n1, and to 62 on n2',
   ]);
@@ -41,13 +41,13 @@ test('one that comes to something else breaks the rule, unless its disk was dama
   expect(damaged).toEqual(['unfound n2/1']);
 });
 
-test('so does one that has stored something else than it has counted', () => {
+test('a replica whose stored state differs from its counters is a violation', () => {
   expect(judged((judge) => judge.summed(n1, p1, at(5, 'a', 'one key is missing')))).toEqual([
     'Violation: n1 has stored something else than it has counted at index 5: one key is missing',
   ]);
 });
 
-test('who is told that it differs is one that was damaged; and it is told', () => {
+test('only a corrupt replica may be reported as different, and it must be', () => {
   expect(judged((judge) => judge.told(n1, p1, 'you differ'))).toEqual([
     'Violation: n1 is whole, and is told: you differ',
   ]);
@@ -58,7 +58,7 @@ test('who is told that it differs is one that was damaged; and it is told', () =
   expect(found).toEqual([]);
 });
 
-test('who is left out for another reason has nothing left to be found', () => {
+test('a replica that is removed for another reason no longer has undetected corruption', () => {
   const left = judged((judge) => {
     judge.rotten(n2, p1);
     judge.leftOut(n2, p1);
@@ -67,7 +67,7 @@ test('who is left out for another reason has nothing left to be found', () => {
 });
 
 test.each([16, 45])(
-  'in a world in which values rot each is found, and nobody else is told anything: seed %i',
+  'in a simulation, each corrupt value is found and no healthy replica is reported: seed %i',
   async (seed) => {
     const { violation, happened, swarm } = await simulate({ seed, swarm: { seconds: 30 } });
     expect([violation, swarm.rot]).toEqual([undefined, true]);

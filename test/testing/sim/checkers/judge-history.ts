@@ -1,4 +1,4 @@
-/** Tells a judge, step by step, what the replicas of one partition, three to begin with, are said to have done. */
+/** Scripts the actions of one partition's replicas, initially three, for the Raft checker. */
 import type { MachineState, StateWrite } from '../../../../src/core/kv/types.ts';
 import { encodeConfiguration } from '../../../../src/core/raft/configuration.ts';
 import {
@@ -26,9 +26,9 @@ export interface ToldMembers {
   readonly voters: readonly number[];
   readonly outgoing?: readonly number[];
   readonly learners?: readonly number[];
-  /** The highest id ever given; the highest one named unless told. */
+  /** The highest id ever assigned. Default: the highest one named. */
   readonly max?: number;
-  /** By id, for those that do not live where their id says. */
+  /** By id, for replicas that are not on their default node. */
   readonly hosts?: ReadonlyMap<number, string>;
 }
 
@@ -38,12 +38,12 @@ export interface ToldWrite {
   readonly vote?: number;
   readonly truncateFrom?: number;
   readonly entries?: readonly Told[];
-  /** The last entry of the snapshot that takes the log's place. */
+  /** The last entry of the snapshot that replaces the log. */
   readonly install?: Told;
   readonly compactThrough?: number;
 }
 
-/** `entries` are all that it ever held, from 1; those before `first` it has forgotten. */
+/** `entries` starts at index 1, and includes the compacted entries before `first`. */
 interface ToldDisk extends ToldWrite {
   readonly first?: number;
   readonly state?: MachineState;
@@ -52,7 +52,7 @@ interface ToldDisk extends ToldWrite {
 
 export class JudgeHistory {
   readonly judge: RaftJudge;
-  /** Of those that do not live where their id says. */
+  /** The nodes of replicas that are not on their default node. */
   readonly #nodes = new Map<number, NodeId>();
 
   constructor(replicas = 3, wholeVotersMin = 0) {
@@ -61,7 +61,7 @@ export class JudgeHistory {
     for (const { replicaId } of members) this.restart(replicaId, {});
   }
 
-  /** A new replica, empty. */
+  /** Starts a new, empty replica. */
   come(replica: number, node = `n${replica}`): void {
     this.#nodes.set(replica, node as NodeId);
     this.restart(replica, {});
@@ -71,7 +71,7 @@ export class JudgeHistory {
     return { ...keyOf(replica), nodeId: this.#nodes.get(replica) ?? keyOf(replica).nodeId };
   }
 
-  /** Handed over; what it returns can be announced. */
+  /** Submits a write, and returns it so that it can be made durable. */
   write(replica: number, told: ToldWrite): JudgedWrite {
     const { term, truncateFrom, entries = [], install, compactThrough } = told;
     const write: JudgedWrite = {
@@ -90,7 +90,7 @@ export class JudgeHistory {
     this.judge.durable(this.keyOf(replica), write);
   }
 
-  /** Handed over and announced. */
+  /** Submits a write and makes it durable. */
   save(replica: number, told: ToldWrite): void {
     this.durable(replica, this.write(replica, told));
   }
@@ -127,7 +127,7 @@ export class JudgeHistory {
     this.judge.stateDurable(this.keyOf(replica), index as LogIndex);
   }
 
-  /** A snapshot is whole beside its state. */
+  /** Stages a complete snapshot. */
   stage(replica: number, [index, term]: Told, configuration?: Told): void {
     this.judge.snapshotStaged(this.keyOf(replica), stateAfter(index, term), configuration && stored(configuration));
   }
@@ -141,7 +141,7 @@ export class JudgeHistory {
     this.judge.sent(this.keyOf(from), addressed);
   }
 
-  /** `leader` takes the durable votes of `voters`, itself among them, and sends its first, empty AppendEntries. */
+  /** `leader` gets the durable votes of `voters`, including itself, and sends its first, empty AppendEntries. */
   elect(leader: number, term: number, voters: readonly number[], last: Told = [0, 0]): void {
     for (const voter of voters) {
       this.save(voter, { term, vote: leader });
@@ -175,7 +175,7 @@ export class JudgeHistory {
     });
   }
 
-  /** `stamps`: its log time, and the index below which all lies that was committed by which time. */
+  /** `stamps` has its log time, and the index that covers everything committed by a given time. */
   heartbeat(
     leader: number,
     to: number,
@@ -195,7 +195,7 @@ export class JudgeHistory {
     this.send(from, to, { type: 'AppendEntriesResponse', term: term as Term, ...outcome });
   }
 
-  /** `leader` sends, and all have it durable and say so. */
+  /** `leader` sends the entries, and all recipients make them durable and acknowledge them. */
   replicate(
     leader: number,
     to: readonly number[],

@@ -1,6 +1,6 @@
 /**
- * A Raft of a few lines, with changes of members, compaction and snapshots, that breaks no rule: driven at random, it tells
- * a judge a long right history. Messages arrive at once or never; disks take their time.
+ * A minimal, correct Raft with membership changes, compaction and snapshots. Driven at random, it feeds the checker a
+ * long valid history. Messages arrive at once or never, and disk writes take time.
  */
 import type { Term } from '../../../../src/core/raft/types.ts';
 import type { JudgedWrite } from '../../../../src/testing/sim/checkers/judge/replica-record.ts';
@@ -12,7 +12,7 @@ interface Disk {
   readonly vote: number;
   readonly log: readonly Told[];
   readonly first: number;
-  /** The snapshot that it was last installed from. */
+  /** The last snapshot that it installed. */
   readonly snapshot: number;
 }
 
@@ -38,10 +38,10 @@ class Member {
   flushed = 0;
   snapshot = 0;
   leads = false;
-  /** Its term's first entry. */
+  /** The first entry of its term. */
   noop = 0;
   readonly match = new Map<number, number>();
-  /** Truncations until now: what was waiting then says nothing any more. */
+  /** Counts truncations, each of which invalidates the responses that were waiting. */
   cuts = 0;
   disk: Disk = { term: 0, vote: 0, log: [], first: 1, snapshot: 0 };
   pending: Pending[] = [];
@@ -237,7 +237,7 @@ export class JudgeModel {
     const counted = Math.min(reached(voters), outgoing.length > 0 ? reached(outgoing) : Infinity);
     if (leader.termAt(counted) !== leader.term || counted <= leader.commit) return;
     leader.commit = counted;
-    // What it knows to be committed it says, by applying it, before it can lead another term.
+    // It reveals what it knows to be committed, by applying it, before it can lead another term.
     while (leader.applied < leader.commit && leader.leads) this.#apply(leader);
   }
 
@@ -267,7 +267,7 @@ export class JudgeModel {
     this.#write(to, { ...cut, entries: fresh }, this.#answer(to, leader, verified));
   }
 
-  /** What `from` says once it is durable. */
+  /** The response that `from` sends once its write is durable. */
   #answer(from: Member, leader: Member, index: number): () => void {
     const { term, cuts } = from;
     return () => {
@@ -349,7 +349,7 @@ export class JudgeModel {
     this.#comeIntoBeing(leader);
   }
 
-  /** Only behind a committed configuration: till then the same id may yet be given to somebody else. */
+  /** Only after the configuration is committed, because until then the id may be assigned to another replica. */
   #comeIntoBeing(leader: Member): void {
     for (const id of this.#configuration(leader, leader.commit).members.learners ?? []) {
       if (this.#members.some((member) => member.id === id)) continue;
@@ -371,7 +371,7 @@ export class JudgeModel {
     Object.assign(to, { up: false, destroyed: true, leads: false, pending: [] });
   }
 
-  /** Nothing new for a while, so that most hold everything; then silence, or another leader. */
+  /** Pauses writes so that most replicas catch up, and then quiesces or transfers leadership. */
   #rest(leader: Member, other: Member): void {
     for (let round = 0; round < 20; round += 1) {
       for (const member of this.#members) {

@@ -1,22 +1,22 @@
-/** What a judge finds wrong. */
+/** Assertions about the violations that a checker reports. */
 import { expect } from 'vitest';
 import { Violation } from '../../../../src/testing/sim/violation.ts';
 import { partition } from './judge-history.ts';
 
-/** The Violation that `act` ends in, by rule and with what it says. */
-function judged(act: () => void): { readonly judge: string; readonly message: string } {
+/** The rule and message of the Violation that `act` throws. */
+function judged(act: () => void): { readonly rule: string; readonly message: string } {
   try {
     act();
   } catch (error) {
     if (!(error instanceof Violation)) throw error;
     expect(error.partition).toBe(partition);
-    return { judge: error.judge, message: error.message };
+    return { rule: error.judge, message: error.message };
   }
   throw new Error('nothing was found wrong');
 }
 
-/** `act` after `history` breaks the rule `judge`; without it nothing is wrong. */
-export function expectViolation(judge: string, says: string, act: () => void): void {
+/** `history` alone is valid, and `act` then breaks the given rule. */
+export function expectViolation(rule: string, says: string, act: () => void): void {
   const violation = judged(act);
-  expect(violation).toEqual({ judge, message: expect.stringContaining(says) as string });
+  expect(violation).toEqual({ rule, message: expect.stringContaining(says) as string });
 }

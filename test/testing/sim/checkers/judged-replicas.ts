@@ -1,11 +1,11 @@
-/** Real replicas over memory storage, driven at random, with a judge told of all they do. */
+/** Real replicas on memory storage, driven at random and observed by the Raft checker. */
 import type { NodeId } from '../../../../src/core/ports/ids.ts';
 import { RaftJudge, type ReplicaKey } from '../../../../src/testing/sim/checkers/raft-judge.ts';
 import { type MemoryStorage, openMemoryStorage } from '../../../../src/storage/memory-storage.ts';
 import { type Sent, World } from '../../../cluster/replica/world.ts';
 import { partition } from './judge-history.ts';
 
-/** What a broken disk does; see its test. */
+/** The misbehavior of a faulty disk. */
 export type DiskFault = 'none' | 'announces_early' | 'forgets';
 
 /** A log travels in many small messages, and is mostly read from the disk. */
@@ -22,12 +22,12 @@ export class JudgedReplicas {
   readonly #world = new World(['n1', 'n2', 'n3']);
   readonly #random: () => number;
   readonly #fault: DiskFault;
-  /** Without the judge between. */
+  /** Not observed by the checker. */
   readonly #disks = new Map<NodeId, MemoryStorage>();
-  /** As they were some time ago. */
+  /** Copies from an earlier time. */
   readonly #oldDisks = new Map<NodeId, MemoryStorage>();
   #stateTimers: (() => void)[] = [];
-  /** Nothing leaves or reaches it. */
+  /** It can neither send nor receive. */
   #cut: NodeId | undefined;
   crashes = 0;
   #puts = 0;
@@ -62,7 +62,7 @@ export class JudgedReplicas {
     else this.#oldDisks.set(nodeId, await this.#disk(nodeId).openCopy());
   }
 
-  /** One message of all that are under way: most arrive in order, some out of it, some twice, some never. */
+  /** Handles one message in flight. Most arrive in order, and some out of order, twice or never. */
   #deliver(): void {
     const { mail } = this.#world;
     if (mail.length === 0) return;

@@ -1,4 +1,4 @@
-/** How long the simulator waits for a write in the end: no longer than the drawn network gives reason for. */
+/** The simulator waits for a final write no longer than the seed's network justifies. */
 import { expect, test } from 'vitest';
 import {
   livenessBoundMs,
@@ -20,23 +20,23 @@ function bound(
   });
 }
 
-test('a network that loses nothing is given no more than five seconds, however many are away', () => {
+test('a lossless network gets five seconds, however many nodes are down', () => {
   expect(bound({})).toBe(livenessMs);
   expect(bound({}, { votersMax: 7, away: 3 })).toBe(livenessMs);
 });
 
-test('neither is one that loses a few messages of a whole group', () => {
+test('so does a slightly lossy network if no node is down', () => {
   expect(bound({ lossChance: 0.01, stragglerChance: 0.01 })).toBe(livenessMs);
   expect(bound({ lossChance: 0.02 }, { votersMax: 7 })).toBe(livenessMs);
 });
 
-test('neither is a bad network, as long as there are some to spare', () => {
+test('so does a bad network if the group has voters to spare', () => {
   const drawn = { lossChance: 0.09, stragglerChance: 0.07 };
   expect(bound(drawn, { votersMax: 7 })).toBe(livenessMs);
   expect(bound(drawn, { votersMin: 7, votersMax: 7, away: 1 })).toBe(livenessMs);
 });
 
-test('the fewer are to spare on a bad network, the longer', () => {
+test('on a bad network, the bound grows as fewer voters are spare', () => {
   const drawn = { lossChance: 0.09, stragglerChance: 0.07 };
   const bounds = [0, 1, 2, 3].map((away) => bound(drawn, { votersMin: 7, votersMax: 7, away }));
   expect(bounds).toEqual([...bounds].sort((one, other) => one - other));
@@ -45,7 +45,7 @@ test('the fewer are to spare on a bad network, the longer', () => {
   expect(bounds[3]).toBeLessThan(400_000);
 });
 
-test('it is that of the size which has it hardest', () => {
+test('the bound is that of the worst group size', () => {
   const drawn = { lossChance: 0.05 };
   const sizes = [3, 4, 5, 6, 7].map((voters) => bound(drawn, { votersMin: voters, votersMax: voters, away: 3 }));
   expect(bound(drawn, { votersMin: 3, votersMax: 7, away: 3 })).toBe(Math.max(...sizes));

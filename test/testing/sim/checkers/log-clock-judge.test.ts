@@ -1,4 +1,4 @@
-/** What is said of a partition's log time by the judge, on histories made by hand: without drift, and with whoever was started anew. */
+/** Tests the log time checker on fixed histories without drift, with and without restarts. */
 import { describe, expect, test } from 'vitest';
 import type { PartitionId } from '../../../../src/core/ports/ids.ts';
 import { LogClockJudge } from '../../../../src/testing/sim/checkers/log-clock-judge.ts';
@@ -8,7 +8,7 @@ const partition = 1 as PartitionId;
 const wentAhead = /went ahead/;
 const fellBehind = /fell behind/;
 
-/** `ahead`: of true time, ms. */
+/** `ahead` is relative to true time, in milliseconds. */
 function reading(at: number, term: number, ahead: number, kind: 'read' | 'write') {
   return { logTime: at + ahead, term, from: at, to: at, written: kind === 'write' };
 }
@@ -25,18 +25,18 @@ function judged(
   for (const one of readings) judge.told(partition, one);
 }
 
-describe('time that goes as fast as the clocks', () => {
-  test('is right, whoever leads', () => {
+describe('log time that advances with the clocks', () => {
+  test('passes across leader changes', () => {
     judged([reading(0, 1, 5000, 'write'), reading(900, 1, 5000, 'read'), reading(9000, 2, 5000, 'read')]);
   });
 
-  test('is not said to be wrong before the first write', () => {
+  test('is not checked before the first write', () => {
     judged([reading(0, 1, 0, 'read'), reading(100, 2, 90_000, 'read'), reading(200, 2, 90_000, 'write')]);
   });
 });
 
-describe('time that goes ahead', () => {
-  test('of a write is wrong, in its term and in later ones', () => {
+describe('log time that runs ahead', () => {
+  test('of a write is a violation, in its term and in later ones', () => {
     const first = reading(0, 1, 0, 'write');
     for (const term of [1, 2]) {
       for (const kind of ['read', 'write'] as const) {
@@ -45,17 +45,17 @@ describe('time that goes ahead', () => {
     }
   });
 
-  test('of a read is wrong in its term', () => {
+  test('of a read is a violation in its term', () => {
     const [written, lost] = [reading(0, 1, 0, 'write'), reading(5000, 2, -3000, 'read')];
     expect(() => judged([written, lost, reading(6000, 2, -1000, 'read')])).toThrow(Violation);
     expect(() => judged([written, lost, reading(6000, 2, -1000, 'write')])).toThrow(wentAhead);
   });
 
-  test('of what only reads of an earlier term were told was lost and is found again', () => {
+  test('of only the reads of an earlier term passes, because lost time may return', () => {
     judged([reading(0, 1, 0, 'write'), reading(5000, 2, -3000, 'read'), reading(6000, 3, -1000, 'write')]);
   });
 
-  test('is wrong where a write held on to the loss', () => {
+  test('is a violation if a write has recorded the loss', () => {
     const readings = [
       reading(0, 1, 0, 'write'),
       reading(5000, 2, -3000, 'write'),
@@ -65,7 +65,7 @@ describe('time that goes ahead', () => {
     expect(() => judged(readings)).toThrow(wentAhead);
   });
 
-  test('is wrong after an answer of an earlier term that came late', () => {
+  test('is a violation after a late response from an earlier term', () => {
     const readings = [
       reading(0, 1, 0, 'write'),
       reading(5000, 2, -3000, 'read'),
@@ -76,7 +76,7 @@ describe('time that goes ahead', () => {
   });
 });
 
-test('time that falls behind is wrong unless somebody was started anew', () => {
+test('log time that falls behind is a violation unless a node restarted', () => {
   const readings = [reading(0, 1, 0, 'write'), reading(5000, 2, -3000, 'read')];
   expect(() => judged(readings, { restarted: false })).toThrow(fellBehind);
   judged(readings);

@@ -1,4 +1,4 @@
-/** The judge and nodes that lose all that they had stored: who may, what a group must not lose besides, and what the directory may say. */
+/** Tests the Raft checker's rules for wiped nodes, redundancy and the directory. */
 import { describe, expect, it, test } from 'vitest';
 import type { NodeId, ReplicaDescriptor } from '../../../../src/core/ports/ids.ts';
 import { simulate } from '../../../../src/testing/sim/simulation.ts';
@@ -13,7 +13,7 @@ const learning: Told = [3, 1, { voters: [1, 2, 3], learners: [4] }];
 const joint: Told = [4, 1, { voters: [1, 2, 4], outgoing: [1, 2, 3] }];
 const swapped: Told = [5, 1, { voters: [1, 2, 4] }];
 
-/** Replica 1 leads term 1; replica 4 has come as a learner. */
+/** Replica 1 leads term 1, and replica 4 has joined as a learner. */
 function grown(): JudgeHistory {
   const history = new JudgeHistory(3, 3);
   history.elect(1, 1, [1, 2]);
@@ -39,14 +39,14 @@ function listed(...replicas: readonly number[]): readonly ReplicaDescriptor[] {
   return replicas.map((replica) => keyOf(replica));
 }
 
-describe('a node that was emptied', () => {
+describe('a wiped node', () => {
   it('never starts under an old id', () => {
     const history = grown();
     empties(history, 3);
     expectViolation('dead replicas', 'n3 starts again', () => history.restart(3, {}));
   });
 
-  it('has held what it held: what it was needed for stays committed', () => {
+  it('still counts towards the entries that it helped to commit', () => {
     const history = grown();
     history.replicate(1, [2], 1, { after: learning, entries: [[4, 1, 'b']], commit: 3 });
     empties(history, 2);
@@ -54,7 +54,7 @@ describe('a node that was emptied', () => {
     expect(history.judge.committed(partition)).toBe(4);
   });
 
-  it('is one at a time, until no group names it any more, and leaves each a majority', () => {
+  it('is tolerated one at a time, until no group names it, and only if each group keeps a majority', () => {
     const history = grown();
     expect([1, 2, 3, 4].map((replica) => bears(history, replica))).toEqual([true, true, true, true]);
     empties(history, 3);
@@ -67,15 +67,15 @@ describe('a node that was emptied', () => {
   });
 });
 
-describe('what a change leaves', () => {
+describe('a membership change', () => {
   const two: Told = [4, 1, { voters: [1, 2], outgoing: [1, 2, 3], learners: [4] }];
 
-  it('is no fewer voters than there were', () => {
+  it('may not reduce the number of voters', () => {
     const history = grown();
     expectViolation('redundancy', 'leaves 2 voters', () => history.write(1, { entries: [two] }));
   });
 
-  it('may be one fewer where that one has lost its disk', () => {
+  it('may drop a voter that has lost its disk', () => {
     const history = grown();
     empties(history, 3);
     history.write(1, { entries: [two] });
@@ -89,7 +89,7 @@ describe('what a change leaves', () => {
 });
 
 describe('the directory', () => {
-  it('may lag behind the group, and go no further', () => {
+  it('may lag behind the group, but not run ahead of it', () => {
     const history = grown();
     history.replicate(1, [2, 4], 1, { after: learning, entries: [joint], commit: 3 });
     history.replicate(1, [2, 4], 1, { after: joint, entries: [swapped], commit: 4 });
@@ -102,12 +102,12 @@ describe('the directory', () => {
   });
 });
 
-describe('a node that is no member any more', () => {
-  it('has nothing that lives there', () => {
+describe('a removed node', () => {
+  it('hosts no replica', () => {
     const history = grown();
     const retires = (index: number): void => history.judge.retired('n3' as NodeId, index);
     expectViolation('directory', 'n3 still lives there', () => retires(7));
-    // Of what happens later an old record says nothing.
+    // An old record says nothing about later events.
     retires(7);
     history.replicate(1, [2, 4], 1, { after: learning, entries: [joint], commit: 3 });
     history.replicate(1, [2, 4], 1, { after: joint, entries: [swapped], commit: 4 });
@@ -117,7 +117,7 @@ describe('a node that is no member any more', () => {
   });
 });
 
-test('in a simulated world nodes are emptied, and have their share again in the end', async () => {
+test('in a simulation, wiped nodes end up with their share of replicas again', async () => {
   const swarm = {
     nodes: 3,
     replicationFactor: 3,

@@ -1,4 +1,4 @@
-/** The judge and changes of members: who counts, who may change them, who was left out. */
+/** Tests the Raft checker's rules for membership changes and removed replicas. */
 import { describe, expect, it } from 'vitest';
 import { EntryKind, type Message, type Term } from '../../../../src/core/raft/types.ts';
 import { JudgeHistory, keyOf, partition, stateAfter, type Told, type ToldMembers } from './judge-history.ts';
@@ -9,9 +9,9 @@ const first: readonly Told[] = [
   [2, 1, 'a'],
   [3, 1, 'b'],
 ];
-/** Replica 4 is learning. */
+/** Replica 4 is a learner. */
 const learning: Told = [4, 1, { voters: [1, 2, 3], learners: [4] }];
-/** It is to take the place of replica 3. */
+/** Replica 4 replaces replica 3. */
 const joint: Told = [5, 1, { voters: [1, 2, 4], outgoing: [1, 2, 3], hosts: new Map([[4, 'n4']]) }];
 const swapped: Told = [6, 1, { voters: [1, 2, 4] }];
 
@@ -28,7 +28,7 @@ function grown(): JudgeHistory {
   return history;
 }
 
-/** The same, and the change is done: replica 3 is left out, which replicas 1, 2 and 4 hold and 3 does not. */
+/** The same after the change. Replicas 1, 2 and 4 hold the removal of replica 3, which does not. */
 function changed(): JudgeHistory {
   const history = grown();
   history.replicate(1, [2, 4], 1, { after: learning, entries: [joint], commit: 4 });
@@ -52,10 +52,10 @@ const asks: Omit<Extract<Message, { type: 'PreVoteRequest' }>, 'from' | 'to'> = 
   lastLogTerm: 0 as Term,
 };
 
-describe('a right history', () => {
-  it('passes: a newcomer takes the place of a replica, which is told and destroyed, and its node hosts another', () => {
+describe('a valid history', () => {
+  it('passes: a new replica replaces one that is notified and destroyed, and whose node then hosts another', () => {
     const history = changed();
-    // The one left out gets the news first, by the log.
+    // The removed replica learns of it first through the log.
     history.append(1, 3, 1, { after: [0, 0], entries: [...first, learning, joint, swapped], commit: 6 });
     history.save(3, { term: 1, entries: [...first, learning, joint, swapped] });
     for (const index of [1, 2, 3]) history.apply(3, index, 1);
@@ -101,7 +101,7 @@ describe('a right history', () => {
     history.applyConfiguration(5, swapped);
   });
 
-  it('passes: a leader goes back to the configuration before when its change is rolled back', () => {
+  it('passes: a leader returns to the previous configuration when its change is rolled back', () => {
     const history = grown();
     history.save(1, { entries: [joint] });
     history.elect(2, 2, [2, 3], learning);
@@ -112,13 +112,13 @@ describe('a right history', () => {
     history.elect(1, 3, [1, 3], [5, 2]);
   });
 
-  it('passes: an entry is announced that was counted before the change of members that follows it', () => {
+  it('passes: a commit is announced after the membership change that followed it', () => {
     const history = grown();
     history.replicate(1, [2], 1, { after: learning, entries: [[5, 1, 'c']], commit: 4 });
     const next: Told = [6, 1, { voters: [4], outgoing: [1, 2, 3], hosts: new Map([[4, 'n4']]) }];
     history.save(1, { entries: [next] });
     history.append(1, 3, 1, { after: [5, 1], commit: 5 });
-    // What follows the change counts by it: replica 4 alone is one of its two majorities.
+    // Later entries are counted by the joint configuration, in which replica 4 alone is one of the majorities.
     history.save(2, { entries: [next] });
     expectViolation('commit quorum', 'announces 6 of term 1', () =>
       history.append(1, 3, 1, { after: [5, 1], commit: 6 }),
@@ -127,7 +127,7 @@ describe('a right history', () => {
     history.append(1, 3, 1, { after: [5, 1], commit: 6 });
   });
 
-  it('passes: the leader that left itself out goes on until that is committed, and the only voter left follows it', () => {
+  it('passes: a leader that removes itself leads until that is committed, and the sole remaining voter follows it', () => {
     const history = new JudgeHistory();
     // It had voted for itself in this term, and lost.
     history.save(2, { term: 1, vote: 2 });
@@ -149,7 +149,7 @@ describe('a right history', () => {
 });
 
 describe('election safety', () => {
-  it('within a change both majorities are needed', () => {
+  it('a joint configuration needs both majorities', () => {
     const told: Told = [5, 1, { voters: [4], outgoing: [1, 2, 3] }];
     const after = (): JudgeHistory => {
       const history = grown();
@@ -162,14 +162,14 @@ describe('election safety', () => {
     after().elect(2, 2, [2, 4, 1], told);
   });
 
-  it('votes of learners, and of those left out, count for nothing', () => {
+  it('votes of learners and removed replicas do not count', () => {
     const says = 'without a majority; durable votes: n2 for n2, n4 as replica 4 for n2; voters [n1, n2, n3]';
     expectViolation('election safety', says, () => grown().elect(2, 2, [2, 4], learning));
     expectViolation('election safety', 'without a majority', () => changed().elect(2, 2, [2, 3], swapped));
     changed().elect(2, 2, [2, 4], swapped);
   });
 
-  it('half of the voters are no majority', () => {
+  it('half of the voters are not a majority', () => {
     const four = new JudgeHistory(4);
     expectViolation('election safety', 'without a majority', () => four.elect(1, 1, [1, 2]));
     four.elect(3, 2, [3, 2, 4]);
@@ -182,7 +182,7 @@ describe('election safety', () => {
 });
 
 describe('commit', () => {
-  it('copies on learners count for nothing', () => {
+  it('copies on learners do not count', () => {
     const history = grown();
     history.replicate(1, [4], 1, { after: learning, entries: [[5, 1, 'c']], commit: 4 });
     const commits = (): void => history.append(1, 2, 1, { after: learning, commit: 5 });
@@ -191,7 +191,7 @@ describe('commit', () => {
     commits();
   });
 
-  it('copies on those left out count for nothing', () => {
+  it('copies on removed replicas do not count', () => {
     const history = changed();
     history.append(1, 3, 1, { after: [0, 0], entries: [...first, learning, joint, swapped], commit: 6 });
     history.save(3, { term: 1, entries: [...first, learning, joint, swapped] });
@@ -201,7 +201,7 @@ describe('commit', () => {
     );
   });
 
-  it('the change itself does not count by the configuration before it', () => {
+  it('a configuration entry is not counted by the previous configuration', () => {
     const history = grown();
     const next: Told = [5, 1, { voters: [4], outgoing: [1, 2, 3] }];
     history.replicate(1, [2], 1, { after: learning, entries: [next], commit: 4 });
@@ -210,7 +210,7 @@ describe('commit', () => {
     );
   });
 
-  it('within a change both majorities count towards the entry of the term that brings the older ones', () => {
+  it('in a joint configuration, both majorities need the entry of the current term that commits older ones', () => {
     const history = grown();
     const told: Told = [5, 1, { voters: [4], outgoing: [1, 2, 3] }];
     history.replicate(1, [2, 4], 1, { after: learning, entries: [told], commit: 4 });
@@ -222,19 +222,19 @@ describe('commit', () => {
     commits();
   });
 
-  it('what follows a change counts in the turn in which the change is committed, and not before', () => {
+  it('the configuration after a joint one counts in the turn that commits the joint one, and not before', () => {
     const history = grown();
     const told: Told = [5, 1, { voters: [1, 4], outgoing: [1, 2, 3] }];
     const more: Told = [6, 1, 'c'];
     history.replicate(1, [4], 1, { after: learning, entries: [told, more], commit: 4 });
-    // Replicas 1 and 4 hold 6, which is enough as soon as 5 is committed: that takes one more of the outgoing ones.
+    // Replicas 1 and 4 hold 6, which is enough once 5 is committed. That takes one more outgoing voter.
     const commits = (): void => history.append(1, 2, 1, { after: more, commit: 6 });
     expectViolation('commit quorum', 'announces 6 of term 1 as committed', commits);
     history.save(3, { term: 1, entries: [...first, learning, told] });
     commits();
   });
 
-  it('a configuration that came after its leadership makes nothing of it committed', () => {
+  it("a later leader's configuration commits nothing for an earlier leader", () => {
     const history = grown();
     history.replicate(1, [4], 1, { after: learning, entries: [[5, 1, 'c']], commit: 4 });
     // Had replica 1 appended this one, 4 and itself would be enough.
@@ -248,7 +248,7 @@ describe('commit', () => {
 });
 
 describe('joint steps', () => {
-  it('voters change at once, or not to what was announced', () => {
+  it('voters change without a joint configuration, or to others than it named', () => {
     const says = 'n1 has the configuration 5 of term 1: the voters change';
     expectViolation('joint steps', says, appends(grown(), 5, { voters: [1, 2, 4] }));
     expectViolation('joint steps', says, appends(grown(), 5, { voters: [1, 2], max: 4 }));
@@ -265,7 +265,7 @@ describe('joint steps', () => {
     appends(within(), 6, { voters: [1, 2, 4], learners: [3] })();
   });
 
-  it('a joint configuration is not made of the voters before, has none, or has one that was no learner', () => {
+  it('a joint configuration has the wrong outgoing voters, no voters, or a voter that was not a learner', () => {
     expectViolation('joint steps', 'the outgoing voters are not those before', appends(grown(), 5, {
       voters: [1, 2, 4],
       outgoing: [1, 2],
@@ -277,7 +277,7 @@ describe('joint steps', () => {
     })); // prettier-ignore
   });
 
-  it('the bytes are no configuration', () => {
+  it('a configuration entry cannot be decoded', () => {
     const history = grown();
     const entry = { index: 5, term: 1, kind: EntryKind.configuration, body: Buffer.from([9]) } as never;
     expectViolation('joint steps', 'n1 has entry 5 of term 1, which is no configuration', () =>
@@ -286,7 +286,7 @@ describe('joint steps', () => {
   });
 });
 
-describe('when a leader may change the members', () => {
+describe('a leader changes the membership', () => {
   it('one change at a time', () => {
     const history = grown();
     history.save(1, { entries: [[5, 1, { voters: [1, 2, 3], max: 4 }]] });
@@ -296,14 +296,14 @@ describe('when a leader may change the members', () => {
     next();
   });
 
-  it('not in one message with the change before', () => {
+  it('not in the same message as the previous change', () => {
     const history = grown();
     expectViolation('one change at a time', 'the configuration 6', () =>
       history.append(1, 2, 1, { after: learning, entries: [joint, swapped], commit: 4 }),
     );
   });
 
-  it('only by the leader of the term', () => {
+  it('only in its own term', () => {
     const history = grown();
     history.save(3, { term: 1, entries: [...first, learning] });
     expectViolation('change without a committed entry in the term', 'n3 appends the configuration 5 of term 1', () =>
@@ -330,7 +330,7 @@ describe('when a leader may change the members', () => {
 });
 
 describe('replica ids', () => {
-  it('a configuration takes an id that was given, forgets that, or moves a replica', () => {
+  it('a configuration reuses an id, lowers the highest id, or moves a replica', () => {
     const says = 'replica 3 is new, and ids up to 4 were given';
     expectViolation('replica ids', says, appends(changed(), 7, { voters: [1, 2, 4], learners: [3] }));
     expectViolation('replica ids', 'the highest replica id goes back from 4 to 3', appends(grown(), 5, {
@@ -343,7 +343,7 @@ describe('replica ids', () => {
     })); // prettier-ignore
   });
 
-  it('a replica comes into being under an id that is taken, was never given, or beside another', () => {
+  it('a replica starts with an id that is taken or was never assigned, or next to another replica', () => {
     const moved = grown();
     expectViolation('replica ids', 'replica 4 comes into being on n9 and lives on n4', () => moved.come(4, 'n9'));
     const jumped = new JudgeHistory();
@@ -364,8 +364,8 @@ describe('replica ids', () => {
   });
 });
 
-describe('whoever was left out', () => {
-  /** Replica 3 has all, and knows that it was left out, but for the last step. */
+describe('a removed replica', () => {
+  /** Replica 3 has the whole log, and has applied all but its removal. */
   function told(): JudgeHistory {
     const history = changed();
     history.append(1, 3, 1, { after: [0, 0], entries: [...first, learning, joint, swapped], commit: 6 });
@@ -375,7 +375,7 @@ describe('whoever was left out', () => {
     return history;
   }
 
-  it('may lead by the votes of the others alone, as long as it need not know; not behind a later change', () => {
+  it('may be elected by the others while it may not know of its removal, but not after a later change', () => {
     told().elect(3, 2, [3, 1, 4], swapped);
     expectViolation('election safety', 'without a majority', () => told().elect(3, 2, [3, 1], swapped));
 
@@ -387,7 +387,7 @@ describe('whoever was left out', () => {
     expectViolation('election safety', 'n3 leads term 2 and is no voter', () => behind.elect(3, 2, [3, 1, 4], later));
   });
 
-  it('votes or campaigns though it has applied that', () => {
+  it('votes or campaigns after applying its removal', () => {
     const history = told();
     const votes = (vote: number) => () => history.write(3, { term: 3, vote });
     const campaigns = (): void => history.send(3, 1, asks);
@@ -397,11 +397,11 @@ describe('whoever was left out', () => {
     expectViolation('removed replica speaks', 'n3 votes for n2 in term 3', votes(2));
     expectViolation('removed replica speaks', 'n3 votes for n3 in term 3', votes(3));
     expectViolation('removed replica speaks', 'n3 campaigns', campaigns);
-    // A vote that was given before is one, and a later term is nobody's secret.
+    // Repeating an earlier vote and reporting a later term are allowed.
     history.save(3, { term: 2, vote: 2 });
     history.save(3, { term: 3 });
 
-    // Only what its disk remembers: once its state went back, and once it did not.
+    // It knows only what its disk kept. Its state is rolled back in one case and not in the other.
     const disk = { entries: [...first, learning, joint, swapped] };
     history.crash(3);
     history.restart(3, { ...disk, term: 3, state: stateAfter(5, 1), configuration: joint });
@@ -413,7 +413,7 @@ describe('whoever was left out', () => {
     );
   });
 
-  it('learns it from a snapshot', () => {
+  it('learns of its removal from a snapshot', () => {
     const history = changed();
     for (const index of [1, 2, 3]) history.apply(1, index, 1);
     for (const entry of [learning, joint, swapped]) history.applyConfiguration(1, entry);
@@ -422,11 +422,11 @@ describe('whoever was left out', () => {
     expectViolation('removed replica speaks', 'n3 votes for n2', () => history.write(3, { term: 2, vote: 2 }));
   });
 
-  it('may vote before it has applied that', () => {
+  it('may vote before it has applied its removal', () => {
     told().save(3, { term: 2, vote: 2 });
   });
 
-  it('a newcomer has not been left out by what was before it', () => {
+  it('is not confused with a new replica that older configurations lack', () => {
     const history = grown();
     const earlier: Told = [5, 1, { voters: [1, 2, 3], max: 4 }];
     history.replicate(1, [2], 1, { after: learning, entries: [earlier], commit: 4 });
@@ -440,7 +440,7 @@ describe('whoever was left out', () => {
     history.save(5, { term: 2, vote: 2 });
   });
 
-  it('is told so before that is committed, or never was left out', () => {
+  it('is notified before its removal is committed, or without any removal', () => {
     const history = grown();
     history.replicate(1, [2, 4], 1, { after: learning, entries: [joint], commit: 4 });
     history.append(1, 2, 1, { after: joint, entries: [swapped], commit: 5 });
@@ -449,19 +449,19 @@ describe('whoever was left out', () => {
     expectViolation('told removed falsely', 'n1 tells n3 that it was left out, which is not committed', tells);
     expectViolation('told removed falsely', 'n1 tells n2', () => removed(history, 1, 2));
     expectViolation('told removed falsely', 'n1 tells a replica that never was', () => removed(history, 1, 8));
-    // The leader alone knows that a majority holds it now.
+    // Only the leader knows that a majority holds it now.
     history.save(4, { entries: [swapped] });
     tells();
     history.destroy(3);
   });
 
-  it('is destroyed before that is committed', () => {
+  it('is destroyed before its removal is committed', () => {
     const says = 'n3 is destroyed, and no committed configuration leaves it out: voters [n1, n2, n3]';
     expectViolation('destroyed too early', says, () => grown().destroy(3));
     changed().destroy(3);
   });
 
-  it('may be destroyed as the leader that alone knows of the commit', () => {
+  it('may be destroyed if it is the leader and alone knows of the commit', () => {
     const history = grown();
     const entering: Told = [5, 1, { voters: [2, 3, 4], outgoing: [1, 2, 3], hosts: new Map([[4, 'n4']]) }];
     const left: Told = [6, 1, { voters: [2, 3, 4] }];
@@ -474,7 +474,7 @@ describe('whoever was left out', () => {
     history.destroy(1);
   });
 
-  it('was destroyed, and does not come back empty', () => {
+  it('does not come back empty after its destruction', () => {
     const history = grown();
     history.save(3, { term: 1, entries: first });
     history.replicate(1, [2, 4], 1, { after: learning, entries: [joint], commit: 4 });
@@ -487,7 +487,7 @@ describe('whoever was left out', () => {
 });
 
 describe('stored configuration', () => {
-  it('is not the one of the entry, or is one for an entry that brings none', () => {
+  it('differs from that of the entry, or is stored for an entry of another kind', () => {
     const reached = (): JudgeHistory => {
       const history = grown();
       for (const index of [1, 2, 3]) history.apply(1, index, 1);
@@ -520,7 +520,7 @@ describe('transfer to a lagging target', () => {
   const transfer = (history: JudgeHistory, to: number) => () =>
     history.send(1, to, { type: 'TimeoutNow', term: 1 as Term });
 
-  it('one that lacks an entry, or has it in memory only, or does not vote', () => {
+  it('the target lacks an entry, has it only in memory, or is not a voter', () => {
     const history = grown();
     transfer(history, 2)();
     const rule = 'transfer to a lagging target';
@@ -535,7 +535,7 @@ describe('transfer to a lagging target', () => {
     transfer(history, 2)();
   });
 
-  it('by one that does not lead', () => {
+  it('the sender is not the leader', () => {
     expectViolation('election safety', 'n1 and n2 both lead in term 1', () =>
       grown().send(2, 1, { type: 'TimeoutNow', term: 1 as Term }),
     );
@@ -543,7 +543,7 @@ describe('transfer to a lagging target', () => {
 });
 
 describe('quiesce', () => {
-  it('somebody lacks an entry, a learner perhaps, or it is not committed', () => {
+  it('a voter or learner lacks an entry, or the entry is not committed', () => {
     const history = grown();
     const quiesces = (commit: number) => () => history.heartbeat(1, 2, 1, commit, true);
     expectViolation('quiesce', 'with its log at 4 of term 1, which n3 does not hold durably', quiesces(4));

@@ -1,9 +1,9 @@
-/** Long right histories with everything in them: the judge finds nothing wrong. */
+/** The checker accepts long valid histories that use every feature. */
 import { expect, it } from 'vitest';
 import { JudgeModel } from './judge-model.ts';
 import { partition } from './judge-history.ts';
 
-it('right histories are found to break no rule', () => {
+it('valid histories break no rule', () => {
   const sum: Record<string, number> = { committed: 0 };
   for (let seed = 1; seed <= 12; seed += 1) {
     const model = new JudgeModel(seed);

@@ -1,4 +1,4 @@
-/** The judge and what replicas forget: the beginning of a log, or all of it in favour of a snapshot. */
+/** Tests the Raft checker's rules for log compaction and snapshots. */
 import { describe, expect, it } from 'vitest';
 import type { LogReader } from '../../../../src/core/raft/types.ts';
 import { JudgeHistory, keyOf, partition, stateAfter, type Told } from './judge-history.ts';
@@ -20,7 +20,7 @@ function applied(): JudgeHistory {
   return history;
 }
 
-/** Replica 1 has forgotten its log up to 2; replica 3 is to get a snapshot, and has entries that never were committed. */
+/** Replica 1 has compacted its log up to 2. Replica 3 needs a snapshot, and has entries that were never committed. */
 function behind(): JudgeHistory {
   const history = applied();
   history.save(1, { compactThrough: 2 });
@@ -28,8 +28,8 @@ function behind(): JudgeHistory {
   return history;
 }
 
-describe('a right history', () => {
-  it('passes: a log is compacted, a follower gets a snapshot, both crash and go on', () => {
+describe('a valid history', () => {
+  it('passes: a log is compacted, a follower gets a snapshot, and both crash and continue', () => {
     const history = behind();
     history.append(1, 2, 1, { after: [2, 1], entries: [[3, 1, 'b']], commit: 3 });
     history.stage(3, [2, 1]);
@@ -59,7 +59,7 @@ describe('a right history', () => {
     history.success(3, 1, 1, 3);
   });
 
-  it('passes: a crash undoes a compaction that was under way, or does not', () => {
+  it('passes: a pending compaction may or may not survive a crash', () => {
     for (const left of [1, 3]) {
       const history = applied();
       history.write(1, { compactThrough: 2 });
@@ -68,7 +68,7 @@ describe('a right history', () => {
     }
   });
 
-  it('passes: a crash undoes an install that was under way, with all that was applied after it, or does not', () => {
+  it('passes: a crash may undo a pending installation and all entries applied after it', () => {
     const installing = (): JudgeHistory => {
       const history = behind();
       history.stage(3, [2, 1]);
@@ -85,7 +85,7 @@ describe('a right history', () => {
     undone.save(3, { install: [2, 1] });
     installing().restart(3, { ...whole, state: stateAfter(2, 1) });
     installing().restart(3, { ...whole, state: stateAfter(3, 1) });
-    // Never a mixture: the old log with the new state, the new log with the old one, or the half of either.
+    // Never a mixture, such as the old log with the new state, the reverse, or half of either.
     const gone = 'had applied no more than 0';
     expectViolation('recovered state', gone, () => installing().restart(3, { ...old, state: stateAfter(2, 1) }));
     expectViolation('recovered state', 'its log begins at 3', () => installing().restart(3, whole));
@@ -109,11 +109,11 @@ describe('compaction', () => {
     forgets(flushed, 3)();
   });
 
-  it('state is called durable that was never there', () => {
+  it('a state that was never reached is reported durable', () => {
     expectViolation('recovered state', 'n1 calls its state after 4 durable', () => applied().flush(1, 4));
   });
 
-  it('a leader sends what follows an entry that it has forgotten', () => {
+  it('a leader sends entries that it has compacted', () => {
     const history = behind();
     history.append(1, 3, 1, { after: [2, 1], commit: 3 });
     expectViolation('compaction', 'names 1 of term 1 and sends what follows, but its log begins at 3', () =>
@@ -121,7 +121,7 @@ describe('compaction', () => {
     );
   });
 
-  it('comes undone once it was durable, or took more than it was told', () => {
+  it('is undone after it was durable, or removes more than requested', () => {
     for (const left of [1, 2, 4]) {
       const history = behind();
       history.crash(1);
@@ -131,7 +131,7 @@ describe('compaction', () => {
     }
   });
 
-  it('leaves a gap behind, or another term before the first entry', () => {
+  it('leaves a gap, or the wrong term before the first entry', () => {
     const crashed = (): JudgeHistory => {
       const history = applied();
       history.flush(1, 3);
@@ -154,7 +154,7 @@ describe('compaction', () => {
     );
   });
 
-  it('the state goes back behind the beginning of the log, or behind what was durable', () => {
+  it('the recovered state is older than the start of the log or the durable state', () => {
     const crashed = (): JudgeHistory => {
       const history = behind();
       history.flush(1, 3);
@@ -168,7 +168,7 @@ describe('compaction', () => {
     expectViolation('recovered state', 'the state after 2, and the state after 3 was durable', () =>
       crashed().restart(1, { ...disk, state: stateAfter(2, 1) }),
     );
-    // A damaged disk may have gone back, and its node finds out by itself; it must not go on from there.
+    // A corrupt disk may have rolled back. Its node detects that, and must not continue from there.
     const damaged = crashed();
     damaged.restart(1, { ...disk, state: stateAfter(1, 1) }, true);
     expectViolation('applied in order', 'n1 applies 2 of term 1, its log begins at 3', () => damaged.apply(1, 2, 1));
@@ -176,7 +176,7 @@ describe('compaction', () => {
 });
 
 describe('snapshot point', () => {
-  it('a snapshot of what is not committed', () => {
+  it('a snapshot of uncommitted entries', () => {
     const history = JudgeHistory.replicated();
     expectViolation('snapshot point', 'n3 is given a snapshot up to 2 of term 1, and only 0 is committed', () =>
       history.stage(3, [2, 1]),
@@ -186,7 +186,7 @@ describe('snapshot point', () => {
     );
   });
 
-  it('an install of what is not staged, not any more, or not that', () => {
+  it('an installation of a snapshot that is not the staged one', () => {
     const install = (history: JudgeHistory) => () => history.write(3, { install: [2, 1] });
     const nothing = 'n3 installs a snapshot up to 2 of term 1, of which nothing is staged';
     const history = behind();
@@ -204,7 +204,7 @@ describe('snapshot point', () => {
     install(history)();
   });
 
-  it('an install that takes its replica back, or nowhere', () => {
+  it('an installation that does not advance its replica', () => {
     for (const index of [1, 2]) {
       const history = applied();
       history.apply(2, 1, 1);
@@ -216,7 +216,7 @@ describe('snapshot point', () => {
     }
   });
 
-  it('an install drops what follows it in a log that holds it', () => {
+  it('an installation drops later entries from a log that has its last entry', () => {
     const history = applied();
     history.save(3, { term: 1, entries: first });
     history.stage(3, [2, 1]);
@@ -225,7 +225,7 @@ describe('snapshot point', () => {
     );
   });
 
-  it('replica applies on from it, not before it', () => {
+  it('a replica applies entries after the snapshot, not before it', () => {
     const history = behind();
     history.stage(3, [2, 1]);
     history.save(3, { install: [2, 1], entries: [[3, 1, 'b']] });
@@ -233,15 +233,15 @@ describe('snapshot point', () => {
     history.apply(3, 3, 1);
   });
 
-  it('the state is not the one that others had there', () => {
+  it('the state differs from that of other replicas at its index', () => {
     expectViolation('state machine safety', 'after applying 2, bytes is 7 on n3 and 0 on n1', () =>
       behind().judge.snapshotStaged(keyOf(3), { ...stateAfter(2, 1), bytes: 7 }, undefined),
     );
   });
 });
 
-describe('an install, by the rules that are older than it', () => {
-  it('drops what the leader was told', () => {
+describe('an installation also breaks the general rules if it', () => {
+  it('drops acknowledged entries', () => {
     const history = applied();
     history.stage(2, [2, 1]);
     expectViolation('acknowledged entry lost', 'n2 installs a snapshot up to 2 of term 1 and truncates from 3', () =>
@@ -249,7 +249,7 @@ describe('an install, by the rules that are older than it', () => {
     );
   });
 
-  it('drops what a leader has in its log', () => {
+  it("drops entries from a leader's log", () => {
     const history = JudgeHistory.replicated();
     history.heartbeat(1, 2, 1, 3);
     for (const index of [1, 2, 3]) history.apply(2, index, 1);
@@ -259,7 +259,7 @@ describe('an install, by the rules that are older than it', () => {
     );
   });
 
-  it('is spoken of before it is durable', () => {
+  it('is acknowledged before it is durable', () => {
     const history = behind();
     history.stage(3, [2, 1]);
     const write = history.write(3, { install: [2, 1] });

@@ -1,4 +1,4 @@
-/** Three real replicas at random: the judge finds nothing wrong with them, and a great deal once their disks lie. */
+/** Three real replicas, driven at random, pass the checker unless their disks misbehave. */
 import { describe, expect, it } from 'vitest';
 import { partition } from './judge-history.ts';
 import { type DiskFault, JudgedReplicas } from './judged-replicas.ts';
@@ -6,9 +6,9 @@ import { Violation } from '../../../../src/testing/sim/violation.ts';
 
 const seeds = Array.from({ length: 12 }, (_, i) => i + 1);
 
-// All processor: ten seconds as a rule, and more than thirty on a machine that is slow and shared.
+// CPU-bound: usually ten seconds, and more than thirty on a slow, shared machine.
 describe('real replicas', { timeout: 180_000 }, () => {
-  it('are found to break no rule', async () => {
+  it('break no rule', async () => {
     let [elections, committed, crashes] = [0, 0, 0];
     for (const seed of seeds) {
       const replicas = await JudgedReplicas.walk({ seed, steps: 4000 });
@@ -21,16 +21,16 @@ describe('real replicas', { timeout: 180_000 }, () => {
     expect(crashes).toBeGreaterThan(5 * seeds.length);
   });
 
-  it('are caught when their disk announces what is not durable', async () => {
+  it('are caught when their disk reports writes as durable too early', async () => {
     expect(await rulesBroken('announces_early')).toContain('spoke too early');
   });
 
-  it('are caught when their disk comes back as it once was', async () => {
+  it('are caught when their disk rolls back', async () => {
     expect(await rulesBroken('forgets')).toContain('durable log');
   });
 });
 
-/** Over all seeds. */
+/** Summed over all seeds. */
 async function rulesBroken(fault: DiskFault): Promise<readonly string[]> {
   const rules: string[] = [];
   for (const seed of seeds) {

@@ -1,4 +1,4 @@
-/** The judge lets a right history pass and stops each wrong one by the name of the rule it breaks. */
+/** The checker accepts valid histories, and rejects each invalid one with the name of the broken rule. */
 import { describe, expect, it } from 'vitest';
 import type { Term } from '../../../../src/core/raft/types.ts';
 import { expectViolation } from './judge-verdict.ts';
@@ -10,15 +10,15 @@ const first: readonly Told[] = [
   [3, 1, 'b'],
 ];
 
-describe('a right history', () => {
-  it('passes: commit, crash with a write under way, re-election, a truncated suffix, a second crash', () => {
+describe('a valid history', () => {
+  it('passes: commit, crash with a pending write, re-election, a truncated suffix, a second crash', () => {
     const history = JudgeHistory.replicated();
     history.append(1, 2, 1, { after: [3, 1], commit: 3 });
     for (const index of [1, 2, 3]) history.apply(1, index, 1);
     history.heartbeat(1, 2, 1, 3);
     for (const index of [1, 2, 3]) history.apply(2, index, 1);
 
-    // The leader dies while an entry that nobody else has is on its way to its disk, where it survives.
+    // The leader dies while it writes an entry that no other replica has. The entry survives.
     history.append(1, 2, 1, { after: [3, 1], entries: [[4, 1, 'lost']], commit: 3 });
     history.write(1, { entries: [[4, 1, 'lost']] });
     history.crash(1);
@@ -34,7 +34,7 @@ describe('a right history', () => {
     history.heartbeat(2, 3, 2, 4);
     history.apply(3, 4, 2);
 
-    // Back with that entry, replica 1 has it replaced.
+    // Replica 1 restarts with that entry, which is then replaced.
     history.restart(1, { term: 1, vote: 1, entries: [...first, [4, 1, 'lost']], state: stateAfter(2, 1) });
     history.heartbeat(2, 1, 2, 0);
     history.append(2, 1, 2, { after: [3, 1], entries: [noop], commit: 4 });
@@ -43,7 +43,7 @@ describe('a right history', () => {
     history.apply(1, 3, 1);
     history.apply(1, 4, 2);
 
-    // It dies again; this time the write under way, and the vote in it, are not on the disk.
+    // It dies again. This time the pending write and its vote are lost.
     history.write(1, { term: 3, vote: 1 });
     history.crash(1);
     history.restart(1, { term: 2, entries: [...first, noop], state: stateAfter(4, 2) });
@@ -54,7 +54,7 @@ describe('a right history', () => {
     expect(history.judge.counts.checks).toBeGreaterThan(40);
   });
 
-  it('passes: a new leader commits old entries along with its first own one', () => {
+  it('passes: a new leader commits old entries along with the first of its own term', () => {
     const history = JudgeHistory.replicated();
     history.elect(2, 2, [2, 3], [3, 1]);
     history.append(2, 3, 2, { after: [0, 0], entries: [...first, [4, 2]] });
@@ -65,7 +65,7 @@ describe('a right history', () => {
     expect(history.judge.committed(partition)).toBe(1);
   });
 
-  it('passes: the only voter of its group leads without a word', () => {
+  it('passes: a sole voter leads without sending messages', () => {
     const history = new JudgeHistory(1);
     history.save(1, { term: 1, vote: 1 });
     history.save(1, { entries: [[1, 1]] });
@@ -73,7 +73,7 @@ describe('a right history', () => {
     expect(history.judge.counts).toMatchObject({ elections: 1, committed: 1 });
   });
 
-  it('passes: a leader begins anew with a follower that restarted', () => {
+  it('passes: a leader starts over with a follower that restarted', () => {
     const history = JudgeHistory.replicated();
     history.heartbeat(1, 2, 1, 3);
     history.crash(2);
@@ -82,7 +82,7 @@ describe('a right history', () => {
     history.heartbeat(1, 2, 1, 3);
   });
 
-  it('passes: what a dead process still seems to do', () => {
+  it('passes: late events from a dead process', () => {
     const history = JudgeHistory.replicated();
     history.crash(1);
     history.heartbeat(1, 2, 9, 0);
@@ -92,13 +92,13 @@ describe('a right history', () => {
 });
 
 describe('election safety', () => {
-  it('two lead one term', () => {
+  it('two replicas lead one term', () => {
     const history = JudgeHistory.replicated();
     history.save(3, { term: 1, vote: 3 });
     expectViolation('election safety', 'n1 and n3 both lead in term 1', () => history.heartbeat(3, 2, 1, 0));
   });
 
-  it('one leads without a majority, or before its own vote is durable', () => {
+  it('a replica leads without a majority, or before its own vote is durable', () => {
     const history = new JudgeHistory();
     history.save(2, { term: 1, vote: 1 });
     history.save(3, { term: 1, vote: 3 });
@@ -109,14 +109,14 @@ describe('election safety', () => {
     lead();
   });
 
-  it('a leader goes on after its crash', () => {
+  it('a leader continues after a crash', () => {
     const history = JudgeHistory.replicated();
     history.crash(1);
     history.restart(1, { term: 1, vote: 1, entries: first });
     expectViolation('election safety', 'n1 led term 1 before its crash', () => history.heartbeat(1, 2, 1, 0));
   });
 
-  it('a leader speaks for a term that it has left', () => {
+  it('a leader sends messages for a term that it has left', () => {
     const history = JudgeHistory.replicated();
     history.save(1, { term: 2 });
     expectViolation('election safety', 'n1 is in term 2', () => history.heartbeat(1, 2, 1, 0));
@@ -131,7 +131,7 @@ describe('leader append-only', () => {
     );
   });
 
-  it('a leader sends what is not in its log, or says that it follows such', () => {
+  it('a leader sends or refers to an entry that is not in its log', () => {
     const history = JudgeHistory.replicated();
     history.write(3, { term: 2, entries: [[1, 2]] });
     expectViolation('leader append-only', '1 of term 2', () => history.append(1, 2, 1, { after: [1, 2] }));
@@ -144,15 +144,15 @@ describe('leader append-only', () => {
   });
 });
 
-describe('a leader names an entry that it has not handed to its disk', () => {
-  it('the write that follows brings it', () => {
+describe('a leader refers to an entry that it has not submitted to storage', () => {
+  it('its next write contains the entry', () => {
     const history = JudgeHistory.replicated();
     history.append(1, 2, 1, { after: [4, 1] });
     history.write(1, { entries: [[4, 1, 'd']] });
     history.append(1, 2, 1, { after: [4, 1] });
   });
 
-  it('the write that follows brings another one, or none', () => {
+  it('its next write contains another entry, or none', () => {
     const history = JudgeHistory.replicated();
     history.append(1, 2, 1, { after: [5, 1] });
     expectViolation('leader append-only', 'has named 5 of term 1', () => history.write(1, { entries: [[4, 1, 'd']] }));
@@ -178,7 +178,7 @@ describe('log matching', () => {
     expectViolation('log matching', 'follows', () => history.write(3, { entries: [[2, 2], [3, 2]] })); // prettier-ignore
   });
 
-  it('a gap, and terms that fall', () => {
+  it('a gap, and decreasing terms', () => {
     const gap = JudgeHistory.replicated();
     expectViolation('log matching', 'appends 5 of term 1 right after 3 of term 1', () =>
       gap.write(2, { entries: [[5, 1, 'x']] }),
@@ -257,14 +257,14 @@ describe('state machine safety', () => {
     );
   });
 
-  it('another entry is applied than was committed', () => {
+  it('an entry other than the committed one is applied', () => {
     const history = JudgeHistory.replicated();
     history.heartbeat(1, 2, 1, 3);
     history.save(3, { term: 1, entries: [[1, 0]] });
     expectViolation('state machine safety', '1 of term 0', () => history.apply(3, 1, 0));
   });
 
-  it('an entry is applied that is not in the log', () => {
+  it('an entry that is not in the log is applied', () => {
     const history = JudgeHistory.replicated();
     expectViolation('state machine safety', 'applies 1 of term 2, its log has 1 of term 1', () =>
       history.apply(2, 1, 2),
@@ -272,7 +272,7 @@ describe('state machine safety', () => {
     expectViolation('state machine safety', 'its log has nothing', () => history.apply(3, 1, 1));
   });
 
-  it('a replica comes back with a state that was never there', () => {
+  it('a replica recovers a state that was never reached', () => {
     const history = applied();
     history.crash(1);
     const state = { ...stateAfter(2, 1), bytes: 7 };
@@ -290,7 +290,7 @@ describe('applied', () => {
     expectViolation('applied in order', 'n1 applies 1 after 1', () => history.apply(1, 1, 1));
   });
 
-  it('again after a restart, from where the state came back', () => {
+  it('again after a restart, from the recovered state', () => {
     const history = JudgeHistory.replicated();
     for (const index of [1, 2, 3]) history.apply(1, index, 1);
     history.crash(1);
@@ -299,7 +299,7 @@ describe('applied', () => {
     history.apply(1, 2, 1);
   });
 
-  it('uncommitted: by a leader whose entry is on its own disk alone, by a follower that was not told', () => {
+  it('uncommitted: by a leader that alone holds the entry, or by a follower before any commit', () => {
     const history = new JudgeHistory();
     history.elect(1, 1, [1, 2]);
     history.save(1, { entries: [[1, 1]] });
@@ -335,7 +335,7 @@ describe('commit', () => {
     );
   });
 
-  it('a durable entry does not count while its truncation is under way', () => {
+  it('a durable entry does not count while its truncation is pending', () => {
     const history = JudgeHistory.replicated();
     history.write(2, { term: 2, truncateFrom: 3, entries: [[3, 2]] });
     expectViolation('commit quorum', 'durable only on [n1]', () =>
@@ -343,14 +343,14 @@ describe('commit', () => {
     );
   });
 
-  it('more is announced than the leader holds', () => {
+  it('a leader announces a commit beyond its log', () => {
     const history = JudgeHistory.replicated();
     expectViolation('commit quorum', 'announces 9 as committed: beyond the end of its log', () =>
       history.heartbeat(1, 2, 1, 9),
     );
   });
 
-  it('the index goes back, in AppendEntries or in heartbeats to one follower', () => {
+  it('the index decreases, in AppendEntries or in heartbeats to one follower', () => {
     const history = JudgeHistory.replicated();
     history.heartbeat(1, 2, 1, 3);
     expectViolation('commit index', 'goes back from 3 to 2', () =>
@@ -360,14 +360,14 @@ describe('commit', () => {
     expectViolation('commit index', 'to n2 in term 1 goes back from 2 to 1', () => history.heartbeat(1, 2, 1, 1));
   });
 
-  it('a heartbeat names what its receiver does not hold', () => {
+  it('a heartbeat commits an entry that its receiver lacks', () => {
     const history = JudgeHistory.replicated();
     expectViolation('commit index', 'n1 tells n3', () => history.heartbeat(1, 3, 1, 3));
   });
 });
 
 describe('freshness', () => {
-  it('a state is called as fresh as a time at which more was committed', () => {
+  it("a heartbeat's fresh index is below what was committed at its fresh time", () => {
     const history = JudgeHistory.replicated();
     history.heartbeat(1, 2, 1, 0, false, [500, 0, 0]);
     history.heartbeat(1, 2, 1, 3, false, [600, 0, 500]);
@@ -375,24 +375,24 @@ describe('freshness', () => {
     expectViolation('freshness', 'log time 600 lies at or below 2, when 3 was committed', () =>
       history.heartbeat(1, 2, 1, 3, false, [800, 2, 600]),
     );
-    // Of a time that no leader has told, nothing is known.
+    // Nothing is known about a time that no leader has reported.
     history.heartbeat(1, 2, 1, 3, false, [900, 0, 550]);
   });
 
-  it('a command was stamped behind a time by which it was committed', () => {
+  it("a command's timestamp is later than a time at which it was already committed", () => {
     const history = JudgeHistory.replicated();
     history.heartbeat(1, 2, 1, 3, false, [500, 0, 0]);
     history.applyState(1, { ...stateAfter(1, 1), logTime: 400 });
     history.applyState(1, { ...stateAfter(2, 1), logTime: 500 });
     const says = 'n1 applies entry 3 of term 1, stamped at log time 501, when 3 was committed by 500';
     expectViolation('freshness', says, () => history.applyState(1, { ...stateAfter(3, 1), logTime: 501 }));
-    // It shows no stamp of its own.
+    // Its own timestamp is not visible.
     history.applyState(1, { ...stateAfter(3, 1), logTime: 500 });
   });
 });
 
 describe('durable term and vote', () => {
-  it('the term falls, or the vote changes within it', () => {
+  it('the term decreases, or the vote changes within a term', () => {
     const history = new JudgeHistory();
     history.save(1, { term: 2, vote: 1 });
     const says = 'n1 goes from term 2 with a vote for n1 to';
@@ -418,8 +418,8 @@ describe('durable term and vote', () => {
   });
 });
 
-describe('what a disk comes back with', () => {
-  it('an announced entry is missing', () => {
+describe('a recovered disk', () => {
+  it('lacks a durable entry', () => {
     const history = JudgeHistory.replicated();
     history.crash(2);
     expectViolation(
@@ -429,7 +429,7 @@ describe('what a disk comes back with', () => {
     );
   });
 
-  it('an entry has another content', () => {
+  it('has an entry with different content', () => {
     const history = JudgeHistory.replicated();
     history.crash(2);
     expectViolation(
@@ -440,7 +440,7 @@ describe('what a disk comes back with', () => {
     );
   });
 
-  it('half of a write under way, or a later write without an earlier one', () => {
+  it('has half of a pending write, or a later write without an earlier one', () => {
     const written = (): JudgeHistory => {
       const history = JudgeHistory.replicated();
       history.write(2, { term: 2, truncateFrom: 3, entries: [[3, 2], [4, 2]] }); // prettier-ignore
@@ -458,14 +458,14 @@ describe('what a disk comes back with', () => {
     expectViolation('recovered state', says, () => written().restart(2, { ...none, term: 3, vote: 2 }));
   });
 
-  it('a write is announced out of order', () => {
+  it('reports writes as durable out of order', () => {
     const history = JudgeHistory.replicated();
     history.write(1, { entries: [[4, 1, 'c']] });
     const second = history.write(1, { entries: [[5, 1, 'd']] });
     expectViolation('durable log', 'out of the order', () => history.durable(1, second));
   });
 
-  it('machine state that the log does not cover, that was never reached, or that went back', () => {
+  it('has a state that the log does not cover, that was never reached, or that was rolled back', () => {
     const history = JudgeHistory.replicated();
     for (const index of [1, 2]) history.apply(1, index, 1);
     history.crash(1);
@@ -480,7 +480,7 @@ describe('what a disk comes back with', () => {
     );
   });
 
-  it('a leader applied what its own disk never got, and comes back with that state', () => {
+  it('has a state that the leader applied from entries that never reached its own disk', () => {
     const history = new JudgeHistory();
     history.elect(1, 1, [1, 2]);
     history.append(1, 2, 1, { after: [0, 0], entries: [[1, 1]] });
@@ -521,7 +521,7 @@ describe('spoke too early', () => {
     );
   });
 
-  it('of an entry that is not durable, or whose truncation is under way', () => {
+  it('of an entry that is not durable, or whose truncation is pending', () => {
     const history = JudgeHistory.replicated();
     const write = history.write(2, { entries: [[4, 1, 'c']] });
     const success = (): void => history.success(2, 1, 1, 4);
@@ -530,15 +530,15 @@ describe('spoke too early', () => {
     expectViolation('spoke too early', 'n2 says in term 1 that it holds 4; only what comes up to 3', success);
     history.durable(2, write);
     success();
-    // Replaced and put back, all still in memory: the same index and term, and a crash could leave the other one.
+    // The entry was replaced and restored in memory only, so a crash could still leave the other one.
     history.write(2, { term: 2, truncateFrom: 4, entries: [[4, 2]] });
     history.write(2, { term: 3, truncateFrom: 4, entries: [[4, 1, 'c']] });
     expectViolation('spoke too early', 'n2 says', success);
   });
 });
 
-describe('what was told to a leader', () => {
-  it('is not in its log', () => {
+describe('an acknowledged entry', () => {
+  it("is not in the leader's log", () => {
     const history = JudgeHistory.replicated();
     history.save(3, { term: 1, entries: [[1, 0]] });
     expectViolation('false match', "the leader's has 1 of term 1 there", () => history.success(3, 1, 1, 1));

@@ -1,4 +1,4 @@
-/** A node's word for all its replicas, held against theirs. */
+/** Compares a node's term stamp with the terms that its replicas report. */
 import { expect, test } from 'vitest';
 import type { Term } from '../../../../src/core/raft/types.ts';
 import type { NodeId, PartitionId } from '../../../../src/core/ports/ids.ts';
@@ -22,13 +22,13 @@ test('a stamp that changes with each term passes', () => {
   stamps.confirmed(8, () => second);
 });
 
-test('a node that confirms the stamp after a replica has entered a new term is found out', () => {
+test('a node that confirms its stamp after a replica has entered a new term is caught', () => {
   expect(() => judge().confirmed(7, () => second)).toThrow(
     'n1 has had the stamp 7 since its replica was in term 1, which is in term 2',
   );
 });
 
-test('so is a replica that says a new term under an old stamp; one that says no stamp says nothing', () => {
+test('a replica that reports a new term with an old stamp is caught, and one without a stamp is ignored', () => {
   const stamps = judge();
   stamps.said(p1, second, 0);
   expect(() => stamps.said(p1, second, 7)).toThrow('in term 2');

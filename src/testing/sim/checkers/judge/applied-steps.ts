@@ -1,8 +1,7 @@
 /**
- * State Machine Safety (paper 5.4.3, figure 3): what any replica applied at an index is what all others apply there,
- * with the same changes and the same state after it. Each step is compared with the first one seen at its index, so
- * equal states at equal applied indexes follow from one step to the next; a replica that restarts enters at an index
- * that is compared as well.
+ * Checks State Machine Safety (paper 5.4.3, figure 3): at each index, all replicas apply the same changes and reach the
+ * same state. Each step is compared with the first one seen at its index, so by induction equal applied indexes imply
+ * equal states. The state with which a replica restarts is compared too.
  */
 import { emptyMachineState } from '../../../../core/kv/machine.ts';
 import { rowWriteOf } from '../../../../storage/system-tables/table-list.ts';
@@ -45,12 +44,12 @@ export class AppliedSteps {
     this.#compare(node, step, machineState);
   }
 
-  /** Undefined where nobody was seen to apply that index. */
+  /** Undefined if no replica has applied that index. */
   logTimeAfter(index: number): number | undefined {
     return this.#steps[index]?.machineState.logTime;
   }
 
-  /** A replica goes on from this state, which another one, or it itself, has had after applying that index. */
+  /** Checks a recovered or installed state against the first state seen at its applied index. */
   reached(node: string, machineState: MachineState, how: string): void {
     const step = this.#steps[machineState.appliedIndex];
     if (step === undefined) this.#fail(`${node} ${how} a state at ${machineState.appliedIndex}, never applied`);

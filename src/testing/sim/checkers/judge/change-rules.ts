@@ -1,4 +1,4 @@
-/** The rules about changing members: when a leader may, and what whoever was left out may still do. */
+/** Checks when a leader may change the membership, and what a removed replica may still do. */
 import {
   EntryKind,
   noReplica,
@@ -12,10 +12,11 @@ import type { LeaderRecord, PartitionRecord } from './partition-record.ts';
 import type { ReplicaRecord } from './replica-record.ts';
 
 /**
- * `entry`, to follow `previous`, is sent or written. When a configuration is first seen, it is its leader that appends
- * it. The leader needs a committed entry of its own term first: else two leaders could each change the members on top of
- * another configuration that neither knows to be superseded, and their quorums need not meet (Ongaro, raft-dev, July
- * 2015). And it needs the change before to be committed, for only neighbouring configurations have their quorums meet.
+ * Called when `entry` is sent or written after `previous`. A configuration that is seen for the first time must come
+ * from its leader, which must meet two conditions:
+ * - It has committed an entry of its own term. Otherwise two leaders could each change the membership on top of a
+ *   superseded configuration, and their quorums need not intersect (Ongaro, raft-dev, July 2015).
+ * - The previous change is committed, because only consecutive configurations have intersecting quorums.
  */
 export function checkChange(
   partition: PartitionRecord,
@@ -44,7 +45,7 @@ function hasCommittedInTerm(partition: PartitionRecord, { replica, term, last }:
   return first?.term === term && partition.isCommitted(replica, first, term);
 }
 
-/** It has applied a configuration that leaves it out: no vote for anybody from then on, itself least. */
+/** A replica that has applied its own removal casts no more votes, not even for itself. */
 export function checkRemovedVote(
   partition: PartitionRecord,
   replica: ReplicaRecord,
@@ -57,7 +58,7 @@ export function checkRemovedVote(
   partition.fail('removed replica speaks', `${replica.name} ${vote}, and has applied that it was left out`);
 }
 
-/** Right when a committed configuration leaves `told` out, perhaps one that only `replica` knows to be committed yet. */
+/** `ReplicaRemoved` requires a committed configuration without its recipient. Only the sender may know of it yet. */
 export function checkToldRemoved(
   partition: PartitionRecord,
   replica: ReplicaRecord,
@@ -68,7 +69,7 @@ export function checkToldRemoved(
   partition.fail('told removed falsely', `${replica.name} tells ${whom} that it was left out, which is not committed`);
 }
 
-/** A leader knows of a commit before it has applied or announced it, so the quorum of `witness`'s log counts too. */
+/** A leader knows of a commit before it applies or announces it, so a quorum on `witness`'s log also counts. */
 function isRemovalCommitted(partition: PartitionRecord, witness: ReplicaRecord, removed: ReplicaRecord): boolean {
   if (partition.committedConfiguration.leavesOut(removed)) return true;
   let first: LogIndex | undefined;
@@ -79,7 +80,7 @@ function isRemovalCommitted(partition: PartitionRecord, witness: ReplicaRecord, 
   return first !== undefined && partition.commit(witness, first, witness.led);
 }
 
-/** Of it nothing is heard any more but that others are out as well. */
+/** The only message that a node may send for a replica that it no longer hosts is `ReplicaRemoved`. */
 export function checkSpokenForDead(partition: PartitionRecord, replica: ReplicaRecord, message: Message): void {
   if (replica.up || message.type !== 'ReplicaRemoved') {
     const what = `a ${message.type} leaves ${replica.nodeId ?? 'a node'} in the name of ${replica.name}`;
@@ -88,7 +89,7 @@ export function checkSpokenForDead(partition: PartitionRecord, replica: ReplicaR
   checkToldRemoved(partition, replica, partition.roster.replica(message.to));
 }
 
-/** Its data may go only behind a committed configuration without it: it may be what a quorum is made of. */
+/** A replica may be destroyed only after its removal is committed. Until then a quorum may depend on its data. */
 export function checkDestroyed(partition: PartitionRecord, replica: ReplicaRecord): void {
   if (isRemovalCommitted(partition, replica, replica)) return;
   const { spelled } = partition.committedConfiguration;

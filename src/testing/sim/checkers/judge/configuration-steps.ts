@@ -1,4 +1,4 @@
-/** From one configuration to the next (paper 6, thesis 4.3): what may differ, whoever appends it and whenever. */
+/** Checks which configuration may follow which (paper 6, thesis 4.3). */
 import { membersOf } from '../../../../core/raft/configuration.ts';
 import type { Configuration, ReplicaId } from '../../../../core/raft/types.ts';
 import type { KnownConfiguration } from './known-configuration.ts';
@@ -8,7 +8,7 @@ interface WrongStep {
   readonly why: string;
 }
 
-/** What is wrong with `next` right after `from`; undefined when nothing is. */
+/** Returns the rule that `next` breaks by directly following `from`, if any. */
 export function wrongStep(from: KnownConfiguration, next: Configuration): WrongStep | undefined {
   const ids = wrongIds(from, next);
   if (ids !== undefined) return { rule: 'replica ids', why: ids };
@@ -16,7 +16,7 @@ export function wrongStep(from: KnownConfiguration, next: Configuration): WrongS
   return voters === undefined ? undefined : { rule: 'joint steps', why: voters };
 }
 
-/** An id is given once, and above all that were given before: what a configuration does not name never comes back. */
+/** Each new id is higher than all earlier ones, so a removed id never returns. A replica never changes its host. */
 function wrongIds(from: KnownConfiguration, next: Configuration): string | undefined {
   const { content } = from;
   if (next.replicaIdMax < content.replicaIdMax) {
@@ -29,19 +29,19 @@ function wrongIds(from: KnownConfiguration, next: Configuration): string | undef
       continue;
     }
     const hosts = { was: content.hosts.get(id), is: next.hosts.get(id) };
-    // How the founding one spells its hosts is not in any log.
+    // The hosts of the bootstrap configuration are not recorded in any log.
     if (from.index > 0 && hosts.was !== hosts.is) return `replica ${id} moves from ${hosts.was} to ${hosts.is}`;
   }
   return undefined;
 }
 
-/** Voters change through a joint configuration only, so that any two that follow each other have a quorum in common. */
+/** Voters change only through a joint configuration, so the quorums of consecutive configurations intersect. */
 function wrongVoters(from: Configuration, next: Configuration): string | undefined {
   const change = `from voters ${spelled(from)} to ${spelled(next)}`;
   if (next.voters.length === 0) return `nobody votes any more, ${change}`;
   const [joint, wasJoint] = [next.votersOutgoing.length > 0, from.votersOutgoing.length > 0];
   if (wasJoint || !joint) {
-    // A joint configuration is left for its new voters; else only learners come and go.
+    // Leaving a joint configuration keeps its incoming voters. Any other step changes only learners.
     if (!isSame(next.voters, from.voters)) return `the voters change, ${change}`;
     if (joint && !isSame(next.votersOutgoing, from.votersOutgoing)) return `the outgoing voters change, ${change}`;
     return undefined;

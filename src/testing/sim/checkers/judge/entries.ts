@@ -1,7 +1,8 @@
 /**
- * Every entry that any replica of one partition ever held or sent, each once. Log Matching (paper 5.3, figure 3) makes
- * this possible: index and term name one entry, and with it the whole log before it. So a log is a row of references,
- * and two logs that hold the same object at one index are the same up to there. What replicas forget stays known here.
+ * Checks Log Matching (paper 5.3, figure 3): an index and a term identify one entry and the whole log before it.
+ *
+ * Every entry that any replica of a partition held or sent is interned here, and kept after compaction. A log is an
+ * array of references, and two logs with the same object at an index are equal up to that index.
  */
 import { EntryKind, type Entry, type LogIndex, type Term } from '../../../../core/raft/types.ts';
 import type { PartitionId } from '../../../../core/ports/ids.ts';
@@ -15,15 +16,15 @@ export interface KnownEntry {
   readonly body: Uint8Array;
   /** The entry before it; undefined only at index 0. */
   readonly previous: KnownEntry | undefined;
-  /** In force in a log that ends here; undefined for the founding one. So it is rolled back along with its entry. */
+  /** Active in a log that ends here, so it is rolled back with its entry. Undefined for the bootstrap configuration. */
   readonly configuration: KnownConfiguration | undefined;
-  /** Who was first seen with it. */
+  /** The first replica that was seen with it. */
   readonly seenAt: string;
-  /** Another entry of the same index and another term. */
+  /** Another entry with the same index and a different term. */
   readonly rival: KnownEntry | undefined;
 }
 
-/** Stands at index 0 of every log. */
+/** The sentinel at index 0 of every log. */
 export const beforeFirst: KnownEntry = {
   index: 0 as LogIndex,
   term: 0 as Term,
@@ -35,13 +36,13 @@ export const beforeFirst: KnownEntry = {
   rival: undefined,
 };
 
-/** What a configuration entry means in a log that ends before it with `previous`. Throws when it may not follow. */
+/** Decodes a configuration entry that follows `previous`. Throws if the change is not allowed. */
 export type Configure = (entry: Entry, previous: KnownEntry, node: string) => KnownConfiguration;
 
 export class EntryTable {
   readonly #partition: PartitionId;
   readonly #configure: Configure;
-  /** By index, the newest of its rivals first. */
+  /** By index, the head of the list of rivals, newest first. */
   readonly #entries: KnownEntry[] = [beforeFirst];
 
   constructor(partition: PartitionId, configure: Configure) {
@@ -56,7 +57,7 @@ export class EntryTable {
     return undefined;
   }
 
-  /** `entry` as `node` holds or sends it after `previous`. Throws when it is not what others have there. */
+  /** Interns an entry that `node` holds or sends after `previous`. Throws if other replicas have a different one. */
   known(entry: Entry, previous: KnownEntry, node: string): KnownEntry {
     const known = this.find(entry.index, entry.term);
     if (known === undefined) return this.#add(entry, previous, node);
@@ -86,7 +87,7 @@ export class EntryTable {
   }
 }
 
-/** An entry, for people: index and term. */
+/** Formats an entry's index and term. */
 export function named({ index, term }: { readonly index: number; readonly term: number }): string {
   return `${index} of term ${term}`;
 }

@@ -1,19 +1,19 @@
-/** What was committed at which log time, as the judge knows it. */
+/** The index that was committed at each log time. */
 import type { LogIndex } from '../../../../core/raft/types.ts';
 
 export class FreshnessTable {
   readonly #committedAt = new Map<number, LogIndex>();
 
   /**
-   * A leader's heartbeat leaves at `logTime` of its own. Two who think that they lead may tell the same time at different moments: what
-   * was committed at the earlier one is surely committed at the other.
+   * Records a heartbeat that is sent at `logTime`. Two replicas that both believe they lead may report the same log
+   * time at different moments. The lower index is kept, because it was committed at both.
    */
   noteCommitted(logTime: number, committedIndex: LogIndex): void {
     const noted = this.#committedAt.get(logTime) ?? committedIndex;
     this.#committedAt.set(logTime, Math.min(noted, committedIndex) as LogIndex);
   }
 
-  /** Undefined for a time that no heartbeat told. */
+  /** Undefined if no heartbeat carried that time. */
   committedBy(logTime: number): LogIndex | undefined {
     return this.#committedAt.get(logTime);
   }

@@ -1,15 +1,15 @@
-/** A configuration that some log holds or held, and what it decides: a majority, or two within a change (paper 6). */
+/** A configuration that some log holds or held, and its quorums: one majority, or two if it is joint (paper 6). */
 import type { Configuration, LogIndex, ReplicaId, Term } from '../../../../core/raft/types.ts';
 import type { ReplicaRecord } from './replica-record.ts';
 
 interface Founded {
-  /** Of the entry that brought it; 0 and 0 for the founding one. */
+  /** The index and term of its entry. Both are 0 for the bootstrap configuration. */
   readonly index: LogIndex;
   readonly term: Term;
-  /** Of that entry; undefined for the founding one. */
+  /** The body of its entry. Undefined for the bootstrap configuration. */
   readonly body: Uint8Array | undefined;
   readonly content: Configuration;
-  /** In force before it, in the log that holds it. */
+  /** The configuration that precedes it in its log. */
   readonly previous: KnownConfiguration | undefined;
 }
 
@@ -19,7 +19,7 @@ export class KnownConfiguration {
   readonly body: Uint8Array | undefined;
   readonly content: Configuration;
   readonly previous: KnownConfiguration | undefined;
-  /** Voters, outgoing ones too, and learners, each once. */
+  /** Incoming voters, outgoing voters and learners, without duplicates. */
   readonly members: readonly ReplicaRecord[];
   readonly #voters: readonly ReplicaRecord[];
   readonly #outgoing: readonly ReplicaRecord[];
@@ -39,12 +39,11 @@ export class KnownConfiguration {
     return this.#voters.includes(replica) || this.#outgoing.includes(replica);
   }
 
-  /** It decides alone. */
   isSoleVoter(replica: ReplicaRecord): boolean {
     return this.#voters.length === 1 && this.#voters[0] === replica && this.#outgoing.length === 0;
   }
 
-  /** Ids are never reused, so whom it does not name of those given out is gone for good. */
+  /** Ids are never reused, so a replica whose id was assigned and that is not a member is removed for good. */
   leavesOut(replica: ReplicaRecord): boolean {
     return replica.replicaId <= this.content.replicaIdMax && !this.members.includes(replica);
   }
@@ -59,7 +58,7 @@ export class KnownConfiguration {
     return this.#outgoing.length === 0 ? incoming : Math.min(incoming, majorityValue(this.#outgoing, reached));
   }
 
-  /** Voters, but for outgoing ones, that have not lost their disks, or have come behind `before`: of newcomers it may not be known yet. */
+  /** Counts incoming voters that have their data. Voters added since `before` count too, as a loss may be unnoticed. */
   wholeVoters(before: KnownConfiguration = this): number {
     return this.#voters.filter((voter) => !voter.gone || !before.isVoter(voter)).length;
   }
@@ -68,12 +67,12 @@ export class KnownConfiguration {
     return this.#outgoing.length > 0;
   }
 
-  /** The same for what follows a joint configuration: its incoming voters alone. */
+  /** Like `quorumValue`, for the configuration that follows a joint one: only the incoming voters count. */
   quorumValueOnceLeft(reached: (voter: ReplicaRecord) => number): number {
     return majorityValue(this.#voters, reached);
   }
 
-  /** For people. */
+  /** A description for messages. */
   get spelled(): string {
     const names = (replicas: readonly ReplicaRecord[]): string => replicas.map(({ name }) => name).join(', ');
     const outgoing = this.#outgoing.length === 0 ? '' : ` and outgoing [${names(this.#outgoing)}]`;
@@ -87,7 +86,7 @@ function isMajority(voters: readonly ReplicaRecord[], holds: (voter: ReplicaReco
   return count > voters.length / 2;
 }
 
-/** Values by falling size. Shared by all calls: a run counts majorities at every turn. */
+/** Scratch space in descending order. It is shared because a run computes majorities in every turn. */
 const sorted: number[] = [];
 
 function majorityValue(voters: readonly ReplicaRecord[], reached: (voter: ReplicaRecord) => number): number {

@@ -1,10 +1,10 @@
-/** What a leader does by speaking as one: it leads, and says what is committed. */
+/** Checks the claims that a leader's messages make: that it leads its term, and that entries are committed. */
 import type { HardState, LogIndex, Term } from '../../../../core/raft/types.ts';
 import { named } from './entries.ts';
 import type { LeaderRecord, PartitionRecord } from './partition-record.ts';
 import type { ReplicaRecord } from './replica-record.ts';
 
-/** It speaks as the leader of `term`. */
+/** Checks that a replica which acts as the leader of `term` is its only leader, and has not restarted since. */
 export function leads(partition: PartitionRecord, replica: ReplicaRecord, term: Term): LeaderRecord {
   const known = partition.leaderOf(term);
   if (known !== undefined && known.replica !== replica) {
@@ -26,8 +26,8 @@ export function leads(partition: PartitionRecord, replica: ReplicaRecord, term: 
 }
 
 /**
- * The only voter of its configuration leads without a word to anybody: it writes entries in the term that it has voted
- * for itself in. One that follows the leader whose last act is to make it the only voter writes such entries, too.
+ * A sole voter leads without sending messages, so it is recognized by writing entries in a term in which it voted for
+ * itself. A follower also writes such entries if its leader's last act was to make it the sole voter.
  */
 export function leadsAlone(
   partition: PartitionRecord,
@@ -48,7 +48,7 @@ export function announceCommit(partition: PartitionRecord, leader: LeaderRecord,
 
 interface Claim {
   readonly index: number;
-  /** Of the leader that the replica is or was last. */
+  /** The last term that the replica led. */
   readonly term: number;
   readonly rule: string;
   readonly does: string;

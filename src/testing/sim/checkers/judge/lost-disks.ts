@@ -1,4 +1,4 @@
-/** What a group bears of nodes that lose all that they have, and what it is to be listed as. */
+/** Checks that a group tolerates a wiped node, and that the directory agrees with the group. */
 import type { ReplicaId } from '../../../../core/raft/types.ts';
 import type { NodeId, ReplicaDescriptor } from '../../../../core/ports/ids.ts';
 import { named } from './entries.ts';
@@ -7,8 +7,8 @@ import type { PartitionRecord } from './partition-record.ts';
 import type { ReplicaRecord } from './replica-record.ts';
 
 /**
- * One node at a time: nobody else whose disk is gone is a member yet. So it does not matter whom a change that is under way makes a
- * voter next. By each configuration that may come into force a majority stays.
+ * Whether every configuration that may become active keeps a majority without this node. It must also have no other
+ * wiped member, so that it does not matter which member a pending change promotes next.
  */
 export function bearsLoss(partition: PartitionRecord, nodeId: NodeId): boolean {
   return livingConfigurations(partition).every(
@@ -18,7 +18,7 @@ export function bearsLoss(partition: PartitionRecord, nodeId: NodeId): boolean {
   );
 }
 
-/** The newest committed one, and those in some log that may follow it. */
+/** The newest committed configuration, and the uncommitted ones in any log that may follow it. */
 function livingConfigurations(partition: PartitionRecord): readonly KnownConfiguration[] {
   const { committedConfiguration, roster } = partition;
   const living = new Set([committedConfiguration]);
@@ -29,7 +29,7 @@ function livingConfigurations(partition: PartitionRecord): readonly KnownConfigu
   return [...living];
 }
 
-/** The directory follows the groups, and never goes before them: what it says was committed in the group, and no change half done. */
+/** The directory is never ahead of a group: it lists only the voters of a committed, non-joint configuration. */
 export function checkListed(partition: PartitionRecord, replicas: readonly ReplicaDescriptor[]): void {
   const { committedConfiguration } = partition;
   const listed = spelled(replicas);
@@ -45,7 +45,7 @@ export function checkListed(partition: PartitionRecord, replicas: readonly Repli
   );
 }
 
-/** Nobody speaks to a node that is no member: whoever still lives there would never hear that it was left out. */
+/** A removed node hosts no replica. It receives no messages, so such a replica would never learn of its removal. */
 export function checkRetired(partition: PartitionRecord, nodeId: NodeId): void {
   for (const replica of partition.roster.all()) {
     if (replica.nodeId !== nodeId || replica.starts === 0 || isEnded(replica)) continue;
@@ -53,7 +53,7 @@ export function checkRetired(partition: PartitionRecord, nodeId: NodeId): void {
   }
 }
 
-/** A node that was let in has started, and only this replica of the group lives on it, if any. */
+/** An admitted node has started with only `present`. Any other replica on it must have had no durable data. */
 export function checkPresent(partition: PartitionRecord, nodeId: NodeId, present: ReplicaId | undefined): void {
   for (const replica of partition.roster.all()) {
     if (replica.nodeId !== nodeId || replica.starts === 0 || isEnded(replica) || replica.replicaId === present)

@@ -1,4 +1,4 @@
-/** The rules about what a replica says to another one. */
+/** Checks each message that a replica sends. */
 import type {
   AppendEntriesRequest,
   Heartbeat,
@@ -23,11 +23,11 @@ export function judgeMessage(partition: PartitionRecord, replica: ReplicaRecord,
         `${replica.name} campaigns, and has applied that it was left out`,
       );
     case 'PreVoteResponse':
-      // A yes promises nothing; a no tells the term.
+      // Granting a pre-vote promises nothing, but a rejection reports the term.
       if (!message.granted) checkTermDurable(partition, replica, message);
       return;
     case 'VoteRequest':
-      // Asked again in the same term after a crash, with a shorter log, it would count what was given to the longer.
+      // Otherwise it could crash, campaign in the same term with a shorter log, and count votes for the longer one.
       return checkTermDurable(partition, replica, message);
     case 'VoteResponse':
       return judgeVote(partition, replica, message);
@@ -63,7 +63,7 @@ function judgeAppendEntries(partition: PartitionRecord, replica: ReplicaRecord, 
   const previous = partition.entries.find(prevLogIndex, prevLogTerm);
   const claimed = { index: prevLogIndex, term: prevLogTerm };
   if (previous === undefined && entries.length === 0 && prevLogIndex >= replica.log.length) {
-    // Messages leave before the turn's log write is handed over; an entry may be named before it is sent to anyone.
+    // Messages leave before the turn's log write is submitted, so one can refer to an entry that was not seen yet.
     replica.claims.push(claimed);
     return judgeLeaderCommit(partition, replica, message);
   }
@@ -99,7 +99,7 @@ function judgeLeaderCommit(
   announceCommit(partition, leader, leaderCommit);
 }
 
-/** What it named before it handed it to the disk is in its log now. */
+/** Entries that the leader referred to before writing them must be in its log now. */
 export function judgeClaims(partition: PartitionRecord, replica: ReplicaRecord): void {
   for (const claimed of replica.claims.splice(0)) {
     if (replica.log[claimed.index]?.term === claimed.term) continue;
@@ -125,7 +125,7 @@ function judgeHeartbeat(partition: PartitionRecord, replica: ReplicaRecord, mess
   }
   const seen = leader.heartbeats.get(to) ?? { commit: 0, returns: 0 };
   leader.heartbeats.set(to, seen);
-  // A leader begins anew with a follower that restarted, once per start. One whose disk is gone starts no more, but its node does, and waits to be let in.
+  // The index may go back once per follower restart. A wiped replica never restarts, but its node does, to rejoin.
   if (leaderCommit < seen.commit && !receiver.gone) seen.returns += 1;
   if (seen.returns > receiver.starts) {
     const where = `to ${receiver.name} in term ${term} goes back from ${seen.commit} to ${leaderCommit}`;
@@ -134,21 +134,21 @@ function judgeHeartbeat(partition: PartitionRecord, replica: ReplicaRecord, mess
   seen.commit = leaderCommit;
 }
 
-/** By what it says its receiver may call its state as fresh as that time: nothing above that index may have been committed by then. */
+/** Followers derive their staleness from this, so nothing above `freshIndex` may be committed by `freshTime`. */
 function checkFreshness(partition: PartitionRecord, replica: ReplicaRecord, message: Heartbeat): void {
   const { logTime, freshIndex, freshTime } = message;
   partition.freshness.noteCommitted(logTime, partition.committedIndex);
-  if (freshTime === 0) return; // it says nothing
+  if (freshTime === 0) return; // No claim is made.
   const committed = partition.freshness.committedBy(freshTime);
   if (committed === undefined || committed <= freshIndex) return;
   const told = `that all committed by log time ${freshTime} lies at or below ${freshIndex}`;
   partition.fail('freshness', `${replica.name} says ${told}, when ${committed} was committed`);
 }
 
-/** A round of reads, and a time by which all is known, are confirmed to the leadership that asked for it, and to no other of the same replica. */
+/** A response confirms a read round or log time only to the leader that requested it, and only in that term. */
 function checkConfirms(partition: PartitionRecord, replica: ReplicaRecord, message: HeartbeatResponse): void {
   const { term, to, readRound, logTime } = message;
-  if (readRound === 0 && logTime === 0) return; // it confirms nothing
+  if (readRound === 0 && logTime === 0) return; // Nothing is confirmed.
   const leader = partition.leaderOf(term);
   const isAsked = leader?.replica.replicaId === to && leader.readRound >= readRound && leader.logTime >= logTime;
   if (isAsked) return;
@@ -159,7 +159,7 @@ function checkConfirms(partition: PartitionRecord, replica: ReplicaRecord, messa
   );
 }
 
-/** Nobody speaks up in a silent group: whatever somebody lacks then, it lacks until something else wakes the group. */
+/** A group quiesces only if its whole log is committed and durable on all members, as nothing is sent afterwards. */
 function checkQuiesce(partition: PartitionRecord, replica: ReplicaRecord, { leaderCommit }: Heartbeat): void {
   const { lastEntry, name } = replica;
   const fail = (why: string): never =>
@@ -170,7 +170,7 @@ function checkQuiesce(partition: PartitionRecord, replica: ReplicaRecord, { lead
   }
 }
 
-/** Thesis 3.10: the target wins its election only with all that the leader's log holds. */
+/** The transferee must be a voter with the leader's whole log, which it needs to win the election (thesis 3.10). */
 function judgeTimeoutNow(partition: PartitionRecord, replica: ReplicaRecord, { term, to }: TimeoutNow): void {
   leads(partition, replica, term);
   const { lastEntry, name } = replica;

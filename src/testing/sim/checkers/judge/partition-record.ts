@@ -1,4 +1,4 @@
-/** What the judge knows of one partition: who led which term by whose votes, and what is committed. */
+/** The checker's model of one partition: its leaders, votes and committed entries. */
 import type { HardState, LogIndex, ReplicaId, Term } from '../../../../core/raft/types.ts';
 import type { PartitionId, ReplicaDescriptor } from '../../../../core/ports/ids.ts';
 import { Violation } from '../../violation.ts';
@@ -13,28 +13,28 @@ import { VoteTable } from './vote-table.ts';
 export interface LeaderRecord {
   readonly term: Term;
   readonly replica: ReplicaRecord;
-  /** Which start of it. */
+  /** The replica's start count when it was elected. */
   readonly start: number;
-  /** The end of its log when it was first seen leading. It only appends. */
+  /** The end of its log when it was first seen leading. A leader only appends. */
   readonly last: KnownEntry;
   /** The highest commit index in its messages. */
   commit: number;
-  /** The newest in its heartbeats, and their latest log time. */
+  /** The highest read round and log time in its heartbeats. */
   readRound: number;
   logTime: number;
-  /** What was committed, by whomever, as its heartbeats left; by their log time, ascending. */
+  /** The partition's committed index when each of its heartbeats was sent, by ascending log time. */
   readonly told: { readonly logTime: number; readonly committed: LogIndex }[];
-  /** The commit index in its heartbeats, by receiver, and how often it went back there. */
+  /** For each follower, the last commit index in a heartbeat, and how often it has decreased. */
   readonly heartbeats: Map<ReplicaId, { commit: number; returns: number }>;
 }
 
-/** An entry of the leader that committed it, and the term of that leader. Terms never fall along the row. */
+/** A committed entry, and the term of the leader that committed it. These terms never decrease with the index. */
 interface Commitment {
   readonly entry: KnownEntry;
   term: number;
 }
 
-/** Of all partitions together. */
+/** Totals over all partitions. */
 export interface Tally {
   elections: number;
   committed: number;
@@ -87,7 +87,7 @@ export class PartitionRecord {
     return undefined;
   }
 
-  /** Paper 5.2: one vote per term, which no crash makes another one. */
+  /** A replica votes once per term, even across crashes (paper 5.2). */
   voteDurable(voter: ReplicaRecord, hardState: HardState): void {
     const before = this.#votes.add(voter.replicaId, hardState);
     if (before === undefined) return;
@@ -100,12 +100,12 @@ export class PartitionRecord {
   }
 
   /**
-   * First seen leading `term`. Election Safety (5.2): a majority has voted for it, durably, by the configuration that was
-   * in force in its log when it campaigned. That is the one still in force: whoever campaigns appends nothing, and a
-   * leader speaks before it may change the members. Leader Completeness (5.4.3).
+   * Called when a replica is first seen leading `term`. Checks Leader Completeness (5.4.3) and Election Safety (5.2): a
+   * quorum of the configuration in its log has durably voted for it. That configuration is still the one with which it
+   * campaigned, because a candidate appends nothing, and a leader sends messages before it may change the membership.
    *
-   * A voter that this configuration has just left out may lead, too, elected by the others alone (thesis 4.2.2): it need not know
-   * that the entry is committed. Whoever does know leads no more, nor speaks.
+   * A voter that this configuration has just removed may also lead, elected by the others alone (thesis 4.2.2), because
+   * it may not know that the entry is committed. Once it knows, it stops leading and sending.
    */
   newLeader(replica: ReplicaRecord, term: Term): LeaderRecord {
     const configuration = this.roster.inForce(replica.lastEntry);
@@ -139,8 +139,8 @@ export class PartitionRecord {
   }
 
   /**
-   * `replica`, which leads or led `term`, takes `index` for committed. Returns false when no majority holds what it
-   * takes. Paper 5.4.2: one counts entries of one's own term, and all before come with it.
+   * Records that `replica`, which leads or led `term`, treats `index` as committed. Returns false if no quorum supports
+   * that. Only entries of the leader's own term are counted, and they commit all earlier ones (paper 5.4.2).
    */
   commit(replica: ReplicaRecord, index: number, term: number): boolean {
     const entry = replica.log[index];
@@ -162,14 +162,14 @@ export class PartitionRecord {
     return true;
   }
 
-  /** Whether `entry` of its log is committed, known to all or only to `replica`, which leads or led `term`. */
+  /** Whether `entry` is committed, even if only `replica`, which leads or led `term`, can know that yet. */
   isCommitted(replica: ReplicaRecord, entry: KnownEntry, term: number): boolean {
     return this.committedAt(entry.index) === entry || this.#isCommitted(replica, entry, term);
   }
 
   /**
-   * The leader of `term` has committed all up to `index`, which others may have seen earlier: the leaders of all later
-   * terms must have begun with it.
+   * Records that the leader of `term` committed up to `index`, which may already be known from a later leader. Checks
+   * that the leaders of all later terms were elected with that entry.
    */
   committedBy(index: number, term: number): void {
     const { entry } = this.#committed[index] as Commitment;
@@ -185,7 +185,7 @@ export class PartitionRecord {
     }
   }
 
-  /** Why `entry` is not committed by `replica`, which leads or led `term`, for people. */
+  /** Explains why `replica`, which leads or led `term`, has not committed `entry`. */
   whyUncommitted(replica: ReplicaRecord, entry: KnownEntry, term: number): string {
     const configuration = this.roster.inForce(replica.lastEntry);
     const holders = configuration.members.filter((member) => configuration.isVoter(member) && member.holds(entry));
@@ -205,20 +205,21 @@ export class PartitionRecord {
   }
 
   /**
-   * Whether the leader of `term` may take `entry` for committed: an entry of its own term, there or above, is durable on
-   * a quorum of the configuration by which it is counted.
+   * Whether the leader of `term` may treat `entry` as committed: an entry of its own term, at or above that index, is
+   * durable on a quorum.
    *
-   * By which one? Entries are counted by the configuration in force in the leader's log at that moment, and the count
-   * may come to light later, when the next configuration is already in its log. So all are tried that were in force while
-   * it led: the one that it was elected with and those of its log after it, each for entries below the next one only.
+   * The leader counts by the newest configuration in its log, but the checker may learn of the commit only after the
+   * next one was appended. So it tries every configuration of this leadership: the one at the election and those that
+   * the leader appended, each only for entries below its successor. Later leaders' configurations, which the log may
+   * hold after this leader was deposed, do not count.
    *
-   * No false alarm: what a quorum held at the moment of the count it still holds, and the configuration that was
-   * then in force is among those tried, for an entry that was then in the log and so lies below the next one.
-   * No hole: a count by configuration C that first comes true when the next one, D, is in the log already is a count by
-   * the wrong one, and yet as safe. It is for entries below D. Whoever is elected later by votes counted by C or D meets
-   * that quorum of C, since quorums of neighbours intersect; and votes are counted by a later configuration only after
-   * D was committed (`one change at a time`), and all entries below D with it. Of other leaders' configurations, which
-   * its log may hold after it was deposed, none counts.
+   * No false alarms: a quorum still holds what it held when the leader counted. The configuration of that moment is
+   * tried, and the entry was in the log then, so it precedes the next configuration.
+   *
+   * No missed violations: a quorum of configuration C may form only after its successor D was appended, but that is
+   * equally safe for entries below D. A later leader elected by C or D intersects that quorum, as quorums of
+   * consecutive configurations do. A later configuration elects a leader only after D is committed
+   * (`one change at a time`), and with it all entries below D.
    */
   #isCommitted(replica: ReplicaRecord, entry: KnownEntry, term: number): boolean {
     const leader = this.leaderOf(term as Term);
@@ -248,9 +249,9 @@ export class PartitionRecord {
   }
 
   /**
-   * A leader leaves a joint configuration in the very turn in which it commits it, and what is counted next in that turn is counted by
-   * what follows. Its messages are heard before the entry that says so is handed over. No hole: once the joint one is committed,
-   * nobody stays in it.
+   * A leader leaves a joint configuration in the turn in which it commits it, and counts by the incoming voters for the
+   * rest of that turn. The checker sees its messages before the write of the new configuration. Accepting this is safe,
+   * because a committed joint configuration is always left.
    */
   #isCountedByNext(replica: ReplicaRecord, leader: LeaderRecord, entry: KnownEntry): boolean {
     const { log } = replica;
@@ -278,7 +279,7 @@ export class PartitionRecord {
   }
 }
 
-/** Whether so much of a log, replicated by the leader of `term`, is enough for `entry`: one of that very term is there or above (paper 5.4.2). */
+/** Whether the log up to `replicated` has an entry of `term` at or above `entry`, which commits it (paper 5.4.2). */
 function covers(
   log: readonly (KnownEntry | undefined)[],
   replicated: number,

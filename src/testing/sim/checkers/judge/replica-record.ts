@@ -1,4 +1,4 @@
-/** What the judge knows of one replica: its log in memory, what its disk surely holds, and the writes between the two. */
+/** The checker's model of one replica: its log in memory, its durable log, and the pending writes between them. */
 import {
   noReplica,
   type HardState,
@@ -12,15 +12,15 @@ import type { NodeId } from '../../../../core/ports/ids.ts';
 import type { LogWrite } from '../../../../core/ports/storage.ts';
 import { beforeFirst, type KnownEntry } from './entries.ts';
 
-/** What a replica hands to its disk. */
+/** A write that a replica submits to its storage. */
 export interface JudgedWrite extends LogWrite {
-  /** The whole log gives way to the snapshot that ends here; before all else in the batch. */
+  /** Replaces the whole log by a snapshot that ends here, before the rest of the write. */
   readonly install?: SnapshotPoint | undefined;
-  /** Entries up to and with this one are forgotten. */
+  /** Compacts the log up to and including this index. */
   readonly compactThrough?: LogIndex | undefined;
 }
 
-/** The entries of a write, as everybody knows them. */
+/** The interned entries of a write. */
 export interface KnownWrite {
   readonly entries: readonly KnownEntry[];
   /** The last entry of the snapshot that it installs. */
@@ -29,64 +29,63 @@ export interface KnownWrite {
 
 interface PendingWrite extends KnownWrite {
   readonly write: JudgedWrite;
-  /** What the log held from here on gives way. */
+  /** The first index of the log that it removes. */
   readonly cutFrom: number | undefined;
   readonly appliedMaxBefore: number;
 }
 
 export class ReplicaRecord {
   readonly replicaId: ReplicaId;
-  /** Undefined until it comes into being: a configuration may name it earlier. */
+  /** Undefined until the replica starts. A configuration may name it earlier. */
   nodeId: NodeId | undefined;
   name: string;
   up = false;
-  /** Starts until now. */
   starts = 0;
 
-  /** In memory, by index, as far as it was handed to the disk. What it has forgotten, before `first`, is kept here. */
+  /** The log with all submitted writes, by index. Compacted entries, those before `first`, are kept here. */
   readonly log: KnownEntry[] = [beforeFirst];
   first = 1;
   hardState: HardState = { currentTerm: 0 as Term, votedFor: noReplica };
   appliedIndex = 0;
-  /** The term that it leads; 0 when it leads none, or has written a higher one since. */
+  /** The term that it leads. 0 if it leads none, or has written a higher term since. */
   leading = 0;
-  /** The last term that it led in this start. */
+  /** The last term that it led since it started. */
   led = 0;
-  /** It has applied a configuration that leaves it out. */
+  /** It has applied a configuration that removes it. */
   removed = false;
-  /** Its destruction was begun in this start. */
+  /** Its destruction has begun since it last started. */
   leaving = false;
-  /** Its node knows that its records can't be believed: it says nothing any more, in no start. */
+  /** It is quarantined as corrupt, and must send no more messages, even after a restart. */
   inDoubt = false;
-  /** Its node has started without it: nothing of it had reached the disk, so that it never was. */
+  /** Its node restarted without it, because none of its data had reached the disk. */
   unstored = false;
-  /** It was destroyed, down to the last record. */
+  /** All its data was destroyed. */
   gone = false;
   /** Whether the controller must know by now that its disk was wiped. */
   isLossKnown: () => boolean = () => false;
-  /** A whole snapshot that lies beside its state, durable. */
+  /** A complete, durable snapshot in the staging area. */
   staged: SnapshotPoint | undefined;
 
-  /** Entries at the end of its log that it has named to others and not yet handed to the disk: the next write has to bring them. */
+  /** Entries that it has referred to in messages but not submitted yet. Its next write must contain them. */
   readonly claims: { readonly index: number; readonly term: number }[] = [];
-  /** The last success it has sent: in that term, its log up to there is the leader's. */
+  /** Its last successful AppendEntries response: in that term, its log matches the leader's up to that index. */
   acknowledged = { term: 0, index: 0 };
-  /** The highest index that it has applied in any start. */
+  /** The highest index that it has applied, across restarts. */
   appliedMax = 0;
-  /** The applied index that it came back with last. */
+  /** The applied index that it recovered at its last start. */
   recoveredApplied = 0;
-  /** Its state up to here was said to be durable. */
+  /** The applied index that storage has reported as durable. */
   stateDurable = 0;
   /** Its stored entries up to here were read back and compared. */
   comparedTo = 0;
 
-  /** What every crash leaves: all that was announced. By index. */
+  /** The durable log by index, which must survive every crash. */
   readonly disk: KnownEntry[] = [beforeFirst];
   diskFirst = 1;
   diskHardState: HardState = this.hardState;
-  /** Handed over, not announced, in order. `log` is `disk` with all of these. */
+  /** Writes that are submitted but not reported durable, oldest first. `log` is `disk` with these applied. */
   readonly #pending: PendingWrite[] = [];
-  /** Where the pending writes cut the log off, in order. */
+  /** The indexes at which the pending writes truncate the log, in order. */
   readonly #cuts: number[] = [];
 
   constructor(replicaId: ReplicaId) {
@@ -102,7 +101,7 @@ export class ReplicaRecord {
     return this.#pending.length;
   }
 
-  /** The write changes the log in memory now. */
+  /** Applies a submitted write to the log in memory. */
   handOver(write: JudgedWrite, { entries, installed }: KnownWrite): void {
     const cutFrom = installed === undefined ? write.truncateFrom : sharedEnd(this.log, installed) + 1;
     const pending = { write, entries, installed, cutFrom, appliedMaxBefore: this.appliedMax };
@@ -119,24 +118,24 @@ export class ReplicaRecord {
     this.appliedMax = Math.max(this.appliedMax, installed.index);
   }
 
-  /** The oldest pending write is durable. Returns false when `write` is another one. */
+  /** Marks the oldest pending write as durable. Returns false if `write` is not that write. */
   announce(write: JudgedWrite): boolean {
     if (this.#pending[0]?.write !== write) return false;
     this.#completeOldest();
     return true;
   }
 
-  /** Whether anything of it was ever said to be durable. */
+  /** Whether any of its writes was reported durable. */
   get isStored(): boolean {
     return this.diskHardState.currentTerm > 0 || this.diskFirst > 1 || this.disk.length > 1;
   }
 
-  /** Whether `entry` and with it all before it would survive any crash from now on. */
+  /** Whether `entry` and all earlier entries would survive any crash from now on. */
   holds(entry: KnownEntry): boolean {
     return entry.index <= this.#settledIndex() && this.disk[entry.index] === entry;
   }
 
-  /** How far `log` is surely on this disk. */
+  /** The highest index up to which `log` is certainly on this replica's disk. */
   matchOf(log: readonly KnownEntry[]): number {
     const end = Math.min(this.#settledIndex(), log.length - 1);
     if (this.disk[end] === log[end]) return end;
@@ -144,8 +143,8 @@ export class ReplicaRecord {
   }
 
   /**
-   * It came back with this. Returns false when the disk can't have held it: neither all that was announced, nor that
-   * and the first few of the writes that were pending.
+   * Adopts the state that a restart found. Returns false unless that is the durable state plus a prefix of the pending
+   * writes.
    */
   recover(hardState: HardState, stored: LogReader): boolean {
     const survivors = this.#survivors(hardState, stored);
@@ -155,7 +154,7 @@ export class ReplicaRecord {
       touched = Math.min(touched, cutFrom ?? touched, entries[0]?.index ?? touched);
     }
     for (let count = 0; count < survivors; count += 1) this.#completeOldest();
-    // What was applied after an install that is gone is gone with it.
+    // If an installation was lost, so are the entries applied after it.
     const lost = this.#pending.find(({ installed }) => installed !== undefined);
     if (lost !== undefined) this.appliedMax = lost.appliedMaxBefore;
     this.#pending.length = 0;
@@ -168,7 +167,7 @@ export class ReplicaRecord {
     return true;
   }
 
-  /** How many of the pending writes reached the disk, going by what it holds now. */
+  /** Infers from the stored state how many of the pending writes reached the disk. */
   #survivors(hardState: HardState, stored: LogReader): number | undefined {
     const index = stored.lastIndex();
     const term = stored.term(index);
@@ -196,7 +195,7 @@ export class ReplicaRecord {
     if (pending.cutFrom !== undefined) this.#cuts.shift();
   }
 
-  /** Up to here no pending write can take anything away. */
+  /** The highest durable index that no pending write truncates. */
   #settledIndex(): LogIndex {
     let settled = this.disk.length - 1;
     for (const from of this.#cuts) settled = Math.min(settled, from - 1);
@@ -204,7 +203,7 @@ export class ReplicaRecord {
   }
 }
 
-/** The highest index in [0, end] for which `holds` is true. It is true at 0, and once false it stays so. */
+/** The highest index in [0, end] for which `holds` is true. It must be true at 0, and stay false once it is false. */
 export function highestWhere(end: number, holds: (index: number) => boolean): number {
   let low = 0;
   let high = end;
@@ -216,11 +215,11 @@ export function highestWhere(end: number, holds: (index: number) => boolean): nu
   return low;
 }
 
-export function isSameHardState(a: HardState, b: HardState): boolean {
+function isSameHardState(a: HardState, b: HardState): boolean {
   return a.currentTerm === b.currentTerm && a.votedFor === b.votedFor;
 }
 
-/** How far `log` is the log that ends with `entry`. */
+/** The last index that `log` shares with the log that ends with `entry`. */
 export function sharedEnd(log: readonly KnownEntry[], entry: KnownEntry): LogIndex {
   let shared = entry;
   while (log[shared.index] !== shared) shared = shared.previous as KnownEntry;

@@ -1,4 +1,4 @@
-/** The replicas of one partition, those to come among them, and its configurations. */
+/** The replicas and configurations of one partition, including replicas that have not started yet. */
 import { ConfigurationFormatError, decodeConfiguration } from '../../../../core/raft/configuration.ts';
 import type { Configuration, Entry, LogIndex, ReplicaId, Term } from '../../../../core/raft/types.ts';
 import type { NodeId, PartitionId, ReplicaDescriptor } from '../../../../core/ports/ids.ts';
@@ -13,7 +13,7 @@ export class Roster {
   readonly #founding: KnownConfiguration;
   readonly #wholeVotersMin: number;
   readonly #replicas = new Map<ReplicaId, ReplicaRecord>();
-  /** The highest one that any configuration ever gave out, rolled back or not. */
+  /** The highest id that any configuration has assigned, even one that was rolled back. */
   #replicaIdMax: number;
 
   constructor(partition: PartitionId, founders: readonly ReplicaDescriptor[], wholeVotersMin: number) {
@@ -30,12 +30,12 @@ export class Roster {
     this.#replicaIdMax = content.replicaIdMax;
   }
 
-  /** All that have come into being or that a configuration names. */
+  /** All replicas that have started or that a configuration names. */
   all(): Iterable<ReplicaRecord> {
     return this.#replicas.values();
   }
 
-  /** In force in a log that ends with `entry`. */
+  /** The active configuration of a log that ends with `entry`. */
   inForce(entry: KnownEntry): KnownConfiguration {
     return entry.configuration ?? this.#founding;
   }
@@ -44,14 +44,14 @@ export class Roster {
     return this.#replicas.get(id);
   }
 
-  /** Whether one that lived there was destroyed. */
+  /** Whether a replica on this node was destroyed. */
   isAnyGoneFrom(nodeId: NodeId): boolean {
     return [...this.#replicas.values()].some((replica) => replica.gone && replica.nodeId === nodeId);
   }
 
   /**
-   * The replica that (re)starts on a node. An id stands for one stay on one node, and a node hosts one replica of a
-   * partition at a time. Whom no configuration names yet must have an id above all that were given.
+   * Returns the replica that starts or restarts on a node. An id never moves to another node, and a node hosts one
+   * replica of a partition at a time. An id that no configuration names yet must be higher than all assigned ones.
    */
   hosted(id: ReplicaId, nodeId: NodeId): ReplicaRecord {
     const known = this.#replicas.get(id);
@@ -72,7 +72,7 @@ export class Roster {
     return replica;
   }
 
-  /** What a configuration entry brings when it is first seen: only what may follow the one in force before it. */
+  /** Decodes a configuration entry when it is first seen, and checks that it may follow the previous one. */
   configured({ index, term, body }: Entry, previous: KnownEntry, node: string): KnownConfiguration {
     const before = this.inForce(previous);
     const content = this.#decoded(body, `${node} has entry ${index} of term ${term}`);
@@ -87,7 +87,7 @@ export class Roster {
     return configuration;
   }
 
-  /** Whoever moves replicas lets none go before another is there in its place, but for those that have lost their disk. */
+  /** A move removes a voter only after its replacement was added, unless that voter has lost its disk. */
   #checkRedundancy(before: KnownConfiguration, configuration: KnownConfiguration): void {
     const whole = configuration.wholeVoters(before);
     // A lower replication factor drops two or more voters, and may keep one whose disk was wiped a moment ago.

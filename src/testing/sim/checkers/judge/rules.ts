@@ -1,4 +1,4 @@
-/** The rules about one replica alone: what it may write, say, and come back with. */
+/** Checks the rules for a single replica: what it may write, acknowledge and recover. */
 import type {
   AppendEntriesResponse,
   HardState,
@@ -15,7 +15,7 @@ import type { PartitionRecord } from './partition-record.ts';
 import { highestWhere, sharedEnd, type JudgedWrite, type ReplicaRecord } from './replica-record.ts';
 import { checkStoredConfiguration, type StoredConfiguration } from './snapshot-rules.ts';
 
-/** Paper 5.1 and 5.2: the term never falls, and a vote stays what it is as long as the term does. */
+/** The term never decreases, and a vote never changes within a term (paper 5.1 and 5.2). */
 export function checkHardState(partition: PartitionRecord, replica: ReplicaRecord, next: HardState | undefined): void {
   if (next === undefined) return;
   const { currentTerm, votedFor } = replica.hardState;
@@ -25,7 +25,7 @@ export function checkHardState(partition: PartitionRecord, replica: ReplicaRecor
   partition.fail('durable term and vote', `${replica.name} goes from ${way}`);
 }
 
-/** What a write takes away, by truncating or by installing. `term` is the one that the write brings or leaves. */
+/** A leader never truncates its log, nor a follower what it acknowledged in `term`, the term after this write. */
 export function checkTruncation(
   partition: PartitionRecord,
   replica: ReplicaRecord,
@@ -59,7 +59,7 @@ export function checkTermDurable(partition: PartitionRecord, replica: ReplicaRec
   partition.fail('spoke too early', `${replica.name} sends a ${type} of term ${term}, and only ${durable} is durable`);
 }
 
-/** A success is counted by the leader: it speaks of that leader's entries, and of durable ones. */
+/** The leader counts successful responses, so the acknowledged entries must be durable and match the leader's. */
 export function checkSuccess(
   partition: PartitionRecord,
   replica: ReplicaRecord,
@@ -83,7 +83,7 @@ export function checkSuccess(
   replica.acknowledged = { term, index: acknowledged.term === term ? Math.max(acknowledged.index, index) : index };
 }
 
-/** What came back is neither all that was announced nor that and some of the pending writes. Says what is wrong with it. */
+/** Names the rule that is broken if the recovered state is not the durable state plus some pending writes. */
 export function failRecovery(
   partition: PartitionRecord,
   { name, disk, diskFirst, diskHardState, pendingWrites }: ReplicaRecord,
@@ -102,7 +102,7 @@ export function failRecovery(
   partition.fail('recovered state', message);
 }
 
-/** Reads back the stored entries that were not read back before. */
+/** Checks that the stored entries are those that were written. Each is read back only once. */
 export function compareStored(partition: PartitionRecord, replica: ReplicaRecord, stored: LogReader): void {
   const last = stored.lastIndex();
   try {
@@ -124,14 +124,15 @@ export function compareStored(partition: PartitionRecord, replica: ReplicaRecord
       replica.comparedTo = next - 1;
     }
   } catch (error) {
-    // The node finds that by itself, once it reads there.
+    // The node detects the corruption itself when it reads that entry.
     if (!(error instanceof StorageDamage)) throw error;
   }
 }
 
 /**
- * State lags behind the log, never the other way round, and not behind what a start before this one had found, was said
- * to be durable, or was forgotten by the log. A damaged disk may have gone back: the log makes that good, if it can.
+ * Checks that the recovered state is not ahead of the log. It must also not be behind an earlier recovered state, the
+ * state that was reported durable, or the compacted prefix. A corrupt disk is exempt from that, because its state may
+ * have been rolled back, and the node then replays the log if it can.
  */
 export function recoverState(
   partition: PartitionRecord,
@@ -169,13 +170,13 @@ function spelled(partition: PartitionRecord, { currentTerm, votedFor }: HardStat
   return `term ${currentTerm} with ${vote}`;
 }
 
-/** Whoever has applied a command has all that was committed before its leader stamped it. */
+/** A replica that has applied a command has every entry that was committed before the command's timestamp. */
 export function checkFreshState(
   partition: PartitionRecord,
   replica: ReplicaRecord,
   { appliedIndex, appliedTerm, logTime }: MachineState,
 ): void {
-  // Only a command that takes log time on shows what its stamp was.
+  // The timestamp is visible only if the command advanced log time.
   if (logTime === partition.steps.logTimeAfter(appliedIndex - 1)) return;
   const before = partition.leaderOf(appliedTerm as Term)?.told.findLast((told) => told.logTime < logTime);
   if (before === undefined || before.committed < appliedIndex) return;

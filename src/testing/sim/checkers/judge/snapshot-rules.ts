@@ -1,4 +1,4 @@
-/** The rules about what a replica forgets (paper 7): its log's beginning, or all of it in favour of a snapshot. */
+/** Checks log compaction and snapshot installation (paper 7). */
 import { encodeConfiguration } from '../../../../core/raft/configuration.ts';
 import type { MachineState } from '../../../../core/kv/types.ts';
 import type { LogIndex } from '../../../../core/raft/types.ts';
@@ -7,14 +7,13 @@ import type { KnownConfiguration } from './known-configuration.ts';
 import type { PartitionRecord } from './partition-record.ts';
 import { sharedEnd, type JudgedWrite, type ReplicaRecord } from './replica-record.ts';
 
-/** As a replica stores it beside its state: the last configuration entry that the state covers. */
+/** The last configuration entry that a replica's state covers, which is stored with that state. */
 export interface StoredConfiguration {
   readonly index: LogIndex;
-  /** Of that entry. */
   readonly body: Uint8Array;
 }
 
-/** A snapshot is whole, beside the replica's state: it is the state that others had there. */
+/** A staged snapshot must equal the state that other replicas had at its index. */
 export function checkSnapshot(
   partition: PartitionRecord,
   replica: ReplicaRecord,
@@ -26,7 +25,7 @@ export function checkSnapshot(
   checkStoredConfiguration(partition, replica, { covered: entry, configuration });
 }
 
-/** The entry that an install ends at, if the write holds one. Figure 13: only ever forward, to what is committed. */
+/** An installed snapshot is staged, committed and ahead of the applied index (figure 13). Returns its last entry. */
 export function checkInstall(
   partition: PartitionRecord,
   replica: ReplicaRecord,
@@ -44,7 +43,7 @@ export function checkInstall(
   return entry;
 }
 
-/** Figure 13, step 6: a log that holds the snapshot's last entry keeps what follows, which may be committed. */
+/** A log with the snapshot's last entry keeps the later entries, which may be committed (figure 13, step 6). */
 export function checkRetained(partition: PartitionRecord, replica: ReplicaRecord, installed: KnownEntry): void {
   const { log, lastEntry, name } = replica;
   if (lastEntry.index <= installed.index || sharedEnd(log, installed) < installed.index) return;
@@ -55,7 +54,7 @@ export function checkRetained(partition: PartitionRecord, replica: ReplicaRecord
   );
 }
 
-/** Nothing is forgotten that a start could still need: all that goes is covered by durable state. */
+/** Compaction removes only entries that the durable state covers, because a restart needs all others. */
 export function checkCompaction(
   partition: PartitionRecord,
   replica: ReplicaRecord,
@@ -73,7 +72,7 @@ export function checkCompaction(
   if (compactThrough > (durable as number)) fail(`and its state is durable up to ${durable}`);
 }
 
-/** State and the configuration that it covers are stored together: a start after compaction knows no other. */
+/** A state must be stored with its configuration, which a restart cannot find in a compacted log. */
 export function checkStoredConfiguration(
   partition: PartitionRecord,
   { name }: ReplicaRecord,
@@ -90,7 +89,7 @@ export function checkStoredConfiguration(
 
 function isSameConfiguration(expected: KnownConfiguration, configuration: StoredConfiguration | undefined): boolean {
   if (configuration === undefined) return expected.body === undefined;
-  // No entry brought the founding one: a snapshot spells it out, since a newcomer can't know it.
+  // The bootstrap configuration has no entry, so a snapshot encodes it for new replicas, which cannot know it.
   if (expected.body === undefined) {
     return configuration.index === 0 && isSameBytes(encodeConfiguration(expected.content), configuration.body);
   }

@@ -1,11 +1,11 @@
-/** Votes that are or were durable, by term: a vote that a crash could take back was never one. */
+/** The durable votes of each term. A vote that a crash could undo does not count. */
 import { noReplica, type HardState, type ReplicaId, type Term } from '../../../../core/raft/types.ts';
 
 export class VoteTable {
   /** Voter to candidate, by term. */
   readonly #votes = new Map<Term, Map<ReplicaId, ReplicaId>>();
 
-  /** Returns for whom `voter` has voted in that term before, when it was another one. */
+  /** Returns the earlier candidate if `voter` has already voted for a different one in this term. */
   add(voter: ReplicaId, { currentTerm, votedFor }: HardState): ReplicaId | undefined {
     if (votedFor === noReplica) return undefined;
     let votes = this.#votes.get(currentTerm);

@@ -1,4 +1,4 @@
-/** What a replica hands to its disk: judged first, then taken over into what is known of it. */
+/** Checks a write that a replica submits to its storage, and then applies it to the model. */
 import { checkChange, checkRemovedVote } from './change-rules.ts';
 import { named, type KnownEntry } from './entries.ts';
 import { leads, leadsAlone } from './leadership.ts';
@@ -30,7 +30,7 @@ export function judgeWrite(partition: PartitionRecord, replica: ReplicaRecord, w
   if (installed !== undefined) replica.removed = partition.roster.inForce(installed).leavesOut(replica);
 }
 
-/** The entries of a write, as everybody knows them. They go where the log ends or is cut off. */
+/** Interns the entries of a write. They must follow the end of the log or its truncation point. */
 function knownEntries(
   partition: PartitionRecord,
   replica: ReplicaRecord,
