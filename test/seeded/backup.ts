@@ -1,4 +1,4 @@
-/** Stories for the seeded bugs in backups. The results are the keys in the backup: x was acknowledged before y began. */
+/** Stories for the seeded bugs in backups. Each returns the keys in the backup. x was acknowledged before y began. */
 import { writeBetweenHolds, writePastDeposedLeader } from '../server/node/backup-world.ts';
 import type { Story } from './story.ts';
 

@@ -39,7 +39,7 @@ export const stories: readonly Story[] = [
   },
   {
     bug: 'emptied-let-in-unpurged',
-    title: 'a node that has forgotten its votes is let in while it is a voter',
+    title: 'a wiped node is admitted while it is still a voter',
     run: async () => {
       const world = await AdmissionWorld.start();
       const joiner = await world.asked('n3');
@@ -51,7 +51,7 @@ export const stories: readonly Story[] = [
   },
   {
     bug: 'emptied-not-buried',
-    title: 'let in again, a node does not know which of its replicas are dead',
+    title: 'a readmitted node does not know which of its replicas are dead',
     run: async () => {
       const world = await JoinWorld.start();
       await world.admit();
@@ -62,7 +62,7 @@ export const stories: readonly Story[] = [
   },
   {
     bug: 'destroyed-without-tombstone',
-    title: 'what was removed is as if it had never been',
+    title: 'a destroyed replica leaves no tombstone',
     run: async () => {
       const storage = await openMemoryStorage({ automatic: true });
       await append(storage, logWrite(p1, { hardState: hardState(1), entries: [] }));
@@ -74,7 +74,7 @@ export const stories: readonly Story[] = [
   },
   {
     bug: 'directory-before-group',
-    title: 'a change of voters that may yet be undone is taken for done',
+    title: 'an uncommitted change of voters is treated as complete',
     run: () => {
       const outgoing = { 1: 'n1', 2: 'n2', 3: 'n3' };
       const view = viewOf({ voters: { 1: 'n1', 2: 'n2', 4: 'n4' }, outgoing, committed: false });
@@ -85,7 +85,7 @@ export const stories: readonly Story[] = [
   },
   {
     bug: 'source-leaves-first',
-    title: 'while it is moved a group bears the loss of one node less',
+    title: 'a group tolerates one failure less during a move',
     run: () => {
       const group = new FakeGroup(['n1', 'n2', 'n3']);
       group.quick = true;
@@ -99,7 +99,7 @@ export const stories: readonly Story[] = [
   },
   {
     bug: 'retired-before-empty',
-    title: 'nobody is left to tell a drained node what it still has to destroy',
+    title: 'a drained node is removed before it has destroyed its replicas',
     run: async () => {
       const world = await fourNodes();
       world.clinging.add('n3');
@@ -146,7 +146,7 @@ export const stories: readonly Story[] = [
   },
   {
     bug: 'in-doubt-until-restart',
-    title: 'a replica whose records can not be believed makes a majority again',
+    title: 'a corrupt replica counts towards a majority after a restart',
     run: async () => {
       const nodes = await startDamageable();
       nodes.node('n2').kill();

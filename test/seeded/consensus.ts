@@ -54,7 +54,7 @@ export const stories: readonly Story[] = [
   },
   {
     bug: 'term-and-vote-apart',
-    title: 'after the answer a crash leaves the term without its vote',
+    title: 'a crash after the response keeps the term but loses the vote',
     run: async () => {
       const storage = await openMemoryStorage({ automatic: false });
       let answered = false;
@@ -70,7 +70,7 @@ export const stories: readonly Story[] = [
   },
   {
     bug: 'vote-erased-on-step-down',
-    title: 'a member that asked in vain has forgotten whom it voted for',
+    title: 'a replica forgets its vote after a failed campaign',
     run: () => {
       const member = new TestMember({ term: 2, votedFor: 3 });
       member.raft.campaign();
@@ -105,7 +105,7 @@ export const stories: readonly Story[] = [
   },
   {
     bug: 'pre-vote-refreshes-contact',
-    title: 'a leader that was started anew keeps itself alive by asking',
+    title: 'the pre-votes of a restarted leader keep its followers from replacing it',
     run: async () => {
       const world = await World.start();
       await world.elect('n1');
@@ -119,7 +119,7 @@ export const stories: readonly Story[] = [
   },
   {
     bug: 'old-term-counted',
-    title: 'what was committed by counting is replaced (figure 8)',
+    title: 'an entry that was committed by counting is replaced (figure 8)',
     run: () => {
       const network = new Network({
         logs: { 1: entriesOfTerms([1, 2]), 2: entriesOfTerms([1]), 3: entriesOfTerms([1, 3]) },
@@ -135,7 +135,7 @@ export const stories: readonly Story[] = [
       network.crash(1);
       network.heal();
       network.pass(limits.electionTicksMin);
-      // The first question is refused and teaches it the term, the second one counts.
+      // The first campaign is rejected and teaches it the term. The second succeeds.
       network.campaign(3);
       network.campaign(3);
       return network.leaders();
@@ -145,7 +145,7 @@ export const stories: readonly Story[] = [
   },
   {
     bug: 'matching-suffix-truncated',
-    title: 'a repeated message removes what was committed since',
+    title: 'a duplicate message removes entries that were committed since',
     run: () => {
       const network = new Network();
       network.campaign(1);
@@ -167,7 +167,7 @@ export const stories: readonly Story[] = [
   },
   {
     bug: 'commit-beyond-verified',
-    title: 'a follower applies what its old leader left behind',
+    title: 'a follower applies an uncommitted entry of its old leader',
     run: () => {
       const network = new Network({
         logs: { 1: entriesOfTerms([1, 2, 2]), 2: entriesOfTerms([1, 3]), 3: entriesOfTerms([1, 3]) },
@@ -201,7 +201,7 @@ export const stories: readonly Story[] = [
       world.leaders.clear();
       await world.elect('n1');
       const get = world.get('n1', 'a');
-      // It asks n2 first, which it can't reach.
+      // It first tries n2, which it cannot reach.
       await world.ticks(2);
       return { acknowledged, read: get.outcomes };
     },
@@ -216,8 +216,8 @@ export const stories: readonly Story[] = [
   },
   {
     bug: 'change-before-noop',
-    title: 'a new leader changes the members by what it knew as a follower',
-    // Joint consensus still keeps the two majorities from missing each other: what is lost is the rule, not yet a write.
+    title: 'a new leader changes the membership before it has committed an entry',
+    // Joint consensus still makes the majorities intersect, so this breaks the rule but loses no write yet.
     run: () => {
       const leader = new TestMember({ entries: entriesOfTerms([1, 1]) });
       leader.becomeLeader();
@@ -229,7 +229,7 @@ export const stories: readonly Story[] = [
   },
   {
     bug: 'removed-replica-votes',
-    title: 'one that the newest configuration leaves out makes a leader',
+    title: 'voters that the newest configuration removes elect a leader',
     run: () => {
       const body = encodeConfiguration(configurationOf([1, 4, 5]));
       const change = { index: at(1), term: inTerm(1), kind: EntryKind.configuration, body };
@@ -244,7 +244,7 @@ export const stories: readonly Story[] = [
   },
   {
     bug: 'transfer-to-lagging',
-    title: 'leadership goes to one that can not win it, and the group is left without',
+    title: 'the transferee cannot win its election, which leaves the group without a leader',
     run: () => {
       const network = new Network();
       network.campaign(1);
@@ -261,7 +261,7 @@ export const stories: readonly Story[] = [
   },
   {
     bug: 'compacted-prev-truncates',
-    title: 'a late message removes what its receiver has answered for',
+    title: 'a late message removes entries that its receiver has acknowledged',
     run: () => {
       const network = new Network();
       network.campaign(1);
@@ -287,7 +287,7 @@ export const stories: readonly Story[] = [
   },
   {
     bug: 'quiesced-reads-without-quorum',
-    title: 'a silent leader answers with what another has overwritten',
+    title: 'a quiesced leader serves a read that misses a write of its successor',
     run: () => {
       const network = new Network({ limits: { quiesceTicks: 3 } });
       network.campaign(1);
@@ -308,7 +308,7 @@ export const stories: readonly Story[] = [
   },
   {
     bug: 'read-before-noop',
-    title: 'a new leader answers as if nothing had ever been committed',
+    title: 'a new leader serves a read as if nothing had been committed',
     run: () => {
       const leader = new TestMember({ entries: entriesOfTerms([1, 1]) });
       leader.becomeLeader();
@@ -321,7 +321,7 @@ export const stories: readonly Story[] = [
   },
   {
     bug: 'fresh-before-noop',
-    title: 'a copy that lacks an acknowledged write is called a moment old',
+    title: 'a replica that lacks an acknowledged write is reported as fresh',
     run: async () => {
       const world = await World.start(undefined, { quiesceTicks: 0 });
       await world.elect('n1');
@@ -333,7 +333,7 @@ export const stories: readonly Story[] = [
   },
   {
     bug: 'read-by-clock',
-    title: 'a leader that was paused answers with what has been overwritten',
+    title: 'a leader that was paused returns an overwritten value',
     run: async () => {
       const world = await World.start();
       await world.elect('n1');
@@ -356,11 +356,11 @@ export const stories: readonly Story[] = [
   },
   {
     bug: 'stamp-outlives-term',
-    title: 'a leader that was replaced is confirmed by who elected the next',
+    title: 'a deposed leader is confirmed by a voter that elected its successor',
     run: async () => {
       const nodes = await Nodes.start();
       await nodes.lead('n1');
-      // In silence it says nothing by which it would learn of the next one.
+      // A quiesced leader sends no message whose response could reveal its successor.
       await nodes.until(() => nodes.replica('n1').status().quiesced);
       for (const [from, to] of [
         [n1, n3],
@@ -376,12 +376,12 @@ export const stories: readonly Story[] = [
       return outcome.type === 'value' && outcome.origin.term < newest ? 'read in a term that is over' : outcome.type;
     },
     without: 'no_leader',
-    // The simulator's judge is there first: without it the read is answered in the old term.
+    // The simulator's checker fails first. Without it, the read would be served in the old term.
     planted: expect.stringContaining('since its replica was in term 1, which is in term 2'),
   },
   {
     bug: 'old-heartbeat-confirms',
-    title: 'a read is answered though nobody was asked since',
+    title: 'a read is confirmed by the response to an older heartbeat',
     run: () => {
       const leader = new TestMember({ term: 1 });
       leader.becomeLeader();
@@ -416,7 +416,7 @@ export const stories: readonly Story[] = [
   },
   {
     bug: 'fsync-error-swallowed',
-    title: 'what is acknowledged is not there',
+    title: 'an acknowledged write is missing after a restart',
     run: async () => {
       const seen: string[] = [];
       const storage = await openMemoryStorage({ automatic: false, onFailure: () => seen.push('failed') });

@@ -69,7 +69,7 @@ async function sumOf(storage: MemoryStorage): Promise<string> {
 export const stories: readonly Story[] = [
   {
     bug: 'dedup-by-node',
-    title: 'a repeat through the next leader is done a second time',
+    title: 'a retry through the next leader is applied a second time',
     run: async () => {
       const world = await ledByN1();
       world.propose('n1', put('a', 'one'), { dedup });
@@ -84,7 +84,7 @@ export const stories: readonly Story[] = [
   },
   {
     bug: 'dedup-not-in-snapshot',
-    title: 'who was brought back by a snapshot and leads does a repeat anew',
+    title: 'a leader that caught up by snapshot applies a retry again',
     run: async () => {
       const world = await ledByN1({ logKeepEntries: 10, compactEntriesMin: 3 });
       world.cut.add(n3);
@@ -107,7 +107,7 @@ export const stories: readonly Story[] = [
   },
   {
     bug: 'ttl-reset-at-leader-change',
-    title: 'a key outlives its time by what had passed before the change',
+    title: 'a key outlives its TTL by the time that passed before the leader change',
     run: async () => {
       const world = await ledByN1({ quiesceTicks: 0 });
       world.propose('n1', put('a', 'one', { ttlMs: 20_000 }));
@@ -122,7 +122,7 @@ export const stories: readonly Story[] = [
   },
   {
     bug: 'expiry-by-local-clock',
-    title: 'a leader whose wall clock jumps takes out what has hours to live',
+    title: 'a leader whose wall clock jumps expires a key an hour early',
     run: async () => {
       const world = await ledByN1();
       world.propose('n1', put('a', 'one', { ttlMs: 3_600_000 }));
@@ -137,14 +137,14 @@ export const stories: readonly Story[] = [
   },
   {
     bug: 'late-expiry-deletes-renewed',
-    title: 'a sweep that was proposed before a renewal takes it out',
+    title: 'a sweep that found the old version deletes the renewed key',
     run: async () => {
       const world = await ledByN1();
       world.propose('n1', put('a', 'one', { ttlMs: 1000 }));
       await world.settle();
       world.stalled.add(n1).add(n2).add(n3);
       await world.advance(1000);
-      // It comes into the log before what the sweeper then proposes, which has found the old one.
+      // This put enters the log before the sweep, which lists the old version.
       world.propose('n1', put('a', 'renewed', { ttlMs: 10_000 }), { timeoutMs: 5000 });
       await world.ticks(3);
       world.stalled.clear();
@@ -156,7 +156,7 @@ export const stories: readonly Story[] = [
   },
   {
     bug: 'condition-before-log',
-    title: 'of two who create the same key at once, both are told that they did',
+    title: 'two concurrent creates of the same key both succeed',
     run: async () => {
       const world = await ledByN1();
       const conditions = { ...unconditional, noneMatch: 'any' } as const;
@@ -169,7 +169,7 @@ export const stories: readonly Story[] = [
   },
   {
     bug: 'scan-skips-at-border',
-    title: 'the key for which a piece had no more room is in no piece',
+    title: 'the first key that does not fit in a page is skipped',
     run: async () => {
       const world = await ledByN1();
       for (const key of ['a', 'b', 'c', 'd']) world.put('n1', key, 'v');
@@ -192,7 +192,7 @@ export const stories: readonly Story[] = [
   },
   {
     bug: 'digest-of-places',
-    title: 'a replica that was brought by a snapshot differs from the one that sent it',
+    title: 'a replica that installed a snapshot has a different digest than its sender',
     run: async () => {
       const source = await openMemoryStorage({ automatic: true });
       await append(source, logWrite(p1, { hardState: hardState(1), entries: entries(1, 1, 1) }));

@@ -2,6 +2,7 @@ import { fileURLToPath } from 'node:url';
 import { vi } from 'vitest';
 import { mutants, type SeededBug } from '../../src/testing/sim/mutants/mutants.ts';
 import { isCrash, moduleUrl, patchModules } from '../../src/testing/sim/mutants/patch.ts';
+import type { Violation } from '../../src/testing/sim/violation.ts';
 
 /** The shortest scenario that shows a seeded bug. */
 export interface Story {
@@ -38,7 +39,7 @@ export async function outcomeOf(run: () => unknown): Promise<unknown> {
     return await run();
   } catch (error) {
     // The simulator wraps errors in a violation, whose `judge` is the original name.
-    const { name, message, judge } = error as Error & { readonly judge?: string };
+    const { name, message, judge } = error as Error & Partial<Violation>;
     if (isCrash(judge ?? name)) throw error;
     return message;
   }

@@ -1,4 +1,4 @@
-/** Stories for the seeded bugs in transactions. Each puts x at its home and y at a participant, and sends the steps itself. */
+/** Stories for the seeded bugs in transactions. Each sends the steps to put x at the home and y at a participant. */
 import type { KvOutcome } from '../../src/cluster/routing/requests.ts';
 import type { PutOperation } from '../../src/core/kv/commands/put.ts';
 import type { Decision, TransactionId } from '../../src/core/kv/intents.ts';

@@ -14,7 +14,7 @@ import { Listener } from '../server/node/listener.ts';
 import { Random } from '../../src/testing/sim/random.ts';
 import type { Story } from './story.ts';
 
-/** A log from `firstIndex` to entry 6; two entries of each term, each a put of a key named after it. */
+/** A log from `firstIndex` to entry 6, with two entries per term. Each puts a key named after its index. */
 function changeLog(firstIndex: number, kept: Readonly<Record<number, Uint8Array>> = {}): ChangeLog {
   const entry = (index: number): Entry => {
     const body = encodeCommand(put(`${index}`, 'v'));
@@ -39,29 +39,29 @@ function toldOf(log: ChangeLog, after: number): string {
 export const stories: readonly Story[] = [
   {
     bug: 'watch-over-snapshot',
-    title: 'entries that are not there any more are not missed',
+    title: 'compacted entries are skipped without an error',
     run: () => toldOf(changeLog(4), 1),
     without: 'too_old',
     planted: '4 5 6',
   },
   {
     bug: 'watch-gap-at-leader-change',
-    title: 'what came before the election is not told',
+    title: 'changes from before an election are not delivered',
     run: () => toldOf(changeLog(1), 2),
     without: '3 4 5 6',
     planted: '5 6',
   },
   {
     bug: 'watch-presumes-outcome',
-    title: 'a put is told of that was not done',
-    // Of version 1, and no changes.
+    title: 'a put that was not applied produces an event',
+    // A change record of version 1 with no changes.
     run: () => toldOf(changeLog(1, { 5: Buffer.from([1]) }), 3),
     without: '4 6',
     planted: '4 5 6',
   },
   {
     bug: 'watch-repeats-after-resume',
-    title: 'what was told is told again',
+    title: 'an event is delivered twice',
     run: async () => {
       const nodes = await Nodes.start();
       const listener = new Listener(nodes);

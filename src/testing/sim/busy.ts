@@ -10,13 +10,13 @@ const clientsMin = 10;
 const hotKeysMax = 20;
 const calmUnknownShareMax = 0.05;
 
-/** What of a run tells how busy it was. */
+/** The fields of a report that show how much happened in a run. */
 export type Business = Pick<SimulationReport, 'simulatedMs' | 'operations' | 'elections' | 'calm'> & {
   readonly faults: { readonly size: number };
   readonly swarm: Pick<Swarm, 'clients' | 'hotKeys'>;
 };
 
-/** Whether so much happened in a run that its silence says something. */
+/** Whether enough happened in a run for the absence of violations to mean something. */
 export function isBusy(run: Business): boolean {
   return (
     run.simulatedMs >= simulatedMsMin &&

@@ -1,4 +1,4 @@
-/** Many seeds, on all processors: until they are through, the time is over, or the first one failed. */
+/** Runs many seeds on all cores, until all are done, the time is up, or one fails. */
 import { availableParallelism } from 'node:os';
 import { Worker } from 'node:worker_threads';
 import { isBusy } from './busy.ts';
@@ -21,13 +21,13 @@ export interface CampaignOptions {
   readonly onFinished?: (campaign: Campaign, finished: Finished) => void;
 }
 
-/** What a campaign has seen so far. */
+/** The results of a campaign so far. */
 export interface Campaign {
   readonly runs: number;
-  /** Runs in which too little happened to prove anything: they do not count. */
+  /** Runs in which too little happened to prove anything. They are not counted in `runs`. */
   readonly idle: number;
   readonly simulatedMs: number;
-  /** Of processor time, all workers together. */
+  /** The total running time of all workers. */
   readonly workedMs: number;
   readonly operations: number;
   readonly unknown: number;
@@ -37,7 +37,7 @@ export interface Campaign {
   readonly inDoubt: number;
   readonly faults: ReadonlyMap<FaultKind, number>;
   readonly pairs: ReadonlySet<string>;
-  /** The one with the lowest seed among those found. */
+  /** The failure with the lowest seed. */
   readonly failure: Failure | undefined;
   readonly realMs: number;
 }
@@ -47,10 +47,10 @@ export interface Failure {
   readonly violation: { readonly judge: string; readonly message: string };
 }
 
-/** A run takes seconds, on a busy machine a minute. One that turns in a circle would hold up whoever waits for it for ever. */
+/** A run takes seconds, or a minute on a busy machine. This limit keeps an endless loop from hanging the campaign. */
 const runMsMax = 300_000;
 
-/** Most of what a run makes is soon garbage: a large young generation copies less of it (7 % of the time). */
+/** Most allocations are short-lived, so a large young generation copies less (7% of the time). */
 const maxYoungGenerationSizeMb = 128;
 
 export const pairsInAll = (faultKinds.length * (faultKinds.length - 1)) / 2;

@@ -32,7 +32,7 @@ export const finalChecks: readonly ((simulation: Simulation) => Promise<void> | 
   checkLinearizability,
 ];
 
-/** These follow, with clients of their own. Their time does not count when a run's activity is measured. */
+/** These run last, with their own clients. Their time does not count when a run's activity is measured. */
 export const epilogues: typeof finalChecks = [checkSessionExpires, checkProgress];
 
 const pollMs = 100;

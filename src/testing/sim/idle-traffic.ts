@@ -1,4 +1,4 @@
-/** How much idle traffic whole nodes make, as messages and bytes of each kind. See `idle-world.ts`. */
+/** Counts the messages and bytes of each kind that nodes send. See `idle-world.ts`. */
 import type { NodeTransport, TransportBinding } from '../../server/node/composition.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
 import { messageBytes } from '../../network/transport/messages.ts';
@@ -9,12 +9,12 @@ export interface Load {
   readonly bytes: number;
 }
 
-/** Raft's messages are one kind, each question between nodes is another, its answer included. */
+/** All Raft messages are one kind. Each type of peer request is another, which includes its responses. */
 export type LoadByKind = ReadonlyMap<string, Load>;
 
 export const raftKind = 'raft';
 
-/** What each node sends. Frames' headers and the transport's pings, which are as many as it has peers, are not in it. */
+/** Excludes frame headers and the transport's pings, whose number depends only on the number of peers. */
 export class TrafficMeter {
   readonly #sent = new Map<NodeId, Map<string, Load>>();
 
@@ -22,12 +22,11 @@ export class TrafficMeter {
     this.#sent.clear();
   }
 
-  /** Of one node. */
   sent(nodeId: NodeId): LoadByKind {
     return this.#sent.get(nodeId) ?? new Map<string, Load>();
   }
 
-  /** What the node answers to others. */
+  /** Counts the node's responses. */
   answering(nodeId: NodeId, binding: TransportBinding): TransportBinding {
     const { handlers } = binding;
     return {
@@ -43,7 +42,7 @@ export class TrafficMeter {
     };
   }
 
-  /** What the node says and asks by itself. */
+  /** Counts the node's messages and requests. */
   asking(nodeId: NodeId, transport: NodeTransport): NodeTransport {
     return {
       ...transport,

@@ -1,7 +1,7 @@
 /**
- * Many whole nodes with nothing to do, on virtual time, over a network and disks without faults: what do they say to each other
- * once all groups have fallen silent? It must not grow with the number of partitions. Unlike a simulated world that is judged,
- * this one keeps nothing of what was, so that a hundred nodes with thousands of partitions fit into one process.
+ * Measures the traffic of an idle cluster once all groups have quiesced, which must not grow with the number of
+ * partitions. It runs on virtual time without faults. It has no checkers and keeps no history, so that a hundred nodes
+ * with thousands of partitions fit in one process.
  */
 import { canonicalFounding } from '../../cluster/bootstrap/founding.ts';
 import {
@@ -33,16 +33,16 @@ import { supportedLevel } from '../../base/feature-levels.ts';
 export interface IdleOptions {
   readonly nodes: number;
   readonly partitions: number;
-  /** Measured for so long once all is silent, in simulated time. */
+  /** The simulated duration of the measurement, which starts when all groups have quiesced. */
   readonly seconds: number;
 }
 
 /** Per second of simulated time. */
 export interface IdleFigures {
-  /** From the start until nothing of Raft's was said any more, in simulated time. */
+  /** The simulated time from the start until the last Raft message. */
   readonly silentAfterMs: number;
   readonly mean: Load;
-  /** Of the node that sends most. */
+  /** The highest rates of any node. */
   readonly most: Load;
   /** Mean messages of each kind. */
   readonly kinds: Readonly<Record<string, number>>;
@@ -59,7 +59,7 @@ const goodQuality = {
 };
 const turnMs = 0.05;
 const clusterId = '1'.repeat(32);
-/** Nothing of Raft's for so long is silence: many times what a group needs that is not silent yet. */
+/** The cluster is quiesced after this long without a Raft message, many times the interval of an active group. */
 const silentForMs = 3000;
 const giveUpAfterMs = 120_000;
 const recordsAtOnce = 512;
@@ -110,7 +110,7 @@ class IdleWorld {
     await this.#until(() => [...this.#nodes.values()].every(({ admin }) => admin.readiness().ready));
   }
 
-  /** As in a cluster in which every partition has moved once: each has a record, and there would be a map to send. */
+  /** Writes a directory record for every partition, as if each had moved once, so that there is a map to send. */
   async recordAll(): Promise<void> {
     const records = this.#map.partitions.map(({ id, replicas, preferredLeader }): MetadataRecord => {
       const record: PartitionRecord = { id, epoch: 2, incarnation: 1, replicas, preferredLeader };
@@ -119,7 +119,7 @@ class IdleWorld {
     for (let at = 0; at < records.length; at += recordsAtOnce) await this.#write(records.slice(at, at + recordsAtOnce));
   }
 
-  /** Resolves with when it began. */
+  /** Waits until all groups have quiesced, and returns the time at which they did. */
   async silence(): Promise<number> {
     let heardAt = this.#scheduler.now();
     await this.#until(() => {
@@ -183,7 +183,7 @@ class IdleWorld {
     const founding = canonicalFounding(this.#bootstrap);
     const identity = new SimIdentity({
       self: { nodeId, clusterName: defaults.clusterName, nonce: random.hex(32) },
-      // The founding itself is not what is measured.
+      // Skip the bootstrap, which is not being measured.
       stored: { ...newIdentity, formation: { phase: 'formed', clusterId, founding } },
       save: () => undefined,
     });
@@ -216,7 +216,7 @@ class IdleWorld {
     });
   }
 
-  /** Storage makes promises in every turn. */
+  /** Storage creates promises in every turn. */
   #soon(delayMs: number, run: () => void): void {
     this.#scheduler.after(delayMs, () => {
       this.#scheduler.promisesMove();

@@ -3,9 +3,9 @@ import type { SimulationReport } from './report.ts';
 import type { Swarm } from './swarm.ts';
 
 /**
- * Looks for a smaller world in which the same seed fails before the same judge: shorter, with fewer kinds of fault, fewer
- * clients, fewer partitions; each step is kept when it still fails, and no later. Every change makes another run of the
- * seed, so that nothing is found for some failures.
+ * Looks for a smaller run in which the same seed breaks the same rule: one with fewer kinds of fault, clients,
+ * partitions or seconds. A reduction is kept if the run still fails, and no later than before. Every change produces a
+ * different run, so some failures cannot be reduced.
  */
 export async function minimize(
   simulate: (options: SimulationOptions) => Promise<SimulationReport>,

@@ -1,4 +1,4 @@
-/** Chance from a seed: the same seed gives the same draws on every machine. */
+/** Seeded random numbers. The same seed gives the same sequence on every machine. */
 
 /** sfc32 (Chris Doty-Humphrey, PractRand), seeded through splitmix32. */
 export class Random {
@@ -7,7 +7,7 @@ export class Random {
   #c: number;
   #counter = 1;
 
-  /** `seed` is a whole number; `stream` tells apart sources that must not disturb one another. */
+  /** `seed` is an integer. Each `stream` gives an independent sequence, so that components do not affect each other. */
   constructor(seed: number, stream = '') {
     let state = Math.imul(seed, 0x9e3779b1) ^ Math.floor(seed / 2 ** 32);
     for (const character of stream) state = Math.imul(state ^ character.charCodeAt(0), 0x01000193);
@@ -43,7 +43,7 @@ export class Random {
     return min + this.next() * (max - min);
   }
 
-  /** A whole number in [min, max]. */
+  /** An integer in [min, max]. */
   whole(min: number, max: number): number {
     return min + Math.floor(this.next() * (max - min + 1));
   }
@@ -53,7 +53,7 @@ export class Random {
     return min * (max / min) ** this.next();
   }
 
-  /** Waiting times of events that come on average every `mean`. */
+  /** Exponentially distributed, like the intervals between events that occur every `mean` on average. */
   exponential(mean: number): number {
     return -mean * Math.log(1 - this.next());
   }

@@ -1,7 +1,7 @@
 /**
- * What one seed's world is like: size, quality of network and disks, which faults happen and how often. Each seed leaves
- * out some kinds of fault and has others often (swarm testing: Groce et al., "Swarm Testing", 2012), so that faults meet in more
- * ways than with one average mix. All of it stays within what the store promises to bear: a violation is always a bug.
+ * The parameters that a seed selects: cluster size, network and disk quality, and the kinds and rates of faults. Each
+ * seed omits some kinds of fault and injects others often, so that faults combine in more ways than with one average
+ * mix (Groce et al., "Swarm Testing", 2012). All parameters stay within the guarantees, so a violation is always a bug.
  */
 import { bucketBytes } from '../../storage/state/header-cache.ts';
 import { faultKinds, type FaultKind } from './faults/faults.ts';
@@ -14,12 +14,12 @@ export interface Swarm {
   readonly replicationFactor: number;
   readonly partitions: number;
   readonly clients: number;
-  /** Mean pause of a client between two operations, ms. */
+  /** The mean pause of a client between operations. */
   readonly thinkMs: number;
   readonly hotKeys: number;
   readonly coldKeys: number;
   readonly hotShare: number;
-  /** The clients keep to some of the hot keys and nodes for so long on average, then to others, ms; 0 for all of them all the time. */
+  /** The mean time for which clients keep to a subset of the hot keys and nodes. With 0 they always use all. */
   readonly spellMs: number;
   readonly operations: { readonly put: number; readonly get: number; readonly delete: number };
   readonly requestTimeoutMs: number;
@@ -29,37 +29,37 @@ export interface Swarm {
   /** Clocks run up to this much too fast or too slow. */
   readonly clockDrift: number;
   readonly faults: readonly FaultKind[];
-  /** Between two faults on average, ms. */
+  /** The mean time between faults. */
   readonly faultEveryMs: number;
-  /** Of the memtable and of one batch: how many sequence records are kept, and where batches are cut. */
+  /** The size of the memtable and of a batch. It decides how many sequence records are kept and where batches split. */
   readonly logBytes: number;
   readonly appendBytesMax: number;
-  /** Of each log; the fewer, the more often a follower needs a snapshot. */
+  /** The fewer entries a log keeps, the more often a follower needs a snapshot. */
   readonly logKeepEntries: number;
   readonly logBytesMax: number;
   readonly compactEntriesMin: number;
   readonly snapshotChunkBytes: number;
   readonly snapshotBytesPerSecondMax: number;
   readonly quiesceTicks: number;
-  /** Between two changes of some group's members on average, ms; 0 for none. */
+  /** The mean time between direct changes of a group's membership, or 0 for none. */
   readonly memberChangeEveryMs: number;
-  /** Nodes that are not among the founders and may come later. */
+  /** The number of nodes that are not initial members and may join later. */
   readonly reserve: number;
-  /** Between two changes of the cluster on average, ms; 0 for none. Then groups change their members by moves alone. */
+  /** The mean time between cluster changes, or 0 for none. With them, groups change membership only through moves. */
   readonly clusterChangeEveryMs: number;
-  /** The mean time between changes of the replication factor, ms; 0 for none. Needs `clusterChangeEveryMs`. */
+  /** The mean time between changes of the replication factor, or 0 for none. Needs `clusterChangeEveryMs`. */
   readonly factorChangeEveryMs: number;
-  /** Between two attempts to empty a node's disk on average, ms; 0 for none. */
+  /** The mean time between attempts to wipe a node's disk, or 0 for none. */
   readonly emptyEveryMs: number;
-  /** Between two comparisons of a partition's replicas, ms; 0 for none. */
+  /** The time between scrubs of a partition, or 0 for none. */
   readonly scrubEveryMs: number;
   readonly scrubBytesPerSecondMax: number;
   readonly scrubPieceBytes: number;
-  /** Whether a value of each partition rots on some disk. */
+  /** Whether one value of each partition is silently corrupted on one disk. */
   readonly rot: boolean;
-  /** Between two disks that come to have little room on average, ms; 0 for none. */
+  /** The mean time between disks running low on space, or 0 for none. */
   readonly lowDiskEveryMs: number;
-  /** Whether there are clients that watch changes: they keep groups from falling silent. */
+  /** Whether there are clients that watch changes. They keep groups from quiescing. */
   readonly watched: boolean;
   /** Mostly too small for the workload's keys, so that headers are evicted and read from the database again. */
   readonly headerCacheBytes: number;
@@ -71,14 +71,13 @@ export interface Swarm {
   readonly transactional: boolean;
   /** Whether a client's sessions expire during the faults. */
   readonly expiringSessions: boolean;
-  /** Whether the run goes on after the faults until a session has expired by itself. */
+  /** Whether the run continues after the faults until a session has expired by itself. */
   readonly outlivesSession: boolean;
-  /** Of the operations: how many of them are or have what. */
   readonly data: DataShares;
   readonly seconds: number;
 }
 
-/** Shares, 0 to 1. */
+/** The mix of operations. Shares are between 0 and 1. */
 export interface DataShares {
   /** Writes with a condition. */
   readonly conditional: number;
@@ -86,10 +85,10 @@ export interface DataShares {
   readonly timed: number;
   /** Writes with an idempotency key. */
   readonly named: number;
-  /** Operations that come with others in one command. */
+  /** Requests that are batches. `transacted` are those that are transactions. */
   readonly batched: number;
   readonly transacted: number;
-  /** Between two scans of some keys on average, ms; 0 for none. */
+  /** The mean time between scans, or 0 for none. */
   readonly scanEveryMs: number;
 }
 
@@ -177,16 +176,14 @@ export function drawSwarm(random: Random, overrides: Partial<Swarm> = {}): Swarm
 }
 
 /**
- * Not where replicas move, as a group may come to have several of them on damaged disks, nor where nodes lose all that they have, or values rot: there might be no
- * majority of whole ones. Also when somebody asks for it.
+ * Whether the `damage` fault is safe, even if `--faults` requests it. With replica moves, wipes or corrupt values, a
+ * group could be left without a healthy majority.
  */
 function bearsDamage({ clusterChangeEveryMs, emptyEveryMs, rot }: Swarm): boolean {
   return clusterChangeEveryMs === 0 && emptyEveryMs === 0 && !rot;
 }
 
-/**
- * A cluster that grows and shrinks, and whose nodes may lose all that they have. Few partitions and quick transfers, so that moves come to their ends.
- */
+/** A cluster that grows, shrinks and may lose disks. Few partitions and fast transfers let its moves finish. */
 function drawElastic(
   random: Random,
 ): Pick<
@@ -212,7 +209,7 @@ function drawElastic(
 
 const noScrub = { scrubEveryMs: 0, scrubBytesPerSecondMax: 1, scrubPieceBytes: 1, rot: false } as const;
 
-/** Drawn behind all else: what most seeds are like does not depend on it. */
+/** Drawn after the parameters that it overrides, so that it does not change them for seeds without scrubbing. */
 function drawScrub(random: Random, elastic: boolean): Partial<Swarm> {
   if (!random.chance(0.3)) return {};
   const scrub = {
@@ -224,8 +221,8 @@ function drawScrub(random: Random, elastic: boolean): Partial<Swarm> {
 }
 
 /**
- * Until it is found, a damaged state must not be given to others: so nobody needs a snapshot, and members stay as they are. And all disks are
- * there, since otherwise there may be no majority of whole ones.
+ * An undetected corrupt state must not spread, so no replica needs a snapshot and the membership is fixed. No disk is
+ * lost either, because there might then be no healthy majority.
  */
 function drawRot(random: Random): Partial<Swarm> {
   return {
@@ -239,7 +236,7 @@ function drawRot(random: Random): Partial<Swarm> {
   };
 }
 
-/** Some worlds do without: what is plain must hold in them as well. */
+/** Each feature is off in some runs, so that the plain operations are also tested alone. */
 function drawData(random: Random): DataShares {
   const share = (most: number): number => (random.chance(0.7) ? random.between(0, most) : 0);
   return {
@@ -252,7 +249,7 @@ function drawData(random: Random): DataShares {
   };
 }
 
-/** Half of the kinds, give or take, and never fewer than four. */
+/** About half of the kinds, and at least four. */
 function drawFaults(random: Random): readonly FaultKind[] {
   const count = random.whole(4, Math.ceil(faultKinds.length * 0.75));
   const drawn = new Set(random.shuffle(faultKinds).slice(0, count));

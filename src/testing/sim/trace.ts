@@ -1,4 +1,4 @@
-/** What happened, as a running hash over everything, and as lines for people when they are asked for. */
+/** Keeps a running hash of all events, and prints them on request. */
 import type { Message } from '../../core/raft/types.ts';
 import type { PeerMessage } from '../../core/ports/transport.ts';
 
@@ -13,7 +13,7 @@ export class Trace {
     this.#print = print;
   }
 
-  /** Numbers that took part in what happened; any change of one changes the hash. */
+  /** Adds numbers to the hash. */
   mix(...values: readonly number[]): void {
     for (const value of values) {
       this.#high = Math.imul(this.#high ^ (value | 0), 0x01000193);
@@ -21,7 +21,7 @@ export class Trace {
     }
   }
 
-  /** `line` is only made when somebody reads it. */
+  /** Prints a line without affecting the hash. `line` is called only if printing is on. */
   note(line: () => string): void {
     this.#print?.(`${this.#now().toFixed(3).padStart(11)} ${line()}`);
   }
@@ -70,7 +70,6 @@ export class Trace {
   }
 }
 
-/** One message as a person reads it. */
 export function describeMessage(message: PeerMessage): string {
   if (message.type === 'TermStampRequest') return `${message.type} round ${message.round}`;
   if (message.type === 'TermStampResponse') return `${message.type} round ${message.round} stamp ${message.termStamp}`;

@@ -1,9 +1,10 @@
+import { asError } from '../../base/errors.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
 
-/** A promise of the store was broken, or a rule that the promises rest on. Always a bug, of the store or of the simulator. */
+/** A broken guarantee or invariant. It is always a bug, in the store or in the simulator. */
 export class Violation extends Error {
   override readonly name = 'Violation';
-  /** Which rule, in a word or two. */
+  /** The short name of the broken rule. */
   readonly judge: string;
   readonly partition: PartitionId | undefined;
 
@@ -13,10 +14,10 @@ export class Violation extends Error {
     this.partition = partition;
   }
 
-  /** Whatever a node threw that it should not have: an assertion of its own is a judge too. */
+  /** Wraps any unexpected error from a node, so that its own assertions also act as checks. */
   static of(error: unknown): Violation {
     if (error instanceof Violation) return error;
-    const { name, message, stack } = error instanceof Error ? error : new Error(String(error));
+    const { name, message, stack } = asError(error);
     const violation = new Violation(name === 'AssertionError' ? 'assertion' : name, message);
     if (stack !== undefined) violation.stack = stack;
     return violation;

@@ -1,4 +1,4 @@
-/** A thread of a campaign: runs the seeds that it is handed, one after the other. */
+/** A worker thread of a campaign. It runs the seeds that it receives, one at a time. */
 import { parentPort, workerData } from 'node:worker_threads';
 import { loadSimulate } from './mutants/load.ts';
 import type { SeededBug } from './mutants/mutants.ts';
@@ -14,7 +14,7 @@ export interface Task {
   readonly swarm: Partial<Swarm>;
 }
 
-/** A report as it crosses threads: without the history, which is long. */
+/** A report for the main thread. It omits the history, which is long. */
 export type Finished = Omit<SimulationReport, 'history' | 'violation'> & {
   readonly violation: { readonly judge: string; readonly message: string } | undefined;
   readonly realMs: number;
@@ -23,7 +23,7 @@ export type Finished = Omit<SimulationReport, 'history' | 'violation'> & {
 const simulate = await loadSimulate((workerData as WorkerData).bug);
 
 parentPort?.on('message', (task: Task) => {
-  // From within a promise: where nothing was awaited yet, Node would run its ticks before what follows from promises (scheduler.ts).
+  // Start inside a promise. Otherwise Node would run ticks before microtasks, which breaks `world/scheduler.ts`.
   void Promise.resolve(task)
     .then(run)
     .then((finished) => parentPort?.postMessage(finished));

@@ -1,6 +1,6 @@
 /**
- * Simulated worlds: the same few seeds at each run, some that are new, bugs that are planted, and that a seed is the same run
- * wherever and however often it is run. By the built program, on all cores; `npm run sim` runs many more.
+ * Runs the built simulator on all cores with fixed seeds, new seeds and seeded bugs, and checks that a seed always
+ * produces the same run. `npm run sim` runs many more seeds.
  */
 import { spawnSync } from 'node:child_process';
 import { randomInt } from 'node:crypto';
@@ -9,7 +9,7 @@ import { describe, expect, test, vi } from 'vitest';
 import { isBusy, type Business } from '../../../src/testing/sim/busy.ts';
 import { simulate } from '../../../src/testing/sim/simulation.ts';
 
-/** While it is waited for nothing else runs in this process, not even what ends a test that takes too long. */
+/** It blocks this process, so the test timeout cannot interrupt it. */
 const programMsMax = 120_000;
 vi.setConfig({ testTimeout: programMsMax + 10_000 });
 
@@ -27,14 +27,14 @@ function flotilla(...words: readonly string[]): { readonly status: number | null
   };
 }
 
-describe('no promise is broken', () => {
-  test('by the seeds from 1 on', () => {
+describe('no invariant is violated', () => {
+  test('by the first seeds', () => {
     const { status, output } = flotilla('sim', '--from', '1', '--seeds', '5');
     expect(status, output).toBe(0);
     expect(output).toMatch(/^[3-5] runs /m);
   });
 
-  test('by seeds that nobody has run before', () => {
+  test('by new seeds', () => {
     const { status, output } = flotilla('sim', '--from', String(randomInt(2 ** 40)), '--seeds', '3');
     expect(status, output).toBe(0);
   });
@@ -45,13 +45,13 @@ describe('no promise is broken', () => {
     expect(output).toMatch(/ [1-9]\d+ multi-key transactions/);
   });
 
-  test('by a world of 64 partitions', () => {
+  test('by a cluster with 64 partitions', () => {
     const { status, output } = flotilla('sim', '--seed', '2', '--partitions', '64', '--seconds', '15');
     expect(status, output).toBe(0);
   });
 });
 
-test('a seed is the same run in two processes, to the last message, traced or not', () => {
+test('a seed produces the same run in two processes, with or without tracing', () => {
   const traces = ['11', '12'].map((seed) =>
     [[], ['--trace']].map((more) => {
       const { output } = flotilla('sim', '--seed', seed, '--seconds', '12', ...more);
@@ -65,7 +65,7 @@ test('a seed is the same run in two processes, to the last message, traced or no
   expect(new Set(traces.flat()).size).toBe(2);
 });
 
-/** Those that are caught soonest, from the seed on that catches them: that all are is for `npm run mutants`. */
+/** The bugs that are caught soonest, each with a seed that catches it. `npm run mutants` covers them all. */
 test.each([
   ['own-append-counted-early', '2'],
   ['vote-before-durable', '1'],
@@ -77,7 +77,7 @@ test.each([
   expect(status).toBe(0);
 });
 
-test('a failure names the judge, the commit and the command that repeats it', () => {
+test('a failure names the rule, the commit and the command that replays it', () => {
   const caught = flotilla('sim', '--seed', '1', '--bug', 'vote-before-durable', '--partitions', '2');
   expect(caught.status).toBe(1);
   expect(caught.output).toContain('VIOLATION (spoke too early)');
@@ -91,7 +91,7 @@ test.each([
   [['sim', '--seed', 'x'], 'Expected a whole number'],
   [['sim', '--bug', 'none'], 'unknown bug "none"'],
   [['sim', '--faults', 'kill,flood'], 'unknown fault in --faults; choose from kill, power cut'],
-])('wrong usage ends in exit code 2: %j', (words, message) => {
+])('a usage error exits with code 2: %j', (words, message) => {
   const { status, output } = flotilla(...words);
   expect(output).toContain(message);
   expect(status).toBe(2);
@@ -137,15 +137,15 @@ test('faults happen, and are counted', async () => {
 test.each([
   [1, true],
   [0, false],
-])('with quiesceTicks %i leaders of silent groups are cut off: %s', async (quiesceTicks, happens) => {
+])('with quiesceTicks %i leaders of quiesced groups are cut off: %s', async (quiesceTicks, happens) => {
   const swarm = { seconds: 6, faults: ['isolate silent leader' as const], faultEveryMs: 500, nodes: 3, quiesceTicks };
   const { faults, violation } = await simulate({ seed: 6, swarm });
   expect([violation, (faults.get('isolate silent leader') ?? 0) > 0]).toEqual([undefined, happens]);
 });
 
-// The second one's transfer ends right before the five seconds do.
+// In the second seed, the transfer ends just before the five seconds do.
 test.each([2000513, 2000729])(
-  'a majority that waits for the state is given the time of its transfers: seed %i',
+  'a quorum that needs snapshots is given time for their transfers: seed %i',
   async (seed) => {
     const { violation } = await simulate({
       seed,

@@ -1,6 +1,6 @@
 /**
- * The seeds on which `flotilla mutants` looks for each bug. A seed's parameters are known before it runs, so the command
- * skips those that lack the workload or the faults that a bug needs. The runs themselves are those of `flotilla sim`.
+ * The seeds on which `flotilla mutants` looks for each bug. A seed's parameters are known before it runs, so the
+ * command skips those that lack the workload or the faults that a bug needs. The runs are those of `flotilla sim`.
  */
 import type { FaultKind } from '../faults/faults.ts';
 import type { Swarm } from '../swarm.ts';

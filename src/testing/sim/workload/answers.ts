@@ -1,4 +1,4 @@
-/** What a client was told, as operations of the history. */
+/** Converts responses to operations of the history. */
 import type { KvOutcome } from '../../../cluster/routing/requests.ts';
 import type { Operation } from '../../history/types.ts';
 import type { CommandResult, OperationResult, ValueRecord } from '../../../core/kv/types.ts';
@@ -6,7 +6,7 @@ import type { Asked, Part, Requests } from './requests.ts';
 
 export type Answered = Extract<KvOutcome, { type: 'value' | 'done' }>;
 
-/** One operation and what came of it. */
+/** One operation and its outcome. */
 export interface Told {
   readonly part: Part;
   readonly output: Operation['output'];
@@ -27,18 +27,18 @@ export function toldBy(asked: Asked, answer: Answered): readonly Told[] {
   if (results.length !== parts.length) throw new Error(`${parts.length} operations came to ${results.length} results`);
   return parts.map((part, index) => {
     const output = outputOf(part, results[index] as OperationResult);
-    // What was read as the command was applied may be due by the time of the answer.
+    // A value that was read when the command was applied may have expired by the log time of the response.
     const at = output !== null && 'value' in output ? {} : { at: logTime };
     return { part, output, outcome: 'ok', ...at };
   });
 }
 
-/** Nobody knows what came of it: of what it would have written. What only reads has done nothing. */
+/** The outcomes of a request without a response. Its gets count as failed, because they change nothing. */
 export function toldNothing({ parts }: Asked, outcome: 'unknown' | 'failed'): readonly Told[] {
   return parts.map((part) => ({ part, output: null, outcome: part.op === 'get' ? 'failed' : outcome }));
 }
 
-/** Keeps what clients may base conditions on. */
+/** Records the versions in a response, on which clients base later conditions. */
 export function remember(requests: Requests, { parts, otherwise }: Asked, answer: Answered): void {
   if (answer.type === 'value') return see(parts[0]?.key ?? '', answer.record);
   const { result } = answer;

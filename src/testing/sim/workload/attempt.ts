@@ -1,6 +1,6 @@
 /**
- * One request on its way: through one node after the other, until it is settled. A request with an idempotency key whose answer is
- * lost is asked again, as it is done only once.
+ * Sends one request to one node after another until it has an outcome. After a lost response, only a request with an
+ * idempotency key is retried, because it cannot be applied twice.
  */
 import type { NodeId } from '../../../core/ports/ids.ts';
 import type { RequestContext } from '../../../server/service/context.ts';
@@ -14,14 +14,14 @@ import type { Asked } from './requests.ts';
 import type { Scheduler } from '../world/scheduler.ts';
 import type { SimNode } from '../world/sim-node.ts';
 
-/** A client waits this much longer than it asked the node to, then takes the answer for lost. */
+/** A client waits this much longer than the request's timeout before it considers the response lost. */
 export const patienceMs = 300;
 export const retryPauseMs = 40;
 const redirectsMax = 3;
-/** Between a client and a node, one way. */
+/** The one-way latency between a client and a node. */
 export const wayMsMin = 0.05;
 export const wayMsMax = 0.5;
-/** After a lost answer. */
+/** The limit on retries after a lost response. */
 export const repeatsMax = 3;
 
 export type Settled =
@@ -33,7 +33,7 @@ type Sent = Pick<Asked, 'request' | 'idempotencyKey'>;
 export interface AttemptOptions {
   readonly scheduler: Scheduler;
   readonly random: Random;
-  /** All there are. */
+  /** All nodes of the simulation. */
   readonly nodes: readonly SimNode[];
   readonly timeoutMs: number;
 }
@@ -43,10 +43,10 @@ export class Attempt {
   readonly #asked: Sent;
   readonly #settle: (settled: Settled) => void;
   #deadlineAt: number;
-  /** Those that its client knows of. */
+  /** The nodes that the client knows. */
   #nodes: readonly SimNode[];
   #settled = false;
-  /** Counts the nodes asked, so that the answer of an earlier one is told from that of the last. */
+  /** Counts the attempts, so that a late response to an earlier one is ignored. */
   #asks = 0;
   #repeats = 0;
 
@@ -58,7 +58,7 @@ export class Attempt {
     this.#settle = settle;
   }
 
-  /** Asks `to`, or any of its nodes. */
+  /** Sends the request to `to`, or to a random known node. */
   go(to: NodeId | undefined, redirects: number): void {
     const { scheduler, random, nodes } = this.#options;
     const node = nodes.find((candidate) => candidate.nodeId === to) ?? random.pick(this.#nodes);
@@ -67,9 +67,9 @@ export class Attempt {
     scheduler.after(random.between(wayMsMin, wayMsMax), () => {
       const kv = node.kv();
       const leftMs = this.#deadlineAt - scheduler.now();
-      // What was asked before and got lost may have been done.
+      // An earlier attempt whose response was lost may have been applied.
       if (leftMs <= 0) return this.#finish({ type: this.#repeats === 0 ? 'failed' : 'unknown' });
-      // Nobody listens there: certainly nothing was done. It asks around.
+      // The node is down, so nothing was applied. Try all nodes from now on.
       if (kv === undefined) {
         this.#nodes = nodes;
         return this.#again();
@@ -125,7 +125,7 @@ export class Attempt {
     });
   }
 
-  /** No answer will come: a write may have been done, or may yet be. */
+  /** No response will come. A write may have been applied, or may still be. */
   #lost(): void {
     const { scheduler, nodes, timeoutMs } = this.#options;
     if (this.#asked.idempotencyKey === undefined || this.#repeats === repeatsMax)

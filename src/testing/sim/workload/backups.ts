@@ -1,6 +1,6 @@
 /**
- * A client that writes a sequence across the partitions, and one that takes backups meanwhile. Write n stores n under key
- * n mod `keyCount`, and starts only after write n - 1 was acknowledged. `findGap` judges each complete backup.
+ * A client that writes a sequence across the partitions, and one that takes backups meanwhile. Write n stores n under
+ * key n mod `keyCount`, and starts only after write n - 1 was acknowledged. `findGap` checks each complete backup.
  */
 import type { BackupRecord } from '../../../api/backup/format.ts';
 import type { TransactionCommand } from '../../../core/kv/commands/transaction.ts';
@@ -32,7 +32,7 @@ const keyCount = 8;
 const keyPrefix = 'sequence-';
 /** Between rounds, so that groups can quiesce. */
 const restMs = 1200;
-/** A round writes for this long on average before its backup starts, and on until it ends, up to `writesMax`. */
+/** A round writes for this long on average before its backup starts, and then until it ends, up to `writesMax`. */
 const leadMs = 100;
 const writesMax = 40;
 /** Some backups reach one node late, so that several writes fit between the holds of two leaders. */
@@ -106,7 +106,7 @@ export class BackupClients {
     if (!this.#isWriting) this.#write();
   }
 
-  /** Takes and judges one backup. */
+  /** Takes and checks one backup. */
   #backUp(node: SimNode, done: () => void): void {
     const { scheduler, random, trace, timeoutMs, violated } = this.#options;
     const backups = node.services()?.backups;

@@ -1,6 +1,6 @@
 /**
- * A client that increments and touches a counter with a TTL, mostly just before it expires. It is the only writer of its
- * key, so it can check each result exactly. After an unknown outcome it moves on to a new key, and to a new slot of
+ * A client that increments and touches a counter with a TTL, mostly just before it expires. It is the only writer of
+ * its key, so it can check each result exactly. After an unknown outcome it moves on to a new key, and to a new slot of
  * its session.
  */
 import { sessionId, sessionKey } from '../../../api/session-keys.ts';

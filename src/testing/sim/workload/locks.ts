@@ -1,6 +1,6 @@
 /**
- * Contenders for one lock, whose holder raises a counter with a fenced write. Some give up, lose their connection, revoke
- * their lease or stop renewing it while they wait. Some holders pause for longer than their lease, or never release.
+ * Contenders for one lock, whose holder raises a counter with a fenced write. Some give up, disconnect, revoke their
+ * lease or stop renewing it while they wait. Some holders pause for longer than their lease, or never release.
  */
 import { unconditional } from '../../../core/kv/types.ts';
 import type { KeyOutcome, KvService } from '../../../server/service/kv-service.ts';

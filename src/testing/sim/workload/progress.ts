@@ -42,7 +42,7 @@ const timeoutMs = 5000;
 const waiterTimeoutMs = 60_000;
 const retryMs = 100;
 const dayMs = 86_400_000;
-/** Of each kind except scans, which outnumber the partition's slots for range reads. */
+/** The number of waiters of each kind. Scans get this many more than the partition has slots for range reads. */
 const waiters = 8;
 
 export class ProgressProbe {

@@ -1,10 +1,10 @@
 /**
- * What clients ask for: single operations, batches, and transactions on keys of one partition, with conditions, times to
- * live and idempotency keys. Each request says which operations the history will have of it.
+ * Generates requests: single operations, batches and single-partition transactions, with conditions, TTLs and
+ * idempotency keys. Each request lists the operations that it adds to the history.
  *
- * A command on several keys is one operation on each of them in the history, all with the same interval. Each key is checked by itself;
- * whoever is linearizable as a whole is so on each key, so this never refuses too much. What it leaves out, that the keys change
- * together, `transaction-judge.ts` checks.
+ * A multi-key command adds one operation per key, all with the same interval, and each key is checked separately. A
+ * linearizable history is linearizable on each key, so this reports no false violations. `transaction-judge.ts` checks
+ * that the keys change together.
  */
 import { keyHash } from '../../../base/key-hash.ts';
 import type { PartitionMap } from '../../../cluster/map/partition-map.ts';
@@ -18,14 +18,14 @@ import { unconditional, type Conditions, type Version } from '../../../core/kv/t
 import type { Random } from '../random.ts';
 import type { Swarm } from '../swarm.ts';
 
-/** An operation as the history will have it, before its answer. */
+/** An operation of the history, without its response. */
 export type Part = Pick<Operation, 'op' | 'key' | 'input' | 'condition' | 'ttl'>;
 
 export interface Asked {
   readonly what: 'single' | 'pair' | 'count';
   /** In the order of their results. */
   readonly parts: readonly Part[];
-  /** Of a transaction whose comparison fails: what it does instead. */
+  /** The operations of a transaction whose comparison fails. */
   readonly otherwise: readonly Part[];
   readonly request: GetOperation | PutOperation | DeleteOperation | TransactionCommand;
   /** With a key, the request may be retried after a lost response. */
@@ -39,7 +39,7 @@ export interface AskedBatch {
   readonly idempotencyKey: string | undefined;
 }
 
-/** What of a key was told last. */
+/** The last version of a key that a response reported. */
 export interface Seen {
   readonly version: Version;
   readonly value: string | undefined;
@@ -50,19 +50,18 @@ const ttlMsMax = 4000;
 const batchOperationsMax = 5;
 const repeatedKeyShare = 0.4;
 const samePartitionShare = 0.7;
-/** Keys that lie together: two that are always written together, and a counter. */
+/** Hash tags. Each has two keys that are always written together, and a counter. */
 const groups = ['{g1}', '{g2}'] as const;
 
 export class Requests {
   readonly #random: Random;
   readonly #swarm: Swarm;
   readonly #together = new Map<string, readonly string[]>();
-  /** Of each key that anyone was told of. */
   readonly seen = new Map<string, Seen>();
   #values = 0;
   #names = 0;
 
-  /** `keys` are all that batches draw from. */
+  /** Batches draw their keys from `keys`. */
   constructor(random: Random, swarm: Swarm, map: PartitionMap, keys: readonly string[]) {
     this.#random = random;
     this.#swarm = swarm;
@@ -75,7 +74,7 @@ export class Requests {
     }
   }
 
-  /** Of one key, without anything special. */
+  /** A single-key operation without a condition, TTL or idempotency key. */
   plain(op: Operation['op'], key: string): Asked {
     return this.#single({ op, key, input: op === 'put' ? this.#value() : null }, undefined);
   }
@@ -120,14 +119,14 @@ export class Requests {
     return this.#transact('pair', keys[0], revision, puts, gets);
   }
 
-  /** Adds one, if nobody has done so since it was read; else it is read. */
+  /** Increments the counter if it is unchanged since it was last seen, and reads it otherwise. */
   #count(key: string): Asked {
     const count = countOf(this.seen.get(key)?.value) + 1;
     const put: Part = { op: 'put', key, input: `${count} by ${this.#value()}` };
     return this.#transact('count', key, this.#seenRevision(key), [put], [{ op: 'get', key, input: null }]);
   }
 
-  /** If `key` has `revision`, 0 for none. */
+  /** Runs `then` if `key` has `revision`, where 0 means absent. Without a revision it is unconditional. */
   #transact(
     what: 'pair' | 'count',
     key: string,
@@ -197,7 +196,7 @@ export class Requests {
   }
 }
 
-/** Of a counter's value. */
+/** Parses a counter's value. */
 export function countOf(value: string | undefined): number {
   return value === undefined ? 0 : Number.parseInt(value, 10);
 }

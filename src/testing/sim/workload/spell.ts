@@ -1,29 +1,29 @@
 /**
- * What the clients turn to for a while: some of the hot keys, some of the nodes. Groups whose keys rest, or that are asked through
- * others, fall silent; then the clients come back.
+ * A period in which clients use only some of the hot keys and some of the nodes. Groups that get no requests can
+ * quiesce, and are woken when the clients return.
  */
 import type { Random } from '../random.ts';
 
 export interface Spell<Node> {
   readonly keys: readonly string[];
-  /** Those that are asked, unless one of them sends the client elsewhere, or nobody listens there. */
+  /** The nodes that clients use, unless they are redirected or find a node down. */
   readonly nodes: readonly Node[];
-  /** They only read: a write would rouse who is silent. */
+  /** Clients only read, because a write would wake a quiesced group. */
   readonly reads: boolean;
   readonly endsAt: number;
 }
 
-/** Fewer keys would be asked for by so many clients at once that who saw what is slow to decide. */
+/** With fewer keys, so many operations would overlap that the linearizability check becomes slow. */
 const keysMin = 2;
 
-/** From among all that there are. */
+/** The keys and nodes to choose from. */
 interface All<Node> {
   readonly keys: readonly string[];
   readonly nodes: readonly Node[];
   readonly now: number;
 }
 
-/** For `spellMs` on average; 0 for all of them for ever. */
+/** The mean duration is `spellMs`. With 0, clients use all keys and nodes for the whole run. */
 export function drawSpell<Node>(random: Random, spellMs: number, { keys, nodes, now }: All<Node>): Spell<Node> {
   if (spellMs === 0) return { keys, nodes, reads: false, endsAt: Infinity };
   return {
@@ -35,8 +35,8 @@ export function drawSpell<Node>(random: Random, spellMs: number, { keys, nodes, 
 }
 
 /**
- * Around a leader that was just cut off: clients first keep away from it, long enough for the others to elect and to write, and
- * then ask it for the same keys.
+ * Tests a leader that was just cut off. Clients first avoid it for long enough that the others elect a leader and
+ * accept writes, and then read the same keys from it.
  */
 export function spellsAround<Node>(
   random: Random,
@@ -44,7 +44,7 @@ export function spellsAround<Node>(
   { keys, nodes, now }: All<Node>,
 ): readonly [Spell<Node>, Spell<Node>] {
   const others = nodes.filter((other) => other !== node);
-  // From the first election on, until a silent leader notices by itself (`silenceTimeoutMs`).
+  // Between the first election and the time at which a quiesced leader notices (`silenceTimeoutMs`).
   const backAt = now + random.between(800, 3000);
   return [
     { keys, nodes: others, reads: false, endsAt: backAt },

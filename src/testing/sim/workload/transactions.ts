@@ -55,7 +55,7 @@ export function transactionClients(options: TransactionWorkloadOptions): Transac
   return new TransactionClients({ store, random: random.next, clients, pauseMs });
 }
 
-/** With an idempotency key, it retries after an unknown outcome. The transaction must not be one that can be refused. */
+/** With an idempotency key, it retries after an unknown outcome. The transaction must be one that is never refused. */
 export async function sendTransaction(
   options: TransactionWorkloadOptions,
   request: TransactionCommand,

@@ -1,5 +1,5 @@
 /**
- * Clients that watch all keys. They resume from their last cursor on a random node when the watch ends, and now and then
+ * Clients that watch all keys. They resume from their last cursor on a random node when the watch ends, and sometimes
  * for no reason. Some stop reading for a while, and some start again with an initial listing.
  */
 import { parseCursor, type Positions, type WatchTarget } from '../../../server/service/watch/cursor.ts';
@@ -59,12 +59,12 @@ export class Watchers {
     }
   }
 
-  /** They stay where they are as long as they can, and take all that comes. */
+  /** Stops the watchers from moving or stalling on purpose. */
   settle(): void {
     for (const watcher of this.#watchers) watcher.settle();
   }
 
-  /** In words; undefined when all have heard everything. */
+  /** Describes a watcher that lacks events, or returns undefined if all have caught up. */
   missing(): string | undefined {
     const partitions = this.#options.world.map.partitions.map(({ id }) => id);
     for (const [number, { told, at }] of this.#watchers.entries()) {
@@ -78,7 +78,7 @@ export class Watchers {
 
 class SimWatcher {
   told: Told | undefined;
-  /** Where it watches, or is about to. */
+  /** The node to which it is connected or connecting. */
   at: string | undefined;
   events = 0;
   listings = 0;
@@ -87,7 +87,7 @@ class SimWatcher {
   /** Replaces `told` until `synced`. */
   #listing: ListingJudge | undefined;
   #cursor: string | undefined;
-  /** Of its stays at nodes: what comes of an earlier one is nobody's any more. */
+  /** Numbers its connections, so that events from an earlier one are ignored. */
   #stay = 0;
   #close: () => void = () => undefined;
   #stuck = false;
@@ -152,7 +152,7 @@ class SimWatcher {
   #refused(outcome: WatchOutcome | Refusal | undefined): void {
     if (outcome?.type === 'bad_cursor' || outcome?.type === 'refused')
       this.#options.world.violated(new Error(`a watch was refused: ${outcome.detail}`));
-    // What lies between can't be told any more: it begins anew.
+    // The changes after the cursor are no longer available, so start again without one.
     if (outcome?.type === 'too_old') this.#forget();
     this.#leave();
   }

@@ -34,12 +34,12 @@ export interface WorkloadOptions {
   readonly violated: (error: unknown) => void;
 }
 
-/** So few that what is read has mostly been written a moment ago. */
+/** Few enough that most reads are of recently written keys. */
 const keysTurnedToMax = 6;
-/** How many of those that were answered under an idempotency key are asked again all the same, and after how long. */
+/** The share of acknowledged requests with an idempotency key that are retried anyway, and the mean delay. */
 const repeatShare = 0.4;
 const repeatAfterMs = 1500;
-/** How many of the keys with a time to live are put anew about when they are due, as sweeps set out, ms before and after. */
+/** The share of keys with a TTL that are rewritten near their expiry to race with the sweep, and the time window. */
 const renewShare = 0.5;
 const renewBeforeMs = 10;
 const renewAfterMs = 60;
@@ -47,7 +47,7 @@ const scansPerPrefixDelete = 4;
 
 export class Workload {
   readonly operations: Operation[] = [];
-  /** Hears of each operation of the clients as it ends. */
+  /** Called when an operation of the regular clients ends. */
   onSettled: (operation: Operation) => void = () => undefined;
   readonly #options: WorkloadOptions;
   readonly #hotKeys: readonly string[];
@@ -59,7 +59,7 @@ export class Workload {
   #stopped = false;
   #stamp = 0;
   #waiting = 0;
-  /** The one in force, and those that follow it. */
+  /** The current one, followed by those that are planned. */
   #spells: readonly Spell<SimNode>[] = [];
 
   constructor(options: WorkloadOptions) {
@@ -110,7 +110,7 @@ export class Workload {
     this.#stopped = true;
   }
 
-  /** The clients turn to keys of what `leader` leads, through the other nodes, and after a while to it. */
+  /** Directs the clients to the keys that `leader` leads, first through the other nodes and then through it. */
   turnTo(leader: SimNode): void {
     const { scheduler, random, nodes, map } = this.#options;
     const led = new Set(map.partitions.filter((partition) => leader.leads(partition)));
@@ -119,12 +119,12 @@ export class Workload {
     if (keys.length > 0) this.#spells = spellsAround(random, leader, { keys, nodes, now: scheduler.now() });
   }
 
-  /** Operations that are under way. */
+  /** The number of operations in flight. */
   waiting(): number {
     return this.#waiting;
   }
 
-  /** One operation beside the clients' own; `done` hears what came of it. */
+  /** Runs and records one operation in addition to those of the regular clients. */
   once(process: string, request: Pick<Operation, 'op' | 'key'>, done: (operation: Operation) => void): void {
     this.#begin(process, this.#requests.plain(request.op, request.key), this.#options.nodes, ([operation]) => {
       if (operation !== undefined) done(operation);
@@ -212,7 +212,7 @@ export class Workload {
     new BatchClient({ ...this.#options, timeoutMs: this.#options.swarm.requestTimeoutMs, done }, batch).send(nodes);
   }
 
-  /** What is put as the old value is being taken out must stay. */
+  /** A put that races with the removal of the expired value must survive. */
   #maybeRenew(key: string, ttl: number): void {
     const { scheduler, random, nodes } = this.#options;
     if (!random.chance(renewShare)) return;
@@ -254,7 +254,7 @@ export class Workload {
     return told;
   }
 
-  /** As after an answer that was lost on its way: whoever asks again is told the same, and nothing is done. */
+  /** Retries as if the response had been lost. The retry must return the same result and apply nothing. */
   #maybeRepeat(process: string, asked: Asked, first: Answered, told: readonly Told[]): void {
     const { scheduler, random, nodes, trace, violated } = this.#options;
     if (!random.chance(repeatShare)) return;
@@ -280,7 +280,7 @@ export class Workload {
     });
   }
 
-  /** Ms of virtual time, and always a little later than the one before, so that no two of them are equal. */
+  /** Virtual time in milliseconds, adjusted to be strictly increasing. */
   #now(): number {
     this.#stamp = Math.max(this.#stamp + 1e-6, this.#options.scheduler.now());
     return this.#stamp;

@@ -2,17 +2,18 @@ import { unreachable } from '../../../base/assert.ts';
 import type { DiskRecords, RecordsCopy } from './disk-records.ts';
 
 /**
- * What a disk does to the files of a node that is down. Each is found for certain, or loses nothing that was promised.
+ * Corrupts the files of a stopped node. Each kind is certain to be detected, or loses no acknowledged data.
  *
- * - `lostRun`: a bit turned or a run lost in a write-ahead log. Batches before its last vanish, and older versions of
- *   their records are back. Found at opening: a gap in the batch sequence.
- * - `lostTail`: a write-ahead log cut short. Of the log's: found at opening, since it ends short of HIGHWATER; not done
- *   where HIGHWATER does not know of the first lost batch. Of the state's: nothing is lost where the log has the rest, and
- *   found at opening where the log was compacted since.
- * - `flippedBit`: one bit in a value of a table. Found at opening or when the record is read: its checksum does not
- *   cover it. (A node's own table check would find all of them at opening.)
- * - `rollBack`: both databases are as they were at an earlier start; HIGHWATER and identity are not. Found at opening, as `lostTail` is.
- * - `stateRollBack`: the same of the state alone. As with the state's lost tail.
+ * - `lostRun`: a flipped bit or lost range in a write-ahead log. Batches before the last vanish, and older versions of
+ *   their records reappear. Opening detects the gap in the batch sequence.
+ * - `lostTail`: a truncated write-ahead log. In the log database, opening detects that it ends before HIGHWATER, so it
+ *   is injected only if HIGHWATER covers the first lost batch. In the state database, the log restores the rest, or
+ *   opening detects that the log was compacted since.
+ * - `flippedBit`: one bit of a value in a table. Its checksum fails at opening or when the record is read. A real
+ *   node's table check would always find it at opening.
+ * - `rollBack`: both databases revert to an earlier start, but HIGHWATER and the identity do not. Detected as
+ *   `lostTail`.
+ * - `stateRollBack`: only the state database reverts. This acts like a lost tail of that database.
  */
 export const damageKinds = ['lostRun', 'lostTail', 'flippedBit', 'rollBack', 'stateRollBack'] as const;
 export type DamageKind = (typeof damageKinds)[number];
@@ -28,7 +29,7 @@ export interface DamageTarget {
 
 const flipAttempts = 16;
 
-/** Returns what was lost; undefined when there was nothing to lose that is certain to be found. */
+/** Describes the loss, or returns undefined if no loss of this kind would be certain to be detected. */
 export function damageRecords(kind: DamageKind, target: DamageTarget): string | undefined {
   const { log, state, copies, random } = target;
   const drawn = random() < 0.5 ? [log, state] : [state, log];
@@ -72,7 +73,7 @@ function loseRun(records: DiskRecords, random: () => number): string | undefined
   return lose(records, from, end);
 }
 
-/** The first batch that is lost is one up to `knownUpTo`. */
+/** The first lost batch has a sequence number of at most `knownUpTo`. */
 function loseTail(records: DiskRecords, knownUpTo: number, random: () => number): string | undefined {
   const logged = records.batchesLogged();
   const folded = records.batches() - logged;

@@ -11,7 +11,7 @@ import {
 } from '../../../storage/database.ts';
 import type { Changes, DiskRecords } from './disk-records.ts';
 
-/** As Node's own errors of the file system say it. */
+/** Has the shape of Node's file system errors. */
 export interface DiskError extends Error {
   readonly code: 'EIO' | 'ENOSPC';
 }
@@ -20,37 +20,37 @@ export function diskError(code: DiskError['code'], message: string): DiskError {
   return Object.assign(new Error(`${code}: ${message}`), { code });
 }
 
-/** What becomes of a batch, drawn when it is written. */
+/** The outcome of a batch, which is drawn when it is written. */
 export interface BatchFate {
   readonly delayMs: number;
-  /** Undefined: it is fsynced after `delayMs`. */
+  /** Undefined if the batch is fsynced after `delayMs`. */
   readonly error: DiskError | undefined;
-  /** Of a batch that fails: whether a reopen finds it nevertheless. */
+  /** Whether a failed batch is nevertheless present after reopening. */
   readonly left: boolean;
 }
 
 export interface DiskDatabaseOptions {
   readonly records: DiskRecords;
   readonly after: Clock['after'];
-  /** Runs what the process does once a batch is done: later, while it is paused. */
+  /** Runs a completion callback in the node's process, later if that is paused. */
   readonly deliver: (event: () => void) => void;
   readonly fateOf: (changes: Changes) => BatchFate;
   readonly onFailed: (error: DiskError, left: boolean) => void;
-  /** So many batches, as drawn for each memory table, until the next fold. */
+  /** Draws the number of batches that the next memtable takes before it is flushed. */
   readonly drawBatchesUntilFold: () => number;
   readonly checksums: boolean;
 }
 
 /**
- * One start's handle on a database. As LevelDB was measured to: after a failed write it goes on, and acknowledges and
- * shows what a reopen does not find.
+ * A handle on a database for one start of a node. It models LevelDB's measured behavior: after a failed write, it keeps
+ * acknowledging and returning writes that are missing after a reopen.
  */
 export class DiskDatabase implements StateDatabase {
   readonly #options: DiskDatabaseOptions;
   readonly #records: DiskRecords;
   #underWay: Changes | undefined;
   #cancel: (() => void) | undefined;
-  /** Batches logged before the first that failed; all later ones are not really there. */
+  /** The number of batches logged before the first failure. Later ones are lost on reopening. */
   #goodBatches: number | undefined;
   #left: Changes | undefined;
   #foldAt: number;
@@ -62,7 +62,7 @@ export class DiskDatabase implements StateDatabase {
     this.#foldAt = options.drawBatchesUntilFold();
   }
 
-  /** The stored Buffer itself: whoever wrote to it would turn up as damage at the next read. */
+  /** Returns the stored Buffer without copying, so a caller that modifies it causes corruption on the next read. */
   get(key: Buffer): Buffer | undefined {
     return this.#records.get(key.toString('latin1'));
   }
@@ -113,8 +113,8 @@ export class DiskDatabase implements StateDatabase {
   }
 
   /**
-   * The handle is dead: what it has under way never settles. `survives` says whether the operating system has the batch
-   * that is neither done nor gone; `handedOver`: its write came through and only the fsync failed.
+   * Kills the handle, so its batch in flight never settles. `survives` decides whether the operating system keeps that
+   * batch. Its argument is true if the write succeeded and only the fsync failed.
    */
   end(survives: (handedOver: boolean) => boolean): void {
     this.#dead = true;
@@ -157,8 +157,8 @@ export class DiskDatabase implements StateDatabase {
   }
 
   /**
-   * Takes all that it will give at once, as it is of one moment and writes come in between. By hand, because a generator takes
-   * three times the steps of promises.
+   * Collects all records up front, so that concurrent writes do not affect the scan. It is not a generator, which would
+   * take three times as many promise steps.
    */
   #iterate(
     sortedKeys: readonly string[],
@@ -184,7 +184,7 @@ export class DiskDatabase implements StateDatabase {
   }
 }
 
-/** Where the records of a range begin in `keys`, and where they end. */
+/** The start and the exclusive end of a range in `keys`. */
 function rangeOf(
   keys: readonly string[],
   range: ScanRange,
@@ -194,7 +194,7 @@ function rangeOf(
   return { keys, first: firstNotBelow(keys, range.from.toString('latin1')), end: keys[end] === to ? end + 1 : end };
 }
 
-/** Copies what it is given: the storage encodes all records in the same memory. */
+/** Copies keys and values, because storage encodes all records in the same buffer. */
 class DiskBatch implements DatabaseBatch {
   readonly #write: (changes: Changes) => Promise<void>;
   readonly #checksums: boolean;
@@ -235,7 +235,7 @@ class DiskBatch implements DatabaseBatch {
   }
 }
 
-/** Where `bound` stands in `keys`, or would. */
+/** The position of `bound` in `keys`, or its insertion point. */
 function firstNotBelow(keys: readonly string[], bound: string): number {
   let low = 0;
   let high = keys.length;

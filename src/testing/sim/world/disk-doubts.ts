@@ -1,4 +1,4 @@
-/** Which replicas of a machine are in doubt: durable at once, like all that is written and fsynced in one go. */
+/** A node's quarantined replicas. Changes are durable at once, because the real file is synced on every write. */
 import type { PartitionId } from '../../../core/ports/ids.ts';
 import type { ReplicaDoubt, ReplicaDoubts } from '../../../core/ports/storage.ts';
 

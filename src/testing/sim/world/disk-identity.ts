@@ -8,7 +8,7 @@ import type {
 import type { NodeId } from '../../../core/ports/ids.ts';
 import { baseLevel } from '../../../base/feature-levels.ts';
 
-/** What identity.json holds but for the nonce, which is new at each start. */
+/** The content of identity.json, except the nonce, which is new at each start. */
 export interface IdentityContent {
   readonly incarnation: number;
   readonly formation: FormationState;
@@ -28,13 +28,13 @@ export const newIdentity: IdentityContent = {
   map: undefined,
 };
 
-/** A node's identity as one start sees it. Replaced whole and fsynced at each change, as the real one: no crash takes any of it. */
+/** A node's identity during one start. Like the real file, it is replaced atomically and survives every crash. */
 export class SimIdentity implements IdentityStore {
   readonly #self: Pick<NodeIdentity, 'nodeId' | 'clusterName' | 'nonce'>;
   readonly #save: (content: IdentityContent) => void;
   #content: IdentityContent;
 
-  /** Counts this start: a higher incarnation is durable when it returns. */
+  /** Durably increments the incarnation. */
   constructor(options: {
     readonly self: Pick<NodeIdentity, 'nodeId' | 'clusterName' | 'nonce'>;
     readonly stored: IdentityContent;

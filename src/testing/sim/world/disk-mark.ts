@@ -2,16 +2,16 @@ import type { HighWaterMark, Mark } from '../../../storage/high-water.ts';
 
 type Slots = readonly [Mark | undefined, Mark | undefined];
 
-/** The operating system writes pages back by itself, so what is older than so many writes is on disk. */
+/** The operating system writes pages back by itself, so all but this many recent writes are on disk. */
 const writesInMemoryMax = 256;
 const tornChance = 0.1;
 const allWrittenBackChance = 0.3;
 
-/** HIGHWATER: two slots in sectors of their own, never fsynced. A killed process leaves it exact, a power cut does not. */
+/** Models HIGHWATER: two slots in separate sectors, never fsynced. It is exact after a kill, but not a power cut. */
 export class DiskMark {
   #slots: Slots = [undefined, undefined];
   #onDisk: Slots = [undefined, undefined];
-  /** Since `#onDisk`, the oldest first. */
+  /** The writes since `#onDisk`, oldest first. */
   #written: Mark[] = [];
 
   read(): Mark | undefined {
@@ -20,7 +20,7 @@ export class DiskMark {
     return one.sequence > other.sequence ? one : other;
   }
 
-  /** One start's handle. */
+  /** Returns a handle for one start of the node. */
   open(isDead: () => boolean): HighWaterMark {
     return {
       read: () => this.read(),
@@ -31,7 +31,7 @@ export class DiskMark {
     };
   }
 
-  /** Each slot is what it was at some moment since it was last known to be on disk, or torn. */
+  /** Each slot is torn, or reverts to any value that it had since it was last known to be on disk. */
   cutPower(random: () => number): void {
     const all = random() < allWrittenBackChance;
     const survivor = (slot: 0 | 1): Mark | undefined => {
@@ -45,7 +45,7 @@ export class DiskMark {
     this.#written = [];
   }
 
-  /** The file is gone. */
+  /** Deletes the file. */
   empty(): void {
     this.#slots = [undefined, undefined];
     this.#onDisk = this.#slots;

@@ -1,33 +1,33 @@
 import type { DatabaseName } from '../../../storage/database.ts';
 
-/** What one batch changes. Keys are latin1, one character a byte, so they sort as their bytes do; no value is a deletion. */
+/** The changes of one batch. Keys are latin1 strings, which sort like their bytes. An undefined value is a delete. */
 export interface Changes {
   readonly keys: readonly string[];
   readonly values: readonly (Buffer | undefined)[];
   readonly bytes: number;
-  /** CRC-32 over keys and values in the order of the calls; 0 when nobody asks for it. */
+  /** The CRC-32 of the keys and values in call order, or 0 if checksums are off. */
   readonly checksum: number;
 }
 
-/** A batch that is still in the write-ahead log, with what it replaced: so it can be taken out again. */
+/** A batch in the write-ahead log, with the values that it replaced so that it can be undone. */
 interface Logged {
   readonly changes: Changes;
   readonly replaced: readonly (Buffer | undefined)[];
 }
 
-/** All that a database held at one moment, and how many batches had made it. */
+/** A copy of a database, and the number of batches that produced it. */
 export interface RecordsCopy {
   readonly records: ReadonlyMap<string, Buffer>;
   readonly batches: number;
 }
 
 /**
- * What one database has on disk: records, and the newest batches once more in the write-ahead log. Only these can vanish
- * one by one; what was folded into tables is there for good. No Buffer in here is ever written to.
+ * The records of one database on disk. The newest batches are also in its write-ahead log, and only those can be lost
+ * individually; batches that were flushed to tables are permanent. Stored Buffers are never modified.
  */
 export class DiskRecords {
   readonly name: DatabaseName;
-  /** Handed to the operating system when the process died, and not fsynced: the next start finds it, unless the power goes before. */
+  /** A batch left unsynced in the page cache when the process died. It survives unless the power fails first. */
   cached: Changes | undefined;
   #records = new Map<string, Buffer>();
   #logged: Logged[] = [];
@@ -42,7 +42,7 @@ export class DiskRecords {
     return this.#records.get(key);
   }
 
-  /** All that is there now, whatever comes later. */
+  /** A snapshot that later writes do not affect. */
   view(): ReadonlyMap<string, Buffer> {
     return new Map(this.#records);
   }
@@ -53,7 +53,7 @@ export class DiskRecords {
     return this.#sortedKeys;
   }
 
-  /** Of all that the database was made of: the sequence number of its newest batch. */
+  /** The sequence number of the newest batch. */
   batches(): number {
     return this.#folded + this.#logged.length;
   }
@@ -74,19 +74,19 @@ export class DiskRecords {
     this.#logged.push({ changes, replaced });
   }
 
-  /** The memory table is written out: no batch is in the write-ahead log any more. */
+  /** Flushes the memtable, which empties the write-ahead log. */
   fold(): void {
     this.#folded += this.#logged.length;
     this.#logged = [];
   }
 
-  /** What was left to the operating system is as good as on disk. */
+  /** Makes the batch in the page cache durable. */
   keepCached(): void {
     if (this.cached !== undefined) this.append(this.cached);
     this.cached = undefined;
   }
 
-  /** Takes batches out of the write-ahead log, counted from its beginning: older versions come back, younger batches stay. */
+  /** Drops batches [from, end) of the write-ahead log. Older versions reappear, and later batches stay. */
   lose(from: number, end: number): void {
     const younger = this.#logged.slice(end);
     for (const { changes, replaced } of this.#logged.splice(from).reverse()) {
@@ -96,7 +96,7 @@ export class DiskRecords {
     for (const { changes } of younger) this.append(changes);
   }
 
-  /** Turns a bit of the value that is in a table under `key`; false when a batch of the write-ahead log wrote it. */
+  /** Flips a bit of a value in a table. Returns false if the key is absent or in the write-ahead log. */
   flip(key: string, bit: number): boolean {
     return this.rot(key, (value) => {
       const turned = Buffer.from(value);
@@ -106,7 +106,7 @@ export class DiskRecords {
     });
   }
 
-  /** What is in a table under `key` becomes something else, or nothing; false when a batch of the write-ahead log wrote it. */
+  /** Replaces or deletes a value in a table. Returns false if the key is absent or in the write-ahead log. */
   rot(key: string, change: (value: Buffer) => Buffer | undefined): boolean {
     const value = this.#records.get(key);
     if (value === undefined || this.#logged.some(({ changes }) => changes.keys.includes(key))) return false;
@@ -126,7 +126,7 @@ export class DiskRecords {
     this.#folded = batches;
   }
 
-  /** As a new database. */
+  /** Resets it to a new database. */
   empty(): void {
     this.cached = undefined;
     this.restore({ records: new Map(), batches: 0 });

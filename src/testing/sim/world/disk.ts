@@ -1,19 +1,19 @@
 /**
- * One node's disk in the simulator: it does what LevelDB was measured to do (`docs/data-integrity.md`), at the worst moments
- * that its seed draws, and stays while the starts of its node come and go.
+ * A simulated node's disk, which persists across restarts. It reproduces LevelDB's measured failure modes
+ * (`docs/data-integrity.md`) at moments that the seed selects.
  *
- * What the promises cover, and so all that it ever does:
- * - A killed process: what was handed to the operating system is there, the batch under way is or is not, HIGHWATER is exact.
- * - A power cut: what was fsynced is there. HIGHWATER may be older, torn or missing.
- * - A batch that fails is on disk or not, and whatever the handle acknowledges after it is not.
- * - Damage while the node is down (`damage`), of kinds that opening or reading is certain to find, or that lose nothing.
- * - All is gone while the node is down (`empty`).
- * - A value in a table of the state vanishes, or is one that it had before, at any time (`rot`): replicas that are compared find that, where
- *   most of them are whole. Only of keys that nobody else reads or writes, as it is not found at once.
+ * It injects only faults that the guarantees cover:
+ * - A kill keeps all data given to the operating system. The batch in flight may survive, and HIGHWATER is exact.
+ * - A power cut keeps all fsynced data. HIGHWATER may be stale, torn or missing.
+ * - A failed batch may or may not be on disk, and batches that are acknowledged after it are not.
+ * - A stopped node's files are corrupted in ways that opening or reading must detect, or that lose nothing.
+ * - A stopped node's disk is wiped.
+ * - A value in a state table vanishes or reverts at any time (`rot`). Scrubbing detects that if most replicas are
+ *   healthy. Detection is not immediate, so this affects only keys that no client uses.
  *
- * What it never does, because nothing could find it:
- * - Take acknowledged batches off the end of the log when HIGHWATER, after a power cut, does not know of them.
- * - Put HIGHWATER back together with the databases. With the identity too, the peers find it, not this node.
+ * It omits faults that the node cannot detect:
+ * - Losing acknowledged batches at the end of the log that HIGHWATER no longer covers after a power cut.
+ * - Rolling HIGHWATER back together with the databases. If the identity is rolled back too, only peers detect it.
  */
 import { assert } from '../../../base/assert.ts';
 import type { Clock } from '../../../base/clock.ts';
@@ -33,27 +33,27 @@ import { DiskRecords, type Changes, type RecordsCopy } from './disk-records.ts';
 
 export { damageKinds, type DamageKind } from './disk-damage.ts';
 
-/** Chances are 0 to 1. With all of them 0 it is a good disk. */
+/** Chances are between 0 and 1. If all are 0, the disk is healthy. */
 export interface DiskFaults {
-  /** Time of a synced batch, uniform between the two. */
+  /** The duration of a synced batch is uniform between these two. */
   readonly fsyncMsMin: number;
   readonly fsyncMsMax: number;
-  /** Of each batch, to take `slowMs` longer. */
+  /** The chance that a batch takes `slowMs` longer. */
   readonly slowChance: number;
   readonly slowMs: number;
-  /** Of each batch, to take `stallMs` longer. */
+  /** The chance that a batch takes `stallMs` longer. */
   readonly stallChance: number;
   readonly stallMs: number;
-  /** Of each batch, to fail with EIO; half of those are found by a reopen. */
+  /** The chance that a batch fails with EIO. Half of the failed batches are present after reopening. */
   readonly failChance: number;
-  /** At a power cut, of what was not fsynced, to be there whole; it is gone otherwise. */
+  /** The chance that an unsynced batch survives a power cut. Otherwise all of it is lost. */
   readonly inFlightSurvives: number;
 }
 
-/** For a trace; time is the listener's to add. */
+/** An event for the trace. The listener adds the time. */
 export type DiskEvent =
   | { readonly type: 'open'; readonly incarnation: number; readonly log: number; readonly state: number }
-  /** Handed over to be written and fsynced. `checksum`: CRC-32 over keys and values. */
+  /** A batch was submitted. `checksum` is the CRC-32 of its keys and values. */
   | {
       readonly type: 'write';
       readonly database: DatabaseName;
@@ -62,10 +62,10 @@ export type DiskEvent =
       readonly checksum: number;
     }
   | { readonly type: 'slow' | 'stall'; readonly database: DatabaseName; readonly ms: number }
-  /** `left`: a reopen finds the batch all the same. */
+  /** `left` is true if the batch is nevertheless present after reopening. */
   | { readonly type: 'failed'; readonly database: DatabaseName; readonly code: string; readonly left: boolean }
   | { readonly type: 'full'; readonly full: boolean }
-  /** `log`, `state`: batches on disk afterwards. */
+  /** `log` and `state` are the numbers of batches on disk afterwards. */
   | { readonly type: 'kill'; readonly log: number; readonly state: number }
   | { readonly type: 'powerCut'; readonly log: number; readonly state: number; readonly mark: number }
   | { readonly type: 'free'; readonly bytes: number }
@@ -73,7 +73,7 @@ export type DiskEvent =
   | { readonly type: 'damage'; readonly kind: DamageKind; readonly lost: string }
   | { readonly type: 'rot'; readonly partition: PartitionId };
 
-/** What one start of the node works with. */
+/** The handles for one start of the node. */
 export interface DiskHandles {
   readonly databases: Readonly<Record<DatabaseName, StateDatabase>>;
   readonly highWater: HighWaterMark;
@@ -86,18 +86,18 @@ export interface SimDiskOptions {
   /** Uniform in [0, 1). */
   readonly random: () => number;
   readonly after: Clock['after'];
-  /** Asked anew for each batch and each power cut. */
+  /** Called for each batch and each power cut. */
   readonly faults: () => DiskFaults;
   readonly onEvent?: (event: DiskEvent) => void;
 }
 
 const plentyBytes = 2 ** 40;
-/** Of the batches that fail, and of those under way when the process is killed. */
+/** Applies to failed batches, and to those in flight when the process is killed. */
 const survivesChance = 0.5;
-/** Far fewer than the sequence records that are kept, as LevelDB's own log files hold. */
+/** As in LevelDB's own log files, far fewer than the number of sequence records that are kept. */
 const batchesUntilFoldMin = 4;
 const batchesUntilFoldMax = 400;
-/** Of each start, to be what `rollBack` goes back to. */
+/** The chance that a start becomes the state to which `rollBack` reverts. */
 const copyChance = 0.5;
 
 export class SimDisk {
@@ -119,9 +119,9 @@ export class SimDisk {
   }
 
   /**
-   * Handles for one start of the node; `kill` and `cutPower` make them dead: what they have under way never settles, and
-   * nothing that is done with them reaches the disk. `deliver` runs what the process does when a batch is done, so that a
-   * paused one learns of it later. Throws an ENOSPC when the disk is full: LevelDB and the identity write as they open.
+   * Returns the handles for one start of the node. After `kill` or `cutPower`, their batches in flight never settle and
+   * nothing more reaches the disk. `deliver` runs completion callbacks, so that a paused process gets them later.
+   * Throws ENOSPC if the disk is full, because LevelDB and the identity both write when they are opened.
    */
   open(deliver: (event: () => void) => void = runAtOnce): DiskHandles {
     assert(!this.#isOpen(), 'one start at a time');
@@ -149,7 +149,7 @@ export class SimDisk {
     return { databases, highWater: this.#mark.open(isDead), identity };
   }
 
-  /** Keys of what is stored of a partition, in hex, but for what stays of replicas that were destroyed: tombstone and empty machine state. */
+  /** A partition's keys in hex, except the tombstone and empty machine state that a destroyed replica leaves. */
   recordsOf(partition: PartitionId): string[] {
     const isRemains = (key: string): boolean => {
       const kind = kindOfKey(Buffer.from(key, 'latin1'));
@@ -163,7 +163,7 @@ export class SimDisk {
     );
   }
 
-  /** The process dies: what the operating system was given stays. */
+  /** The process dies. Data that was given to the operating system survives. */
   kill(): void {
     for (const handle of this.#handles) {
       if (handle.isOpen()) handle.end((handedOver) => handedOver || this.#chance(survivesChance));
@@ -171,7 +171,7 @@ export class SimDisk {
     this.#tell({ type: 'kill', ...this.#batches() });
   }
 
-  /** The power goes: only what was fsynced is certain to stay. */
+  /** Only fsynced data is certain to survive. */
   cutPower(): void {
     for (const handle of this.#handles) if (handle.isOpen()) handle.end(() => true);
     for (const records of Object.values(this.#records)) {
@@ -189,7 +189,7 @@ export class SimDisk {
     this.#tell({ type: 'full', full });
   }
 
-  /** What a node can ask beforehand; the disk takes everything even so, unless it is full. */
+  /** The free space that the node measures. Only `setFull` makes writes fail. */
   readonly space: DiskSpace = { measure: (then) => then(this.#freeBytes) };
 
   setFreeBytes(bytes = plentyBytes): void {
@@ -197,7 +197,7 @@ export class SimDisk {
     this.#tell({ type: 'free', bytes });
   }
 
-  /** While the node is down. Returns what was lost; undefined when there was nothing to lose that is certain to be found. */
+  /** Corrupts a stopped node's disk and describes the loss. Returns undefined if no detectable loss is possible. */
   damage(kind: DamageKind): string | undefined {
     assert(!this.#isOpen(), 'a disk is damaged while its node is down');
     const { log, state } = this.#records;
@@ -213,19 +213,19 @@ export class SimDisk {
     return lost;
   }
 
-  /** The record of a value in the live state, as it is stored. */
+  /** The stored record of a key in the live state. */
   storedValue(partition: PartitionId, key: Buffer): Buffer | undefined {
     return this.#records.state.get(this.#valueKey(partition, key));
   }
 
-  /** It becomes another one, or vanishes, whether or not the node runs. False where it is not in a table yet. */
+  /** Replaces or deletes a stored value, even while the node runs. Returns false if it is not in a table yet. */
   rot(partition: PartitionId, key: Buffer, change: (stored: Buffer) => Buffer | undefined): boolean {
     const done = this.#records.state.rot(this.#valueKey(partition, key), change);
     if (done) this.#tell({ type: 'rot', partition });
     return done;
   }
 
-  /** Where the partition's state lies. */
+  /** The area that holds the partition's current state. */
   liveArea(partition: PartitionId): Area {
     const { state } = this.#records;
     return readDurableState({ get: (key) => state.get(key.toString('latin1')) }, partition).area;
@@ -235,7 +235,7 @@ export class SimDisk {
     return valueKey(partition, this.liveArea(partition), key).toString('latin1');
   }
 
-  /** While the node is down: its directory is emptied, or the disk replaced by another one. */
+  /** Wipes a stopped node's disk. */
   empty(): void {
     assert(!this.#isOpen(), 'a disk is emptied while its node is down');
     for (const records of Object.values(this.#records)) records.empty();
@@ -246,7 +246,7 @@ export class SimDisk {
     this.#tell({ type: 'emptied' });
   }
 
-  /** Whether the directory knows of no cluster. */
+  /** Whether the data directory belongs to no cluster. */
   isUnformed(): boolean {
     return this.#identity.formation.phase === 'unformed';
   }
@@ -295,7 +295,7 @@ export class SimDisk {
     return { log: this.#records.log.batches(), state: this.#records.state.batches() };
   }
 
-  /** Draws nothing for what never happens. */
+  /** Draws no random number if the probability is 0. */
   #chance(probability: number): boolean {
     return probability > 0 && this.#options.random() < probability;
   }

@@ -37,7 +37,7 @@ export class Attachment {
         if (this.clusterId === clusterId) return;
         this.clusterId = clusterId;
         for (const link of this.#links.values()) link.redial();
-        // What others had dialed before named no cluster on this end, and so carries no Raft.
+        // Connections that peers opened earlier lack this end's cluster id, so they carry no Raft messages.
         this.#network.redialed(this.endpoint.nodeId);
       },
       setPeers: (peers) => {
@@ -67,7 +67,7 @@ export class Attachment {
     return { lane: 'main', featureLevel, clusterId: this.clusterId, nodeId, to, incarnation, nonce };
   }
 
-  /** The checks of the real handshake: one cluster, and nobody's old copy. */
+  /** The checks of the real handshake: the peer is in the same cluster and is not running on a stale directory. */
   accepts(hello: Hello): boolean {
     if (this.#closed) return false;
     if (hello.clusterId !== undefined && this.clusterId !== undefined && hello.clusterId !== this.clusterId)
@@ -88,7 +88,7 @@ export class Attachment {
     this.#links.get(peer)?.redial();
   }
 
-  /** Nothing of this start runs any more; its requests fail. */
+  /** Ends this start of the node, and fails its requests. */
   end(reason: string): void {
     this.#closed = true;
     for (const link of this.#links.values()) link.end(reason);

@@ -1,4 +1,5 @@
-/** The connection that one start of a node dials to one peer, on virtual time. */
+/** A simulated connection from one start of a node to one peer. */
+import { errorMessage } from '../../../base/errors.ts';
 import { asBuffer } from '../../../base/bytes.ts';
 import type { NodeId, PartitionId } from '../../../core/ports/ids.ts';
 import type { Lane, PeerMessage } from '../../../core/ports/transport.ts';
@@ -49,11 +50,11 @@ export class Link {
   #peer: Attachment | undefined;
   #carriesRaft = false;
   #dialing = false;
-  /** Nobody uses it any more. */
+  /** The link is closed for good. */
   #over = false;
-  /** An established connection was lost, and the attempt that follows at once has not ended yet. */
+  /** An established connection was lost, and the immediate reconnect has not finished yet. */
   #lossOpen = false;
-  /** Grows with every loss: what belongs to an earlier connection is told apart. */
+  /** Increases with each disconnect, so that responses on an earlier connection are ignored. */
   #epoch = 0;
 
   constructor(network: Network, owner: Attachment, to: NodeId) {
@@ -86,7 +87,7 @@ export class Link {
     );
   }
 
-  /** A link over which nothing passes tells nothing; neither does a node that is there and refuses the handshake. */
+  /** Reports a refused connection only if no process listens, not if the link is blocked or the handshake fails. */
   #tellIfRefused(): void {
     const { nodeId, binding } = this.#owner.endpoint;
     if (!this.#owner.isOpen() || this.#isBlocked() || this.#network.attachment(this.#to) !== undefined) return;
@@ -123,7 +124,7 @@ export class Link {
     this.dial();
   }
 
-  /** Its owner's process is over, or wants no such peer any more: it hears nothing of it. */
+  /** The owner's process has ended or dropped this peer, so `onPeerDown` is not called. */
   end(reason: string): void {
     this.#over = true;
     this.#epoch += 1;
@@ -169,7 +170,7 @@ export class Link {
     }
     this.#network.counts.messages += queue.length;
     this.#network.carry({ from: endpoint.nodeId, to: this.#to, lane: 'main', reliable: false }, () => {
-      // What was sent may arrive though its sender has died; a receiver that has died hears nothing.
+      // A message may arrive after its sender has died, but not after its receiver has.
       if (!peer.isOpen()) return;
       peer.endpoint.deliver(() => {
         for (const { partition, message } of envelopes) {
@@ -211,7 +212,7 @@ export class Link {
       const answer = decodePayload(new WireReader(asBuffer(encodePayload(result)), 0));
       settle = () => this.#requests.settle(id, answer);
     } catch (error) {
-      const reason = error instanceof Error ? error.message : String(error);
+      const reason = errorMessage(error);
       settle = () => this.#requests.fail(id, reason);
     } finally {
       if (lane === 'bulk') takeBack(bytes);

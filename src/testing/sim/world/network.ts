@@ -1,8 +1,8 @@
 /**
- * The network of a simulated world. Each ordered pair of nodes has a link, and a connection of its own over it, as with
- * the real transport: the one who dials sends messages and requests, answers come back on the same connection, and both ends check
- * each other's `Hello` first. What a link carries may be lost, late, overtaken or doubled; a blocked one carries nothing,
- * which its ends notice after a silence, or at once when it was cut.
+ * The simulated network. As with the real transport, each ordered pair of nodes has its own connection. The dialer
+ * sends messages and requests, responses return on the same connection, and both ends first check the other's `Hello`.
+ * Frames may be lost, delayed, reordered or duplicated. A blocked link carries nothing, and each end notices that
+ * either at once or after a timeout.
  */
 import type { TransportConfig } from '../../../config/config.ts';
 import type { NodeTransport, TransportBinding } from '../../../server/node/composition.ts';
@@ -14,11 +14,11 @@ import type { Random } from '../random.ts';
 import type { Scheduler } from './scheduler.ts';
 import type { Trace } from '../trace.ts';
 
-/** How a link treats what is sent over it, drawn for each frame. Chances are 0 to 1. */
+/** The behavior of a link, drawn for each frame. Chances are between 0 and 1. */
 export interface LinkQuality {
   readonly delayMsMin: number;
   readonly delayMsMax: number;
-  /** A straggler is so much later than the others that they overtake it. */
+  /** A straggler is delayed by up to `stragglerMs`, so that later frames overtake it. */
   readonly stragglerChance: number;
   readonly stragglerMs: number;
   readonly lossChance: number;
@@ -27,12 +27,12 @@ export interface LinkQuality {
 
 export interface NetworkOptions {
   readonly scheduler: Scheduler;
-  /** A source of chance by its name: frames of either lane and dialing each draw from their own. */
+  /** Returns a named random stream. Dialing and each lane have their own. */
   readonly random: (stream: string) => Random;
   readonly trace: Trace;
   readonly config: TransportConfig;
   readonly quality: LinkQuality;
-  /** Every message is encoded and decoded as on TCP; costs time, finds what the codec loses. */
+  /** Encodes and decodes every message as on TCP. This is slower, but finds fields that the codec loses. */
   readonly encoded: boolean;
 }
 
@@ -43,7 +43,7 @@ export interface Endpoint {
   readonly number: number;
   readonly binding: TransportBinding;
   readonly clock: Clock;
-  /** Runs what arrives: at once, after a pause, or never when this start is over. */
+  /** Runs an incoming event: at once, after a pause, or never if this start has ended. */
   readonly deliver: (event: () => void) => void;
 }
 
@@ -51,7 +51,7 @@ interface Passage {
   readonly from: NodeId;
   readonly to: NodeId;
   readonly lane: Lane;
-  /** Neither lost nor doubled. */
+  /** Neither lost nor duplicated. */
   readonly reliable: boolean;
 }
 
@@ -63,7 +63,7 @@ export class Network {
   readonly #blocked = new Set<string>();
   readonly #frozen = new Set<NodeId>();
   readonly #clogs = new Map<string, number>();
-  /** What the worst clog until now added to each message. */
+  /** The largest delay that any clog has added so far. */
   longestClogMs = 0;
   counts = { frames: 0, messages: 0, lost: 0, duplicated: 0 };
 
@@ -80,7 +80,7 @@ export class Network {
     return attachment.transport();
   }
 
-  /** The process is gone: its peers' connections break, and nobody listens any more; what it had sent is still on its way. */
+  /** The process is gone, so its peers' connections break. Frames that it has already sent still arrive. */
   detach(nodeId: NodeId): void {
     const gone = this.#endpoints.get(nodeId);
     if (gone === undefined) return;
@@ -89,13 +89,13 @@ export class Network {
     for (const other of this.#endpoints.values()) other.lose(nodeId, 'the process is gone');
   }
 
-  /** The process ends by itself. A start that is over already, and may have a successor, has nothing to leave. */
+  /** A graceful exit. Does nothing if this start has already ended, because a later one may have replaced it. */
   leave(attachment: Attachment): void {
     const { nodeId } = attachment.endpoint;
     if (this.#endpoints.get(nodeId) === attachment) this.detach(nodeId);
   }
 
-  /** All others' connections to `nodeId` are made anew. */
+  /** Makes all other nodes reconnect to `nodeId`. */
   redialed(nodeId: NodeId): void {
     for (const other of this.#endpoints.values()) other.redial(nodeId);
   }
@@ -113,8 +113,8 @@ export class Network {
   }
 
   /**
-   * Nothing passes from one to the other any more. Of the two ends, those in `told` hear of it at once, as from a reset that came
-   * through; the others notice the silence. Between two such ends a connection is half open.
+   * Blocks one direction. The ends in `told` notice at once, as if they had received a reset, and the others time out.
+   * If only one end has noticed, the connection is half open.
    */
   block(from: NodeId, to: NodeId, told: ReadonlySet<NodeId>): void {
     this.#blocked.add(`${from}>${to}`);
@@ -137,7 +137,7 @@ export class Network {
     return this.#frozen.has(from) || this.#frozen.has(to) || this.#blocked.has(`${from}>${to}`);
   }
 
-  /** A process stands still for so long that all others take it for gone: its connections break, and none is made. */
+  /** The process has been paused so long that its peers time out. Its connections break, and no new ones succeed. */
   freeze(nodeId: NodeId): void {
     this.#frozen.add(nodeId);
     for (const other of this.#endpoints.values()) {
@@ -147,12 +147,12 @@ export class Network {
     }
   }
 
-  /** It goes on. */
+  /** Undoes `freeze`. */
   thaw(nodeId: NodeId): void {
     this.#frozen.delete(nodeId);
   }
 
-  /** What is sent over this link takes so much longer, until it is 0 again. */
+  /** Adds a delay to every frame on this link. 0 removes it. */
   clog(from: NodeId, to: NodeId, extraMs: number): void {
     this.longestClogMs = Math.max(this.longestClogMs, extraMs);
     if (extraMs === 0) this.#clogs.delete(`${from}>${to}`);
@@ -164,7 +164,7 @@ export class Network {
     this.#clogs.clear();
   }
 
-  /** How long a dialer that was just cut off waits until it knows more: there and back. */
+  /** The time until a dialer that has just lost its connection learns the result of reconnecting. */
   roundTripMs(from: NodeId, to: NodeId): number {
     const { delayMsMin, delayMsMax } = this.options.quality;
     const oneWay = (link: string): number => this.#dials.between(delayMsMin, delayMsMax) + (this.#clogs.get(link) ?? 0);
@@ -177,7 +177,7 @@ export class Network {
     return this.#dials.magnitude(reconnectDelayMsMin, reconnectDelayMsMax / 4);
   }
 
-  /** One frame over a link: runs `arrive` once, twice, later or not at all. */
+  /** Sends one frame. `arrive` runs after a delay, twice if the frame is duplicated, or never if it is lost. */
   carry({ from, to, lane, reliable }: Passage, arrive: () => void): void {
     const { quality, scheduler } = this.options;
     const random = this.#frames[lane];

@@ -7,7 +7,7 @@ import type { RaftJudge, ReplicaKey } from '../checkers/raft-judge.ts';
 import { Violation } from '../violation.ts';
 import type { World } from './world.ts';
 
-/** What the directory says of a group, or of a node. */
+/** Passes an applied directory record to the Raft checker. */
 function judgeRecord(judge: RaftJudge, write: StateWrite, index: number): void {
   if (write.type !== 'put') return;
   const decoded = decodeRecord(write.key, write.record.value);
@@ -16,7 +16,7 @@ function judgeRecord(judge: RaftJudge, write: StateWrite, index: number): void {
   if (decoded?.type === 'node' && decoded.record.standing === 'removed') judge.retired(decoded.record.nodeId, index);
 }
 
-/** Which replica of each partition lives on a node, by the map and, once that is open, by its storage. */
+/** A node's replica of each partition, according to the map and, once it is open, to its storage. */
 export type ReplicaKeys = Map<PartitionId, ReplicaKey>;
 
 export function replicaKeys(
@@ -37,7 +37,7 @@ export function replicaKeys(
   return keys;
 }
 
-/** The storage, with the judge told of all that goes in and of all that became durable before its owner hears of it. */
+/** Wraps the storage so that the checkers see every write, and see it become durable before the replica does. */
 export function observedStorage(
   storage: Storage,
   { judge, digests, watches, violated, installing, scheduler }: World,
@@ -68,7 +68,7 @@ export function observedStorage(
       }
       keys.delete(partition);
       digests.leftOut(nodeId, partition);
-      // In several steps too, which a crash may part.
+      // Like an installation, this takes several steps, between which a crash may be injected.
       installing(nodeId);
       scheduler.promisesMove();
       await storage.destroyGroup(partition, removed);

@@ -1,6 +1,6 @@
 /**
- * Virtual time: a queue of events in the order of their times, and among equals of their planning. Nothing in the
- * simulated world happens but an event, and what follows from it through promises.
+ * Virtual time: a queue of events ordered by time, and then by when they were scheduled. Everything in the simulation
+ * happens in an event or in the promise callbacks that follow from it.
  */
 
 interface Event {
@@ -9,7 +9,7 @@ interface Event {
   run: (() => void) | undefined;
 }
 
-/** Resolves once all that follows from promises settled so far has run: Node runs its ticks after its microtasks. */
+/** Resolves once the microtask queue is drained, because Node runs ticks only after that. */
 const promisesAtRest = (): Promise<void> => new Promise((resolve) => process.nextTick(resolve));
 
 export class Scheduler {
@@ -19,17 +19,17 @@ export class Scheduler {
   #promisesMoved = false;
   #events = 0;
 
-  /** Milliseconds since the world began. */
+  /** Milliseconds since the simulation began. */
   now(): number {
     return this.#now;
   }
 
-  /** So many events have run. */
+  /** The number of events that have run. */
   events(): number {
     return this.#events;
   }
 
-  /** Plans `run`; returns how to cancel it. */
+  /** Schedules `run`, and returns a function that cancels it. */
   after(delayMs: number, run: () => void): () => void {
     const event: Event = { at: this.#now + Math.max(0, delayMs), order: this.#order, run };
     this.#order += 1;
@@ -39,12 +39,12 @@ export class Scheduler {
     };
   }
 
-  /** Says that the event that runs now may settle promises: what follows from them is awaited before the next event. */
+  /** Declares that the current event may settle promises, so their callbacks must run before the next event. */
   promisesMove(): void {
     this.#promisesMoved = true;
   }
 
-  /** Runs all events up to `timeMs`, or until `stopped` says so. */
+  /** Runs all events up to `timeMs`, or until `stopped` returns true. */
   async runUntil(timeMs: number, stopped: () => boolean = () => false): Promise<void> {
     for (let next = this.#heap[0]; next !== undefined && next.at <= timeMs; next = this.#heap[0]) {
       this.#pop();

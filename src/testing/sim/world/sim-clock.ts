@@ -5,21 +5,20 @@ const worldBeganAt = Date.UTC(2026, 0, 1);
 /** Rounding can swallow a shorter delay, and a timer that is set again for the time left would then fire forever. */
 const delayMsMin = 1e-6;
 
-/** What a machine's clocks do, whoever runs on it. */
+/** The errors of a machine's clocks, which persist across restarts. */
 export interface ClockSetting {
   /** Monotonic seconds per true second. */
   readonly rate: number;
-  /** By how much wall time is off. */
   wallOffsetMs: number;
 }
 
-/** The clocks as one start of a node sees them: its timers end with it. */
+/** The clocks of one start of a node. Its timers end with that start. */
 export class SimClock implements Clock {
   readonly #scheduler: Scheduler;
   readonly #setting: ClockSetting;
   readonly #deliver: (event: () => void) => void;
 
-  /** `deliver` runs a timer that is due: see `SimNode`. */
+  /** `deliver` runs the callback of an expired timer. See `SimNode`. */
   constructor(scheduler: Scheduler, setting: ClockSetting, deliver: (event: () => void) => void) {
     this.#scheduler = scheduler;
     this.#setting = setting;
@@ -40,7 +39,7 @@ export class SimClock implements Clock {
     const cancel = this.#scheduler.after(trueMs, () =>
       this.#deliver(() => {
         if (cancelled) return;
-        // Somebody may wait for this timer by a promise.
+        // The callback may resolve a promise.
         this.#scheduler.promisesMove();
         callback();
       }),

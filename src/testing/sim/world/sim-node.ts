@@ -1,6 +1,6 @@
 /**
- * One machine of a simulated world: a disk and clocks that stay, and one start of the node after the other on them. The
- * node itself is the real one, put together by `composeNode`.
+ * A simulated machine: a disk and clocks that persist across restarts, and the production node, which `composeNode`
+ * builds at each start.
  */
 import { silentLogger } from '../../../base/logger.ts';
 import { assert } from '../../../base/assert.ts';
@@ -42,7 +42,7 @@ import { supportedLevel } from '../../../base/feature-levels.ts';
 
 export type NodeState = 'down' | 'starting' | 'up' | 'in_doubt';
 
-/** A turn of the event loop takes so long: what arrives meanwhile is taken in by the next one. */
+/** The duration of an event loop turn. Input that arrives meanwhile is handled in the next one. */
 const turnMs = 0.05;
 
 export interface SimNodeOptions {
@@ -52,15 +52,15 @@ export interface SimNodeOptions {
   readonly disk: SimDisk;
   readonly random: Random;
   readonly clock: ClockSetting;
-  /** It is not among the founders: it waits to be let in. */
+  /** It is not an initial member, so it waits to be admitted. */
   readonly joins: boolean;
-  /** The disk was damaged on purpose, so finding that is right. */
+  /** Whether the disk was corrupted on purpose, so that the node is right to report it. */
   readonly damageExpected: () => boolean;
   /** The node stopped by itself because its disk failed. */
   readonly onStopped: () => void;
 }
 
-/** One start, from its first instruction to its end. */
+/** One lifetime of the node's process. */
 interface Start {
   over: boolean;
   node: ComposedNode | undefined;
@@ -68,9 +68,9 @@ interface Start {
   closing: boolean;
   storage: Storage | undefined;
   identity?: IdentityStore;
-  /** Whether it has come so far that only requests make promises. */
+  /** Whether startup has finished, after which only requests create promises. */
   settled: boolean;
-  /** Requests under way, of clients and of peers. */
+  /** Client and peer requests in flight. */
   requests: number;
 }
 
@@ -89,7 +89,7 @@ export class SimNode {
     settled: true,
     requests: 0,
   };
-  /** Its directory was emptied, perhaps more than once. */
+  /** Its disk was wiped at least once. */
   #emptied = false;
   #paused = false;
   #pauses = 0;
@@ -116,7 +116,7 @@ export class SimNode {
     return this.#paused;
   }
 
-  /** Whether requests can be handed to it. A paused node takes them and is silent. */
+  /** Undefined unless the node is up. A paused node accepts requests, but does not respond. */
   admin(): AdminBackend | undefined {
     return this.#state === 'up' ? this.#start.node?.admin : undefined;
   }
@@ -145,19 +145,19 @@ export class SimNode {
     return this.#state === 'up' ? this.#start.identity : undefined;
   }
 
-  /** Runs on this node: now, or when its pause ends; never when its process has died until then. */
+  /** Runs `event` on this node: now, when its pause ends, or never if its process dies first. */
   run(event: () => void): void {
     this.#guarded(this.#start, event);
   }
 
-  /** `ended` runs when this start of the node comes to its end. Returns how to take that back. */
+  /** Calls `ended` when the current process ends. Returns a function that unsubscribes. */
   onEnd(ended: () => void): () => void {
     const listeners = this.#endListeners;
     listeners.add(ended);
     return () => void listeners.delete(ended);
   }
 
-  /** What this node's own replica holds under `key`, in words; undefined where there is none, or the node is not up. */
+  /** Describes the value of `key` in this node's replica. Undefined if the node has no replica or is not up. */
   holds(partition: PartitionDescriptor, key: Buffer): string | undefined {
     if (this.#state !== 'up' || !this.#keys.has(partition.id)) return undefined;
     const start = this.#start;
@@ -188,7 +188,7 @@ export class SimNode {
     return this.admin()?.locate(key).leader === this.nodeId;
   }
 
-  /** `joins`: it waits to be let in, if it knows of no cluster. */
+  /** With `joins`, a node that belongs to no cluster waits to be admitted. */
   start(joins = this.#options.joins): void {
     if (this.#state !== 'down') return;
     this.#state = 'starting';
@@ -214,7 +214,7 @@ export class SimNode {
     this.disk.kill();
   }
 
-  /** As on SIGTERM: hands over what it leads, answers who waits, closes, and is down. */
+  /** As on SIGTERM: transfers its leaderships, responds to waiting requests, and closes. */
   shutDown(): void {
     const start = this.#start;
     const { node, storage } = start;
@@ -240,7 +240,7 @@ export class SimNode {
     );
   }
 
-  /** As when its disk can't be believed: nothing more leaves it. It stays up. */
+  /** Stops all output, as when the node finds its disk corrupt. It stays up. */
   halt(): void {
     this.#start.node?.halt();
   }
@@ -250,7 +250,7 @@ export class SimNode {
     this.disk.cutPower();
   }
 
-  /** It dies, and all that it had stored is gone. */
+  /** Kills the node and wipes its disk. */
   empty(): void {
     this.kill();
     this.disk.empty();
@@ -337,8 +337,7 @@ export class SimNode {
       });
       if (ended()) return;
     }
-    // Whoever came into being and was not stored yet never was. A founder that was emptied hosts nothing either, until it has been let in, and
-    // with that was told that its replicas are dead.
+    // A wiped initial member hosts nothing until it is readmitted, and thereby learns that its replicas are dead.
     if (!this.#emptied || identity.identity().formation.phase !== 'unformed') this.#startReplicas(storage);
     const node = await composeNode({
       config: { ...config, nodeId },
@@ -356,12 +355,12 @@ export class SimNode {
       onFailure,
       doubts: this.disk.doubts,
       onReplicaInDoubt: (partition, reason) => {
-        // A promise that was kept before it was killed goes on, and reads what is there no more.
+        // A promise callback can outlive a killed process, and then reads data that is gone.
         if (ended()) return;
         this.#note(`in doubt: ${reason}`);
         const key = this.#keys.get(partition);
         if (key !== undefined) world.judge.inDoubt(key);
-        // Where records were damaged on purpose, reading one is how that is found.
+        // On a disk that was corrupted on purpose, a failed read may be the cause, and not a digest mismatch.
         if (!this.#options.damageExpected()) world.digests.told(nodeId, partition, reason);
       },
     });
@@ -376,7 +375,7 @@ export class SimNode {
     this.#note('is up');
   }
 
-  /** Whoever came into being and was not stored yet never was. */
+  /** Reports the stored replicas to the checker. A new replica that never reached the disk no longer exists. */
   #startReplicas(storage: Storage): void {
     const { world, nodeId, damageExpected } = this.#options;
     this.#keys = replicaKeys(nodeId, allGroups(world.map), storage);
@@ -414,12 +413,12 @@ export class SimNode {
     return this.#counted(start, start.node.servicePorts.backend.execute(request, options));
   }
 
-  /** The replica of a partition that lives here, while the node is up. */
+  /** This node's replica of a partition, while the node is up. */
   replica(partition: PartitionId): Replica | undefined {
     return this.#state === 'up' ? this.#start.node?.replica(partition) : undefined;
   }
 
-  /** Asks this node to move a leadership. Nobody waits for the answer. False when it is not up. */
+  /** Asks this node to transfer a leadership, without waiting for the result. Returns false if it is not up. */
   transferLeadership(partition: PartitionId, to: NodeId, timeoutMs: number): boolean {
     const start = this.#start;
     const admin = this.admin();
@@ -433,7 +432,7 @@ export class SimNode {
     return true;
   }
 
-  /** Undefined when it is not up. From now on every event may settle promises, for as long as this start lasts. */
+  /** Undefined if the node is not up. For the rest of this start, every event may settle promises. */
   async watch(
     request: WatchRequest,
     context: RequestContext,
@@ -448,7 +447,7 @@ export class SimNode {
     return kv.watch(request, context);
   }
 
-  /** Waited for by somebody: while it is under way, every event may settle promises. */
+  /** Counts `work` as a request in flight, during which every event may settle promises. */
   counted<T>(work: Promise<T>): Promise<T> {
     return this.#counted(this.#start, work);
   }
@@ -483,7 +482,7 @@ export class SimNode {
     if (start.requests > 0 || !start.settled) this.#options.world.scheduler.promisesMove();
   }
 
-  /** The node says that it must stop: right when its disk failed or was damaged, a bug otherwise. */
+  /** Handles a fatal error of the node. It is expected if the disk failed or was corrupted, and a bug otherwise. */
   #failed(start: Start, error: unknown): void {
     const { world, damageExpected, onStopped } = this.#options;
     if (error instanceof StorageDamage && damageExpected()) {
@@ -533,7 +532,7 @@ export class SimNode {
   }
 }
 
-/** Those that hold keys, and the metadata group. */
+/** The metadata group and the data partitions. */
 function allGroups({ metadata, partitions }: World['map']): readonly PartitionDescriptor[] {
   return [metadata, ...partitions];
 }

@@ -1,4 +1,4 @@
-/** What all parts of one simulated world share. */
+/** The state that all parts of one simulation share. */
 import type { Config } from '../../../config/config.ts';
 import type { PartitionMap } from '../../../cluster/map/partition-map.ts';
 import type { NodeId, PartitionId } from '../../../core/ports/ids.ts';
@@ -19,10 +19,10 @@ export interface World {
   readonly trace: Trace;
   /** A key of this partition. */
   readonly keyIn: (partition: PartitionId) => string;
-  /** A node has handed the installation of a snapshot to its disk. */
+  /** Called when a node has submitted a snapshot installation to its disk. */
   readonly installing: (nodeId: NodeId) => void;
   readonly digests: DigestJudge;
   readonly watches: WatchJudge;
-  /** Something that must never happen did. The first one ends the run. */
+  /** Reports a violation. The first one ends the run. */
   readonly violated: (violation: unknown) => void;
 }

@@ -1,8 +1,8 @@
-/** Disks that have little room for a while, in a simulated world: what is refused was not written, and nothing is held up for long. */
+/** Simulates disks that are low on space for a while. Rejected writes are not applied, and the cluster recovers. */
 import { expect, test } from 'vitest';
 import { simulate } from '../../../../src/testing/sim/simulation.ts';
 
-test('writes are refused now and then, none of them is ever seen, and in the end all is well', async () => {
+test('some writes are rejected, none of them is ever read, and the cluster recovers', async () => {
   const swarm = { lowDiskEveryMs: 1500, seconds: 30, partitions: 4, clusterChangeEveryMs: 0 };
   const { happened, violation, history } = await simulate({ seed: 3, swarm });
   expect(violation?.message).toBeUndefined();

@@ -1,11 +1,11 @@
-/** What the clients of a simulated world turn to for a while. */
+/** Tests the periods in which simulated clients use only some keys and nodes. */
 import { expect, test } from 'vitest';
 import { Random } from '../../../../src/testing/sim/random.ts';
 import { drawSpell, spellsAround } from '../../../../src/testing/sim/workload/spell.ts';
 
 const all = { keys: ['a', 'b', 'c', 'd'], nodes: ['n1', 'n2', 'n3'], now: 100 };
 
-test('without spells they turn to everything for ever', () => {
+test('with a duration of 0, clients always use all keys and nodes', () => {
   expect(drawSpell(new Random(1), 0, all)).toEqual({
     keys: all.keys,
     nodes: all.nodes,
@@ -14,7 +14,7 @@ test('without spells they turn to everything for ever', () => {
   });
 });
 
-test('a spell leaves keys and nodes out, and never all of them', () => {
+test('a period omits some keys and nodes, but never all', () => {
   const random = new Random(1);
   const spells = Array.from({ length: 200 }, () => drawSpell(random, 500, all));
   const sizes = (of: 'keys' | 'nodes') => [...new Set(spells.map((spell) => new Set(spell[of]).size))].toSorted();
@@ -25,7 +25,7 @@ test('a spell leaves keys and nodes out, and never all of them', () => {
   for (const { endsAt } of spells) expect(endsAt).toBeGreaterThan(all.now);
 });
 
-test('around a leader that was cut off they keep to the others first, and then read from it', () => {
+test('after a leader is cut off, clients first use the other nodes and then read from it', () => {
   const [away, back] = spellsAround(new Random(1), 'n2', all);
   expect(away).toMatchObject({ keys: all.keys, nodes: ['n1', 'n3'], reads: false });
   expect(back).toMatchObject({ keys: all.keys, nodes: ['n2'], reads: true });

@@ -1,4 +1,4 @@
-/** A node's storage on a simulated disk, written to at random, and a model of what it must hold after whatever happens to it. */
+/** Writes at random to real storage on a simulated disk, and compares it with a model after each fault. */
 import { assert } from '../../../../src/base/assert.ts';
 import { defaults } from '../../../../src/config/config.ts';
 import type { Entry, LogIndex } from '../../../../src/core/raft/types.ts';
@@ -31,14 +31,14 @@ interface Group {
   readonly log: readonly Entry[];
 }
 
-/** All groups after one more write was handed over. */
+/** The state of all groups after one more write was submitted. */
 type Moment = ReadonlyMap<PartitionId, Group>;
 
 const empty: Moment = new Map(partitions.map((partition) => [partition, { term: 0, vote: 0, log: [] }]));
 
 export type Found = 'right' | 'damage';
 
-/** So small that keys give way, and that the thousands of storages which are opened here cost the collector nothing. */
+/** Small enough that keys are evicted, and that opening thousands of storages does not burden the garbage collector. */
 const caches = { headerCacheBytes: 16 * 1024, valueCacheBytes: 8 * 1024 };
 
 export class DiskDriver {
@@ -46,12 +46,12 @@ export class DiskDriver {
   readonly events: DiskEvent[] = [];
   readonly disk: SimDisk;
   faults: DiskFaults = goodDisk;
-  /** Stands between storage and disk, for showing what this model catches. */
+  /** Wraps the disk with a bug, to show that the model catches it. */
   wrap: (handles: DiskHandles) => DiskHandles = (handles) => handles;
   failures = 0;
-  /** How many writes that nobody was told of the last start found. */
+  /** The number of unacknowledged writes that the last start found. */
   surplus = 0;
-  /** Whether any were under way. */
+  /** Whether any were in flight. */
   unacknowledged = 0;
   readonly #random: Random;
   #storage: Storage | undefined;
@@ -77,7 +77,7 @@ export class DiskDriver {
     });
   }
 
-  /** Opens and compares everything with the model. Throws when the disk was wrong and nothing said so. */
+  /** Opens the storage and compares it with the model. Throws if data was corrupted without detection. */
   async start(): Promise<Found> {
     const { databases, highWater, identity } = this.wrap(this.disk.open());
     try {
@@ -100,7 +100,7 @@ export class DiskDriver {
     }
   }
 
-  /** So many turns of writing, a millisecond each; ends early when the disk fails. */
+  /** Writes for this many turns of a millisecond each. Ends early if the disk fails. */
   async write(turns: number): Promise<void> {
     for (let turn = 0; turn < turns && this.failures === 0; turn += 1) {
       const partition = this.#random.pick(partitions);
@@ -115,7 +115,7 @@ export class DiskDriver {
     await this.scheduler.runUntil(this.scheduler.now() + ms);
   }
 
-  /** A number from the driver's own chance. */
+  /** A number from the driver's own random stream. */
   whole(min: number, max: number): number {
     return this.#random.whole(min, max);
   }
@@ -162,7 +162,7 @@ export class DiskDriver {
     });
   }
 
-  /** A majority has what is durable here, and the state machine applies it. */
+  /** Treats the durable entries as committed, and applies them. */
   #commit(partition: PartitionId): void {
     const durable = this.#moments[this.#acknowledged]?.get(partition)?.log ?? [];
     const now = this.#moments.at(-1)?.get(partition)?.log ?? [];
@@ -196,7 +196,7 @@ export class DiskDriver {
     this.#acknowledged = 0;
   }
 
-  /** As of some applied index within the log, and the log has the rest. */
+  /** The state must be that of an applied index within the log. */
   #compareState(storage: Storage, partition: PartitionId, log: readonly Entry[]): void {
     const { appliedIndex } = storage.group(partition).machineState;
     const committed = this.#committed.get(partition) ?? [];

@@ -1,4 +1,4 @@
-/** The simulated disk does what LevelDB was measured to do; and the real storage on it is never silently wrong. */
+/** The simulated disk reproduces LevelDB's measured behavior, and real storage on it never loses data silently. */
 import { describe, expect, test } from 'vitest';
 import { defaults } from '../../../../src/config/config.ts';
 import type { NodeId } from '../../../../src/core/ports/ids.ts';
@@ -54,8 +54,8 @@ function afterRealTime(delayMs: number, callback: () => void): () => void {
   return () => clearTimeout(timer);
 }
 
-describe('what was acknowledged is there', () => {
-  test.each(['kill', 'cutPower'] as const)('after each %s; what was under way is or is not', async (crash) => {
+describe('acknowledged writes survive', () => {
+  test.each(['kill', 'cutPower'] as const)('each %s, and writes in flight may or may not', async (crash) => {
     let survived = 0;
     let gone = 0;
     for (const seed of seeds.slice(0, 100)) {
@@ -73,7 +73,7 @@ describe('what was acknowledged is there', () => {
     expect(gone).toBeGreaterThan(100);
   });
 
-  test('after power cuts on top of kills, of a node that is down, and after orderly ends', async () => {
+  test('power cuts after kills and after clean shutdowns', async () => {
     for (const seed of seeds.slice(0, 100)) {
       const driver = new DiskDriver(seed);
       await driver.start();
@@ -88,7 +88,7 @@ describe('what was acknowledged is there', () => {
     }
   });
 
-  test('when writes fail, whether or not the failed batch is on disk, whatever end comes then', async () => {
+  test('failed writes, whether or not the failed batch is on disk, however the node then stops', async () => {
     const ends = new Map<string, number>();
     for (const seed of seeds.slice(0, 100)) {
       const driver = new DiskDriver(seed);
@@ -108,7 +108,7 @@ describe('what was acknowledged is there', () => {
     expect(Math.min(...ends.values())).toBeGreaterThan(50);
   });
 
-  test('when the disk is full, until it is freed; a node does not start on it', async () => {
+  test('a full disk, on which a node does not start until space is freed', async () => {
     const driver = new DiskDriver(1);
     await driver.start();
     await driver.write(50);
@@ -124,7 +124,7 @@ describe('what was acknowledged is there', () => {
     expect(driver.failures).toBe(0);
   });
 
-  test('and a storage that goes on after a failed write is caught', async () => {
+  test('and a storage that continues after a failed write is caught', async () => {
     let caught = 0;
     for (const seed of seeds.slice(0, 50)) {
       const driver = new DiskDriver(seed);
@@ -133,14 +133,14 @@ describe('what was acknowledged is there', () => {
       driver.faults = { ...goodDisk, failChance: 0.1 };
       await driver.write(100);
       driver.kill();
-      // Found by the model where the log ends at a batch that fits; by HIGHWATER, since batches were told of, else.
+      // The model catches it if the log ends at a consistent batch. Otherwise HIGHWATER does.
       const found = await driver.start().catch(() => 'wrong');
       if (found !== 'right') caught += 1;
     }
     expect(caught).toBeGreaterThan(45);
   });
 
-  test('and a storage that tells before the fsync is caught', async () => {
+  test('and a storage that acknowledges before the fsync is caught', async () => {
     let wrong = 0;
     for (const seed of seeds.slice(0, 50)) {
       const driver = new DiskDriver(seed);
@@ -156,7 +156,7 @@ describe('what was acknowledged is there', () => {
   });
 });
 
-describe('damage', () => {
+describe('corruption', () => {
   async function damaged(
     seed: number,
     kind: DamageKind,
@@ -217,7 +217,7 @@ describe('damage', () => {
     },
   );
 
-  test('upon damage, with crashes, failed writes and full disks between: never silently wrong', async () => {
+  test('is never silent, even when repeated between crashes, failed writes and full disks', async () => {
     const lives = new Map<number, number>();
     for (const seed of seeds) {
       const starts = await startsUntilDamage(seed);
@@ -226,7 +226,7 @@ describe('damage', () => {
     expect(lives.size).toBeGreaterThan(5);
   });
 
-  /** Ten, when none was found. */
+  /** Ten if none was detected. */
   async function startsUntilDamage(seed: number): Promise<number> {
     const driver = new DiskDriver(seed);
     await driver.start();
@@ -251,7 +251,7 @@ describe('damage', () => {
     expect(damageKinds.map((kind) => disk.damage(kind))).toEqual(damageKinds.map(() => undefined));
   });
 
-  test('is refused where HIGHWATER, after a power cut, does not know of what would be lost', async () => {
+  test('is not injected if HIGHWATER does not cover the loss after a power cut', async () => {
     let unmarked = 0;
     for (const seed of seeds) {
       const driver = new DiskDriver(seed);
@@ -269,7 +269,7 @@ describe('damage', () => {
   });
 });
 
-test('HIGHWATER is exact after a kill, and anything it was before after a power cut', async () => {
+test('HIGHWATER is exact after a kill, and has any earlier value after a power cut', async () => {
   const behind = new Map<string, number>();
   for (const seed of seeds) {
     const driver = new DiskDriver(seed);
@@ -287,7 +287,7 @@ test('HIGHWATER is exact after a kill, and anything it was before after a power 
   expect([...behind.keys()].toSorted()).toEqual(['exact', 'missing', 'older']);
 });
 
-test('the same seed gives the same events, another seed others', async () => {
+test('the same seed gives the same events, and another seed different ones', async () => {
   const eventsOf = async (seed: number): Promise<string> => {
     const driver = new DiskDriver(seed);
     await driver.start();
@@ -337,7 +337,7 @@ describe('a handle', () => {
     return keys;
   };
 
-  test('scans by bytes, from and to included, either way, up to a limit', async () => {
+  test('scans an inclusive range in byte order, in either direction, up to a limit', async () => {
     const driver = new DiskDriver(1);
     const { log } = driver.disk.open().databases;
     for (const text of ['c', 'a', 'b', '\xff\x00', '\xff', '\x80', 'ca']) await put(driver, log, text);
@@ -347,7 +347,7 @@ describe('a handle', () => {
     expect(await keysOf(log, true, 1)).toEqual(['\xff']);
   });
 
-  test('scans, snapshots and sizes show one moment, whatever is written meanwhile', async () => {
+  test('scans, snapshots and sizes are unaffected by concurrent writes', async () => {
     const driver = new DiskDriver(1);
     const { log } = driver.disk.open().databases;
     for (const text of ['b', 'c', 'd']) await put(driver, log, text);
@@ -368,7 +368,7 @@ describe('a handle', () => {
     expect(await log.approximateBytes(key('b'), key('c'))).toBe(2 + 6);
   });
 
-  test('keeps what it was given, whatever becomes of the memory it was given in', async () => {
+  test('copies the buffers that it is given', async () => {
     const driver = new DiskDriver(1);
     const { log } = driver.disk.open().databases;
     const scratch = Buffer.from('one');
@@ -388,7 +388,7 @@ describe('a handle', () => {
     expect(await put(driver, log, 'a')).toBe('written');
   });
 
-  test('after a failed write acknowledges and shows what a reopen does not find', async () => {
+  test('after a failed write, acknowledges and returns data that is missing after a reopen', async () => {
     const driver = new DiskDriver(1);
     const { log } = driver.disk.open().databases;
     await put(driver, log, 'before');
@@ -413,7 +413,7 @@ describe('a handle', () => {
     expect(await keysOf(log)).toEqual([]);
   });
 
-  test('of a paused process is told later of what is on disk already', async () => {
+  test('of a paused process reports completed writes later', async () => {
     const driver = new DiskDriver(1);
     const backlog: (() => void)[] = [];
     const { log } = driver.disk.open((event) => backlog.push(event)).databases;
@@ -472,7 +472,7 @@ function swallowingFailures(handles: DiskHandles): DiskHandles {
   return withWrite(handles, (batch) => batch.write().catch(() => undefined));
 }
 
-/** The next batch waits for the fsync; whoever is told does not. */
+/** The next batch waits for the fsync, but the acknowledgement does not. */
 function tellingEarly(handles: DiskHandles): DiskHandles {
   let fsynced: Promise<void> = Promise.resolve();
   return withWrite(handles, (batch) => {

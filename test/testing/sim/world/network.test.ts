@@ -1,4 +1,4 @@
-/** The simulated network's connections: what a node is told of peers that go, and what the bulk lane leaves alone. */
+/** Tests what the simulated network reports about lost peers, and that the bulk lane does not affect the main one. */
 import { beforeEach, describe, expect, test } from 'vitest';
 import { defaults } from '../../../../src/config/config.ts';
 import type { NodeTransport } from '../../../../src/server/node/composition.ts';
@@ -21,7 +21,7 @@ const quality: LinkQuality = {
   duplicateChance: 0,
 };
 const roundTripMsMax = 2 * quality.delayMsMax;
-/** By then any connection is made again. */
+/** Long enough for any connection to be reestablished. */
 const redialedMs = 1000;
 
 let scheduler: Scheduler;
@@ -29,7 +29,7 @@ let network: Network;
 let witnessA: Witness;
 let witnessB: Witness;
 let a: NodeTransport;
-/** What reaches node a meanwhile waits. */
+/** Events for node a are queued meanwhile. */
 let paused: (() => void)[] | undefined;
 
 beforeEach(async () => {
@@ -79,7 +79,7 @@ async function pass(ms: number): Promise<void> {
 }
 
 describe('a peer whose process is gone', () => {
-  test('is down at once, and a round trip later nobody is there; that is told once', async () => {
+  test('is reported down at once, and as refusing connections once, a round trip later', async () => {
     network.detach(nodeB);
     expect(witnessA.peerEvents).toEqual(['b up', 'b down']);
     await pass(2 * quality.delayMsMin - 0.1);
@@ -90,7 +90,7 @@ describe('a peer whose process is gone', () => {
     expect(witnessA.refused).toEqual([nodeB]);
   });
 
-  test('is told of again when it came back and went again', async () => {
+  test('is reported again if it returns and dies again', async () => {
     network.detach(nodeB);
     await pass(redialedMs);
     join(nodeB, new Witness());
@@ -101,7 +101,7 @@ describe('a peer whose process is gone', () => {
     expect(witnessA.refused).toEqual([nodeB, nodeB]);
   });
 
-  test('closes by itself with the same effect, and hears nothing any more', async () => {
+  test('has the same effect after a graceful close, and receives nothing more', async () => {
     const b = network.attachment(nodeB);
     expect(b).toBeDefined();
     await b?.transport().close();
@@ -113,7 +113,7 @@ describe('a peer whose process is gone', () => {
   test.each([
     [nodeA, nodeB],
     [nodeB, nodeA],
-  ])('is not told of when the link from %s to %s is blocked', async (from, to) => {
+  ])('is not reported as refusing if the link from %s to %s is blocked', async (from, to) => {
     network.block(from, to, new Set());
     network.detach(nodeB);
     await pass(redialedMs);
@@ -122,7 +122,7 @@ describe('a peer whose process is gone', () => {
     expect(witnessA.refused).toEqual([]);
   });
 
-  test('and is back within the round trip is not told of', async () => {
+  test('is not reported as refusing if it returns within the round trip', async () => {
     network.detach(nodeB);
     join(nodeB, new Witness());
     await pass(redialedMs);
@@ -130,7 +130,7 @@ describe('a peer whose process is gone', () => {
     expect(witnessA.refused).toEqual([]);
   });
 
-  test('and is back and refuses the handshake is not told of', async () => {
+  test('is not reported as refusing if it returns and rejects the handshake', async () => {
     network.detach(nodeB);
     join(nodeB, new Witness(), () => 'an old copy');
     await pass(redialedMs);
@@ -138,7 +138,7 @@ describe('a peer whose process is gone', () => {
     expect(witnessA.refused).toEqual([]);
   });
 
-  test('is told to a paused node when it goes on', async () => {
+  test('is reported to a paused node when that resumes', async () => {
     paused = [];
     network.detach(nodeB);
     await pass(redialedMs);
@@ -150,7 +150,7 @@ describe('a peer whose process is gone', () => {
   });
 });
 
-test('a link that was cut and is whole again connects, and says nothing of refusals', async () => {
+test('a healed link reconnects without reporting a refusal', async () => {
   network.block(nodeA, nodeB, new Set([nodeA, nodeB]));
   expect(witnessA.peerEvents).toEqual(['b up', 'b down']);
   await pass(redialedMs);
@@ -160,7 +160,7 @@ test('a link that was cut and is whole again connects, and says nothing of refus
   expect([witnessA.refused, witnessB.refused]).toEqual([[], []]);
 });
 
-test('a link that was cut is half open while one end was told and the other has not noticed the silence', async () => {
+test('a cut link is half open while one end was notified and the other has not timed out', async () => {
   network.block(nodeA, nodeB, new Set([nodeA]));
   expect([witnessA.peerEvents, witnessB.peerEvents]).toEqual([['b up', 'b down'], ['a up']]);
   await pass(defaults.transport.silenceTimeoutMs - 1);
@@ -173,7 +173,7 @@ test('a link that was cut is half open while one end was told and the other has 
 });
 
 describe('the bulk lane', () => {
-  test('answers, and fails with the connection', async () => {
+  test('returns responses, and fails with the connection', async () => {
     const answer = a.request(nodeB, 'echo', 'hello', 1000, 'bulk');
     await pass(roundTripMsMax);
     expect(await answer).toBe('hello');
@@ -185,7 +185,7 @@ describe('the bulk lane', () => {
     expect(await failureOf(a.request(nodeB, 'echo', 'hello', 1000, 'bulk'))).toMatchObject({ sent: false });
   });
 
-  test('changes nothing on the main one: every message arrives when it would without it', async () => {
+  test('does not change when messages arrive on the main lane', async () => {
     const arrivals = async (bulk: boolean): Promise<readonly number[]> => {
       scheduler = new Scheduler();
       network = networkOf(scheduler, {

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { Scheduler } from '../../../../src/testing/sim/world/scheduler.ts';
 import { Random } from '../../../../src/testing/sim/random.ts';
 
-test('events run in the order of their times, and of their planning where times are equal', async () => {
+test('events run in time order, and in scheduling order at equal times', async () => {
   const scheduler = new Scheduler();
   const random = new Random(7);
   const planned = Array.from({ length: 500 }, (_, order) => ({ at: random.whole(0, 50), order }));
@@ -31,7 +31,7 @@ test('a cancelled event does not run, and one beyond the end waits', async () =>
   expect(ran).toEqual(['at the end', 'later']);
 });
 
-test('what follows from promises has run before the next event, however long the chain', async () => {
+test('promise callbacks run before the next event, however long the chain', async () => {
   const scheduler = new Scheduler();
   const ran: string[] = [];
   scheduler.after(1, () => {
@@ -46,7 +46,7 @@ test('what follows from promises has run before the next event, however long the
   expect(ran).toEqual(['chain', 'next event']);
 });
 
-test('a run ends where it is told to', async () => {
+test('a run ends when its stop condition holds', async () => {
   const scheduler = new Scheduler();
   let count = 0;
   for (let at = 1; at <= 10; at += 1) scheduler.after(at, () => (count += 1));
@@ -54,7 +54,7 @@ test('a run ends where it is told to', async () => {
   expect([count, scheduler.now()]).toEqual([4, 4]);
 });
 
-test('chance repeats itself for a seed and a stream, and for no other', () => {
+test('random numbers repeat only for the same seed and stream', () => {
   const draws = (seed: number, stream?: string): number[] => {
     const random = new Random(seed, stream);
     return Array.from({ length: 8 }, random.next);
@@ -64,7 +64,7 @@ test('chance repeats itself for a seed and a stream, and for no other', () => {
   expect(new Set(others.flat()).size).toBe(32);
 });
 
-test('draws stay within what was asked for', () => {
+test('draws stay within their range', () => {
   const random = new Random(1);
   for (let round = 0; round < 2000; round += 1) {
     const whole = random.whole(3, 5);

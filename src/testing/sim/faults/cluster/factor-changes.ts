@@ -1,6 +1,6 @@
 /**
- * Changes the replication factor through the admin interface, also while an earlier change is in progress. Some shrinking
- * groups lose a node that is to stay, and nodes are asked whether they would quarantine their directory.
+ * Changes the replication factor through the admin interface, even while an earlier change is in progress. Some
+ * shrinking groups lose a node that is to stay, and nodes are asked whether they would quarantine their directory.
  */
 import { replicationFactors } from '../../../../base/replication.ts';
 import { checkOnlyCopies } from '../../checkers/only-copy-check.ts';
