@@ -123,7 +123,7 @@ export async function startCluster(options: ClusterOptions = {}): Promise<TestCl
       return cluster;
     } catch (error) {
       await cluster.close();
-      // Another process took a port between our choosing it and the node's listening: choose others.
+      // Another process may have taken a port before the node listened on it. Retry with other ports.
       if (attempt >= portAttempts || !/the port is in use|already in use/.test(String(error))) throw error;
     }
   }
@@ -176,9 +176,9 @@ function urlOf(port: number, security: Security | undefined): string {
 interface NodePlan {
   readonly nodeId: string;
   readonly dataRoot: string;
-  /** Of HTTP and peers. */
+  /** The HTTP port and the peer port. */
   readonly ports: readonly [number, number];
-  /** Where other nodes find it, when that is not its own port. */
+  /** The peer address that other nodes use, if it differs from the node's own port. */
   readonly advertise?: string;
   readonly config: ClusterSettings;
   readonly security: Security | undefined;
@@ -288,9 +288,9 @@ class RunningCluster implements TestCluster {
   readonly #environment: (nodeId: string) => Readonly<Record<string, string>>;
   readonly #client: HttpClient;
   readonly #removeData: boolean;
-  /** Nodes that were given a name until now. */
+  /** The number of node ids assigned so far. */
   #named: number;
-  /** For a test process that ends without `close`: what is asynchronous would not run any more. */
+  /** Cleans up if the process exits without `close`. It is synchronous, because nothing else runs at exit. */
   readonly #atExit = (): void => this.#cleanUp();
 
   constructor(options: RunningClusterOptions) {
@@ -330,7 +330,7 @@ class RunningCluster implements TestCluster {
 
   async addNode(): Promise<TestNode> {
     const members = this.nodes.filter(({ state }) => state === 'running').map(({ url }) => url);
-    // Several may be added at a time.
+    // Take the id before any await, because calls may overlap.
     this.#named += 1;
     const nodeId = `n${this.#named}`;
     const [http = 0, peer = 0] = await freePorts(2);

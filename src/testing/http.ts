@@ -1,6 +1,6 @@
 /**
- * Requests to a node over kept-alive connections. On `node:http`, because loading `undici` takes longer (220 ms on one of
- * two cores) than a node takes to start.
+ * An HTTP client with keep-alive connections. It uses `node:http`, because loading `undici` takes longer (220 ms on one
+ * of two cores) than starting a node.
  */
 import { Agent, request as httpRequest, type IncomingHttpHeaders } from 'node:http';
 import { Agent as HttpsAgent, request as httpsRequest } from 'node:https';
@@ -52,7 +52,7 @@ export class HttpClient {
     this.#token = token ?? null;
   }
 
-  /** Rejects when there is no answer: refused, reset, or nothing within `timeoutMs`. The request may have been acted upon. */
+  /** Rejects if the connection is refused or reset, or after `timeoutMs`. The request may still have been applied. */
   async request(method: string, url: string, options: RequestOptions = {}): Promise<Response> {
     let target = url;
     for (let redirects = 0; ; redirects += 1) {

@@ -1,10 +1,10 @@
-/** One node as a real process of its own, started from the built program. */
+/** Runs one node as a child process. */
 import { spawn, type ChildProcess } from 'node:child_process';
 import { closeSync, existsSync, openSync, readFileSync } from 'node:fs';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 
-/** The same place seen from `src/testing` and from `dist/testing`: tests run the built program, never the sources. */
+/** The same paths from `src/testing` and `dist/testing`, so tests always run the built program. */
 const [bundle, entry] = ['flotilla.js', 'main.js'].map((file) =>
   fileURLToPath(new URL(`../../dist/${file}`, import.meta.url)),
 ) as [string, string];
@@ -13,9 +13,9 @@ const program = existsSync(bundle) ? bundle : entry;
 export interface NodeProcessOptions {
   readonly nodeId: string;
   readonly configFile: string;
-  /** Takes the node's stderr; appended to. */
+  /** The node's stderr is appended to this file. */
   readonly logFile: string;
-  /** Beside this process's own variables. */
+  /** Added to this process's environment. */
   readonly environment?: Readonly<Record<string, string>>;
 }
 
@@ -35,27 +35,28 @@ interface Run {
 }
 
 /**
- * For the Node that runs a node. V8's old generation may grow to twice what was left of it by the last full collection. By itself V8 begins
- * the next one as soon as there is less room than the young generation could need; while a state is sent or taken it collected all
- * the time, five times a second, in several threads, and everybody else on the machine waited. The young generation may be twice as large as by itself (MiB of each half): what a put leaves is
- * dead by the time that it is looked for.
+ * V8 flags for a node's process.
+ *
+ * The old generation may grow to twice its size after the last full collection. By default, V8 starts the next one as
+ * soon as it has less headroom than the young generation could need. During snapshot transfers it then collected five
+ * times a second on several threads, which starved the rest of the machine.
+ *
+ * The young generation is twice its default size (MiB per semi-space), so a put's garbage is dead when it is collected.
  */
 export const nodeFlags = ['--heap-growing-percent=100', '--max-semi-space-size=32'];
 
 /**
- * For the C library of the same process, where that is glibc. By itself it has a heap for each thread, and keeps what they leave behind: two serve all. And it changes by
- * itself from which size on pieces have pages of their own, and how much it keeps; fixed, so that values of any size are in a heap. (Pages of their own
- * cost a fault for each 4 KiB each time: with them from 64 KiB on, puts of 256 KiB took twice the processor time.)
+ * glibc malloc settings for a node's process. By default each thread has its own arena, which retains freed memory, and
+ * two arenas are enough. The mmap threshold, and with it the amount retained, is dynamic by default. It is fixed here
+ * so that values of any size come from the heap, because a new mapping costs a page fault per 4 KiB. With a threshold
+ * of 64 KiB, puts of 256 KiB took twice the CPU time.
  */
 export const nodeEnvironment: Readonly<Record<string, string>> = {
   MALLOC_ARENA_MAX: '2',
   MALLOC_MMAP_THRESHOLD_: '33554432',
 };
 
-/**
- * Starts, stops, pauses and starts again. The process holds an IPC channel to this one and stops when that closes, however
- * this process ends.
- */
+/** The child has an IPC channel to this process and stops when it closes, however this process ends. */
 export class NodeProcess {
   readonly nodeId: string;
   readonly #options: NodeProcessOptions;
@@ -70,12 +71,12 @@ export class NodeProcess {
     return this.#run?.state ?? 'exited';
   }
 
-  /** Of the running process, or of the last one. Undefined before the first start. */
+  /** The id of the current or most recent process. Undefined before the first start. */
   get pid(): number | undefined {
     return this.#run?.child.pid;
   }
 
-  /** Starts the process and resolves once it printed its ready line. Rejects with its last words when it exits before. */
+  /** Resolves when the process has printed its ready line. Rejects with its last log line if it exits first. */
   start(): Promise<void> {
     if (this.state !== 'exited') throw new Error(`${this.nodeId} is already running as process ${String(this.pid)}`);
     const log = openSync(this.#options.logFile, 'a');
@@ -90,35 +91,35 @@ export class NodeProcess {
     });
     const run: Run = { child, exited, ready: this.#untilReady(child, exited), state: 'running' };
     this.#run = run;
-    run.ready.catch(() => undefined); // Heard by whoever awaits `start`; elsewhere the exit is what counts.
+    run.ready.catch(() => undefined); // The caller of `start` gets the rejection, and may ignore it.
     void exited.then(() => (run.state = 'exited'));
     return run.ready;
   }
 
-  /** Resolves when the process that runs now has ended; at once when none does. */
+  /** Waits for the current process to exit. Resolves at once if none is running. */
   async exited(): Promise<Exit | undefined> {
     return this.#run?.exited;
   }
 
-  /** Sends a signal that ends the process, and resolves when it has ended. Does nothing when it has already. */
+  /** Signals the process and waits for it to exit. Does nothing if it is not running. */
   async kill(signal: 'SIGKILL' | 'SIGTERM' | 'SIGINT' = 'SIGKILL'): Promise<void> {
     const run = this.#run;
     if (run === undefined || run.state === 'exited') return;
-    // A stopped process hears nothing but SIGKILL until it goes on.
+    // A stopped process handles no signal except SIGKILL until it is resumed.
     if (run.state === 'paused' && signal !== 'SIGKILL') this.resume();
     run.child.kill(signal);
     await run.exited;
   }
 
-  /** Asks the process to finish what is under way and exit. Asking twice is asking once, unlike a signal. */
+  /** Asks the process to finish its requests and exit. Unlike a signal, this is idempotent. */
   requestStop(): void {
     const run = this.#run;
     if (run === undefined || run.state === 'exited') return;
     if (run.state === 'paused') this.resume();
-    if (run.child.connected) run.child.send('stop', () => undefined); // An error means that it is gone already.
+    if (run.child.connected) run.child.send('stop', () => undefined); // An error means that it has exited.
   }
 
-  /** Freezes the process (SIGSTOP): its connections stay open and nothing is answered. */
+  /** Freezes the process (SIGSTOP). Its connections stay open, but it does not respond. */
   pause(): void {
     this.#signal('running', 'SIGSTOP', 'paused');
   }
@@ -127,12 +128,12 @@ export class NodeProcess {
     this.#signal('paused', 'SIGCONT', 'running');
   }
 
-  /** All that the node has written to stderr, over all its starts. */
+  /** The node's log output, across all restarts. */
   stderr(): string {
     return readFileSync(this.#options.logFile, 'utf8');
   }
 
-  /** The last line a node wrote: for one that could not start, the reason. */
+  /** The node's last log line, which gives the reason if it could not start. */
   lastWords(): string {
     return this.stderr().trimEnd().split('\n').at(-1) ?? '';
   }
@@ -158,7 +159,7 @@ export class NodeProcess {
   }
 }
 
-/** A variable meant for one node of the outer shell would override the configuration file of every node. */
+/** Drops `FLOTILLA_*` variables, which would override the configuration file of every node. */
 function environmentWithoutOurs(): NodeJS.ProcessEnv {
   return Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('FLOTILLA_')));
 }

@@ -35,7 +35,7 @@ export async function freePortBlock(offsets: readonly number[]): Promise<number>
   throw new Error(`no free port found between ${lowestPort} and ${end} in ${attemptsMax} attempts`);
 }
 
-/** Whether `port` on 127.0.0.1 can be listened on at this moment. */
+/** Whether `port` on 127.0.0.1 is free at this moment. */
 export async function isPortFree(port: number): Promise<boolean> {
   const server = await listen(port);
   if (server === undefined) return false;
@@ -63,7 +63,7 @@ function firstOutgoingPort(): number {
     const first = Number(readFileSync('/proc/sys/net/ipv4/ip_local_port_range', 'utf8').split(/\s+/)[0]);
     return first > lowestPort + 1000 ? first : linuxDefault;
   } catch {
-    return linuxDefault; // Not Linux: other systems start theirs no lower.
+    return linuxDefault; // On other systems the range starts no lower.
   }
 }
 

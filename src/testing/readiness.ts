@@ -1,4 +1,4 @@
-/** Waits until a cluster really serves: not that processes run, but that every partition answers. */
+/** Waits until every partition of a cluster serves reads. */
 import { performance } from 'node:perf_hooks';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { HttpClient } from './http.ts';
@@ -14,9 +14,8 @@ export interface WaitOptions {
 }
 
 /**
- * Reads keys, linearizably, until every partition has answered one. Returns a key of each partition. Rejects after
- * `timeoutMs` with what was still missing. Reading keys that don't exist shows as much as reading some that do: the
- * partition's leader had to confirm with a majority that it leads.
+ * Reads keys linearizably until every partition has served one, and returns a key of each partition. Rejects after
+ * `timeoutMs`. The keys need not exist, because the leader confirms every read with a quorum.
  */
 export async function everyPartitionReads({
   client,
@@ -49,7 +48,7 @@ export async function everyPartitionReads({
   return answered;
 }
 
-/** Resolves with true once a linearizable read of `key` is answered, with false after `timeoutMs`. */
+/** Resolves with true once a linearizable read of `key` succeeds, or with false after `timeoutMs`. */
 export async function keyReads(options: WaitOptions & { readonly key: string }): Promise<boolean> {
   const deadlineAt = performance.now() + options.timeoutMs;
   while (performance.now() < deadlineAt) {
