@@ -175,9 +175,9 @@ function surveyReplica(
   };
 }
 
-function surveyTransaction(entry: TransactionRecord): SurveyedTransaction {
-  const keys = entry.type === 'intent' ? entry.keys.map((key) => Buffer.from(key).toString('base64')) : [];
-  return { id: formatTransactionId(entry.id), committed: entry.type === 'commit', keys };
+function surveyTransaction(record: TransactionRecord): SurveyedTransaction {
+  const keys = record.type === 'intent' ? record.keys.map((key) => Buffer.from(key).toString('base64')) : [];
+  return { id: formatTransactionId(record.id), committed: record.type === 'commit', keys };
 }
 
 function readRecords(storage: SurveyParts['storage'], map: LiveMap): Promise<void> {

@@ -117,8 +117,8 @@ class StoppedNode implements Survivor {
 
   /**
    * The steps, in order: audit the start, write one log batch, store the map, fence the lost nodes, audit the
-   * completion. The batch is the commit point. A crash before it changes nothing; after it, `finish` fences and audits the
-   * recovery.
+   * completion. The batch is the commit point. A crash before it changes nothing; after it, `finish` performs the
+   * last two steps.
    */
   async recover(decision: Decision, confirmed: RecoveryBegun['confirmed']): Promise<string> {
     const own = decision.beginnings.filter(({ nodeId }) => nodeId === this.survey.nodeId);
