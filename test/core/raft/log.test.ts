@@ -69,7 +69,7 @@ test('a snapshot or truncation before the start of the last term leaves no trace
 test('gaps and decreasing terms fail an assertion', () => {
   const { log } = logOf(3);
   expect(() => log.append(command({ index: 8, term: 9 }))).toThrow('without a gap');
-  expect(() => log.append(command({ index: 7, term: 4 }))).toThrow('terms never fall');
+  expect(() => log.append(command({ index: 7, term: 4 }))).toThrow('terms never decrease');
   expect(() => log.truncateFrom(at(7))).toThrow('no entry 7');
 });
 
