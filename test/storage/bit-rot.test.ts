@@ -77,7 +77,7 @@ async function scan(range: Partial<ScanRange>, reader: DatabaseReader = database
 
 /** Returns as soon as LevelDB's thread has deleted `table`, before the event loop can react. */
 function compactAway(table: string): Promise<void> {
-  const compaction = database.mergeRange(first, last);
+  const compaction = database.compactRange(first, last);
   while (fs.existsSync(table));
   return compaction;
 }
@@ -258,7 +258,7 @@ function corruptionTests({ isMapped }: { readonly isMapped: boolean }): void {
 
     test('is found for a table that was written after the open', async () => {
       await write(numbers);
-      await database.mergeRange(first, last);
+      await database.compactRange(first, last);
       await write([1]);
       await compactAway(rotIntoDeletion(directory, '<200>'));
       await expect.poll(() => String(failures), patiently).toMatch(corrupt);
@@ -278,7 +278,7 @@ function corruptionTests({ isMapped }: { readonly isMapped: boolean }): void {
     const records = database.scan({ from: first, to: last, atOnce: 2 })[Symbol.asyncIterator]();
     await records.next();
     await write([1]);
-    await database.mergeRange(first, last);
+    await database.compactRange(first, last);
     await scan({});
     flipBits(table, fs.readFileSync(table).indexOf('<200>') + 5, 1);
     const rest = async (): Promise<void> => {

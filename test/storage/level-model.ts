@@ -14,7 +14,7 @@ export class LevelModel {
     this.#mergeBatches = options.mergeBatches;
   }
 
-  tablesWaiting(): number {
+  level0Tables(): number {
     return this.#waiting + this.#merging.tables;
   }
 
@@ -31,7 +31,7 @@ export class LevelModel {
     this.#waiting = 0;
   }
 
-  mergeWaiting(): Promise<void> {
+  compactLevel0(): Promise<void> {
     this.earlyMerges += 1;
     this.#bytes = 0;
     this.#waiting = 0;

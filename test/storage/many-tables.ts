@@ -35,7 +35,7 @@ export async function openManyTables(): Promise<ManyTables> {
     batch.put(Buffer.from(keyOf(number)), Buffer.from('value'));
     await batch.write();
     // Flushes the memtable, and LevelDB opens the new table. It overlaps no other, so it is never compacted.
-    await database.mergeRange(behindAllKeys, behindAllKeys);
+    await database.compactRange(behindAllKeys, behindAllKeys);
   }
   const close = async (): Promise<void> => {
     await database.close();

@@ -27,15 +27,15 @@ export interface LevelDatabase extends StateDatabase {
    * Compacts all tables that overlap the range, which drops its deleted records. Use it only under light writes:
    * LevelDB starts over for each new table that overlaps the range, and runs no other compaction until it is done.
    */
-  mergeRange(from: Buffer, to: Buffer): Promise<void>;
-  /** Like `mergeRange`, but also rewrites the range's deepest tables, which no table above them may overlap. */
+  compactRange(from: Buffer, to: Buffer): Promise<void>;
+  /** Like `compactRange`, but also rewrites the range's deepest tables, which no table above them may overlap. */
   rewriteRange(from: Buffer, to: Buffer): Promise<void>;
   /** Compacts the current level-0 tables, but none that are flushed meanwhile. */
-  mergeWaiting(): Promise<void>;
+  compactLevel0(): Promise<void>;
   /** Deletes compacted tables that an iterator had kept. LevelDB itself does so only at its next compaction. */
   deleteObsolete(): Promise<void>;
   /** The number of level-0 tables. */
-  tablesWaiting(): number;
+  level0Tables(): number;
   tableCount(): number;
 }
 
@@ -103,13 +103,13 @@ function databaseOf(opened: Opened, config: StorageConfig): LevelDatabase {
     batch: () => new LevelBatch(level, config.sync),
     snapshot: () => openSnapshot(opened),
     approximateBytes: (from, to) => level.approximateSize(from, to),
-    mergeRange: (from, to) => level.compactRange(from, to),
+    compactRange: (from, to) => level.compactRange(from, to),
     rewriteRange: (from, to) => rewriteRange(level, from, to),
-    mergeWaiting: () => mergeWaiting(level),
+    compactLevel0: () => compactLevel0(level),
     deleteObsolete: async () => {
       if (tables.hasObsolete) await level.compactRange(behindAllKeys, behindAllKeys);
     },
-    tablesWaiting: () => Number(level.getProperty('leveldb.num-files-at-level0')),
+    level0Tables: () => Number(level.getProperty('leveldb.num-files-at-level0')),
     tableCount: () => tables.count,
     close: async () => {
       await level.close();
@@ -124,7 +124,7 @@ function databaseOf(opened: Opened, config: StorageConfig): LevelDatabase {
  * `behindAllKeys` extends the next flushed table to a key that no other table reaches. Compacting that single key
  * selects this table and those that overlap it, but no later ones. The compaction drops the tombstone.
  */
-async function mergeWaiting(level: Opened['level']): Promise<void> {
+async function compactLevel0(level: Opened['level']): Promise<void> {
   await level.del(behindAllKeys);
   await level.compactRange(behindAllKeys, behindAllKeys);
 }

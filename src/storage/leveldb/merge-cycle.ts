@@ -11,7 +11,7 @@ import type { LevelDatabase } from './level-database.ts';
 export const tablesToMerge = 4;
 
 export interface MergeCycleOptions {
-  readonly database: Pick<LevelDatabase, 'tablesWaiting' | 'mergeWaiting'>;
+  readonly database: Pick<LevelDatabase, 'level0Tables' | 'compactLevel0'>;
   readonly onFailure: (error: unknown) => void;
 }
 
@@ -46,7 +46,7 @@ export class MergeCycle {
   wrote(bytes: number): void {
     if (this.#bytes !== undefined) this.#bytes += bytes;
     const before = this.#tables;
-    this.#tables = this.#options.database.tablesWaiting();
+    this.#tables = this.#options.database.level0Tables();
     const isDue = this.#tables >= tablesToMerge;
     const hasEnded = this.#tables < before;
     // Since the last poll, a compaction may have started and ended, or one may have ended and the next started.
@@ -78,11 +78,11 @@ export class MergeCycle {
     if (this.#stopped || this.#earlyCompaction !== undefined) return;
     this.#isCompacting = true;
     this.#startCycle(false);
-    this.#earlyCompaction = this.#options.database.mergeWaiting().then(
+    this.#earlyCompaction = this.#options.database.compactLevel0().then(
       () => {
         this.#earlyCompaction = undefined;
         this.#isCompacting = false;
-        this.#tables = this.#options.database.tablesWaiting();
+        this.#tables = this.#options.database.level0Tables();
       },
       (error: unknown) => this.#options.onFailure(error),
     );

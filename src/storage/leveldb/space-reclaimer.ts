@@ -13,7 +13,7 @@ import { behindAllKeys, nodePartition, keyPrefixBytes } from '../format/keys.ts'
 import type { LevelDatabase } from './level-database.ts';
 
 export interface SpaceReclaimerOptions {
-  readonly database: Pick<LevelDatabase, 'approximateBytes' | 'mergeRange' | 'deleteObsolete'>;
+  readonly database: Pick<LevelDatabase, 'approximateBytes' | 'compactRange' | 'deleteObsolete'>;
   readonly config: Pick<StorageConfig, 'tableBytesMax' | 'spaceCheckMs'>;
   readonly after: Clock['after'];
   readonly nowMs: () => number;
@@ -144,7 +144,7 @@ export class SpaceReclaimer {
     if (bytes === 0 && isHalf) return undefined;
     const middle = middleOf(subrange);
     if (bytes <= tablesAtOnce * config.tableBytesMax || middle === undefined) {
-      await database.mergeRange(from, to);
+      await database.compactRange(from, to);
       return undefined;
     }
     const stoppedAt = await this.#compact({ ...subrange, to: middle, isHalf: true });

@@ -18,7 +18,7 @@ import { tablesToMerge } from './merge-cycle.ts';
 import { middleOf } from './space-reclaimer.ts';
 
 export interface TombstoneCompactorOptions {
-  readonly database: Pick<LevelDatabase, 'scan' | 'approximateBytes' | 'rewriteRange' | 'tablesWaiting'>;
+  readonly database: Pick<LevelDatabase, 'scan' | 'approximateBytes' | 'rewriteRange' | 'level0Tables'>;
   readonly config: Pick<StorageConfig, 'writeBufferBytes'>;
   readonly after: Clock['after'];
   readonly nowMs: () => number;
@@ -155,7 +155,7 @@ export class TombstoneCompactor {
   async #compactOne(): Promise<number> {
     const { database, config, nowMs } = this.#options;
     for (const [partition, scan] of [...this.#nominated].slice(0, checksAtOnce)) {
-      const isBusy = this.#recentBytes() > config.writeBufferBytes / 2 || database.tablesWaiting() >= tablesToMerge;
+      const isBusy = this.#recentBytes() > config.writeBufferBytes / 2 || database.level0Tables() >= tablesToMerge;
       if (this.#stopped || isBusy) break;
       this.#nominated.delete(partition);
       // An iterator also skips the tombstones beyond its range, up to the next record.

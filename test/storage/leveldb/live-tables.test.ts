@@ -55,7 +55,7 @@ async function write(numbers: Iterable<number>, value: Buffer): Promise<void> {
 /** Its one table, freshly merged, and seen. */
 async function oneTable(): Promise<string> {
   await write(Array(keys).keys(), Buffer.alloc(50, 'v'));
-  await database.mergeRange(first, last);
+  await database.compactRange(first, last);
   const tables = liveTables(directory);
   expect(tables).toHaveLength(1);
   get(first);
@@ -114,7 +114,7 @@ describe('a table truncated within its last page', () => {
   test('is found after it has been compacted', async () => {
     cutWithinLastPage(await oneTable());
     await write([1], Buffer.from('newer'));
-    await database.mergeRange(first, last);
+    await database.compactRange(first, last);
     expect(liveTables(directory).every(({ bytes, file }) => fs.statSync(file).size === bytes)).toBe(true);
     expect(() => get(keyOf(5_000_000))).toThrow(/has \d+ of \d+ bytes/);
   });
@@ -192,7 +192,7 @@ test('corruption is found without any read, and reported once', async () => {
 test('tables compacted during verification are not confused with their replacements', async () => {
   await oneTable();
   await write([5_000_000], Buffer.alloc(50, 'v'));
-  await database.mergeRange(keyOf(5_000_000), last);
+  await database.compactRange(keyOf(5_000_000), last);
   await new Promise(setImmediate);
   get(keyOf(7));
   const before = liveTables(directory);
@@ -203,7 +203,7 @@ test('tables compacted during verification are not confused with their replaceme
   let merged: Promise<void> | undefined;
   const spy = vi.spyOn(fs, 'statSync').mockImplementation((name, options) => {
     if (merged === undefined && name === present(before[0]).file) {
-      merged = database.mergeRange(first, last);
+      merged = database.compactRange(first, last);
       // LevelDB merges on a thread of its own.
       while (before.some(({ file }) => fs.existsSync(file)));
     }

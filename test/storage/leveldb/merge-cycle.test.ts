@@ -72,9 +72,9 @@ test('a failed early compaction is reported, and stopping waits for it', async (
   const failures: unknown[] = [];
   let tables = 0;
   let fail: (error: Error) => void = () => undefined;
-  const mergeWaiting = (): Promise<void> => new Promise((_, reject) => (fail = reject));
+  const compactLevel0 = (): Promise<void> => new Promise((_, reject) => (fail = reject));
   const cycle = new MergeCycle({
-    database: { tablesWaiting: () => tables, mergeWaiting },
+    database: { level0Tables: () => tables, compactLevel0 },
     onFailure: (error) => failures.push(error),
   });
   for (tables of [4, 0, 1, 2, 3, 4, 0, 1, 2]) {
@@ -109,7 +109,7 @@ describe('LevelDB', () => {
     cycle = new MergeCycle({ database, onFailure });
     written = 0;
     waiting = [];
-    cycle.onBegan(() => waiting.push(database.tablesWaiting()));
+    cycle.onBegan(() => waiting.push(database.level0Tables()));
   });
 
   afterEach(async () => {
@@ -132,21 +132,21 @@ describe('LevelDB', () => {
 
   test('compacts all level-0 tables, whichever groups were written to', async () => {
     while (cycle.position() === undefined) await write();
-    while (database.tablesWaiting() > 0) await write();
+    while (database.level0Tables() > 0) await write();
     // The measured length of a cycle depends on LevelDB's background thread, so count tables instead.
-    while (database.tablesWaiting() < 2) await write();
+    while (database.level0Tables() < 2) await write();
     const before = waiting.length;
     cycle.mergeEarlyAt(cycle.position()!);
     while (waiting.length === before) await write();
     expect(waiting.at(-1)).toBeGreaterThan(0);
     expect(waiting.at(-1)).toBeLessThan(4);
-    await vi.waitFor(() => expect(database.tablesWaiting()).toBe(0), 30_000);
+    await vi.waitFor(() => expect(database.level0Tables()).toBe(0), 30_000);
   });
 
   test('finishes a requested compaction despite concurrent writes', async () => {
     while (written < 2000) await write();
     const merge = { hasEnded: false };
-    const ending = database.mergeWaiting().then(() => (merge.hasEnded = true));
+    const ending = database.compactLevel0().then(() => (merge.hasEnded = true));
     const before = written;
     while (!merge.hasEnded && written < before + 4000) await write();
     expect(merge.hasEnded).toBe(true);

@@ -25,7 +25,7 @@ class World {
     database: {
       approximateBytes: (from, to) => Promise.resolve(this.bytesOf(from, to)),
       deleteObsolete: () => Promise.resolve(),
-      mergeRange: async (from, to) => {
+      compactRange: async (from, to) => {
         this.merged.push(`${from.readUInt32BE(0)} ${shown(from)}-${shown(to)}`);
         await new Promise<void>((resolve) => this.clock.after(this.mergeMs, resolve));
       },

@@ -84,7 +84,7 @@ describe('a compaction', () => {
         },
         approximateBytes: (from, to) =>
           Promise.resolve(tableBytes * Math.max(0, letter(to) - Math.max(cleanThrough, letter(from)))),
-        tablesWaiting: () => load.tables,
+        level0Tables: () => load.tables,
         rewriteRange: (from, to) => {
           compacted.push(String.fromCharCode(letter(from), letter(to)));
           if (!load.isPinned) cleanThrough = letter(to);
