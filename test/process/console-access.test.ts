@@ -71,14 +71,14 @@ describe.skipIf(browserMissing() !== undefined)('the console', () => {
       write: [],
     });
 
-    const body = JSON.stringify({ read: ['a\nb'], readBase64: ['/w=='] });
+    const body = JSON.stringify({ read: ['a\nb'], readBase64: ['/w=='], rate: 500 });
     await cluster.request('PUT', '/v1/auth/roles/shop', { body });
     await tab.page.reload();
     await press('Edit shop');
     await field('Write all keys').check();
     await press('Save');
     await tab.dialogClosed();
-    expect(await role()).toMatchObject({ read: ['a\nb'], readBase64: ['/w=='], write: [''] });
+    expect(await role()).toMatchObject({ read: ['a\nb'], readBase64: ['/w=='], write: [''], rate: 500 });
 
     await press('New token…');
     await field('Name').fill('shop-api');

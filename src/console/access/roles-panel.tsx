@@ -128,6 +128,7 @@ function RoleDialog({ role, taken, onSaved, onClose }: RoleDialogProps) {
   const [name, setName] = useState(role?.name ?? '');
   const [read, setRead] = useState(grantOf(role?.read, role?.readBase64));
   const [write, setWrite] = useState(grantOf(role?.write, role?.writeBase64));
+  const [rate, setRate] = useState(String(role?.rate ?? ''));
 
   async function save(): Promise<void> {
     if (!/^[a-z\d][\w.-]{0,63}$/i.test(name.trim())) {
@@ -135,7 +136,9 @@ function RoleDialog({ role, taken, onSaved, onClose }: RoleDialogProps) {
     }
     if (role === undefined && taken.includes(name.trim()))
       throw new Error('This role exists already. Edit it instead.');
-    const json = { readBase64: prefixesInBase64(read), writeBase64: prefixesInBase64(write) };
+    if (!/^([1-9]\d*)?$/.test(rate.trim())) throw new Error('A rate is a whole number from 1, or empty for no limit.');
+    const limit = rate.trim() === '' ? {} : { rate: Number(rate) };
+    const json = { readBase64: prefixesInBase64(read), writeBase64: prefixesInBase64(write), ...limit };
     await requestJson(rolePath(name.trim()), { method: 'PUT', json });
     onSaved();
   }
@@ -153,6 +156,12 @@ function RoleDialog({ role, taken, onSaved, onClose }: RoleDialogProps) {
         <GrantFields verb="Write" grant={write} onChange={setWrite} />
       </div>
       <p class="muted">Write does not include read. The prefix shop also covers shopping, so end a folder with /.</p>
+      <Field
+        label="Operations per second, for each token and node"
+        value={rate}
+        onText={setRate}
+        placeholder="no limit"
+      />
     </FormDialog>
   );
 }
