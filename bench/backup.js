@@ -11,12 +11,14 @@
  * Extra memory is the growth of anonymous resident memory: for a node since the step began, and for a command above
  * `flotilla status`. The pause is the slowest put during the whole backup, which includes the put's ordinary latency.
  */
-import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { statSync } from 'node:fs';
 import http from 'node:http';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { bulkLoad } from './lib/bulk-load.js';
+import { closedLoop } from './lib/closed-loop.js';
+import { LeaderMap } from './lib/partitions.js';
 import { makeDirectory, MemoryWatch, residentMemoryMiB, spawnTied, waitAtRest } from './lib/processes.js';
 import { Bars, parseFlags, sleep, Table, writeReport } from './lib/report.js';
 import { send } from './lib/requests.js';
@@ -43,14 +45,15 @@ export async function backup(args) {
     runs.push(run);
   }
   agent.destroy();
-  const bars = judge(runs);
+  const bars = checkGoals(runs);
   writeReport(flags, { runs, bars: bars.results });
   if (!bars.kept) process.exitCode = 1;
 }
 
 async function measure(keys, file, flags) {
   const source = await withCluster(flags, async (cluster) => {
-    const puts = await watched(cluster, () => putInBatches(cluster, keys, flags['value-bytes']));
+    const leaders = await LeaderMap.read(cluster);
+    const puts = await watched(cluster, () => putInBatches(cluster, leaders, keys, flags['value-bytes']));
     const idleMiB = (await command(cluster, 'status')).peakMiB;
     await waitAtRest(cluster.nodes.map(({ pid }) => pid));
     const slowestPutMs = await keepWriting(cluster);
@@ -95,42 +98,24 @@ async function watched({ nodes }, work) {
   };
 }
 
-async function putInBatches({ nodes }, keys, valueBytes) {
-  const noise = randomBytes(1 << 20).toString('base64');
-  const opOf = (number) => {
-    const from = Math.floor(Math.random() * (noise.length - valueBytes));
-    return `{"op":"put","key":"key-${String(number).padStart(9, '0')}","value":"${noise.slice(from, from + valueBytes)}"}`;
-  };
-  let next = 0;
-  const connection = async (_, at) => {
-    while (next < keys) {
-      const ops = Array.from({ length: Math.min(batchSize, keys - next) }, () => opOf(next++));
-      const request = { body: `{"ops":[${ops.join()}]}`, headers: { 'content-type': 'application/json' } };
-      for (let attempts = 1; ; attempts += 1) {
-        const { status, body } = await send(agent, 'POST', `${nodes[at % nodes.length].url}/v1/batch`, request);
-        if (status === 200 && !body.includes('"error"')) break;
-        if (attempts === 100) throw new Error(`a batch keeps failing with status ${status}: ${body}`);
-        await sleep(50);
-      }
-    }
-  };
-  await Promise.all(Array.from({ length: batchConnections }, connection));
+async function putInBatches({ nodes }, leaders, count, valueBytes) {
+  const keyOf = (number) => `key-${String(number).padStart(9, '0')}`;
+  const urls = nodes.map(({ url }) => url);
+  await bulkLoad({ leaders, count, keyOf, valueBytes, urls, batchSize, connections: batchConnections });
 }
 
 /** Resolves after a warm-up, with a function that stops the writers and returns the slowest put since, in ms. */
 async function keepWriting({ nodes }) {
   let [slowestMs, stopped] = [0, false];
-  const writer = async (_, at) => {
-    while (!stopped) {
-      const startedAt = performance.now();
-      const url = `${nodes[at % nodes.length].url}/v1/kv/writer-${at}?route=forward`;
-      const { status } = await send(agent, 'PUT', url, { body: 'x' });
-      if (status >= 300) throw new Error(`a put failed with status ${status}`);
-      slowestMs = Math.max(slowestMs, performance.now() - startedAt);
-      await sleep(writerRestMs);
-    }
+  const call = async (at) => {
+    const startedAt = performance.now();
+    const url = `${nodes[at % nodes.length].url}/v1/kv/writer-${at}?route=forward`;
+    const { status } = await send(agent, 'PUT', url, { body: 'x' });
+    if (status >= 300) throw new Error(`a put failed with status ${status}`);
+    slowestMs = Math.max(slowestMs, performance.now() - startedAt);
+    await sleep(writerRestMs);
   };
-  const ended = Promise.all(Array.from({ length: writers }, writer));
+  const ended = closedLoop({ callers: writers, call, isDone: () => stopped });
   await Promise.race([ended, sleep(1000)]);
   slowestMs = 0;
   return async () => {
@@ -150,7 +135,7 @@ async function command({ nodes }, ...words) {
   return { peakMiB };
 }
 
-function judge(runs) {
+function checkGoals(runs) {
   const bars = new Bars();
   console.log();
   for (const { keys, pauseMs, steps } of runs) {

@@ -6,18 +6,19 @@
  *
  * Loads keys up to each size in turn. It then overwrites random keys for --seconds, after a warm-up of half that time,
  * waits for compaction to end, and reads random keys in the same way. Nearly all reads miss the node's caches, but the
- * kernel may cache the files. "written" is the bytes written to disk per byte put, including the log and that compaction.
+ * kernel may cache the files. "written" is the bytes written to disk per byte put, including the log and that
+ * compaction.
  */
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { build } from 'hdr-histogram-js';
 import { startCluster } from '../dist/testing/cluster.js';
-import { fillKeys } from './lib/filling.js';
+import { bulkLoad } from './lib/bulk-load.js';
+import { closedLoop } from './lib/closed-loop.js';
+import { ConnectionPool } from './lib/connection-pool.js';
 import { LeaderMap } from './lib/partitions.js';
 import { cpuSeconds, directoryBytes, MemoryWatch, waitAtRest, writtenBytes } from './lib/processes.js';
-import { PutConnection } from './lib/put-connection.js';
-import { keyOf } from './lib/put-load.js';
-import { Bars, parseFlags, Table, writeReport } from './lib/report.js';
+import { Bars, parseFlags, sleep, Table, writeReport } from './lib/report.js';
+import { numberedKey, numberedKeyEncoder } from './lib/wire.js';
 
 const bars = { slowdown: 2, memoryMB: 1000 };
 const prefix = 'capacity-';
@@ -70,19 +71,20 @@ export async function capacity(args) {
 async function measureAt(cluster, { gigabytes, first, flags }) {
   const { 'value-bytes': valueBytes, seconds, connections } = flags;
   const [{ nodeId, url, pid, dataDir }] = cluster.nodes;
-  const recordBytes = valueBytes + Buffer.byteLength(keyOf(prefix, 0));
+  const recordBytes = valueBytes + Buffer.byteLength(numberedKey(prefix, 0));
   const keys = Math.round((gigabytes * 1e9) / recordBytes);
   const load = { url, pid, keys, valueBytes, connections, seconds };
   const memory = new MemoryWatch(cluster.nodes, 100);
   try {
     const leaders = await LeaderMap.read(cluster);
-    const loadSeconds = await fillKeys({ leaders, first, count: keys, keyOf: (i) => keyOf(prefix, i), valueBytes });
+    const keyOf = (i) => numberedKey(prefix, i);
+    const { seconds: loadSeconds } = await bulkLoad({ leaders, first, count: keys, keyOf, valueBytes });
     await waitAtRest([pid], restTimeoutMs);
     const writtenBefore = writtenBytes([pid]);
-    const puts = await closedLoop('PUT', load);
+    const puts = await measureRandomKeys('PUT', load);
     await waitAtRest([pid], restTimeoutMs);
     const writtenTimes = (writtenBytes([pid]) - writtenBefore) / (puts.done * recordBytes);
-    const gets = await closedLoop('GET', load);
+    const gets = await measureRandomKeys('GET', load);
     return {
       gigabytes,
       keys,
@@ -100,42 +102,25 @@ async function measureAt(cluster, { gigabytes, first, flags }) {
 }
 
 /** `done` includes the warm-up. Rejects at any status but success and 429. */
-function closedLoop(method, { url, pid, keys, valueBytes, connections, seconds }) {
-  const beginAt = performance.now() + seconds * 500;
-  const endAt = beginAt + seconds * 1000;
-  const histogram = build();
-  let cpuBefore;
-  setTimeout(() => (cpuBefore = cpuSeconds([pid])), seconds * 500).unref();
-  let [done, refused, open] = [0, 0, connections];
-  return new Promise((resolve, reject) => {
-    const next = (connection) => {
-      if (performance.now() < endAt) return connection.put(Math.floor(Math.random() * keys), performance.now());
-      connection.close();
-      open -= 1;
-      if (open > 0) return;
-      const p99Ms = histogram.getValueAtPercentile(99) / 1000;
-      const cpuMicros = ((cpuSeconds([pid]) - cpuBefore) * 1e6) / histogram.totalCount;
-      resolve({ perSecond: histogram.totalCount / seconds, p99Ms, cpuMicros, refused, done });
-    };
-    const fail = (connection, status) => {
-      connection.close();
-      reject(new Error(`a ${method} ${status ? `got status ${status}` : 'lost its connection'}`));
-    };
-    const answered = (connection, status) => {
-      if (status === 429) {
-        refused += 1;
-        return void setTimeout(next, refusedPauseMs, connection);
-      }
-      if (status !== 200) return fail(connection, status);
-      const now = performance.now();
-      done += 1;
-      if (now >= beginAt && now < endAt) histogram.recordValue(Math.ceil((now - connection.dueAt) * 1000));
-      next(connection);
-    };
-    for (let i = 0; i < connections; i += 1) {
-      new PutConnection({ method, server: { url }, prefix, valueBytes, free: next, lost: fail, answered });
-    }
-  });
+async function measureRandomKeys(method, { url, pid, keys, valueBytes, connections, seconds }) {
+  const createEncoder = () => numberedKeyEncoder({ url, method, prefix, valueBytes });
+  const pool = new ConnectionPool({ url, connections, createEncoder });
+  const warmUpSeconds = seconds / 2;
+  let [cpuBefore, refused] = [undefined, 0];
+  setTimeout(() => (cpuBefore = cpuSeconds([pid])), warmUpSeconds * 1000).unref();
+  const call = async () => {
+    const status = await pool.request(Math.floor(Math.random() * keys));
+    if (status === 200) return true;
+    if (status !== 429) throw new Error(`a ${method} ${status ? `got status ${status}` : 'lost its connection'}`);
+    refused += 1;
+    await sleep(refusedPauseMs);
+    return false;
+  };
+  const run = closedLoop({ callers: connections, call, warmUpSeconds, seconds, ignoreLateCalls: true });
+  const { histogram, succeeded } = await run.finally(() => pool.close());
+  const p99Ms = histogram.getValueAtPercentile(99) / 1000;
+  const cpuMicros = ((cpuSeconds([pid]) - cpuBefore) * 1e6) / histogram.totalCount;
+  return { perSecond: histogram.totalCount / seconds, p99Ms, cpuMicros, refused, done: succeeded };
 }
 
 function rowOf({ gigabytes, keys, tables, diskGB, memoryMB, gets, puts, writtenTimes, loadMBPerSecond }) {

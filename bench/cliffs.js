@@ -14,9 +14,9 @@
  *   values        4 callers   store.set() of 1 MB, on 64 keys
  *   watches       8 callers   store.watch() of a prefix until it is established, and closing it
  *
- * Each workload gets a new cluster. Measuring starts one second after the callers, and the factors take turns. The goal is
- * that the highest factor keeps 70% of the best median rate, with no unknown outcome and nodes under 500 MB of their own
- * memory. Exits with 1 if it is missed.
+ * Each workload gets a new cluster. Measuring starts one second after the callers, and the factors take turns. The goal
+ * is that the highest factor keeps 70% of the best median rate, with no unknown outcome and nodes under 500 MB of their
+ * own memory. Exits with 1 if it is missed.
  */
 import { startCluster } from '../dist/testing/cluster.js';
 import { Helper } from './lib/helper.js';

@@ -18,16 +18,16 @@
  */
 import { barChart, readable } from './lib/charts.js';
 import { grpcBenchmarkAvailable, runGrpcBenchmark } from './lib/grpc.js';
-import { measure, VoidRun } from './lib/measure.js';
+import { measure, InvalidRun } from './lib/measure.js';
 import { Bars, median, parseFlags, randomText, Table, writeReport } from './lib/report.js';
 import { etcdAvailable, startEtcd, startFlotilla } from './lib/targets.js';
 import { chooseGenerator } from './lib/wrk.js';
 
 const figures = ['perSecond', 'p50Ms', 'p99Ms', 'cpuMicrosPerOperation', 'peakMemoryMiB'];
 const ways = ['leader', 'forward', 'express'];
-/** Puts a second, in batches. */
+/** The minimum puts per second in batches. */
 const batchedMin = 20_000;
-/** Times etcd's, by operation and connections, for load that goes to leaders: throughput at least, median latency at most. */
+/** Targets for load sent to leaders, as ratios to etcd: minimum throughput and maximum median latency. */
 const bars = {
   http: {
     perSecond: { 'put 64': 2.5, 'put 256': 2.5, 'get 64': 5, 'get 256': 5 },
@@ -75,7 +75,7 @@ export async function compare(args) {
       for (const connections of flags.connections.split(',').map(Number)) {
         for (let turn = 1; turn <= flags.turns; turn += 1) {
           for (const contender of contenders) {
-            const run = await measureOrAgain(contender, {
+            const run = await measureWithRetry(contender, {
               operation,
               connections,
               seconds,
@@ -93,8 +93,8 @@ export async function compare(args) {
     const ratios = ratiosOf(cases);
     printRatios(ratios);
     const summary = new Bars();
-    judgeRatios(ratios, flags.peer === 'etcd-grpc' ? bars.grpc : bars.http, summary);
-    judgeBatches(cases, summary);
+    checkRatios(ratios, flags.peer === 'etcd-grpc' ? bars.grpc : bars.http, summary);
+    checkBatches(cases, summary);
     writeReport(flags, { runs, ratios, summary: summary.results }, pageOf(cases));
     if (!summary.kept) process.exitCode = 1;
   } finally {
@@ -102,25 +102,25 @@ export async function compare(args) {
   }
 }
 
-/** A void run is told of and made once more. */
-async function measureOrAgain({ servers, ...contender }, run) {
+/** Reports an invalid run and retries it once. */
+async function measureWithRetry({ servers, ...contender }, run) {
   try {
     return await measure({ ...contender, load: await servers() }, run);
   } catch (error) {
-    if (!(error instanceof VoidRun)) throw error;
+    if (!(error instanceof InvalidRun)) throw error;
     console.log(`${error.message}; retrying`);
     return measure({ ...contender, load: await servers() }, run);
   }
 }
 
 /**
- * Starts and fills what is to be measured: returns { name, target, servers, dialect }, one for each row of a turn. `servers` says whom the load goes to
- * now, as leaderships may have moved.
+ * Starts and preloads the systems. Returns one { name, target, servers, dialect } per contender. `servers` is a
+ * function because leaders may change.
  */
 async function startAll(flags, { keys, started }) {
   const wanted = flags.ways.split(',');
-  const strange = wanted.find((way) => !ways.includes(way));
-  if (strange !== undefined) throw new Error(`--ways accepts ${ways.join(', ')}, not "${strange}"`);
+  const unknown = wanted.find((way) => !ways.includes(way));
+  if (unknown !== undefined) throw new Error(`--ways accepts ${ways.join(', ')}, not "${unknown}"`);
   const withEtcd = wantsEtcd(flags);
   const begin = async (name, target) => {
     started.push(target);
@@ -174,7 +174,7 @@ function rowOf({ turn, target, operation, connections, ...run }) {
   return [target, `${operation} ${connections}`, turn, run.perSecond.toFixed(0), ...times, ...others];
 }
 
-/** Per operation and connections: { operation, connections, medians }, the figures' medians over the turns, by contender. */
+/** Returns { operation, connections, medians } per case, with each contender's medians over the turns. */
 function casesOf(runs) {
   const names = [...new Set(runs.map(({ target }) => target))];
   const cases = [...new Set(runs.map(({ operation, connections }) => `${operation} ${connections}`))];
@@ -189,7 +189,7 @@ function casesOf(runs) {
   });
 }
 
-/** Each way's medians, etcd's, and how many times etcd's they are. */
+/** The medians of each request path, those of etcd, and their ratios. */
 function ratiosOf(cases) {
   return cases.flatMap(({ operation, connections, medians: { etcd, ...ways } }) => {
     if (etcd === undefined) return [];
@@ -219,7 +219,7 @@ function printRatios(all) {
   }
 }
 
-function judgeRatios(ratios, { perSecond, p50Ms }, summary) {
+function checkRatios(ratios, { perSecond, p50Ms }, summary) {
   for (const { operation, connections, target, ratio } of ratios) {
     if (target !== 'flotilla') continue;
     const name = `${operation} ${connections}`;
@@ -228,7 +228,7 @@ function judgeRatios(ratios, { perSecond, p50Ms }, summary) {
   }
 }
 
-function judgeBatches(cases, summary) {
+function checkBatches(cases, summary) {
   for (const { operation, connections, medians } of cases) {
     if (operation !== 'batch') continue;
     for (const [target, { perSecond }] of Object.entries(medians)) {
@@ -240,7 +240,7 @@ function judgeBatches(cases, summary) {
 
 function pageOf(cases) {
   const names = Object.keys(cases[0].medians);
-  // What is compared stands beside each other, in the same colours on every page.
+  // Flotilla and etcd come first, so that they are adjacent and have the same colours on every page.
   const series = names.toSorted(
     (a, b) => Number(b === 'flotilla') - Number(a === 'flotilla') || Number(b === 'etcd') - Number(a === 'etcd'),
   );

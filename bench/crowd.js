@@ -22,7 +22,7 @@ const keys = 1000;
 const connections = 64;
 const warmUp = { rate: 2000, seconds: 15 };
 const crowdProgram = fileURLToPath(new URL('lib/crowd.js', import.meta.url));
-/** Until those who left are gone, or those who came are settled. */
+/** Time for the node to settle after the crowd connects or disconnects. */
 const settleMs = 5000;
 
 export async function crowd(args) {
@@ -61,13 +61,13 @@ export async function crowd(args) {
       const stolenBefore = stolenSeconds();
       const run = { rate: flags.rate / 2, seconds: flags.seconds };
       const [put, get] = await Promise.all([puts.run(run), gets.run(run)]);
-      const [p, g] = [put.answers.get(200), get.answers.get(200)];
+      const [p, g] = [put.responses.get(200), get.responses.get(200)];
       const sent = 2 * Math.round(run.rate * run.seconds);
       const figures = {
         putMs: { p50: percentileMs(p, 50), p99: percentileMs(p, 99) },
         getMs: { p50: percentileMs(g, 50), p99: percentileMs(g, 99) },
         statuses: Object.fromEntries(
-          [put, get].flatMap(({ answers }) => [...answers].map(([status, { totalCount }]) => [status, totalCount])),
+          [put, get].flatMap(({ responses }) => [...responses].map(([status, { totalCount }]) => [status, totalCount])),
         ),
         failed: sent - (p?.totalCount ?? 0) - (g?.totalCount ?? 0),
         lateMsMax: Math.max(put.lateMsMax, get.lateMsMax),
@@ -121,7 +121,7 @@ export async function crowd(args) {
 }
 
 class Crowd {
-  /** What it said last. */
+  /** The latest connection counts from the subprocess. */
   last = {};
   #child;
 

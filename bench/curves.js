@@ -14,8 +14,8 @@
  * alternates between them, which cancels out changes in machine speed. Use turns of at least 8 s, because groups send
  * extra heartbeats when they leave quiescence.
  */
+import { bulkLoad } from './lib/bulk-load.js';
 import { lineChart, short } from './lib/charts.js';
-import { fillKeys } from './lib/filling.js';
 import { measure } from './lib/measure.js';
 import { LeaderMap } from './lib/partitions.js';
 import { waitAtRest } from './lib/processes.js';
@@ -40,7 +40,7 @@ const curves = {
     run: (valueBytes, { keys, connections }) => ({
       valueBytes,
       keys: Math.min(keys, Math.ceil(storedBytesMax / valueBytes)),
-      connections: Math.min(connections, Math.ceil(underWayBytesMax / valueBytes)),
+      connections: Math.min(connections, Math.ceil(inFlightBytesMax / valueBytes)),
     }),
   },
   keys: { title: 'Keys stored', points: [10_000, 100_000, 1_000_000, 5_000_000], run: (keys) => ({ keys }) },
@@ -67,13 +67,13 @@ const curves = {
   },
 };
 
-/** Each is as much work as many puts. */
+/** Fewer connections, because each batch is as much work as many puts. */
 const batchConnections = 16;
-/** Of values of one size: large ones are fewer. */
+/** Caps the data stored per value size, so larger values get fewer keys. */
 const storedBytesMax = 256 * 2 ** 20;
-/** Of values on their way: with many large ones leaders seem to be stuck, and others take their place. */
-const underWayBytesMax = 8 * 2 ** 20;
-/** Loads draw from so many keys at most, spread over all: a generator holds a request for each. */
+/** Caps the bytes in flight. With many large values, leaders appear stalled and are replaced. */
+const inFlightBytesMax = 8 * 2 ** 20;
+/** The generator holds a request per key, so it uses an evenly spaced sample of at most this many. */
 const drawnKeysMax = 1_000_000;
 const restTimeoutMs = 600_000;
 
@@ -94,8 +94,8 @@ export async function runCurves(args) {
   });
   const generator = chooseGenerator(flags.generator);
   const names = flags.curves.split(',');
-  const strange = names.find((name) => !Object.hasOwn(curves, name));
-  if (strange !== undefined) throw new Error(`--curves accepts ${Object.keys(curves).join(', ')}, not "${strange}"`);
+  const unknown = names.find((name) => !Object.hasOwn(curves, name));
+  if (unknown !== undefined) throw new Error(`--curves accepts ${Object.keys(curves).join(', ')}, not "${unknown}"`);
   if (flags.points !== '' && names.length > 1)
     throw new Error('--points needs a single curve: select one with --curves');
   const odd = flags.operations.split(',').find((operation) => !['put', 'get'].includes(operation));
@@ -113,7 +113,7 @@ export async function runCurves(args) {
         return [operation, bendOf(own.map(({ at, perSecond }) => [at, perSecond]))];
       }),
     );
-    const said = Object.entries(bends).map(([operation, bend]) => sayBend(operation, bend, curve.text));
+    const said = Object.entries(bends).map(([operation, bend]) => describeBend(operation, bend, curve.text));
     console.log(said.join('\n'));
     results[name] = { rows, bends, said };
   }
@@ -148,7 +148,7 @@ function cellsOf({ at, operation, perSecond, p50Ms, p99Ms, cpuMicrosPerOperation
   return [text(at), operation, perSecond.toFixed(0), ...times, cpuMicrosPerOperation.toFixed(0), cores.toFixed(2)];
 }
 
-/** A B, B A, and so on: a machine that gets slower or faster meanwhile does so for all points alike. */
+/** Alternates the order (A B, B A), so that drift in machine speed affects all points alike. */
 function inTurns(points, turns) {
   return Array.from({ length: turns }, (_, turn) => (turn % 2 === 0 ? points : points.toReversed())).flat();
 }
@@ -190,7 +190,7 @@ async function runTurns({ title, text, points, run, cluster, operations }, flags
   }
 }
 
-/** A cluster whose hot paths V8 has compiled, and what is stored in it. */
+/** A warmed-up cluster and the keys stored in it. */
 class Stage {
   #target;
   #generator;
@@ -214,13 +214,13 @@ class Stage {
     }
   }
 
-  /** Stores what is missing of `keys` keys with values of that size, and makes them those that are loaded. */
+  /** Stores any missing keys of this value size, and selects them for the next measurement. */
   async fill({ keys: count, valueBytes }) {
     const before = this.#stored.get(valueBytes) ?? 0;
     const keyOf = (i) => `curve-${valueBytes}-${i}`;
     if (count > before) {
       const leaders = await LeaderMap.read(this.#target.cluster);
-      await fillKeys({ leaders, count: count - before, keyOf: (i) => keyOf(before + i), valueBytes });
+      await bulkLoad({ leaders, count: count - before, keyOf: (i) => keyOf(before + i), valueBytes });
       this.#stored.set(valueBytes, count);
       await waitAtRest(this.#target.pids(), restTimeoutMs);
     }
@@ -228,7 +228,7 @@ class Stage {
     this.#drawn = Array.from({ length: Math.floor(count / step) }, (_, i) => keyOf(Math.floor(i * step)));
   }
 
-  /** Undefined when it was void twice. */
+  /** Returns undefined if both attempts were invalid. */
   async measure(load) {
     const target = this.#target;
     for (let attempt = 1; attempt <= 2; attempt += 1) {
@@ -257,8 +257,8 @@ function bytesText(bytes) {
 const bendTimesMin = 1.25;
 
 /**
- * Where a curve bends: the point farthest from the straight line between its first and its last, both axes logarithmic. Undefined when that is less
- * than a quarter above or below the line: then the line says as much as the curve.
+ * Finds the knee: the point farthest from the straight line between the endpoints, on logarithmic axes. Returns
+ * undefined if it is within a factor of `bendTimesMin` of that line.
  */
 function bendOf(points) {
   if (points.length < 3) return undefined;
@@ -270,7 +270,7 @@ function bendOf(points) {
   return Math.max(times, 1 / times) < bendTimesMin ? undefined : { at: points[farthest][0], times };
 }
 
-function sayBend(operation, bend, text = short) {
+function describeBend(operation, bend, text = short) {
   if (bend === undefined) return `${operation}: no knee`;
   return `${operation}: knee at ${text(bend.at)}, ${bend.times.toFixed(1)} times the straight line between the endpoints`;
 }

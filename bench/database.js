@@ -61,7 +61,7 @@ function stateKey(id, groups) {
   return key;
 }
 
-/** A record as storage will write it: a header with a number, and incompressible content from a random pool. */
+/** Mimics a stored record: a header with a number, then incompressible content. */
 function record(headerBytes, contentBytes, number) {
   const bytes = Buffer.alloc(headerBytes + contentBytes);
   bytes.writeDoubleBE(number, 8);
@@ -94,7 +94,7 @@ async function openDatabase(directory, run) {
   return db;
 }
 
-/** Writes the template that every run copies; reopens it and waits until its compactions have come to rest. */
+/** Writes the template that every run copies, then reopens it and waits for its compactions to finish. */
 async function preload(directory, run, keys) {
   const started = performance.now();
   let db = await openDatabase(directory, { ...run, buffer: 32 });
@@ -116,7 +116,7 @@ async function preload(directory, run, keys) {
 
 const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
 
-/** State that waits for its batch. Reads look here first; a later value of a key replaces the earlier one. */
+/** State that is not yet written. Reads check it first; a later value of a key replaces the earlier one. */
 class Overlay {
   records = new Map();
   applied = new Map();
@@ -160,7 +160,7 @@ class Node {
     const { run } = this;
     const started = performance.now();
     const end = started + run.seconds * 1000;
-    let waiting = new Array(run.writers).fill(started); // One submit time per writer: all a writer is here.
+    let waiting = new Array(run.writers).fill(started); // A writer is only its submit time.
     let committed = [];
     for (let now = started; now < end;) {
       const operations = [];
@@ -170,7 +170,7 @@ class Node {
       operations.push(del(indexKey(0, Kind.sequence, Math.max(0, this.batches - 2))));
       const riding = run.layout === 'one' ? this.takeOverlay(operations) : null;
       const durable = this.logDb.batch(operations, { sync: true });
-      this.apply(committed); // The former batch is applied while the disk works on this one.
+      this.apply(committed); // Applies the previous batch while the disk writes this one.
       if (!riding) this.writeState();
       await durable;
       if (riding) this.stateDurable(riding);
@@ -192,7 +192,7 @@ class Node {
     return { submitted, group, index };
   }
 
-  /** Only entries whose state is durable may go, and never more in one batch than delays its writers noticeably. */
+  /** Deletes only entries whose state is durable, and few per batch, so that writers are not delayed. */
   truncate(operations) {
     let budget = MAX_DELETES_PER_BATCH;
     this.groups.forEach((log, group) => {
@@ -203,7 +203,7 @@ class Node {
 
   apply(committed) {
     for (const { group, index } of committed) {
-      // A key of this very group: ids are dealt to groups by remainder.
+      // Picks a key of this group. Ids are assigned to groups by remainder.
       const perGroup = Math.floor(this.keys / this.groups.length);
       const key = stateKey(Math.floor(Math.random() * perGroup) * this.groups.length + group, this.groups.length);
       if (this.run.reads !== 0) this.readPrior(key);
@@ -222,7 +222,7 @@ class Node {
     if (prior === undefined) throw new Error('a preloaded key is missing');
   }
 
-  /** Layout one: what is gathered rides in the batch that is about to start. */
+  /** Layout one: adds the pending state to the log batch that is about to start. */
   takeOverlay(operations) {
     const overlay = (this.writing = this.gathering);
     this.gathering = new Overlay();
@@ -236,7 +236,7 @@ class Node {
     this.writing = new Overlay();
   }
 
-  /** Layout two: starts a state batch beside the log's, if it is due and none is under way. */
+  /** Layout two: starts a state batch concurrently with the log's, if one is due and none is in flight. */
   writeState() {
     if (this.stateWrite || this.gathering.applied.size === 0) return;
     const due = this.run.layout === 'two-each' || performance.now() - this.stateStarted >= this.run.flush;
@@ -300,7 +300,7 @@ async function measure({ run, keys, directory }) {
     syncedBatchesPerSecond: round((node.batches + node.stateBatches) / elapsed, 0),
     entriesPerLogBatch: round(entries / node.batches),
     truncatedEntries: node.groups.reduce((sum, log) => sum + log.first - 1, 0),
-    maxStateLagEntries: node.maxLagEntries, // What recovery applies again; a node would bound it, no run came near.
+    maxStateLagEntries: node.maxLagEntries, // Entries that recovery would replay. A node would bound this.
     diskMiB: round(Number(spawnSync('du', ['-sb', directory]).stdout.toString().split('\t')[0]) / MiB, 0),
     peakRssMiB: round(process.resourceUsage().maxRSS / 1024, 0),
     reopenMs: round(reopenMs, 0),
@@ -357,14 +357,14 @@ async function main() {
       layouts: { type: 'string', default: 'one,two' },
       dir: { type: 'string', default: os.tmpdir() },
       out: { type: 'string' },
-      // For several invocations on one preloaded database: leaves it under --dir, and finds it there again.
+      // Keeps the preloaded database under --dir for later invocations.
       'keep-template': { type: 'boolean', default: false },
     },
   });
   for (const name of Object.keys(numbers)) if (values[name] !== undefined) numbers[name] = Number(values[name]);
   const keys = Number(values.preload);
   const plan = values.layouts.split(',').map((text) => parseLayout(text, numbers));
-  // A directory of our own below --dir: it is removed whole, and what the user named must not be.
+  // Uses a subdirectory of --dir, because the whole directory is deleted afterwards.
   const name = path.join(values.dir, 'flotilla-database');
   const work = values['keep-template'] ? name : fs.mkdtempSync(`${name}-`);
   const template = path.join(work, 'template');
@@ -401,7 +401,7 @@ function saveRun(file, keys, result) {
 }
 
 if (process.argv[2] === '--child') {
-  process.once('disconnect', () => process.exit(1)); // Whoever asked is gone.
+  process.once('disconnect', () => process.exit(1)); // The parent has exited.
   process.once('message', async (task) => process.send(await measure(task), () => process.exit(0)));
 } else {
   await main();

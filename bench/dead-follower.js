@@ -34,7 +34,7 @@ export async function deadFollower(args) {
   try {
     const partitions = await partitionsWithLeaders(cluster);
     const [victim, ...others] = cluster.nodes;
-    await handOver(cluster, partitions, victim, others);
+    await transferLeaderships(cluster, partitions, victim, others);
     const leaders = await LeaderMap.read(cluster);
     const ids = partitions.map(({ id }) => id);
     const keys = keysIn(partitions, ids, { count: 1000, prefix: 'foreground' });
@@ -62,16 +62,18 @@ export async function deadFollower(args) {
   }
 }
 
-async function handOver(cluster, partitions, victim, others) {
+async function transferLeaderships(cluster, partitions, victim, others) {
   for (const [index, { id, leader }] of partitions.filter(({ leader }) => leader === victim.nodeId).entries()) {
     const { nodeId } = others[index % others.length];
     const path = `/v1/cluster/partitions/${id}/leader`;
-    const answer = await cluster.request('POST', path, {
+    const response = await cluster.request('POST', path, {
       headers: { 'content-type': 'application/json' },
       body: JSON.stringify({ nodeId }),
       redirectsMax: 2,
     });
-    if (answer.status !== 200)
-      throw new Error(`${leader} did not transfer leadership of partition ${id}: ${answer.status} ${answer.text()}`);
+    if (response.status !== 200)
+      throw new Error(
+        `${leader} did not transfer leadership of partition ${id}: ${response.status} ${response.text()}`,
+      );
   }
 }

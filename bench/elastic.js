@@ -19,7 +19,7 @@ import { startFlotilla } from './lib/targets.js';
 import { checkVerdict, printSamples, WriteLoad } from './lib/write-load.js';
 
 const bars = { gapMs: 1000, gapOfKillMs: 3000 };
-/** Under the load, until V8 has compiled what is measured. */
+/** Time under load for V8 to optimize the measured code. */
 const warmUpMs = 5000;
 const drained = ['n1', 'n2', 'n4', 'n6', 'n8'];
 
@@ -84,7 +84,7 @@ class Run {
     this.#flags = flags;
   }
 
-  /** A client that knows the addresses of all members, and not at once who is down. */
+  /** Models a client that knows all members' addresses, but not which of them are down. */
   #urls = () => {
     const gone = new Set(this.#moves.seen.nodes.filter(({ state }) => state === 'removed').map(({ nodeId }) => nodeId));
     return this.#cluster.nodes.filter(({ nodeId }) => !gone.has(nodeId)).map(({ url }) => url);
@@ -92,7 +92,7 @@ class Run {
 
   async start() {
     this.#moves = new Moves(this.#cluster);
-    await this.#moves.nextLook();
+    await this.#moves.nextPoll();
     const partitions = await partitionsWithLeaders(this.#cluster);
     const { rate, 'value-bytes': valueBytes } = this.#flags;
     this.#load = new WriteLoad({ urls: this.#urls, partitions, rate, valueBytes });
@@ -109,16 +109,16 @@ class Run {
     return this.#load.verify(this.#urls);
   }
 
-  /** `work` may resolve to { ideal, settledAt, ... }; seconds count to then. */
+  /** `work` may resolve to { ideal, settledAt, ... }. The phase's duration then ends at `settledAt`. */
   async phase(name, work) {
     const startedAt = performance.now();
     const arrivedBefore = this.#moves.arrived;
     const replicas = this.#moves.replicas;
     this.#load.begin();
-    const { ideal = 0, settledAt = performance.now(), ...told } = (await work()) ?? {};
+    const { ideal = 0, settledAt = performance.now(), ...details } = (await work()) ?? {};
     const seconds = (settledAt - startedAt) / 1000;
     const moved = (this.#moves.arrived - arrivedBefore) / replicas;
-    const phase = { name, ...(await this.#load.end()), seconds, moved, ideal, ...told };
+    const phase = { name, ...(await this.#load.end()), seconds, moved, ideal, ...details };
     this.phases.push(phase);
     const { gapMs, counts, again, p99Ms, lateMsMax } = phase;
     this.#table.row([
@@ -128,7 +128,7 @@ class Run {
     ]);
   }
 
-  /** All are started at once. With even shares each newcomer has to be given at least the whole part of its share. */
+  /** Starts all nodes at once. For an even spread, each must receive at least its share, rounded down. */
   async join(count) {
     const { replicas } = this.#moves;
     const joined = await Promise.all(Array.from({ length: count }, () => this.#cluster.addNode()));
@@ -145,7 +145,7 @@ class Run {
     return { settledAt, ideal: plan.ideal, plan };
   }
 
-  /** The one that leads most. What it held is replaced when every partition has all its replicas again, elsewhere. */
+  /** Kills the node that leads the most partitions, and waits until all its replicas are replaced. */
   async kill() {
     const { nodes, partitions } = this.#moves.seen;
     const victimId = nodes.filter(({ state }) => state === 'up').toSorted((a, b) => b.leads - a.leads)[0].nodeId;

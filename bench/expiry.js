@@ -8,11 +8,10 @@
  * are written at a fixed rate, from --seconds before that moment until --seconds after the leaders have deleted the
  * last expired key. Latency counts from the scheduled send time.
  */
-import http from 'node:http';
+import { bulkLoad } from './lib/bulk-load.js';
 import { keysIn, LeaderMap, partitionsWithLeaders, readPartitions, sumOfTerms } from './lib/partitions.js';
 import { PacedLoad } from './lib/paced.js';
 import { parseFlags, randomText, sleep, Table, writeReport } from './lib/report.js';
-import { inParallel, send } from './lib/requests.js';
 import { startFlotilla } from './lib/targets.js';
 
 const foregroundKeys = 1000;
@@ -40,7 +39,7 @@ export async function expiry(args) {
   try {
     const leaders = await LeaderMap.read(cluster);
     const dueAt = performance.now() + flags['due-after'] * 1000;
-    const seconds = await loadDue(cluster, flags, dueAt);
+    const { seconds } = await loadExpiringKeys(cluster, leaders, flags, dueAt);
     console.log(`${flags.keys} keys in ${seconds.toFixed(1)} s, ${Math.round(flags.keys / seconds)}/s\n`);
     const restMs = dueAt - performance.now() - warmUpMs - flags.seconds * 1000;
     if (restMs < 0)
@@ -93,29 +92,15 @@ export async function expiry(args) {
   }
 }
 
-/** In batches, several side by side; every key is due at `dueAt` by this process's clock. Resolves to how many seconds it took. */
-async function loadDue(cluster, flags, dueAt) {
-  const agent = new http.Agent({ keepAlive: true });
-  const [{ url }] = cluster.nodes;
-  const startedAt = performance.now();
-  const value = randomText(flags['value-bytes']);
-  const firsts = Array.from({ length: Math.ceil(flags.keys / batchOperations) }, (_, batch) => batch * batchOperations);
-  await inParallel(firsts, batchesAtOnce, async (first) => {
-    const ttl = `${Math.max(1, Math.round(dueAt - performance.now()))}ms`;
-    const keys = Array.from({ length: Math.min(batchOperations, flags.keys - first) }, (_, i) => `due-${first + i}`);
-    const body = JSON.stringify({ ops: keys.map((key) => ({ op: 'put', key, value, ttl })) });
-    const answer = await send(agent, 'POST', `${url}/v1/batch`, {
-      body,
-      headers: { 'content-type': 'application/json' },
-    });
-    const failed = answer.status === 200 ? JSON.parse(answer.body).results.find(({ error }) => error) : answer.body;
-    if (failed !== undefined) throw new Error(`a batch was not stored: ${JSON.stringify(failed)}`);
-  });
-  agent.destroy();
-  return (performance.now() - startedAt) / 1000;
+/** All keys expire at `dueAt` on this process's clock. */
+function loadExpiringKeys({ nodes }, leaders, { keys: count, 'value-bytes': valueBytes }, dueAt) {
+  const value = randomText(valueBytes);
+  const fieldsOf = () => ({ value, ttl: `${Math.max(1, Math.round(dueAt - performance.now()))}ms` });
+  const batches = { urls: [nodes[0].url], batchSize: batchOperations, connections: batchesAtOnce, fieldsOf };
+  return bulkLoad({ leaders, count, keyOf: (i) => `due-${i}`, valueBytes, ...batches });
 }
 
-/** Until all leaders together have no more than `count` keys. */
+/** Waits until the leaders hold at most `count` keys in total. */
 async function waitGone(cluster, count) {
   const until = performance.now() + goneTimeoutMs;
   for (;;) {
@@ -126,7 +111,7 @@ async function waitGone(cluster, count) {
   }
 }
 
-/** Each node knows how many keys its own replicas have. */
+/** Queries each leader, because a node knows the key counts of its own replicas. */
 async function keysOfLeaders(cluster) {
   const partitions = await readPartitions(cluster);
   let keys = 0;

@@ -21,10 +21,10 @@ const bars = {
   SIGKILL: { medianMs: 250, worstMs: 1500 },
   SIGTERM: { worstMs: 200, unknown: 0 },
 };
-/** Load before each signal, and what is still watched after the last partition serves again. */
+/** How long the load runs before each signal, and after the last partition has recovered. */
 const settleMs = 1000;
 const roundTimeoutMs = 30_000;
-/** Under load a replica that has caught up still lacks what is under way. */
+/** Under load, even a replica that has caught up lacks the entries in flight. */
 const lagMax = 100;
 
 export async function failover(args) {
@@ -84,7 +84,7 @@ export async function failover(args) {
 async function runRound(cluster, load, signal) {
   await sleep(settleMs);
   const partitions = await partitionsWithLeaders(cluster);
-  // Not every node leads something after some rounds: a leadership does not go back by itself.
+  // After some rounds a node may lead nothing, because leadership does not return by itself.
   const leads = ({ nodeId }) => partitions.filter(({ leader }) => leader === nodeId).length;
   const victim = cluster.nodes.toSorted((a, b) => leads(b) - leads(a))[0];
   const [led, others] = [true, false].map((wanted) =>
@@ -116,15 +116,15 @@ async function runRound(cluster, load, signal) {
   };
 }
 
-/** Until each partition has answered a write that was sent after the victim had ended. */
+/** Waits until each partition has acknowledged a write that was sent after the victim exited. */
 async function untilServed(round, ids, exitedAt) {
   const until = performance.now() + roundTimeoutMs;
   for (;;) {
-    const silent = ids.filter((id) => !round.servedAfter(id, exitedAt));
-    if (silent.length === 0) return;
+    const stalled = ids.filter((id) => !round.servedAfter(id, exitedAt));
+    if (stalled.length === 0) return;
     if (performance.now() > until) {
       throw new Error(
-        `partitions ${silent.join(', ')} still accept no writes ${roundTimeoutMs} ms after the node exited`,
+        `partitions ${stalled.join(', ')} still accept no writes ${roundTimeoutMs} ms after the node exited`,
       );
     }
     await sleep(20);

@@ -8,7 +8,7 @@
  * The target is a first page of --page entries in under a second, the first time included.
  */
 import http from 'node:http';
-import { fillKeys } from './lib/filling.js';
+import { bulkLoad } from './lib/bulk-load.js';
 import { LeaderMap } from './lib/partitions.js';
 import { median, parseFlags, writeReport } from './lib/report.js';
 import { send } from './lib/requests.js';
@@ -31,7 +31,7 @@ export async function folders(args) {
     const folderOf = (i) => `data/${String(i % flags.folders).padStart(6, '0')}/`;
     const keyOf = (i) => `${folderOf(i)}${i}`;
     const leaders = await LeaderMap.read(cluster);
-    const seconds = await fillKeys({ leaders, count: flags.keys, keyOf, valueBytes: flags['value-bytes'] });
+    const { seconds } = await bulkLoad({ leaders, count: flags.keys, keyOf, valueBytes: flags['value-bytes'] });
     console.log(`${flags.keys} keys in ${flags.folders} subfolders, loaded in ${seconds.toFixed(1)} s`);
     const { page } = flags;
     const cases = [
@@ -68,9 +68,9 @@ async function open(agent, { url }, { prefix, limit, entries }) {
   let cursor;
   do {
     const query = `prefix=${prefix}&delimiter=/&keys_only=true&limit=${limit - found}${cursor ? `&cursor=${cursor}` : ''}`;
-    const answer = await send(agent, 'GET', `${url}/v1/kv?${query}`);
-    if (answer.status !== 200) throw new Error(`the scan failed with status ${answer.status}: ${answer.body}`);
-    const page = JSON.parse(answer.body);
+    const response = await send(agent, 'GET', `${url}/v1/kv?${query}`);
+    if (response.status !== 200) throw new Error(`the scan failed with status ${response.status}: ${response.body}`);
+    const page = JSON.parse(response.body);
     found += page.items.length + page.prefixes.length;
     cursor = page.cursor;
   } while (cursor !== undefined && found < limit);

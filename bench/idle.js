@@ -117,7 +117,7 @@ async function measureLoad(partitions, flags) {
   }
 }
 
-/** As many busy partitions of each node's as of any other's, and an equal share of the keys for each node. */
+/** Gives each node the same number of busy partitions and of keys. */
 async function busyServers(cluster, keys) {
   const partitions = await partitionsWithLeaders(cluster);
   const share = busyPartitions / cluster.nodes.length;

@@ -9,6 +9,7 @@
  * end each counter must equal its number of acknowledged increments.
  */
 import { connect, FlotillaError } from '../dist/client/connect.js';
+import { closedLoop } from './lib/closed-loop.js';
 import { Killer } from './lib/killer.js';
 import { keysIn, partitionsWithLeaders } from './lib/partitions.js';
 import { parseFlags, sleep, writeReport } from './lib/report.js';
@@ -37,11 +38,11 @@ export async function increments(args) {
     killer.start();
     await run.done();
     await killer.stop();
-    const told = [...run.told.values()].reduce((sum, count) => sum + count, 0);
+    const told = [...run.acknowledged.values()].reduce((sum, count) => sum + count, 0);
     const wrong = [];
     for (const key of keys) {
       const found = Number((await store.get(key))?.text() ?? 0);
-      if (found !== run.told.get(key)) wrong.push(`${key} is ${found}, expected ${run.told.get(key)}`);
+      if (found !== run.acknowledged.get(key)) wrong.push(`${key} is ${found}, expected ${run.acknowledged.get(key)}`);
     }
     const summary = { told, wrong, kills: killer.kills, seconds: run.seconds, ...run.counts };
     console.log(
@@ -59,7 +60,7 @@ export async function increments(args) {
 }
 
 class Run {
-  told = new Map();
+  acknowledged = new Map();
   seconds = 0;
   counts = { conflicts: 0, unknown: 0, longestMs: 0 };
   #store;
@@ -71,28 +72,26 @@ class Run {
     this.#store = store;
     this.#keys = keys;
     this.#flags = flags;
-    for (const key of keys) this.told.set(key, 0);
+    for (const key of keys) this.acknowledged.set(key, 0);
   }
 
   async done() {
     const startedAt = performance.now();
-    const worker = async (number) => {
-      while (this.#begun < this.#flags.increments) {
-        const dueAt = startedAt + (this.#begun / this.#flags.increments) * this.#flags.seconds * 1000;
-        const key = this.#keys[(this.#begun + number) % this.#keys.length];
-        this.#begun += 1;
-        await sleep(dueAt - performance.now());
-        const begunAt = performance.now();
-        while (!(await this.#increment(key)));
-        this.counts.longestMs = Math.max(this.counts.longestMs, performance.now() - begunAt);
-        this.told.set(key, this.told.get(key) + 1);
-      }
+    const call = async (number) => {
+      const dueAt = startedAt + (this.#begun / this.#flags.increments) * this.#flags.seconds * 1000;
+      const key = this.#keys[(this.#begun + number) % this.#keys.length];
+      this.#begun += 1;
+      await sleep(dueAt - performance.now());
+      const begunAt = performance.now();
+      while (!(await this.#increment(key)));
+      this.counts.longestMs = Math.max(this.counts.longestMs, performance.now() - begunAt);
+      this.acknowledged.set(key, this.acknowledged.get(key) + 1);
     };
-    await Promise.all(Array.from({ length: this.#flags.workers }, (_, number) => worker(number)));
-    this.seconds = (performance.now() - startedAt) / 1000;
+    const isDone = () => this.#begun >= this.#flags.increments;
+    this.seconds = (await closedLoop({ callers: this.#flags.workers, call, isDone })).seconds;
   }
 
-  /** False when another was first. */
+  /** Returns false on a compare-and-set conflict. */
   async #increment(key) {
     const entry = await this.#read(key);
     const value = String(Number(entry?.text() ?? 0) + 1);

@@ -3,9 +3,9 @@
  *
  *   npm run bench -- leases [--leases 10000] [--ttl 10] [--seconds 60] [--partitions 12] [--settings JSON] [--out FILE]
  *
- * One client grants the leases, attaches a key to each and renews them for --seconds after the last grant. A false expiry
- * is a lease that the client gave up or whose key is missing at the end. The client then abandons all leases, and the
- * benchmark times the deletion of their keys.
+ * One client grants the leases, attaches a key to each and renews them for --seconds after the last grant. A false
+ * expiry is a lease that the client gave up or whose key is missing at the end. The client then abandons all leases,
+ * and the benchmark times the deletion of their keys.
  */
 import { connect } from '../dist/client/connect.js';
 import { cpuSeconds, peakMemoryMiB } from './lib/processes.js';

@@ -6,8 +6,8 @@
  * Each writer waits for its own synced put. Gets read preloaded keys.
  */
 import { parseArgs } from 'node:util';
-import { build } from 'hdr-histogram-js';
 import { Level } from 'level';
+import { closedLoop } from './lib/closed-loop.js';
 import { makeDirectory, removeDirectory } from './lib/processes.js';
 
 export async function level(args) {
@@ -40,22 +40,10 @@ export async function level(args) {
 }
 
 async function measure(name, { seconds, writers }, operation) {
-  const histogram = build();
-  const startedAt = performance.now();
-  const endAt = startedAt + seconds * 1000;
-  const cpu = process.cpuUsage();
-  const lane = async () => {
-    for (let begun = performance.now(); begun < endAt; begun = performance.now()) {
-      await operation();
-      histogram.recordValue(Math.round((performance.now() - begun) * 1000));
-    }
-  };
-  await Promise.all(Array.from({ length: writers }, lane));
-  const { user, system } = process.cpuUsage(cpu);
-  const took = (performance.now() - startedAt) / 1000;
+  const { histogram, seconds: took, cpuMicros } = await closedLoop({ callers: writers, seconds, call: operation });
   const at = (share) => (histogram.getValueAtPercentile(share) / 1000).toFixed(2);
   console.log(
     `level  ${name.padEnd(12)} ${writers}  ${Math.round(histogram.totalCount / took)}/s  p50 ${at(50)} ms  p99 ${at(99)} ms  ` +
-      `p99.9 ${at(99.9)} ms  ${((user + system) / histogram.totalCount).toFixed(0)} µs cpu/op`,
+      `p99.9 ${at(99.9)} ms  ${(cpuMicros / histogram.totalCount).toFixed(0)} µs cpu/op`,
   );
 }

@@ -17,8 +17,8 @@ import { parseFlags, sleep, Table, writeReport } from './lib/report.js';
 import { startFlotilla } from './lib/targets.js';
 
 const MiB = 2 ** 20;
-const lookMs = 1000;
-/** Of the rate at which values are written. */
+const sampleMs = 1000;
+/** The largest slope that counts as flat, as a fraction of the write rate. */
 const flatShareMax = 0.1;
 
 export async function logGrowth(args) {
@@ -59,7 +59,7 @@ export async function logGrowth(args) {
   }
 }
 
-/** One look a second, [{ seconds, nodes: { n1: { log, state } } }] in bytes; a line for one in `every` seconds. */
+/** Samples the sizes in bytes once a second, and prints a row every `every` seconds. */
 async function watchSizes(cluster, { minutes, every }) {
   const names = cluster.nodes.map(({ nodeId }) => nodeId);
   const table = new Table([
@@ -86,7 +86,7 @@ async function watchSizes(cluster, { minutes, every }) {
       printAt += every;
     }
     if (seconds >= minutes * 60) return looks;
-    await sleep(lookMs);
+    await sleep(sampleMs);
   }
 }
 
@@ -109,7 +109,7 @@ function summarize(cluster, looks, writtenMiBPerMinute) {
   );
 }
 
-/** Least squares: how much y grows for each 1 of x. */
+/** The least-squares slope. */
 function slopeOf(points) {
   const mean = (values) => values.reduce((sum, value) => sum + value, 0) / values.length;
   const [x, y] = [mean(points.map(([at]) => at)), mean(points.map(([, value]) => value))];

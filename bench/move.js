@@ -8,7 +8,7 @@
  * Puts go to all partitions at a fixed rate, from --seconds before the drain until --seconds after it. Latency counts
  * from the scheduled send time. Memory is the peak of each phase, shown as anonymous + file-mapped.
  */
-import { loadKeys } from './lib/loader.js';
+import { bulkLoad } from './lib/bulk-load.js';
 import { changeCluster, Moves } from './lib/membership.js';
 import { PacedLoad } from './lib/paced.js';
 import { keysIn, LeaderMap, partitionsWithLeaders } from './lib/partitions.js';
@@ -18,9 +18,9 @@ import { Bars, parseFlags, sleep, writeReport } from './lib/report.js';
 import { startFlotilla } from './lib/targets.js';
 
 const bars = { p99Ratio: 2, extraMiB: 64, failed: 0 };
-/** Under the foreground's load, until V8 has compiled what is measured. */
+/** Time under the foreground load for V8 to optimize the measured code. */
 const warmUpMs = 10_000;
-/** Puts before anything is measured, and how many keys they go to: about what each of four nodes' young heaps can take. */
+/** The warm-up writes about as much as the young generations of the four nodes' heaps can hold. */
 const [warmUpMiB, warmUpKeys] = [256, 64];
 
 export async function move(args) {
@@ -80,7 +80,7 @@ export async function move(args) {
   }
 }
 
-/** Four nodes and three replicas of each: some partition has none at the newcomer, unless there are very few. */
+/** With four nodes and three replicas, some partition has none on the new node, unless there are very few. */
 function choose(partitions, newcomer) {
   const large = partitions.find(({ replicas }) => replicas.every(({ nodeId }) => nodeId !== newcomer.nodeId));
   if (large === undefined) throw new Error(`${newcomer.nodeId} holds every partition: increase --partitions`);
@@ -94,8 +94,8 @@ function countOf(mib, flags) {
 function fill(leaders, keys, mib, flags) {
   const keyOf = (i) => keys[i % keys.length];
   const options = { count: countOf(mib, flags), valueBytes: flags['value-bytes'], keyOf };
-  // Few at a time: they may all go to one leader, which would refuse what is too much.
-  return loadKeys({ leaders, ...options, connections: 4, depth: 8 });
+  // Keeps few puts in flight, because they may all go to one leader, which would reject the excess.
+  return bulkLoad({ singlePuts: true, leaders, ...options, connections: 4, depth: 8 });
 }
 
 function summarize({ alone, moving, after }, peaksBefore, mib) {

@@ -22,7 +22,7 @@ const bars = { acceptedOfCap: 0.8, refusalP99Ms: 50, acceptedTimes: 5, elections
 const keysPerNode = 2000;
 const readsPerSecond = 50;
 const readConnections = 8;
-/** What V8 compiles, it compiles once: not part of what is measured. */
+/** Keeps V8's one-time compilation out of the measurement. */
 const warmUp = { rate: 5000, seconds: 10 };
 const capLoop = { connections: 60, seconds: 10, fromMs: 2000 };
 const normalAfterMs = 2000;
@@ -60,7 +60,7 @@ export async function overload(args) {
       const [made, read] = await Promise.all([writes.run(run), reads.run({ ...run, rate: readsPerSecond })]);
       const figures = { ...figuresOf(made, run), stolenSeconds: stolenSeconds() - stolenBefore };
       const { perSecond, p50Ms, p99Ms, refusedPerSecond, refusedP99Ms, others, lateMsMax } = figures;
-      const readP99Ms = percentileMs(read.answers.get(200), 99);
+      const readP99Ms = percentileMs(read.responses.get(200), 99);
       const times = (...all) => all.map((ms) => `${ms.toFixed(1)} ms`);
       const [rate, accepted, refused] = [run.rate, perSecond, refusedPerSecond].map((each) => each.toFixed(0));
       table.row([
@@ -104,7 +104,7 @@ export async function overload(args) {
   }
 }
 
-/** What the disks take, as nothing is refused. */
+/** Measures the disks' capacity in puts per second, on a cluster that rejects nothing. */
 async function capOf(flags) {
   const slow = await SlowCluster.start(flags, { limits: { writesUnderWayMin: capLoop.connections } });
   try {
@@ -114,7 +114,7 @@ async function capOf(flags) {
   }
 }
 
-/** Three nodes whose disks are slow, which they have met before, as they were warmed up. */
+/** Three nodes with slow disks. The disks are already slow during the warm-up. */
 class SlowCluster {
   cluster;
   writes;
@@ -153,7 +153,7 @@ class SlowCluster {
   }
 }
 
-/** Each node with requests for keys of which it leads the partition. */
+/** For each node, builds requests for keys in the partitions that it leads. */
 function targetsOf(cluster, partitions, requestOf) {
   return cluster.nodes.map(({ nodeId, url }) => {
     const led = partitions.filter(({ leader }) => leader === nodeId).map(({ id }) => id);
@@ -162,15 +162,14 @@ function targetsOf(cluster, partitions, requestOf) {
   });
 }
 
-/** What the writes of a phase came to. */
-function figuresOf({ answers, lateMsMax }, { seconds, fromMs = 0 }) {
+function figuresOf({ responses, lateMsMax }, { seconds, fromMs = 0 }) {
   const accepted = build();
   let others = 0;
-  for (const [status, histogram] of answers) {
+  for (const [status, histogram] of responses) {
     if (status >= 200 && status < 300) accepted.add(histogram);
     else if (status !== 429) others += histogram.totalCount;
   }
-  const refused = answers.get(429) ?? build();
+  const refused = responses.get(429) ?? build();
   const measuredSeconds = seconds - fromMs / 1000;
   return {
     perSecond: accepted.totalCount / measuredSeconds,

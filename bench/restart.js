@@ -10,7 +10,7 @@
  */
 import { join } from 'node:path';
 import { defaults } from '../dist/config/config.js';
-import { loadKeys } from './lib/loader.js';
+import { bulkLoad } from './lib/bulk-load.js';
 import { LeaderMap, keysIn, partitionsWithLeaders } from './lib/partitions.js';
 import { directoryBytes } from './lib/processes.js';
 import { median, parseFlags, Table, writeReport } from './lib/report.js';
@@ -18,7 +18,7 @@ import { killAndRevive } from './lib/revival.js';
 import { startFlotilla } from './lib/targets.js';
 
 const MiB = 2 ** 20;
-/** More than the bound, as keys do not fall evenly on the partitions. */
+/** Writes more than the retention limit, because keys are not spread evenly over the partitions. */
 const fillSurplus = 1.2;
 
 export async function restart(args) {
@@ -56,7 +56,7 @@ export async function restart(args) {
 }
 
 async function load(what, options) {
-  const { seconds } = await loadKeys(options);
+  const { seconds } = await bulkLoad({ singlePuts: true, ...options });
   const rate = Math.round(options.count / seconds);
   console.log(`${options.count} ${what} of ${options.valueBytes} bytes in ${seconds.toFixed(1)} s, ${rate}/s`);
 }

@@ -14,10 +14,10 @@ import { startFlotilla } from './lib/targets.js';
 import { checkVerdict, printSamples, WriteLoad } from './lib/write-load.js';
 
 const bars = { gapMs: 300, failed: 0, unknown: 0 };
-/** Under the load, until V8 has compiled what is measured. */
+/** Time under load for V8 to optimize the measured code. */
 const warmUpMs = 5000;
 const restMs = 2000;
-/** Under load a replica that has caught up still lacks what is under way. */
+/** Under load, even a replica that has caught up lacks the entries in flight. */
 const lagMax = 100;
 
 export async function rolling(args) {
@@ -37,7 +37,7 @@ export async function rolling(args) {
   });
   let load;
   try {
-    // Also the one that is down at the moment: a client knows the addresses, not who listens.
+    // Includes the node that is down, because a real client would not know.
     const urls = () => cluster.nodes.map(({ url }) => url);
     const partitions = await partitionsWithLeaders(cluster);
     load = new WriteLoad({ urls, partitions, rate: flags.rate, valueBytes: flags['value-bytes'] });

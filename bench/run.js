@@ -7,7 +7,7 @@ const named = first !== undefined && !first.startsWith('-');
 const name = named ? first : 'compare';
 const args = named ? rest : process.argv.slice(2);
 
-// By default a signal ends a process without its 'exit' handlers, and they are what ends nodes and removes directories.
+// By default a signal skips the 'exit' handlers, which stop the nodes and remove the directories.
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) {
   process.once(signal, () => process.exit(128 + constants.signals[signal]));
 }

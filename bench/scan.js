@@ -9,7 +9,7 @@
  * NDJSON response.
  */
 import http from 'node:http';
-import { loadKeys } from './lib/loader.js';
+import { bulkLoad } from './lib/bulk-load.js';
 import { keysIn, LeaderMap, partitionsWithLeaders } from './lib/partitions.js';
 import { PacedLoad } from './lib/paced.js';
 import { MemoryWatch } from './lib/processes.js';
@@ -43,7 +43,13 @@ export async function scan(args) {
   try {
     const leaders = await LeaderMap.read(cluster);
     const keyOf = (i) => `${prefix}${String(i).padStart(9, '0')}`;
-    const loaded = await loadKeys({ leaders, count: flags.keys, valueBytes: flags['value-bytes'], keyOf });
+    const loaded = await bulkLoad({
+      singlePuts: true,
+      leaders,
+      count: flags.keys,
+      valueBytes: flags['value-bytes'],
+      keyOf,
+    });
     console.log(`${flags.keys} keys in ${loaded.seconds.toFixed(1)} s, ${Math.round(flags.keys / loaded.seconds)}/s`);
     const partitions = await partitionsWithLeaders(cluster);
     const ids = partitions.map(({ id }) => id);
@@ -91,7 +97,7 @@ export async function scan(args) {
   }
 }
 
-/** Ms of each. Each begins elsewhere: the same page again would come out of the node's caches. */
+/** Returns each page's time in ms. Each starts at a different key, so that it does not come from a cache. */
 async function firstPages(agent, node, { keys, page, count, offset }) {
   const times = [];
   for (let i = 0; i < count; i += 1) {
@@ -119,12 +125,12 @@ async function readPages(agent, node, { page }) {
 }
 
 async function readPage(agent, { url }, query) {
-  const answer = await send(agent, 'GET', `${url}/v1/kv?${query}`);
-  if (answer.status !== 200) throw new Error(`the scan failed with status ${answer.status}: ${answer.body}`);
-  return JSON.parse(answer.body);
+  const response = await send(agent, 'GET', `${url}/v1/kv?${query}`);
+  if (response.status !== 200) throw new Error(`the scan failed with status ${response.status}: ${response.body}`);
+  return JSON.parse(response.body);
 }
 
-/** One answer, taken in as it comes. */
+/** Reads the whole scan as one streamed response. */
 async function readLines(agent, { url }) {
   const response = await new Promise((resolve, reject) => {
     const headers = { accept: 'application/x-ndjson' };

@@ -8,6 +8,7 @@
  * compacted, and the node restarts. Other keys are written at a fixed rate in each measured phase. Latency counts from
  * the scheduled send time. Memory is the peak of each phase, shown as anonymous + file-mapped.
  */
+import { bulkLoad } from './lib/bulk-load.js';
 import {
   LeaderMap,
   keysIn,
@@ -16,16 +17,15 @@ import {
   sumOfTerms,
   waitCaughtUp,
 } from './lib/partitions.js';
-import { loadKeys } from './lib/loader.js';
 import { PacedLoad } from './lib/paced.js';
 import { Phases } from './lib/phases.js';
 import { parseFlags, sleep, writeReport } from './lib/report.js';
 import { startFlotilla } from './lib/targets.js';
 
 const MiB = 2 ** 20;
-/** Under the foreground's load, until the nodes rest from what was written before. */
+/** Time under the foreground load for the nodes to recover from the preload. */
 const warmUpMs = 10_000;
-/** After a kill or a flood: elections, compactions and the collector come to rest. */
+/** Time for elections, compactions and garbage collection to finish after a kill or a bulk load. */
 const settleMs = 5000;
 const catchUpTimeoutMs = 600_000;
 
@@ -80,7 +80,7 @@ export async function snapshot(args) {
   }
 }
 
-/** The node that was away has no memory right before: it is compared with itself before the kill. */
+/** The victim is down just before its return, so its memory baseline is from before the kill. */
 function compared(cluster, results, victim) {
   const { 'three nodes': before, 'two nodes': down, return: during, after } = results;
   const extra = (kind) =>
@@ -108,7 +108,7 @@ async function writeFlood(leaders, flags) {
   const valueBytes = flags['value-bytes'];
   const count = Math.ceil((flags.gib * 1024 * MiB) / valueBytes);
   const keys = Math.max(1, Math.floor((flags['state-mib'] * MiB) / valueBytes));
-  const result = await loadKeys({ leaders, count, valueBytes, keyOf: (i) => `flood-${i % keys}` });
+  const result = await bulkLoad({ singlePuts: true, leaders, count, valueBytes, keyOf: (i) => `flood-${i % keys}` });
   return { puts: count, keys, ...result };
 }
 

@@ -11,22 +11,23 @@
  */
 import { join } from 'node:path';
 import { build } from 'hdr-histogram-js';
+import { bulkLoad } from './lib/bulk-load.js';
 import { lineChart } from './lib/charts.js';
-import { fillKeys } from './lib/filling.js';
-import { evenOutLeaders } from './lib/membership.js';
+import { rebalanceLeaders } from './lib/membership.js';
 import { LeaderMap, partitionOf, partitionsWithLeaders } from './lib/partitions.js';
 import { cpuSeconds, directoryBytes, MemoryWatch, stolenSeconds, waitAtRest, writtenBytes } from './lib/processes.js';
-import { keyOf, PutLoad } from './lib/put-load.js';
+import { PutLoad } from './lib/put-load.js';
 import { Bars, parseFlags, Table, writeReport } from './lib/report.js';
 import { killAndRevive } from './lib/revival.js';
 import { startFlotilla } from './lib/targets.js';
+import { numberedKey } from './lib/wire.js';
 
-/** Memory is a node's own: pages of its files the kernel takes back when it wants them. 381 MiB are 400 MB. */
+/** The memory limit (400 MB) is for anonymous memory, because the kernel can reclaim file pages. */
 const bars = { p99Times: 1.5, notDone: 0, pauseMs: 500, memoryMiB: 381, restartMs: 3000 };
 const prefix = 'sustained-';
 const sliceSeconds = 10;
 const slicesPerMinute = 6;
-const memoryLookMs = 100;
+const memorySampleMs = 100;
 const restTimeoutMs = 900_000;
 const GiB = 2 ** 30;
 
@@ -64,13 +65,13 @@ export async function sustained(args) {
       load,
       rate,
       minutes: flags.minutes,
-      bytes: valueBytes + keyOf(prefix, 0).length,
+      bytes: valueBytes + numberedKey(prefix, 0).length,
     });
     await load.stop();
     load = undefined;
     const restart = await reviveOne({ cluster, keys });
     const minutes = minutesOf(slices);
-    const summary = judge(minutes, restart);
+    const summary = checkGoals(minutes, restart);
     const report = { peakPerSecond, rate, minutes, slices: slices.map((slice) => figuresOf([slice])), restart };
     writeReport(flags, { ...report, summary: summary.results }, pageOf(report, flags));
     if (!summary.kept) process.exitCode = 1;
@@ -82,17 +83,22 @@ export async function sustained(args) {
 
 async function fill({ cluster, pids, keys, valueBytes }) {
   const leaders = await LeaderMap.read(cluster);
-  const seconds = await fillKeys({ leaders, count: keys, keyOf: (number) => keyOf(prefix, number), valueBytes });
+  const { seconds } = await bulkLoad({
+    leaders,
+    count: keys,
+    keyOf: (number) => numberedKey(prefix, number),
+    valueBytes,
+  });
   const startedAt = performance.now();
   await waitAtRest(pids(), restTimeoutMs);
   const rest = (performance.now() - startedAt) / 1000;
-  await evenOutLeaders(cluster);
+  await rebalanceLeaders(cluster);
   console.log(
     `${keys} keys stored in ${seconds.toFixed(0)} s, ${Math.round(keys / seconds)}/s; idle ${rest.toFixed(0)} s later`,
   );
 }
 
-/** The open loop. Returns its slices: what the load says of each, and what the nodes took meanwhile. */
+/** Runs the open loop. Returns each slice's results together with the nodes' resource use during it. */
 async function putSteadily({ cluster, load, rate, minutes: length, bytes }) {
   const names = cluster.nodes.map(({ nodeId }) => nodeId);
   const table = new Table(
@@ -111,9 +117,9 @@ async function putSteadily({ cluster, load, rate, minutes: length, bytes }) {
   );
   const count = Math.max(1, Math.round(length * slicesPerMinute));
   const slices = [];
-  let [before, memory] = [look(cluster), new MemoryWatch(cluster.nodes, memoryLookMs)];
+  let [before, memory] = [sample(cluster), new MemoryWatch(cluster.nodes, memorySampleMs)];
   const onSlice = (slice) => {
-    const now = look(cluster);
+    const now = sample(cluster);
     slices.push({
       ...slice,
       userBytes: slice.histogram.totalCount * bytes,
@@ -123,7 +129,7 @@ async function putSteadily({ cluster, load, rate, minutes: length, bytes }) {
       disk: now.disk,
       memory: Object.fromEntries(memory.stop()),
     });
-    [before, memory] = [now, new MemoryWatch(cluster.nodes, memoryLookMs)];
+    [before, memory] = [now, new MemoryWatch(cluster.nodes, memorySampleMs)];
     const isLast = slices.length === count;
     if (slices.length % slicesPerMinute === 0 || isLast) {
       const minutes = minutesOf(slices);
@@ -140,7 +146,7 @@ async function putSteadily({ cluster, load, rate, minutes: length, bytes }) {
   return slices;
 }
 
-function look({ nodes }) {
+function sample({ nodes }) {
   const pids = nodes.map(({ pid }) => pid);
   const disk = nodes.map(
     ({ dataDir }) => directoryBytes(join(dataDir, 'log')) + directoryBytes(join(dataDir, 'state')),
@@ -148,7 +154,7 @@ function look({ nodes }) {
   return { written: writtenBytes(pids), cpu: cpuSeconds(pids), stolen: stolenSeconds(), disk: Math.max(...disk) };
 }
 
-/** Of slices that lie together: of one, or of a minute's. */
+/** Combines consecutive slices. */
 function figuresOf(slices) {
   const histogram = build();
   for (const slice of slices) histogram.add(slice.histogram);
@@ -210,25 +216,25 @@ function rowOf(minute, figures) {
   ];
 }
 
-/** Kills the first node and starts it again. */
+/** Kills and restarts the first node. */
 async function reviveOne({ cluster, keys }) {
   const partitions = await partitionsWithLeaders(cluster);
   const ones = new Map();
   for (let number = 0; number < keys && ones.size < partitions.length; number += 1) {
-    const key = keyOf(prefix, number);
+    const key = numberedKey(prefix, number);
     ones.set(partitionOf(partitions, key), key);
   }
   const [victim] = cluster.nodes;
   const times = await killAndRevive({ cluster, victim, keys: [...ones.values()], restTimeoutMs });
   const { readyMs, firstReadMs, everyPartitionMs } = times;
-  const said = [readyMs, firstReadMs, everyPartitionMs].map((ms) => `${ms.toFixed(0)} ms`);
+  const texts = [readyMs, firstReadMs, everyPartitionMs].map((ms) => `${ms.toFixed(0)} ms`);
   console.log(
-    `\n${victim.nodeId} was killed; ready after ${said[0]}, first read ${said[1]}, every partition ${said[2]}\n`,
+    `\n${victim.nodeId} was killed; ready after ${texts[0]}, first read ${texts[1]}, every partition ${texts[2]}\n`,
   );
   return times;
 }
 
-function judge(minutes, restart) {
+function checkGoals(minutes, restart) {
   const summary = new Bars();
   const most = (of) => Math.max(...minutes.map(of));
   summary.check('p99 of the last minute relative to the first', minutes.at(-1).p99Ms / minutes[0].p99Ms, bars.p99Times);

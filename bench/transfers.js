@@ -5,8 +5,8 @@
  *       [--warm-up 45] [--out FILE]
  *
  * A transfer reads two accounts and writes both, with store.transaction() or with etcd3's stm() at etcd's leader. The
- * keys have no tag, so 11 of 12 transfers span partitions. Each caller has its own accounts; with --hot, all callers share
- * that many. The callers of a target share one client, in a process of its own.
+ * keys have no tag, so 11 of 12 transfers span partitions. Each caller has its own accounts; with --hot, all callers
+ * share that many. The callers of a target share one client, in a process of its own.
  *
  * The warm-up is long because on two saturated cores V8 takes over half a minute to optimize the nodes' code.
  *

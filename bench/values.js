@@ -116,7 +116,7 @@ class RawCopies {
       mkdirSync(directory);
       raw.#helpers.push(new Helper('raw-copy.js', [directory, storage]));
     }
-    await Promise.all(raw.#helpers.map((helper) => helper.answer()));
+    await Promise.all(raw.#helpers.map((helper) => helper.nextMessage()));
     return raw;
   }
 
@@ -124,7 +124,7 @@ class RawCopies {
     return this.#helpers.map(({ pid }) => pid);
   }
 
-  /** Every copy holds every put: what one of them writes, on average. */
+  /** Every copy writes every put, so the result is the mean over the copies. */
   async run(seconds) {
     const results = await Promise.all(this.#helpers.map((helper) => helper.ask({ seconds, ...this.#run })));
     const mean = (name) => results.reduce((sum, result) => sum + result[name], 0) / copies;

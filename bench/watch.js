@@ -10,6 +10,8 @@
  */
 import http from 'node:http';
 import { connect, FlotillaError } from '../dist/client/connect.js';
+import { closedLoop } from './lib/closed-loop.js';
+import { FixedRate } from './lib/fixed-rate.js';
 import { Killer } from './lib/killer.js';
 import { keysIn, partitionsWithLeaders } from './lib/partitions.js';
 import { residentMemoryMiB } from './lib/processes.js';
@@ -17,12 +19,12 @@ import { Bars, parseFlags, sleep, writeReport } from './lib/report.js';
 import { startFlotilla } from './lib/targets.js';
 
 const bars = { wrong: 0, idleMiB: 50 };
-const livesSeconds = 2;
+const ttlSeconds = 2;
 const oneIn = 10;
-const toldWithinMs = 60_000;
-/** Until V8 has collected what opening them has left. */
+const deliveredWithinMs = 60_000;
+/** Time for V8 to collect the garbage from opening the watches. */
 const idleRestMs = 30_000;
-/** The node may just have been killed: until it has worked for a while, V8 takes some 50 MiB with whatever comes first. */
+/** The node may have just restarted, and its heap grows by some 50 MiB under any first load. */
 const warmUp = { seconds: 30, writers: 16, keys: 1000 };
 
 export async function watch(args) {
@@ -56,11 +58,11 @@ export async function watch(args) {
     killer.start();
     await writes.run();
     await killer.stop();
-    await untilTold(watchers, writes);
+    await untilDelivered(watchers, writes);
     const wrong = watchers.flatMap((watcher, at) => watcher.wrong(writes).map((what) => `watcher ${at}: ${what}`));
     console.log(
       `${writes.made.length} writes acknowledged in ${flags.seconds} s, ${writes.expiring.size} with a TTL, ${killer.kills} kills\n` +
-        `${watchers.length} watchers received ${watchers.map(({ told }) => told.length).join(', ')} changes`,
+        `${watchers.length} watchers received ${watchers.map(({ events }) => events.length).join(', ')} changes`,
     );
     for (const what of wrong.slice(0, 20)) console.log(`  WRONG: ${what}`);
     summary.check('missing, duplicate or out-of-order events', wrong.length, bars.wrong);
@@ -82,7 +84,7 @@ function rotated(urls, by) {
   return urls.map((_, at) => urls[(at + by) % urls.length]);
 }
 
-/** New keys at a fixed rate; what was acknowledged, as `type key revision`. */
+/** Writes new keys at a fixed rate. `made` lists the acknowledged writes as `type key revision`. */
 class Writes {
   made = [];
   expiring = new Set();
@@ -96,31 +98,24 @@ class Writes {
 
   async run() {
     const { rate, seconds } = this.#flags;
-    const startedAt = performance.now();
-    const underWay = new Set();
-    for (let number = 0; number < rate * seconds; number += 1) {
-      await sleep(Math.max(0, startedAt + (number * 1000) / rate - performance.now()));
-      const write = this.#write(number).finally(() => underWay.delete(write));
-      underWay.add(write);
-    }
-    await Promise.all(underWay);
+    await new FixedRate({ rate, count: rate * seconds, send: (number) => this.#write(number) }).done;
   }
 
   async #write(number) {
     const key = `watched/${number}`;
-    const lives = number % oneIn === 1;
-    const put = await this.#known((again) =>
-      this.#store.set(key, `value ${number}`, { ...(lives ? { ttl: `${livesSeconds}s` } : {}), ...again }),
+    const expires = number % oneIn === 1;
+    const put = await this.#withRetries((again) =>
+      this.#store.set(key, `value ${number}`, { ...(expires ? { ttl: `${ttlSeconds}s` } : {}), ...again }),
     );
     this.made.push(`put ${key} ${put.revision}`);
-    if (lives) this.expiring.add(key);
+    if (expires) this.expiring.add(key);
     if (number % oneIn !== 2) return;
-    const removed = await this.#known((again) => this.#store.delete(key, again));
+    const removed = await this.#withRetries((again) => this.#store.delete(key, again));
     this.made.push(`delete ${key} ${removed.revision}`);
   }
 
-  /** Sent again under the same name until its outcome is known. */
-  async #known(write) {
+  /** Retries with the same idempotency key until the outcome is known. */
+  async #withRetries(write) {
     let again = {};
     for (;;) {
       try {
@@ -134,8 +129,8 @@ class Writes {
 }
 
 class Watcher {
-  /** `type key revision`, in the order in which they came. */
-  told = [];
+  /** The events as `type key revision`, in order of arrival. */
+  events = [];
   begun;
   #stop = new globalThis.AbortController();
   #ended;
@@ -150,7 +145,7 @@ class Watcher {
     try {
       for await (const event of store.watch({ prefix: 'watched/', bookmarks: true, signal: this.#stop.signal })) {
         begin();
-        if (event.type !== 'bookmark') this.told.push(`${event.type} ${event.key} ${event.revision}`);
+        if (event.type !== 'bookmark') this.events.push(`${event.type} ${event.key} ${event.revision}`);
       }
     } catch (error) {
       if (!this.#stop.signal.aborted) throw error;
@@ -163,16 +158,16 @@ class Watcher {
   }
 
   hasAll({ made, expiring }) {
-    const told = new Set(this.told);
-    const expired = this.told.filter((one) => one.startsWith('expire ')).length;
-    return made.every((one) => told.has(one)) && expired >= expiring.size;
+    const events = new Set(this.events);
+    const expired = this.events.filter((one) => one.startsWith('expire ')).length;
+    return made.every((one) => events.has(one)) && expired >= expiring.size;
   }
 
   wrong({ made, expiring }) {
     const wrong = [];
     const times = new Map();
     const newest = new Map();
-    for (const one of this.told) {
+    for (const one of this.events) {
       times.set(one, (times.get(one) ?? 0) + 1);
       const [, key, revision] = one.split(' ');
       if ((newest.get(key) ?? 0) >= Number(revision)) wrong.push(`${one} comes after revision ${newest.get(key)}`);
@@ -180,7 +175,7 @@ class Watcher {
     }
     for (const [one, count] of times) if (count > 1) wrong.push(`${one} was delivered ${count} times`);
     for (const one of made) if (!times.has(one)) wrong.push(`${one} was not delivered`);
-    const expired = this.told.filter((one) => one.startsWith('expire ')).map((one) => one.split(' ')[1]);
+    const expired = this.events.filter((one) => one.startsWith('expire ')).map((one) => one.split(' ')[1]);
     for (const key of expiring) {
       const count = expired.filter((one) => one === key).length;
       if (count !== 1) wrong.push(`the expiry of ${key} was delivered ${count} times`);
@@ -189,24 +184,20 @@ class Watcher {
   }
 }
 
-async function untilTold(watchers, writes) {
-  const endsAt = performance.now() + toldWithinMs;
+async function untilDelivered(watchers, writes) {
+  const endsAt = performance.now() + deliveredWithinMs;
   while (!watchers.every((watcher) => watcher.hasAll(writes)) && performance.now() < endsAt) await sleep(500);
-  // What comes twice may come late.
+  // A duplicate may arrive late.
   await sleep(3000);
 }
 
 async function keepBusy(store) {
-  const until = performance.now() + warmUp.seconds * 1000;
-  const writer = async (number) => {
-    for (let count = number; performance.now() < until; count += warmUp.writers) {
-      await store.set(`busy/${count % warmUp.keys}`, 'x');
-    }
-  };
-  await Promise.all(Array.from({ length: warmUp.writers }, (_, number) => writer(number)));
+  let count = 0;
+  const call = () => store.set(`busy/${count++ % warmUp.keys}`, 'x');
+  await closedLoop({ callers: warmUp.writers, seconds: warmUp.seconds, call });
 }
 
-/** What so many watches, of which no key changes, add to a node's own memory. */
+/** Measures how much anonymous memory `count` idle watches add to a node. */
 async function idleMiB(node, count) {
   const agent = new http.Agent({ keepAlive: false, maxSockets: Infinity });
   await sleep(idleRestMs);

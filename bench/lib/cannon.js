@@ -1,6 +1,6 @@
 /**
- * What load.lua is to `wrk`, for `autocannon`: a process that loads one server, with the same input and output.
- * Arguments: url, connections, seconds, output file, and `batch` if answers are to be read for operations that failed.
+ * Runs `autocannon` against one server, with the same input and output as `wrk` with load.lua. Arguments: URL,
+ * connections, seconds, output file, and `batch` to check the responses for failed operations.
  */
 import { writeFileSync } from 'node:fs';
 import autocannon from 'autocannon';
@@ -19,7 +19,7 @@ const run = autocannon({
   duration: Number(seconds),
   timeout: timeoutSeconds,
   requests: [requests[0]],
-  // Each walks through requests of its own: through the same ones all would write the same key at the same time.
+  // Each connection gets its own requests. Otherwise all would write the same key at the same time.
   setupClient(client) {
     const own = requests.filter((_, i) => i % Number(connections) === next);
     next += 1;
@@ -40,7 +40,7 @@ const report = { requests: count, durationUs: result.duration * 1e6, errors, lat
 writeFileSync(output, JSON.stringify(report));
 process.exit(0);
 
-/** autocannon builds the bytes itself, from parts. */
+/** Splits each request into its parts, because autocannon serializes requests itself. */
 async function readRequests() {
   const chunks = [];
   for await (const chunk of process.stdin) chunks.push(chunk);

@@ -1,16 +1,16 @@
-/** Plots as SVG text, coloured by the page's style: `s0` to `s5` are its series. */
+/** Renders charts as SVG. The page's style sheet colours the series classes `s0` to `s5`. */
 
 const barWidth = 460;
 const barThickness = 15;
 const barStep = 19;
 const groupGap = 12;
 const labelWidth = 76;
-/** For the figure that is written behind a bar. */
+/** Space for the value to the right of a bar. */
 const figureWidth = 118;
 
 /**
- * Bars that lie, one group for each case: `groups` is [{ name, bars: [{ series, value, note }] }], `series` the names in the order of their
- * colours. `note` is written behind the value.
+ * A horizontal bar chart. `groups` is [{ name, bars: [{ series, value, note }] }], and `series` lists the names in
+ * colour order. `note` follows the value.
  */
 export function barChart({ title, unit, series, groups }) {
   const most = Math.max(...groups.flatMap(({ bars }) => bars.map(({ value }) => value)));
@@ -21,11 +21,11 @@ export function barChart({ title, unit, series, groups }) {
     parts.push(text({ x: labelWidth - 10, y: middle, anchor: 'end', content: name }));
     for (const { series: of, value, note } of bars) {
       const width = Math.max(1.5, ((barWidth - labelWidth - figureWidth) * value) / most);
-      const said = readable(value);
-      const told = escape(`${of}, ${name}: ${said} ${unit}`);
+      const valueText = readable(value);
+      const tooltip = escape(`${of}, ${name}: ${valueText} ${unit}`);
       parts.push(
-        `<path class="s${series.indexOf(of)}" d="${roundedBar(labelWidth, y, width)}"><title>${told}</title></path>`,
-        text({ x: labelWidth + width + 6, y: y + barThickness - 3.5, content: said, note }),
+        `<path class="s${series.indexOf(of)}" d="${roundedBar(labelWidth, y, width)}"><title>${tooltip}</title></path>`,
+        text({ x: labelWidth + width + 6, y: y + barThickness - 3.5, content: valueText, note }),
       );
       y += barStep;
     }
@@ -36,7 +36,7 @@ export function barChart({ title, unit, series, groups }) {
   return figure({ title, unit, series, svg: svg(barWidth, height, [...parts, foot], title) });
 }
 
-/** Its right end is round, its left one stands on the base line. */
+/** A bar with a rounded right end. */
 function roundedBar(x, y, width) {
   const radius = Math.min(3, width);
   const straight = width - radius;
@@ -44,19 +44,19 @@ function roundedBar(x, y, width) {
 }
 
 const frame = { width: 460, height: 270, left: 52, right: 14, top: 14, bottom: 40 };
-/** From this span on, small values would lie on the ground of a linear axis. */
+/** The ratio of largest to smallest value from which the y axis is logarithmic. */
 const logarithmicFrom = 30;
 
-/** More points than these are drawn small. */
+/** With more points than this, the markers are drawn smaller. */
 const largePointsMax = 12;
 
 /**
- * Lines over a logarithmic x axis with each x written below it, or, as `isLinear` says, over one that begins at zero: `lines` is
- * [{ series, dashed, points: [[x, y]], bend }], `bend` the x at which a ring is drawn. `xText` says what stands below the axis. The y axis begins
- * at zero, or is logarithmic where the values span much.
+ * A line chart. The x axis is logarithmic with a tick at each x, or linear from zero with `isLinear`. `lines` is [{
+ * series, dashed, points: [[x, y]], bend }], where `bend` is the x to mark with a ring. `xText` formats the x ticks.
+ * The y axis starts at zero, or is logarithmic if the values span a wide range.
  */
 export function lineChart({ title, unit, xTitle, xText = short, isLinear = false, series, lines }) {
-  // Nothing for nothing, as the cost of a put where none was answered, can't be drawn.
+  // Omits values such as 0/0, the cost per put in a slice without any.
   const finite = lines.map((line) => ({ ...line, points: line.points.filter(([, y]) => Number.isFinite(y)) }));
   const drawn = finite.filter(({ points }) => points.length > 0);
   if (drawn.length === 0) return '';
@@ -86,9 +86,9 @@ export function lineChart({ title, unit, xTitle, xText = short, isLinear = false
     for (const [px, py] of points) {
       const at = `cx="${toX(px)}" cy="${toY(py)}"`;
       if (px === bend) parts.push(`<circle class="ring ${colour}" ${at} r="8"/>`);
-      const said = escape(`${name}, ${xText(px)}: ${readable(py)} ${unit}`);
+      const valueText = escape(`${name}, ${xText(px)}: ${readable(py)} ${unit}`);
       parts.push(
-        `<circle class="${colour}" ${at} r="${xs.length > largePointsMax ? 1.5 : 3.5}"><title>${said}</title></circle>`,
+        `<circle class="${colour}" ${at} r="${xs.length > largePointsMax ? 1.5 : 3.5}"><title>${valueText}</title></circle>`,
       );
     }
   }
@@ -136,7 +136,7 @@ function round(value) {
   return Math.round(value * 10) / 10;
 }
 
-/** Three digits at least: 12,345, 123, 12.3, 1.23. */
+/** Formats with at least three digits: 12,345, 123, 12.3, 1.23. */
 export function readable(value) {
   const digits = value >= 100 || value === 0 ? 0 : value >= 10 ? 1 : 2;
   return value.toLocaleString('en', { minimumFractionDigits: digits, maximumFractionDigits: digits });

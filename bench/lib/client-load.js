@@ -3,7 +3,7 @@
  * heap are its own. Each message is a job, `{ connection, job, ...arguments }`, and gets one reply.
  */
 import { randomBytes } from 'node:crypto';
-import { build } from 'hdr-histogram-js';
+import { closedLoop } from './closed-loop.js';
 import { inParallel } from './requests.js';
 
 const preloadCallers = 64;
@@ -38,36 +38,24 @@ const jobs = {
     return {};
   },
 
-  /** Closed loop: each caller makes its next call when the last one has ended. Failed calls count only as errors. */
+  /** Failed calls count only as errors. */
   async run(client, { operation, callers, keys: keyCount, valueBytes, seconds }) {
     const [keys, values] = [keysOf(keyCount, valueBytes), valuesOf(valueBytes)];
-    const micros = build();
     const errors = {};
-    const cpuBefore = process.cpuUsage();
-    const startedAt = performance.now();
-    const caller = async () => {
-      for (let now = startedAt; now < startedAt + seconds * 1000; now = performance.now()) {
-        const calledAt = performance.now();
-        try {
-          if (operation === 'set') await client.set(anyOf(keys), anyOf(values));
-          else if ((await client.get(anyOf(keys)))?.length !== valueBytes) throw new Error('wrong value');
-          micros.recordValue(Math.round((performance.now() - calledAt) * 1000));
-        } catch (error) {
-          const name = error.code ?? error.message;
-          errors[name] = (errors[name] ?? 0) + 1;
-        }
+    const call = async () => {
+      try {
+        if (operation === 'set') await client.set(anyOf(keys), anyOf(values));
+        else if ((await client.get(anyOf(keys)))?.length !== valueBytes) throw new Error('wrong value');
+        return true;
+      } catch (error) {
+        const name = error.code ?? error.message;
+        errors[name] = (errors[name] ?? 0) + 1;
+        return false;
       }
     };
-    await Promise.all(Array.from({ length: callers }, caller));
-    const { user, system } = process.cpuUsage(cpuBefore);
-    return {
-      seconds: (performance.now() - startedAt) / 1000,
-      calls: micros.totalCount,
-      errors,
-      cpuMicros: user + system,
-      p50Ms: micros.getValueAtPercentile(50) / 1000,
-      p99Ms: micros.getValueAtPercentile(99) / 1000,
-    };
+    const { histogram, succeeded, ...usage } = await closedLoop({ callers, seconds, call });
+    const [p50Ms, p99Ms] = [50, 99].map((percent) => histogram.getValueAtPercentile(percent) / 1000);
+    return { ...usage, calls: succeeded, errors, p50Ms, p99Ms };
   },
 };
 

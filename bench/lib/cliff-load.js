@@ -2,9 +2,10 @@
 import { randomBytes, randomInt } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect, FlotillaError } from '../../dist/client/connect.js';
+import { closedLoop } from './closed-loop.js';
 
 /** Time for the callers to open connections and fill the queues. */
-const leadInMs = 1000;
+const warmUpSeconds = 1;
 const largeValue = randomBytes(1_000_000);
 
 const next = (entry) => String(Number(entry?.text() ?? 0) + 1);
@@ -39,27 +40,22 @@ async function keysOfTwoPartitions(store) {
 async function run({ workload, urls, callers, clients, seconds }) {
   const stores = Array.from({ length: clients }, () => connect(urls));
   const keys = await keysOfTwoPartitions(stores[0]);
-  const counts = { succeeded: 0, notApplied: 0, unknown: 0, codes: {} };
-  const startsAt = performance.now() + leadInMs;
-  const endsAt = startsAt + seconds * 1000;
-  const repeat = async (store) => {
-    while (performance.now() < endsAt) {
-      try {
-        await calls[workload](store, keys);
-        const now = performance.now();
-        if (now >= startsAt && now < endsAt) counts.succeeded += 1;
-      } catch (error) {
-        if (!(error instanceof FlotillaError)) throw error;
-        counts[error.outcome === 'unknown' ? 'unknown' : 'notApplied'] += 1;
-        counts.codes[error.code] = (counts.codes[error.code] ?? 0) + 1;
-        // A call that fails without I/O must not keep the other callers from running.
-        await sleep(0);
-      }
+  const counts = { notApplied: 0, unknown: 0, codes: {} };
+  const call = async (caller) => {
+    try {
+      await calls[workload](stores[caller % clients], keys);
+      return true;
+    } catch (error) {
+      if (!(error instanceof FlotillaError)) throw error;
+      counts[error.outcome === 'unknown' ? 'unknown' : 'notApplied'] += 1;
+      counts.codes[error.code] = (counts.codes[error.code] ?? 0) + 1;
+      // A call that fails without I/O must not keep the other callers from running.
+      return sleep(0, false);
     }
   };
-  await Promise.all(Array.from({ length: callers }, (_, caller) => repeat(stores[caller % clients])));
+  const { histogram } = await closedLoop({ callers, call, warmUpSeconds, seconds, ignoreLateCalls: true });
   await Promise.all(stores.map((store) => store.close()));
-  return { ...counts, perSecond: counts.succeeded / seconds };
+  return { succeeded: histogram.totalCount, ...counts, perSecond: histogram.totalCount / seconds };
 }
 
 process.on('message', async (message) => process.send(await run(message)));

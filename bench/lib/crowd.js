@@ -1,7 +1,10 @@
 /**
- * A process of its own, so that what a crowd costs its clients is no part of a figure: `node crowd.js URL SENDERS OPEN`. Holds OPEN connections to
- * a node on which one request was answered, and SENDERS on which a request comes at a crawl: half of them its headers, half its body. Those that
- * the node closes come back. Prints "there" once all are there; then, each second, how many are and how many were closed so far.
+ * The slow and idle clients of `npm run bench -- crowd`: `node crowd.js URL SENDERS OPEN`. They run in a separate
+ * process so that their own cost does not affect the measurement.
+ *
+ * Holds OPEN connections that are idle after one request, and SENDERS connections that send a byte a second, half of
+ * them in the headers and half in the body. Reconnects when the node closes a connection. Prints "there" once they are
+ * connected, and then each second the number of open connections and of those closed so far.
  */
 import { connect } from 'node:net';
 import { setInterval } from 'node:timers';
@@ -9,11 +12,11 @@ import { setInterval } from 'node:timers';
 const [url, senders, open] = process.argv.slice(2);
 const { hostname, port, host } = new URL(url);
 
-/** So many at a time are being opened: a listener's queue is short. */
+/** Limits concurrent connection attempts, because the listen backlog is short. */
 const openingMax = 100;
 const crawlMs = 1000;
-/** Not all in the same moment, as no crowd does. */
-const comeBackMsMax = 5000;
+/** Reconnections are spread randomly over this time. */
+const reconnectMsMax = 5000;
 
 const idle = {
   hello: `GET /livez HTTP/1.1\r\nHost: ${host}\r\n\r\n`,
@@ -29,7 +32,7 @@ const there = new Set();
 let [closed, opening] = [0, 0];
 const waiting = [];
 
-function come(kind) {
+function openConnection(kind) {
   if (opening >= openingMax) return void waiting.push(kind);
   opening += 1;
   const socket = connect({ host: hostname, port: Number(port) });
@@ -39,7 +42,7 @@ function come(kind) {
     counted = false;
     opening -= 1;
     const next = waiting.shift();
-    if (next !== undefined) come(next);
+    if (next !== undefined) openConnection(next);
   };
   socket.once('connect', () => {
     settled();
@@ -53,17 +56,17 @@ function come(kind) {
     settled();
     there.delete(socket);
     closed += 1;
-    setTimeout(() => come(kind), Math.random() * comeBackMsMax);
+    setTimeout(() => openConnection(kind), Math.random() * reconnectMsMax);
   });
 }
 
-for (let i = 0; i < Number(open); i += 1) come(idle);
+for (let i = 0; i < Number(open); i += 1) openConnection(idle);
 for (let i = 0; i < Number(senders); i += 1) {
-  setTimeout(() => come(i % 2 === 0 ? slowHead : slowBody), Math.random() * comeBackMsMax);
+  setTimeout(() => openConnection(i % 2 === 0 ? slowHead : slowBody), Math.random() * reconnectMsMax);
 }
 
-let isSaid = false;
-// Spread over the second: each sends a byte in each.
+let isAnnounced = false;
+// Each sender sends one byte a second, and the senders are spread over that second.
 let turn = 0;
 const turns = 20;
 setInterval(() => {
@@ -75,10 +78,10 @@ setInterval(() => {
   }
 }, crawlMs / turns);
 setInterval(() => {
-  // All but the few that are about to come back.
-  if (!isSaid && there.size >= 0.98 * (Number(open) + Number(senders))) {
-    isSaid = true;
+  // A few connections are always about to reconnect.
+  if (!isAnnounced && there.size >= 0.98 * (Number(open) + Number(senders))) {
+    isAnnounced = true;
     console.log('there');
   }
-  if (isSaid) console.log(JSON.stringify({ there: there.size, closed }));
+  if (isAnnounced) console.log(JSON.stringify({ there: there.size, closed }));
 }, 1000);

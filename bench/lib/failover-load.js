@@ -1,12 +1,13 @@
-/** Writes to every partition through every node, all the time, and when they were answered. */
+/** Writes continuously to every partition through every node, and records when writes are acknowledged. */
 import http from 'node:http';
+import { closedLoop } from './closed-loop.js';
 import { randomText, sleep } from './report.js';
 import { attempt, outcomeOf } from './requests.js';
 
 /**
- * One closed-loop writer for each partition and node, with a pause after each answer. A writer that has waited
- * `patienceMs` leaves its request behind and sends the next: when a partition serves again must not depend on when a
- * request that was sent before gives up. What becomes of the request left behind is counted all the same.
+ * Runs one closed-loop writer per partition and node, with a pause after each response. After `patienceMs` a writer
+ * sends its next request without waiting further, so that the measured recovery time does not depend on the timeout of
+ * an earlier request. The outcome of the earlier request is still counted.
  */
 export class FailoverLoad {
   #nodes;
@@ -17,7 +18,7 @@ export class FailoverLoad {
   #agent = new http.Agent({ keepAlive: true });
   #stopped = false;
   #closed = new Set();
-  #underWay = new Set();
+  #inFlight = new Set();
   #round;
   #release = () => undefined;
   #released;
@@ -32,9 +33,11 @@ export class FailoverLoad {
   }
 
   start() {
-    for (const [partition, key] of this.#keys) {
-      for (const node of this.#nodes) void this.#write(node, partition, key);
-    }
+    const writers = [...this.#keys].flatMap(([partition, key]) =>
+      this.#nodes.map((node) => ({ node, partition, key, pauseMs: Math.random() * this.#paceMs })),
+    );
+    const call = (caller) => this.#write(writers[caller]);
+    void closedLoop({ callers: writers.length, call, isDone: () => this.#stopped });
   }
 
   stop() {
@@ -42,31 +45,32 @@ export class FailoverLoad {
     this.#agent.destroy();
   }
 
-  /** Writes go through this node again. */
+  /** Resumes writing through this node. */
   open(node) {
     this.#closed.delete(node);
   }
 
   /**
-   * A round begins: to be called right before the signal. With `abrupt` nothing more is sent to the victim, and what is
-   * under way there is lost for sure and not counted; otherwise it is written to until it refuses a connection.
+   * Starts a round; call it just before the signal. With `abrupt`, nothing more is sent to the victim, and its requests
+   * in flight are not counted, because they are certain to be lost. Otherwise it is written to until it refuses a
+   * connection.
    */
   begin({ victim, abrupt }) {
     if (abrupt) this.#closed.add(victim);
     this.#round = new Round({ victim, abrupt, signalledAt: performance.now(), partitions: [...this.#keys.keys()] });
-    // What is under way at the signal belongs to the round, however late it comes to its end.
-    for (const write of this.#underWay) write.round = this.#round;
+    // Writes in flight at the signal belong to this round, however late they end.
+    for (const write of this.#inFlight) write.round = this.#round;
     this.#release();
     this.#renewRelease();
     return this.#round;
   }
 
-  /** Ends the round and resolves once everything that was sent in it has come to something. */
+  /** Ends the round, and resolves once all its writes have ended. */
   async end() {
     const round = this.#round;
     round.endedAt = performance.now();
     this.#round = undefined;
-    const inRound = [...this.#underWay].filter((write) => write.round === round);
+    const inRound = [...this.#inFlight].filter((write) => write.round === round);
     await Promise.all(inRound.map((write) => write.ended));
   }
 
@@ -74,20 +78,19 @@ export class FailoverLoad {
     this.#released = new Promise((resolve) => (this.#release = resolve));
   }
 
-  async #write(node, partition, key) {
-    await sleep(Math.random() * this.#paceMs);
-    while (!this.#stopped) {
-      if (!this.#closed.has(node)) {
-        await Promise.race([this.#send(node, partition, key), this.#released, sleep(this.#patienceMs)]);
-      }
-      await sleep(this.#paceMs);
-    }
+  /** The first pause is random, which staggers the writers. */
+  async #write(writer) {
+    const { node, partition, key, pauseMs } = writer;
+    await sleep(pauseMs);
+    writer.pauseMs = this.#paceMs;
+    if (this.#stopped || this.#closed.has(node)) return;
+    await Promise.race([this.#send(node, partition, key), this.#released, sleep(this.#patienceMs)]);
   }
 
   #send(node, partition, key) {
     const write = { node, partition, sentAt: performance.now(), round: this.#round, ended: undefined };
     write.ended = this.#attempt(write, key);
-    this.#underWay.add(write);
+    this.#inFlight.add(write);
     return write.ended;
   }
 
@@ -95,28 +98,28 @@ export class FailoverLoad {
     const url = `${write.node.url}/v1/kv/${key}?route=forward`;
     const result = await attempt(this.#agent, 'PUT', url, { body: this.#value });
     const outcome = outcomeOf(result);
-    this.#underWay.delete(write);
+    this.#inFlight.delete(write);
     if (outcome === 'refused') this.#closed.add(write.node);
     write.round?.count(write, outcome, result);
   }
 }
 
-/** What happened between one signal and the return to rest. */
+/** The results from one signal until the cluster has recovered. */
 class Round {
   endedAt;
   signalledAt;
   counts = { done: 0, not_applied: 0, refused: 0, unknown: 0, lost: 0 };
-  /** What the first unknown ones looked like. */
+  /** Details of the first writes with an unknown outcome. */
   samples = [];
   #victim;
   #abrupt;
-  #answers;
+  #acknowledged;
 
   constructor({ victim, abrupt, signalledAt, partitions }) {
     this.#victim = victim;
     this.#abrupt = abrupt;
     this.signalledAt = signalledAt;
-    this.#answers = new Map(partitions.map((partition) => [partition, []]));
+    this.#acknowledged = new Map(partitions.map((partition) => [partition, []]));
   }
 
   count({ node, partition, sentAt }, outcome, result) {
@@ -124,25 +127,25 @@ class Round {
     if (node === this.#victim && this.#abrupt) return;
     this.counts[outcome] += 1;
     if (outcome === 'unknown' || outcome === 'lost') this.#sample({ node, sentAt, now, outcome, result });
-    // Through survivors, and sent after the signal: an answer on its way at the signal shows nothing.
+    // Only writes sent through a survivor after the signal prove recovery.
     if (outcome !== 'done' || node === this.#victim || sentAt < this.signalledAt) return;
-    this.#answers.get(partition).push({ sentAt, at: now });
+    this.#acknowledged.get(partition).push({ sentAt, at: now });
   }
 
   get unknown() {
     return this.counts.unknown + this.counts.lost;
   }
 
-  /** Whether a write to `partition` that was sent after `time` has been answered. */
+  /** Whether a write to `partition` that was sent after `time` has been acknowledged. */
   servedAfter(partition, time) {
-    return this.#answers.get(partition).some(({ sentAt }) => sentAt > time);
+    return this.#acknowledged.get(partition).some(({ sentAt }) => sentAt > time);
   }
 
-  /** The longest time, in ms, in which no write to `partition` was answered, from the signal to the round's end. */
+  /** The longest time in ms without an acknowledged write to `partition`, from the signal to the round's end. */
   gapMs(partition) {
     let last = this.signalledAt;
     let longest = 0;
-    for (const { at } of this.#answers.get(partition)) {
+    for (const { at } of this.#acknowledged.get(partition)) {
       if (at > this.endedAt) break;
       longest = Math.max(longest, at - last);
       last = at;

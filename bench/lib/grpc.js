@@ -1,11 +1,11 @@
-/** Puts into etcd by gRPC, made by etcd's own load generator `benchmark` (docs/benchmarks.md says how to build it). */
+/** Puts to etcd over gRPC with its own load generator, `benchmark`. docs/benchmarks.md says how to build it. */
 import { spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { spawnTied } from './processes.js';
 
-/** Clients share connections, as in etcd's own measurements: a thousand of them a hundred. */
+/** As in etcd's own measurements, where 1,000 clients share 100 connections. */
 const connectionsMax = 100;
-/** It takes a number of puts and no time: so many find out what it makes of a second. */
+/** The tool takes a number of puts, not a duration. A trial of this size estimates the rate. */
 const trialPuts = 20_000;
 const percentiles = [10, 25, 50, 75, 90, 95, 99, 99.9];
 
@@ -14,8 +14,8 @@ export function grpcBenchmarkAvailable(program) {
 }
 
 /**
- * What `runWrk` is for HTTP, with the same result. Its histogram has only the percentiles that the program tells. `connections` are its clients,
- * each of which has one put under way.
+ * The gRPC counterpart of `runWrk`, with the same result. The histogram has only the percentiles that the tool prints.
+ * `connections` is the number of clients, each with one put in flight.
  */
 export async function runGrpcBenchmark(program, { servers: [{ url, keys }], ...run }) {
   const { operation, connections, seconds, valueBytes, onBegin } = run;
@@ -40,7 +40,6 @@ async function outputOf(program, args) {
   return output;
 }
 
-/** `output` is what the program prints in the end. */
 function resultOf(output) {
   const number = (pattern) => {
     const found = pattern.exec(output);

@@ -1,4 +1,4 @@
-/** A process of our own that does what messages tell it, and answers by messages. */
+/** A benchmark subprocess that receives jobs and returns results as IPC messages. */
 import { on, once } from 'node:events';
 import { fileURLToPath } from 'node:url';
 import { spawnTied } from './processes.js';
@@ -11,7 +11,7 @@ export class Helper {
   constructor(program, args = []) {
     const path = fileURLToPath(new URL(program, import.meta.url));
     this.#child = spawnTied(process.execPath, [path, ...args], { stdio: ['ignore', 'inherit', 'inherit', 'ipc'] });
-    // Several may come at once: they are kept until they are asked for.
+    // Buffers messages until they are read.
     this.#messages = on(this.#child, 'message', { close: ['exit'] });
   }
 
@@ -21,11 +21,11 @@ export class Helper {
 
   ask(message) {
     this.#child.send(message);
-    return this.answer();
+    return this.nextMessage();
   }
 
   /** The next message. Rejects when the process has ended. */
-  async answer() {
+  async nextMessage() {
     const { value, done } = await this.#messages.next();
     if (done) throw new Error(`a benchmark subprocess exited early: ${this.#child.spawnargs.join(' ')}`);
     return value[0];

@@ -1,23 +1,23 @@
-/** One request for one key, sent until something is known of it: what any careful client does by itself. */
+/** A minimal client for single-key requests, with the retries that a careful application would make. */
 import http from 'node:http';
 import { attempt, outcomeOf } from './requests.js';
 import { sleep } from './report.js';
 
-/** A request that is refused all the time is given up then. */
+/** How long a request is retried. */
 const giveUpMs = 10_000;
 const redirectsMax = 5;
 const [pauseMsMin, pauseMsMax] = [10, 100];
 
 /**
- * Follows redirects and remembers where each partition was answered; sends again what was `not applied` or met nobody who
- * listened. A put whose outcome is not known is not sent again: it may have been applied.
+ * Follows redirects and caches each partition's leader. Retries requests that were not applied or could not connect. A
+ * put with an unknown outcome is not retried, because it may have been applied.
  */
 export class KeyClient {
   #urls;
   #leaders = new Map();
   #agent = new http.Agent({ keepAlive: true });
 
-  /** `urls()`: where requests may be sent at this moment, at least one. */
+  /** `urls()` returns the nodes that may currently be contacted, at least one. */
   constructor(urls) {
     this.#urls = urls;
   }
@@ -26,12 +26,12 @@ export class KeyClient {
     this.#agent.destroy();
   }
 
-  /** Resolves to { outcome: 'done' | 'not_applied' | 'unknown', answer, again }; `again`: how often it was sent but once. */
+  /** Resolves to { outcome: 'done' | 'not_applied' | 'unknown', response, again }. `again` counts the retries. */
   put(request, body) {
     return this.#send('PUT', request, body, this.#leaders.get(request.partition));
   }
 
-  /** As `put`, and also `done` when there is no such key. Asks any node, so that those are heard too that lead nothing. */
+  /** Like `put`; a missing key is also `done`. Starts at a random node, so that non-leaders are exercised too. */
   get(request) {
     return this.#send('GET', request, undefined, undefined);
   }
@@ -42,15 +42,15 @@ export class KeyClient {
     let redirects = 0;
     let pauseMs = pauseMsMin;
     for (let again = 0; ; again += 1) {
-      const answer = await attempt(this.#agent, method, `${url}/v1/kv/${key}`, { body, timeoutMs: giveUpMs });
-      const outcome = outcomeFor(method, answer);
+      const response = await attempt(this.#agent, method, `${url}/v1/kv/${key}`, { body, timeoutMs: giveUpMs });
+      const outcome = outcomeFor(method, response);
       if (outcome === 'done') {
         this.#leaders.set(partition, url);
-        return { outcome, answer, again };
+        return { outcome, response, again };
       }
-      if (outcome === 'unknown' || performance.now() > endsAt) return { outcome, answer, again };
-      const location = answer.headers?.location;
-      if (answer.status === 307 && location !== undefined && redirects < redirectsMax) {
+      if (outcome === 'unknown' || performance.now() > endsAt) return { outcome, response, again };
+      const location = response.headers?.location;
+      if (response.status === 307 && location !== undefined && redirects < redirectsMax) {
         redirects += 1;
         url = new URL(location).origin;
         continue;
@@ -69,9 +69,9 @@ export class KeyClient {
   }
 }
 
-function outcomeFor(method, answer) {
-  const outcome = outcomeOf(answer);
-  if (outcome === 'done' || (method === 'GET' && answer.status === 404)) return 'done';
+function outcomeFor(method, response) {
+  const outcome = outcomeOf(response);
+  if (outcome === 'done' || (method === 'GET' && response.status === 404)) return 'done';
   if (outcome === 'refused' || method === 'GET') return 'not_applied';
   return outcome === 'lost' ? 'unknown' : outcome;
 }

@@ -1,8 +1,8 @@
-/** Kills leaders, one after the other, for as long as something else goes on. */
+/** Kills leaders repeatedly while a benchmark runs. */
 import { partitionOf, partitionsWithLeaders } from './partitions.js';
 import { sleep } from './report.js';
 
-/** Every `everyMs` the node that leads most of the partitions of `keys` is killed by SIGKILL, and started again at once. */
+/** Every `everyMs`, sends SIGKILL to the node that leads the most of `keys`, and restarts it at once. */
 export class Killer {
   kills = 0;
   #cluster;

@@ -1,11 +1,11 @@
--- One wrk process: draws evenly from the requests that it is given on its standard input, each as its length, a line's end, and its bytes.
--- All are read before the clock starts. Arguments: output file, and `batch` if answers are to be read for operations that failed.
+-- A wrk script that picks uniformly from the requests on standard input, each given as its length, a newline and its
+-- bytes. All are read before the clock starts. Arguments: output file, and `batch` to check for failed operations.
 local requests = {}
 local count = 0
-output = nil -- globals: `done` asks the thread for them
+output = nil -- Global, so that `done` can read them from the thread.
 refused = 0
 
--- `done` runs in another Lua state than the load's: it knows both only through the thread.
+-- `done` runs in a different Lua state, and can reach these variables only through the thread.
 local loader
 function setup(thread)
   loader = thread
@@ -19,7 +19,7 @@ function init(args)
     requests[count] = io.read(tonumber(length))
   end
   if args[2] == 'batch' then
-    -- A batch is answered with 200 whatever became of its operations.
+    -- A batch gets status 200 even if some of its operations fail.
     response = function(_, _, body)
       if body:find('"status":[45]') then refused = refused + 1 end
     end
@@ -30,7 +30,7 @@ function request()
   return requests[math.random(count)]
 end
 
--- The whole histogram (µs, count), so that several processes' can be added up.
+-- Writes the whole histogram (µs, count), so that the results of several processes can be merged.
 function done(summary, latency)
   local out = assert(io.open(loader:get('output'), 'w'))
   local errors = summary.errors

@@ -1,5 +1,6 @@
 /** The contenders of `npm run bench -- locks`, in a process of their own. Each message is a run, and gets one reply. */
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import { closedLoop } from './closed-loop.js';
 
 const ttlSeconds = 10;
 
@@ -49,8 +50,8 @@ async function etcdClient(hosts) {
 }
 
 /**
- * A hand-off is a grant to another contender than the previous holder. The clock starts after as many grants as there are
- * contenders, so that opening connections is not measured.
+ * A hand-off is a grant to a contender other than the previous holder. The clock starts after as many grants as there
+ * are contenders, so that opening connections is not measured.
  */
 async function run({ acquire }, { contenders, seconds, retryMs }) {
   let [endsAt, unmeasured] = [Infinity, contenders];
@@ -77,11 +78,8 @@ async function run({ acquire }, { contenders, seconds, retryMs }) {
     if (counts.errors++ === 0) console.error(error);
     endsAt = Math.min(endsAt, performance.now() + seconds * 1000);
   };
-  await Promise.all(
-    grants.map(async (_, contender) => {
-      while (performance.now() < endsAt) await contend(contender).catch(failed);
-    }),
-  );
+  const call = (contender) => contend(contender).catch(failed);
+  await closedLoop({ callers: contenders, call, isDone: () => performance.now() >= endsAt });
   return { ...counts, perSecond: counts.handOffs / seconds, fewest: Math.min(...grants), most: Math.max(...grants) };
 }
 

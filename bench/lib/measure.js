@@ -1,13 +1,14 @@
-/** One closed-loop run against a target (targets.js), and all that is said of it. */
+/** Runs an external closed-loop generator once against a target of targets.js, and computes the figures. */
 import { cpuSeconds, peakMemoryMiB } from './processes.js';
 import { percentile, runWrk } from './wrk.js';
 
-/** A request failed or was redirected, or a leadership moved: the figures would say nothing. */
-export class VoidRun extends Error {}
+/** A request failed or was redirected, or a leader changed, so the figures are meaningless. */
+export class InvalidRun extends Error {}
 
 /**
- * `load` of a contender are its servers, `dialect` is how it is spoken to; the run is as `runWrk` takes it, which makes it if the contender has no
- * `makeLoad` of its own. Throws when the run is void. A put of a batch is an operation; latency is that of whole requests.
+ * `load` lists the contender's servers, and `dialect` selects the request format (see `requestsOf`). `run` holds the
+ * options for `makeLoad`. Throws `InvalidRun` if the run is invalid. Each put in a batch counts as an operation, but
+ * latency is per request.
  */
 export async function measure({ name, target, load: servers, dialect, makeLoad = runWrk }, run) {
   const [leadership, redirects] = [await target.leadership(), await target.redirects()];
@@ -17,10 +18,11 @@ export async function measure({ name, target, load: servers, dialect, makeLoad =
   const cpu = cpuSeconds(target.pids()) - cpuBefore;
   const cores = (cpu * 1000) / (performance.now() - begunAt);
   const failures = Object.entries(errors).filter(([, count]) => count > 0);
-  if (failures.length > 0) throw new VoidRun(`invalid run of ${name}: ${JSON.stringify(Object.fromEntries(failures))}`);
-  if ((await target.leadership()) !== leadership) throw new VoidRun(`invalid run of ${name}: a leader changed`);
+  if (failures.length > 0)
+    throw new InvalidRun(`invalid run of ${name}: ${JSON.stringify(Object.fromEntries(failures))}`);
+  if ((await target.leadership()) !== leadership) throw new InvalidRun(`invalid run of ${name}: a leader changed`);
   const redirected = (await target.redirects()) - redirects;
-  if (redirected > 0) throw new VoidRun(`invalid run of ${name}: ${redirected} requests were redirected`);
+  if (redirected > 0) throw new InvalidRun(`invalid run of ${name}: ${redirected} requests were redirected`);
   const operations = requests * (run.operation === 'batch' ? run.batchSize : 1);
   const at = (share) => percentile(histogram, share) / 1000;
   return {

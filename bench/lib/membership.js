@@ -1,20 +1,20 @@
-/** Who is in a running cluster, what moves, and when it has come to rest. */
+/** Observes and changes the membership of a running cluster, and waits for replica moves to finish. */
 import { partitionsWithLeaders } from './partitions.js';
 import { sleep } from './report.js';
 
 const requestTimeoutMs = 5000;
 const pollMs = 100;
-/** Rest that lasts so long is rest: between two moves there is a moment without any. */
-const restMs = 1000;
+/** The cluster must stay settled for this long, because there is a short pause between two moves. */
+const settledMs = 1000;
 
-/** One answer to a GET, from the first running node that has one. Throws when none has. */
-export async function readCluster(cluster, path) {
+/** Returns the JSON from the first running node that responds with 200. Throws if none does. */
+async function readCluster(cluster, path) {
   let reason = 'no node is running';
   for (const node of cluster.nodes.filter(({ state }) => state === 'running')) {
     try {
-      const answer = await cluster.request('GET', path, { node, timeoutMs: requestTimeoutMs });
-      if (answer.status === 200) return answer.json();
-      reason = `${node.nodeId} returned ${answer.status}: ${answer.text()}`;
+      const response = await cluster.request('GET', path, { node, timeoutMs: requestTimeoutMs });
+      if (response.status === 200) return response.json();
+      reason = `${node.nodeId} returned ${response.status}: ${response.text()}`;
     } catch (error) {
       reason = `${node.nodeId}: ${error.message}`;
     }
@@ -22,22 +22,22 @@ export async function readCluster(cluster, path) {
   throw new Error(`GET ${path}: ${reason}`);
 }
 
-/** Asks for a change through any running node but `not`, again while it is refused for now. Resolves to its plan. */
+/** Requests a change through any running node except `not`, and retries on 5xx. Resolves to the plan. */
 export async function changeCluster(cluster, method, path, { not, timeoutMs = 30_000 } = {}) {
   const until = performance.now() + timeoutMs;
   for (;;) {
     const node = cluster.nodes.find((candidate) => candidate.state === 'running' && candidate.nodeId !== not);
-    const answer = await cluster.request(method, path, { node, timeoutMs: requestTimeoutMs });
-    if (answer.status === 200 || answer.status === 202) return answer.json().plan;
-    if (answer.status < 500 || performance.now() > until) {
-      throw new Error(`${method} ${path} returned ${answer.status}: ${answer.text()}`);
+    const response = await cluster.request(method, path, { node, timeoutMs: requestTimeoutMs });
+    if (response.status === 200 || response.status === 202) return response.json().plan;
+    if (response.status < 500 || performance.now() > until) {
+      throw new Error(`${method} ${path} returned ${response.status}: ${response.text()}`);
     }
     await sleep(pollMs);
   }
 }
 
-/** Has leaderships evened out that moved while the cluster was filled, and waits until they are: later none has a reason to move. */
-export async function evenOutLeaders(cluster, { timeoutMs = 60_000 } = {}) {
+/** Rebalances leaders that moved during loading and waits for that, so that none moves during the measurement. */
+export async function rebalanceLeaders(cluster, { timeoutMs = 60_000 } = {}) {
   await changeCluster(cluster, 'POST', '/v1/cluster/rebalance');
   const until = performance.now() + timeoutMs;
   for (;;) {
@@ -52,22 +52,22 @@ export async function evenOutLeaders(cluster, { timeoutMs = 60_000 } = {}) {
 }
 
 /**
- * Looks at the cluster all the time and counts replicas that came to a node, those too that leave it again. A replica counts
- * from when the partition's map names it.
+ * Polls the cluster and counts replicas that arrive at a node, including those that leave again. A replica counts as
+ * soon as the partition map lists it.
  */
 export class Moves {
   arrived = 0;
-  /** Of the last look: { nodes, operations, partitions }. */
+  /** The result of the last poll: { nodes, operations, partitions }. */
   seen;
   #cluster;
   #known = new Map();
   #stopped = false;
-  #looks;
+  #polls;
   #waiting = [];
 
   constructor(cluster) {
     this.#cluster = cluster;
-    this.#looks = this.#look();
+    this.#polls = this.#poll();
   }
 
   get replicas() {
@@ -80,29 +80,29 @@ export class Moves {
 
   async stop() {
     this.#stopped = true;
-    await this.#looks;
+    await this.#polls;
   }
 
-  /** Resolves after a look that began later than this call. */
-  async nextLook() {
-    for (let looks = 0; looks < 2; looks += 1) await new Promise((resolve) => this.#waiting.push(resolve));
+  /** Resolves after a poll that started after this call. */
+  async nextPoll() {
+    for (let polls = 0; polls < 2; polls += 1) await new Promise((resolve) => this.#waiting.push(resolve));
   }
 
   /**
-   * Resolves once nothing moves, nobody joins or drains and `also()` holds, to when that began; rejects after `timeoutMs`, with
-   * what was seen last.
+   * Waits until no replica moves, no node joins or drains, and `also()` holds. Resolves to the time at which that state
+   * began. Rejects after `timeoutMs` with the last observed state.
    */
   async settled(also = () => true, { timeoutMs = 300_000 } = {}) {
     const until = performance.now() + timeoutMs;
     let since;
     for (;;) {
-      await this.nextLook();
+      await this.nextPoll();
       const now = performance.now();
       const { nodes, operations, partitions } = this.seen;
       const changing = nodes.filter(({ state }) => state === 'joining' || state === 'draining');
-      const rests = operations.length === 0 && changing.length === 0 && also();
-      since = rests ? (since ?? now) : undefined;
-      if (since !== undefined && now - since >= restMs) return since;
+      const isSettled = operations.length === 0 && changing.length === 0 && also();
+      since = isSettled ? (since ?? now) : undefined;
+      if (since !== undefined && now - since >= settledMs) return since;
       if (now > until) {
         const members = nodes.map(({ nodeId, state, replicas }) => `${nodeId} ${state}, ${replicas} replicas`);
         const bad = partitions.filter(({ replicas }) => replicas.some(({ state }) => state !== 'ok'));
@@ -114,11 +114,11 @@ export class Moves {
     }
   }
 
-  async #look() {
+  async #poll() {
     while (!this.#stopped) {
-      // Plans count the metadata group too, partition 0, which is not among the others.
+      // Plans also count the metadata group, partition 0, which the partition list omits.
       const paths = ['', '/operations', '/partitions', '/partitions/0'].map((path) => `/v1/cluster${path}`);
-      // Undefined: no leader at this moment, or a node that stops. The next look will tell.
+      // Requests fail while there is no leader or a node is stopping. The next poll retries.
       const all = await Promise.all(paths.map((path) => readCluster(this.#cluster, path))).catch(() => undefined);
       if (all !== undefined) {
         const [{ nodes }, { operations }, ordinary, metadata] = all;
@@ -134,7 +134,7 @@ export class Moves {
   #count(partitions) {
     for (const { id, epoch, replicas } of partitions) {
       const before = this.#known.get(id);
-      // A node that has not heard yet of the last change must not make a replica come twice.
+      // Ignores a stale map, which would make a replica count twice.
       if (before !== undefined && epoch < before.epoch) continue;
       const holders = new Set(replicas.map(({ nodeId }) => nodeId));
       if (before !== undefined) this.arrived += [...holders].filter((nodeId) => !before.holders.has(nodeId)).length;

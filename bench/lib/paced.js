@@ -1,107 +1,67 @@
-/** Puts at a fixed rate, whatever the answers take: what a client sees that does not wait for the last answer. */
+/** The foreground load of several benchmarks: puts at a fixed rate, measured phase by phase. */
 import http from 'node:http';
 import { build } from 'hdr-histogram-js';
-import { randomText, sleep } from './report.js';
+import { FixedRate, recordLatency } from './fixed-rate.js';
+import { randomText } from './report.js';
 import { attempt, outcomeOf } from './requests.js';
 
-/** A put that is not acknowledged by then is given up and counted as failed. */
+/** A put that is not acknowledged within this time counts as failed. */
 const giveUpMs = 10_000;
 
 /**
- * Latency counts from the time at which a put was to be sent to its first 2xx: waiting for a connection, redirects and
- * sending again are in it, and so is what this process itself is late (`lateMsMax` says how much that was at most).
+ * Latency counts from a put's scheduled time to its first 2xx. It includes connecting, redirects, retries and any delay
+ * of this process, whose maximum is reported as `lateMsMax`.
  */
 export class PacedLoad {
   #leaders;
-  #keys;
-  #intervalMs;
   #value;
   #agent = new http.Agent({ keepAlive: true });
+  #generator;
   #phase;
   #stopped = false;
-  #underWay = new Set();
 
-  /** `rate` puts a second, to `keys` in turn. Starts at once; figures are kept from the first `begin` on. */
+  /** Starts at once with `rate` puts a second, to `keys` in rotation. Nothing is measured before `begin`. */
   constructor({ leaders, keys, rate, valueBytes }) {
     this.#leaders = leaders;
-    this.#keys = keys;
-    this.#intervalMs = 1000 / rate;
     this.#value = randomText(valueBytes);
-    void this.#run();
+    this.#generator = new FixedRate({ rate, send: (number, dueAt) => this.#put(keys[number % keys.length], dueAt) });
   }
 
-  /** Puts that are to be sent from now on are counted in a new phase. */
+  /** Counts the puts that are sent from now on in a new phase. */
   begin() {
-    this.#phase = { histogram: build(), failed: 0, again: 0, lateMsMax: 0, underWay: new Set() };
+    this.#phase = { histogram: build(), failed: 0, again: 0, lateMsMax: 0 };
   }
 
-  /** Ends the phase; resolves once all its puts have come to something, to { puts, p50Ms, p99Ms, maxMs, ... }. */
+  /** Ends the phase, and resolves to its figures once all its puts have ended. `again` is the number of retries. */
   async end() {
     const phase = this.#phase;
     this.#phase = undefined;
-    await Promise.all(phase.underWay);
-    const at = (percentile) => phase.histogram.getValueAtPercentile(percentile) / 1000;
-    return {
-      puts: phase.histogram.totalCount,
-      p50Ms: at(50),
-      p99Ms: at(99),
-      p999Ms: at(99.9),
-      maxMs: phase.histogram.maxValue / 1000,
-      failed: phase.failed,
-      again: phase.again,
-      lateMsMax: phase.lateMsMax,
-    };
-  }
-
-  /** Measures for `seconds`. */
-  async measure(seconds) {
-    this.begin();
-    await sleep(seconds * 1000);
-    return this.end();
+    await this.#generator.drain();
+    const { histogram, ...counts } = phase;
+    const [p50Ms, p99Ms, p999Ms] = [50, 99, 99.9].map((percent) => histogram.getValueAtPercentile(percent) / 1000);
+    return { puts: histogram.totalCount, p50Ms, p99Ms, p999Ms, maxMs: histogram.maxValue / 1000, ...counts };
   }
 
   async stop() {
     this.#stopped = true;
-    await Promise.all(this.#underWay);
+    await this.#generator.stop();
     this.#agent.destroy();
   }
 
-  async #run() {
-    const startedAt = performance.now();
-    for (let sent = 0; !this.#stopped;) {
-      const now = performance.now();
-      for (; startedAt + sent * this.#intervalMs <= now; sent += 1) {
-        this.#send(this.#keys[sent % this.#keys.length], startedAt + sent * this.#intervalMs);
-      }
-      await sleep(Math.max(0, startedAt + sent * this.#intervalMs - performance.now()));
-    }
-  }
-
-  #send(key, dueAt) {
+  async #put(key, dueAt) {
     const phase = this.#phase;
     if (phase !== undefined) phase.lateMsMax = Math.max(phase.lateMsMax, performance.now() - dueAt);
-    const put = this.#put(key, dueAt, phase);
-    for (const set of [this.#underWay, phase?.underWay]) {
-      if (set === undefined) continue;
-      set.add(put);
-      void put.then(() => set.delete(put));
-    }
-  }
-
-  async #put(key, dueAt, phase) {
-    let url = this.#leaders.urlOf(key);
     for (;;) {
-      const leftMs = dueAt + giveUpMs - performance.now();
-      if (leftMs <= 0) break;
-      const result = await attempt(this.#agent, 'PUT', `${url}/v1/kv/${key}`, { body: this.#value, timeoutMs: leftMs });
-      if (outcomeOf(result) === 'done') {
-        phase?.histogram.recordValue(Math.max(1, Math.round((performance.now() - dueAt) * 1000)));
+      const timeoutMs = dueAt + giveUpMs - performance.now();
+      if (timeoutMs <= 0) break;
+      const url = `${this.#leaders.urlOf(key)}/v1/kv/${key}`;
+      if (outcomeOf(await attempt(this.#agent, 'PUT', url, { body: this.#value, timeoutMs })) === 'done') {
+        if (phase !== undefined) recordLatency(phase.histogram, dueAt);
         return;
       }
       if (this.#stopped) return;
       if (phase !== undefined) phase.again += 1;
       await this.#leaders.refresh();
-      url = this.#leaders.urlOf(key);
     }
     if (phase !== undefined) phase.failed += 1;
   }

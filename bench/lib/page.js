@@ -1,4 +1,4 @@
-/** The page beside a result: one file that needs nothing else, to be read by day and by night. */
+/** The HTML report: one self-contained file with a light and a dark theme. */
 import { escape } from './charts.js';
 
 const style = `
@@ -38,8 +38,8 @@ th { color: var(--quiet); font-size: .85rem; font-weight: 500; }
 `;
 
 /**
- * `sections` are [{ title, note, plots, tables }], each but `plots` and `tables` to be left out: `plots` as charts.js makes them, `tables`
- * [{ caption, columns, numeric, rows }] of texts.
+ * Each section is { title, note, plots, tables }, all optional. Plots come from charts.js. A table is { caption,
+ * columns, numeric, rows }, with strings as cells.
  */
 export function page({ title, date, machine, command, sections }) {
   const { cores, model, memoryGiB, node } = machine;
@@ -66,9 +66,9 @@ ${sections.map(sectionText).join('\n')}
 
 function sectionText({ title, note, plots = [], tables = [] }) {
   const heading = title === undefined ? '<h2></h2>' : `<h2>${escape(title)}</h2>`;
-  const said = note === undefined ? '' : `<p>${escape(note)}</p>`;
+  const paragraph = note === undefined ? '' : `<p>${escape(note)}</p>`;
   const drawn = plots.length === 0 ? '' : `<div class="plots">${plots.join('\n')}</div>`;
-  return [heading, said, drawn, ...tables.map(tableText)].filter((part) => part !== '').join('\n');
+  return [heading, paragraph, drawn, ...tables.map(tableText)].filter((part) => part !== '').join('\n');
 }
 
 function tableText({ caption, columns, numeric, rows }) {

@@ -1,4 +1,4 @@
-/** What a running cluster says of its partitions, and where keys belong, without asking for each. */
+/** Reads the partition status of a running cluster, and maps keys to partitions locally. */
 import { keyHash } from '../../dist/base/key-hash.js';
 import { sleep } from './report.js';
 
@@ -6,8 +6,8 @@ const requestTimeoutMs = 5000;
 const pollMs = 50;
 
 /**
- * `/v1/cluster/partitions`, from the first running node that knows every leader; from the one that knows most, if none does.
- * A node that has just been started knows little: it can be left out by `not`.
+ * Returns `/v1/cluster/partitions` from the first running node that knows every leader, or else from the node that
+ * knows the most. `not` excludes a node, such as one that has just started.
  */
 export async function readPartitions(cluster, { not } = {}) {
   let best;
@@ -15,9 +15,9 @@ export async function readPartitions(cluster, { not } = {}) {
   for (const node of cluster.nodes) {
     if (node.state !== 'running' || node === not) continue;
     try {
-      const answer = await cluster.request('GET', '/v1/cluster/partitions', { node, timeoutMs: requestTimeoutMs });
-      if (answer.status !== 200) throw new Error(`${node.nodeId} returned ${answer.status}: ${answer.text()}`);
-      const partitions = answer.json().toSorted((a, b) => a.range[0] - b.range[0]);
+      const response = await cluster.request('GET', '/v1/cluster/partitions', { node, timeoutMs: requestTimeoutMs });
+      if (response.status !== 200) throw new Error(`${node.nodeId} returned ${response.status}: ${response.text()}`);
+      const partitions = response.json().toSorted((a, b) => a.range[0] - b.range[0]);
       const led = partitions.filter(({ leader }) => leader !== null).length;
       if (led === partitions.length) return partitions;
       if (best === undefined || led > best.led) best = { led, partitions };
@@ -41,7 +41,7 @@ export async function partitionsWithLeaders(cluster, { timeoutMs = 30_000 } = {}
   }
 }
 
-/** Id of the partition that `key` belongs to; `partitions` as they were read, in the order of their ranges. */
+/** Returns the id of the partition that holds `key`. `partitions` must be sorted by range. */
 export function partitionOf(partitions, key) {
   const hash = keyHash(Buffer.from(key));
   let low = 0;
@@ -64,15 +64,15 @@ export function keysIn(partitions, ids, { count, prefix }) {
   return keys;
 }
 
-/** Elections show in the terms: how many there were is the difference of two of these sums. */
+/** The difference between two of these sums is the number of elections in between. */
 export function sumOfTerms(partitions) {
   return partitions.reduce((sum, { term }) => sum + term, 0);
 }
 
 /**
- * Resolves once each partition's replica at `node` was seen serving and no more than `lagMax` entries behind its leader, to
- * the time when that was, by `performance.now()`. Under load an entry or two is always under way: a replica counts from
- * when it was first seen there.
+ * Waits until each replica on `node` has been seen serving and at most `lagMax` entries behind its leader. Resolves to
+ * that time, by `performance.now()`. One sighting per replica is enough, because under load some entries are always in
+ * flight.
  */
 export async function waitCaughtUp(cluster, node, { lagMax = 0, timeoutMs = 120_000 } = {}) {
   const until = performance.now() + timeoutMs;
@@ -94,7 +94,7 @@ export async function waitCaughtUp(cluster, node, { lagMax = 0, timeoutMs = 120_
   }
 }
 
-/** Each partition's leader, as last heard. Whoever is told otherwise by a node calls `refresh`. */
+/** Caches each partition's leader. Callers `refresh` it after a failed or redirected request. */
 export class LeaderMap {
   #cluster;
   #partitions;
@@ -106,6 +106,10 @@ export class LeaderMap {
     map.#cluster = cluster;
     map.#take(await partitionsWithLeaders(cluster));
     return map;
+  }
+
+  get nodeCount() {
+    return this.#cluster.nodes.length;
   }
 
   urlOf(key) {
@@ -121,14 +125,14 @@ export class LeaderMap {
     return this.#cluster.nodes.find(({ nodeId }) => nodeId === leader).url;
   }
 
-  /** Asks anew, once for all who wait; keeps what it knew where nobody is known to lead. Never rejects. */
+  /** Concurrent callers share one refresh. A partition without a leader keeps its previous one. Never rejects. */
   refresh() {
     this.#refreshing ??= (async () => {
-      await sleep(pollMs); // For all who were refused at the same moment, and because a leader takes its time.
+      await sleep(pollMs); // Collects callers that failed together, and gives an election time.
       try {
         this.#take(await readPartitions(this.#cluster));
       } catch {
-        // Nobody answers at this moment: what was known may be right again, else there is a next time.
+        // No node responded. The cached leaders may become valid again; otherwise the next call retries.
       }
       this.#refreshing = undefined;
     })();

@@ -2,7 +2,7 @@
 import { MemoryWatch } from './processes.js';
 import { Table } from './report.js';
 
-/** `foreground` is a PacedLoad; the nodes are those of `cluster` at this moment. A row is printed as each phase ends. */
+/** `foreground` is a `PacedLoad`. Prints a row when each phase ends, for the nodes that `cluster` has now. */
 export class Phases {
   results = {};
   #cluster;

@@ -1,4 +1,4 @@
-/** What processes cost, read from /proc and from their directories (Linux only). */
+/** Starts subprocesses and reads their resource use from /proc and their directories (Linux only). */
 import { spawn, spawnSync } from 'node:child_process';
 import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -8,7 +8,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 
 const clockTicksPerSecond = 100;
 
-/** Processor time of these processes so far, in seconds, user and system together. */
+/** The CPU time of these processes so far, user plus system, in seconds. */
 export function cpuSeconds(pids) {
   let ticks = 0;
   for (const pid of pids) {
@@ -19,10 +19,7 @@ export function cpuSeconds(pids) {
   return ticks / clockTicksPerSecond;
 }
 
-/**
- * Processor time that the host gave to others while this machine wanted it, so far, in seconds, all cores together. A run in which that is much
- * more than in the others measured the host.
- */
+/** CPU steal time so far, summed over all cores, in seconds. A run with unusually much of it is unreliable. */
 export function stolenSeconds() {
   const [, ...ticks] = readFileSync('/proc/stat', 'utf8').split('\n', 1)[0].trim().split(/\s+/);
   return Number(ticks[7]) / clockTicksPerSecond;
@@ -31,7 +28,7 @@ export function stolenSeconds() {
 const restSpanMs = 1000;
 const restPercent = 10;
 
-/** Resolves once these processes together took less than a tenth of a core for a second: nothing is left to be merged or caught up with. */
+/** Waits until these processes use under 10% of a core for a second, so that compaction and catch-up are over. */
 export async function waitAtRest(pids, timeoutMs = 120_000) {
   const until = performance.now() + timeoutMs;
   for (;;) {
@@ -44,15 +41,15 @@ export async function waitAtRest(pids, timeoutMs = 120_000) {
   }
 }
 
-/** Highest resident memory so far, the largest of these processes, in MiB. */
+/** The largest peak resident memory among these processes, in MiB. */
 export function peakMemoryMiB(pids) {
   const peaks = pids.map((pid) => Number(/VmHWM:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1] ?? 0));
   return Math.max(...peaks) / 1024;
 }
 
 /**
- * What a process resides in, 0 for one that has ended. `own` is its heap, buffers and caches; `mapped` are pages of files:
- * the program, and tables that LevelDB maps to read them, which the kernel takes back whenever it wants the memory.
+ * The resident memory of a process, or 0 if it has exited. `own` is anonymous memory: heap, buffers and caches.
+ * `mapped` is file-backed memory, which the kernel can reclaim: the program and the tables that LevelDB maps.
  */
 export function residentMemoryMiB(pid) {
   let status;
@@ -65,7 +62,7 @@ export function residentMemoryMiB(pid) {
   return { own: of('RssAnon'), mapped: of('RssFile') };
 }
 
-/** Bytes that these processes had written to disks so far, or are yet to be written for them. */
+/** The bytes that these processes have written to disk so far, including dirty pages. */
 export function writtenBytes(pids) {
   return pids.reduce(
     (sum, pid) => sum + Number(/^write_bytes: (\d+)/m.exec(readFileSync(`/proc/${pid}/io`, 'utf8'))?.[1] ?? 0),
@@ -73,7 +70,7 @@ export function writtenBytes(pids) {
   );
 }
 
-/** Looks at the nodes' resident memory every 20 ms, if not told otherwise, and keeps the highest of each. A node may be started again meanwhile. */
+/** Samples each node's resident memory and keeps the peak. Nodes may restart meanwhile. */
 export class MemoryWatch {
   #nodes;
   #peaks = new Map();
@@ -81,18 +78,18 @@ export class MemoryWatch {
 
   constructor(nodes, everyMs = 20) {
     this.#nodes = nodes;
-    this.#look();
-    this.#timer = setInterval(() => this.#look(), everyMs);
+    this.#sample();
+    this.#timer = setInterval(() => this.#sample(), everyMs);
   }
 
   /** Highest `own` and highest `mapped` by node id, in MiB, since the start of the watch. */
   stop() {
     clearInterval(this.#timer);
-    this.#look();
+    this.#sample();
     return this.#peaks;
   }
 
-  #look() {
+  #sample() {
     for (const { nodeId, pid } of this.#nodes) {
       const now = residentMemoryMiB(pid);
       const peak = this.#peaks.get(nodeId) ?? now;
@@ -101,7 +98,7 @@ export class MemoryWatch {
   }
 }
 
-/** Bytes of all files in `directory`, none while it does not exist. Files may come and go meanwhile. */
+/** The total size of the files in `directory`, or 0 if it does not exist. Tolerates concurrent changes. */
 export function directoryBytes(directory) {
   let names;
   try {
@@ -135,13 +132,13 @@ export function makeDirectory(prefix) {
   return directory;
 }
 
-/** Tries again for a moment: a process that has just been killed may still be about to make a file. */
+/** Retries briefly, because a process that was just killed may still create a file. */
 export function removeDirectory(directory) {
   directories.delete(directory);
   rmSync(directory, { recursive: true, force: true, maxRetries: 5, retryDelay: 20 });
 }
 
-/** As `spawn`, but the child ends with this process, however that ends (by the kernel, where there is `setpriv`). */
+/** Like `spawn`, but the child ends with this process. With `setpriv`, the kernel ensures that even after SIGKILL. */
 export function spawnTied(command, args, options) {
   const child = canTie
     ? spawn('setpriv', ['--pdeathsig', 'KILL', '--', command, ...args], options)

@@ -1,7 +1,8 @@
 /**
- * What one node of a cluster writes for its puts, written by LevelDB alone, in a process of its own: `node raw-copy.js DIRECTORY STORAGE`, the latter as in a
- * node's configuration. Log entries go out in synced batches, and what they change in batches of another database beside them; entries beyond what a log
- * keeps are deleted. Each message { seconds, writers, valueBytes, keys } is a run, and answered by { puts, seconds }.
+ * Reproduces one node's disk writes with LevelDB alone: `node raw-copy.js DIRECTORY STORAGE`, where STORAGE is the
+ * `storage` settings as JSON. Log entries are written in synced batches, and values concurrently to a second database.
+ * Entries beyond the log's retention limit are deleted. Each message { seconds, writers, valueBytes, keys } is a run,
+ * and the reply is { puts, seconds }.
  */
 import { join } from 'node:path';
 import { ClassicLevel } from 'classic-level';
@@ -11,11 +12,11 @@ const [directory, storageText] = process.argv.slice(2);
 const storage = JSON.parse(storageText);
 const partitions = 12;
 const noise = Buffer.from(Array.from({ length: 1 << 22 }, () => Math.random() * 256));
-/** Of an entry and of a value, beside the value itself: some 60 bytes of headers, key and checksum. */
+/** The approximate overhead of an entry or stored value: headers, key and checksum. */
 const recordBytes = 60;
 
 const [log, state] = await Promise.all([
-  // Hardly ever read.
+  // The log is rarely read, so its cache is small.
   open('log', 4 << 20),
   open('state', storage.blockCacheBytes),
 ]);
@@ -39,7 +40,7 @@ async function open(name, cacheSize) {
   return level;
 }
 
-/** All writers wait for the same batch, as puts do that arrive while the disk is at work. */
+/** All writers share one batch, as in a node's group commit. */
 async function write({ seconds, writers, valueBytes, keys }) {
   const startedAt = performance.now();
   const keptEntries = Math.ceil(defaults.raft.logKeepBytes / valueBytes);

@@ -1,12 +1,12 @@
-/** What every bench does with its flags and figures. */
+/** Flag parsing and reporting for all benchmarks. */
 import { writeFileSync } from 'node:fs';
 import { cpus, totalmem } from 'node:os';
 import { parseArgs } from 'node:util';
 import { page } from './page.js';
 
 /**
- * Reads `--name value` for each name in `defaults`; a value is taken as what its default is: number, text, or, for `false`,
- * a switch. `--out FILE` is understood by all. Throws at a number that is none.
+ * Parses `--name value` for each name in `defaults`. The default determines the type: number, string, or a switch if it
+ * is `false`. `--out FILE` is always accepted. Throws on an invalid number.
  */
 export function parseFlags(args, defaults) {
   const options = Object.fromEntries(
@@ -25,13 +25,10 @@ export function parseFlags(args, defaults) {
   return flags;
 }
 
-/** What was printed as a table, for the page beside the result. */
+/** The printed tables, kept for the HTML report. */
 const printed = [];
 
-/**
- * A table whose rows are printed as they come. A column is its title, then its width where that is wider than the title.
- * Numbers are aligned right, words left. The caption stands above.
- */
+/** Prints rows as they are added. A column is [title, minimum width]. Numbers are aligned right and text left. */
 export class Table {
   #columns;
   #caption;
@@ -72,7 +69,7 @@ export function median(values) {
   return sorted.length % 2 === 1 ? sorted[middle] : (sorted[middle - 1] + sorted[middle]) / 2;
 }
 
-/** Prints figures beside their bars and knows whether all were kept. */
+/** Prints each figure with its target. `kept` is true while all targets are met. */
 export class Bars {
   kept = true;
   results = [];
@@ -86,7 +83,7 @@ export class Bars {
     );
   }
 
-  /** Of a figure that is to be large. */
+  /** Like `check`, for a lower bound. */
   least(what, value, least, unit = '') {
     const kept = value >= least;
     this.#note(
@@ -110,13 +107,13 @@ function figure(value) {
   return Number.isInteger(value) ? String(value) : value.toFixed(Math.abs(value) < 10 ? 2 : 0);
 }
 
-export function machine() {
+function machine() {
   return { cores: cpus().length, model: cpus()[0]?.model, memoryGiB: totalmem() / 2 ** 30, node: process.version };
 }
 
 /**
- * Adds date, machine and flags to `report` and writes it where `--out` says, and a page beside it: `title`, the sections with their plots
- * (page.js), then all tables that were printed. Does nothing without `--out`.
+ * Writes `report` with the date, machine and flags to the `--out` file, if one was given. Also writes an HTML page next
+ * to it, with `title`, `sections` (see page.js) and all printed tables.
  */
 export function writeReport({ out, ...flags }, report, { title = `Bench: ${benchName()}`, sections = [] } = {}) {
   if (out === undefined) return;
@@ -131,7 +128,7 @@ function benchName() {
   return name === undefined || name.startsWith('-') ? 'compare' : name;
 }
 
-/** As it is typed, without where the result goes. */
+/** The command that started this run, without `--out`. */
 function commandLine() {
   const args = process.argv.slice(2).filter((arg, i, all) => !/^--out(=|$)/.test(arg) && all[i - 1] !== '--out');
   const quoted = args.map((arg) => (/^[\w,.:=/-]+$/.test(arg) ? arg : `'${arg}'`));

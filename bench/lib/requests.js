@@ -1,7 +1,7 @@
-/** Requests over `node:http`, and what came of them. */
+/** Sends requests with `node:http` and classifies their outcomes. */
 import http from 'node:http';
 
-/** Sends one request over `agent`; resolves to { status, headers, body }. Rejects when there is no answer. */
+/** Sends one request over `agent`. Resolves to { status, headers, body }, and rejects if there is no response. */
 export async function send(agent, method, url, options = {}) {
   const result = await attempt(agent, method, url, options);
   if (result.type === 'answered') return result;
@@ -11,9 +11,9 @@ export async function send(agent, method, url, options = {}) {
 /**
  * Sends one request over `agent`; never rejects. Resolves to
  * { type: 'answered', status, headers, body },
- * { type: 'refused', error }: there was no connection, so nothing was sent; or
- * { type: 'lost', error, reused }: there was one, and no whole answer came within `timeoutMs`. On a `reused` connection the
- * server may have closed it before it read anything; the client cannot know.
+ * { type: 'refused', error }: no connection was made, so nothing was sent; or
+ * { type: 'lost', error, reused }: no complete response arrived within `timeoutMs`. The server may have closed a
+ * `reused` connection before reading the request, but the client cannot tell.
  */
 export function attempt(agent, method, url, { body, headers, timeoutMs = 20_000 } = {}) {
   return new Promise((resolve) => {
@@ -43,8 +43,8 @@ export function attempt(agent, method, url, { body, headers, timeoutMs = 20_000 
 }
 
 /**
- * What a client knows of a write after an `attempt`: `done`; `not_applied` (refused by an answer); `refused` (nobody
- * listened); `unknown` (an answer that says so, 504 mostly); `lost` (no answer: just as unknown).
+ * Classifies an `attempt` to write: `done`, `not_applied` (rejected by the server), `refused` (no connection),
+ * `unknown` (the response says so, usually a 504) or `lost` (no response, so also unknown).
  */
 export function outcomeOf(result) {
   if (result.type !== 'answered') return result.type;

@@ -1,17 +1,18 @@
-/** How long a node that is killed and started again takes to serve. */
+/** Measures how long a killed node takes to serve after its restart. */
 import http from 'node:http';
 import { partitionsWithLeaders, waitCaughtUp } from './partitions.js';
 import { waitAtRest } from './processes.js';
 import { sleep } from './report.js';
 import { attempt } from './requests.js';
 
-/** Each look takes processor time from what is looked at. */
+/** Polling more often would take CPU time from the starting node. */
 const pollMs = 20;
 const readTimeoutMs = 60_000;
 
 /**
- * Kills `victim` by SIGKILL once all nodes are at rest, and starts it again when others lead in its place. Resolves to the times from the start of the process
- * to its `ready` line, to the first 200 for a linearizable read through it, until it has answered one for each of `keys`, and until it has caught up.
+ * Sends SIGKILL to `victim` once all nodes are idle, and restarts it when every partition has a leader again. Resolves
+ * to the times from process start to its `ready` line, to its first successful linearizable read, to a read of each of
+ * `keys`, and until it has caught up.
  */
 export async function killAndRevive({ cluster, victim, keys, restTimeoutMs }) {
   const agent = new http.Agent({ keepAlive: true });
@@ -25,7 +26,7 @@ export async function killAndRevive({ cluster, victim, keys, restTimeoutMs }) {
     await partitionsWithLeaders(cluster);
     const startedAt = performance.now();
     const reads = readEach(agent, victim.url, keys);
-    reads.catch(() => undefined); // Heard below; the start of the node may fail first.
+    reads.catch(() => undefined); // Awaited below, but the restart may fail first.
     await victim.restart();
     const readyMs = performance.now() - startedAt;
     const answeredAt = await reads;
@@ -42,7 +43,7 @@ export async function killAndRevive({ cluster, victim, keys, restTimeoutMs }) {
   }
 }
 
-/** Resolves to when each key was first read. Until somebody listens one of them is asked for, as refusals cost time, too. */
+/** Resolves to when each key was first read. Polls only one key until the port is open, to save CPU time. */
 async function readEach(agent, url, keys) {
   const urls = keys.map((key) => `${url}/v1/kv/${key}?route=forward`);
   const until = performance.now() + readTimeoutMs;
@@ -50,7 +51,7 @@ async function readEach(agent, url, keys) {
   return Promise.all(urls.map((target) => firstRead(agent, target)));
 }
 
-/** Resolves to when a read of `url` was first answered with 200. */
+/** Resolves to when a read of `url` first returned 200. */
 async function firstRead(agent, url) {
   const until = performance.now() + readTimeoutMs;
   let last = 'no response';

@@ -1,4 +1,4 @@
-/** The systems under load: a three-node Flotilla cluster, and a three-node etcd. Both fresh, in a temporary directory. */
+/** The systems under test: a Flotilla cluster and a three-node etcd, each new and in a temporary directory. */
 import { spawnSync } from 'node:child_process';
 import http from 'node:http';
 import { createServer } from 'node:net';
@@ -10,17 +10,17 @@ import { sleep } from './report.js';
 import { inParallel, send } from './requests.js';
 
 /**
- * For questions between turns: each has a new connection. A turn of a minute is about as long as a node keeps an idle one, so one that was kept
- * may be closed just as it is used again.
+ * Status requests between turns use a new connection each. A turn of a minute is about as long as a node's idle
+ * timeout, so a kept connection could be closed just as it is reused.
  */
-const asking = new http.Agent({ keepAlive: false });
+const statusAgent = new http.Agent({ keepAlive: false });
 
-async function expectSuccess(answer, what) {
-  if (answer.status >= 200 && answer.status < 300) return answer;
-  throw new Error(`${what}: ${answer.status} ${answer.body}`);
+async function expectSuccess(response, what) {
+  if (response.status >= 200 && response.status < 300) return response;
+  throw new Error(`${what}: ${response.status} ${response.body}`);
 }
 
-/** Three copies of each key, however many nodes there are. With `dataRoot`, data and logs are left there. */
+/** The replication factor is 3 for any number of nodes. With `dataRoot`, data and logs are kept there. */
 export async function startFlotilla({ nodes = 3, partitions = 12, settings = {}, dataRoot } = {}) {
   const where = dataRoot === undefined ? {} : { dataRoot };
   const cluster = await startCluster({
@@ -34,8 +34,8 @@ export async function startFlotilla({ nodes = 3, partitions = 12, settings = {},
   const agent = new http.Agent({ keepAlive: true, maxSockets: 128 });
   const urls = cluster.nodes.map((node) => node.url);
   const leaders = async () => {
-    const answer = await send(asking, 'GET', `${urls[0]}/v1/cluster/partitions`);
-    return JSON.parse(answer.body).map(({ id, leader, term }) => ({ id, leader, term }));
+    const response = await send(statusAgent, 'GET', `${urls[0]}/v1/cluster/partitions`);
+    return JSON.parse(response.body).map(({ id, leader, term }) => ({ id, leader, term }));
   };
   return {
     name: 'flotilla',
@@ -50,9 +50,9 @@ export async function startFlotilla({ nodes = 3, partitions = 12, settings = {},
     },
     /** Each key goes to any node. */
     anyServers: (keys) => urls.map((url) => ({ url, keys })),
-    /** How many requests were sent elsewhere since the nodes started. wrk takes a redirect for a success. */
+    /** The number of redirects since the nodes started. wrk counts a redirect as a success. */
     async redirects() {
-      const pages = await Promise.all(urls.map((url) => send(asking, 'GET', `${url}/metrics`)));
+      const pages = await Promise.all(urls.map((url) => send(statusAgent, 'GET', `${url}/metrics`)));
       const counted = /^flotilla_http_request_duration_seconds_count\{[^}]*outcome="redirected"[^}]*\} (\d+)$/gm;
       return pages
         .flatMap(({ body }) => [...body.matchAll(counted)])
@@ -67,7 +67,7 @@ export async function startFlotilla({ nodes = 3, partitions = 12, settings = {},
         ),
       );
     },
-    /** Compared before and after a run: a change of leaders voids it, because redirects would have been counted. */
+    /** A leader change during a run invalidates it, because redirects would have counted as successes. */
     leadership: async () => JSON.stringify(await leaders()),
     async close() {
       agent.destroy();
@@ -130,7 +130,7 @@ export async function startEtcd() {
     removeDirectory(directory);
   };
   const status = async ({ client }) =>
-    JSON.parse((await send(asking, 'POST', `${client}/v3/maintenance/status`, { body: '{}' })).body);
+    JSON.parse((await send(statusAgent, 'POST', `${client}/v3/maintenance/status`, { body: '{}' })).body);
   const findLeader = async () => {
     for (const member of members) {
       const { header, leader, raftTerm } = await status(member);

@@ -1,4 +1,7 @@
-/** The callers of `npm run bench -- transfers`, in a process of their own. Each message is a run, and gets one reply. */
+/**
+ * The callers of `npm run bench -- transfers`, in a process of their own. Each message is a run, and gets one reply.
+ */
+import { closedLoop } from './closed-loop.js';
 
 /** etcd3's `Isolation.Serializable`. With its default, SerializableSnapshot, this workload did not finish. */
 const serializable = 1;
@@ -33,28 +36,26 @@ const libraries = {
 const accountsPerCaller = 16;
 
 async function run({ transfer, read }, { callers, hot, seconds }) {
-  const endsAt = performance.now() + seconds * 1000;
-  const counts = { transfers: 0, errors: 0 };
+  let errors = 0;
   const accountsOf = (caller) =>
     Array.from({ length: hot || accountsPerCaller }, (_, n) => `account/${hot ? 'hot' : caller}/${n}`);
   const all = Array.from({ length: callers }, (_, caller) => accountsOf(caller));
-  await Promise.all(
-    all.map(async (accounts) => {
-      while (performance.now() < endsAt) {
-        const from = Math.floor(Math.random() * accounts.length);
-        const to = (from + 1 + Math.floor(Math.random() * (accounts.length - 1))) % accounts.length;
-        try {
-          await transfer(accounts[from], accounts[to]);
-          if (performance.now() < endsAt) counts.transfers += 1;
-        } catch (error) {
-          if (counts.errors++ === 0) console.error(error);
-        }
-      }
-    }),
-  );
+  const call = async (caller) => {
+    const accounts = all[caller];
+    const from = Math.floor(Math.random() * accounts.length);
+    const to = (from + 1 + Math.floor(Math.random() * (accounts.length - 1))) % accounts.length;
+    try {
+      await transfer(accounts[from], accounts[to]);
+      return true;
+    } catch (error) {
+      if (errors++ === 0) console.error(error);
+      return false;
+    }
+  };
+  const { histogram } = await closedLoop({ callers, call, seconds, ignoreLateCalls: true });
   const balances = await Promise.all([...new Set(all.flat())].map(read));
   const total = balances.reduce((sum, balance) => sum + Number(balance ?? 0), 0);
-  return { errors: counts.errors, perSecond: counts.transfers / seconds, total };
+  return { errors, perSecond: histogram.totalCount / seconds, total };
 }
 
 process.on('message', async ({ target, urls, ...args }) => {

@@ -1,8 +1,9 @@
-/** Requests as they go over the wire: built once, before a clock starts. */
+/** Builds the keys, values and serialized HTTP requests of the load generators. */
+import { randomBytes } from 'node:crypto';
 import { randomText } from './report.js';
 
 /** `body` is text or bytes. */
-export function toWire(url, { method, path, headers = {}, body }) {
+function toWire(url, { method, path, headers = {}, body }) {
   const head = [`${method} ${path} HTTP/1.1`, `Host: ${new URL(url).host}`];
   for (const [name, value] of Object.entries(headers)) head.push(`${name}: ${value}`);
   if (body === undefined) return Buffer.from(`${head.join('\r\n')}\r\n\r\n`);
@@ -19,25 +20,78 @@ export function getRequest(url, key) {
   return toWire(url, { method: 'GET', path: `/v1/kv/${key}` });
 }
 
+/** Values are random slices of this buffer, because storage would compress identical values to almost nothing. */
+const noise = randomBytes(1 << 22);
+const noiseAsText = noise.toString('base64url');
+
+/** Offsets stay within the first MiB, which fits in the CPU's cache. */
+function randomOffset(length) {
+  return Math.floor(Math.random() * Math.min(1 << 20, noise.length - length));
+}
+
+export function noiseBytes(length) {
+  const from = randomOffset(length);
+  return noise.subarray(from, from + length);
+}
+
+/** Needs no escaping in JSON, and has six random bits per character. */
+export function noiseText(length) {
+  const from = randomOffset(length);
+  return noiseAsText.slice(from, from + length);
+}
+
+const keyDigits = 8;
+const zero = 0x30;
+
+export function numberedKey(prefix, number) {
+  return prefix + String(number).padStart(keyDigits, '0');
+}
+
+/** Overwrites the digits of a `numberedKey` that ends just before `end`. */
+export function writeKeyNumber(bytes, end, number) {
+  for (let at = end - 1; at >= end - keyDigits; at -= 1) {
+    bytes[at] = zero + (number % 10);
+    number = Math.floor(number / 10);
+  }
+}
+
+/**
+ * Returns a function from a key number to a GET of that key, or to a PUT with a random value. It reuses one buffer, so
+ * it must not be called again before the response to the previous request has arrived.
+ */
+export function numberedKeyEncoder({ url, method, prefix, valueBytes }) {
+  const path = `/v1/kv/${numberedKey(prefix, 0)}`;
+  const body = method === 'PUT' ? Buffer.alloc(valueBytes) : undefined;
+  const request = toWire(url, { method, path, body });
+  const keyEnd = `${method} ${path}`.length;
+  return (number) => {
+    writeKeyNumber(request, keyEnd, number);
+    if (body === undefined) return request;
+    const from = randomOffset(valueBytes);
+    noise.copy(request, request.length - valueBytes, from, from + valueBytes);
+    return request;
+  };
+}
+
 const json = { 'Content-Type': 'application/json' };
-/** Values that were alike would be compressed by whoever stores them together. */
-const noiseBytes = 1 << 20;
-/** Fewer different batches than this would be noticed by whatever remembers. */
+/** Values are random slices of a text of this size, so that storage cannot compress them away. */
+const loadNoiseBytes = 1 << 20;
+/** With fewer distinct batches, caches would affect the result. */
 const batchesMin = 200;
 
 /**
- * The requests of a load, whole, for one server: a put or a get for each of its keys, or, as `operation` is `batch`, puts of
- * `batchSize` of them at a time. `target` says whose words are spoken: flotilla, forward (asks whom it meets to lead the request on), etcd.
+ * Yields the serialized requests for one server: a put or get for each of its keys, or batches of `batchSize` puts if
+ * `operation` is `batch`. `target` selects the format: flotilla, forward (with `?route=forward`) or etcd.
  */
 export function* requestsOf({ target, operation, valueBytes, batchSize }, { url, keys }) {
-  const noise = randomText(valueBytes + noiseBytes);
+  const text = randomText(valueBytes + loadNoiseBytes);
   const value = () => {
-    const from = Math.floor(Math.random() * noiseBytes);
-    return noise.slice(from, from + valueBytes);
+    const from = Math.floor(Math.random() * loadNoiseBytes);
+    return text.slice(from, from + valueBytes);
   };
   if (operation === 'batch') {
     for (let made = 0; made < Math.max(batchesMin, keys.length / batchSize); made += 1) {
-      // Keys that lie together, as etcd takes no key twice.
+      // Consecutive keys, because etcd rejects a transaction with a duplicate key.
       const from = Math.floor(Math.random() * keys.length);
       const puts = Array.from({ length: batchSize }, (_, i) => [keys[(from + i) % keys.length], value()]);
       yield toWire(url, batchRequest(target, puts));

@@ -1,34 +1,31 @@
-/** Writes at a fixed rate to all partitions in turn, phase by phase: what became of them, and the longest silence of a partition. */
+/** Writes at a fixed rate to all partitions in rotation. Reports the outcomes and the longest gap of each phase. */
 import { build } from 'hdr-histogram-js';
+import { FixedRate, recordLatency } from './fixed-rate.js';
 import { KeyClient } from './key-client.js';
-import { sleep } from './report.js';
 import { WriteRecord } from './write-record.js';
 
-/** Kept, and printed, of the writes of a phase that were not acknowledged. */
+/** How many unacknowledged writes of a phase are kept and printed as samples. */
 const [samplesMax, samplesPrinted] = [20, 3];
 
 /**
- * Every fifth write goes to a key that is also read and whose whole history is kept; each of the others to a new key. Starts
- * at once; counted is what is sent from the first `begin` on, checked is all of it.
+ * Every fifth write goes to a key that is also read and whose history is recorded. Each other write goes to a new key.
+ * The load starts at once. Only writes within a phase are counted, but all are verified.
  */
 export class WriteLoad {
   #client;
   #ids;
   #record;
-  #intervalMs;
+  #generator;
   #lastDone;
   #phase;
-  #stopped = false;
-  #underWay = new Set();
 
-  /** `urls()`: the nodes that may be asked at this moment; `partitions` as `partitionsWithLeaders` reads them. */
+  /** `urls()` returns the nodes that may currently be contacted. `partitions` is from `partitionsWithLeaders`. */
   constructor({ urls, partitions, rate, valueBytes }) {
     this.#client = new KeyClient(urls);
     this.#ids = partitions.map(({ id }) => id);
     this.#record = new WriteRecord(partitions, valueBytes);
-    this.#intervalMs = 1000 / rate;
     this.#lastDone = new Map(this.#ids.map((id) => [id, performance.now()]));
-    void this.#run();
+    this.#generator = new FixedRate({ rate, send: (number, dueAt) => this.#send(number, dueAt) });
   }
 
   begin() {
@@ -40,17 +37,16 @@ export class WriteLoad {
       lateMsMax: 0,
       gaps: new Map(this.#ids.map((id) => [id, 0])),
       samples: [],
-      underWay: new Set(),
     };
   }
 
-  /** Ends the phase; resolves once all its writes have come to something. A partition's gap may have begun before the phase. */
+  /** Ends the phase, and resolves once all its writes have ended. A gap may have begun before the phase. */
   async end() {
     const phase = this.#phase;
     this.#phase = undefined;
     const endedAt = performance.now();
     for (const id of this.#ids) this.#widenGap(phase, id, endedAt);
-    await Promise.all(phase.underWay);
+    await this.#generator.drain();
     const { histogram, counts, again, lateMsMax, samples } = phase;
     const [partition, gapMs] = [...phase.gaps].toSorted((a, b) => b[1] - a[1])[0];
     return {
@@ -63,12 +59,11 @@ export class WriteLoad {
   }
 
   async stop() {
-    this.#stopped = true;
-    await Promise.all(this.#underWay);
+    await this.#generator.stop();
     this.#client.close();
   }
 
-  /** After `stop`: reads all that was acknowledged, and checks the history. */
+  /** Reads back every acknowledged write and checks the history. Call it after `stop`. */
   async verify(urls) {
     const client = new KeyClient(urls);
     try {
@@ -78,39 +73,17 @@ export class WriteLoad {
     }
   }
 
-  async #run() {
-    const startedAt = performance.now();
-    for (let sent = 0; !this.#stopped;) {
-      const now = performance.now();
-      for (; startedAt + sent * this.#intervalMs <= now; sent += 1) {
-        this.#send(sent, startedAt + sent * this.#intervalMs);
-      }
-      await sleep(Math.max(0, startedAt + sent * this.#intervalMs - performance.now()));
-    }
-  }
-
   #send(number, dueAt) {
     const partition = this.#ids[number % this.#ids.length];
     const phase = this.#phase;
     if (phase !== undefined) phase.lateMsMax = Math.max(phase.lateMsMax, performance.now() - dueAt);
-    const works = [];
-    if (number % 5 === 0) {
-      const key = this.#record.keyToRepeat(partition);
-      works.push(this.#record.put(this.#client, key), this.#record.get(this.#client, key));
-    } else {
-      works.push(this.#record.putOnce(this.#client, partition));
-    }
-    works[0] = works[0].then((result) => this.#count(phase, partition, dueAt, result));
-    for (const work of works) {
-      for (const set of [this.#underWay, phase?.underWay]) {
-        if (set === undefined) continue;
-        set.add(work);
-        void work.then(() => set.delete(work));
-      }
-    }
+    const count = (result) => this.#count(phase, partition, dueAt, result);
+    if (number % 5 !== 0) return this.#record.putOnce(this.#client, partition).then(count);
+    const key = this.#record.keyToRepeat(partition);
+    return Promise.all([this.#record.put(this.#client, key).then(count), this.#record.get(this.#client, key)]);
   }
 
-  #count(phase, partition, dueAt, { outcome, answer, again }) {
+  #count(phase, partition, dueAt, { outcome, response, again }) {
     const now = performance.now();
     if (outcome === 'done') {
       this.#widenGap(this.#phase, partition, now);
@@ -119,9 +92,9 @@ export class WriteLoad {
     if (phase === undefined) return;
     phase.counts[outcome] += 1;
     phase.again += again;
-    if (outcome === 'done') phase.histogram.recordValue(Math.max(1, Math.round((now - dueAt) * 1000)));
+    if (outcome === 'done') recordLatency(phase.histogram, dueAt, now);
     else if (phase.samples.length < samplesMax) {
-      const detail = answer.type === 'answered' ? `${answer.status} ${answer.body}` : answer.error.message;
+      const detail = response.type === 'answered' ? `${response.status} ${response.body}` : response.error.message;
       phase.samples.push({ partition, outcome, sentMs: dueAt - phase.startedAt, tookMs: now - dueAt, detail });
     }
   }
@@ -131,7 +104,7 @@ export class WriteLoad {
   }
 }
 
-/** Of what `verify` resolved to: nothing that was acknowledged may be gone, and the history must be shown to be linearizable. */
+/** Checks the result of `verify`: no acknowledged write is lost, and the history is proven linearizable. */
 export function checkVerdict(bars, { acknowledged, lost, unread, history }) {
   bars.check(`lost writes out of ${acknowledged} acknowledged`, lost.length, 0);
   bars.check('keys that could not be read', unread.length, 0);
@@ -140,7 +113,7 @@ export function checkVerdict(bars, { acknowledged, lost, unread, history }) {
   if (history.words !== undefined) console.log(`\nhistory: ${history.type}\n  ${history.words.join('\n  ')}`);
 }
 
-/** What the first writes of each phase looked like that were not acknowledged. */
+/** Prints the first unacknowledged writes of each phase. */
 export function printSamples(phases) {
   for (const { name, samples } of phases) {
     for (const sample of samples.slice(0, samplesPrinted)) console.log(`  ${name}: ${JSON.stringify(sample)}`);

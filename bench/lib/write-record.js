@@ -1,11 +1,11 @@
-/** What was written and read, so that it can be shown afterwards that a store which keeps its word can have answered so. */
+/** Records writes and reads, to check afterwards that none was lost and that the history is linearizable. */
 import { checkHistory } from '../../dist/testing/history/check.js';
 import { describeViolation } from '../../dist/testing/history/describe.js';
 import { partitionOf } from './partitions.js';
 import { randomText } from './report.js';
 import { inParallel } from './requests.js';
 
-/** Puts, and as many gets, of one key: few enough for the check of its history to come to an end. */
+/** The most puts, and gets, per key. The limit keeps the linearizability check tractable. */
 const repeatsMax = 20;
 const readsInParallel = 64;
 
@@ -24,7 +24,7 @@ export class WriteRecord {
     this.#filler = randomText(valueBytes);
   }
 
-  /** Puts a key that was never used and never will be again. */
+  /** Puts a key that is written only once. */
   async putOnce(client, partition) {
     const key = this.#newKey(partition);
     const result = await client.put({ key, partition }, this.#valueOf(key));
@@ -32,7 +32,7 @@ export class WriteRecord {
     return result;
   }
 
-  /** The key whose history is under way in this partition; after so many uses another one. */
+  /** Returns the partition's key whose history is being recorded. It is replaced after `repeatsMax` uses. */
   keyToRepeat(partition) {
     let repeated = this.#repeated.get(partition);
     if (repeated === undefined || repeated.uses >= repeatsMax) {
@@ -47,32 +47,32 @@ export class WriteRecord {
     const version = (this.#versions += 1);
     const call = performance.now();
     const result = await client.put({ key, partition }, this.#valueOf(version));
-    const { outcome, answer } = result;
-    const told = { process: 'writer', op: 'put', key, input: String(version), call };
-    const output = outcome === 'done' ? { revision: revisionOf(answer) } : null;
+    const { outcome, response } = result;
+    const invocation = { process: 'writer', op: 'put', key, input: String(version), call };
+    const output = outcome === 'done' ? { revision: revisionOf(response) } : null;
     const known = { done: 'ok', not_applied: 'failed', unknown: 'unknown' }[outcome];
-    this.#operations.push({ ...told, output, outcome: known, return: performance.now(), partition });
+    this.#operations.push({ ...invocation, output, outcome: known, return: performance.now(), partition });
     return result;
   }
 
-  /** A read that was never answered shows nothing. */
+  /** A failed read is not recorded, because it does not constrain the history. */
   async get(client, { key, partition }) {
     const call = performance.now();
-    const { outcome, answer } = await client.get({ key, partition });
+    const { outcome, response } = await client.get({ key, partition });
     if (outcome !== 'done') return false;
-    const output = answer.status === 404 ? null : { value: versionIn(answer.body), revision: revisionOf(answer) };
-    const told = { process: 'reader', op: 'get', key, input: null, call };
-    this.#operations.push({ ...told, output, outcome: 'ok', return: performance.now(), partition });
+    const output = response.status === 404 ? null : { value: versionIn(response.body), revision: revisionOf(response) };
+    const invocation = { process: 'reader', op: 'get', key, input: null, call };
+    this.#operations.push({ ...invocation, output, outcome: 'ok', return: performance.now(), partition });
     return true;
   }
 
-  /** Reads all again. `lost` are keys whose acknowledged value is not there, `unread` those that nobody answered for. */
+  /** Reads every key back. `lost` lists those without their acknowledged value, `unread` those whose read failed. */
   async verify(client) {
     const [lost, unread] = [[], []];
     await inParallel(this.#once, readsInParallel, async ({ key, partition }) => {
-      const { outcome, answer } = await client.get({ key, partition });
+      const { outcome, response } = await client.get({ key, partition });
       if (outcome !== 'done') unread.push(key);
-      else if (answer.body !== this.#valueOf(key)) lost.push(key);
+      else if (response.body !== this.#valueOf(key)) lost.push(key);
     });
     const repeated = new Map(this.#operations.map(({ key, partition }) => [key, { key, partition }]));
     await inParallel([...repeated.values()], readsInParallel, async (request) => {
@@ -106,7 +106,7 @@ function versionIn(body) {
   return body.slice(0, body.indexOf(' '));
 }
 
-/** An ETag is made of the partition's incarnation and the revision; the incarnation stays while the cluster lives. */
+/** An ETag holds the partition's generation and the revision. The generation does not change during a benchmark. */
 function revisionOf({ headers }) {
   return Number(/-(\d+)"$/.exec(headers.etag)[1]);
 }

@@ -1,15 +1,17 @@
 /**
- * The latencies that wrk measured, without those that it makes up.
+ * Removes the synthetic samples from wrk's latency histogram.
  *
- * wrk 4 corrects for coordinated omission, and can't be told not to (`stats_correct` in its stats.c): with `interval` the mean time between two requests of a
- * connection, each latency is counted once more at every whole number of intervals below it, as long as that is above one interval. So one stall of 50 ms
- * is a hundred slow requests of a store that answers in 0.5 ms, and fifty of one that takes twice as long. The other generators make up none.
+ * wrk 4 corrects for coordinated omission, with no option to disable it (`stats_correct` in its stats.c). Let
+ * `interval` be the mean time between two requests of a connection. wrk counts each latency again at every whole number
+ * of intervals below it, while that is above one interval. One stall of 50 ms thus becomes 100 slow requests for a
+ * store that responds in 0.5 ms, and 50 for one that takes twice as long. The other generators add no samples.
  *
- * It can be undone exactly: what was added at a latency is all that is counted one interval above it.
+ * The correction can be undone exactly: the count added at a latency equals the total count one interval above it.
  *
- * @param {{ requests: number, durationUs: number, errors: { timeout: number }, latency: number[][] }} result of one process; `latency` is [µs, count][]
+ * @param {{ requests: number, durationUs: number, errors: { timeout: number }, latency: number[][] }} result
+ *   the output of one wrk process; `latency` is [µs, count][]
  * @param {number} connections of that process
- * @returns {number[][]} [µs, count][], one count for each request that was answered in time. Throws when it does not come to that.
+ * @returns {number[][]} [µs, count][], one count per request that did not time out. Throws if the total differs.
  */
 export function measuredLatency({ requests, durationUs, errors, latency }, connections) {
   const answered = requests - errors.timeout;

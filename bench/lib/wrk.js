@@ -1,4 +1,4 @@
-/** Load by `wrk`, or by `autocannon` where that is missing: one process for each server that is to get some, started together. */
+/** Generates load with `wrk`, or with `autocannon` if wrk is missing. Runs one process per server, concurrently. */
 import { spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
@@ -9,8 +9,8 @@ import { requestsOf } from './wire.js';
 import { measuredLatency } from './wrk-latency.js';
 
 const [script, cannon] = ['load.lua', 'cannon.js'].map((name) => fileURLToPath(new URL(name, import.meta.url)));
-/** Requests are handed over so many bytes at a time. */
-const pieceBytes = 1 << 20;
+/** Requests are piped to the generator in chunks of this size. */
+const chunkBytes = 1 << 20;
 
 const generators = {
   wrk: ({ url, connections, seconds, rest }) => [
@@ -23,10 +23,14 @@ const generators = {
   ],
 };
 
-/** `wanted` is what a flag says: wrk, autocannon, or `wrk if there`. */
+export function wrkAvailable() {
+  return spawnSync('wrk', ['-v']).error === undefined;
+}
+
+/** `wanted` is the value of `--generator`: wrk, autocannon, or the default `wrk if there`. */
 export function chooseGenerator(wanted) {
   if (wanted === 'wrk if there') {
-    if (spawnSync('wrk', ['-v']).error === undefined) return 'wrk';
+    if (wrkAvailable()) return 'wrk';
     console.log('wrk is not on the PATH (Debian: apt-get install wrk): using autocannon, which needs more CPU time\n');
     return 'autocannon';
   }
@@ -35,9 +39,9 @@ export function chooseGenerator(wanted) {
 }
 
 /**
- * Runs `operation` (as `requestsOf` knows them) for `seconds` with `connections` in all, split over `servers` ({ url, keys }) as evenly as
- * it goes; `onBegin` is called when they begin to load. Returns { requests, seconds, errors, histogram: [µs, count][] sorted }. Redirects count as answers here: the caller
- * checks that leaderships stood still.
+ * Runs `operation` (see `requestsOf`) for `seconds`, with `connections` split evenly over `servers` ({ url, keys }).
+ * Calls `onBegin` when the load starts. Returns { requests, seconds, errors, histogram }, where the histogram is a
+ * sorted [µs, count][]. Redirects count as successes, so the caller must check that no leader changed.
  */
 export async function runWrk({ servers, connections, seconds, generator = 'wrk', onBegin, ...load }) {
   const directory = makeDirectory('flotilla-wrk-');
@@ -65,38 +69,38 @@ export async function runWrk({ servers, connections, seconds, generator = 'wrk',
 
 async function runOne([command, args], { requests, output, begin }) {
   const child = spawnTied(command, args, { stdio: ['pipe', 'pipe', 'pipe'] });
-  let said = '';
-  child.stdout.on('data', (chunk) => (said += chunk));
-  child.stderr.on('data', (chunk) => (said += chunk));
-  child.stdin.on('error', () => undefined); // It ended early, and says why.
+  let printed = '';
+  child.stdout.on('data', (chunk) => (printed += chunk));
+  child.stderr.on('data', (chunk) => (printed += chunk));
+  child.stdin.on('error', () => undefined); // The generator exited early; its output says why.
   const ended = once(child, 'close');
-  // Through a pipe: files would still be written to the disk while it is measured.
-  const handedOver = handOver(requests, child.stdin).catch((error) => {
-    // What is wrong on this side is no word of the generator's, which would wait for more.
+  // Uses a pipe, because a file would still be flushed to disk during the measurement.
+  const piped = pipeRequests(requests, child.stdin).catch((error) => {
+    // An error on this side must be thrown, because the generator would keep waiting for input.
     if (child.stdin.errored === null) throw error;
     return ended;
   });
-  await Promise.race([handedOver, ended]);
+  await Promise.race([piped, ended]);
   begin();
   const [code] = await ended;
   try {
     return JSON.parse(readFileSync(output, 'utf8'));
   } catch {
-    throw new Error(`${command} produced no result (exit ${code}): ${said}`);
+    throw new Error(`${command} produced no result (exit ${code}): ${printed}`);
   }
 }
 
-async function handOver(requests, stream) {
-  let [piece, bytes] = [[], 0];
+async function pipeRequests(requests, stream) {
+  let [batch, bytes] = [[], 0];
   const flush = async () => {
-    const room = stream.write(Buffer.concat(piece));
-    [piece, bytes] = [[], 0];
-    if (!room) await once(stream, 'drain');
+    const hasSpace = stream.write(Buffer.concat(batch));
+    [batch, bytes] = [[], 0];
+    if (!hasSpace) await once(stream, 'drain');
   };
   for (const request of requests) {
-    piece.push(Buffer.from(`${request.length}\n`), request);
+    batch.push(Buffer.from(`${request.length}\n`), request);
     bytes += request.length;
-    if (bytes >= pieceBytes) await flush();
+    if (bytes >= chunkBytes) await flush();
   }
   await flush();
   stream.end();
@@ -121,7 +125,7 @@ function merge(results) {
   };
 }
 
-/** The value (µs) below or at which `share` (0 to 1) of all recorded ones lie. */
+/** Returns the quantile `share` (0 to 1) of the histogram, in µs. */
 export function percentile(histogram, share) {
   const total = histogram.reduce((sum, [, count]) => sum + count, 0);
   let seen = 0;
