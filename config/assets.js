@@ -41,8 +41,8 @@ export async function docsAssets() {
 }
 
 /**
- * Lets a page run only its own scripts, by their hashes. `script-src 'self'` alone would also allow any value that a user
- * has stored with a script's content type.
+ * Lets a page run only its own scripts, by their hashes. `script-src 'self'` alone would also allow any value that a
+ * user has stored with a script's content type.
  */
 export function pinScripts(html, files) {
   const sources = [];

@@ -1,4 +1,6 @@
-/** npm runs this after `npm ci`, before `npm pack`, and when it installs from a git URL. It brings `dist/` up to date. */
+/**
+ * npm runs this after `npm ci`, before `npm pack`, and when it installs from a git URL. It brings `dist/` up to date.
+ */
 import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 
@@ -6,7 +8,7 @@ import { existsSync } from 'node:fs';
 if (!existsSync('dist') && !existsSync('node_modules/@typescript/native')) {
   run(process.env.npm_execpath, 'ci', '--include=dev', '--ignore-scripts', '--no-global', '--no-dry-run', '--prefix=.');
 }
-// The launcher builds when needed, and then shows that the result starts.
+// The launcher builds when needed, and running it checks that the result starts.
 run('src/flotilla.js', '--version');
 
 /** Standard output stays clean, because scripts read the tarball's name from that of `npm pack`. */

@@ -2,8 +2,8 @@
 // 2>/dev/null; export MALLOC_ARENA_MAX=2 MALLOC_MMAP_THRESHOLD_=33554432
 // 2>/dev/null; exec node --heap-growing-percent=100 --max-semi-space-size=32 "$0" "$@"
 /**
- * The launcher for the `flotilla` command and `npm start`. It checks the Node version, rebuilds a checkout whose sources
- * have changed, and runs the program in `dist/`. It is plain JavaScript because it runs before the first build.
+ * The launcher for the `flotilla` command and `npm start`. It checks the Node version, rebuilds a checkout whose
+ * sources have changed, and runs the program in `dist/`. It is plain JavaScript because it runs before the first build.
  *
  * The two lines above are comments to Node and commands to the shell. They apply the memory settings explained in
  * `testing/node-process.ts`, which must be in place before Node starts. BusyBox has no `env -S` to do that.
@@ -57,9 +57,9 @@ function isPageSource(source) {
 }
 
 /**
- * Compiles beside `dist/` and then takes its place, so that a build that fails or is interrupted leaves a working program.
- * Two at once both compile; whoever is second finds a fresh one and drops its own, so that the first, which may be
- * running from it by then, keeps its files.
+ * Compiles into a temporary directory and then swaps it in, so a failed or interrupted build leaves a working program.
+ * If two builds run at once, the second finds `dist/` up to date and discards its own output, because the first may
+ * already be running from those files.
  */
 function build() {
   const tsc = compiler();
@@ -69,7 +69,7 @@ function build() {
   const steps = [[tsc, '-p', root, '--outDir', fresh]];
   if (existsSync(bundler)) steps.push([bundler, fresh]);
   const failed = steps.map(runNode).find(({ status }) => status !== 0);
-  if (failed === undefined && !isBuilt()) takeThePlaceOf(dist, fresh);
+  if (failed === undefined && !isBuilt()) replaceDirectory(dist, fresh);
   rmSync(fresh, { recursive: true, force: true });
   if (failed !== undefined) fail(`the build failed:\n${failed.stdout}`);
 }
@@ -78,13 +78,13 @@ function runNode(words) {
   return spawnSync(process.execPath, words, { encoding: 'utf8', stdio: ['ignore', 'pipe', 'inherit'] });
 }
 
-function takeThePlaceOf(current, fresh) {
+function replaceDirectory(current, fresh) {
   const old = join(root, `.dist-old-${process.pid}`);
   if (existsSync(current)) renameSync(current, old);
   try {
     renameSync(fresh, current);
   } catch (error) {
-    // Another build, of the same sources, got in between these two steps.
+    // A concurrent build of the same sources may have finished between the two renames.
     if (!isBuilt()) throw error;
   }
   rmSync(old, { recursive: true, force: true });
