@@ -1,4 +1,4 @@
-/** wrk counts requests that were never sent: the benches tell only of those that were. */
+/** wrk adds synthetic samples to its histogram. The benchmarks report only requests that were really sent. */
 import { expect, test } from 'vitest';
 import { measuredLatency } from '../../bench/lib/wrk-latency.js';
 
@@ -10,12 +10,12 @@ function histogram(counts: Record<number, number>): number[][] {
   return Object.entries(counts).map(([us, count]) => [Number(us), count]);
 }
 
-test('what was made up below slow requests goes, and what was measured at the same latency stays', () => {
+test('removes the synthetic samples below slow requests, and keeps real samples of the same latency', () => {
   const latency = histogram({ 50: 16, 100: 1, 150: 2, 200: 1, 250: 2, 350: 1, 450: 1 });
   expect(measuredLatency({ ...run, latency }, 2)).toEqual(measured);
 });
 
-test('a histogram with one count for each answer is left as it is', () => {
+test('leaves a histogram with one count per response unchanged', () => {
   const latency = histogram({ 50: 18, 150: 1, 250: 1 });
   expect(measuredLatency({ ...run, latency }, 2)).toEqual(latency);
 });
@@ -24,6 +24,6 @@ test('a request that timed out has no latency', () => {
   expect(measuredLatency({ ...run, requests: 21, errors: { timeout: 1 }, latency: measured }, 2)).toEqual(measured);
 });
 
-test('a histogram that was added to in another way is refused', () => {
+test('rejects a histogram that was corrected in another way', () => {
   expect(() => measuredLatency({ ...run, latency: histogram({ 50: 25 }) }, 2)).toThrow('25 latencies for 20 answers');
 });

@@ -1,4 +1,4 @@
-/** Bad input gets the error table's answer. None of it kills the node, none gives HTML, none changes data. */
+/** Bad input gets the response from the error table. It never crashes the node, returns HTML or changes data. */
 import { expect, it } from 'vitest';
 import type { ErrorCode } from '../../src/api/errors.ts';
 import { expectProblem } from '../server/http/expect-answer.ts';
@@ -28,13 +28,13 @@ export function badInputCases(way: Way): void {
     ['spare bits set', '/v1/kv64/YR'],
     ['1,025 bytes as base64url', `/v1/kv64/${Buffer.alloc(1025).toString('base64url')}`],
   ];
-  it.each(badKeys)('refuses a bad key, whatever the verb: %s', async (_what, path) => {
+  it.each(badKeys)('refuses a bad key with any method: %s', async (_what, path) => {
     for (const method of ['GET', 'PUT', 'DELETE']) {
       expectProblem(await ask(way, { method, path, ...(method === 'PUT' ? { body: 'x' } : {}) }), 'invalid_key');
     }
   });
 
-  it('names kv64 to whoever sends a key that is not UTF-8', async () => {
+  it('suggests kv64 for a key that is not UTF-8', async () => {
     for (const path of ['/v1/kv/%FF', '/v1/kv/%zz']) {
       expect(expectProblem(await ask(way, { path }), 'invalid_key').detail).toContain('/v1/kv64/');
     }
@@ -50,7 +50,7 @@ export function badInputCases(way: Way): void {
     ['fallback=old', 'fallback'],
     ['a=%zz', 'percent'],
   ];
-  it.each(badQueries)('refuses what it does not know, never ignores it: ?%s', async (query, named) => {
+  it.each(badQueries)('refuses an unknown parameter instead of ignoring it: ?%s', async (query, named) => {
     const path = freshPath();
     for (const method of ['GET', 'PUT', 'DELETE']) {
       const answer = await ask(way, { method, path: `${path}?${query}` });
@@ -82,7 +82,7 @@ export function badInputCases(way: Way): void {
     expectProblem(await ask(way, { path }), 'key_not_found');
   });
 
-  it('lets a page of another site read, which changes nothing', async () => {
+  it('allows cross-site reads, which change nothing', async () => {
     const headers = { 'Sec-Fetch-Site': 'cross-site' };
     expectProblem(await ask(way, { path: freshPath(), headers }), 'key_not_found');
   });
@@ -114,15 +114,12 @@ export function badInputCases(way: Way): void {
     }
   });
 
-  it.each(['GET', 'HEAD', 'PUT', 'DELETE', 'OPTIONS'])(
-    'answers 405 to %s of a route that is posted to',
-    async (method) => {
-      const answer = await ask(way, { method, path: '/v1/cluster/partitions/1/leader' });
-      if (method === 'HEAD') expect(answer.status).toBe(405);
-      else expectProblem(answer, 'method_not_allowed');
-      expect(answer.headers.allow).toBe('POST');
-    },
-  );
+  it.each(['GET', 'HEAD', 'PUT', 'DELETE', 'OPTIONS'])('answers 405 to %s of a POST route', async (method) => {
+    const answer = await ask(way, { method, path: '/v1/cluster/partitions/1/leader' });
+    if (method === 'HEAD') expect(answer.status).toBe(405);
+    else expectProblem(answer, 'method_not_allowed');
+    expect(answer.headers.allow).toBe('POST');
+  });
 
   it.each([
     '/v1',
@@ -146,13 +143,13 @@ export function badInputCases(way: Way): void {
     '/constructor',
     '/__proto__',
     '*',
-  ])('knows no route %s', async (path) => {
+  ])('has no route %s', async (path) => {
     for (const method of ['GET', 'POST', 'DELETE']) {
       expectProblem(await ask(way, { method, path }), 'route_not_found');
     }
   });
 
-  it('refuses a larger body by its declared length, before a byte of it', async () => {
+  it('refuses an oversized body by its declared length, before reading it', async () => {
     const path = freshPath();
     const connection = await RawConnection.open(way.baseUrl);
     connection.write(`PUT ${path} HTTP/1.1\r\nHost: x\r\nContent-Length: ${1024 * 1024 + 1}\r\n\r\n`);
@@ -163,7 +160,7 @@ export function badInputCases(way: Way): void {
     expectProblem(await ask(way, { path }), 'key_not_found');
   });
 
-  it('takes and drops what a refused client still sends, so that no reset overtakes the answer', async () => {
+  it('discards the rest of a refused upload, so that no reset overtakes the response', async () => {
     const connection = await RawConnection.open(way.baseUrl);
     const errors: Error[] = [];
     connection.socket.on('error', (error) => errors.push(error));
@@ -175,7 +172,7 @@ export function badInputCases(way: Way): void {
     expect(errors).toEqual([]);
   });
 
-  it('gives a client that sends a larger body anyway the answer, not a reset', async () => {
+  it('sends a response, not a reset, to a client that uploads an oversized body anyway', async () => {
     const body = Buffer.alloc(4 * 1024 * 1024);
     expectProblem(await ask(way, { method: 'PUT', path: freshPath(), body }), 'value_too_large');
   });
@@ -197,7 +194,7 @@ export function badInputCases(way: Way): void {
     connection.destroy();
   });
 
-  it('refuses a target that is too long, shorter than the headers may be', async () => {
+  it('refuses an overlong request target that is within the header limit', async () => {
     expectProblem(await ask(way, { path: `/v1/kv/${'k'.repeat(9000)}` }), 'uri_too_long');
   });
 
@@ -215,7 +212,7 @@ export function badInputCases(way: Way): void {
     ['a bad chunk', 'PUT /v1/kv/bad-chunk HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\nZZ\r\n'],
     ['raw UTF-8 in the target', 'GET /v1/kv/\u00d0\u00ba HTTP/1.1\r\nHost: x\r\n\r\n'],
     ['a space in the target', 'GET /v1/kv/a b HTTP/1.1\r\nHost: x\r\n\r\n'],
-  ])('answers broken HTTP with a problem: %s', async (_what, bytes) => {
+  ])('answers malformed HTTP with a problem document: %s', async (_what, bytes) => {
     const connection = await RawConnection.open(way.baseUrl);
     connection.write(Buffer.from(bytes, 'latin1'));
     expectProblem(await connection.answer(), 'invalid_request');

@@ -1,4 +1,4 @@
-/** What a node says of itself and its cluster. */
+/** The routes that report on a node and its cluster. */
 import { createHash } from 'node:crypto';
 import { expect, it } from 'vitest';
 import { expectJson, expectProblem } from '../server/http/expect-answer.ts';
@@ -39,7 +39,7 @@ export function clusterCases(way: Way): void {
     expect(head.body.length).toBe(0);
   });
 
-  it('covers the whole hash space with the partitions it lists, group 0 not among them', async () => {
+  it('lists partitions that cover the whole hash space, without group 0', async () => {
     const answer = await ask(way, { path: '/v1/cluster/partitions' });
     const partitions = expectJson(answer, 'partitions') as { readonly id: number; readonly range: [number, number] }[];
     const ranges = partitions.map((partition) => partition.range).sort(([one], [other]) => one - other);
@@ -52,7 +52,7 @@ export function clusterCases(way: Way): void {
     expect(partitions.map((partition) => partition.id)).not.toContain(0);
   });
 
-  it.each(['00', '4294967295', 'abc', '/', '01', '1.0', '-1', '%31'])('knows no partition %s', async (id) => {
+  it.each(['00', '4294967295', 'abc', '/', '01', '1.0', '-1', '%31'])('has no partition %s', async (id) => {
     expectProblem(await ask(way, { path: `/v1/cluster/partitions/${id}` }), 'not_found');
   });
 
@@ -72,7 +72,7 @@ export function clusterCases(way: Way): void {
     }
   });
 
-  it('moves a leadership to the node that is named, and says so wherever leaders are told', async () => {
+  it('transfers a leadership to the named node, and reports it in every route that shows leaders', async () => {
     const path = '/v1/cluster/partitions/1';
     const partition = async (): Promise<Partition> => expectJson(await ask(way, { path }), 'partition') as Partition;
     const before = await partition();
@@ -91,7 +91,7 @@ export function clusterCases(way: Way): void {
     }
   });
 
-  it('moves nothing to where it cannot be', async () => {
+  it('refuses a leadership transfer to an invalid target', async () => {
     const path = '/v1/cluster/partitions/1';
     expectProblem(await ask(way, moveTo(path, { nodeId: 'nobody' })), 'not_found');
     for (const id of ['4294967295', 'abc', '', '01', '%31']) {
@@ -99,7 +99,7 @@ export function clusterCases(way: Way): void {
     }
   });
 
-  it('serves a page that needs nothing from elsewhere and allows exactly its own parts', async () => {
+  it('serves a self-contained page whose policy allows only its own resources', async () => {
     const answer = await ask(way, { path: '/' });
     expect(answer.status).toBe(200);
     expect(answer.headers['content-type']).toBe('text/html; charset=utf-8');

@@ -1,4 +1,4 @@
-/** Connections: kept after errors, answered in order, and nothing half sent is ever applied. */
+/** Connections survive errors, responses come in order, and a partly sent request is never applied. */
 import { Agent } from 'node:http';
 import { expect, it } from 'vitest';
 import { expectJson, expectProblem } from '../server/http/expect-answer.ts';
@@ -54,7 +54,7 @@ export function connectionCases(way: Way): void {
     connection.destroy();
   });
 
-  it('changes nothing when an upload is broken off', async () => {
+  it('changes nothing when an upload is aborted', async () => {
     const path = freshPath();
     await ask(way, { method: 'PUT', path, body: 'before' });
     for (const framing of ['Content-Length: 100\r\n\r\nhalf', 'Transfer-Encoding: chunked\r\n\r\n4\r\nhalf\r\n']) {
@@ -69,7 +69,7 @@ export function connectionCases(way: Way): void {
     expect((await ask(way, { path })).body.toString()).toBe('before');
   });
 
-  it('asks a client that waits to go on, and then takes its body', async () => {
+  it('sends 100 Continue to a waiting client, and then accepts its body', async () => {
     const path = freshPath();
     const connection = await RawConnection.open(way.baseUrl);
     connection.write(`PUT ${path} HTTP/1.1\r\n${forward}Expect: 100-continue\r\nContent-Length: 4\r\n\r\n`);
@@ -80,7 +80,7 @@ export function connectionCases(way: Way): void {
     expect((await ask(way, { path })).body.toString()).toBe('late');
   });
 
-  it('refuses a client that waits without asking for its body', async () => {
+  it('refuses a waiting client without sending 100 Continue', async () => {
     for (const [target, code] of [
       [freshPath(), 'value_too_large'],
       ['/v1/kv/%FF', 'invalid_key'],
@@ -94,7 +94,7 @@ export function connectionCases(way: Way): void {
     }
   });
 
-  it('finishes whole requests before it drops a connection for the garbage behind them', async () => {
+  it('finishes complete requests before closing a connection for the garbage after them', async () => {
     const path = freshPath();
     const connection = await RawConnection.open(way.baseUrl);
     connection.write(
@@ -107,7 +107,7 @@ export function connectionCases(way: Way): void {
     expect(await connection.answer()).toBeUndefined();
   });
 
-  it('takes the absolute form of a target', async () => {
+  it('accepts a request target in absolute form', async () => {
     const path = freshPath();
     const connection = await RawConnection.open(way.baseUrl);
     connection.write(`PUT http://elsewhere:80${path} HTTP/1.1\r\n${forward}Content-Length: 1\r\n\r\nx`);

@@ -1,4 +1,4 @@
-/** Both ways into the HTTP front keep the same contract. */
+/** The fast path and Express implement the same HTTP contract. */
 import { startFront } from '../server/http/start-front.ts';
 import { conformanceSuite } from './suite.ts';
 

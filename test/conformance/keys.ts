@@ -1,4 +1,4 @@
-/** Single keys: what is put is what is got, under whatever name and of whatever bytes. */
+/** Single-key routes: a get returns exactly what was put, for any key and any bytes. */
 import { randomBytes } from 'node:crypto';
 import { expect, it } from 'vitest';
 import { expectJson, expectProblem } from '../server/http/expect-answer.ts';
@@ -114,7 +114,7 @@ export function keyCases(way: Way): void {
     ['a question mark and a hash', '%3F%23', '%3f%23'],
     ['a percent sign, decoded once', '%2541', '%25%34%31'],
   ];
-  it.each(sameKeys)('knows one key by two spellings: %s', async (_what, one, other) => {
+  it.each(sameKeys)('treats two spellings as one key: %s', async (_what, one, other) => {
     const path = freshPath('');
     expectJson(await put(path + one, 'same'), 'putResult');
     expect((await get(path + other)).body.toString()).toBe('same');
@@ -182,7 +182,7 @@ export function keyCases(way: Way): void {
     expect((await get(base64Path(Buffer.from(path.slice('/v1/kv/'.length))))).body.toString()).toBe('both');
   });
 
-  it('takes keys of 1 and of 1,024 bytes, counted once decoded', async () => {
+  it('accepts keys of 1 and of 1,024 bytes, counted after decoding', async () => {
     const longest = `/v1/kv/${'%F0%9F%9A%A2'.repeat(256)}`;
     expectJson(await put(longest, 'longest'), 'putResult');
     expect((await get(longest)).body.toString()).toBe('longest');
@@ -195,7 +195,7 @@ export function keyCases(way: Way): void {
     ['invalid UTF-8', Buffer.from([0xc3, 0x28, 0xff])],
     ['64 KiB', randomBytes(64 * 1024)],
     ['exactly 1 MiB', randomBytes(1024 * 1024)],
-  ])('gives back the very bytes: %s', async (_what, value) => {
+  ])('returns the exact bytes: %s', async (_what, value) => {
     const path = freshPath();
     expectJson(await put(path, value), 'putResult');
     const got = await get(path);
@@ -210,7 +210,7 @@ export function keyCases(way: Way): void {
     expect({ status: got.status, length: got.body.length }).toEqual({ status: 200, length: 0 });
   });
 
-  it('takes a chunked body', async () => {
+  it('accepts a chunked body', async () => {
     const path = freshPath();
     await put(path, 'in chunks', { 'Transfer-Encoding': 'chunked' });
     expect((await get(path)).body.toString()).toBe('in chunks');
@@ -222,7 +222,7 @@ export function keyCases(way: Way): void {
     ['application/x-www-form-urlencoded', 'application/octet-stream'],
     ['Application/Octet-Stream', 'application/octet-stream'],
     ['text/plain; name="caf\u00e9"', 'text/plain; name="caf\u00e9"'],
-  ])('gives back the Content-Type %s as %s', async (sent, stored) => {
+  ])('returns the Content-Type %s as %s', async (sent, stored) => {
     const path = freshPath();
     // As bytes: Node's client would send a header in UTF-8 together with a body of text.
     await put(path, Buffer.from('typed'), { 'Content-Type': sent });
@@ -231,7 +231,7 @@ export function keyCases(way: Way): void {
     expect((await get(path)).headers['content-type']).toBe('application/octet-stream');
   });
 
-  it('takes the parameters it knows', async () => {
+  it('accepts its known parameters', async () => {
     const path = freshPath();
     expect((await ask(way, { method: 'PUT', path: `${path}?route=forward`, body: 'x' })).status).toBe(201);
     expect((await get(`${path}?consistency=linearizable&route=forward`)).status).toBe(200);
@@ -240,7 +240,7 @@ export function keyCases(way: Way): void {
     expect((await ask(way, { path, headers })).status).toBe(200);
   });
 
-  it('echoes a request id, and makes one up where a problem needs it', async () => {
+  it('echoes a request id, and generates one for a problem document', async () => {
     const sent = await ask(way, { path: freshPath(), headers: { 'X-Request-Id': 'mine-42' } });
     expect(expectProblem(sent, 'key_not_found').requestId).toBe('mine-42');
     const path = freshPath();

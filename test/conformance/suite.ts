@@ -1,6 +1,6 @@
 /**
- * The public contract of the HTTP API, as one suite for every way in: the fast path, Express, and real nodes. It needs
- * a base URL and nothing else; keys are drawn afresh, so it may run against a store that holds other data.
+ * The public contract of the HTTP API, as one suite for the fast path, Express and real nodes. It needs only a base
+ * URL. It uses new keys, so it can run against a store that holds other data.
  */
 import { afterAll, beforeAll, describe } from 'vitest';
 import { badInputCases } from './bad-input.ts';

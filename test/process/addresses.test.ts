@@ -102,7 +102,7 @@ describe.each([false, true])('with TLS and tokens: %s', { timeout: 120_000 }, (s
     await expectData(store);
   });
 
-  test('after all nodes have moved they say whom they cannot find, and one list of addresses reunites them', async () => {
+  test('after all nodes have moved they report the peers they cannot reach, and one list of addresses reconnects them', async () => {
     const [n1, n2, n3] = nodes();
     await Promise.all(nodes().map((node) => node.kill('SIGTERM')));
     const before = at.get('n3')?.peer ?? '';

@@ -88,7 +88,7 @@ test('the file has every key with its content type and remaining TTL, and only i
   await store.delete(Buffer.of(0, 255));
 });
 
-test('pipes, curl and gzip work, and --verify refuses a damaged file', async () => {
+test('pipes, curl and gzip work, and --verify refuses a corrupt file', async () => {
   const { stdout, stderr } = await shell(`
     flotilla backup - --timeout 30s | tee piped.gz | flotilla backup --verify - --json
     curl -fsS -H 'Flotilla-Timeout-Ms: 30000' ${cluster.nodes[1]!.url}/v1/backup | gzip -t

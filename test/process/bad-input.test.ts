@@ -1,6 +1,6 @@
 /**
- * Garbage on the ports of a working cluster: it is dropped and logged, no node dies, no leader changes, and whoever works
- * with the cluster meanwhile notices nothing.
+ * Garbage on the ports of a working cluster is dropped and logged. No node crashes, no leader changes, and concurrent
+ * clients are unaffected.
  */
 import { randomBytes } from 'node:crypto';
 import { connect } from 'node:net';
@@ -21,7 +21,7 @@ const settings = {
   limits: { headersTimeoutMs: 500, connectionCheckIntervalMs: 100 },
 };
 
-test('garbage on peer and HTTP ports kills nobody, changes nothing and forces no election', async () => {
+test('garbage on peer and HTTP ports crashes no node, changes no data and forces no election', async () => {
   const cluster = await startCluster({ settings });
   try {
     const [pids, leaders] = [cluster.nodes.map(({ pid }) => pid), await termsAndLeaders(cluster)];

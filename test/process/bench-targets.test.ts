@@ -6,7 +6,7 @@ interface Target {
   close(): Promise<void>;
 }
 
-test('a bench can ask its cluster after a turn that was longer than an idle connection lasts', async () => {
+test('a benchmark can query its cluster after a turn that outlasted the idle connection timeout', async () => {
   // By its address: it imports what is built, which is not there yet when types are checked.
   const { startFlotilla } = (await import(new URL('../../bench/lib/targets.js', import.meta.url).href)) as {
     startFlotilla: (options: object) => Promise<Target>;

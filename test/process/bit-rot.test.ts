@@ -1,4 +1,4 @@
-/** A bit flips in a table under a running leader. No client gets a wrong answer, and the node is rebuilt. */
+/** A bit flips in a table under a running leader. No client gets a wrong result, and the node is rebuilt. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';

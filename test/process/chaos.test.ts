@@ -1,4 +1,4 @@
-/** The short form of `flotilla chaos`: real nodes, one fault after the other; and that it finds what it is there to find. */
+/** A short `flotilla chaos` run injects faults into real nodes, one at a time, and detects a seeded bug. */
 import { randomInt } from 'node:crypto';
 import { expect, onTestFinished, test } from 'vitest';
 import { faultKinds, type FaultKind } from '../../src/testing/chaos/faults.ts';
@@ -11,24 +11,20 @@ const seed = Number(process.env['CHAOS_SEED'] ?? randomInt(1_000_000));
 const options = { seed, nodes: 3, partitions: 6, perSecond: 200 } as const;
 const timeout = 180_000;
 
-test(
-  `seed ${seed}: whatever happens, what was acknowledged is there and all that was read is linearizable`,
-  { timeout },
-  async () => {
-    const said: string[] = [];
-    // A pause may last half a minute: that is for longer runs.
-    const kinds = faultKinds.filter((kind) => kind !== 'pause');
-    // On a busy machine that takes longer.
-    const atLeast = { kinds: 5, writes: 1000 };
-    const { totals, broken } = await run({ ...options, seconds: 25, atLeast, kinds, say: (line) => said.push(line) });
-    process.stdout.write(`${said.join('\n')}\n`);
-    expect(broken).toEqual([]);
-    expect(totals.writes).toBeGreaterThanOrEqual(1000);
-    expect(totals.transactions).toBeGreaterThan(0);
-  },
-);
+test(`seed ${seed}: under any fault, acknowledged writes survive and reads are linearizable`, { timeout }, async () => {
+  const said: string[] = [];
+  // A pause may last half a minute: that is for longer runs.
+  const kinds = faultKinds.filter((kind) => kind !== 'pause');
+  // On a busy machine that takes longer.
+  const atLeast = { kinds: 5, writes: 1000 };
+  const { totals, broken } = await run({ ...options, seconds: 25, atLeast, kinds, say: (line) => said.push(line) });
+  process.stdout.write(`${said.join('\n')}\n`);
+  expect(broken).toEqual([]);
+  expect(totals.writes).toBeGreaterThanOrEqual(1000);
+  expect(totals.transactions).toBeGreaterThan(0);
+});
 
-test(`seed ${seed}: a log in LevelDB survives power cuts and damaged files`, { timeout }, async () => {
+test(`seed ${seed}: a log in LevelDB survives power cuts and corrupt files`, { timeout }, async () => {
   const kinds: FaultKind[] = ['power cut', 'failing fsync', 'damaged file', 'damage while running', 'kill at start'];
   const settings = { storage: { logStore: 'leveldb' } } as const;
   const atLeast = { kinds: 3, writes: 1000 };
@@ -58,7 +54,7 @@ test('the proxies know which node dials, although TLS hides the handshake', asyn
   await expect.poll(states, { timeout: 60_000 }).toEqual(['up', 'up', 'up']);
 });
 
-test('nodes that answer before their fsync is done are found out at a power cut', { timeout }, async (context) => {
+test('a power cut exposes nodes that acknowledge before their fsync completes', { timeout }, async (context) => {
   const program = await programWith(answersBeforeFsync);
   const found: string[] = [];
   try {

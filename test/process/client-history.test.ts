@@ -1,4 +1,4 @@
-/** What the client tells its callers stays true while leaders are killed and frozen. */
+/** The outcomes that the client reports stay correct while leaders are killed and frozen. */
 import { expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../src/client/connect.ts';
 import { startCluster, type TestCluster, type TestNode } from '../../src/testing/cluster.ts';

@@ -1,4 +1,4 @@
-/** The whole HTTP contract against real nodes: every answer passes the router, Raft and LevelDB. Both ways in. */
+/** The whole HTTP contract against real nodes, through router, Raft and LevelDB, with and without the fast path. */
 import { startCluster } from '../../src/testing/cluster.ts';
 import { conformanceSuite } from '../conformance/suite.ts';
 

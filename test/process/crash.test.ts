@@ -25,7 +25,7 @@ const countingRoundsMin = 3;
 const recoveryMsMax = 10_000;
 
 test.each(logStores)(
-  '%s: nothing acknowledged is lost and no read goes back in time while leaders are killed',
+  '%s: no acknowledged write is lost and no read is stale while leaders are killed',
   { timeout: 180_000 },
   async (logStore) => {
     const cluster = await startCluster({ partitions: partitionCount, settings: { storage: { logStore } } });

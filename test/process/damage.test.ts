@@ -1,6 +1,7 @@
 /**
- * A node whose files were damaged either serves what was written, or says what is damaged, sets its directory aside and is filled again by
- * the others. These go on meanwhile. Nobody is ever given a wrong value, and afterwards it counts in each majority as before.
+ * A node with corrupt files either serves correct data, or reports the corruption, quarantines its directory and is
+ * rebuilt from its peers, which keep serving. No client gets a wrong value, and the node then votes in its groups
+ * again.
  */
 import {
   closeSync,
@@ -75,7 +76,7 @@ test('the identity is corrupt', async () => {
   expect(await startsWellOrIsRebuilt(/identity\.json is corrupt/)).toBe('rebuilt');
 });
 
-test('a table is damaged while the node runs: it goes on as one that was emptied, without being started again', async () => {
+test('a table is corrupted while the node runs: it continues as a wiped node, without a restart', async () => {
   restorePristine();
   // Its state is merged into a table as it starts.
   await victim.restart();
@@ -117,12 +118,12 @@ test('a table is damaged while the node runs: it goes on as one that was emptied
   await stopVictim();
 });
 
-test('undamaged, it starts and serves what was written', async () => {
+test('without corruption, it starts and serves what was written', async () => {
   restorePristine();
   expect(await startsWellOrIsRebuilt(/never/)).toBe('started');
 });
 
-test('a disk that damages one directory after the other is not given another', async () => {
+test('a node stops rebuilding on a disk that corrupts one directory after another', async () => {
   for (let at = 1; at <= setAsideMax; at += 1) mkdirSync(`${victim.dataDir}.damaged-2026-12-0${at}T18-00-00.000Z`);
   restorePristine();
   rmSync(join(victim.dataDir, 'identity.json'));

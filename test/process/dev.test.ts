@@ -1,4 +1,4 @@
-/** What a newcomer sees: the block, what happens when a leader is killed, and that nothing stays behind. */
+/** `flotilla dev` as a new user sees it: the status block, a killed leader, and a clean exit. */
 import { existsSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -52,7 +52,7 @@ async function untilGone(processes: readonly number[]): Promise<void> {
 }
 
 describe('flotilla dev', () => {
-  it('prints one aligned block, tells of a killed leader and of its return, and stops cleanly', async () => {
+  it('prints one aligned block, reports a killed leader and its return, and stops cleanly', async () => {
     const running = startDev(['--ephemeral']);
     await running.prints(/stop +Ctrl-C\n/);
     const block = running.stdout();
@@ -86,7 +86,7 @@ describe('flotilla dev', () => {
     expect(readdirSync(temporary)).toEqual([]);
   });
 
-  it('tells of a node that joins, and shows it at its next start', async () => {
+  it('reports a node that joins, and shows it at its next start', async () => {
     const words = ['--data', join(temporary, 'data')];
     const first = startDev(words);
     await first.prints(/stop +Ctrl-C\n/);
@@ -106,7 +106,7 @@ describe('flotilla dev', () => {
     expect((await second.finished).code).toBe(0);
   });
 
-  it('takes its nodes along when it is killed itself', async () => {
+  it('leaves no node running when it is killed', async () => {
     const running = startDev(['--data', join(temporary, 'data')]);
     await running.prints(/stop +Ctrl-C\n/);
     const nodes = pids(running.stdout());
@@ -115,7 +115,7 @@ describe('flotilla dev', () => {
     await untilGone(nodes);
   });
 
-  it('keeps its data, and refuses to found another cluster over it', async () => {
+  it('keeps its data, and refuses to bootstrap another cluster over it', async () => {
     const words = ['--nodes', '1', '--data', join(temporary, 'data')];
     const first = startDev(words);
     await first.prints(/stop +Ctrl-C\n/);
@@ -139,7 +139,7 @@ describe('flotilla dev', () => {
     expect(other.code).toBe(1);
   });
 
-  it('founds the cluster that the environment asks for, and knows it again', async () => {
+  it('bootstraps the cluster that the environment specifies, and recognizes it later', async () => {
     for (const time of ['first', 'second']) {
       const running = startDev(['--data', join(temporary, 'data')], { FLOTILLA_BOOTSTRAP_REPLICATION_FACTOR: '1' });
       await running.prints(/stop +Ctrl-C\n/);
@@ -162,7 +162,7 @@ describe('flotilla dev', () => {
     expect(existsSync(temporary) && readdirSync(temporary)).toEqual([]);
   });
 
-  it('refuses what it chooses for each node itself', async () => {
+  it('refuses settings that it chooses for each node itself', async () => {
     const { code, stderr } = await run(['dev', '--set', 'http.port=1', '--set', 'raft.tickMs=0']);
     expect(said(stderr)).toEqual([
       'flotilla: bad configuration: http.port (--set): flotilla dev sets this for each node; use flotilla start to set it yourself',

@@ -1,6 +1,6 @@
 /**
- * Behind LevelDB's back a value vanishes from a follower's state, or an older one takes its place, record and tables whole. No start finds
- * that, nor any read: comparing the replicas does, and names that one and no other.
+ * A value is removed from a follower's state or replaced by an older one, leaving all records and tables valid. Neither
+ * a restart nor a read detects that. Comparing the replicas does, and identifies only that follower.
  */
 import { join } from 'node:path';
 import { ClassicLevel } from 'classic-level';
@@ -32,7 +32,7 @@ beforeEach(async () => {
 });
 afterEach(() => cluster.close());
 
-test('replicas that hold the same are compared, and what that came to is told', async () => {
+test('identical replicas are compared, and the result is reported', async () => {
   const told = await vi.waitUntil(
     () =>
       cluster.nodes
@@ -45,7 +45,7 @@ test('replicas that hold the same are compared, and what that came to is told', 
   expect(cluster.nodes.flatMap(accusations)).toEqual([]);
 });
 
-test('a follower of whose state a value vanished is named, and no other, and is replaced', async () => {
+test('only the follower that lost a value is identified, and it is replaced', async () => {
   await tamper((state, stored) => state.del(stored));
   const { pid } = victim;
   expect(await accused()).toMatch(/found 199 keys of \d+ bytes, .*, but the machine state records 200 keys/);
@@ -53,7 +53,7 @@ test('a follower of whose state a value vanished is named, and no other, and is 
   expect(victim.pid).toBe(pid);
 });
 
-test('two nodes of three, each alone in another partition: both are replaced, and each partition has a majority all the while', async () => {
+test('two of three nodes diverge in different partitions: both are replaced, and each partition keeps its majority', async () => {
   await cluster.close();
   cluster = await startCluster({ partitions: 2, settings });
   await putAll('first');
@@ -68,7 +68,7 @@ test('two nodes of three, each alone in another partition: both are replaced, an
   expect(accusations(other).map(({ partition }) => partition)).toEqual([2]);
 });
 
-test('a follower to whose state an older value came back is named, and no other', async () => {
+test('only the follower that reverted to an older value is identified', async () => {
   const older: Buffer[] = [];
   await tamper(async (state, stored) => {
     older.push((await state.get(stored)) ?? Buffer.alloc(0));

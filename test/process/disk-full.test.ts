@@ -1,6 +1,6 @@
 /**
- * Disks fill up under real nodes, by a library that answers for them what `statfs` says and refuses what does not fit. Writes are refused
- * before anything fails, reads and deletes go on, and writes come back by themselves.
+ * Disks fill up under real nodes, through a preloaded library that fakes `statfs` and fails writes that do not fit.
+ * Writes are refused before anything fails, reads and deletes continue, and writes resume automatically.
  */
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -75,7 +75,7 @@ function lines(stderr: string, text: string): string[] {
 }
 
 test(
-  'one voter has little room left: writes are refused wherever it votes, reads and deletes go on, and all is well once it has room',
+  'one voter is low on space: its partitions refuse writes, serve reads and deletes, and recover once it has space',
   { timeout },
   async () => {
     await withCluster({}, async (cluster) => {
@@ -138,7 +138,7 @@ test(
   },
 );
 
-test('what fills the disks stops before they are full, and deletes alone bring writes back', { timeout }, async () => {
+test('writes stop before the disks are full, and deletes alone let them resume', { timeout }, async () => {
   // The same with less of everything, so that little has to be written.
   const storage = {
     diskFreeBytesMin: 64 * MiB,
@@ -195,7 +195,7 @@ test('what fills the disks stops before they are full, and deletes alone bring w
 });
 
 test(
-  'with hardly any room a node stops in order, starts no more, and holds up nobody; with a little it serves again',
+  'with almost no space a node stops cleanly, refuses to start and blocks no peer; with some space it serves again',
   { timeout },
   async () => {
     await withCluster({}, async (cluster) => {

@@ -1,4 +1,4 @@
-/** A cluster of real processes that grows, shrinks and heals while it is written to: nothing that was acknowledged is lost. */
+/** A cluster of real processes grows, shrinks and heals under writes, and loses no acknowledged write. */
 import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test, vi } from 'vitest';
@@ -13,49 +13,43 @@ interface Member {
   readonly replicas: number;
 }
 
-test(
-  'nodes join and take their share, one is drained and one is lost for good: each write is there',
-  { timeout: 90_000 },
-  async () => {
-    const cluster = await startCluster({ partitions, settings });
-    try {
-      const writer = new Writer(cluster);
-      await writer.some();
-      const joined = [await cluster.addNode(), await cluster.addNode()];
-      const names = joined.map(({ nodeId }) => nodeId);
-      const [founder, other] = cluster.nodes as [TestNode, TestNode];
-      // 18 replicas of data and three of the metadata group on five nodes: four or five each.
-      const haveTheirs = (members: readonly Member[]): boolean =>
-        members.filter(({ nodeId, state, replicas }) => names.includes(nodeId) && state === 'up' && replicas >= 3)
-          .length === names.length;
-      await settled(cluster, founder, haveTheirs);
-      await writer.some();
+test('no write is lost while nodes join, one is drained and one is lost permanently', { timeout: 90_000 }, async () => {
+  const cluster = await startCluster({ partitions, settings });
+  try {
+    const writer = new Writer(cluster);
+    await writer.some();
+    const joined = [await cluster.addNode(), await cluster.addNode()];
+    const names = joined.map(({ nodeId }) => nodeId);
+    const [founder, other] = cluster.nodes as [TestNode, TestNode];
+    // 18 replicas of data and three of the metadata group on five nodes: four or five each.
+    const haveTheirs = (members: readonly Member[]): boolean =>
+      members.filter(({ nodeId, state, replicas }) => names.includes(nodeId) && state === 'up' && replicas >= 3)
+        .length === names.length;
+    await settled(cluster, founder, haveTheirs);
+    await writer.some();
 
-      expect((await cluster.request('DELETE', `/v1/cluster/nodes/${founder.nodeId}`, { node: other })).status).toBe(
-        202,
-      );
-      await settled(cluster, other, (members) => isIn(members, founder.nodeId, 'removed'));
-      expect(await member(cluster, founder.nodeId, other)).toMatchObject({ state: 'removed', replicas: 0 });
-      await founder.kill('SIGTERM');
-      await writer.some();
+    expect((await cluster.request('DELETE', `/v1/cluster/nodes/${founder.nodeId}`, { node: other })).status).toBe(202);
+    await settled(cluster, other, (members) => isIn(members, founder.nodeId, 'removed'));
+    expect(await member(cluster, founder.nodeId, other)).toMatchObject({ state: 'removed', replicas: 0 });
+    await founder.kill('SIGTERM');
+    await writer.some();
 
-      await other.kill();
-      const asked = joined[0] as TestNode;
-      await vi.waitUntil(async () => (await member(cluster, other.nodeId, asked))?.replicas === 0, {
-        timeout: 30_000,
-        interval: 100,
-      });
-      await settled(cluster, asked);
-      await writer.some();
-      await writer.readAll();
-    } finally {
-      await cluster.close();
-    }
-  },
-);
+    await other.kill();
+    const asked = joined[0] as TestNode;
+    await vi.waitUntil(async () => (await member(cluster, other.nodeId, asked))?.replicas === 0, {
+      timeout: 30_000,
+      interval: 100,
+    });
+    await settled(cluster, asked);
+    await writer.some();
+    await writer.readAll();
+  } finally {
+    await cluster.close();
+  }
+});
 
 test(
-  'a founder with an emptied directory comes in anew, under new replica ids, and is filled again',
+  'an initial member with a wiped directory rejoins under new replica ids, and is rebuilt',
   { timeout: 60_000 },
   async () => {
     const cluster = await startCluster({ partitions, settings: { placement: { idleStepMs: 100 } } });
@@ -91,7 +85,7 @@ test(
   },
 );
 
-test('who may not come in hears why', { timeout: 60_000 }, async () => {
+test('a node that may not join gets the reason', { timeout: 60_000 }, async () => {
   const cluster = await startCluster({ partitions: 2 });
   const stranger = await startCluster({ nodes: 1, partitions: 1 });
   try {

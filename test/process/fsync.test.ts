@@ -1,7 +1,7 @@
 /**
- * No write is answered before two of three nodes have fsynced it. Watched from outside, by strace: for each of a row of
- * writes on one connection, at least two nodes begin an fsync after it was sent and see it return before it is answered.
- * The same check must find fault with nodes that don't fsync, and with nodes that answer without waiting for it.
+ * No write is acknowledged before two of three nodes have fsynced it. strace checks this for sequential writes on one
+ * connection: at least two nodes start an fsync after the request and complete it before the response. The same check
+ * must fail for nodes that do not fsync, and for nodes that respond without waiting for it.
  */
 import { join } from 'node:path';
 import { beforeEach, describe, expect, test } from 'vitest';
@@ -30,7 +30,7 @@ beforeEach((context) => {
 describe.each(logStores)('with the log in %s', (logStore) => {
   const settings = { ...commonSettings, storage: { ...commonSettings.storage, logStore } };
 
-  test('at least two of three nodes have fsynced each write before it is answered', async () => {
+  test('at least two of three nodes have fsynced each write before it is acknowledged', async () => {
     const cluster = await startCluster({ partitions: 1, settings });
     try {
       expect(await putsAnsweredTooEarly(cluster)).toEqual([]);
@@ -41,7 +41,7 @@ describe.each(logStores)('with the log in %s', (logStore) => {
     }
   });
 
-  test('the check finds fault with nodes that do not fsync', async () => {
+  test('the check fails for nodes that do not fsync', async () => {
     const storage = { ...settings.storage, sync: false };
     const cluster = await startCluster({ partitions: 1, settings: { ...settings, storage } });
     try {
@@ -51,7 +51,7 @@ describe.each(logStores)('with the log in %s', (logStore) => {
     }
   });
 
-  test('the check finds fault with nodes that answer without waiting for their fsync', async () => {
+  test('the check fails for nodes that respond without waiting for their fsync', async () => {
     const program = await programWith(answersBeforeFsync);
     const cluster = await program.startCluster({ partitions: 1, settings });
     try {

@@ -1,8 +1,8 @@
 /**
- * Requests of every kind at a healthy cluster of three, from one seed: sound, wrong and hostile ones, on keys from every corner. No
- * answer is a 5xx, HTML or outside its schema, and what is read is, byte for byte, what was written.
+ * Sends valid, invalid and hostile requests with unusual keys to a healthy three-node cluster. No response is a 5xx,
+ * HTML or outside its schema, and reads return exactly the bytes that were written.
  *
- * `FUZZ_REQUESTS=20000` is the full run; `FUZZ_SEED` draws the same requests again.
+ * `FUZZ_REQUESTS=20000` is the full run; `FUZZ_SEED` reproduces a run.
  */
 import { expect, test } from 'vitest';
 import { startCluster } from '../../src/testing/cluster.ts';
@@ -18,7 +18,7 @@ const timeoutMs = 30_000 + requests * 20;
 const settings = { raft: { electionTicksMin: 100, electionTicksMax: 200 } };
 
 test(
-  `${requests} requests of all kinds come to answers of their own shape, and the data is byte-exact (seed ${seed})`,
+  `${requests} requests of all kinds get responses that match their schemas, and the data is byte-exact (seed ${seed})`,
   { timeout: timeoutMs },
   async () => {
     const cluster = await startCluster({ settings });

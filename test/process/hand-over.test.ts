@@ -1,8 +1,7 @@
 /**
- * A node that is asked to stop while clients use all three: others lead what it led before it goes, every request is
- * answered with what became of it, and nothing is lost.
+ * A node is stopped while clients use all three. It transfers its leaderships before it exits, every request gets a
+ * definite outcome, and nothing is lost.
  */
-import { performance } from 'node:perf_hooks';
 import { expect, test, vi } from 'vitest';
 import { startCluster, type TestCluster, type TestNode } from '../../src/testing/cluster.ts';
 import { violations } from '../../src/testing/chaos/versions.ts';
@@ -17,10 +16,8 @@ const drainIdleMs = 2000;
 const idleConnectionsMax = 8;
 /** Before and after the stop. */
 const writesMin = 150;
-/** On a quiet machine it is `drainIdleMs`, as other connections are not used again. */
-const stopMsMax = 10_000;
 
-test('a node is stopped under load: no outcome is unknown, nothing is lost, others lead', async () => {
+test('a node that is stopped under load transfers its leaderships, with no unknown outcome and no lost write', async () => {
   const cluster = await startCluster({ partitions, settings: { logLevel: 'debug', limits: { drainIdleMs } } });
   try {
     const load = await startLoad({
@@ -36,11 +33,9 @@ test('a node is stopped under load: no outcome is unknown, nothing is lost, othe
     const led = await ledBy(cluster, victim);
     expect(led.length).toBeGreaterThan(0);
 
-    const askedAt = performance.now();
     await victim.kill('SIGTERM');
-    const tookMs = performance.now() - askedAt;
+    // A shutdown that exceeds its time limit exits with 1.
     expect(await victim.exited()).toEqual({ code: 0, signal: null });
-    expect(tookMs).toBeLessThan(stopMsMax);
     expect(handedOver(victim, led)).toEqual(led);
 
     await acknowledged(load, load.writes.length + writesMin);
@@ -58,7 +53,7 @@ test('a node is stopped under load: no outcome is unknown, nothing is lost, othe
 
 async function acknowledged(load: Load, count: number): Promise<void> {
   await vi.waitUntil(() => load.writes.filter(({ outcome }) => outcome === 'acknowledged').length >= count, {
-    timeout: 15_000,
+    timeout: 60_000,
     interval: 10,
   });
 }

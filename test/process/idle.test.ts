@@ -1,4 +1,4 @@
-/** A cluster that nobody uses costs next to nothing: under 5 % of one core and 150 MB on each node, with 12 partitions. */
+/** An idle cluster with 12 partitions uses under 5 % of one core and 150 MB on each node. */
 import { readFileSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect, test } from 'vitest';

@@ -1,4 +1,4 @@
-/** LevelDB's merges give way to requests, and do not come on all nodes at once. */
+/** LevelDB's compactions have a lower priority than requests, and are staggered across nodes. */
 import fs from 'node:fs';
 import { expect, test, vi } from 'vitest';
 import { startCluster, type TestNode } from '../../src/testing/cluster.ts';
@@ -12,26 +12,29 @@ function nicenesses({ pid }: TestNode): number[] {
   });
 }
 
-test.runIf(process.platform === 'linux')('one thread of a node has a lower priority, once it has merged', async () => {
-  const settings = { storage: { writeBufferBytes: 1024 * 1024, mergeNiceness: 7 } };
-  const cluster = await startCluster({ nodes: 1, partitions: 1, settings });
-  try {
-    const node = cluster.nodes[0] as TestNode;
-    const own = Math.min(...nicenesses(node));
-    expect(nicenesses(node).every((niceness) => niceness === own)).toBe(true);
-    // LevelDB writes a full memtable out when the next batch comes.
-    const oneMerges = async (): Promise<void> => {
-      const { status } = await cluster.request('PUT', '/v1/kv/key', { node, body: Buffer.alloc(700_000, 1) });
-      expect([200, 201]).toContain(status);
-      expect(nicenesses(node).filter((niceness) => niceness !== own)).toEqual([own + 7]);
-    };
-    await vi.waitFor(oneMerges, { timeout: 10_000, interval: 200 });
-  } finally {
-    await cluster.close();
-  }
-});
+test.runIf(process.platform === 'linux')(
+  'one thread of a node has a lower priority after the first compaction',
+  async () => {
+    const settings = { storage: { writeBufferBytes: 1024 * 1024, mergeNiceness: 7 } };
+    const cluster = await startCluster({ nodes: 1, partitions: 1, settings });
+    try {
+      const node = cluster.nodes[0] as TestNode;
+      const own = Math.min(...nicenesses(node));
+      expect(nicenesses(node).every((niceness) => niceness === own)).toBe(true);
+      // LevelDB writes a full memtable out when the next batch comes.
+      const oneMerges = async (): Promise<void> => {
+        const { status } = await cluster.request('PUT', '/v1/kv/key', { node, body: Buffer.alloc(700_000, 1) });
+        expect([200, 201]).toContain(status);
+        expect(nicenesses(node).filter((niceness) => niceness !== own)).toEqual([own + 7]);
+      };
+      await vi.waitFor(oneMerges, { timeout: 10_000, interval: 200 });
+    } finally {
+      await cluster.close();
+    }
+  },
+);
 
-test('of nodes that merge at the same time the last one brings a merge forward', async () => {
+test('when nodes compact at the same time, the last one starts a compaction early', async () => {
   // 40 puts to a merge, some three to a batch of the state.
   const cluster = await startCluster({
     nodes: 3,

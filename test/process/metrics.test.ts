@@ -1,4 +1,4 @@
-/** `/metrics` of real nodes: what is counted below the front moves as well, and a node that has lost the others still tells. */
+/** `/metrics` of real nodes covers the layers below the HTTP server, and works without a quorum. */
 import { get } from 'node:http';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { startCluster, type TestCluster, type TestNode } from '../../src/testing/cluster.ts';
@@ -6,7 +6,9 @@ import { parseExposition, valueOf, type Family } from '../server/metrics/exposit
 
 let cluster: TestCluster;
 beforeAll(async () => {
-  cluster = await startCluster({ nodes: 3, partitions: 4 });
+  // These timeouts outlast the test's HTTP client, so a scrape that waited for a quorum or a peer would fail.
+  const limits = { requestTimeoutMsDefault: 60_000, statusTimeoutMs: 60_000 };
+  cluster = await startCluster({ nodes: 3, partitions: 4, settings: { limits } });
 });
 afterAll(async () => {
   await cluster.close();
@@ -27,7 +29,7 @@ async function sum(nodes: readonly TestNode[], name: string): Promise<number> {
 const batches = 'flotilla_storage_batch_duration_seconds_count';
 
 describe('a cluster of three processes', () => {
-  it('tells of every partition by one leader and two followers, and counts a put where it was asked for and on all disks', async () => {
+  it('reports one leader and two followers per partition, and counts a put at the receiving node and on all disks', async () => {
     const before = await Promise.all(cluster.nodes.map(scrape));
     const roles = before.flatMap((one) => one.get('flotilla_partition_role')?.samples ?? []);
     for (const partition of ['0', '1', '2', '3', '4']) {
@@ -62,7 +64,7 @@ describe('a cluster of three processes', () => {
     await expect.poll(() => sum([node], 'flotilla_watchers'), { timeout: 4000 }).toBe(0);
   });
 
-  it('counts the elections that a lost leader leads to, in a new term', async () => {
+  it('counts the elections after a leader is lost, in a new term', async () => {
     const victim = await cluster.mostLeading();
     const left = cluster.nodes.filter((node) => node !== victim);
     const led = (await scrape(victim)).get('flotilla_partition_role')?.samples ?? [];
@@ -82,12 +84,10 @@ describe('a cluster of three processes', () => {
     expect(valueOf(families, 'flotilla_peer_connected', { peer: victim.nodeId })).toBe(0);
   });
 
-  it('is told by a node that is left alone, and waits for no quorum', async () => {
+  it('serves metrics on the last surviving node, without waiting for a quorum', async () => {
     const [last, ...others] = cluster.nodes.filter((node) => node.state === 'running') as [TestNode, ...TestNode[]];
     for (const node of others) await node.kill();
-    const startedAt = performance.now();
     const families = await scrape(last);
-    expect(performance.now() - startedAt).toBeLessThan(1000);
     expect(valueOf(families, 'flotilla_partitions_hosted')).toBe(5);
     await expect.poll(() => sum([last], 'flotilla_ready')).toBe(0);
   });

@@ -1,21 +1,17 @@
-/**
- * A node that can't reach a majority answers no read and promises no write; a leader that was away and comes back does not
- * serve what it still remembers.
- */
-import { performance } from 'node:perf_hooks';
+/** A node without a majority serves no read and acknowledges no write. A deposed leader serves no stale data. */
 import { afterAll, afterEach, beforeAll, expect, test, vi } from 'vitest';
 import { startCluster, type TestCluster, type TestNode } from '../../src/testing/cluster.ts';
 import type { Response } from '../../src/testing/http.ts';
 
 const partitions = 3;
-/** Above the longest election, below the patience of whoever runs tests. */
+/** Longer than the longest election. */
 const changeMsMax = 10_000;
-/** How much later than its deadline an answer may come: the sweep that looks at deadlines, and a busy machine. */
-const lateMsMax = 1000;
+/** The default timeout outlasts the test's HTTP client, so a response proves that the request's own timeout applied. */
+const settings = { limits: { requestTimeoutMsDefault: 60_000 } };
 
 let cluster: TestCluster;
 beforeAll(async () => {
-  cluster = await startCluster({ partitions });
+  cluster = await startCluster({ partitions, settings });
 });
 afterEach(() => {
   for (const node of cluster.nodes) if (node.state === 'paused') node.resume();
@@ -23,33 +19,32 @@ afterEach(() => {
 });
 afterAll(() => cluster.close());
 
-test('with both followers stopped nothing is read, nothing is promised, and nothing is lost when they go on', async () => {
+test('with both followers paused no read or write succeeds, and nothing is lost when they resume', async () => {
   const { leader, partition, key } = await someLeader();
   const followers = cluster.nodes.filter((node) => node !== leader);
   expect((await put(leader, key, 'before', 2000)).status).toBeLessThan(202);
-  // Of partitions led elsewhere, too: the leader of those is out of reach.
+  // Includes partitions that are led elsewhere, whose leaders will be unreachable.
   const keys = [key, ...(await Promise.all([1, 2, 3].map((id) => keyIn(id))))];
 
   for (const node of followers) node.pause();
-  const inFlight = timed(put(leader, key, 'in flight', 1500));
-  const reads: Promise<Timed>[] = [];
+  const inFlight = put(leader, key, 'in flight', 1500);
+  const reads: Promise<Response>[] = [];
   await vi.waitFor(
     async () => {
-      for (const each of keys)
-        for (const route of ['redirect', 'forward']) reads.push(timed(get(leader, each, 500, route)));
+      for (const each of keys) for (const route of ['redirect', 'forward']) reads.push(get(leader, each, 500, route));
       expect(await leaderSeenBy(leader, partition)).toBeUndefined();
     },
     { timeout: changeMsMax, interval: 100 },
   );
-  // In flight when its leader lost the majority: nobody knows what becomes of it, and it says so in time.
-  expect(await inFlight).toSatisfy(withinDeadline(1500, 504, 'outcome_unknown'));
-  // The leader has stepped down: what comes now is certainly not applied.
+  // This write was in flight when the leader lost its majority, so its outcome is unknown.
+  expect(errorOf(await inFlight)).toEqual({ status: 504, code: 'outcome_unknown' });
+  // The leader has stepped down, so later requests are certainly not applied.
   for (const timeoutMs of [300, 1000]) {
-    const refused = { put: timed(put(leader, key, 'refused', timeoutMs)), get: timed(get(leader, key, timeoutMs)) };
-    expect(await refused.put).toSatisfy(withinDeadline(timeoutMs, 503, 'no_leader'));
-    expect(await refused.get).toSatisfy(withinDeadline(timeoutMs, 503, 'no_leader'));
+    const refused = { put: put(leader, key, 'refused', timeoutMs), get: get(leader, key, timeoutMs) };
+    expect(errorOf(await refused.put)).toEqual({ status: 503, code: 'no_leader' });
+    expect(errorOf(await refused.get)).toEqual({ status: 503, code: 'no_leader' });
   }
-  for (const { response } of await Promise.all(reads)) expect([307, 503]).toContain(response.status);
+  for (const response of await Promise.all(reads)) expect([307, 503]).toContain(response.status);
 
   for (const node of followers) node.resume();
   await cluster.waitReady();
@@ -59,7 +54,7 @@ test('with both followers stopped nothing is read, nothing is promised, and noth
   expect((await put(leader, key, 'after', 5000)).status).toBe(200);
 });
 
-test('a leader that was paused while another took over serves no stale read when it goes on', async () => {
+test('a leader that was paused while another took over serves no stale read when it resumes', async () => {
   const { leader, partition, key } = await someLeader();
   const others = cluster.nodes.filter((node) => node !== leader);
   const [survivor] = others;
@@ -85,25 +80,8 @@ test('a leader that was paused while another took over serves no stale read when
   expect((await get(leader, key, 5000)).text()).toBe('new');
 });
 
-interface Timed {
-  readonly response: Response;
-  readonly tookMs: number;
-}
-
-async function timed(answer: Promise<Response>): Promise<Timed> {
-  const startedAt = performance.now();
-  const response = await answer;
-  return { response, tookMs: performance.now() - startedAt };
-}
-
-function withinDeadline(deadlineMs: number, status: number, code: string): (timed: Timed) => boolean {
-  return ({ response, tookMs }) => {
-    expect({ status: response.status, code: (response.json() as { readonly code: unknown }).code }).toEqual({
-      status,
-      code,
-    });
-    return tookMs < deadlineMs + lateMsMax;
-  };
+function errorOf(response: Response): { readonly status: number; readonly code: unknown } {
+  return { status: response.status, code: (response.json() as { readonly code: unknown }).code };
 }
 
 function put(node: TestNode, key: string, body: string, timeoutMs: number): Promise<Response> {

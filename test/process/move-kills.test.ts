@@ -1,7 +1,7 @@
 /**
- * Real processes are killed at five steps of moves, while the partitions are written to: each move comes to its end, the directory says what
- * the groups do, each acknowledged write is there, and nothing is left on the disk of the node that was drained. The simulator
- * does the same at every step (`test/server/node/move-kills.test.ts`).
+ * Real processes are killed at five steps of replica moves, under writes. Each move completes, the directory matches
+ * the groups, no acknowledged write is lost, and the drained node keeps no data. The simulator does the same at every
+ * step (`test/server/node/move-kills.test.ts`).
  */
 import { join } from 'node:path';
 import { expect, test, vi } from 'vitest';

@@ -1,4 +1,4 @@
-/** A copy of a node's data directory, taken at an earlier stop, is put back: found, set aside, and the node comes in anew and whole. */
+/** A node starts on a stale copy of its data directory. It detects and quarantines the copy, and is rebuilt. */
 import { cpSync, existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { expect, test, vi } from 'vitest';
@@ -12,7 +12,7 @@ interface Member {
   readonly replicas: number;
 }
 
-test('an old copy is neither served nor lost, and every acknowledged write is there', { timeout: 60_000 }, async () => {
+test('a stale copy is neither served nor deleted, and no acknowledged write is lost', { timeout: 60_000 }, async () => {
   const cluster = await startCluster({ partitions, settings: { placement: { idleStepMs: 100 } } });
   try {
     const written = new Map<string, string>();

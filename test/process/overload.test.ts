@@ -1,6 +1,6 @@
 /**
- * More writes than slow disks take: those that would wait too long are refused and leave no trace, the others are answered, reads go on, and nobody
- * is taken for dead. Of disks that stand still for a moment nobody hears but by waiting.
+ * More writes arrive than slow disks can store. Those that would wait too long are refused without effect, the others
+ * succeed, reads continue, and no node is considered dead. A brief disk stall only delays writes.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -84,7 +84,7 @@ test('writes that would wait too long for the disk are refused, and nothing else
 });
 
 /** All disks stand still, until some of the writes that come meanwhile wait in line. Each has a connection of its own, so that none waits for another. */
-test('writes that come while the disks stand still for a moment wait for them', async () => {
+test('writes that arrive during a brief disk stall wait for it to end', async () => {
   // A busy machine takes longer to send them all.
   const settings = { limits: { stallWaitMs: 4000 } };
   cluster = await startCluster({ partitions: 3, settings, environment: (nodeId) => disks.environment(nodeId) });

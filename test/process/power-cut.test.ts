@@ -1,7 +1,6 @@
 /**
- * The power of all three nodes is cut at once, in the middle of writes: what was not yet fsynced is gone. Every acknowledged
- * write must be there when they start again. With nodes that do not fsync, or answer before it is done, the same test must
- * find some missing.
+ * All three nodes lose power during writes, which discards everything not yet fsynced. Every acknowledged write must
+ * survive. The same test must detect losses with nodes that do not fsync, or that respond before it completes.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -62,7 +61,7 @@ describe.each(logStores)('with the log in %s', (logStore) => {
     await expectLoss(await startCluster({ partitions, environment, settings: { storage: { logStore, sync: false } } }));
   });
 
-  test('the test finds the loss when nodes answer before their fsync is done', async () => {
+  test('the test finds the loss when nodes respond before their fsync completes', async () => {
     const program = await programWith(answersBeforeFsync);
     try {
       await expectLoss(await program.startCluster({ partitions, environment, settings }));

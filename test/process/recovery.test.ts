@@ -1,6 +1,7 @@
 /**
- * A majority is lost for good: the drill of docs/operations.md, on real nodes. What a survivor holds is served again as a new incarnation, what the lost
- * ones alone had acknowledged is gone and can't be mistaken for anything that comes after, and who comes back after all does no harm.
+ * Follows docs/operations.md on real nodes after a majority is lost permanently. A survivor's data is served again in a
+ * new generation. Writes that only the lost nodes held are gone and cannot be confused with later ones, and a lost node
+ * that returns does no harm.
  */
 import { cpSync, existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -19,7 +20,7 @@ interface Partition {
 }
 
 test(
-  'one of three is left: all that it held is served again, and two fresh nodes make it whole',
+  'one of three survives: all its data is served again, and two new nodes restore full replication',
   { timeout: 120_000 },
   async () => {
     const cluster = await startCluster({ partitions: 4, settings });
@@ -102,7 +103,7 @@ test(
 );
 
 test(
-  'two of five are left: each partition goes on from whichever holds more, by plans that both are given',
+  'two of five survive: given the same plan, each partition continues from the more complete replica',
   { timeout: 120_000 },
   async () => {
     const cluster = await startCluster({ nodes: 5, replicationFactor: 5, partitions: 4, settings });
@@ -145,7 +146,7 @@ test(
 );
 
 test(
-  'only some partitions have lost theirs: the others are not touched, and all are whole again',
+  'only some partitions lost their majority: the others are untouched, and all regain full replication',
   { timeout: 120_000 },
   async () => {
     const cluster = await startCluster({ nodes: 5, replicationFactor: 3, partitions: 8, settings });

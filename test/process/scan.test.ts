@@ -1,4 +1,4 @@
-/** One partition with more than an answer between nodes can carry: it is read through the node that leads it, and through the other. */
+/** Scans a partition that exceeds the size of one peer response, through its leader and through another node. */
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { startCluster, type TestCluster } from '../../src/testing/cluster.ts';
 
@@ -20,7 +20,7 @@ beforeAll(async () => {
 });
 afterAll(() => cluster.close());
 
-it('gives all keys, whichever node is asked', async () => {
+it('returns all keys through either node', async () => {
   expect(cluster.nodes.length).toBe(2);
   for (const node of cluster.nodes) {
     const answer = await cluster.request('GET', '/v1/kv', { node, headers: { accept: 'application/x-ndjson' } });

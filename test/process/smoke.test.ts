@@ -21,7 +21,7 @@ async function readAll(node: TestNode): Promise<string[]> {
 describe('a cluster of three processes', () => {
   const expected = keys.map((key) => `200 value of ${key}`);
 
-  it('takes writes at any node and answers reads at every one', async () => {
+  it('accepts writes and serves reads at every node', async () => {
     for (const [index, key] of keys.entries()) {
       const node = cluster.nodes[index % 3];
       if (node === undefined) throw new Error('three nodes were asked for');
@@ -31,7 +31,7 @@ describe('a cluster of three processes', () => {
     for (const node of cluster.nodes) expect(await readAll(node)).toEqual(expected);
   });
 
-  it('keeps serving, with every value, when the node that leads most is killed, and takes it back', async () => {
+  it('keeps serving every value when the node with the most leaderships is killed, and lets it rejoin', async () => {
     const victim = await cluster.mostLeading();
     await victim.kill();
     expect(victim.state).toBe('exited');
@@ -47,7 +47,7 @@ describe('a cluster of three processes', () => {
     expect(await readAll(victim)).toEqual(expected);
   });
 
-  it('answers no read while both others are frozen, and does again afterwards', async () => {
+  it('serves no read while both other nodes are frozen, and resumes afterwards', async () => {
     const [one, ...others] = cluster.nodes;
     if (one === undefined) throw new Error('three nodes were asked for');
     for (const node of others) node.pause();

@@ -1,6 +1,5 @@
 /**
- * A follower was away for longer than the log reaches back: it comes back by a snapshot while writes go on, and holds
- * everything. The logs do not grow without bound.
+ * A follower falls behind the retained log and catches up from a snapshot while writes continue. The logs stay bounded.
  */
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
@@ -23,7 +22,7 @@ const settings = {
 const logDirectoryBytesMax = 12 * MiB;
 
 test(
-  'a follower that was away for too long comes back by a snapshot while writes go on',
+  'a follower that was down for too long catches up from a snapshot while writes continue',
   { timeout: 60_000 },
   async () => {
     const cluster = await startCluster({ partitions, settings });

@@ -1,4 +1,4 @@
-/** A node that can't start says why in one line, and exits. Real processes; every one is stopped by its own. */
+/** A node process that cannot start prints the reason in one line, and exits by itself. */
 import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
@@ -63,7 +63,7 @@ describe('a node refuses to start', () => {
     expect(code).toBe(1);
   });
 
-  it("when its data directory can't be made", async () => {
+  it('when its data directory cannot be created', async () => {
     writeFileSync(join(root, 'file'), 'not a directory');
     const { code, lines } = await refusal([...at(2, 3), ...inside('file/n1')]);
     expect(lines).toEqual([expect.stringMatching(/^flotilla: data directory \/file\/n1 can't be used: ENOTDIR/)]);
@@ -80,7 +80,7 @@ describe('a node refuses to start', () => {
     });
   });
 
-  it('when the format on disk is another, naming both and touching nothing', async () => {
+  it('when the format on disk differs, naming both and changing nothing', async () => {
     const newer = start(['start', ...at(2, 3), ...inside('newer')]);
     await newer.prints(/^ready/m);
     newer.child.kill('SIGTERM');
@@ -123,7 +123,7 @@ describe('a node that was started', () => {
     expect(running.stderr()).toContain('single-node store: the replication factor is 1');
   });
 
-  it('survives whoever read its output', async () => {
+  it('survives the exit of the process that reads its output', async () => {
     const node = start(['start', ...at(2, 3), ...inside('unread'), '--set', 'logLevel=debug']);
     await node.prints(/^ready/m);
     node.child.stdout?.destroy();
@@ -135,7 +135,7 @@ describe('a node that was started', () => {
     expect(await ended).toBe(0);
   });
 
-  it('finishes what is under way when asked to stop, and stops at once when asked again', async () => {
+  it('finishes requests in flight on the first stop signal, and stops at once on the second', async () => {
     const node = start(['start', ...at(2, 3), ...inside('stopping'), '--set', 'limits.drainTimeoutMs=30000']);
     await node.prints(/^ready/m);
     // A body that never comes keeps the node from finishing.

@@ -1,5 +1,5 @@
 /**
- * Data written by each release opens whole. In the recorded clusters every partition moved from n3 to n4, and n2 was
+ * Data written by each release opens intact. In the recorded clusters every partition moved from n3 to n4, and n2 was
  * killed before the last writes (see `support/record.js`).
  */
 import { execFile } from 'node:child_process';

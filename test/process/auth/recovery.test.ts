@@ -1,4 +1,4 @@
-/** A cluster that was closed at run time, with no auth settings at all, stays closed through the loss of its disks. */
+/** A cluster on which tokens were enabled at run time, without auth settings, still requires them after disk loss. */
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';

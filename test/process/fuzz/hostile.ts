@@ -1,6 +1,6 @@
 /**
- * Moves of which nobody knows what must come of them: headers, paths, queries and bodies made up at random. Whatever it is, it
- * is no fault of the server's, in the shape that the route's answers have. They touch keys that no model knows.
+ * Requests with random headers, paths, queries and bodies. The exact result is not predicted, but it must not be a
+ * server error and must match the route's schema. They use keys outside every model.
  */
 import assert from 'node:assert/strict';
 import fc from 'fast-check';

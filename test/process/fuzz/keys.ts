@@ -1,4 +1,4 @@
-/** Keys from every corner, and the ways in which one key is written: in a path, as base64url, and in JSON. */
+/** Unusual keys, and their encodings in a path, as base64url and in JSON. */
 import { isUtf8 } from 'node:buffer';
 import fc from 'fast-check';
 

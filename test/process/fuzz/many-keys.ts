@@ -1,4 +1,4 @@
-/** Moves on many keys: batches with conditions, transactions with all kinds of comparisons. */
+/** Multi-key requests: batches with conditions, and transactions with all kinds of comparisons. */
 import assert from 'node:assert/strict';
 import fc from 'fast-check';
 import type { Call } from '../../server/http/http-client.ts';

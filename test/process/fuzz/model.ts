@@ -1,4 +1,4 @@
-/** What one stream has stored, and what the store must therefore answer. */
+/** The model of one stream's keys, which predicts the store's responses. */
 
 export interface Stored {
   readonly value: Buffer;

@@ -1,4 +1,4 @@
-/** Moves that must be refused, each with its code, and change nothing: later reads of the same keys would tell. */
+/** Requests that must be refused with a given code. Later reads of the same keys check that nothing changed. */
 import fc from 'fast-check';
 import type { ErrorCode } from '../../../src/api/errors.ts';
 import type { Call } from '../../server/http/http-client.ts';

@@ -1,4 +1,4 @@
-/** Sends what was drawn to the nodes of a cluster, in several streams at once, and judges each answer. */
+/** Sends generated requests to the nodes of a cluster in concurrent streams, and checks each response. */
 import assert from 'node:assert/strict';
 import { Agent } from 'node:http';
 import { setTimeout as after } from 'node:timers/promises';

@@ -1,4 +1,4 @@
-/** Moves by the simple routes, and looks at what nodes tell of themselves. */
+/** Requests to the simple routes and the status routes. */
 import { isUtf8 } from 'node:buffer';
 import assert from 'node:assert/strict';
 import fc from 'fast-check';

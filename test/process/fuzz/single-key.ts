@@ -1,4 +1,4 @@
-/** Moves on single keys: PUT, GET, HEAD, DELETE, repeats under an idempotency key, and keys that pass. */
+/** Single-key requests: PUT, GET, HEAD, DELETE, retries with an idempotency key, and expiring keys. */
 import assert from 'node:assert/strict';
 import fc from 'fast-check';
 import type { Answer, Call } from '../../server/http/http-client.ts';

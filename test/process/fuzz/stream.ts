@@ -1,4 +1,4 @@
-/** One row of requests, each sent when the one before is answered, on keys that no other row touches. */
+/** A stream of sequential requests, on keys that no other stream uses. */
 import assert from 'node:assert/strict';
 import { expectJson, expectProblem } from '../../server/http/expect-answer.ts';
 import type { Answer, Call } from '../../server/http/http-client.ts';

@@ -1,4 +1,4 @@
-/** What is stored: values of all kinds, types, lifetimes. */
+/** Generates values, content types and TTLs. */
 import fc from 'fast-check';
 
 const kibibyte = 1024;

@@ -1,4 +1,4 @@
-/** One kept-alive connection to a node, requests one after the other, each with the instants it was sent and answered. */
+/** Sends sequential requests on one keep-alive connection, and records when each was sent and answered. */
 import { connect } from 'node:net';
 import type { Interval } from './sync-calls.ts';
 

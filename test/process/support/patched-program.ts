@@ -1,6 +1,6 @@
 /**
- * The built program with a fault put in: shows that a test finds what it is there to find. A copy, started by the copy's
- * own `startCluster`, so nothing that other tests run is touched.
+ * A copy of the built program with a seeded bug, to show that a test detects it. The copy is started by its own
+ * `startCluster`, so other tests are unaffected.
  */
 import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -1,4 +1,4 @@
-/** Watches a running process's fsyncs, and writes that need none, from outside: the kernel's word, not the program's. */
+/** Observes a running process's fsyncs and synchronous writes with strace, independently of the program. */
 import { spawn, spawnSync } from 'node:child_process';
 import { constants, readdirSync, readFileSync, readlinkSync } from 'node:fs';
 import { parseSyncCalls, type SyncCall } from './sync-calls.ts';

@@ -8,11 +8,11 @@ import { answeredTooEarly, parseSyncCalls, type SyncCall } from './sync-calls.ts
 const request = { sentAt: 10, answeredAt: 20 };
 const inTime = { startedAt: 11, endedAt: 19, result: 0 };
 
-test('a request is in order when two of three nodes fsynced between it and its answer', () => {
+test('a request passes when two of three nodes fsynced between it and its response', () => {
   expect(answeredTooEarly([request], [[inTime], [], [inTime]], 2)).toEqual([]);
 });
 
-test('an fsync that began before the request, returned after the answer, or failed does not count', () => {
+test('an fsync that began before the request, returned after the response, or failed does not count', () => {
   const before = { startedAt: 9, endedAt: 19, result: 0 };
   const after = { startedAt: 11, endedAt: 21, result: 0 };
   const failed = { startedAt: 11, endedAt: 19, result: -1 };
@@ -38,7 +38,7 @@ function parsed(lines: readonly string[]): SyncCall[] {
   }));
 }
 
-test('strace output is read: whole calls, calls interrupted by others, failed and unfinished ones', () => {
+test('parses strace output: complete, interrupted, failed and unfinished calls', () => {
   const calls = parsed([
     '4711  1700000000.000100 fdatasync(23</data/state/000003.log>) = 0 <0.000500>',
     '4712  1700000000.001000 fdatasync(24</data/log/000005.log> <unfinished ...>',
@@ -96,7 +96,7 @@ test('a write to any other file is no sync, nor is one whose beginning was not s
   expect(calls).toEqual([{ startedAt: 1, endedAt: 3, result: 0 }]);
 });
 
-test('of the Raft log, files are found that are open for writing without O_DSYNC', () => {
+test('finds Raft log files that are open for writing without O_DSYNC', () => {
   const directory = mkdtempSync(join(tmpdir(), 'flotilla-log-files-'));
   const { O_CREAT, O_DSYNC, O_RDONLY, O_RDWR, O_WRONLY } = constants;
   const ways = { synced: O_RDWR | O_DSYNC, read: O_RDONLY, written: O_WRONLY, both: O_RDWR };

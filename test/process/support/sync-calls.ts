@@ -1,4 +1,4 @@
-/** What strace says of a process's fsyncs, and whether a majority had fsynced before each answer. */
+/** Parses fsyncs from strace output, and checks that a majority had fsynced before each response. */
 
 /** One fsync or fdatasync, or a write that is its own. Times are ms of the wall clock. */
 export interface SyncCall {
