@@ -135,23 +135,23 @@ async function prepare(options: ClusterOptions): Promise<RunningCluster> {
   const dataRoot = options.dataRoot ?? mkdtempSync(join(tmpdir(), 'flotilla-'));
   mkdirSync(dataRoot, { recursive: true });
   const security = options.secure === true ? await createSecurity(dataRoot) : undefined;
-  const founders: { readonly nodeId: string; readonly http: string; readonly peer: string }[] = [];
+  const initialMembers: { readonly nodeId: string; readonly http: string; readonly peer: string }[] = [];
   for (let index = 0; index < count; index += 1) {
     const nodeId = `n${index + 1}`;
     const [http = 0, peer = 0] = ports.slice(2 * index);
-    const front = (await options.peerFront?.(nodeId, peer)) ?? peer;
-    founders.push({ nodeId, http: urlOf(http, security), peer: `127.0.0.1:${front}` });
+    const advertisedPort = (await options.peerFront?.(nodeId, peer)) ?? peer;
+    initialMembers.push({ nodeId, http: urlOf(http, security), peer: `127.0.0.1:${advertisedPort}` });
   }
   const bootstrap = {
     partitions: options.partitions ?? 12,
     replicationFactor: options.replicationFactor ?? count - (1 - (count % 2)),
-    nodes: founders,
+    nodes: initialMembers,
   };
   const client = new HttpClient({ ca: security?.ca, token: security?.token });
   const settings = options.settings ?? {};
   const environment = options.environment ?? ((): Readonly<Record<string, string>> => ({}));
   const nodes = await Promise.all(
-    founders.map(({ nodeId, peer: advertise }, index) => {
+    initialMembers.map(({ nodeId, peer: advertise }, index) => {
       const at: [number, number] = [ports[2 * index] ?? 0, ports[2 * index + 1] ?? 0];
       const config = { ...settings, bootstrap };
       return prepareNode({
@@ -289,13 +289,13 @@ class RunningCluster implements TestCluster {
   readonly #client: HttpClient;
   readonly #removeData: boolean;
   /** The number of node ids assigned so far. */
-  #named: number;
+  #idsAssigned: number;
   /** Cleans up if the process exits without `close`. It is synchronous, because nothing else runs at exit. */
   readonly #atExit = (): void => this.#cleanUp();
 
   constructor(options: RunningClusterOptions) {
     this.nodes = [...options.nodes];
-    this.#named = this.nodes.length;
+    this.#idsAssigned = this.nodes.length;
     this.ca = options.security?.ca;
     this.token = options.security?.token;
     this.#settings = options.settings;
@@ -308,7 +308,7 @@ class RunningCluster implements TestCluster {
   }
 
   async start(timeoutMs: number): Promise<void> {
-    await within(timeoutMs, Promise.all(this.nodes.map((node) => node.process.start())), () => this.#lastWords());
+    await within(timeoutMs, Promise.all(this.nodes.map((node) => node.process.start())), () => this.#lastLogLines());
     await this.waitReady(timeoutMs);
   }
 
@@ -331,8 +331,8 @@ class RunningCluster implements TestCluster {
   async addNode(): Promise<TestNode> {
     const members = this.nodes.filter(({ state }) => state === 'running').map(({ url }) => url);
     // Take the id before any await, because calls may overlap.
-    this.#named += 1;
-    const nodeId = `n${this.#named}`;
+    this.#idsAssigned += 1;
+    const nodeId = `n${this.#idsAssigned}`;
     const [http = 0, peer = 0] = await freePorts(2);
     const config = { ...this.#settings, join: members };
     const node = await prepareNode({
@@ -344,7 +344,7 @@ class RunningCluster implements TestCluster {
       environment: this.#environment(nodeId),
     });
     this.nodes.push(node);
-    await within(startTimeoutMs, node.process.start(), () => this.#lastWords());
+    await within(startTimeoutMs, node.process.start(), () => this.#lastLogLines());
     return node;
   }
 
@@ -377,8 +377,8 @@ class RunningCluster implements TestCluster {
     return response.json();
   }
 
-  #lastWords(): string {
-    return this.nodes.map((node) => `${node.nodeId}: ${node.process.lastWords()}`).join('\n');
+  #lastLogLines(): string {
+    return this.nodes.map((node) => `${node.nodeId}: ${node.process.lastLogLine()}`).join('\n');
   }
 }
 

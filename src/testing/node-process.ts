@@ -134,7 +134,7 @@ export class NodeProcess {
   }
 
   /** The node's last log line, which gives the reason if it could not start. */
-  lastWords(): string {
+  lastLogLine(): string {
     return this.stderr().trimEnd().split('\n').at(-1) ?? '';
   }
 
@@ -155,7 +155,7 @@ export class NodeProcess {
     const first = await Promise.race([ready, exited]);
     if (first === 'ready') return;
     const how = first.signal ?? `code ${String(first.code)}`;
-    throw new Error(`${this.nodeId} exited with ${how} before it was ready: ${this.lastWords()}`);
+    throw new Error(`${this.nodeId} exited with ${how} before it was ready: ${this.lastLogLine()}`);
   }
 }
 

@@ -24,46 +24,46 @@ export async function everyPartitionReads({
 }: WaitOptions): Promise<ReadonlyMap<number, string>> {
   const deadlineAt = performance.now() + timeoutMs;
   const partitions = await partitionCount({ client, url, timeoutMs });
-  const answered = new Map<number, string>();
+  const served = new Map<number, string>();
   let lastRefusal = 'no response yet';
   // Each parallel read opens a connection. Many TLS handshakes at once would starve a cluster that is still electing.
-  for (let next = 0, keysInParallel = 2; answered.size < partitions;) {
+  for (let next = 0, keysInParallel = 2; served.size < partitions;) {
     if (performance.now() > deadlineAt) {
       throw new Error(
-        `after ${timeoutMs} ms, only ${answered.size} of ${partitions} partitions serve reads at ${url}; last error: ${lastRefusal}`,
+        `after ${timeoutMs} ms, only ${served.size} of ${partitions} partitions serve reads at ${url}; last error: ${lastRefusal}`,
       );
     }
     const keys = Array.from({ length: keysInParallel }, () => `readiness-${next++}`);
-    const answers = await Promise.all(
+    const results = await Promise.all(
       keys.map(async (key) => ({ key, answer: await readLinearizably(client, url, key) })),
     );
-    const before = answered.size;
-    for (const { key, answer } of answers) {
-      if (answer.type === 'answered') answered.set(answer.partition, key);
-      else lastRefusal = answer.detail;
+    const before = served.size;
+    for (const { key, answer: result } of results) {
+      if (result.type === 'answered') served.set(result.partition, key);
+      else lastRefusal = result.detail;
     }
-    if (answered.size === before) await delay(retryDelayMs);
+    if (served.size === before) await delay(retryDelayMs);
     else keysInParallel = Math.min(keysInParallelMax, 2 * keysInParallel, partitions);
   }
-  return answered;
+  return served;
 }
 
 /** Resolves with true once a linearizable read of `key` succeeds, or with false after `timeoutMs`. */
 export async function keyReads(options: WaitOptions & { readonly key: string }): Promise<boolean> {
   const deadlineAt = performance.now() + options.timeoutMs;
   while (performance.now() < deadlineAt) {
-    const answer = await readLinearizably(options.client, options.url, options.key);
-    if (answer.type === 'answered') return true;
+    const result = await readLinearizably(options.client, options.url, options.key);
+    if (result.type === 'answered') return true;
     await delay(retryDelayMs);
   }
   return false;
 }
 
-type ReadAnswer =
+type ReadResult =
   | { readonly type: 'answered'; readonly partition: number }
   | { readonly type: 'refused'; readonly detail: string };
 
-async function readLinearizably(client: HttpClient, url: string, key: string): Promise<ReadAnswer> {
+async function readLinearizably(client: HttpClient, url: string, key: string): Promise<ReadResult> {
   try {
     const response = await client.request('GET', `${url}/v1/kv/${key}?route=forward`, {
       timeoutMs: 5000,
@@ -79,11 +79,11 @@ async function readLinearizably(client: HttpClient, url: string, key: string): P
 /** A node that has just started under load may shed requests for a while. */
 async function partitionCount({ client, url, timeoutMs }: WaitOptions): Promise<number> {
   const deadlineAt = performance.now() + timeoutMs;
-  const ask = (): ReturnType<HttpClient['request']> => client.request('GET', `${url}/v1/cluster`, { timeoutMs });
-  let response = await ask();
+  const send = (): ReturnType<HttpClient['request']> => client.request('GET', `${url}/v1/cluster`, { timeoutMs });
+  let response = await send();
   while (response.status === 429 && performance.now() < deadlineAt) {
     await delay(retryDelayMs);
-    response = await ask();
+    response = await send();
   }
   const partitions = (response.json() as { readonly partitions?: unknown }).partitions;
   if (typeof partitions !== 'number')

@@ -161,6 +161,6 @@ export const stories: readonly Story[] = [
       return nodes.leaders();
     },
     without: [],
-    planted: expect.stringMatching(/is in doubt, and sends a/),
+    planted: expect.stringMatching(/is quarantined, but sends a/),
   },
 ];

@@ -38,9 +38,9 @@ export async function outcomeOf(run: () => unknown): Promise<unknown> {
   try {
     return await run();
   } catch (error) {
-    // The simulator wraps errors in a violation, whose `judge` is the original name.
-    const { name, message, judge } = error as Error & Partial<Violation>;
-    if (isCrash(judge ?? name)) throw error;
-    return message;
+    // The simulator wraps errors in a violation, whose rule is the name of the original error.
+    const failure = error as Error & Partial<Violation>;
+    if (isCrash(failure.judge ?? failure.name)) throw error;
+    return failure.message;
   }
 }

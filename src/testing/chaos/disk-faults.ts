@@ -19,10 +19,10 @@ const probes = 20;
 export const diskFaults = {
   'power cut': async (rig, random) => {
     const all = random.chance(0.5);
-    const victims = all ? rig.nodes : (await rig.byLeading()).slice(0, 1);
-    const asideBefore = new Set(victims.flatMap((victim) => rig.setAside(victim)));
+    const victims = all ? rig.nodes : (await rig.byLeaderships()).slice(0, 1);
+    const quarantinedBefore = new Set(victims.flatMap((victim) => rig.quarantinedDirectories(victim)));
     return {
-      words: victims.map(({ nodeId }) => nodeId).join(', '),
+      description: victims.map(({ nodeId }) => nodeId).join(', '),
       lastsMs: random.magnitude(20, 500),
       begin: async () => {
         // A slower disk leaves more data written but not synced.
@@ -38,9 +38,11 @@ export const diskFaults = {
       end: async () => {
         await rig.restart(victims);
         // Acknowledged data must be synced, so a node that finds some missing acknowledged it too early.
-        const aside = victims.flatMap((victim) => rig.setAside(victim)).filter((name) => !asideBefore.has(name));
-        if (aside.length > 0)
-          throw new Error(`data directories were quarantined after a power cut: ${aside.join(', ')}`);
+        const quarantined = victims
+          .flatMap((victim) => rig.quarantinedDirectories(victim))
+          .filter((name) => !quarantinedBefore.has(name));
+        if (quarantined.length > 0)
+          throw new Error(`data directories were quarantined after a power cut: ${quarantined.join(', ')}`);
       },
     };
   },
@@ -67,12 +69,12 @@ export const diskFaults = {
   'failing fsync': async (rig, random) => {
     const victim = random.pick(rig.nodes);
     return {
-      words: victim.nodeId,
+      description: victim.nodeId,
       lastsMs: 50,
       begin: async () => {
         disksOf(rig).set(victim.nodeId, { failing: true });
         await stopped(victim);
-        await rig.gone([victim]);
+        await rig.closeProxies([victim]);
       },
       end: async () => {
         disksOf(rig).set(victim.nodeId, {});
@@ -87,17 +89,17 @@ function disk(
   lastsMsMax = 5000,
 ): FaultMaker {
   return async (rig, random) => {
-    const [leader, ...others] = await rig.byLeading();
+    const [leader, ...others] = await rig.byLeaderships();
     const victim = random.chance(0.6) ? leader : random.pick(others);
     if (victim === undefined) throw new Error('the cluster has no nodes');
-    let words = victim.nodeId;
+    let description = victim.nodeId;
     return {
-      get words() {
-        return words;
+      get description() {
+        return description;
       },
       lastsMs: random.magnitude(lastsMsMax / 10, lastsMsMax),
       begin: async () => {
-        words = await change(rig, victim, random);
+        description = await change(rig, victim, random);
       },
       end: async () => disksOf(rig).set(victim.nodeId, {}),
     };
@@ -109,13 +111,13 @@ async function refusesOnlyWrites(rig: Rig): Promise<void> {
   const startedAt = performance.now();
   for (let probe = 0; performance.now() - startedAt < refusesWithinMs; probe += 1) {
     const key = `/v1/kv/room-${probe % probes}`;
-    const ask = (method: string): Promise<Response> =>
+    const send = (method: string): Promise<Response> =>
       rig.cluster.request(method, key, { redirectsMax: 2, ...(method === 'PUT' ? { body: 'x' } : {}) });
-    if ((await ask('PUT')).status !== 507) continue;
+    if ((await send('PUT')).status !== 507) continue;
     for (const method of ['GET', 'DELETE']) {
-      const answer = await ask(method);
-      if (answer.status !== 200 && answer.status !== 404)
-        throw new Error(`${method} on a full disk unexpectedly returned ${answer.status}: ${answer.text()}`);
+      const response = await send(method);
+      if (response.status !== 200 && response.status !== 404)
+        throw new Error(`${method} on a full disk unexpectedly returned ${response.status}: ${response.text()}`);
     }
     return;
   }

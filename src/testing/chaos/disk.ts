@@ -33,7 +33,7 @@ export interface DiskConditions {
   readonly loopBlocked: boolean;
 }
 
-const sound: DiskConditions = {
+const healthy: DiskConditions = {
   syncDelayMs: 0,
   syncMsPerKiB: 0,
   stalled: false,
@@ -82,7 +82,7 @@ export class FaultyDisks {
 
   /** Replaces the disk's conditions. Omitted fields become those of a healthy disk. */
   set(nodeId: string, change: Partial<DiskConditions>): void {
-    const { syncDelayMs, syncMsPerKiB, stalled, failing, full, freeBytes, loopBlocked } = { ...sound, ...change };
+    const { syncDelayMs, syncMsPerKiB, stalled, failing, full, freeBytes, loopBlocked } = { ...healthy, ...change };
     const words = [syncDelayMs * 1000, stalled ? 1 : 0, failing ? constants.errno.EIO : 0, full ? 1 : 0];
     const control = Buffer.alloc(controlBytes);
     control.set(Buffer.from(Uint32Array.from(words).buffer));

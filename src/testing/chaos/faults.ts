@@ -9,7 +9,7 @@ import { trafficFaults } from './traffic-faults.ts';
 
 export interface Fault {
   /** Describes the target and the parameters. */
-  readonly words: string;
+  readonly description: string;
   /** The time between `begin` and `end`. */
   readonly lastsMs: number;
   begin(): Promise<void>;
@@ -24,7 +24,7 @@ const kill = (choose: (rig: Rig) => Promise<readonly TestNode[]>): FaultMaker =>
   return async (rig, random) => {
     const victims = await choose(rig);
     return {
-      words: names(victims),
+      description: names(victims),
       lastsMs: random.magnitude(50, 2000),
       begin: () => rig.kill(victims),
       end: () => rig.restart(victims),
@@ -38,17 +38,17 @@ function network(
   [shortestMs, longestMs] = [500, 5000] as readonly [number, number],
 ): FaultMaker {
   return async (rig, random) => {
-    const [leader, ...others] = await rig.byLeading();
+    const [leader, ...others] = await rig.byLeaderships();
     const victim = random.chance(0.6) ? leader : random.pick(others);
     if (victim === undefined) throw new Error('the cluster has no nodes');
-    let words = victim.nodeId;
+    let description = victim.nodeId;
     return {
-      get words() {
-        return words;
+      get description() {
+        return description;
       },
       lastsMs: random.magnitude(shortestMs, longestMs),
       begin: async () => {
-        words = await change(rig, victim, random);
+        description = await change(rig, victim, random);
       },
       end: async () => rig.links.heal(),
     };
@@ -56,14 +56,14 @@ function network(
 }
 
 const processFaults = {
-  'kill leader': kill(async (rig) => (await rig.byLeading()).slice(0, 1)),
-  'kill follower': kill(async (rig) => (await rig.byLeading()).slice(-1)),
-  'kill majority': kill(async (rig) => (await rig.byLeading()).slice(0, Math.floor(rig.nodes.length / 2) + 1)),
+  'kill leader': kill(async (rig) => (await rig.byLeaderships()).slice(0, 1)),
+  'kill follower': kill(async (rig) => (await rig.byLeaderships()).slice(-1)),
+  'kill majority': kill(async (rig) => (await rig.byLeaderships()).slice(0, Math.floor(rig.nodes.length / 2) + 1)),
   'kill all': kill(async (rig) => rig.nodes),
   'kill at start': async (rig, random) => {
     const victim = random.pick(rig.nodes);
     return {
-      words: victim.nodeId,
+      description: victim.nodeId,
       lastsMs: random.magnitude(50, 500),
       begin: async () => {
         await rig.kill([victim]);
@@ -79,18 +79,18 @@ const processFaults = {
   terminate: async (rig, random) => {
     const victim = random.pick(rig.nodes);
     return {
-      words: victim.nodeId,
+      description: victim.nodeId,
       lastsMs: random.magnitude(10, 1000),
       begin: () => rig.kill([victim], 'SIGTERM'),
       end: () => rig.restart([victim]),
     };
   },
   pause: async (rig, random) => {
-    const [leader, ...others] = await rig.byLeading();
+    const [leader, ...others] = await rig.byLeaderships();
     const victim = random.chance(0.7) ? leader : random.pick(others);
     if (victim === undefined) throw new Error('the cluster has no nodes');
     return {
-      words: victim.nodeId,
+      description: victim.nodeId,
       lastsMs: random.magnitude(100, 30_000),
       begin: async () => victim.pause(),
       end: async () => victim.resume(),
@@ -161,7 +161,7 @@ const networkFaults = {
   'flipped bit': network(
     (rig, victim, random) => {
       const other = random.pick(rig.others(victim));
-      rig.links.damageNext(victim.nodeId, other.nodeId, 'flip');
+      rig.links.corruptNext(victim.nodeId, other.nodeId, 'flip');
       return `from ${victim.nodeId} to ${other.nodeId}`;
     },
     [200, 1000],
@@ -169,7 +169,7 @@ const networkFaults = {
   'cut frame': network(
     (rig, victim, random) => {
       const other = random.pick(rig.others(victim));
-      rig.links.damageNext(victim.nodeId, other.nodeId, 'cut');
+      rig.links.corruptNext(victim.nodeId, other.nodeId, 'cut');
       return `from ${victim.nodeId} to ${other.nodeId}`;
     },
     [200, 1000],

@@ -23,14 +23,14 @@ const olderByMs = 300;
 export const fileFaults = {
   'damaged file': async (rig, random) => {
     const victim = random.pick(rig.nodes);
-    let words = victim.nodeId;
+    let description = victim.nodeId;
     return {
-      get words() {
-        return words;
+      get description() {
+        return description;
       },
       lastsMs: random.magnitude(20, 300),
       begin: async () => {
-        rig.damagesFiles();
+        rig.expectCorruption();
         const isRollBack = random.chance(0.2);
         const old = `${victim.dataDir}.before`;
         let file = '';
@@ -47,49 +47,49 @@ export const fileFaults = {
           // The file may have been deleted meanwhile, in which case an obsolete file reappears.
           copyFileSync(old, file);
           rmSync(old);
-          words = `${victim.nodeId}: ${nameIn(victim, file)} rolled back by ${olderByMs} ms`;
-        } else words = `${victim.nodeId}: ${damage(victim, random.pick(filesOf(victim)), random)}`;
+          description = `${victim.nodeId}: ${nameIn(victim, file)} rolled back by ${olderByMs} ms`;
+        } else description = `${victim.nodeId}: ${corrupt(victim, random.pick(filesOf(victim)), random)}`;
       },
       end: async () => {
         await rig.restart([victim]);
-        await whole(rig, victim);
+        await awaitRecovery(rig, victim);
       },
     };
   },
   'damage while running': async (rig, random) => {
     const victim = random.pick(rig.nodes);
-    let words = victim.nodeId;
+    let description = victim.nodeId;
     return {
-      get words() {
-        return words;
+      get description() {
+        return description;
       },
       lastsMs: random.magnitude(300, 2000),
       begin: async () => {
-        rig.damagesFiles();
-        words = `${victim.nodeId}: ${unlessGone(() => damage(victim, random.pick(filesOf(victim)), random))}`;
+        rig.expectCorruption();
+        description = `${victim.nodeId}: ${unlessGone(() => corrupt(victim, random.pick(filesOf(victim)), random))}`;
       },
       end: async () => {
         // The corruption may have killed it, for example by truncating a table that it had mapped.
         if (victim.state === 'running') await rig.kill([victim], 'SIGTERM');
-        else await rig.gone([victim]);
+        else await rig.closeProxies([victim]);
         await rig.restart([victim]);
-        await whole(rig, victim);
+        await awaitRecovery(rig, victim);
       },
     };
   },
   'emptied disk': async (rig, random) => {
     const victim = random.pick(rig.nodes);
     return {
-      words: victim.nodeId,
+      description: victim.nodeId,
       lastsMs: random.magnitude(20, 1000),
       begin: async () => {
-        rig.damagesFiles();
+        rig.expectCorruption();
         await rig.kill([victim]);
         rmSync(victim.dataDir, { recursive: true });
       },
       end: async () => {
         await rig.restart([victim]);
-        await whole(rig, victim);
+        await awaitRecovery(rig, victim);
       },
     };
   },
@@ -97,10 +97,10 @@ export const fileFaults = {
     const victim = random.pick(rig.nodes);
     const kills = random.whole(1, 3);
     return {
-      words: `${victim.nodeId}, ${kills} times`,
+      description: `${victim.nodeId}, ${kills} times`,
       lastsMs: random.magnitude(20, 300),
       begin: async () => {
-        rig.damagesFiles();
+        rig.expectCorruption();
         await rig.kill([victim]);
         rmSync(victim.dataDir, { recursive: true });
         for (let killed = 0; killed < kills; killed += 1) {
@@ -113,7 +113,7 @@ export const fileFaults = {
       },
       end: async () => {
         await rig.restart([victim]);
-        await whole(rig, victim);
+        await awaitRecovery(rig, victim);
       },
     };
   },
@@ -131,7 +131,7 @@ function unlessGone<T>(attempt: () => T): T {
 }
 
 /** Corrupts the file and describes how. An empty file can only be removed. */
-function damage(node: TestNode, file: string, random: Random): string {
+function corrupt(node: TestNode, file: string, random: Random): string {
   const name = nameIn(node, file);
   const { size } = statSync(file);
   const kind = random.pick(['flip', 'flip', 'run', 'cut', 'remove'] as const);
@@ -173,7 +173,7 @@ function nameIn({ dataDir }: TestNode, file: string): string {
 }
 
 /** Waits for the node to recover, and deletes its quarantined directories so that they do not fill the disk. */
-async function whole(rig: Rig, node: TestNode): Promise<void> {
+async function awaitRecovery(rig: Rig, node: TestNode): Promise<void> {
   await rig.ready(node);
-  for (const directory of rig.setAside(node)) rmSync(directory, { recursive: true });
+  for (const directory of rig.quarantinedDirectories(node)) rmSync(directory, { recursive: true });
 }

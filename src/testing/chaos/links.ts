@@ -11,13 +11,13 @@ export interface Condition {
 }
 
 /** Applied once to the next bytes: flips a bit, or delivers half of them and closes the connection. */
-export type Damage = 'flip' | 'cut';
+export type Corruption = 'flip' | 'cut';
 
 const healthy: Condition = { lost: false, delayMs: 0, bytesPerSecond: Infinity };
 
 export class Links {
   readonly #conditions = new Map<string, Condition>();
-  readonly #damages = new Map<string, Damage>();
+  readonly #corruptions = new Map<string, Corruption>();
   readonly #listeners = new Set<() => void>();
 
   condition(from: string, to: string): Condition {
@@ -29,20 +29,20 @@ export class Links {
     this.#changed();
   }
 
-  damageNext(from: string, to: string, damage: Damage): void {
-    this.#damages.set(`${from} ${to}`, damage);
+  corruptNext(from: string, to: string, corruption: Corruption): void {
+    this.#corruptions.set(`${from} ${to}`, corruption);
   }
 
   /** Returns the pending corruption for this link, and clears it. */
-  takeDamage(from: string, to: string): Damage | undefined {
-    const damage = this.#damages.get(`${from} ${to}`);
-    this.#damages.delete(`${from} ${to}`);
-    return damage;
+  takeCorruption(from: string, to: string): Corruption | undefined {
+    const corruption = this.#corruptions.get(`${from} ${to}`);
+    this.#corruptions.delete(`${from} ${to}`);
+    return corruption;
   }
 
   heal(): void {
     this.#conditions.clear();
-    this.#damages.clear();
+    this.#corruptions.clear();
     this.#changed();
   }
 

@@ -6,7 +6,7 @@ import { performance } from 'node:perf_hooks';
 import type { TestCluster, TestNode } from '../cluster.ts';
 import { HttpClient, type Response } from '../http.ts';
 import type { History, Read, Write, WriteOutcome } from './versions.ts';
-import { Ways, type Route } from './ways.ts';
+import { Paths, type Route } from './ways.ts';
 
 export interface LoadOptions {
   readonly cluster: TestCluster;
@@ -61,9 +61,9 @@ export class Load {
   readonly #idle: Writer[];
   readonly #keys: string[];
   readonly #random: () => number;
-  readonly #ways: Ways;
+  readonly #paths: Paths;
   readonly #startedAt = performance.now();
-  readonly #underWay = new Set<Promise<void>>();
+  readonly #inFlight = new Set<Promise<void>>();
   /** All requests scheduled up to this many seconds after the start have begun or were dropped. */
   #begunUntil = 0;
   #writesInFlight = 0;
@@ -75,7 +75,7 @@ export class Load {
   constructor(options: LoadOptions, writers: readonly Writer[]) {
     this.#options = options;
     this.#random = options.random ?? Math.random;
-    this.#ways = new Ways(this.#random);
+    this.#paths = new Paths(this.#random);
     const { ca, token } = options.cluster;
     this.#client = new HttpClient({ ca, token, idleConnectionsMax: options.idleConnectionsMax });
     this.#isSecure = ca !== undefined;
@@ -94,7 +94,7 @@ export class Load {
   async stop(): Promise<void> {
     clearInterval(this.#pump);
     this.#pump = undefined;
-    await Promise.all(this.#underWay);
+    await Promise.all(this.#inFlight);
   }
 
   /**
@@ -137,10 +137,10 @@ export class Load {
 
   #track(operation: Promise<void>): void {
     const tracked = operation.finally(() => {
-      this.#underWay.delete(tracked);
+      this.#inFlight.delete(tracked);
       if (!this.#isSecure) this.#begin();
     });
-    this.#underWay.add(tracked);
+    this.#inFlight.add(tracked);
   }
 
   async #writeOnce(writer: Writer): Promise<void> {
@@ -148,14 +148,14 @@ export class Load {
     const version = ++writer.version;
     const startedAt = performance.now();
     this.#writesInFlight += 1;
-    const way = this.#ways.take(writer.partition, this.#entrances());
-    const answered = await this.#ask('PUT', key, way.node, way.route, valueOf(key, version));
-    this.#ways.giveBack(writer.partition, way);
+    const path = this.#paths.take(writer.partition, this.#entryNodes());
+    const result = await this.#send('PUT', key, path.node, path.route, valueOf(key, version));
+    this.#paths.release(writer.partition, path);
     this.#writesInFlight -= 1;
-    const outcome = this.#writeOutcome(answered);
-    const answer = `${describe(answered)} through ${way.node.nodeId} by ${way.route}`;
+    const outcome = this.#writeOutcome(result);
+    const answer = `${describe(result)} through ${path.node.nodeId} by ${path.route}`;
     const times = { startedAt, endedAt: performance.now() };
-    this.writes.push({ key, version, ...times, outcome, answer, partition: writer.partition });
+    this.writes.push({ key, version, ...times, outcome, response: answer, partition: writer.partition });
     if (outcome === 'unknown') {
       writer.generation += 1;
       writer.version = 0;
@@ -176,13 +176,13 @@ export class Load {
   /** Returns whether the read succeeded. */
   async #read(key: string, node: TestNode, route: Route): Promise<boolean> {
     const startedAt = performance.now();
-    const answer = await this.#ask('GET', key, node, route);
-    const version = this.#readVersion(key, answer);
+    const result = await this.#send('GET', key, node, route);
+    const version = this.#readVersion(key, result);
     if (version !== undefined) this.reads.push({ key, version, startedAt, endedAt: performance.now() });
     return version !== undefined;
   }
 
-  async #ask(method: string, key: string, node: TestNode, route: Route, body?: string): Promise<Answer> {
+  async #send(method: string, key: string, node: TestNode, route: Route, body?: string): Promise<RequestResult> {
     const timeoutMs = Math.round(this.#options.timeoutMs * (0.5 + this.#random() / 2));
     try {
       return await this.#client.request(method, `${node.url}/v1/kv/${encodeURIComponent(key)}`, {
@@ -197,23 +197,23 @@ export class Load {
     }
   }
 
-  #writeOutcome(answer: Answer): WriteOutcome {
-    if (answer === 'refused') return 'not_applied';
-    if (answer === 'lost') return 'unknown';
-    if (answer.status === 200 || answer.status === 201) return 'acknowledged';
-    const { outcome } = answer.json() as { readonly outcome?: unknown };
-    const promised = answer.status === 504 ? 'unknown' : 'not_applied';
-    if (outcome !== promised) this.unexpected.push(`a write unexpectedly returned ${answer.status}: ${answer.text()}`);
+  #writeOutcome(result: RequestResult): WriteOutcome {
+    if (result === 'refused') return 'not_applied';
+    if (result === 'lost') return 'unknown';
+    if (result.status === 200 || result.status === 201) return 'acknowledged';
+    const { outcome } = result.json() as { readonly outcome?: unknown };
+    const expected = result.status === 504 ? 'unknown' : 'not_applied';
+    if (outcome !== expected) this.unexpected.push(`a write unexpectedly returned ${result.status}: ${result.text()}`);
     return outcome === 'not_applied' ? 'not_applied' : 'unknown';
   }
 
-  #readVersion(key: string, answer: Answer): number | undefined {
-    if (typeof answer === 'string') return undefined;
-    if (answer.status === 404) return 0;
-    if (answer.status === 307 || answer.status === 429 || answer.status === 503) return undefined;
-    const version = Number(answer.text().slice(key.length + 1));
-    if (answer.status === 200 && answer.text() === valueOf(key, version)) return version;
-    this.unexpected.push(`a read of ${key} unexpectedly returned ${answer.status}: ${answer.text()}`);
+  #readVersion(key: string, result: RequestResult): number | undefined {
+    if (typeof result === 'string') return undefined;
+    if (result.status === 404) return 0;
+    if (result.status === 307 || result.status === 429 || result.status === 503) return undefined;
+    const version = Number(result.text().slice(key.length + 1));
+    if (result.status === 200 && result.text() === valueOf(key, version)) return version;
+    this.unexpected.push(`a read of ${key} unexpectedly returned ${result.status}: ${result.text()}`);
     return undefined;
   }
 
@@ -227,14 +227,14 @@ export class Load {
   }
 
   #anyNode(): TestNode {
-    const entrances = this.#entrances();
-    const node = entrances[Math.floor(this.#random() * entrances.length)];
+    const entryNodes = this.#entryNodes();
+    const node = entryNodes[Math.floor(this.#random() * entryNodes.length)];
     if (node === undefined) throw new Error('the cluster has no nodes');
     return node;
   }
 
   /** The nodes that were not stopped on purpose, some of which may be dying. All nodes if there are none. */
-  #entrances(): readonly TestNode[] {
+  #entryNodes(): readonly TestNode[] {
     const { nodes } = this.#options.cluster;
     const running = nodes.filter(({ state }) => state === 'running');
     return running.length > 0 ? running : nodes;
@@ -246,10 +246,10 @@ export async function startLoad(options: LoadOptions): Promise<Load> {
   return new Load(options, await chooseWriters(options));
 }
 
-type Answer = Response | 'refused' | 'lost';
+type RequestResult = Response | 'refused' | 'lost';
 
-function describe(answer: Answer): string {
-  return typeof answer === 'string' ? answer : `${answer.status} ${answer.status < 300 ? '' : answer.text().trim()}`;
+function describe(result: RequestResult): string {
+  return typeof result === 'string' ? result : `${result.status} ${result.status < 300 ? '' : result.text().trim()}`;
 }
 
 function keyOf({ tag, generation }: Writer): string {

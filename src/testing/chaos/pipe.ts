@@ -5,7 +5,7 @@ import type { Links } from './links.ts';
 /** Above this many buffered bytes the sender is paused, as by a full receive window. */
 const waitingBytesMax = 1 << 20;
 
-interface Piece {
+interface Chunk {
   readonly bytes: Buffer;
   /** The earliest delivery time, in milliseconds. */
   readonly at: number;
@@ -17,7 +17,7 @@ export class Pipe {
   readonly #links: Links;
   readonly #route: readonly [string, string];
   readonly #unsubscribe: () => void;
-  #waiting: Piece[] = [];
+  #waiting: Chunk[] = [];
   #waitingBytes = 0;
   #freeAt = 0;
   #timer: NodeJS.Timeout | undefined;
@@ -75,12 +75,12 @@ export class Pipe {
   }
 
   #pass(bytes: Buffer): void {
-    const damage = this.#links.takeDamage(...this.#route);
-    if (damage === 'flip') {
+    const corruption = this.#links.takeCorruption(...this.#route);
+    if (corruption === 'flip') {
       const middle = bytes.length >> 1;
       bytes[middle] = (bytes[middle] ?? 0) ^ 1;
     }
-    this.#target.write(damage === 'cut' ? bytes.subarray(0, bytes.length >> 1) : bytes);
-    if (damage === 'cut') this.#target.end();
+    this.#target.write(corruption === 'cut' ? bytes.subarray(0, bytes.length >> 1) : bytes);
+    if (corruption === 'cut') this.#target.end();
   }
 }

@@ -36,8 +36,8 @@ export async function differences({ nodes, ca, token }: TestCluster, keys: reado
 async function heldBy(client: HttpClient, node: TestNode, key: string): Promise<string> {
   const url = `${node.url}/v1/kv/${encodeURIComponent(key)}?consistency=stale`;
   try {
-    const answer = await client.request('GET', url);
-    return answer.status === 200 ? `${answer.text()} (${answer.headers.etag ?? ''})` : String(answer.status);
+    const response = await client.request('GET', url);
+    return response.status === 200 ? `${response.text()} (${response.headers.etag ?? ''})` : String(response.status);
   } catch (error) {
     return String(error);
   }

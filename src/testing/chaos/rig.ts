@@ -24,7 +24,7 @@ export interface RigOptions {
 
 const restartMsDefault = 60_000;
 const readyPollMs = 50;
-const believedPollMs = 250;
+const quarantinePollMs = 250;
 
 export class Rig {
   readonly cluster: TestCluster;
@@ -34,8 +34,8 @@ export class Rig {
   readonly #directory: string;
   readonly #proxies: ReadonlyMap<string, PeerProxy>;
   readonly #restartMsMax: number;
-  #filesDamaged = false;
-  #believedTimer: NodeJS.Timeout | undefined;
+  #filesCorrupted = false;
+  #quarantineTimer: NodeJS.Timeout | undefined;
 
   private constructor(parts: {
     readonly cluster: TestCluster;
@@ -104,9 +104,9 @@ export class Rig {
   }
 
   /** The nodes by descending number of leaderships, according to the first running node. */
-  async byLeading(): Promise<readonly TestNode[]> {
-    const answer = await this.cluster.request('GET', '/v1/cluster/partitions');
-    const partitions = answer.json() as readonly { readonly leader: string | null }[];
+  async byLeaderships(): Promise<readonly TestNode[]> {
+    const response = await this.cluster.request('GET', '/v1/cluster/partitions');
+    const partitions = response.json() as readonly { readonly leader: string | null }[];
     const leads = ({ nodeId }: TestNode): number => partitions.filter(({ leader }) => leader === nodeId).length;
     return this.nodes.toSorted((one, other) => leads(other) - leads(one));
   }
@@ -114,27 +114,30 @@ export class Rig {
   /** Kills the nodes at the same time. Their proxies then refuse connections, like a port without a process. */
   async kill(nodes: readonly TestNode[], signal: 'SIGKILL' | 'SIGTERM' = 'SIGKILL'): Promise<void> {
     await Promise.all(nodes.map((node) => node.kill(signal)));
-    await this.gone(nodes);
+    await this.closeProxies(nodes);
   }
 
   /** Closes the proxies of nodes that have exited. */
-  async gone(nodes: readonly TestNode[]): Promise<void> {
+  async closeProxies(nodes: readonly TestNode[]): Promise<void> {
     await Promise.all(this.#proxiesOf(nodes).map((proxy) => proxy.stopListening()));
   }
 
   /** Declares that files are corrupted on purpose, so that a quarantine is expected from now on. */
-  damagesFiles(): void {
-    this.#filesDamaged = true;
+  expectCorruption(): void {
+    this.#filesCorrupted = true;
   }
 
   /** Rejects if a node quarantines its data directory although no corruption was injected. */
-  unbelieved(): Promise<never> {
+  unexpectedQuarantine(): Promise<never> {
     return new Promise((_, reject) => {
-      this.#believedTimer = setInterval(() => {
-        if (this.#filesDamaged) return;
-        const aside = this.nodes.flatMap((node) => this.setAside(node)).map((directory) => basename(directory));
-        if (aside.length > 0) reject(new Error(`${aside.join(', ')}: quarantined although no corruption was injected`));
-      }, believedPollMs);
+      this.#quarantineTimer = setInterval(() => {
+        if (this.#filesCorrupted) return;
+        const quarantined = this.nodes
+          .flatMap((node) => this.quarantinedDirectories(node))
+          .map((directory) => basename(directory));
+        if (quarantined.length > 0)
+          reject(new Error(`${quarantined.join(', ')}: quarantined although no corruption was injected`));
+      }, quarantinePollMs);
     });
   }
 
@@ -145,10 +148,12 @@ export class Rig {
     const late = new Promise<never>((_, reject) => {
       const names = nodes.map(({ nodeId }) => nodeId).join(', ');
       timer = setTimeout(() => {
-        const aside = nodes.flatMap((node) => this.setAside(node)).map((directory) => basename(directory));
+        const quarantined = nodes
+          .flatMap((node) => this.quarantinedDirectories(node))
+          .map((directory) => basename(directory));
         reject(
           new Error(
-            `${names} not ready ${this.#restartMsMax} ms after starting; quarantined directories: ${aside.join(', ') || 'none'}`,
+            `${names} not ready ${this.#restartMsMax} ms after starting; quarantined directories: ${quarantined.join(', ') || 'none'}`,
           ),
         );
       }, this.#restartMsMax);
@@ -165,15 +170,15 @@ export class Rig {
     const endsAt = performance.now() + this.#restartMsMax;
     let last = 'no response';
     for (; performance.now() < endsAt; await delay(readyPollMs)) {
-      const answer = await this.cluster.request('GET', '/readyz', { node }).catch(() => undefined);
-      if (answer?.status === 200) return;
-      last = answer?.text() ?? last;
+      const response = await this.cluster.request('GET', '/readyz', { node }).catch(() => undefined);
+      if (response?.status === 200) return;
+      last = response?.text() ?? last;
     }
     throw new Error(`${node.nodeId} has not recovered ${this.#restartMsMax} ms after starting: ${last}`);
   }
 
   /** The data directories that this node has quarantined. */
-  setAside({ dataDir }: TestNode): readonly string[] {
+  quarantinedDirectories({ dataDir }: TestNode): readonly string[] {
     const root = dirname(dataDir);
     const prefixes = ['damaged', 'old'].map((kind) => `${basename(dataDir)}.${kind}-`);
     return readdirSync(root)
@@ -200,7 +205,7 @@ export class Rig {
   }
 
   async close(): Promise<void> {
-    clearInterval(this.#believedTimer);
+    clearInterval(this.#quarantineTimer);
     await this.cluster.close();
     await Promise.all([...this.#proxies.values()].map((proxy) => proxy.stopListening()));
     rmSync(this.#directory, { recursive: true, force: true });

@@ -13,7 +13,7 @@ import { Rig, type RigOptions } from './rig.ts';
 import { noTotals, sum, type KindTotal, type Totals } from './totals.ts';
 import { TransactionLoad } from './transactions.ts';
 import { operationsOf } from './versions.ts';
-import { waysOf } from './ways.ts';
+import { pathCount } from './ways.ts';
 
 export interface RunOptions extends RigOptions {
   readonly seed: number;
@@ -37,7 +37,7 @@ const requestTimeoutMs = 1500;
 /** Long enough that one fault adds little to the write gap of the next. */
 const pauseMs = 300;
 /** Every partition must accept a write within this time after a fault ends. */
-const wellWithinMs = 30_000;
+const recoversWithinMs = 30_000;
 /** Limits the check of one history to a few hundred MB of memory and about a minute. */
 const stepsMax = 10_000_000;
 
@@ -55,7 +55,7 @@ export async function run(options: RunOptions): Promise<RunResult> {
     const { cluster } = rig;
     const load = await startLoad({
       cluster,
-      writersPerPartition: waysOf(rig.nodes.length),
+      writersPerPartition: pathCount(rig.nodes.length),
       writesPerSecond: perSecond,
       readsPerSecond: perSecond,
       timeoutMs: requestTimeoutMs,
@@ -63,7 +63,7 @@ export async function run(options: RunOptions): Promise<RunResult> {
     });
     const transactions = new TransactionLoad({ cluster, random: new Random(seed, 'transactions') });
     // Also on failure: a running load would keep the process alive.
-    const kinds = await Promise.race([inflictAll(rig, load, options), rig.unbelieved()]).finally(() =>
+    const kinds = await Promise.race([injectAll(rig, load, options), rig.unexpectedQuarantine()]).finally(() =>
       Promise.all([load.stop(), transactions.stop()]),
     );
     const history = await load.readBack();
@@ -99,14 +99,14 @@ export async function run(options: RunOptions): Promise<RunResult> {
     };
     return { totals, broken };
   } catch (error) {
-    throw new Error(`${errorMessage(error)}\n${lastWords(rig)}`, { cause: error });
+    throw new Error(`${errorMessage(error)}\n${lastLogLines(rig)}`, { cause: error });
   } finally {
     await rig.close();
   }
 }
 
 /** Injects faults in an order that the seed determines. Returns the totals of each kind. */
-async function inflictAll(rig: Rig, load: Load, options: RunOptions): Promise<Totals['kinds']> {
+async function injectAll(rig: Rig, load: Load, options: RunOptions): Promise<Totals['kinds']> {
   const { seed, seconds, partitions, say, atLeast = { kinds: 1, writes: 0 } } = options;
   const random = new Random(seed, 'chaos');
   const startedAt = performance.now();
@@ -115,7 +115,7 @@ async function inflictAll(rig: Rig, load: Load, options: RunOptions): Promise<To
     performance.now() - startedAt >= seconds * 1000 &&
     Object.keys(kinds).length >= atLeast.kinds &&
     load.writes.length >= atLeast.writes;
-  await untilWell(load, partitions);
+  await untilRecovered(load, partitions);
   const possible = possibleKinds(rig).filter((kind) => options.kinds.includes(kind));
   const skipped = options.kinds.filter((kind) => !possible.includes(kind));
   if (typeof rig.disks === 'string' && skipped.length > 0) say(`skipping ${skipped.join(', ')}: ${rig.disks}`);
@@ -123,7 +123,7 @@ async function inflictAll(rig: Rig, load: Load, options: RunOptions): Promise<To
     if (bag.length === 0) bag = random.shuffle(possible);
     const kind = bag.pop();
     if (kind === undefined) throw new Error(`cannot inject ${options.kinds.join(', ')} on this machine`);
-    const gaps = await inflict(rig, load, kind, { random, partitions, say });
+    const gaps = await inject(rig, load, kind, { random, partitions, say });
     kinds[kind] = sum(kinds[kind], {
       count: 1,
       gapsMs: [gaps.during.ms],
@@ -137,7 +137,7 @@ async function inflictAll(rig: Rig, load: Load, options: RunOptions): Promise<To
 }
 
 /** Returns the longest write gaps between the start of the fault and the cluster's recovery. */
-async function inflict(
+async function inject(
   rig: Rig,
   load: Load,
   kind: FaultKind,
@@ -153,14 +153,14 @@ async function inflict(
   await delay(fault.lastsMs);
   const ends = performance.now();
   await fault.end();
-  await untilWell(load, partitions);
+  await untilRecovered(load, partitions);
   const to = performance.now();
   const gaps = longestGaps(load.writes, partitions, { from, ends, to });
-  const words = ({ ms, partition, from: since }: Gap): string =>
+  const describeGap = ({ ms, partition, from: since }: Gap): string =>
     `${Math.round(ms)} ms (partition ${partition}, starting at ${Math.round(since - from)} ms)`;
   const [lasted, whole] = [ends - from, to - from].map((ms) => (ms / 1000).toFixed(1));
-  say(`${kind} (${fault.words}) for ${lasted} s: longest write gap ${words(gaps.during)}`);
-  say(`  after the fault: ${words(gaps.after)}; recovered after ${whole} s`);
+  say(`${kind} (${fault.description}) for ${lasted} s: longest write gap ${describeGap(gaps.during)}`);
+  say(`  after the fault: ${describeGap(gaps.after)}; recovered after ${whole} s`);
   for (const node of rig.nodes) {
     if (node.state !== 'running') throw new Error(`${node.nodeId} is ${node.state} but should be running`);
   }
@@ -168,7 +168,7 @@ async function inflict(
 }
 
 /** Resolves when every partition has acknowledged a write that began after this call. */
-async function untilWell(load: Load, partitions: number): Promise<void> {
+async function untilRecovered(load: Load, partitions: number): Promise<void> {
   const since = performance.now();
   const waiting = new Set(Array.from({ length: partitions }, (_, index) => index + 1));
   for (let seen = load.writes.length; waiting.size > 0; await delay(20)) {
@@ -177,14 +177,14 @@ async function untilWell(load: Load, partitions: number): Promise<void> {
       if (write !== undefined && write.outcome === 'acknowledged' && write.startedAt >= since)
         waiting.delete(write.partition);
     }
-    if (waiting.size > 0 && performance.now() - since > wellWithinMs) {
+    if (waiting.size > 0 && performance.now() - since > recoversWithinMs) {
       const which = [...waiting].join(', ');
-      throw new Error(`partitions ${which} accepted no write for ${wellWithinMs} ms with no fault active`);
+      throw new Error(`partitions ${which} accepted no write for ${recoversWithinMs} ms with no fault active`);
     }
   }
 }
 
-function lastWords(rig: Rig): string {
+function lastLogLines(rig: Rig): string {
   return rig.nodes
     .map((node) => `${node.nodeId} (${node.state}): ${node.stderr().trimEnd().split('\n').slice(-3).join('\n  ')}`)
     .join('\n');

@@ -35,7 +35,7 @@ function milliseconds(ms: number | undefined): string {
 function summaryOf(totals: Totals, failed: boolean): string[] {
   const { runs, seconds, writes, reads, unknown, histories, illegal, undecided, comparisons, differing } = totals;
   const faults = Object.values(totals.kinds).reduce((sum, { count }) => sum + count, 0);
-  const sound = !failed && illegal === 0 && undecided === 0 && differing === 0;
+  const passed = !failed && illegal === 0 && undecided === 0 && differing === 0;
   return [
     `${runs} runs, ${(seconds / 60).toFixed(1)} min, ${faults} faults`,
     `${writes} writes, ${unknown} of them with unknown outcome, ${reads} reads`,
@@ -43,6 +43,6 @@ function summaryOf(totals: Totals, failed: boolean): string[] {
       ? []
       : [`${totals.transactions} multi-key transactions, ${totals.audits} of them atomic reads of the bank`]),
     `${histories} histories: ${illegal} illegal, ${undecided} undecided; ${comparisons} replica comparisons: ${differing} differed`,
-    `verdict: ${sound ? 'no acknowledged write was lost and all reads were linearizable' : 'FAILED'}`,
+    `verdict: ${passed ? 'no acknowledged write was lost and all reads were linearizable' : 'FAILED'}`,
   ];
 }

@@ -16,7 +16,7 @@ export const trafficFaults = {
     const node = random.pick(rig.nodes);
     let sockets: readonly Socket[] = [];
     return {
-      words: `${node.nodeId}, ${connectionsMax} connections`,
+      description: `${node.nodeId}, ${connectionsMax} connections`,
       lastsMs: random.magnitude(500, 3000),
       begin: async () => {
         sockets = Array.from({ length: connectionsMax }, () => dial(node.url));
@@ -29,7 +29,7 @@ export const trafficFaults = {
     let sockets: readonly Socket[] = [];
     let timer: NodeJS.Timeout | undefined;
     return {
-      words: `${node.nodeId}, ${slowSenders} connections`,
+      description: `${node.nodeId}, ${slowSenders} connections`,
       lastsMs: random.magnitude(500, 5000),
       begin: async () => {
         const { ca, token } = rig.cluster;
@@ -60,7 +60,7 @@ function traffic(send: (url: string, client: HttpClient, turn: number) => Promis
     let over = false;
     let sending: Promise<unknown> = Promise.resolve();
     return {
-      words: `through ${node.nodeId}`,
+      description: `through ${node.nodeId}`,
       lastsMs: random.magnitude(500, 3000),
       begin: async () => {
         let turn = 0;

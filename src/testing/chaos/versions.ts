@@ -20,7 +20,7 @@ export interface Write {
   readonly endedAt: number;
   readonly outcome: WriteOutcome;
   /** Describes the response, for debugging. */
-  readonly answer?: string;
+  readonly response?: string;
 }
 
 export interface Read {
@@ -55,11 +55,11 @@ export function operationsOf({ writes, reads }: History): Operation[] {
 }
 
 /** Versions increase with each write, so they are checked as revisions. */
-function putOf({ key, version, startedAt, endedAt, outcome, answer }: Write): Operation {
-  const told = { process: `writer${answer === undefined ? '' : ` (${answer})`}`, op: 'put', key } as const;
+function putOf({ key, version, startedAt, endedAt, outcome, response }: Write): Operation {
+  const request = { process: `writer${response === undefined ? '' : ` (${response})`}`, op: 'put', key } as const;
   const times = { input: String(version), call: startedAt, return: endedAt };
-  if (outcome === 'acknowledged') return { ...told, ...times, output: { revision: version }, outcome: 'ok' };
-  return { ...told, ...times, output: null, outcome: outcome === 'not_applied' ? 'failed' : 'unknown' };
+  if (outcome === 'acknowledged') return { ...request, ...times, output: { revision: version }, outcome: 'ok' };
+  return { ...request, ...times, output: null, outcome: outcome === 'not_applied' ? 'failed' : 'unknown' };
 }
 
 function getOf({ key, version, startedAt, endedAt }: Read): Operation {

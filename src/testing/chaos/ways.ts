@@ -7,7 +7,7 @@ import type { TestNode } from '../cluster.ts';
 
 export type Route = 'redirect' | 'forward';
 
-export interface Way {
+export interface Path {
   readonly node: TestNode;
   readonly route: Route;
 }
@@ -15,11 +15,11 @@ export interface Way {
 const routes: readonly Route[] = ['redirect', 'forward'];
 
 /** The number of distinct paths to a partition. */
-export function waysOf(nodes: number): number {
+export function pathCount(nodes: number): number {
   return nodes * routes.length;
 }
 
-export class Ways {
+export class Paths {
   readonly #random: () => number;
   /** By partition, node and route. */
   readonly #taken = new Map<string, number>();
@@ -30,23 +30,23 @@ export class Ways {
   }
 
   /** Takes one of the least used paths. The caller must release it. */
-  take(partition: number, nodes: readonly TestNode[]): Way {
-    const all = nodes.flatMap((node) => routes.map((route): Way => ({ node, route })));
-    const takenBy = all.map((way) => this.#taken.get(nameOf(partition, way)) ?? 0);
+  take(partition: number, nodes: readonly TestNode[]): Path {
+    const all = nodes.flatMap((node) => routes.map((route): Path => ({ node, route })));
+    const takenBy = all.map((path) => this.#taken.get(nameOf(partition, path)) ?? 0);
     const fewest = Math.min(...takenBy);
     const free = all.filter((_, index) => takenBy[index] === fewest);
-    const way = free[Math.floor(this.#random() * free.length)];
-    if (way === undefined) throw new Error('the cluster has no nodes');
-    this.#taken.set(nameOf(partition, way), fewest + 1);
-    return way;
+    const path = free[Math.floor(this.#random() * free.length)];
+    if (path === undefined) throw new Error('the cluster has no nodes');
+    this.#taken.set(nameOf(partition, path), fewest + 1);
+    return path;
   }
 
-  giveBack(partition: number, way: Way): void {
-    const name = nameOf(partition, way);
+  release(partition: number, path: Path): void {
+    const name = nameOf(partition, path);
     this.#taken.set(name, (this.#taken.get(name) ?? 0) - 1);
   }
 }
 
-function nameOf(partition: number, { node, route }: Way): string {
+function nameOf(partition: number, { node, route }: Path): string {
   return `${partition} ${node.nodeId} ${route}`;
 }

@@ -96,27 +96,27 @@ function attempt(operations: readonly Operation[], budget: Budget): Attempt {
  * linearizable. An undecided prefix counts as linearizable, so the reported one may be longer than necessary.
  */
 function violation(key: string, operations: readonly Operation[], failure: Impossible, budget: Budget): Violation {
-  const answered = operations
+  const completed = operations
     .filter(({ outcome }) => outcome === 'ok')
     .toSorted((one, other) => returned(one) - returned(other));
-  let bad = { answers: answered.length, failure };
-  let good: { readonly answers: number; readonly order: readonly Operation[] } = { answers: 0, order: [] };
-  const likely = answered.findLastIndex((operation) => returned(operation) <= failure.at) + 1;
+  let bad = { answers: completed.length, failure };
+  let good: { readonly responses: number; readonly order: readonly Operation[] } = { responses: 0, order: [] };
+  const likely = completed.findLastIndex((operation) => returned(operation) <= failure.at) + 1;
   const hints = [likely, likely - 1];
-  while (good.answers + 1 < bad.answers) {
+  while (good.responses + 1 < bad.answers) {
     const hint = hints.pop();
-    const answers = hint ?? (good.answers + bad.answers) >> 1;
-    if (answers <= good.answers || answers >= bad.answers) continue;
-    const originals = prefix(operations, answered, answers);
+    const responses = hint ?? (good.responses + bad.answers) >> 1;
+    if (responses <= good.responses || responses >= bad.answers) continue;
+    const originals = prefix(operations, completed, responses);
     const outcome = attempt([...originals.keys()], budget);
-    if (outcome.type === 'impossible') bad = { answers, failure: outcome };
-    else if (outcome.type === 'undecided') good = { ...good, answers };
-    else good = { answers, order: outcome.order.map((operation) => originals.get(operation) ?? operation) };
+    if (outcome.type === 'impossible') bad = { answers: responses, failure: outcome };
+    else if (outcome.type === 'undecided') good = { ...good, responses };
+    else good = { responses, order: outcome.order.map((operation) => originals.get(operation) ?? operation) };
   }
-  const culprits = answered.slice(bad.answers - 1, bad.answers);
+  const culprits = completed.slice(bad.answers - 1, bad.answers);
   const unplaced = [...new Set([...culprits, ...bad.failure.operations])];
   const shown = new Set([...good.order, ...unplaced]);
-  const pending = [...prefix(operations, answered, bad.answers).values()].filter(
+  const pending = [...prefix(operations, completed, bad.answers).values()].filter(
     (operation) => operation.op !== 'get' && operation.outcome !== 'failed' && !shown.has(operation),
   );
   return { type: 'violation', key, reason: bad.failure.reason, unplaced, linearized: good.order, pending };
@@ -125,11 +125,11 @@ function violation(key: string, operations: readonly Operation[], failure: Impos
 /** The history up to the given number of responses, mapped to its originals. Calls in flight become `unknown`. */
 function prefix(
   operations: readonly Operation[],
-  answered: readonly Operation[],
-  answers: number,
+  completed: readonly Operation[],
+  responses: number,
 ): Map<Operation, Operation> {
-  const known = new Set(answered.slice(0, answers));
-  const end = Math.max(...answered.slice(answers - 1, answers).map(returned));
+  const known = new Set(completed.slice(0, responses));
+  const end = Math.max(...completed.slice(responses - 1, responses).map(returned));
   const begun = operations.filter(({ call }) => call <= end);
   return new Map(
     begun.map((operation) => {

@@ -1,6 +1,6 @@
 /** Finds violations on one key that hold in every order, and therefore need no search. */
 import { wrongExpiry } from './due-times.ts';
-import { isRefused, Kind, type Known, type Puts } from './known.ts';
+import { isRefused, Kind, type Completed, type Puts } from './known.ts';
 import type { Operation } from './types.ts';
 
 export interface Contradiction {
@@ -10,20 +10,23 @@ export interface Contradiction {
   readonly at: number;
 }
 
-/** `known` are the completed operations in call order. `puts` also covers those of unknown outcome, by value. */
-export function contradiction(known: readonly Known[], puts: ReadonlyMap<string, Puts>): Contradiction | undefined {
+/** `completed` is in call order. `puts` also covers those of unknown outcome, by value. */
+export function contradiction(
+  completed: readonly Completed[],
+  puts: ReadonlyMap<string, Puts>,
+): Contradiction | undefined {
   return (
-    unwrittenRead(known, puts) ??
-    wrongRevision(known, puts) ??
-    staleRead(known, puts) ??
-    wrongRefusal(known) ??
-    wrongExpiry(known, puts)
+    unwrittenRead(completed, puts) ??
+    wrongRevision(completed, puts) ??
+    staleRead(completed, puts) ??
+    wrongRejection(completed) ??
+    wrongExpiry(completed, puts)
   );
 }
 
 /** A write that was rejected although its own response shows that its condition held, or the reverse. */
-function wrongRefusal(known: readonly Known[]): Contradiction | undefined {
-  for (const { operation, return: returned } of known) {
+function wrongRejection(completed: readonly Completed[]): Contradiction | undefined {
+  for (const { operation, return: returned } of completed) {
     const { condition, output } = operation;
     if (condition === undefined || output === null) continue;
     const { revision: wanted } = condition;
@@ -39,8 +42,8 @@ function wrongRefusal(known: readonly Known[]): Contradiction | undefined {
 }
 
 /** A get that returned a value before any put of it had begun. */
-function unwrittenRead(known: readonly Known[], puts: ReadonlyMap<string, Puts>): Contradiction | undefined {
-  for (const { operation, kind, return: returned } of known) {
+function unwrittenRead(completed: readonly Completed[], puts: ReadonlyMap<string, Puts>): Contradiction | undefined {
+  for (const { operation, kind, return: returned } of completed) {
     if (kind !== Kind.seesValue) continue;
     const first = puts.get(valueRead(operation))?.first;
     if (first === undefined) {
@@ -53,16 +56,16 @@ function unwrittenRead(known: readonly Known[], puts: ReadonlyMap<string, Puts>)
 }
 
 /** Each revision belongs to one write, and a get must report the revision of the write that it saw. */
-function wrongRevision(known: readonly Known[], puts: ReadonlyMap<string, Puts>): Contradiction | undefined {
-  const writers = new Map<number, Known>();
-  for (const put of known) {
+function wrongRevision(completed: readonly Completed[], puts: ReadonlyMap<string, Puts>): Contradiction | undefined {
+  const writers = new Map<number, Completed>();
+  for (const put of completed) {
     if (put.kind !== Kind.writes || put.revision === undefined) continue;
     const other = writers.get(put.revision);
     if (other !== undefined) return twoRevisions(`revision ${put.revision} was assigned to two writes`, put, other);
     writers.set(put.revision, put);
   }
-  const readers = new Map<number, Known>();
-  for (const get of known) {
+  const readers = new Map<number, Completed>();
+  for (const get of completed) {
     const { revision } = get;
     if (get.kind !== Kind.seesValue || revision === undefined) continue;
     const writer = writers.get(revision);
@@ -78,20 +81,20 @@ function wrongRevision(known: readonly Known[], puts: ReadonlyMap<string, Puts>)
   return undefined;
 }
 
-function twoRevisions(reason: string, one: Known, other: Known): Contradiction {
+function twoRevisions(reason: string, one: Completed, other: Completed): Contradiction {
   return { reason, operations: [one.operation, other.operation], at: Math.max(one.return, other.return) };
 }
 
 /** A get of a value that was overwritten or deleted between the return of its last put and the call of the get. */
-function staleRead(known: readonly Known[], puts: ReadonlyMap<string, Puts>): Contradiction | undefined {
-  const changes = known.filter(({ kind }) => kind === Kind.writes || kind === Kind.removes);
+function staleRead(completed: readonly Completed[], puts: ReadonlyMap<string, Puts>): Contradiction | undefined {
+  const changes = completed.filter(({ kind }) => kind === Kind.writes || kind === Kind.removes);
   /** For each change, the one that returned first among it and those called later. */
   const firstDone = [...changes];
   for (let index = changes.length - 2; index >= 0; index -= 1) {
     const [one, later] = [firstDone[index], firstDone[index + 1]];
     if (one !== undefined && later !== undefined && later.return < one.return) firstDone[index] = later;
   }
-  for (const { operation, kind, call, return: returned } of known) {
+  for (const { operation, kind, call, return: returned } of completed) {
     if (kind !== Kind.seesValue) continue;
     const written = puts.get(valueRead(operation))?.returned ?? Infinity;
     const change = firstDone[firstCalledAfter(changes, written)];
@@ -103,7 +106,7 @@ function staleRead(known: readonly Known[], puts: ReadonlyMap<string, Puts>): Co
 }
 
 /** The index of the first operation that was called after `time`. */
-function firstCalledAfter(byCall: readonly Known[], time: number): number {
+function firstCalledAfter(byCall: readonly Completed[], time: number): number {
   let [from, to] = [0, byCall.length];
   while (from < to) {
     const middle = (from + to) >> 1;

@@ -9,29 +9,29 @@ const linesMax = 12;
 /** One line with the interval, client, request and response, such as `[12.5, 14.1] c3 get -> "v7", revision 12`. */
 function describeOperation(operation: Operation): string {
   const { process, output, call, return: returned, outcome } = operation;
-  const asked = askedWords(operation);
-  return `[${call}, ${outcome === 'unknown' ? 'unknown' : (returned ?? '')}] ${process} ${asked} -> ${answer()}`;
+  const request = describeRequest(operation);
+  return `[${call}, ${outcome === 'unknown' ? 'unknown' : (returned ?? '')}] ${process} ${request} -> ${response()}`;
 
-  function answer(): string {
+  function response(): string {
     if (outcome !== 'ok') return outcome;
     if (output === null) return 'not found';
     if ('refused' in output)
       return output.refused === null ? 'rejected, key absent' : `rejected, revision ${output.refused}`;
     if ('deleted' in output) return output.deleted ? 'deleted' : 'nothing to delete';
-    const words = 'value' in output ? [JSON.stringify(output.value)] : createdWords(output.created);
+    const words = 'value' in output ? [JSON.stringify(output.value)] : describeCreated(output.created);
     const revision = revisionOf({ output });
-    const due = output.expiresAt === undefined || output.expiresAt === 0 ? [] : [`expires at ${output.expiresAt}`];
+    const expiry = output.expiresAt === undefined || output.expiresAt === 0 ? [] : [`expires at ${output.expiresAt}`];
     const at = operation.at === undefined ? [] : [`observed at ${operation.at}`];
     return [
       ...words,
       ...(revision === undefined ? [] : [`revision ${revision}`]),
-      ...due,
-      ...(due.length === 0 ? [] : at),
+      ...expiry,
+      ...(expiry.length === 0 ? [] : at),
     ].join(', ');
   }
 }
 
-function askedWords({ op, input, condition, ttl }: Operation): string {
+function describeRequest({ op, input, condition, ttl }: Operation): string {
   const words = [input === null ? op : `${op} ${JSON.stringify(input)}`];
   if (ttl !== undefined) words.push(`with TTL ${ttl} ms`);
   if (condition?.revision === null) words.push('if absent');
@@ -39,7 +39,7 @@ function askedWords({ op, input, condition, ttl }: Operation): string {
   return words.join(' ');
 }
 
-function createdWords(created: boolean | undefined): string[] {
+function describeCreated(created: boolean | undefined): string[] {
   if (created === undefined) return ['done'];
   return [created ? 'created' : 'replaced'];
 }

@@ -3,39 +3,42 @@
  * returned from that time on.
  */
 import type { Contradiction } from './contradictions.ts';
-import { Kind, type Known, type Puts } from './known.ts';
+import { Kind, type Completed, type Puts } from './known.ts';
 import type { Operation } from './types.ts';
 
 /**
  * The earliest log time at which each value may vanish, by value number. If no response reports a put's expiry time,
  * its value may vanish at any time. That can miss a violation, but never reports a false one.
  */
-export function dueTimes(operations: readonly Operation[], puts: ReadonlyMap<string, Puts>): Float64Array {
-  const dueAt = new Float64Array(puts.size).fill(Infinity);
-  const told = toldByReaders(operations);
+export function expiryTimes(operations: readonly Operation[], puts: ReadonlyMap<string, Puts>): Float64Array {
+  const expiryByValue = new Float64Array(puts.size).fill(Infinity);
+  const reported = reportedByReads(operations);
   for (const operation of operations) {
     if (operation.op !== 'put' || operation.ttl === undefined) continue;
     const ofValue = puts.get(operation.input ?? '');
     if (ofValue === undefined) continue;
-    const due = expiryOf(operation) ?? (ofValue.count === 1 ? told.get(operation.input ?? '') : undefined);
-    dueAt[ofValue.value] = Math.min(dueAt[ofValue.value] ?? Infinity, due ?? -Infinity);
+    const expiry = expiryOf(operation) ?? (ofValue.count === 1 ? reported.get(operation.input ?? '') : undefined);
+    expiryByValue[ofValue.value] = Math.min(expiryByValue[ofValue.value] ?? Infinity, expiry ?? -Infinity);
   }
-  return dueAt;
+  return expiryByValue;
 }
 
-function toldByReaders(operations: readonly Operation[]): Map<string, number> {
-  const told = new Map<string, number>();
+function reportedByReads(operations: readonly Operation[]): Map<string, number> {
+  const reported = new Map<string, number>();
   for (const { output } of operations) {
     if (output !== null && 'value' in output && output.expiresAt !== undefined)
-      told.set(output.value, output.expiresAt);
+      reported.set(output.value, output.expiresAt);
   }
-  return told;
+  return reported;
 }
 
 /** Finds a get of an expired value, a TTL that appeared or vanished, or a revision with two expiry times. */
-export function wrongExpiry(known: readonly Known[], puts: ReadonlyMap<string, Puts>): Contradiction | undefined {
-  const byRevision = new Map<number, Known>();
-  for (const one of known) {
+export function wrongExpiry(
+  completed: readonly Completed[],
+  puts: ReadonlyMap<string, Puts>,
+): Contradiction | undefined {
+  const byRevision = new Map<number, Completed>();
+  for (const one of completed) {
     const { operation, kind, revision, return: returned } = one;
     const expiresAt = expiryOf(operation);
     if (expiresAt === undefined) continue;

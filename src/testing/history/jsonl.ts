@@ -34,8 +34,8 @@ export function formatOperation({
   return: returned,
   outcome,
 }: Operation): string {
-  const asked = { process, op, key, input, condition, ttl };
-  return `${JSON.stringify({ ...asked, output, at, call, return: returned, outcome })}\n`;
+  const request = { process, op, key, input, condition, ttl };
+  return `${JSON.stringify({ ...request, output, at, call, return: returned, outcome })}\n`;
 }
 
 export type ParsedLine =
@@ -77,7 +77,7 @@ function problemOf(fields: Fields): string | undefined {
     return '"outcome" must be "ok", "unknown" or "failed"';
   }
   if (outcome === 'ok' && returned === null) return '"return" must be a number where "outcome" is "ok"';
-  return outcome === 'ok' ? outputProblem(op, fields['output']) : unansweredProblem(fields['output']);
+  return outcome === 'ok' ? outputProblem(op, fields['output']) : noResponseProblem(fields['output']);
 }
 
 function conditionProblem(op: Operation['op'], condition: unknown): string | undefined {
@@ -94,7 +94,7 @@ function timesProblem(op: Operation['op'], { ttl, at }: Fields): string | undefi
   return at === undefined || isNumber(at) ? undefined : '"at" must be a number';
 }
 
-function unansweredProblem(output: unknown): string | undefined {
+function noResponseProblem(output: unknown): string | undefined {
   return output === null ? undefined : '"output" must be null where "outcome" is not "ok"';
 }
 

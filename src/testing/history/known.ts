@@ -18,7 +18,7 @@ export const Before = { any: 0, absent: 1, present: 2 } as const;
 export type Before = (typeof Before)[keyof typeof Before];
 
 /** A completed operation: one whose outcome is `ok`. */
-export interface Known {
+export interface Completed {
   readonly operation: Operation;
   readonly call: number;
   readonly return: number;

@@ -5,7 +5,7 @@
  * with counts no higher need not be searched again, because any order that completes it would have completed the
  * earlier one.
  */
-export class Memory {
+export class VisitedSet {
   /** For each slot the start of an entry in `#entries`, plus one; 0 for none. Its length is a power of two. */
   #slots = new Int32Array(1 << 8);
   /** Consecutive entries, each with its hash, the length of `numbers`, the two amounts and the numbers. */
@@ -83,7 +83,7 @@ function hashOf(numbers: readonly number[]): number {
  * Gives each combination of per-pool usage counts a unique id. The counts form a hash-consed list from the highest pool
  * down. Pools are used roughly in ascending order, so most changes are near the head.
  */
-export class Amounts {
+export class UsageCounts {
   readonly #cells: { readonly pool: number; readonly amount: number; readonly rest: number }[] = [];
   readonly #ids = new Map<string, number>();
 

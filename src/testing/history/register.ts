@@ -4,8 +4,8 @@
  */
 import { assert } from '../../base/assert.ts';
 import { contradiction, type Contradiction } from './contradictions.ts';
-import { dueTimes } from './due-times.ts';
-import { Before, isRefused, Kind, type Known, type Puts } from './known.ts';
+import { expiryTimes } from './due-times.ts';
+import { Before, isRefused, Kind, type Completed, type Puts } from './known.ts';
 import type { DeleteOutput, GetOutput, Operation, PutOutput } from './types.ts';
 
 /** No value, or no rank. */
@@ -24,11 +24,11 @@ export const unreadPutsPool = 1;
 
 export interface Register {
   /** In call order. */
-  readonly known: readonly Known[];
+  readonly completed: readonly Completed[];
   readonly pools: readonly Pool[];
   readonly values: number;
   /** For each value, the earliest log time at which it may vanish. Infinity if it never expires. */
-  readonly dueAt: Float64Array;
+  readonly expiryByValue: Float64Array;
   /** For each rank, whether a completed put reported it. If not, it belongs to a put whose revision is unknown. */
   readonly rankIsOfPut: readonly boolean[];
 }
@@ -41,15 +41,15 @@ export type Prepared =
 export function prepare(operations: readonly Operation[]): Prepared {
   const byCall = operations.filter(mayTakeEffect).sort((one, other) => one.call - other.call);
   const puts = putsOf(byCall);
-  const known: Known[] = [];
-  for (const operation of byCall) if (operation.outcome === 'ok') known.push(knownFrom(operation, puts));
-  const found = contradiction(known, puts);
+  const completed: Completed[] = [];
+  for (const operation of byCall) if (operation.outcome === 'ok') completed.push(completedFrom(operation, puts));
+  const found = contradiction(completed, puts);
   if (found !== undefined) return { type: 'impossible', ...found };
-  nameSeenValues(known);
-  const rankIsOfPut = rankRevisions(known);
-  const dueAt = dueTimes(byCall, puts);
-  const pools = poolsOf(byCall, known, puts);
-  return { type: 'ready', register: { known, pools, values: puts.size, rankIsOfPut, dueAt } };
+  nameSeenValues(completed);
+  const rankIsOfPut = rankRevisions(completed);
+  const expiryByValue = expiryTimes(byCall, puts);
+  const pools = poolsOf(byCall, completed, puts);
+  return { type: 'ready', register: { completed, pools, values: puts.size, rankIsOfPut, expiryByValue } };
 }
 
 function mayTakeEffect({ op, outcome }: Operation): boolean {
@@ -74,7 +74,7 @@ function putsOf(byCall: readonly Operation[]): Map<string, Puts> {
   return puts;
 }
 
-function knownFrom(operation: Operation, puts: ReadonlyMap<string, Puts>): Known {
+function completedFrom(operation: Operation, puts: ReadonlyMap<string, Puts>): Completed {
   const { op, input, output } = operation;
   let kind: Kind;
   let before: Before = Before.any;
@@ -94,7 +94,7 @@ function knownFrom(operation: Operation, puts: ReadonlyMap<string, Puts>): Known
     written = getOutput(output).value;
   }
   const returned = operation.return;
-  assert(returned !== null && returned >= operation.call, 'an answered operation returned, after its call');
+  assert(returned !== null && returned >= operation.call, 'a completed operation returns after its call');
   const value = written === null ? none : (puts.get(written)?.value ?? none);
   const revision = revisionOf(operation);
   const at = operation.at ?? Number.MAX_VALUE;
@@ -105,18 +105,18 @@ function knownFrom(operation: Operation, puts: ReadonlyMap<string, Puts>): Known
 function putOutput(output: Operation['output']): PutOutput {
   assert(
     output !== null && !('value' in output || 'deleted' in output || 'refused' in output),
-    'an answered put has the answer of a put',
+    'a completed put has the response of a put',
   );
   return output;
 }
 
 function getOutput(output: Operation['output']): GetOutput {
-  assert(output !== null && 'value' in output, 'an answered get has the answer of a get');
+  assert(output !== null && 'value' in output, 'a completed get has the response of a get');
   return output;
 }
 
 function deleteOutput(output: Operation['output']): DeleteOutput {
-  assert(output !== null && 'deleted' in output, 'an answered delete has the answer of a delete');
+  assert(output !== null && 'deleted' in output, 'a completed delete has the response of a delete');
   return output;
 }
 
@@ -126,43 +126,47 @@ export function revisionOf({ output }: Pick<Operation, 'output'>): number | unde
 }
 
 /** A failed condition reports only a revision. It saw the value that other responses report with that revision. */
-function nameSeenValues(known: readonly Known[]): void {
+function nameSeenValues(completed: readonly Completed[]): void {
   const values = new Map<number, number>();
-  for (const { kind, value, revision } of known) {
+  for (const { kind, value, revision } of completed) {
     if (revision !== undefined && (kind === Kind.writes || kind === Kind.seesValue)) values.set(revision, value);
   }
-  for (const one of known) {
+  for (const one of completed) {
     if (one.kind === Kind.seesRevision && one.revision !== undefined) one.value = values.get(one.revision) ?? none;
   }
 }
 
 /** Sets `rank`. Every reported revision belongs to a write that took effect, and they did so in revision order. */
-function rankRevisions(known: readonly Known[]): boolean[] {
+function rankRevisions(completed: readonly Completed[]): boolean[] {
   const ofPut = new Map<number, boolean>();
-  for (const { kind, revision } of known) {
+  for (const { kind, revision } of completed) {
     if (revision !== undefined) ofPut.set(revision, kind === Kind.writes || ofPut.get(revision) === true);
   }
   const revisions = [...ofPut.keys()].sort((one, other) => one - other);
   const ranks = new Map<number, number>();
   for (const [rank, revision] of revisions.entries()) ranks.set(revision, rank);
-  const toldAt = new Map<number, number>();
-  for (const { revision, return: returned } of known) {
-    if (revision !== undefined) toldAt.set(revision, Math.min(returned, toldAt.get(revision) ?? Infinity));
+  const reportedAt = new Map<number, number>();
+  for (const { revision, return: returned } of completed) {
+    if (revision !== undefined) reportedAt.set(revision, Math.min(returned, reportedAt.get(revision) ?? Infinity));
   }
-  for (const one of known) {
+  for (const one of completed) {
     if (one.revision !== undefined) one.rank = ranks.get(one.revision) ?? none;
     // Only if the revision was reported before this call, so that the search knows its rank whenever it is current.
     const wanted =
       one.kind === Kind.writes || one.kind === Kind.removes ? one.operation.condition?.revision : undefined;
-    if (typeof wanted === 'number' && (toldAt.get(wanted) ?? Infinity) < one.call)
+    if (typeof wanted === 'number' && (reportedAt.get(wanted) ?? Infinity) < one.call)
       one.requires = ranks.get(wanted) ?? none;
   }
   return revisions.map((revision) => ofPut.get(revision) === true);
 }
 
-function poolsOf(byCall: readonly Operation[], known: readonly Known[], puts: ReadonlyMap<string, Puts>): Pool[] {
+function poolsOf(
+  byCall: readonly Operation[],
+  completed: readonly Completed[],
+  puts: ReadonlyMap<string, Puts>,
+): Pool[] {
   const read = new Set<number>();
-  for (const { kind, value } of known) {
+  for (const { kind, value } of completed) {
     if (kind === Kind.seesValue || (kind === Kind.seesRevision && value !== none)) read.add(value);
   }
   const deletes: Pool = { value: none, operations: [] };

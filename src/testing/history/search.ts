@@ -30,8 +30,8 @@
  * 8. A value may expire once the log time in a response has reached its expiry time. It does so only directly before a
  *    completed operation that finds the key absent, because it can always expire later, as in rule 2.
  */
-import { Amounts, Memory } from './memory.ts';
-import { Before, Kind, type Known } from './known.ts';
+import { UsageCounts, VisitedSet } from './memory.ts';
+import { Before, Kind, type Completed } from './known.ts';
 import { deletesPool, none, unreadPutsPool, type Pool, type Register } from './register.ts';
 import type { Operation } from './types.ts';
 
@@ -60,11 +60,11 @@ interface Choice {
 }
 
 export class Search {
-  readonly #known: readonly Known[];
+  readonly #known: readonly Completed[];
   readonly #pools: readonly Pool[];
   readonly #poolOfValue: Int32Array;
   readonly #rankIsOfPut: readonly boolean[];
-  readonly #dueAt: Float64Array;
+  readonly #expiryByValue: Float64Array;
   /** Whether any value has a time to live. */
   readonly #expires: boolean;
   /** The earliest return among the operations from each one on. */
@@ -88,13 +88,13 @@ export class Search {
   readonly #readersLeft: Int32Array;
   readonly #writersLeft: Int32Array;
   readonly #readersOfRankLeft: Int32Array;
-  #absenceSeersLeft = 0;
+  #absenceReadersLeft = 0;
   #removersLeft: number;
   /** The latest time before which all responses could be placed. */
   #reached = -Infinity;
 
-  readonly #memory = new Memory();
-  readonly #allAmounts = new Amounts();
+  readonly #visited = new VisitedSet();
+  readonly #allAmounts = new UsageCounts();
   /** Moves yet to try, two numbers each. */
   readonly #moves: number[] = [];
   /** The moves of the current configuration, while they are collected. */
@@ -102,14 +102,14 @@ export class Search {
   readonly #deletes: number[] = [];
   readonly #through: number[] = [];
 
-  constructor({ known, pools, values, rankIsOfPut, dueAt }: Register) {
-    this.#known = known;
+  constructor({ completed, pools, values, rankIsOfPut, expiryByValue }: Register) {
+    this.#known = completed;
     this.#pools = pools;
     this.#rankIsOfPut = rankIsOfPut;
-    this.#dueAt = dueAt;
-    this.#expires = dueAt.some((at) => at < Infinity);
+    this.#expiryByValue = expiryByValue;
+    this.#expires = expiryByValue.some((at) => at < Infinity);
     this.#used = new Int32Array(pools.length);
-    this.#earliestReturn = new Float64Array(known.length + 1).fill(Infinity);
+    this.#earliestReturn = new Float64Array(completed.length + 1).fill(Infinity);
     this.#readersLeft = new Int32Array(values);
     this.#writersLeft = new Int32Array(values);
     this.#readersOfRankLeft = new Int32Array(rankIsOfPut.length);
@@ -120,7 +120,7 @@ export class Search {
       this.#poolOfValue[value] = index;
       this.#writersLeft[value] = operations.length;
     }
-    for (let index = known.length - 1; index >= 0; index -= 1) {
+    for (let index = completed.length - 1; index >= 0; index -= 1) {
       const { return: returned } = this.#at(index);
       this.#earliestReturn[index] = Math.min(returned, this.#earliestReturn[index + 1] ?? Infinity);
       this.#count(index, 1);
@@ -130,11 +130,11 @@ export class Search {
   /** `maySpend` is called before each move. If it returns false, the search ends undecided. */
   run(maySpend: () => boolean): Verdict {
     const choices: Choice[] = [];
-    this.#placeSeers();
+    this.#placeReads();
     if (this.#isComplete()) return 'linearizable';
     choices.push(this.#choose());
     for (let choice = choices.at(-1); choice !== undefined; choice = choices.at(-1)) {
-      this.#goBack(choice);
+      this.#backtrack(choice);
       if (this.#moves.length === choice.movesFrom) {
         choices.pop();
         continue;
@@ -144,7 +144,7 @@ export class Search {
       const index = this.#moves.pop() ?? 0;
       if (through !== directly) this.#takeEffect(through);
       this.#place(index);
-      this.#placeSeers();
+      this.#placeReads();
       if (this.#isComplete()) return 'linearizable';
       if (this.#isNew()) choices.push(this.#choose());
     }
@@ -167,8 +167,8 @@ export class Search {
     return this.#reached;
   }
 
-  #at(index: number): Known {
-    return this.#known[index] as Known;
+  #at(index: number): Completed {
+    return this.#known[index] as Completed;
   }
 
   #isComplete(): boolean {
@@ -176,7 +176,7 @@ export class Search {
   }
 
   #isNew(): boolean {
-    return this.#memory.add(
+    return this.#visited.add(
       [this.#last, this.#value, this.#rank, this.#amounts, ...this.#holes],
       [this.#used[deletesPool] ?? 0, this.#used[unreadPutsPool] ?? 0],
     );
@@ -190,28 +190,28 @@ export class Search {
   }
 
   /** Rule 1. */
-  #placeSeers(): void {
-    while (this.#placeSeer());
+  #placeReads(): void {
+    while (this.#placeRead());
   }
 
-  #placeSeer(): boolean {
-    const seer = this.#holes.find((hole) => this.#isExplainedSeer(this.#at(hole)));
-    if (seer !== undefined) {
-      this.#place(seer);
+  #placeRead(): boolean {
+    const read = this.#holes.find((hole) => this.#isExplainedRead(this.#at(hole)));
+    if (read !== undefined) {
+      this.#place(read);
       return true;
     }
     const horizon = this.#horizon();
     for (let index = this.#last + 1; index < this.#known.length; index += 1) {
       const operation = this.#at(index);
       if (operation.call > horizon) return false;
-      if (!this.#isExplainedSeer(operation)) continue;
+      if (!this.#isExplainedRead(operation)) continue;
       this.#place(index);
       return true;
     }
     return false;
   }
 
-  #isExplainedSeer({ kind, value, rank }: Known): boolean {
+  #isExplainedRead({ kind, value, rank }: Completed): boolean {
     if (kind === Kind.seesAbsence) return this.#value === none;
     if (kind === Kind.seesRevision) return this.#value !== none && rank === this.#rank;
     return kind === Kind.seesValue && value === this.#value && (rank === none || rank === this.#rank);
@@ -232,7 +232,7 @@ export class Search {
     return choice;
   }
 
-  #goBack({ placed, last, holes, value, rank, bound, amounts }: Choice): void {
+  #backtrack({ placed, last, holes, value, rank, bound, amounts }: Choice): void {
     if (this.#placed.length === placed) return;
     while (this.#placed.length > placed) {
       const undone = this.#placed.pop() ?? 0;
@@ -277,11 +277,11 @@ export class Search {
     else if (operation.return < this.#at(candidates[same] ?? 0).return) candidates[same] = index;
   }
 
-  #isSame(one: Known, other: Known): boolean {
-    const asks = one.kind === other.kind && one.before === other.before && one.requires === other.requires;
-    const does = one.value === other.value && one.rank === other.rank;
+  #isSame(one: Completed, other: Completed): boolean {
+    const samePrecondition = one.kind === other.kind && one.before === other.before && one.requires === other.requires;
+    const sameEffect = one.value === other.value && one.rank === other.rank;
     // With TTLs, a value may have expired at the log time of one but not of the other.
-    return asks && does && (!this.#expires || one.at === other.at);
+    return samePrecondition && sameEffect && (!this.#expires || one.at === other.at);
   }
 
   #addMovesOf(index: number, mayLeave: boolean, horizon: number): void {
@@ -303,7 +303,7 @@ export class Search {
     } else if (wanted === Before.absent) {
       this.#addThrough(index, deletesPool, horizon);
       // Rule 8.
-      if ((this.#dueAt[this.#value] ?? Infinity) <= at) this.#through.push(index, expiry);
+      if ((this.#expiryByValue[this.#value] ?? Infinity) <= at) this.#through.push(index, expiry);
     } else this.#addThroughAnyPut(index, horizon);
   }
 
@@ -344,7 +344,7 @@ export class Search {
 
   /** Rule 6. */
   #mayLeave(): boolean {
-    if (this.#value === none) return this.#absenceSeersLeft === 0 || this.#removersLeft > 0 || this.#expires;
+    if (this.#value === none) return this.#absenceReadersLeft === 0 || this.#removersLeft > 0 || this.#expires;
     if (this.#rank !== none && (this.#readersOfRankLeft[this.#rank] ?? 0) > 0) return false;
     return (
       this.#value === unreadValue || this.#readersLeft[this.#value] === 0 || (this.#writersLeft[this.#value] ?? 0) > 0
@@ -383,7 +383,7 @@ export class Search {
   /** Adjusts the counts of unplaced operations. */
   #count(index: number, change: 1 | -1): void {
     const { kind, value, rank } = this.#at(index);
-    if (kind === Kind.seesAbsence) this.#absenceSeersLeft += change;
+    if (kind === Kind.seesAbsence) this.#absenceReadersLeft += change;
     else if (kind === Kind.removes) this.#removersLeft += change;
     else if (kind === Kind.writes) add(this.#writersLeft, value, change);
     else {

@@ -4,9 +4,9 @@ import { buildPartitionMap, type PartitionMap } from '../../cluster/map/partitio
 import type { TransactionClients } from '../history/transaction-clients.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import { DigestJudge } from './checkers/digest-judge.ts';
-import { LogClockJudge } from './checkers/log-clock-judge.ts';
+import { LogClockChecker } from './checkers/log-clock-judge.ts';
 import { RaftJudge } from './checkers/raft-judge.ts';
-import { TransactionJudge } from './checkers/transaction-judge.ts';
+import { TransactionChecker } from './checkers/transaction-judge.ts';
 import { WatchJudge } from './checkers/watch-judge.ts';
 import { lowestFactor } from './faults/cluster/factor-changes.ts';
 import { FaultInjector } from './faults/fault-injector.ts';
@@ -47,7 +47,7 @@ export interface Simulation {
   readonly watchers: Watchers;
   readonly leases: LeaseClients;
   readonly backups: BackupClients;
-  readonly transactions: TransactionJudge;
+  readonly transactions: TransactionChecker;
   readonly locks: LockClients;
   readonly transactionClients: TransactionClients;
   readonly groups: GroupClient;
@@ -83,7 +83,7 @@ export function buildWorld({ seed, swarm: overrides = {}, print }: SimulationOpt
       quality: swarm.quality,
       encoded: swarm.encoded,
     }),
-    judge: buildRaftJudge(map, swarm),
+    judge: buildRaftChecker(map, swarm),
     digests: new DigestJudge(violated),
     watches: new WatchJudge(),
     keyIn: probeKeys(map),
@@ -110,8 +110,8 @@ export function buildWorld({ seed, swarm: overrides = {}, print }: SimulationOpt
     random: new Random(seed, 'backups'),
     onBackup: (source, entries) => listsAndBank.checkTotal(source, entries),
   });
-  const transactions = new TransactionJudge();
-  const logClock = buildLogClockJudge(world, swarm, nodes);
+  const transactions = new TransactionChecker();
+  const logClock = buildLogClockChecker(world, swarm, nodes);
   const random = new Random(seed, 'clients');
   const workload = new Workload({ scheduler, trace, random, nodes, map, swarm, transactions, logClock, violated });
   const locks = new LockClients({ ...clientOptions, random: new Random(seed, 'locks') });
@@ -173,14 +173,14 @@ function buildNodes(world: World, swarm: Swarm, injector: () => FaultInjector): 
       random: new Random(seed, `node ${nodeId}`),
       joins: index >= swarm.nodes,
       clock: { rate: 1 + clocks.between(-1, 1) * swarm.clockDrift, wallOffsetMs: 0 },
-      damageExpected: () => injector().isDamaged(nodeId),
+      damageExpected: () => injector().isCorrupted(nodeId),
       onStopped: () => injector().restartLater(node),
     });
     return node;
   });
 }
 
-function buildRaftJudge(map: PartitionMap, swarm: Swarm): RaftJudge {
+function buildRaftChecker(map: PartitionMap, swarm: Swarm): RaftJudge {
   const members = new Map([map.metadata, ...map.partitions].map((partition) => [partition.id, partition.replicas]));
   return new RaftJudge(
     (partition) => members.get(partition) ?? [],
@@ -188,11 +188,11 @@ function buildRaftJudge(map: PartitionMap, swarm: Swarm): RaftJudge {
   );
 }
 
-function buildLogClockJudge({ network }: World, swarm: Swarm, nodes: readonly SimNode[]): LogClockJudge {
+function buildLogClockChecker({ network }: World, swarm: Swarm, nodes: readonly SimNode[]): LogClockChecker {
   const { delayMsMax, stragglerChance, stragglerMs } = swarm.quality;
   const oneWayMsMax = (): number => delayMsMax + (stragglerChance > 0 ? stragglerMs : 0) + network.longestClogMs;
   const restarted = (): boolean => nodes.some(({ starts }) => starts > 1);
-  return new LogClockJudge(swarm.clockDrift, oneWayMsMax, restarted);
+  return new LogClockChecker(swarm.clockDrift, oneWayMsMax, restarted);
 }
 
 /** For each partition, a key that no client uses. */

@@ -11,13 +11,13 @@ const hotKeysMax = 20;
 const calmUnknownShareMax = 0.05;
 
 /** The fields of a report that show how much happened in a run. */
-export type Business = Pick<SimulationReport, 'simulatedMs' | 'operations' | 'elections' | 'calm'> & {
+export type Activity = Pick<SimulationReport, 'simulatedMs' | 'operations' | 'elections' | 'calm'> & {
   readonly faults: { readonly size: number };
   readonly swarm: Pick<Swarm, 'clients' | 'hotKeys'>;
 };
 
 /** Whether enough happened in a run for the absence of violations to mean something. */
-export function isBusy(run: Business): boolean {
+export function isBusy(run: Activity): boolean {
   return (
     run.simulatedMs >= simulatedMsMin &&
     run.operations >= operationsMin &&

@@ -67,20 +67,20 @@ export function runCampaign(options: CampaignOptions): Promise<Campaign> {
     );
     let nextSeed = options.firstSeed;
     let started = 0;
-    let underWay = 0;
-    const watches = new Map<Worker, NodeJS.Timeout>();
+    let running = 0;
+    const watchdogs = new Map<Worker, NodeJS.Timeout>();
     const end = (settle: () => void): void => {
-      for (const watch of watches.values()) clearTimeout(watch);
+      for (const watchdog of watchdogs.values()) clearTimeout(watchdog);
       void Promise.all(workers.map((worker) => worker.terminate())).then(settle);
     };
-    const handOut = (worker: Worker): boolean => {
+    const assignSeed = (worker: Worker): boolean => {
       const enough = started >= options.seedsMax || tally.failure !== undefined;
       if (enough || performance.now() - startedAt > options.realMsMax) return false;
       while (options.selects?.(drawSwarm(new Random(nextSeed, 'swarm'), options.swarm)) === false) nextSeed += 1;
       const task: Task = { seed: nextSeed, swarm: options.swarm ?? {} };
       nextSeed += 1;
       started += 1;
-      underWay += 1;
+      running += 1;
       worker.postMessage(task);
       const isStuck = (): void => {
         tally.fail({
@@ -89,19 +89,19 @@ export function runCampaign(options: CampaignOptions): Promise<Campaign> {
         });
         end(() => resolve(tally));
       };
-      watches.set(worker, setTimeout(isStuck, runMsMax));
+      watchdogs.set(worker, setTimeout(isStuck, runMsMax));
       return true;
     };
     for (const worker of workers) {
       worker.on('message', (finished: Finished) => {
-        clearTimeout(watches.get(worker));
-        underWay -= 1;
+        clearTimeout(watchdogs.get(worker));
+        running -= 1;
         tally.add(finished);
         options.onFinished?.(tally, finished);
-        if (!handOut(worker) && underWay === 0) end(() => resolve(tally));
+        if (!assignSeed(worker) && running === 0) end(() => resolve(tally));
       });
       worker.on('error', (error) => end(() => reject(error)));
-      handOut(worker);
+      assignSeed(worker);
     }
   });
 }

@@ -114,7 +114,7 @@ async function checkClusterSettles(simulation: Simulation): Promise<void> {
     if (hasFailed() || pending === undefined) return;
     if (pending !== last.pending) last = { pending, sinceMs: scheduler.now() };
     if (scheduler.now() > Math.min(endsAt, last.sinceMs + stuckMs)) {
-      throw new Violation('liveness', `the cluster does not come to rest: ${pending}`);
+      throw new Violation('liveness', `the cluster does not settle: ${pending}`);
     }
     await run(200);
   }
@@ -123,11 +123,11 @@ async function checkClusterSettles(simulation: Simulation): Promise<void> {
 async function pendingChange({ world, nodes, injector, hasFailed, run }: Simulation): Promise<string | undefined> {
   const [absent] = injector.absentNodes();
   if (absent !== undefined) return `${absent} was wiped and has not rejoined`;
-  const answers: (string | undefined)[] = [];
-  findUnsettled(world, nodes).then((found) => void answers.push(found ?? findImbalance(world, nodes)), world.violated);
+  const results: (string | undefined)[] = [];
+  findUnsettled(world, nodes).then((found) => void results.push(found ?? findImbalance(world, nodes)), world.violated);
   // The node that was asked never responds if it has just been removed and stops.
-  for (let waitedMs = 0; answers.length === 0 && waitedMs < statusMsMax && !hasFailed(); waitedMs += 50) await run(50);
-  return answers.length === 0 ? 'no answer' : answers[0];
+  for (let waitedMs = 0; results.length === 0 && waitedMs < statusMsMax && !hasFailed(); waitedMs += 50) await run(50);
+  return results.length === 0 ? 'no answer' : results[0];
 }
 
 /** Adds a last read of each key to the history, so that a lost write breaks linearizability. */
@@ -286,7 +286,8 @@ async function checkWatchersCatchUp(simulation: Simulation): Promise<void> {
   for (let waitedMs = 0; ; waitedMs += pollMs) {
     const missing = watchers.missing();
     if (missing === undefined || hasFailed()) return;
-    if (waitedMs > boundMs) throw new Violation('watches', `not all is told within ${boundMs} ms: ${missing}`);
+    if (waitedMs > boundMs)
+      throw new Violation('watches', `not all events are delivered within ${boundMs} ms: ${missing}`);
     await run(pollMs);
   }
 }
@@ -311,7 +312,8 @@ async function checkRemovedDataIsDeleted(simulation: Simulation): Promise<void> 
 function firstLeftover({ world, nodes }: Simulation): { violation: Violation; node?: SimNode } | undefined {
   for (const { id } of world.map.partitions) {
     const members = membersOf(nodes, id);
-    if (members === undefined) return { violation: new Violation('liveness', 'nobody leads in the end', id) };
+    if (members === undefined)
+      return { violation: new Violation('liveness', 'a partition has no leader at the end', id) };
     for (const node of nodes) {
       if (node.state() !== 'up' || members.includes(node.nodeId)) continue;
       const stored = node.disk.recordsOf(id);
@@ -328,9 +330,10 @@ function firstLeftover({ world, nodes }: Simulation): { violation: Violation; no
 async function checkCorruptionIsFound({ world, swarm, hasFailed, run }: Simulation): Promise<void> {
   const boundMs = foundWithinMs + 4 * swarm.scrubEveryMs;
   for (let waitedMs = 0; ; waitedMs += pollMs) {
-    const unfound = world.digests.unfound();
-    if (unfound === undefined || hasFailed()) return;
-    if (waitedMs > boundMs) throw new Violation('digests', `damage is not found within ${boundMs} ms: ${unfound}`);
+    const undetected = world.digests.undetected();
+    if (undetected === undefined || hasFailed()) return;
+    if (waitedMs > boundMs)
+      throw new Violation('digests', `corruption is not detected within ${boundMs} ms: ${undetected}`);
     await run(pollMs);
   }
 }

@@ -27,23 +27,23 @@ export class TrafficMeter {
   }
 
   /** Counts the node's responses. */
-  answering(nodeId: NodeId, binding: TransportBinding): TransportBinding {
+  countResponses(nodeId: NodeId, binding: TransportBinding): TransportBinding {
     const { handlers } = binding;
     return {
       ...binding,
       handlers: {
         ...handlers,
         onRequest: async (from, kind, payload, lane) => {
-          const answer = await handlers.onRequest(from, kind, payload, lane);
-          this.#count(nodeId, kind, encodePayload(answer).length);
-          return answer;
+          const response = await handlers.onRequest(from, kind, payload, lane);
+          this.#count(nodeId, kind, encodePayload(response).length);
+          return response;
         },
       },
     };
   }
 
   /** Counts the node's messages and requests. */
-  asking(nodeId: NodeId, transport: NodeTransport): NodeTransport {
+  countSent(nodeId: NodeId, transport: NodeTransport): NodeTransport {
     return {
       ...transport,
       send: (to, partition, message) => {

@@ -60,7 +60,7 @@ const goodQuality = {
 const turnMs = 0.05;
 const clusterId = '1'.repeat(32);
 /** The cluster is quiesced after this long without a Raft message, many times the interval of an active group. */
-const silentForMs = 3000;
+const quiescedAfterMs = 3000;
 const giveUpAfterMs = 120_000;
 const recordsAtOnce = 512;
 
@@ -69,7 +69,7 @@ export async function measureIdle({ nodes, partitions, seconds }: IdleOptions): 
   const world = new IdleWorld(nodes, partitions);
   await world.start();
   await world.recordAll();
-  const silentAfterMs = await world.silence();
+  const silentAfterMs = await world.awaitQuiescence();
   return world.measure(seconds, silentAfterMs);
 }
 
@@ -120,14 +120,14 @@ class IdleWorld {
   }
 
   /** Waits until all groups have quiesced, and returns the time at which they did. */
-  async silence(): Promise<number> {
-    let heardAt = this.#scheduler.now();
+  async awaitQuiescence(): Promise<number> {
+    let lastMessageAt = this.#scheduler.now();
     await this.#until(() => {
-      if (this.#sent().some((kinds) => kinds.has(raftKind))) heardAt = this.#scheduler.now();
+      if (this.#sent().some((kinds) => kinds.has(raftKind))) lastMessageAt = this.#scheduler.now();
       this.#meter.reset();
-      return this.#scheduler.now() - heardAt >= silentForMs;
+      return this.#scheduler.now() - lastMessageAt >= quiescedAfterMs;
     });
-    return heardAt;
+    return lastMessageAt;
   }
 
   async measure(seconds: number, silentAfterMs: number): Promise<IdleFigures> {
@@ -160,7 +160,7 @@ class IdleWorld {
       ([nodeId, node]) => node.replica(metadataPartition)?.leader()?.nodeId === nodeId,
     );
     const replica = leader?.[1].replica(metadataPartition);
-    if (replica === undefined) throw new Error('nobody leads the metadata group');
+    if (replica === undefined) throw new Error('the metadata group has no leader');
     const then = records.map((record) => ({
       type: 'put' as const,
       key: keyOfRecord(record),
@@ -203,13 +203,13 @@ class IdleWorld {
       disk: { measure: (then) => then(undefined) },
       doubts: new SimDoubts(),
       startTransport: (given) => {
-        const binding = this.#meter.answering(nodeId, given);
+        const binding = this.#meter.countResponses(nodeId, given);
         const deliver = (event: () => void): void => {
           this.#scheduler.promisesMove();
           event();
         };
         const transport = this.#network.attach({ nodeId, number, binding, clock, deliver });
-        return Promise.resolve(this.#meter.asking(nodeId, transport));
+        return Promise.resolve(this.#meter.countSent(nodeId, transport));
       },
       drawClusterId: () => clusterId,
       onFailure,
@@ -229,10 +229,10 @@ class IdleWorld {
     if (this.#broken !== undefined) throw this.#broken instanceof Error ? this.#broken : new Error('a node failed');
   }
 
-  async #until(isSo: () => boolean): Promise<void> {
+  async #until(condition: () => boolean): Promise<void> {
     const from = this.#scheduler.now();
-    while (!isSo()) {
-      if (this.#scheduler.now() - from >= giveUpAfterMs) throw new Error('the idle world does not come to rest');
+    while (!condition()) {
+      if (this.#scheduler.now() - from >= giveUpAfterMs) throw new Error('the idle cluster does not settle');
       await this.#run(100);
     }
   }

@@ -69,7 +69,7 @@ export function buildReport(
   epilogueMs: number,
 ): SimulationReport {
   const { world, swarm, nodes, injector, workload, watchers } = simulation;
-  const { seed, scheduler, network, trace, judge, digests } = world;
+  const { seed, scheduler, network, trace, judge: checker, digests } = world;
   const count = (outcome: Operation['outcome']): number =>
     workload.operations.filter((operation) => operation.outcome === outcome).length;
   return {
@@ -84,23 +84,23 @@ export function buildReport(
     calm,
     unknown: count('unknown'),
     failed: count('failed'),
-    elections: judge.counts.elections,
+    elections: checker.counts.elections,
     happened: sumCounters([
-      judge.counts,
+      checker.counts,
       injector.counters(),
       {
         digests: digests.count,
-        rotten: digests.damaged,
+        rotten: digests.corruptions,
         changesTold: watchers.events,
         listings: watchers.listings,
         leases: simulation.leases.granted,
         backups: simulation.backups.count,
-        locks: simulation.locks.judge.grants,
+        locks: simulation.locks.checker.grants,
         transactions: simulation.transactionClients.counts.transactions + simulation.groups.transactions,
         expiredSessions: simulation.sessions.expired,
       },
     ]),
-    entries: judge.counts.committed,
+    entries: checker.counts.committed,
     starts: nodes.reduce((sum, node) => sum + node.starts, 0),
     inDoubt: nodes.filter((node) => node.state() === 'in_doubt').length,
     faults: injector.counts,

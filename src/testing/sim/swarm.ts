@@ -170,7 +170,7 @@ export function drawSwarm(random: Random, overrides: Partial<Swarm> = {}): Swarm
     outlivesSession:
       overrides.outlivesSession ??
       (swarm.outlivesSession && swarm.partitions <= 4 && !swarm.watched && swarm.scrubEveryMs === 0),
-    faults: bearsDamage(swarm) ? swarm.faults : swarm.faults.filter((kind) => kind !== 'damage'),
+    faults: toleratesCorruption(swarm) ? swarm.faults : swarm.faults.filter((kind) => kind !== 'damage'),
     factorChangeEveryMs: swarm.clusterChangeEveryMs === 0 ? 0 : swarm.factorChangeEveryMs,
   };
 }
@@ -179,7 +179,7 @@ export function drawSwarm(random: Random, overrides: Partial<Swarm> = {}): Swarm
  * Whether the `damage` fault is safe, even if `--faults` requests it. With replica moves, wipes or corrupt values, a
  * group could be left without a healthy majority.
  */
-function bearsDamage({ clusterChangeEveryMs, emptyEveryMs, rot }: Swarm): boolean {
+function toleratesCorruption({ clusterChangeEveryMs, emptyEveryMs, rot }: Swarm): boolean {
   return clusterChangeEveryMs === 0 && emptyEveryMs === 0 && !rot;
 }
 

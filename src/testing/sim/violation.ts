@@ -8,9 +8,9 @@ export class Violation extends Error {
   readonly judge: string;
   readonly partition: PartitionId | undefined;
 
-  constructor(judge: string, message: string, partition?: PartitionId) {
+  constructor(rule: string, message: string, partition?: PartitionId) {
     super(message);
-    this.judge = judge;
+    this.judge = rule;
     this.partition = partition;
   }
 

@@ -111,10 +111,10 @@ test('flips one bit, and cuts one frame and its connection', async () => {
   const socket = await dial('n1');
   await expect.poll(() => arrived.length).toBeGreaterThan(0);
   arrived.length = 0;
-  links.damageNext('n1', 'n2', 'flip');
+  links.corruptNext('n1', 'n2', 'flip');
   socket.write('aaaa');
   await expect.poll(text).toBe('aa`a');
-  links.damageNext('n1', 'n2', 'cut');
+  links.corruptNext('n1', 'n2', 'cut');
   const over = once(sockets[0] as Socket, 'end');
   socket.write('bbbb');
   await over;

@@ -218,7 +218,7 @@ describe('a response of the wrong type for its operation', () => {
     ['a delete', { ...remove(true, [0, 1]), output: null }],
     ['one that ended before it began', { ...first, call: 2 }],
   ])('is a mistake of the recorder: %s', (_, operation) => {
-    expect(() => checkHistory([operation])).toThrow('an answered');
+    expect(() => checkHistory([operation])).toThrow('a completed');
   });
 });
 

@@ -1,10 +1,10 @@
 /** The memoization of the search never forgets a configuration or confuses two. */
 import { expect, test } from 'vitest';
-import { Amounts, Memory } from '../../../src/testing/history/memory.ts';
+import { UsageCounts, VisitedSet } from '../../../src/testing/history/memory.ts';
 import { seeded } from './generator.ts';
 
 test('equal usage counts get the same id, whatever the order of their uses', () => {
-  const amounts = new Amounts();
+  const amounts = new UsageCounts();
   const numbers = new Map<string, number>();
   const random = seeded(1);
   for (let round = 0; round < 2000; round += 1) {
@@ -22,7 +22,7 @@ test('equal usage counts get the same id, whatever the order of their uses', () 
 });
 
 test('a configuration is new once, however many there are', () => {
-  const memory = new Memory();
+  const memory = new VisitedSet();
   const configurations = Array.from({ length: 20_000 }, (_, at) => [
     at % 100,
     Math.floor(at / 100),
@@ -33,7 +33,7 @@ test('a configuration is new once, however many there are', () => {
 });
 
 test('a configuration is new with less of either amount than before', () => {
-  const memory = new Memory();
+  const memory = new VisitedSet();
   const isNew = (...amounts: [number, number]): boolean => memory.add([1, 2], amounts);
   expect([
     isNew(2, 2),

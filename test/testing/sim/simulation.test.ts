@@ -6,7 +6,7 @@ import { spawnSync } from 'node:child_process';
 import { randomInt } from 'node:crypto';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, test, vi } from 'vitest';
-import { isBusy, type Business } from '../../../src/testing/sim/busy.ts';
+import { isBusy, type Activity } from '../../../src/testing/sim/busy.ts';
 import { simulate } from '../../../src/testing/sim/simulation.ts';
 
 /** It blocks this process, so the test timeout cannot interrupt it. */
@@ -98,7 +98,7 @@ test.each([
 });
 
 describe('a run counts', () => {
-  const busy: Business = {
+  const busy: Activity = {
     simulatedMs: 66_000,
     operations: 1500,
     elections: 2,
@@ -111,7 +111,7 @@ describe('a run counts', () => {
     calm: { operations: 100, unknown: 5 },
   };
 
-  test.each<readonly [string, Partial<Business>, boolean]>([
+  test.each<readonly [string, Partial<Activity>, boolean]>([
     ['when it is busy', {}, true],
     ['not when it is short', { simulatedMs: 59_000 }, false],
     ['not with few operations', { operations: 499 }, false],

@@ -8,7 +8,7 @@ import { outputOf } from '../workload/answers.ts';
 import type { Part } from '../workload/requests.ts';
 import { Violation } from '../violation.ts';
 
-export class BatchJudge {
+export class BatchChecker {
   /** The results known so far, by position. */
   readonly results: (OperationResult | undefined)[] = [];
   readonly #parts: readonly Part[];

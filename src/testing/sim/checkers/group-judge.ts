@@ -33,7 +33,7 @@ export interface GroupRead {
 
 type State = ReadonlyMap<string, GroupPut | undefined>;
 
-export class GroupJudge {
+export class GroupChecker {
   readonly keys: readonly string[];
   /** The true time before which the lease must not end. */
   leaseEndsAfter = Infinity;

@@ -8,8 +8,8 @@ import type { Positions } from '../../../server/service/watch/cursor.ts';
 import { Violation } from '../violation.ts';
 import { textOf, type KeyVersion, type WatchJudge } from './watch-judge.ts';
 
-export class ListingJudge {
-  readonly #judge: WatchJudge;
+export class ListingChecker {
+  readonly #checker: WatchJudge;
   readonly #isCorrupt: (key: string) => boolean;
   /** By partition, the last change that was committed before the watch began. */
   readonly #startIndexes: ReadonlyMap<PartitionId, number>;
@@ -17,17 +17,17 @@ export class ListingJudge {
   readonly #delivered = new Map<string, KeyVersion>();
 
   /** Create it before the watch is requested. Keys that a fault may have corrupted are not checked. */
-  constructor(judge: WatchJudge, partitions: readonly PartitionId[], isCorrupt: (key: string) => boolean) {
-    this.#judge = judge;
+  constructor(checker: WatchJudge, partitions: readonly PartitionId[], isCorrupt: (key: string) => boolean) {
+    this.#checker = checker;
     this.#isCorrupt = isCorrupt;
-    this.#startIndexes = new Map(partitions.map((partition) => [partition, judge.last(partition)]));
+    this.#startIndexes = new Map(partitions.map((partition) => [partition, checker.last(partition)]));
   }
 
   /** Throws a Violation. */
   event(partition: PartitionId, change: Change): void {
     const key = textOf(change.key);
     if (this.#isCorrupt(key)) return;
-    const versions = this.#judge.histories(partition).get(key) ?? [];
+    const versions = this.#checker.histories(partition).get(key) ?? [];
     const previous = this.#delivered.get(key);
     const expected =
       previous === undefined
@@ -48,7 +48,7 @@ export class ListingJudge {
     for (const [partition, startIndex] of this.#startIndexes) {
       const index = positions.get(partition)?.index ?? 0;
       if (index < startIndex) throw violation(`ends at entry ${index}, but began after entry ${startIndex}`, partition);
-      for (const [key, versions] of this.#judge.histories(partition)) {
+      for (const [key, versions] of this.#checker.histories(partition)) {
         const stored = versions.findLast((version) => version.index <= index);
         const delivered = this.#delivered.get(key);
         const isUnlisted = delivered === undefined && stored?.value === undefined;

@@ -24,7 +24,7 @@ const falseAlarmChance = 1e-6;
  * Below this chance that a campaign succeeds, the bound is extended. Above it five seconds suffice in practice, as most
  * late messages still arrive in time. Of 5,000 seeds one took longer, and its chance was 1 in 20.
  */
-const scarce = 0.5;
+const successChanceMin = 0.5;
 /** The round trips of a campaign, each of which needs a majority: pre-vote, vote and the new leader's first commit. */
 const phases = 3;
 
@@ -35,10 +35,10 @@ export function livenessBoundMs(options: LivenessBoundOptions): number {
   let succeeds = 1;
   for (let voters = votersMin; voters <= votersMax; voters += 1) {
     const away = Math.min(options.away, Math.floor((voters - 1) / 2));
-    const answers = atLeast(Math.floor(voters / 2), voters - 1 - away, inTime ** 2);
-    succeeds = Math.min(succeeds, answers ** phases);
+    const phaseSucceeds = atLeast(Math.floor(voters / 2), voters - 1 - away, inTime ** 2);
+    succeeds = Math.min(succeeds, phaseSucceeds ** phases);
   }
-  if (succeeds >= scarce) return livenessMs;
+  if (succeeds >= successChanceMin) return livenessMs;
   const candidacies = Math.ceil(Math.log(falseAlarmChance) / Math.log(1 - succeeds));
   return Math.max(livenessMs, candidacies * electionTimeoutMs);
 }

@@ -13,7 +13,7 @@ export interface ObservedGrant {
   readonly receivedAt: number;
 }
 
-export class LockJudge {
+export class LockChecker {
   readonly #grants: ObservedGrant[] = [];
   /** By token: the latest time at or after which it is known to have held the lock. */
   readonly #heldAfter = new Map<number, number>();

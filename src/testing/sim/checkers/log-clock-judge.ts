@@ -29,7 +29,7 @@ interface Reading {
 }
 
 /** The readings of one partition that later ones are compared with. */
-interface Told {
+interface Bounds {
   readonly first: Reading;
   /** The reading from a write that gives the tightest upper bound for all later readings. */
   written: Reading;
@@ -37,11 +37,11 @@ interface Told {
   ofTerm: Reading;
 }
 
-export class LogClockJudge {
+export class LogClockChecker {
   readonly #drift: number;
   readonly #oneWayMsMax: () => number;
   readonly #restarted: () => boolean;
-  readonly #told = new Map<PartitionId, Told>();
+  readonly #bounds = new Map<PartitionId, Bounds>();
 
   /** `oneWayMsMax` returns the longest message delay that was possible so far. */
   constructor(drift: number, oneWayMsMax: () => number, restarted: () => boolean) {
@@ -51,30 +51,30 @@ export class LogClockJudge {
   }
 
   /** `written` is true if the response was to a command in the log. */
-  told(partition: PartitionId, reading: Reading & { readonly written: boolean }): void {
-    const told = this.#told.get(partition);
-    if (told === undefined) {
-      if (reading.written) this.#told.set(partition, { first: reading, written: reading, ofTerm: reading });
+  observed(partition: PartitionId, reading: Reading & { readonly written: boolean }): void {
+    const bounds = this.#bounds.get(partition);
+    if (bounds === undefined) {
+      if (reading.written) this.#bounds.set(partition, { first: reading, written: reading, ofTerm: reading });
       return;
     }
     const apart = 2 * this.#drift * reading.to + slackMs;
-    const binding = told.ofTerm.term === reading.term ? this.#slower(told.ofTerm, told.written) : told.written;
-    const lost = Math.max(0, reading.term - told.first.term) * this.#oneWayMsMax();
-    const least = (1 - this.#drift) * (reading.from - told.first.to) - apart - lost;
+    const binding = bounds.ofTerm.term === reading.term ? this.#slower(bounds.ofTerm, bounds.written) : bounds.written;
+    const lost = Math.max(0, reading.term - bounds.first.term) * this.#oneWayMsMax();
+    const least = (1 - this.#drift) * (reading.from - bounds.first.to) - apart - lost;
     const fail = (what: string, since: Reading): never => {
       const passed = reading.logTime - since.logTime;
       throw new Violation(
         'log clock',
-        `the log's time ${what}: ${passed} ms of it, and ${reading.to - since.from} ms of true time`,
+        `log time ${what}: ${passed} ms of it, and ${reading.to - since.from} ms of true time`,
         partition,
       );
     };
     if (reading.logTime > this.#most(binding, reading.to) + apart) fail('went ahead', binding);
-    if (reading.logTime - told.first.logTime < least && !this.#restarted()) fail('fell behind', told.first);
-    if (reading.written) told.written = this.#slower(told.written, reading);
+    if (reading.logTime - bounds.first.logTime < least && !this.#restarted()) fail('fell behind', bounds.first);
+    if (reading.written) bounds.written = this.#slower(bounds.written, reading);
     // A response from an earlier term may arrive late.
-    if (reading.term > told.ofTerm.term) told.ofTerm = reading;
-    else if (reading.term === told.ofTerm.term) told.ofTerm = this.#slower(told.ofTerm, reading);
+    if (reading.term > bounds.ofTerm.term) bounds.ofTerm = reading;
+    else if (reading.term === bounds.ofTerm.term) bounds.ofTerm = this.#slower(bounds.ofTerm, reading);
   }
 
   #slower(one: Reading, other: Reading): Reading {

@@ -54,16 +54,16 @@ import {
   type ReplicaId,
 } from '../../../core/raft/types.ts';
 import type { NodeId, PartitionId, ReplicaDescriptor } from '../../../core/ports/ids.ts';
-import { checkDestroyed, checkSpokenForDead } from './judge/change-rules.ts';
-import { named, type KnownEntry } from './judge/entries.ts';
-import { takeForCommitted } from './judge/leadership.ts';
-import { bearsLoss, checkListed, checkPresent, checkRetired } from './judge/lost-disks.ts';
-import { judgeClaims, judgeMessage } from './judge/messages.ts';
+import { checkDestroyed, checkSentForDead } from './judge/change-rules.ts';
+import { describeEntry, type KnownEntry } from './judge/entries.ts';
+import { claimCommitted } from './judge/leadership.ts';
+import { toleratesLoss, checkListed, checkPresent, checkRetired } from './judge/lost-disks.ts';
+import { checkClaims, checkMessage } from './judge/messages.ts';
 import { PartitionRecord } from './judge/partition-record.ts';
-import type { JudgedWrite, ReplicaRecord } from './judge/replica-record.ts';
+import type { ObservedWrite, ReplicaRecord } from './judge/replica-record.ts';
 import { checkFreshState, compareStored, failRecovery, recoverState } from './judge/rules.ts';
 import { checkSnapshot, checkStoredConfiguration, type StoredConfiguration } from './judge/snapshot-rules.ts';
-import { judgeWrite } from './judge/writes.ts';
+import { checkWrite } from './judge/writes.ts';
 
 export interface ReplicaKey {
   readonly nodeId: NodeId;
@@ -71,7 +71,7 @@ export interface ReplicaKey {
   readonly replicaId: ReplicaId;
 }
 
-export interface JudgeCounts {
+export interface RaftCounts {
   /** Terms that had a leader. */
   readonly elections: number;
   /** Entries known to be committed. */
@@ -106,8 +106,8 @@ export class RaftJudge {
   onShrinking: (target: readonly NodeId[]) => void = () => undefined;
   /** Whether a node is permanently down. It may then be removed without confirming that it hosts no replica. */
   isLost: (nodeId: NodeId) => boolean = () => false;
-  readonly #founders: (partition: PartitionId) => readonly ReplicaDescriptor[];
-  readonly #wholeVotersMin: number;
+  readonly #initialMembers: (partition: PartitionId) => readonly ReplicaDescriptor[];
+  readonly #intactVotersMin: number;
   #retiredThrough = 0;
   #plannedThrough = 0;
   readonly #partitions = new Map<PartitionId, PartitionRecord>();
@@ -123,13 +123,13 @@ export class RaftJudge {
     returns: 0,
   };
 
-  /** The first argument gives each partition's initial members. The second is the minimum for `redundancy`. */
-  constructor(founders: (partition: PartitionId) => readonly ReplicaDescriptor[], wholeVotersMin = 0) {
-    this.#founders = founders;
-    this.#wholeVotersMin = wholeVotersMin;
+  /** `intactVotersMin` is the minimum of the `redundancy` rule. */
+  constructor(initialMembers: (partition: PartitionId) => readonly ReplicaDescriptor[], intactVotersMin = 0) {
+    this.#initialMembers = initialMembers;
+    this.#intactVotersMin = intactVotersMin;
   }
 
-  get counts(): JudgeCounts {
+  get counts(): RaftCounts {
     return this.#tally;
   }
 
@@ -142,7 +142,7 @@ export class RaftJudge {
    * A replica started or restarted with this state, which counts as durable from now on. A corrupt disk may have an
    * older machine state, which the log repairs.
    */
-  started(key: ReplicaKey, { hardState, log, machineState, configuration }: Recovered, damaged = false): void {
+  started(key: ReplicaKey, { hardState, log, machineState, configuration }: Recovered, corrupted = false): void {
     const partition = this.#partition(key.partition);
     this.#tally.checks += 1;
     const replica = partition.roster.hosted(key.replicaId, key.nodeId);
@@ -151,20 +151,20 @@ export class RaftJudge {
     if (!replica.recover(hardState, log)) failRecovery(partition, replica, { hardState, log });
     partition.voteDurable(replica, hardState);
     compareStored(partition, replica, log);
-    recoverState(partition, replica, { machineState, configuration, damaged });
+    recoverState(partition, replica, { machineState, configuration, corrupted });
     replica.staged = undefined;
     replica.leaving = false;
     replica.unstored = false;
-    replica.up = !replica.inDoubt;
+    replica.up = !replica.quarantined;
     replica.starts += 1;
     replica.leading = 0;
     replica.led = 0;
   }
 
   /** Its node has found its data corrupt and quarantined it. */
-  inDoubt(key: ReplicaKey): void {
+  quarantined(key: ReplicaKey): void {
     const replica = recordOf(this.#partition(key.partition), key);
-    replica.inDoubt = true;
+    replica.quarantined = true;
     replica.up = false;
   }
 
@@ -215,8 +215,8 @@ export class RaftJudge {
   }
 
   /** Whether every group would keep a quorum without this node's disk, however its pending changes end. */
-  bearsLossOf(nodeId: NodeId): boolean {
-    return [...this.#partitions.values()].every((partition) => bearsLoss(partition, nodeId));
+  toleratesLossOf(nodeId: NodeId): boolean {
+    return [...this.#partitions.values()].every((partition) => toleratesLoss(partition, nodeId));
   }
 
   /** A directory record that lists these voters was applied. The group must have committed them. */
@@ -250,26 +250,26 @@ export class RaftJudge {
   sentForDead(key: ReplicaKey, message: Message): void {
     const partition = this.#partition(key.partition);
     this.#tally.checks += 1;
-    checkSpokenForDead(partition, recordOf(partition, key), message);
+    checkSentForDead(partition, recordOf(partition, key), message);
   }
 
   /** A write was submitted to storage. It changes the log in memory, but is not durable yet. */
-  appended(key: ReplicaKey, write: JudgedWrite): void {
+  appended(key: ReplicaKey, write: ObservedWrite): void {
     const [partition, replica] = this.#event(key);
     if (!replica.up) return;
     if (write.install !== undefined) this.#tally.installs += 1;
     if (write.compactThrough !== undefined) this.#tally.compactions += 1;
-    judgeWrite(partition, replica, write);
-    judgeClaims(partition, replica);
+    checkWrite(partition, replica, write);
+    checkClaims(partition, replica);
   }
 
   /** Storage is about to call the write's `onDurable`. */
-  durable(key: ReplicaKey, write: JudgedWrite): void {
+  durable(key: ReplicaKey, write: ObservedWrite): void {
     const [partition, replica] = this.#event(key);
     if (!replica.up) return;
-    judgeClaims(partition, replica);
-    if (!replica.announce(write)) {
-      partition.fail('durable log', `${replica.name} hears that a write is durable out of the order of hand-outs`);
+    checkClaims(partition, replica);
+    if (!replica.markDurable(write)) {
+      partition.fail('durable log', `${replica.name} has a write reported durable out of order`);
     }
     if (write.hardState !== undefined) partition.voteDurable(replica, write.hardState);
   }
@@ -283,30 +283,36 @@ export class RaftJudge {
   ): void {
     const [partition, replica] = this.#event(key);
     if (!replica.up) return;
-    judgeClaims(partition, replica);
+    checkClaims(partition, replica);
     const { appliedIndex: index, appliedTerm: term } = machineState;
     if (index !== replica.appliedIndex + 1) {
       partition.fail('applied in order', `${replica.name} applies ${index} after ${replica.appliedIndex}`);
     }
     const entry = replica.log[index];
     if (entry?.term !== term) {
-      const held = entry === undefined ? 'nothing' : named(entry);
-      const what = `${replica.name} applies ${named({ index, term })}, its log has ${held}`;
+      const held = entry === undefined ? 'nothing' : describeEntry(entry);
+      const what = `${replica.name} applies ${describeEntry({ index, term })}, its log has ${held}`;
       return partition.fail('state machine safety', what);
     }
     if (index < replica.first) {
-      partition.fail('applied in order', `${replica.name} applies ${named(entry)}, its log begins at ${replica.first}`);
+      partition.fail(
+        'applied in order',
+        `${replica.name} applies ${describeEntry(entry)}, its log begins at ${replica.first}`,
+      );
     }
-    takeForCommitted(partition, replica, { index, term: replica.led, rule: 'applied uncommitted', does: 'applies' });
+    claimCommitted(partition, replica, { index, term: replica.led, rule: 'applied uncommitted', does: 'applies' });
     checkFreshState(partition, replica, machineState);
     partition.steps.applied(replica.name, writes, machineState);
     replica.appliedIndex = index;
     replica.appliedMax = Math.max(replica.appliedMax, index);
     if (entry.kind === EntryKind.configuration) {
       checkStoredConfiguration(partition, replica, { covered: entry, configuration });
-      replica.removed = partition.roster.inForce(entry).leavesOut(replica);
+      replica.removed = partition.roster.activeAt(entry).hasRemoved(replica);
     } else if (configuration !== undefined) {
-      partition.fail('stored configuration', `${replica.name} stores one with ${named(entry)}, which brings none`);
+      partition.fail(
+        'stored configuration',
+        `${replica.name} stores one with ${describeEntry(entry)}, which brings none`,
+      );
     }
   }
 
@@ -338,12 +344,13 @@ export class RaftJudge {
   /** The replica sent a message to a peer. */
   sent(key: ReplicaKey, message: Message): void {
     const [partition, replica] = this.#event(key);
-    if (replica.inDoubt) partition.fail('dead replicas', `${replica.name} is in doubt, and sends a ${message.type}`);
+    if (replica.quarantined)
+      partition.fail('dead replicas', `${replica.name} is quarantined, but sends a ${message.type}`);
     if (!replica.up) return;
     if (message.type === 'TimeoutNow') this.#tally.transfers += 1;
     if (message.type === 'Heartbeat' && message.quiesce) this.#tally.silences += 1;
     const { elections } = this.#tally;
-    judgeMessage(partition, replica, message);
+    checkMessage(partition, replica, message);
     if (this.#tally.elections > elections) this.onElected(key.partition);
   }
 
@@ -357,9 +364,9 @@ export class RaftJudge {
   #partition(id: PartitionId): PartitionRecord {
     let partition = this.#partitions.get(id);
     if (partition === undefined) {
-      partition = new PartitionRecord(id, this.#founders(id), {
+      partition = new PartitionRecord(id, this.#initialMembers(id), {
         tally: this.#tally,
-        wholeVotersMin: this.#wholeVotersMin,
+        intactVotersMin: this.#intactVotersMin,
       });
       this.#partitions.set(id, partition);
     }

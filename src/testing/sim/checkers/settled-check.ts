@@ -12,20 +12,23 @@ const timeoutMs = 5000;
 export async function findUnsettled(world: World, nodes: readonly SimNode[]): Promise<string | undefined> {
   const member = await findMember(nodes);
   if (member === undefined) return 'no member is up';
-  const { asked, admin } = member;
-  const outcome = await asked.counted(admin.operations(admin.nowMs() + timeoutMs));
+  const { contact, admin } = member;
+  const outcome = await contact.counted(admin.operations(admin.nowMs() + timeoutMs));
   if (outcome.type !== 'operations') return outcome.detail;
   const [moving] = outcome.operations;
   if (moving !== undefined)
     return `partition ${moving.partition} moves to ${moving.to.join(', ')}: ${moving.blockedBy ?? moving.step}`;
-  const cluster = await asked.counted(admin.clusterStatus());
+  const cluster = await contact.counted(admin.clusterStatus());
   const changing = cluster.nodes.find(({ state }) => state === 'draining' || state === 'joining');
   if (changing !== undefined) return `${changing.nodeId} is ${changing.state}`;
   const { target, pending } = cluster.replication;
   const up = cluster.nodes.filter(({ state }) => state === 'up').length;
   if (pending > 0 && up >= target) return `${pending} partitions do not have ${target} replicas`;
   const removed = new Set(cluster.nodes.filter(({ state }) => state === 'removed').map(({ nodeId }) => nodeId));
-  const partitions = [await asked.counted(admin.metadataStatus()), ...(await asked.counted(admin.partitionStatus()))];
+  const partitions = [
+    await contact.counted(admin.metadataStatus()),
+    ...(await contact.counted(admin.partitionStatus())),
+  ];
   for (const { id, replicas } of partitions) {
     const members = membersOf(nodes, id);
     const listed = replicas.map(({ nodeId }) => nodeId);
@@ -34,19 +37,19 @@ export async function findUnsettled(world: World, nodes: readonly SimNode[]): Pr
       throw new Violation('directory', `${members.join(', ')} hold partition ${id}, and one of them was removed`, id);
     }
     if (members.toSorted().join() === listed.toSorted().join()) continue;
-    return `partition ${id} is held by ${members.join(', ')}, and the directory of ${asked.nodeId} says ${listed.join(', ')}`;
+    return `partition ${id} is held by ${members.join(', ')}, and the directory of ${contact.nodeId} says ${listed.join(', ')}`;
   }
   world.trace.note(() => `settled: ${cluster.nodes.map(({ nodeId, state }) => `${nodeId} ${state}`).join(', ')}`);
   return undefined;
 }
 
 /** Skips removed nodes, which no longer receive map changes (seed 7413522). */
-async function findMember(nodes: readonly SimNode[]): Promise<{ asked: SimNode; admin: AdminBackend } | undefined> {
-  for (const asked of nodes) {
-    const admin = asked.admin();
+async function findMember(nodes: readonly SimNode[]): Promise<{ contact: SimNode; admin: AdminBackend } | undefined> {
+  for (const contact of nodes) {
+    const admin = contact.admin();
     if (admin === undefined) continue;
-    const cluster = await asked.counted(admin.clusterStatus());
-    if (cluster.nodes.find(({ nodeId }) => nodeId === asked.nodeId)?.state !== 'removed') return { asked, admin };
+    const cluster = await contact.counted(admin.clusterStatus());
+    if (cluster.nodes.find(({ nodeId }) => nodeId === contact.nodeId)?.state !== 'removed') return { contact, admin };
   }
   return undefined;
 }

@@ -7,7 +7,7 @@ import type { Term } from '../../../core/raft/types.ts';
 import type { NodeId, PartitionId } from '../../../core/ports/ids.ts';
 import { Violation } from '../violation.ts';
 
-export class StampJudge {
+export class StampChecker {
   readonly #nodeId: NodeId;
   /** The latest stamp that the node reported. */
   #termStamp = 0;
@@ -19,7 +19,7 @@ export class StampJudge {
   }
 
   /** A replica reported its term and the node's stamp. A stamp of 0 means none. */
-  said(partition: PartitionId, term: Term, termStamp: number): void {
+  reported(partition: PartitionId, term: Term, termStamp: number): void {
     if (termStamp === 0) return;
     if (termStamp !== this.#termStamp) this.#terms.clear();
     this.#termStamp = termStamp;
@@ -36,7 +36,7 @@ export class StampJudge {
   #check(partition: PartitionId, before: Term | undefined, now: Term | undefined): void {
     // A replica that is gone, or has not reported yet, has not changed its term.
     if (before === now || before === undefined || now === undefined) return;
-    const told = `${this.#nodeId} has had the stamp ${this.#termStamp} since its replica was in term ${before}, which is in term ${now}`;
-    throw new Violation('term stamp', told, partition);
+    const message = `${this.#nodeId} has had the stamp ${this.#termStamp} since its replica was in term ${before}, which is in term ${now}`;
+    throw new Violation('term stamp', message, partition);
   }
 }

@@ -119,13 +119,13 @@ export class WatchJudge {
 }
 
 /** Tracks and checks the events that one watcher has received. */
-export class Told {
-  readonly #judge: WatchJudge;
+export class DeliveryChecker {
+  readonly #checker: WatchJudge;
   readonly #at = new Map<PartitionId, { index: number; keys: Set<string> }>();
 
   /** `from` is the position of the first bookmark. */
-  constructor(judge: WatchJudge, from: Positions) {
-    this.#judge = judge;
+  constructor(checker: WatchJudge, from: Positions) {
+    this.#checker = checker;
     for (const [partition, { index }] of from) this.#at.set(partition, { index, keys: new Set() });
   }
 
@@ -133,22 +133,22 @@ export class Told {
   event(partition: PartitionId, change: Change): void {
     const at = this.#place(partition);
     const { type } = change;
-    const index = this.#judge.indexOf(partition, change);
+    const index = this.#checker.indexOf(partition, change);
     const key = textOf(change.key);
-    if (index < at.index) throw new Violation(rule, `entry ${index} is told after ${at.index}`, partition);
+    if (index < at.index) throw new Violation(rule, `entry ${index} is delivered after ${at.index}`, partition);
     if (index > at.index) {
-      this.#expectWhole(partition, at, index);
+      this.#expectDelivered(partition, at, index);
       at.index = index;
       at.keys = new Set();
     }
-    const written = this.#judge.entry(partition, index)?.get(key);
+    const written = this.#checker.entry(partition, index)?.get(key);
     const hasValue = written?.value !== undefined;
     // A put over an expired key produces two events in one entry: the expiry and the put.
     const isRight = hasValue === (type === 'put') || (type === 'expire' && hasValue);
     if (written === undefined || !isRight) {
       throw new Violation(
         rule,
-        `${type} of ${JSON.stringify(key)} is told of entry ${index}, which did no such thing`,
+        `${type} of ${JSON.stringify(key)} is delivered for entry ${index}, which made no such change`,
         partition,
       );
     }
@@ -165,7 +165,7 @@ export class Told {
     }
     const name = type === 'expire' && hasValue ? `expired ${key}` : key;
     if (at.keys.has(name))
-      throw new Violation(rule, `${type} of ${JSON.stringify(key)} in entry ${index} is told twice`, partition);
+      throw new Violation(rule, `${type} of ${JSON.stringify(key)} in entry ${index} is delivered twice`, partition);
     at.keys.add(name);
   }
 
@@ -174,10 +174,10 @@ export class Told {
     for (const [partition, { index, done }] of positions) {
       const at = this.#place(partition);
       const through = done > 0 ? index : index + 1;
-      this.#expectWhole(partition, at, through);
+      this.#expectDelivered(partition, at, through);
       if (index > at.index) {
         at.index = index;
-        at.keys = new Set(this.#judge.entry(partition, index)?.keys());
+        at.keys = new Set(this.#checker.entry(partition, index)?.keys());
       }
     }
   }
@@ -186,34 +186,34 @@ export class Told {
   missing(partitions: readonly PartitionId[]): PartitionId | undefined {
     return partitions.find((partition) => {
       const { index } = this.#place(partition);
-      return index < this.#judge.last(partition);
+      return index < this.#checker.last(partition);
     });
   }
 
   /** Checks that the current entry was delivered completely, and that no change lies between it and `to`. */
-  #expectWhole(
+  #expectDelivered(
     partition: PartitionId,
     at: { readonly index: number; readonly keys: ReadonlySet<string> },
     to: number,
   ): void {
-    const entry = to > at.index ? this.#judge.entry(partition, at.index) : undefined;
-    const untold = at.keys.size === 0 ? undefined : [...(entry?.keys() ?? [])].find((key) => !at.keys.has(key));
-    if (untold !== undefined) {
+    const entry = to > at.index ? this.#checker.entry(partition, at.index) : undefined;
+    const undelivered = at.keys.size === 0 ? undefined : [...(entry?.keys() ?? [])].find((key) => !at.keys.has(key));
+    if (undelivered !== undefined) {
       throw new Violation(
         rule,
-        `${JSON.stringify(untold)} of entry ${at.index} is not told, and what lies behind it is`,
+        `${JSON.stringify(undelivered)} of entry ${at.index} is skipped, but later changes are delivered`,
         partition,
       );
     }
-    const skipped = this.#judge.firstBetween(partition, at.index, to);
+    const skipped = this.#checker.firstBetween(partition, at.index, to);
     if (skipped !== undefined) {
-      throw new Violation(rule, `entry ${skipped} is not told, and what lies behind it is`, partition);
+      throw new Violation(rule, `entry ${skipped} is skipped, but later changes are delivered`, partition);
     }
   }
 
   #place(partition: PartitionId): { index: number; keys: Set<string> } {
     const at = this.#at.get(partition);
-    if (at === undefined) throw new Violation(rule, 'a partition is told of that is not watched', partition);
+    if (at === undefined) throw new Violation(rule, 'an event belongs to a partition that is not watched', partition);
     return at;
   }
 }

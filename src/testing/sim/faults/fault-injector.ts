@@ -101,8 +101,8 @@ export class FaultInjector {
     if (node !== undefined) for (const hooks of this.#hooks.values()) hooks.onInstalling?.(node);
   }
 
-  isDamaged(nodeId: NodeId): boolean {
-    return [...this.#hooks.values()].some((hooks) => hooks.hasDamaged?.(nodeId));
+  isCorrupted(nodeId: NodeId): boolean {
+    return [...this.#hooks.values()].some((hooks) => hooks.hasCorrupted?.(nodeId));
   }
 
   absentNodes(): readonly NodeId[] {

@@ -38,7 +38,7 @@ export interface FaultHooks {
   /** The node has passed a snapshot to its disk for installation. */
   onInstalling?(node: SimNode): void;
   /** Whether the fault corrupted this node's disk, so that the node is right to report corruption. */
-  hasDamaged?(nodeId: NodeId): boolean;
+  hasCorrupted?(nodeId: NodeId): boolean;
   /** Nodes that the fault took out of the cluster and that have not rejoined yet. */
   absentNodes?(): readonly NodeId[];
 }

@@ -2,12 +2,12 @@
 import type { KvOutcome } from '../../../cluster/routing/requests.ts';
 import type { Operation } from '../../history/types.ts';
 import type { CommandResult, OperationResult, ValueRecord } from '../../../core/kv/types.ts';
-import type { Asked, Part, Requests } from './requests.ts';
+import type { ClientRequest, Part, Requests } from './requests.ts';
 
-export type Answered = Extract<KvOutcome, { type: 'value' | 'done' }>;
+export type ClientResponse = Extract<KvOutcome, { type: 'value' | 'done' }>;
 
 /** One operation and its outcome. */
-export interface Told {
+export interface PartOutcome {
   readonly part: Part;
   readonly output: Operation['output'];
   readonly outcome: Operation['outcome'];
@@ -15,16 +15,16 @@ export interface Told {
 }
 
 /** In the order of the request's operations. */
-export function toldBy(asked: Asked, answer: Answered): readonly Told[] {
-  if (answer.type === 'value') {
-    const [part] = asked.parts;
-    if (part === undefined) throw new Error('a read is of a key');
-    return [{ part, output: readOutput(answer.record), outcome: 'ok', at: answer.logTime }];
+export function outcomesOf(request: ClientRequest, response: ClientResponse): readonly PartOutcome[] {
+  if (response.type === 'value') {
+    const [part] = request.parts;
+    if (part === undefined) throw new Error('a read must have a key');
+    return [{ part, output: readOutput(response.record), outcome: 'ok', at: response.logTime }];
   }
-  const { result, logTime } = answer;
-  const parts = result.type === 'transaction' && !result.succeeded ? asked.otherwise : asked.parts;
+  const { result, logTime } = response;
+  const parts = result.type === 'transaction' && !result.succeeded ? request.otherwise : request.parts;
   const results = resultsOf(result);
-  if (results.length !== parts.length) throw new Error(`${parts.length} operations came to ${results.length} results`);
+  if (results.length !== parts.length) throw new Error(`${parts.length} operations returned ${results.length} results`);
   return parts.map((part, index) => {
     const output = outputOf(part, results[index] as OperationResult);
     // A value that was read when the command was applied may have expired by the log time of the response.
@@ -34,17 +34,20 @@ export function toldBy(asked: Asked, answer: Answered): readonly Told[] {
 }
 
 /** The outcomes of a request without a response. Its gets count as failed, because they change nothing. */
-export function toldNothing({ parts }: Asked, outcome: 'unknown' | 'failed'): readonly Told[] {
+export function outcomesWithoutResponse(
+  { parts }: ClientRequest,
+  outcome: 'unknown' | 'failed',
+): readonly PartOutcome[] {
   return parts.map((part) => ({ part, output: null, outcome: part.op === 'get' ? 'failed' : outcome }));
 }
 
 /** Records the versions in a response, on which clients base later conditions. */
-export function remember(requests: Requests, { parts, otherwise }: Asked, answer: Answered): void {
-  if (answer.type === 'value') return see(parts[0]?.key ?? '', answer.record);
-  const { result } = answer;
-  const asked = result.type === 'transaction' && !result.succeeded ? otherwise : parts;
+export function remember(requests: Requests, { parts, otherwise }: ClientRequest, response: ClientResponse): void {
+  if (response.type === 'value') return see(parts[0]?.key ?? '', response.record);
+  const { result } = response;
+  const request = result.type === 'transaction' && !result.succeeded ? otherwise : parts;
   for (const [index, one] of resultsOf(result).entries()) {
-    const part = asked[index] as Part;
+    const part = request[index] as Part;
     if (one.type === 'put') {
       const { revision, incarnation } = one;
       requests.seen.set(part.key, { version: { revision, incarnation }, value: part.input ?? undefined });
@@ -74,7 +77,7 @@ function resultsOf(result: Exclude<CommandResult, { type: 'wrong_epoch' }>): rea
     case 'keys':
     case 'aborted':
     case 'result_too_large':
-      throw new Error(`nobody asked for what comes to ${result.type}`);
+      throw new Error(`unexpected result type ${result.type}`);
     default:
       return [result];
   }
@@ -97,7 +100,7 @@ export function outputOf({ op }: Part, result: OperationResult): Operation['outp
     case 'session_expired':
       throw new Error('a session lost the result of its latest request');
     case 'key_reused':
-      throw new Error('an idempotency key was taken for that of another request');
+      throw new Error('an idempotency key was mistaken for that of another request');
   }
 }
 

@@ -8,27 +8,27 @@ import type { KvService } from '../../../server/service/kv-service.ts';
 import { linearizable } from '../../../server/service/stale-reads.ts';
 import type { TransactionOutcome } from '../../../server/service/transactions/transactions.ts';
 import { clientContext } from './context.ts';
-import type { Answered } from './answers.ts';
+import type { ClientResponse } from './answers.ts';
 import type { Random } from '../random.ts';
-import type { Asked } from './requests.ts';
+import type { ClientRequest } from './requests.ts';
 import type { Scheduler } from '../world/scheduler.ts';
 import type { SimNode } from '../world/sim-node.ts';
 
 /** A client waits this much longer than the request's timeout before it considers the response lost. */
-export const patienceMs = 300;
+export const graceMs = 300;
 export const retryPauseMs = 40;
 const redirectsMax = 3;
 /** The one-way latency between a client and a node. */
-export const wayMsMin = 0.05;
-export const wayMsMax = 0.5;
+export const latencyMsMin = 0.05;
+export const latencyMsMax = 0.5;
 /** The limit on retries after a lost response. */
-export const repeatsMax = 3;
+export const retriesMax = 3;
 
 export type Settled =
-  | { readonly type: 'answered'; readonly answer: Answered }
+  | { readonly type: 'answered'; readonly response: ClientResponse }
   | { readonly type: 'unknown' | 'failed' };
 
-type Sent = Pick<Asked, 'request' | 'idempotencyKey'>;
+type Sent = Pick<ClientRequest, 'request' | 'idempotencyKey'>;
 
 export interface AttemptOptions {
   readonly scheduler: Scheduler;
@@ -40,100 +40,100 @@ export interface AttemptOptions {
 
 export class Attempt {
   readonly #options: AttemptOptions;
-  readonly #asked: Sent;
+  readonly #sent: Sent;
   readonly #settle: (settled: Settled) => void;
   #deadlineAt: number;
   /** The nodes that the client knows. */
   #nodes: readonly SimNode[];
   #settled = false;
   /** Counts the attempts, so that a late response to an earlier one is ignored. */
-  #asks = 0;
-  #repeats = 0;
+  #attempts = 0;
+  #retries = 0;
 
-  constructor(options: AttemptOptions, asked: Sent, nodes: readonly SimNode[], settle: (settled: Settled) => void) {
+  constructor(options: AttemptOptions, sent: Sent, nodes: readonly SimNode[], settle: (settled: Settled) => void) {
     this.#options = options;
-    this.#asked = asked;
+    this.#sent = sent;
     this.#nodes = nodes;
     this.#deadlineAt = options.scheduler.now() + options.timeoutMs;
     this.#settle = settle;
   }
 
   /** Sends the request to `to`, or to a random known node. */
-  go(to: NodeId | undefined, redirects: number): void {
+  sendTo(to: NodeId | undefined, redirects: number): void {
     const { scheduler, random, nodes } = this.#options;
     const node = nodes.find((candidate) => candidate.nodeId === to) ?? random.pick(this.#nodes);
-    this.#asks += 1;
-    const asks = this.#asks;
-    scheduler.after(random.between(wayMsMin, wayMsMax), () => {
+    this.#attempts += 1;
+    const attempt = this.#attempts;
+    scheduler.after(random.between(latencyMsMin, latencyMsMax), () => {
       const kv = node.kv();
       const leftMs = this.#deadlineAt - scheduler.now();
       // An earlier attempt whose response was lost may have been applied.
-      if (leftMs <= 0) return this.#finish({ type: this.#repeats === 0 ? 'failed' : 'unknown' });
+      if (leftMs <= 0) return this.#finish({ type: this.#retries === 0 ? 'failed' : 'unknown' });
       // The node is down, so nothing was applied. Try all nodes from now on.
       if (kv === undefined) {
         this.#nodes = nodes;
-        return this.#again();
+        return this.#retry();
       }
       const lost = (): void => {
-        if (this.#asks === asks) this.#lost();
+        if (this.#attempts === attempt) this.#lost();
       };
       const forget = node.onEnd(lost);
-      const giveUp = scheduler.after(leftMs + patienceMs, () => {
+      const giveUp = scheduler.after(leftMs + graceMs, () => {
         forget();
         lost();
       });
       node.run(() => {
         const route = random.chance(0.5) ? 'forward' : 'redirect';
-        const context = { ...clientContext(leftMs, this.#asked.idempotencyKey), route } as const;
-        void node.counted(send(kv, this.#asked, context)).then((outcome) => {
-          scheduler.after(random.between(wayMsMin, wayMsMax), () => {
+        const context = { ...clientContext(leftMs, this.#sent.idempotencyKey), route } as const;
+        void node.counted(send(kv, this.#sent, context)).then((outcome) => {
+          scheduler.after(random.between(latencyMsMin, latencyMsMax), () => {
             forget();
             giveUp();
-            if (!this.#settled && this.#asks === asks) this.#answered(outcome, redirects);
+            if (!this.#settled && this.#attempts === attempt) this.#onResponse(outcome, redirects);
           });
         });
       });
     });
   }
 
-  #answered(outcome: TransactionOutcome, redirects: number): void {
+  #onResponse(outcome: TransactionOutcome, redirects: number): void {
     switch (outcome.type) {
       case 'value':
       case 'done':
-        return this.#finish({ type: 'answered', answer: outcome });
+        return this.#finish({ type: 'answered', response: outcome });
       case 'unknown':
       case 'in_progress':
         return this.#lost();
       case 'not_leader':
-        if (redirects < redirectsMax) return this.go(outcome.hint.nodeId, redirects + 1);
-        return this.#again();
+        if (redirects < redirectsMax) return this.sendTo(outcome.hint.nodeId, redirects + 1);
+        return this.#retry();
       case 'refused':
       case 'empty':
         // A node that has not joined yet does not know which features are enabled.
-        if (outcome.type === 'refused' && outcome.code === 'no_leader') return this.#again();
+        if (outcome.type === 'refused' && outcome.code === 'no_leader') return this.#retry();
         throw new Error(`a valid request was not sent: ${JSON.stringify(outcome)}`);
       default:
-        return this.#again();
+        return this.#retry();
     }
   }
 
-  #again(): void {
+  #retry(): void {
     const { scheduler, random } = this.#options;
-    this.#asks += 1;
+    this.#attempts += 1;
     scheduler.after(random.between(retryPauseMs / 2, retryPauseMs * 2), () => {
-      if (!this.#settled) this.go(undefined, 0);
+      if (!this.#settled) this.sendTo(undefined, 0);
     });
   }
 
   /** No response will come. A write may have been applied, or may still be. */
   #lost(): void {
     const { scheduler, nodes, timeoutMs } = this.#options;
-    if (this.#asked.idempotencyKey === undefined || this.#repeats === repeatsMax)
+    if (this.#sent.idempotencyKey === undefined || this.#retries === retriesMax)
       return this.#finish({ type: 'unknown' });
-    this.#repeats += 1;
+    this.#retries += 1;
     this.#deadlineAt = scheduler.now() + timeoutMs;
     this.#nodes = nodes;
-    this.#again();
+    this.#retry();
   }
 
   #finish(settled: Settled): void {

@@ -155,7 +155,7 @@ export class BackupClients {
     new Attempt(this.#options, { request, idempotencyKey: undefined }, reachable, ({ type }) => {
       if (type === 'answered') this.#acknowledged += 1;
       scheduler.after(type === 'answered' ? 0 : retryPauseMs, () => this.#write());
-    }).go(undefined, 0);
+    }).sendTo(undefined, 0);
   }
 }
 

@@ -3,10 +3,10 @@
  * the response had been lost.
  */
 import { mayApply, type BatchResult } from '../../../server/service/batch/run.ts';
-import { outputOf, type Told } from './answers.ts';
-import { patienceMs, repeatsMax, retryPauseMs, type AttemptOptions } from './attempt.ts';
-import { BatchJudge } from '../checkers/batch-judge.ts';
-import type { AskedBatch } from './requests.ts';
+import { outputOf, type PartOutcome } from './answers.ts';
+import { graceMs, retriesMax, retryPauseMs, type AttemptOptions } from './attempt.ts';
+import { BatchChecker } from '../checkers/batch-judge.ts';
+import type { ClientBatch } from './requests.ts';
 import type { SimNode } from '../world/sim-node.ts';
 import { clientContext } from './context.ts';
 import { callService } from './service-call.ts';
@@ -19,21 +19,21 @@ const limits = { commandBytesMax: 1200, batchReadsAtOnce: 2 };
 
 export interface BatchClientOptions extends AttemptOptions {
   readonly violated: (error: unknown) => void;
-  readonly done: (told: readonly Told[]) => void;
+  readonly done: (outcomes: readonly PartOutcome[]) => void;
 }
 
 export class BatchClient {
   readonly #options: BatchClientOptions;
-  readonly #batch: AskedBatch;
-  readonly #judge: BatchJudge;
+  readonly #batch: ClientBatch;
+  readonly #checker: BatchChecker;
   /** Positions of operations that some attempt may have applied without reporting a result. */
   readonly #uncertain = new Set<number>();
   #retries = 0;
 
-  constructor(options: BatchClientOptions, batch: AskedBatch) {
+  constructor(options: BatchClientOptions, batch: ClientBatch) {
     this.#options = options;
     this.#batch = batch;
-    this.#judge = new BatchJudge(batch.parts);
+    this.#checker = new BatchChecker(batch.parts);
   }
 
   send(nodes: readonly SimNode[]): void {
@@ -44,7 +44,7 @@ export class BatchClient {
       {
         node: random.pick(nodes),
         limits,
-        waitMs: timeoutMs + patienceMs,
+        waitMs: timeoutMs + graceMs,
         intercept: (step) => (random.chance(refusedShare) ? undefined : step),
         run: (kv, memory) => kv.batch(operations, clientContext(timeoutMs, idempotencyKey), memory),
       },
@@ -66,7 +66,7 @@ export class BatchClient {
     }
     try {
       if (results !== undefined)
-        this.#judge.add(results.map((one) => (one.type === 'result' ? one.result : undefined)));
+        this.#checker.add(results.map((one) => (one.type === 'result' ? one.result : undefined)));
     } catch (violation) {
       violated(violation);
     }
@@ -76,16 +76,16 @@ export class BatchClient {
 
   #retryOrFinish(retry: boolean): void {
     const { scheduler, nodes, done } = this.#options;
-    if (retry && this.#retries < repeatsMax) {
+    if (retry && this.#retries < retriesMax) {
       this.#retries += 1;
       scheduler.after(retryPauseMs, () => this.send(nodes));
       return;
     }
-    const told = this.#batch.parts.map((part, position): Told => {
-      const result = this.#judge.results[position];
+    const outcomes = this.#batch.parts.map((part, position): PartOutcome => {
+      const result = this.#checker.results[position];
       if (result !== undefined) return { part, output: outputOf(part, result), outcome: 'ok' };
       return { part, output: null, outcome: part.op !== 'get' && this.#uncertain.has(position) ? 'unknown' : 'failed' };
     });
-    done(told);
+    done(outcomes);
   }
 }

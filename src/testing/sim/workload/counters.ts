@@ -9,9 +9,9 @@ import type { TouchOperation } from '../../../core/kv/commands/touch.ts';
 import { unconditional, type OperationResult } from '../../../core/kv/types.ts';
 import type { Trace } from '../trace.ts';
 import { Violation } from '../violation.ts';
-import type { Answered } from './answers.ts';
+import type { ClientResponse } from './answers.ts';
 import { Attempt, type AttemptOptions, type Settled } from './attempt.ts';
-import type { Asked } from './requests.ts';
+import type { ClientRequest } from './requests.ts';
 import { expiringIssueTimeMax } from './sessions.ts';
 
 export interface CountersOptions extends AttemptOptions {
@@ -74,8 +74,12 @@ export class Counters {
     });
   }
 
-  #send(request: Asked['request'], idempotencyKey: string | undefined, settle: (settled: Settled) => void): void {
-    new Attempt(this.#options, { request, idempotencyKey }, this.#options.nodes, settle).go(undefined, 0);
+  #send(
+    request: ClientRequest['request'],
+    idempotencyKey: string | undefined,
+    settle: (settled: Settled) => void,
+  ): void {
+    new Attempt(this.#options, { request, idempotencyKey }, this.#options.nodes, settle).sendTo(undefined, 0);
   }
 
   #settle(operation: CounterOperation, settled: Settled): void {
@@ -85,17 +89,17 @@ export class Counters {
       this.#counter = undefined;
     }
     if (settled.type !== 'answered') return this.#next(ttlMsMin);
-    const { answer } = settled;
+    const { response } = settled;
     const before = this.#counter;
-    const after = counterAfter(before, operation, answer);
+    const after = counterAfter(before, operation, response);
     if (after === 'impossible') {
       const state = before === undefined ? 'absent' : `${before.count} until ${before.expiresAt}`;
-      const what = `${operation.type} of counter-${this.#keys}, which was ${state}, gave ${JSON.stringify(answer)}`;
-      return violated(new Violation('counters', what, answer.origin.partition));
+      const what = `${operation.type} of counter-${this.#keys}, which was ${state}, gave ${JSON.stringify(response)}`;
+      return violated(new Violation('counters', what, response.origin.partition));
     }
     trace.text(`counter ${after?.count ?? 'absent'}`);
     this.#counter = after;
-    const leftMs = after === undefined ? 0 : after.expiresAt - answer.logTime;
+    const leftMs = after === undefined ? 0 : after.expiresAt - response.logTime;
     this.#next(random.chance(0.5) ? leftMs - random.between(0, leadMsMax) : random.between(0, leftMs));
   }
 }
@@ -104,13 +108,13 @@ export class Counters {
 function counterAfter(
   before: Counter | undefined,
   operation: CounterOperation,
-  answer: Answered,
+  response: ClientResponse,
 ): Counter | undefined | 'impossible' {
-  if (answer.type !== 'done' || answer.result.type !== 'transaction') return 'impossible';
-  const result = answer.result.results[0] as OperationResult;
+  if (response.type !== 'done' || response.result.type !== 'transaction') return 'impossible';
+  const result = response.result.results[0] as OperationResult;
   const aliveAt = (logTime: number): boolean => before !== undefined && logTime < before.expiresAt;
   if (operation.type === 'touch') {
-    if (result.type === 'not_found' && !aliveAt(answer.logTime)) return undefined;
+    if (result.type === 'not_found' && !aliveAt(response.logTime)) return undefined;
     if (result.type !== 'put' || result.revision !== before?.revision) return 'impossible';
     return aliveAt(result.expiresAt - operation.ttlMs) ? { ...before, expiresAt: result.expiresAt } : 'impossible';
   }

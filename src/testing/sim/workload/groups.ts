@@ -1,13 +1,13 @@
 /**
  * A client whose transactions put keys of several partitions with TTLs and leases, and delete them. Scans, atomic reads
- * and the end of the lease race with those transactions. Each round uses a new group of keys and a `GroupJudge`.
+ * and the end of the lease race with those transactions. Each round uses a new group of keys and a `GroupChecker`.
  */
 import type { Operation } from '../../../core/kv/commands/table.ts';
 import type { TransactionCommand } from '../../../core/kv/commands/transaction.ts';
 import type { LeaseId } from '../../../core/kv/leases.ts';
 import { unconditional, type ValueRecord } from '../../../core/kv/types.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
-import { GroupJudge, type FoundKey, type GroupPut } from '../checkers/group-judge.ts';
+import { GroupChecker, type FoundKey, type GroupPut } from '../checkers/group-judge.ts';
 import { Violation } from '../violation.ts';
 import { call, pickReady, prefixQuery, sleep } from './client.ts';
 import { clientContext } from './context.ts';
@@ -21,7 +21,7 @@ export interface GroupClientOptions extends TransactionWorkloadOptions {
 
 interface Group {
   readonly prefix: string;
-  readonly judge: GroupJudge;
+  readonly checker: GroupChecker;
   lease: LeaseId | undefined;
 }
 
@@ -71,7 +71,7 @@ export class GroupClient {
     const prefix = `group-${this.#rounds}/`;
     const group: Group = {
       prefix,
-      judge: new GroupJudge(['a', 'b', 'c'].map((name) => prefix + name)),
+      checker: new GroupChecker(['a', 'b', 'c'].map((name) => prefix + name)),
       lease: undefined,
     };
     this.#groups.add(group);
@@ -102,25 +102,25 @@ export class GroupClient {
     const lease = await this.#call((kv) => kv.leases.grant({ ttlMs, near }, clientContext(timeoutMs)));
     if (lease?.type !== 'lease') return;
     group.lease = lease.id;
-    group.judge.leaseEndsAfter = sentAt + ttlMs;
+    group.checker.leaseEndsAfter = sentAt + ttlMs;
   }
 
-  async #revoke({ lease, judge }: Group): Promise<void> {
+  async #revoke({ lease, checker }: Group): Promise<void> {
     if (lease === undefined) return;
-    judge.leaseEndsAfter = Math.min(judge.leaseEndsAfter, this.#options.scheduler.now());
+    checker.leaseEndsAfter = Math.min(checker.leaseEndsAfter, this.#options.scheduler.now());
     const outcome = await this.#call((kv) => kv.leases.revoke(lease, clientContext(this.#options.timeoutMs)));
-    if (outcome?.type === 'revoked') judge.isRevoked = true;
+    if (outcome?.type === 'revoked') checker.isRevoked = true;
   }
 
   /** Returns false after an unknown outcome. */
   async #write(group: Group, step: number): Promise<boolean> {
     const { random, trace } = this.#options;
-    const { judge } = group;
+    const { checker } = group;
     const writes = random
-      .shuffle(judge.keys)
+      .shuffle(checker.keys)
       .slice(0, random.whole(2, 3))
       .map((key) => ({ key, ...this.#drawWrite(group, key, step) }));
-    judge.sent(new Map(writes.map(({ key, put }) => [key, put])));
+    checker.sent(new Map(writes.map(({ key, put }) => [key, put])));
     trace.note(() => `group client sends ${JSON.stringify(writes.map(({ key, put }) => [key, put ?? 'delete']))}`);
     const transaction = transactionOf(writes.map(({ operation }) => operation));
     const disturbs = random.chance(disturbedShare);
@@ -129,18 +129,18 @@ export class GroupClient {
     trace.note(() => `group client's transaction on ${group.prefix}: ${settled.type}`);
     if (settled.type === 'unknown') return false;
     if (settled.type !== 'answered') {
-      judge.notApplied();
+      checker.notApplied();
       return true;
     }
-    const { answer } = settled;
-    if (answer.type !== 'done' || answer.result.type !== 'transaction') {
-      throw new Violation('transactions', `a transaction on ${group.prefix} gave ${JSON.stringify(answer)}`);
+    const { response } = settled;
+    if (response.type !== 'done' || response.result.type !== 'transaction') {
+      throw new Violation('transactions', `a transaction on ${group.prefix} gave ${JSON.stringify(response)}`);
     }
-    for (const [at, result] of answer.result.results.entries()) {
+    for (const [at, result] of response.result.results.entries()) {
       const put = writes[at]?.put;
       if (put !== undefined && result.type === 'put') put.revision = result.revision;
     }
-    judge.committed();
+    checker.committed();
     this.transactions += 1;
     return true;
   }
@@ -170,25 +170,25 @@ export class GroupClient {
     await (this.#options.random.chance(0.6) ? this.#scan(group) : this.#readAtomically(group));
   }
 
-  async #readAtomically({ judge }: Group): Promise<void> {
-    const check = judge.beginRead();
-    const gets = transactionOf(judge.keys.map((key) => ({ type: 'get', key: Buffer.from(key) })));
+  async #readAtomically({ checker }: Group): Promise<void> {
+    const check = checker.beginRead();
+    const gets = transactionOf(checker.keys.map((key) => ({ type: 'get', key: Buffer.from(key) })));
     const outcome = await this.#call((kv) => kv.transaction(gets, clientContext(this.#options.timeoutMs)));
     if (outcome?.type !== 'done' || outcome.result.type !== 'transaction') return;
     const found = outcome.result.results.flatMap((result, at) =>
-      result.type === 'value' ? [[judge.keys[at] as string, foundKey(result.record)] as const] : [],
+      result.type === 'value' ? [[checker.keys[at] as string, foundKey(result.record)] as const] : [],
     );
     check({ isAtomic: true, found: new Map(found), latestAt: this.#latestAt() });
   }
 
   /** Undefined if the scan failed. It reads only the group's partitions, which keeps runs with many of them fast. */
-  async #scan({ prefix, judge }: Group): Promise<ReadonlyMap<string, FoundKey> | undefined> {
+  async #scan({ prefix, checker }: Group): Promise<ReadonlyMap<string, FoundKey> | undefined> {
     const { random, timeoutMs, partitionOf } = this.#options;
-    const check = judge.beginRead();
+    const check = checker.beginRead();
     const request = {
       query: prefixQuery(Buffer.from(prefix), random.chance(0.3)),
       limit: undefined,
-      partitions: [...new Set(judge.keys.map((key) => partitionOf(Buffer.from(key))))],
+      partitions: [...new Set(checker.keys.map((key) => partitionOf(Buffer.from(key))))],
     };
     const page = await this.#call((kv, memory) => kv.scanPage(request, clientContext(timeoutMs), memory));
     if (page?.type !== 'page' || page.more) return undefined;
@@ -197,7 +197,7 @@ export class GroupClient {
     return found;
   }
 
-  /** The allowance for drift is that of `LogClockJudge`. */
+  /** The allowance for drift is that of `LogClockChecker`. */
   #latestAt(): number {
     const { scheduler, clockDrift } = this.#options;
     return scheduler.now() * (1 + 2 * clockDrift) + slackMs;

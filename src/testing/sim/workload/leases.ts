@@ -118,7 +118,7 @@ export class LeaseClients {
     return this.#checkNotEarly(held, result);
   }
 
-  /** Returns whether the result says that the lease has ended. The allowance for drift is that of `LogClockJudge`. */
+  /** Returns whether the result says that the lease has ended. The allowance for drift is that of `LogClockChecker`. */
   #checkNotEarly(held: Held, result: object | undefined): boolean {
     if (!isRefusal(result) || result.code !== 'lease_not_found') return false;
     const now = this.#options.scheduler.now();

@@ -8,7 +8,7 @@ import { formatLeaseId, type LeaseId } from '../../../server/service/leases/leas
 import type { Grant } from '../../../server/service/locks/acquisition.ts';
 import type { AcquireRequest } from '../../../server/service/locks/locks.ts';
 import { isRefusal } from '../../../server/service/refusal.ts';
-import { LockJudge } from '../checkers/lock-judge.ts';
+import { LockChecker } from '../checkers/lock-judge.ts';
 import type { Trace } from '../trace.ts';
 import type { SimNode } from '../world/sim-node.ts';
 import { clientContext } from './context.ts';
@@ -37,7 +37,7 @@ const waitMsMax = 2000;
 const beatMs = 200;
 
 export class LockClients {
-  readonly judge = new LockJudge();
+  readonly checker = new LockChecker();
   readonly #options: LockClientsOptions;
   #stopped = false;
   #beat: { readonly at: number; readonly node: SimNode } | undefined;
@@ -109,7 +109,7 @@ export class LockClients {
     const lease = formatLeaseId(outcome.lease.id);
     trace.text(`lock ${outcome.token}`);
     trace.note(() => `lease ${lease} was granted the lock by ${node.nodeId}, with token ${outcome.token}`);
-    this.judge.granted({ lease, token: outcome.token, sentAt, receivedAt: scheduler.now() });
+    this.checker.granted({ lease, token: outcome.token, sentAt, receivedAt: scheduler.now() });
     return outcome;
   }
 
@@ -137,7 +137,7 @@ export class LockClients {
     );
     if (outcome?.type !== 'value') return undefined;
     const count = Number(Buffer.from(outcome.record?.value ?? []).toString());
-    this.judge.counterRead(count, sentAt);
+    this.checker.counterRead(count, sentAt);
     return count;
   }
 
@@ -150,7 +150,7 @@ export class LockClients {
     const sentAt = scheduler.now();
     const outcome = await this.#call((kv) => kv.transaction(transaction, clientContext(timeoutMs)));
     if (outcome?.type !== 'done' || outcome.result.type !== 'transaction' || !outcome.result.succeeded) return;
-    this.judge.counted({ token, count, sentAt, receivedAt: scheduler.now() });
+    this.checker.counted({ token, count, sentAt, receivedAt: scheduler.now() });
   }
 
   /** Renews the lease while the contender wants to, and afterwards reads it, to learn when it has ended. */
@@ -178,7 +178,7 @@ export class LockClients {
 
   #ended(tenure: Tenure): void {
     tenure.ended = true;
-    this.judge.leaseEnded(formatLeaseId(tenure.id), this.#options.scheduler.now());
+    this.checker.leaseEnded(formatLeaseId(tenure.id), this.#options.scheduler.now());
   }
 
   #drawTtl(): number {

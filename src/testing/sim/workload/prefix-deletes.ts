@@ -11,7 +11,7 @@ import type { Operation } from '../../history/types.ts';
 import type { Trace } from '../trace.ts';
 import { Violation } from '../violation.ts';
 import type { SimNode } from '../world/sim-node.ts';
-import { repeatsMax, retryPauseMs } from './attempt.ts';
+import { retriesMax, retryPauseMs } from './attempt.ts';
 import { clientContext } from './context.ts';
 import { callService, type ServiceCallOptions } from './service-call.ts';
 
@@ -123,7 +123,7 @@ export class PrefixDeletes {
           const detail = `${round.prefix} had ${round.keys.length} keys, but ${round.deleted} were reported deleted`;
           violated(new Violation('prefix delete', detail));
         }
-        if (complete || this.#stopped || round.requests > repeatsMax) return done(complete);
+        if (complete || this.#stopped || round.requests > retriesMax) return done(complete);
         const next = outcome?.type === 'deleted' ? outcome.cursor : cursor;
         scheduler.after(retryPauseMs, () => this.#send(round, next, done));
       },

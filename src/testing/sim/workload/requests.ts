@@ -21,7 +21,7 @@ import type { Swarm } from '../swarm.ts';
 /** An operation of the history, without its response. */
 export type Part = Pick<Operation, 'op' | 'key' | 'input' | 'condition' | 'ttl'>;
 
-export interface Asked {
+export interface ClientRequest {
   readonly what: 'single' | 'pair' | 'count';
   /** In the order of their results. */
   readonly parts: readonly Part[];
@@ -32,7 +32,7 @@ export interface Asked {
   readonly idempotencyKey: string | undefined;
 }
 
-export interface AskedBatch {
+export interface ClientBatch {
   readonly what: 'batch';
   readonly parts: readonly Part[];
   readonly operations: readonly KvOperation[];
@@ -56,10 +56,10 @@ const groups = ['{g1}', '{g2}'] as const;
 export class Requests {
   readonly #random: Random;
   readonly #swarm: Swarm;
-  readonly #together = new Map<string, readonly string[]>();
+  readonly #keysInPartition = new Map<string, readonly string[]>();
   readonly seen = new Map<string, Seen>();
   #values = 0;
-  #names = 0;
+  #idempotencyKeys = 0;
 
   /** Batches draw their keys from `keys`. */
   constructor(random: Random, swarm: Swarm, map: PartitionMap, keys: readonly string[]) {
@@ -67,7 +67,7 @@ export class Requests {
     this.#swarm = swarm;
     const partitionOf = (key: string): number => map.partitionOf(keyHash(Buffer.from(key))).id;
     for (const key of keys) {
-      this.#together.set(
+      this.#keysInPartition.set(
         key,
         keys.filter((other) => partitionOf(other) === partitionOf(key)),
       );
@@ -75,38 +75,38 @@ export class Requests {
   }
 
   /** A single-key operation without a condition, TTL or idempotency key. */
-  plain(op: Operation['op'], key: string): Asked {
+  plain(op: Operation['op'], key: string): ClientRequest {
     return this.#single({ op, key, input: op === 'put' ? this.#value() : null }, undefined);
   }
 
-  draw(op: Operation['op'], key: string): Asked | AskedBatch {
+  draw(op: Operation['op'], key: string): ClientRequest | ClientBatch {
     const { batched, transacted, named } = this.#swarm.data;
     const drawn = this.#random.next();
     if (drawn < batched) return this.#batch(op, key);
     if (drawn < batched + transacted) return this.#transaction();
     const part = this.#part(op, key);
-    return this.#single(part, op !== 'get' && this.#random.chance(named) ? this.#name() : undefined);
+    return this.#single(part, op !== 'get' && this.#random.chance(named) ? this.#idempotencyKey() : undefined);
   }
 
-  #single(part: Part, idempotencyKey: string | undefined): Asked {
+  #single(part: Part, idempotencyKey: string | undefined): ClientRequest {
     return { what: 'single', parts: [part], otherwise: [], request: this.#operation(part), idempotencyKey };
   }
 
-  #batch(op: Operation['op'], key: string): AskedBatch {
+  #batch(op: Operation['op'], key: string): ClientBatch {
     const random = this.#random;
     const parts = [this.#part(op, key)];
     for (let left = random.whole(0, batchOperationsMax - 1); left > 0; left -= 1) {
       const others = random.chance(samePartitionShare)
-        ? (this.#together.get(key) ?? [key])
-        : [...this.#together.keys()];
+        ? (this.#keysInPartition.get(key) ?? [key])
+        : [...this.#keysInPartition.keys()];
       const next = random.chance(repeatedKeyShare) ? random.pick(parts).key : random.pick(others);
       parts.push(this.#part(random.pick(['put', 'put', 'get', 'delete']), next));
     }
-    const idempotencyKey = random.chance(this.#swarm.data.named) ? this.#name() : undefined;
+    const idempotencyKey = random.chance(this.#swarm.data.named) ? this.#idempotencyKey() : undefined;
     return { what: 'batch', parts, operations: parts.map((part) => this.#operation(part)), idempotencyKey };
   }
 
-  #transaction(): Asked {
+  #transaction(): ClientRequest {
     const group = this.#random.pick(groups);
     const drawn = this.#random.next();
     if (drawn < 0.3) return this.#count(`${group}count`);
@@ -120,7 +120,7 @@ export class Requests {
   }
 
   /** Increments the counter if it is unchanged since it was last seen, and reads it otherwise. */
-  #count(key: string): Asked {
+  #count(key: string): ClientRequest {
     const count = countOf(this.seen.get(key)?.value) + 1;
     const put: Part = { op: 'put', key, input: `${count} by ${this.#value()}` };
     return this.#transact('count', key, this.#seenRevision(key), [put], [{ op: 'get', key, input: null }]);
@@ -133,7 +133,7 @@ export class Requests {
     revision: number | undefined,
     then: readonly Part[],
     otherwise: readonly Part[],
-  ): Asked {
+  ): ClientRequest {
     const compared = { key: Buffer.from(key), exists: undefined, revision, version: undefined, value: undefined };
     const request: TransactionCommand = {
       type: 'transaction',
@@ -141,7 +141,7 @@ export class Requests {
       then: then.map((part) => this.#operation(part)),
       otherwise: otherwise.map((part) => this.#operation(part)),
     };
-    const idempotencyKey = this.#random.chance(this.#swarm.data.named) ? this.#name() : undefined;
+    const idempotencyKey = this.#random.chance(this.#swarm.data.named) ? this.#idempotencyKey() : undefined;
     const condition = revision === undefined ? {} : { condition: { revision: revision === 0 ? null : revision } };
     const parts = then.map((part) => (part.key === key && part.op !== 'get' ? { ...part, ...condition } : part));
     return { what, parts, otherwise, request, idempotencyKey };
@@ -190,9 +190,9 @@ export class Requests {
     return `v${this.#values}`;
   }
 
-  #name(): string {
-    this.#names += 1;
-    return `name-${this.#names}`;
+  #idempotencyKey(): string {
+    this.#idempotencyKeys += 1;
+    return `name-${this.#idempotencyKeys}`;
   }
 }
 

@@ -29,7 +29,7 @@ export interface ScansOptions extends ServiceCallOptions {
 }
 
 /** Small enough that most scans read each partition several times. */
-const pieceKeysMax = 4;
+const chunkKeysMax = 4;
 const rangeKeysMax = 12;
 const pagedShare = 0.3;
 /** A scan has no overall deadline. The client gives up after this many timeouts. */
@@ -72,7 +72,7 @@ export class Scans {
       this.#options,
       {
         node,
-        limits: { scanBytesMax: 1, scanPieceKeysMax: random.whole(1, pieceKeysMax), scanPiecesAtOnce: 3 },
+        limits: { scanBytesMax: 1, scanPieceKeysMax: random.whole(1, chunkKeysMax), scanPiecesAtOnce: 3 },
         waitMs: timeoutsMax * timeoutMs,
         run: (kv, memory) => read(kv, { query, limit }, clientContext(timeoutMs), memory),
       },

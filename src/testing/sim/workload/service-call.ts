@@ -10,7 +10,7 @@ import { RequestMemory } from '../../../server/service/memory-budget.ts';
 import type { Random } from '../random.ts';
 import type { Scheduler } from '../world/scheduler.ts';
 import type { SimNode } from '../world/sim-node.ts';
-import { wayMsMax, wayMsMin } from './attempt.ts';
+import { latencyMsMax, latencyMsMin } from './attempt.ts';
 import { allowAll } from '../../../server/service/access.ts';
 
 export interface ServiceCallOptions {
@@ -44,7 +44,7 @@ export function callService<Result>(
   done: (reply: Reply<Result>) => void,
 ): void {
   const { node } = call;
-  scheduler.after(random.between(wayMsMin, wayMsMax), () => {
+  scheduler.after(random.between(latencyMsMin, latencyMsMax), () => {
     const ports = node.servicePorts();
     if (ports === undefined) return done({ type: 'unreachable' });
     let waiting = true;
@@ -62,7 +62,7 @@ export function callService<Result>(
       const kv = new KvService({ ...ports, limits, backend: intercepted(ports, call, scheduler) }, allowAll);
       scheduler.promisesMove();
       node.counted(call.run(kv, new RequestMemory(kv.memory))).then((result) => {
-        scheduler.after(random.between(wayMsMin, wayMsMax), () => end({ type: 'response', result }));
+        scheduler.after(random.between(latencyMsMin, latencyMsMax), () => end({ type: 'response', result }));
       }, violated);
     });
   });

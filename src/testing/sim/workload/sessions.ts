@@ -107,8 +107,8 @@ export class SessionClient {
     const mustExpire = session.record === 'removed' || sequence < session.applied;
     session.sent = Math.max(session.sent, sequence);
     const settled = await sendTransaction(this.#options, session.increments, sessionKey(session.id, 0, sequence));
-    if (settled.type !== 'answered' || settled.answer.type !== 'done') return false;
-    const { result } = settled.answer;
+    if (settled.type !== 'answered' || settled.response.type !== 'done') return false;
+    const { result } = settled.response;
     trace.text(`session ${result.type}`);
     trace.note(() => `request ${sequence} of session ${session.id}: ${result.type}`);
     if (result.type === 'session_expired') {
@@ -147,7 +147,7 @@ export class SessionClient {
   async #checkCounters(session: Session): Promise<void> {
     const then = session.keys.map((key) => ({ type: 'get', key }) as const);
     const settled = await sendTransaction(this.#options, { ...session.increments, then }, undefined);
-    const counts = settled.type === 'answered' && settled.answer.type === 'done' && countsOf(settled.answer.result);
+    const counts = settled.type === 'answered' && settled.response.type === 'done' && countsOf(settled.response.result);
     if (counts === false || counts === undefined) return;
     const { applied, sent } = session;
     if (counts.every((count) => count === counts[0] && count >= applied && count <= sent)) return;

@@ -4,7 +4,7 @@
  */
 import type { Random } from '../random.ts';
 
-export interface Spell<Node> {
+export interface Focus<Node> {
   readonly keys: readonly string[];
   /** The nodes that clients use, unless they are redirected or find a node down. */
   readonly nodes: readonly Node[];
@@ -24,7 +24,7 @@ interface All<Node> {
 }
 
 /** The mean duration is `spellMs`. With 0, clients use all keys and nodes for the whole run. */
-export function drawSpell<Node>(random: Random, spellMs: number, { keys, nodes, now }: All<Node>): Spell<Node> {
+export function drawFocus<Node>(random: Random, spellMs: number, { keys, nodes, now }: All<Node>): Focus<Node> {
   if (spellMs === 0) return { keys, nodes, reads: false, endsAt: Infinity };
   return {
     keys: random.shuffle(keys).slice(0, random.whole(Math.min(keysMin, keys.length), keys.length)),
@@ -38,11 +38,11 @@ export function drawSpell<Node>(random: Random, spellMs: number, { keys, nodes, 
  * Tests a leader that was just cut off. Clients first avoid it for long enough that the others elect a leader and
  * accept writes, and then read the same keys from it.
  */
-export function spellsAround<Node>(
+export function focusesAround<Node>(
   random: Random,
   node: Node,
   { keys, nodes, now }: All<Node>,
-): readonly [Spell<Node>, Spell<Node>] {
+): readonly [Focus<Node>, Focus<Node>] {
   const others = nodes.filter((other) => other !== node);
   // Between the first election and the time at which a quiesced leader notices (`silenceTimeoutMs`).
   const backAt = now + random.between(800, 3000);

@@ -14,11 +14,11 @@ import {
 import type { TransactionOutcome } from '../../../server/service/transactions/transactions.ts';
 import type { Trace } from '../trace.ts';
 import { Violation } from '../violation.ts';
-import type { Answered } from './answers.ts';
+import type { ClientResponse } from './answers.ts';
 import { Attempt, type AttemptOptions, type Settled } from './attempt.ts';
 import { pickReady, sleep } from './client.ts';
 import { clientContext } from './context.ts';
-import type { Asked } from './requests.ts';
+import type { ClientRequest } from './requests.ts';
 import { callService, type ServiceCall } from './service-call.ts';
 
 export interface TransactionWorkloadOptions extends AttemptOptions {
@@ -26,7 +26,7 @@ export interface TransactionWorkloadOptions extends AttemptOptions {
   readonly violated: (error: unknown) => void;
 }
 
-type Sent = Pick<Asked, 'request' | 'idempotencyKey'>;
+type Sent = Pick<ClientRequest, 'request' | 'idempotencyKey'>;
 
 const clients = 3;
 const pauseMs = 700;
@@ -43,7 +43,7 @@ export function transactionClients(options: TransactionWorkloadOptions): Transac
     const settled = await (command.type === 'transaction'
       ? sendTransaction(options, command, idempotencyKey)
       : sendPlainly(options, { request: command, idempotencyKey }));
-    const reply = settled.type === 'answered' ? replyOf(request, settled.answer) : { outcome: settled.type };
+    const reply = settled.type === 'answered' ? replyOf(request, settled.response) : { outcome: settled.type };
     if (reply === undefined) {
       throw new Violation('transactions', `${JSON.stringify(request)} gave ${JSON.stringify(settled)}`);
     }
@@ -75,7 +75,7 @@ function sendPlainly(options: TransactionWorkloadOptions, sent: Sent): Promise<S
     new Attempt(options, sent, options.nodes, (settled) => {
       options.scheduler.promisesMove();
       resolve(settled);
-    }).go(undefined, 0);
+    }).sendTo(undefined, 0);
   });
 }
 
@@ -106,13 +106,13 @@ export function sendOnce(
     callService(options, call, (reply) => {
       scheduler.promisesMove();
       const outcome = reply.type === 'response' ? reply.result : reply;
-      if (outcome.type === 'done') resolve({ type: 'answered', answer: outcome });
+      if (outcome.type === 'done') resolve({ type: 'answered', response: outcome });
       else resolve({ type: ['lost', 'unknown', 'in_progress'].includes(outcome.type) ? 'unknown' : 'failed' });
     });
   });
 }
 
-function commandOf(request: StoreRequest): Asked['request'] {
+function commandOf(request: StoreRequest): ClientRequest['request'] {
   if (request.type === 'get') return { type: 'get', key: Buffer.from(request.key) };
   if (request.type === 'put') {
     const version = versionOf(request.unchanged);
@@ -155,13 +155,13 @@ function entryOf(key: string, record: ValueRecord | undefined): StoreEntry {
 }
 
 /** Undefined if the request cannot have this response. */
-function replyOf(request: StoreRequest, answer: Answered): StoreReply | undefined {
-  if (answer.type === 'value') {
+function replyOf(request: StoreRequest, response: ClientResponse): StoreReply | undefined {
+  if (response.type === 'value') {
     return request.type === 'get'
-      ? { outcome: 'ok', succeeded: true, entries: [entryOf(request.key, answer.record)] }
+      ? { outcome: 'ok', succeeded: true, entries: [entryOf(request.key, response.record)] }
       : undefined;
   }
-  const { result } = answer;
+  const { result } = response;
   if (request.type === 'put' && (result.type === 'put' || result.type === 'condition_failed')) {
     return { outcome: 'ok', succeeded: result.type === 'put', entries: [] };
   }

@@ -8,18 +8,18 @@ import type { WatchOutcome } from '../../../server/service/watch/hub.ts';
 import type { WatchSink } from '../../../server/service/watch/watcher.ts';
 import type { Random } from '../random.ts';
 import type { SimNode } from '../world/sim-node.ts';
-import { ListingJudge } from '../checkers/listing-judge.ts';
+import { ListingChecker } from '../checkers/listing-judge.ts';
 import { mayRot } from '../faults/disk/rotten-values.ts';
-import { Told } from '../checkers/watch-judge.ts';
+import { DeliveryChecker } from '../checkers/watch-judge.ts';
 import { Violation } from '../violation.ts';
 import type { World } from '../world/world.ts';
 import { clientContext } from './context.ts';
 
 const watchers = 3;
-const lookEveryMs = 250;
+const tickMs = 250;
 const movesEveryMs = 6000;
-const stuckChance = 0.02;
-const stuckMsMax = 3000;
+const stallChance = 0.02;
+const stallMsMax = 3000;
 const beginsWithinMs = 3000;
 /** The share of moves that drop the cursor and list all keys. */
 const listingShare = 0.25;
@@ -55,7 +55,7 @@ export class Watchers {
     for (let number = 0; number < watchers; number += 1) {
       const watcher = new SimWatcher(this.#options);
       this.#watchers.push(watcher);
-      watcher.look();
+      watcher.tick();
     }
   }
 
@@ -67,8 +67,8 @@ export class Watchers {
   /** Describes a watcher that lacks events, or returns undefined if all have caught up. */
   missing(): string | undefined {
     const partitions = this.#options.world.map.partitions.map(({ id }) => id);
-    for (const [number, { told, at }] of this.#watchers.entries()) {
-      const partition = told === undefined ? partitions[0] : told.missing(partitions);
+    for (const [number, { delivery, at }] of this.#watchers.entries()) {
+      const partition = delivery === undefined ? partitions[0] : delivery.missing(partitions);
       if (partition !== undefined)
         return `watcher ${number}, at ${at ?? 'no node'}, lacks changes of partition ${partition}`;
     }
@@ -77,35 +77,35 @@ export class Watchers {
 }
 
 class SimWatcher {
-  told: Told | undefined;
+  delivery: DeliveryChecker | undefined;
   /** The node to which it is connected or connecting. */
   at: string | undefined;
   events = 0;
   listings = 0;
   readonly #options: WatchersOptions;
   #settled = false;
-  /** Replaces `told` until `synced`. */
-  #listing: ListingJudge | undefined;
+  /** Replaces `delivery` until `synced`. */
+  #listing: ListingChecker | undefined;
   #cursor: string | undefined;
   /** Numbers its connections, so that events from an earlier one are ignored. */
-  #stay = 0;
+  #connection = 0;
   #close: () => void = () => undefined;
-  #stuck = false;
-  #untaken = 0;
-  #unstick: () => void = () => undefined;
+  #stalled = false;
+  #unreadBytes = 0;
+  #onDrained: () => void = () => undefined;
 
   constructor(options: WatchersOptions) {
     this.#options = options;
   }
 
-  look(): void {
+  tick(): void {
     const { world, random } = this.#options;
     if (this.at === undefined) this.#begin();
     else if (!this.#settled) {
-      if (random.chance(lookEveryMs / movesEveryMs)) this.#move();
-      else if (!this.#stuck && random.chance(stuckChance)) this.#stick();
+      if (random.chance(tickMs / movesEveryMs)) this.#move();
+      else if (!this.#stalled && random.chance(stallChance)) this.#stall();
     }
-    world.scheduler.after(lookEveryMs, () => this.look());
+    world.scheduler.after(tickMs, () => this.tick());
   }
 
   /** Gives up a listing, whose duration on a lossy network has no useful bound. */
@@ -122,7 +122,7 @@ class SimWatcher {
     if (this.#listing !== undefined || !random.chance(listingShare)) return;
     this.#forget();
     const partitions = world.map.partitions.map(({ id }) => id);
-    this.#listing = new ListingJudge(world.watches, partitions, mayRot);
+    this.#listing = new ListingChecker(world.watches, partitions, mayRot);
   }
 
   #begin(): void {
@@ -132,18 +132,18 @@ class SimWatcher {
     const node = random.pick(up);
     const from = this.#cursor === undefined ? undefined : parseCursor(all, this.#cursor);
     if (typeof from === 'string') throw new Error(`the cursor is ${from}`);
-    this.#stay += 1;
-    const stay = this.#stay;
+    this.#connection += 1;
+    const connection = this.#connection;
     this.at = node.nodeId;
     world.trace.note(() => `a watcher goes to ${node.nodeId}`);
     node.onEnd(() => {
-      if (this.#stay === stay) this.#leave();
+      if (this.#connection === connection) this.#leave();
     });
-    const begin = (): WatchSink => this.#sink(stay);
+    const begin = (): WatchSink => this.#sink(connection);
     const request = { target: all, from, begin, initial: this.#listing !== undefined };
     const limits = { scanKeysMax: random.whole(pageKeysMin, pageKeysMax) };
     node.watch(request, clientContext(beginsWithinMs), limits).then((outcome) => {
-      if (this.#stay !== stay) return;
+      if (this.#connection !== connection) return;
       if (outcome?.type === 'watching') this.#close = outcome.close;
       else this.#refused(outcome);
     }, world.violated);
@@ -159,82 +159,84 @@ class SimWatcher {
 
   #forget(): void {
     this.#cursor = undefined;
-    this.told = undefined;
+    this.delivery = undefined;
     this.#listing = undefined;
   }
 
   #leave(): void {
-    this.#stay += 1;
+    this.#connection += 1;
     this.at = undefined;
     this.#options.world.scheduler.promisesMove();
     this.#close();
     this.#close = () => undefined;
-    this.#take();
+    this.#drain();
   }
 
-  #stick(): void {
+  #stall(): void {
     const { world, random } = this.#options;
-    this.#stuck = true;
-    const stay = this.#stay;
-    world.scheduler.after(random.between(0, stuckMsMax), () => {
-      if (this.#stay === stay) this.#take();
+    this.#stalled = true;
+    const connection = this.#connection;
+    world.scheduler.after(random.between(0, stallMsMax), () => {
+      if (this.#connection === connection) this.#drain();
     });
   }
 
-  #take(): void {
-    this.#stuck = false;
-    this.#untaken = 0;
+  #drain(): void {
+    this.#stalled = false;
+    this.#unreadBytes = 0;
     this.#options.world.scheduler.promisesMove();
-    this.#unstick();
-    this.#unstick = () => undefined;
+    this.#onDrained();
+    this.#onDrained = () => undefined;
   }
 
-  #sink(stay: number): WatchSink {
+  #sink(connection: number): WatchSink {
     const { world } = this.#options;
-    const heard = (hear: () => void): void => {
-      if (this.#stay !== stay) return;
+    const guarded = (handle: () => void): void => {
+      if (this.#connection !== connection) return;
       try {
-        hear();
+        handle();
       } catch (violation) {
         world.violated(violation);
       }
     };
     return {
       event: (change, partition, cursor) =>
-        heard(() => {
+        guarded(() => {
           world.trace.text(change.type);
           world.trace.mix(partition, change.revision);
-          (this.#listing ?? this.told)?.event(partition, change);
+          (this.#listing ?? this.delivery)?.event(partition, change);
           this.events += 1;
           this.#cursor = cursor;
-          if (this.#stuck) this.#untaken += change.key.length + (change.type === 'put' ? change.value.length : 0);
+          if (this.#stalled) this.#unreadBytes += change.key.length + (change.type === 'put' ? change.value.length : 0);
         }),
       bookmark: (cursor) =>
-        heard(() => {
+        guarded(() => {
           this.#cursor = cursor;
           if (this.#listing !== undefined) return;
           const positions = positionsOf(cursor);
-          this.told ??= new Told(world.watches, positions);
-          this.told.bookmark(positions);
+          this.delivery ??= new DeliveryChecker(world.watches, positions);
+          this.delivery.bookmark(positions);
         }),
       synced: (cursor) =>
-        heard(() => {
+        guarded(() => {
           if (this.#listing === undefined) throw new Violation('watches', 'a watch without a listing is sent synced');
           const positions = positionsOf(cursor);
           this.#listing.synced(positions);
           this.#listing = undefined;
           this.listings += 1;
-          this.told = new Told(world.watches, positions);
+          this.delivery = new DeliveryChecker(world.watches, positions);
           this.#cursor = cursor;
         }),
       end: ({ type }) =>
-        heard(() => {
+        guarded(() => {
           if (type === 'too_old') this.#forget();
           this.#leave();
         }),
-      queuedBytes: () => (this.#stay === stay ? this.#untaken : 0),
+      queuedBytes: () => (this.#connection === connection ? this.#unreadBytes : 0),
       drained: () =>
-        this.#stay === stay && this.#stuck ? new Promise((resolve) => (this.#unstick = resolve)) : Promise.resolve(),
+        this.#connection === connection && this.#stalled
+          ? new Promise((resolve) => (this.#onDrained = resolve))
+          : Promise.resolve(),
     };
   }
 }

@@ -5,21 +5,21 @@
 import { keyHash } from '../../../base/key-hash.ts';
 import type { PartitionMap } from '../../../cluster/map/partition-map.ts';
 import type { Operation } from '../../history/types.ts';
-import { remember, toldBy, toldNothing, type Answered, type Told } from './answers.ts';
+import { remember, outcomesOf, outcomesWithoutResponse, type ClientResponse, type PartOutcome } from './answers.ts';
 import { Attempt, type Settled } from './attempt.ts';
 import { BatchClient } from './batch-client.ts';
-import type { LogClockJudge } from '../checkers/log-clock-judge.ts';
+import type { LogClockChecker } from '../checkers/log-clock-judge.ts';
 import type { Random } from '../random.ts';
-import { Requests, type Asked, type AskedBatch } from './requests.ts';
+import { Requests, type ClientRequest, type ClientBatch } from './requests.ts';
 import { Counters } from './counters.ts';
 import { PrefixDeletes } from './prefix-deletes.ts';
 import { Scans } from './scans.ts';
 import type { Scheduler } from '../world/scheduler.ts';
 import type { SimNode } from '../world/sim-node.ts';
-import { drawSpell, spellsAround, type Spell } from './spell.ts';
+import { drawFocus, focusesAround, type Focus } from './spell.ts';
 import type { Swarm } from '../swarm.ts';
 import type { Trace } from '../trace.ts';
-import type { TransactionJudge } from '../checkers/transaction-judge.ts';
+import type { TransactionChecker } from '../checkers/transaction-judge.ts';
 import { Violation } from '../violation.ts';
 
 export interface WorkloadOptions {
@@ -29,16 +29,16 @@ export interface WorkloadOptions {
   readonly nodes: readonly SimNode[];
   readonly map: PartitionMap;
   readonly swarm: Swarm;
-  readonly transactions: TransactionJudge;
-  readonly logClock: LogClockJudge;
+  readonly transactions: TransactionChecker;
+  readonly logClock: LogClockChecker;
   readonly violated: (error: unknown) => void;
 }
 
 /** Few enough that most reads are of recently written keys. */
 const keysTurnedToMax = 6;
 /** The share of acknowledged requests with an idempotency key that are retried anyway, and the mean delay. */
-const repeatShare = 0.4;
-const repeatAfterMs = 1500;
+const resendShare = 0.4;
+const resendAfterMs = 1500;
 /** The share of keys with a TTL that are rewritten near their expiry to race with the sweep, and the time window. */
 const renewShare = 0.5;
 const renewBeforeMs = 10;
@@ -60,7 +60,7 @@ export class Workload {
   #stamp = 0;
   #waiting = 0;
   /** The current one, followed by those that are planned. */
-  #spells: readonly Spell<SimNode>[] = [];
+  #focuses: readonly Focus<SimNode>[] = [];
 
   constructor(options: WorkloadOptions) {
     this.#options = options;
@@ -116,7 +116,7 @@ export class Workload {
     const led = new Set(map.partitions.filter((partition) => leader.leads(partition)));
     const isLed = (key: string): boolean => led.has(map.partitionOf(keyHash(Buffer.from(key))));
     const keys = [...this.#hotKeys, ...this.#coldKeys].filter(isLed).slice(0, keysTurnedToMax);
-    if (keys.length > 0) this.#spells = spellsAround(random, leader, { keys, nodes, now: scheduler.now() });
+    if (keys.length > 0) this.#focuses = focusesAround(random, leader, { keys, nodes, now: scheduler.now() });
   }
 
   /** The number of operations in flight. */
@@ -135,22 +135,22 @@ export class Workload {
     const { scheduler, random, swarm } = this.#options;
     scheduler.after(random.exponential(swarm.thinkMs), () => {
       if (this.#stopped) return;
-      const { keys, nodes, reads } = this.#currentSpell();
+      const { keys, nodes, reads } = this.#currentFocus();
       const key = this.#drawKey(keys);
-      const asked = reads ? this.#requests.plain('get', key) : this.#requests.draw(this.#drawOperation(), key);
-      this.#begin(`c${client}`, asked, nodes, (operations) => {
+      const request = reads ? this.#requests.plain('get', key) : this.#requests.draw(this.#drawOperation(), key);
+      this.#begin(`c${client}`, request, nodes, (operations) => {
         operations.forEach(this.onSettled);
         this.#think(client);
       });
     });
   }
 
-  #currentSpell(): Spell<SimNode> {
+  #currentFocus(): Focus<SimNode> {
     const { scheduler, random, swarm, nodes } = this.#options;
     const now = scheduler.now();
-    this.#spells = this.#spells.filter(({ endsAt }) => now < endsAt);
-    const current = this.#spells[0] ?? drawSpell(random, swarm.spellMs, { keys: this.#hotKeys, nodes, now });
-    if (this.#spells.length === 0) this.#spells = [current];
+    this.#focuses = this.#focuses.filter(({ endsAt }) => now < endsAt);
+    const current = this.#focuses[0] ?? drawFocus(random, swarm.spellMs, { keys: this.#hotKeys, nodes, now });
+    if (this.#focuses.length === 0) this.#focuses = [current];
     return current;
   }
 
@@ -170,15 +170,15 @@ export class Workload {
 
   #begin(
     process: string,
-    asked: Asked | AskedBatch,
+    request: ClientRequest | ClientBatch,
     nodes: WorkloadOptions['nodes'],
     done: (operations: readonly Operation[]) => void,
   ): void {
     const { trace } = this.#options;
     const call = this.#now();
-    trace.note(() => `${process} ${wordsOf(asked)}`);
-    const record = (told: readonly Told[], returned: number): void => {
-      const operations = told.map(({ part, ...rest }): Operation => ({
+    trace.note(() => `${process} ${describeRequest(request)}`);
+    const record = (outcomes: readonly PartOutcome[], returned: number): void => {
+      const operations = outcomes.map(({ part, ...rest }): Operation => ({
         process,
         ...part,
         call,
@@ -193,21 +193,25 @@ export class Workload {
       for (const { key, ttl } of operations) if (ttl !== undefined) this.#maybeRenew(key, ttl);
       done(operations);
     };
-    if (asked.what === 'batch') return this.#sendBatch(asked, nodes, (told) => record(told, this.#now()));
-    this.#attempt(asked, nodes, (settled) => {
+    if (request.what === 'batch') return this.#sendBatch(request, nodes, (outcomes) => record(outcomes, this.#now()));
+    this.#attempt(request, nodes, (settled) => {
       const returned = this.#now();
-      const told = this.#told(asked, settled, call, returned);
-      if (settled.type === 'answered' && asked.idempotencyKey !== undefined)
-        this.#maybeRepeat(process, asked, settled.answer, told);
-      record(told, returned);
+      const outcomes = this.#outcomesOf(request, settled, call, returned);
+      if (settled.type === 'answered' && request.idempotencyKey !== undefined)
+        this.#maybeResend(process, request, settled.response, outcomes);
+      record(outcomes, returned);
     });
   }
 
-  #sendBatch(batch: AskedBatch, nodes: WorkloadOptions['nodes'], settle: (told: readonly Told[]) => void): void {
+  #sendBatch(
+    batch: ClientBatch,
+    nodes: WorkloadOptions['nodes'],
+    settle: (outcomes: readonly PartOutcome[]) => void,
+  ): void {
     this.#waiting += 1;
-    const done = (told: readonly Told[]): void => {
+    const done = (outcomes: readonly PartOutcome[]): void => {
       this.#waiting -= 1;
-      settle(told);
+      settle(outcomes);
     };
     new BatchClient({ ...this.#options, timeoutMs: this.#options.swarm.requestTimeoutMs, done }, batch).send(nodes);
   }
@@ -222,57 +226,60 @@ export class Workload {
     });
   }
 
-  #attempt(asked: Asked, nodes: WorkloadOptions['nodes'], settle: (settled: Settled) => void): void {
+  #attempt(request: ClientRequest, nodes: WorkloadOptions['nodes'], settle: (settled: Settled) => void): void {
     const { scheduler, random, nodes: all, swarm } = this.#options;
     this.#waiting += 1;
     const options = { scheduler, random, nodes: all, timeoutMs: swarm.requestTimeoutMs };
-    new Attempt(options, asked, nodes, (settled) => {
+    new Attempt(options, request, nodes, (settled) => {
       this.#waiting -= 1;
       settle(settled);
-    }).go(undefined, 0);
+    }).sendTo(undefined, 0);
   }
 
-  #told(asked: Asked, settled: Settled, from: number, to: number): readonly Told[] {
+  #outcomesOf(request: ClientRequest, settled: Settled, from: number, to: number): readonly PartOutcome[] {
     const { transactions, logClock, violated } = this.#options;
-    const told = settled.type === 'answered' ? toldBy(asked, settled.answer) : toldNothing(asked, settled.type);
+    const outcomes =
+      settled.type === 'answered'
+        ? outcomesOf(request, settled.response)
+        : outcomesWithoutResponse(request, settled.type);
     try {
       if (settled.type === 'answered') {
-        const { answer } = settled;
-        remember(this.#requests, asked, answer);
-        logClock.told(answer.origin.partition, {
-          logTime: answer.logTime,
-          term: answer.origin.term,
+        const { response } = settled;
+        remember(this.#requests, request, response);
+        logClock.observed(response.origin.partition, {
+          logTime: response.logTime,
+          term: response.origin.term,
           from,
           to,
-          written: answer.type === 'done',
+          written: response.type === 'done',
         });
       }
-      transactions.settled(asked, told);
+      transactions.settled(request, outcomes);
     } catch (violation) {
       violated(violation);
     }
-    return told;
+    return outcomes;
   }
 
   /** Retries as if the response had been lost. The retry must return the same result and apply nothing. */
-  #maybeRepeat(process: string, asked: Asked, first: Answered, told: readonly Told[]): void {
+  #maybeResend(process: string, request: ClientRequest, first: ClientResponse, outcomes: readonly PartOutcome[]): void {
     const { scheduler, random, nodes, trace, violated } = this.#options;
-    if (!random.chance(repeatShare)) return;
-    scheduler.after(random.exponential(repeatAfterMs), () => {
+    if (!random.chance(resendShare)) return;
+    scheduler.after(random.exponential(resendAfterMs), () => {
       if (this.#stopped) return;
-      trace.note(() => `${process} again: ${wordsOf(asked)}`);
-      this.#attempt(asked, nodes, (settled) => {
+      trace.note(() => `${process} again: ${describeRequest(request)}`);
+      this.#attempt(request, nodes, (settled) => {
         if (settled.type !== 'answered') return;
-        const { answer } = settled;
-        const [before, after] = [outputs(told), outputs(toldBy(asked, answer))];
+        const { response } = settled;
+        const [before, after] = [outputs(outcomes), outputs(outcomesOf(request, response))];
         trace.text(after);
-        const isReplayed = answer.type === 'done' && answer.replayed;
+        const isReplayed = response.type === 'done' && response.replayed;
         if (before === after && isReplayed) return;
-        const how = isReplayed ? `the answer ${after}` : `a new answer, ${after}`;
+        const how = isReplayed ? `the stored result ${after}` : `a new result, ${after}`;
         violated(
           new Violation(
             'exactly once',
-            `${wordsOf(asked)} came to ${before} and asked again to ${how}`,
+            `${describeRequest(request)} returned ${before}, but its retry returned ${how}`,
             first.origin.partition,
           ),
         );
@@ -291,7 +298,7 @@ function numbered(name: string, count: number): readonly string[] {
   return Array.from({ length: count }, (_, index) => `${name}-${index + 1}`);
 }
 
-function wordsOf({ what, parts }: Asked | AskedBatch): string {
+function describeRequest({ what, parts }: ClientRequest | ClientBatch): string {
   const words = parts.map(
     ({ op, key, input, condition, ttl }) =>
       `${op} ${key}${input === null ? '' : ` = ${input}`}${condition === undefined ? '' : ` if ${condition.revision}`}` +
@@ -300,6 +307,6 @@ function wordsOf({ what, parts }: Asked | AskedBatch): string {
   return what === 'single' ? words.join('') : `${what}: ${words.join(', ')}`;
 }
 
-function outputs(told: readonly Told[]): string {
-  return JSON.stringify(told.map(({ output }) => output));
+function outputs(outcomes: readonly PartOutcome[]): string {
+  return JSON.stringify(outcomes.map(({ output }) => output));
 }

@@ -15,10 +15,10 @@ import type { DiskRecords, RecordsCopy } from './disk-records.ts';
  *   `lostTail`.
  * - `stateRollBack`: only the state database reverts. This acts like a lost tail of that database.
  */
-export const damageKinds = ['lostRun', 'lostTail', 'flippedBit', 'rollBack', 'stateRollBack'] as const;
-export type DamageKind = (typeof damageKinds)[number];
+export const corruptionKinds = ['lostRun', 'lostTail', 'flippedBit', 'rollBack', 'stateRollBack'] as const;
+export type CorruptionKind = (typeof corruptionKinds)[number];
 
-export interface DamageTarget {
+export interface CorruptionTarget {
   readonly log: DiskRecords;
   readonly state: DiskRecords;
   /** The newest log batch that HIGHWATER names; 0 for none. */
@@ -30,7 +30,7 @@ export interface DamageTarget {
 const flipAttempts = 16;
 
 /** Describes the loss, or returns undefined if no loss of this kind would be certain to be detected. */
-export function damageRecords(kind: DamageKind, target: DamageTarget): string | undefined {
+export function corruptRecords(kind: CorruptionKind, target: CorruptionTarget): string | undefined {
   const { log, state, copies, random } = target;
   const drawn = random() < 0.5 ? [log, state] : [state, log];
   switch (kind) {
@@ -56,10 +56,10 @@ export function damageRecords(kind: DamageKind, target: DamageTarget): string | 
 
 function firstLoss(
   drawn: readonly DiskRecords[],
-  damage: (records: DiskRecords) => string | undefined,
+  corrupt: (records: DiskRecords) => string | undefined,
 ): string | undefined {
   for (const records of drawn) {
-    const lost = damage(records);
+    const lost = corrupt(records);
     if (lost !== undefined) return lost;
   }
   return undefined;
@@ -68,18 +68,18 @@ function firstLoss(
 function loseRun(records: DiskRecords, random: () => number): string | undefined {
   const logged = records.batchesLogged();
   if (logged < 2) return undefined;
-  const from = whole(0, logged - 2, random);
-  const end = whole(from + 1, logged - 1, random);
+  const from = randomInteger(0, logged - 2, random);
+  const end = randomInteger(from + 1, logged - 1, random);
   return lose(records, from, end);
 }
 
 /** The first lost batch has a sequence number of at most `knownUpTo`. */
 function loseTail(records: DiskRecords, knownUpTo: number, random: () => number): string | undefined {
   const logged = records.batchesLogged();
-  const folded = records.batches() - logged;
-  const fromMax = Math.min(logged, knownUpTo - folded) - 1;
+  const flushed = records.batches() - logged;
+  const fromMax = Math.min(logged, knownUpTo - flushed) - 1;
   if (fromMax < 0) return undefined;
-  return lose(records, whole(0, fromMax, random), logged);
+  return lose(records, randomInteger(0, fromMax, random), logged);
 }
 
 function lose(records: DiskRecords, from: number, end: number): string {
@@ -91,8 +91,8 @@ function lose(records: DiskRecords, from: number, end: number): string {
 function flipBit(records: DiskRecords, random: () => number): string | undefined {
   const keys = records.sortedKeys();
   for (let attempt = 0; attempt < flipAttempts && keys.length > 0; attempt += 1) {
-    const key = keys[whole(0, keys.length - 1, random)] as string;
-    if (!records.flip(key, whole(0, 2 ** 31, random))) continue;
+    const key = keys[randomInteger(0, keys.length - 1, random)] as string;
+    if (!records.flip(key, randomInteger(0, 2 ** 31, random))) continue;
     return `a bit of the ${records.name}'s record ${Buffer.from(key, 'latin1').toString('hex')}`;
   }
   return undefined;
@@ -105,6 +105,6 @@ function rollBack(records: DiskRecords, copy: RecordsCopy): string {
 }
 
 /** In [min, max]. */
-function whole(min: number, max: number, random: () => number): number {
+function randomInteger(min: number, max: number, random: () => number): number {
   return min + Math.floor(random() * (max - min + 1));
 }

@@ -21,7 +21,7 @@ export function diskError(code: DiskError['code'], message: string): DiskError {
 }
 
 /** The outcome of a batch, which is drawn when it is written. */
-export interface BatchFate {
+export interface BatchOutcome {
   readonly delayMs: number;
   /** Undefined if the batch is fsynced after `delayMs`. */
   readonly error: DiskError | undefined;
@@ -34,10 +34,10 @@ export interface DiskDatabaseOptions {
   readonly after: Clock['after'];
   /** Runs a completion callback in the node's process, later if that is paused. */
   readonly deliver: (event: () => void) => void;
-  readonly fateOf: (changes: Changes) => BatchFate;
+  readonly outcomeOf: (changes: Changes) => BatchOutcome;
   readonly onFailed: (error: DiskError, left: boolean) => void;
   /** Draws the number of batches that the next memtable takes before it is flushed. */
-  readonly drawBatchesUntilFold: () => number;
+  readonly drawBatchesUntilFlush: () => number;
   readonly checksums: boolean;
 }
 
@@ -48,18 +48,18 @@ export interface DiskDatabaseOptions {
 export class DiskDatabase implements StateDatabase {
   readonly #options: DiskDatabaseOptions;
   readonly #records: DiskRecords;
-  #underWay: Changes | undefined;
+  #inFlight: Changes | undefined;
   #cancel: (() => void) | undefined;
   /** The number of batches logged before the first failure. Later ones are lost on reopening. */
   #goodBatches: number | undefined;
   #left: Changes | undefined;
-  #foldAt: number;
+  #flushAt: number;
   #dead = false;
 
   constructor(options: DiskDatabaseOptions) {
     this.#options = options;
     this.#records = options.records;
-    this.#foldAt = options.drawBatchesUntilFold();
+    this.#flushAt = options.drawBatchesUntilFlush();
   }
 
   /** Returns the stored Buffer without copying, so a caller that modifies it causes corruption on the next read. */
@@ -104,8 +104,8 @@ export class DiskDatabase implements StateDatabase {
 
   async close(): Promise<void> {
     if (this.#dead) return;
-    assert(this.#underWay === undefined, 'no batch is under way when a database is closed');
-    this.end((handedOver) => handedOver);
+    assert(this.#inFlight === undefined, 'no batch is in flight when a database is closed');
+    this.end((written) => written);
   }
 
   isOpen(): boolean {
@@ -116,26 +116,26 @@ export class DiskDatabase implements StateDatabase {
    * Kills the handle, so its batch in flight never settles. `survives` decides whether the operating system keeps that
    * batch. Its argument is true if the write succeeded and only the fsync failed.
    */
-  end(survives: (handedOver: boolean) => boolean): void {
+  end(survives: (written: boolean) => boolean): void {
     this.#dead = true;
     this.#cancel?.();
     const broken = this.#goodBatches !== undefined;
-    const unfinished = broken ? this.#left : this.#underWay;
-    this.#underWay = undefined;
+    const unfinished = broken ? this.#left : this.#inFlight;
+    this.#inFlight = undefined;
     if (this.#goodBatches !== undefined) this.#records.lose(this.#goodBatches, this.#records.batchesLogged());
     if (unfinished !== undefined && survives(broken)) this.#records.cached = unfinished;
   }
 
   #write(changes: Changes): Promise<void> {
-    assert(this.#underWay === undefined, 'one batch is under way at a time');
+    assert(this.#inFlight === undefined, 'one batch is in flight at a time');
     return new Promise((resolve, reject) => {
       if (this.#dead) return;
-      this.#underWay = changes;
+      this.#inFlight = changes;
       const broken = this.#goodBatches !== undefined;
-      const { delayMs, error, left } = this.#options.fateOf(changes);
+      const { delayMs, error, left } = this.#options.outcomeOf(changes);
       this.#cancel = this.#options.after(delayMs, () => {
         if (this.#dead) return;
-        this.#underWay = undefined;
+        this.#inFlight = undefined;
         if (error === undefined || broken) {
           this.#completed(changes);
           this.#options.deliver(resolve);
@@ -151,9 +151,9 @@ export class DiskDatabase implements StateDatabase {
 
   #completed(changes: Changes): void {
     this.#records.append(changes);
-    if (this.#goodBatches !== undefined || this.#records.batchesLogged() < this.#foldAt) return;
-    this.#records.fold();
-    this.#foldAt = this.#options.drawBatchesUntilFold();
+    if (this.#goodBatches !== undefined || this.#records.batchesLogged() < this.#flushAt) return;
+    this.#records.flushMemtable();
+    this.#flushAt = this.#options.drawBatchesUntilFlush();
   }
 
   /**

@@ -3,21 +3,21 @@ import type { PartitionId } from '../../../core/ports/ids.ts';
 import type { ReplicaDoubt, ReplicaDoubts } from '../../../core/ports/storage.ts';
 
 export class SimDoubts implements ReplicaDoubts {
-  readonly #doubts = new Map<PartitionId, ReplicaDoubt>();
+  readonly #records = new Map<PartitionId, ReplicaDoubt>();
 
   all(): readonly ReplicaDoubt[] {
-    return [...this.#doubts.values()];
+    return [...this.#records.values()];
   }
 
-  put(doubt: ReplicaDoubt): void {
-    this.#doubts.set(doubt.partition, doubt);
+  put(record: ReplicaDoubt): void {
+    this.#records.set(record.partition, record);
   }
 
   forget(partition: PartitionId): void {
-    this.#doubts.delete(partition);
+    this.#records.delete(partition);
   }
 
   empty(): void {
-    this.#doubts.clear();
+    this.#records.clear();
   }
 }

@@ -31,7 +31,7 @@ export class DiskRecords {
   cached: Changes | undefined;
   #records = new Map<string, Buffer>();
   #logged: Logged[] = [];
-  #folded = 0;
+  #flushed = 0;
   #sortedKeys: readonly string[] | undefined;
 
   constructor(name: DatabaseName) {
@@ -55,7 +55,7 @@ export class DiskRecords {
 
   /** The sequence number of the newest batch. */
   batches(): number {
-    return this.#folded + this.#logged.length;
+    return this.#flushed + this.#logged.length;
   }
 
   batchesLogged(): number {
@@ -75,8 +75,8 @@ export class DiskRecords {
   }
 
   /** Flushes the memtable, which empties the write-ahead log. */
-  fold(): void {
-    this.#folded += this.#logged.length;
+  flushMemtable(): void {
+    this.#flushed += this.#logged.length;
     this.#logged = [];
   }
 
@@ -99,10 +99,10 @@ export class DiskRecords {
   /** Flips a bit of a value in a table. Returns false if the key is absent or in the write-ahead log. */
   flip(key: string, bit: number): boolean {
     return this.rot(key, (value) => {
-      const turned = Buffer.from(value);
-      const at = Math.floor(bit / 8) % turned.length;
-      turned.writeUInt8(turned.readUInt8(at) ^ (1 << (bit % 8)), at);
-      return turned;
+      const flipped = Buffer.from(value);
+      const at = Math.floor(bit / 8) % flipped.length;
+      flipped.writeUInt8(flipped.readUInt8(at) ^ (1 << (bit % 8)), at);
+      return flipped;
     });
   }
 
@@ -123,7 +123,7 @@ export class DiskRecords {
     this.#records = new Map(records);
     this.#sortedKeys = undefined;
     this.#logged = [];
-    this.#folded = batches;
+    this.#flushed = batches;
   }
 
   /** Resets it to a new database. */

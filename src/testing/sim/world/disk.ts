@@ -24,14 +24,14 @@ import type { DatabaseName, StateDatabase } from '../../../storage/database.ts';
 import type { HighWaterMark } from '../../../storage/high-water.ts';
 import { kindOfKey, RecordKind, valueKey, type Area } from '../../../storage/format/keys.ts';
 import { readDurableState } from '../../../storage/recovery.ts';
-import { DiskDatabase, diskError, type BatchFate } from './disk-database.ts';
-import { damageRecords, type DamageKind } from './disk-damage.ts';
+import { DiskDatabase, diskError, type BatchOutcome } from './disk-database.ts';
+import { corruptRecords, type CorruptionKind } from './disk-damage.ts';
 import { SimDoubts } from './disk-doubts.ts';
 import { newIdentity, SimIdentity } from './disk-identity.ts';
 import { DiskMark } from './disk-mark.ts';
 import { DiskRecords, type Changes, type RecordsCopy } from './disk-records.ts';
 
-export { damageKinds, type DamageKind } from './disk-damage.ts';
+export { corruptionKinds, type CorruptionKind } from './disk-damage.ts';
 
 /** Chances are between 0 and 1. If all are 0, the disk is healthy. */
 export interface DiskFaults {
@@ -70,7 +70,7 @@ export type DiskEvent =
   | { readonly type: 'powerCut'; readonly log: number; readonly state: number; readonly mark: number }
   | { readonly type: 'free'; readonly bytes: number }
   | { readonly type: 'emptied' }
-  | { readonly type: 'damage'; readonly kind: DamageKind; readonly lost: string }
+  | { readonly type: 'damage'; readonly kind: CorruptionKind; readonly lost: string }
   | { readonly type: 'rot'; readonly partition: PartitionId };
 
 /** The handles for one start of the node. */
@@ -95,8 +95,8 @@ const plentyBytes = 2 ** 40;
 /** Applies to failed batches, and to those in flight when the process is killed. */
 const survivesChance = 0.5;
 /** As in LevelDB's own log files, far fewer than the number of sequence records that are kept. */
-const batchesUntilFoldMin = 4;
-const batchesUntilFoldMax = 400;
+const batchesUntilFlushMin = 4;
+const batchesUntilFlushMax = 400;
 /** The chance that a start becomes the state to which `rollBack` reverts. */
 const copyChance = 0.5;
 
@@ -130,7 +130,7 @@ export class SimDisk {
     for (const records of [log, state]) {
       records.keepCached();
       // LevelDB writes what it replays into a table, fsynced, before it serves anything.
-      records.fold();
+      records.flushMemtable();
     }
     if (this.#chance(copyChance)) this.#copies = { log: log.copy(), state: state.copy() };
     const databases = { log: this.#open(log, deliver), state: this.#open(state, deliver) };
@@ -145,7 +145,7 @@ export class SimDisk {
       },
     });
     const { incarnation } = this.#identity;
-    this.#tell({ type: 'open', incarnation, log: log.batches(), state: state.batches() });
+    this.#emit({ type: 'open', incarnation, log: log.batches(), state: state.batches() });
     return { databases, highWater: this.#mark.open(isDead), identity };
   }
 
@@ -168,7 +168,7 @@ export class SimDisk {
     for (const handle of this.#handles) {
       if (handle.isOpen()) handle.end((handedOver) => handedOver || this.#chance(survivesChance));
     }
-    this.#tell({ type: 'kill', ...this.#batches() });
+    this.#emit({ type: 'kill', ...this.#batches() });
   }
 
   /** Only fsynced data is certain to survive. */
@@ -179,14 +179,14 @@ export class SimDisk {
       records.cached = undefined;
     }
     this.#mark.cutPower(this.#options.random);
-    this.#tell({ type: 'powerCut', ...this.#batches(), mark: this.#mark.read()?.sequence ?? 0 });
+    this.#emit({ type: 'powerCut', ...this.#batches(), mark: this.#mark.read()?.sequence ?? 0 });
   }
 
   /** While it is full, every batch that puts anything fails with ENOSPC. */
   setFull(full: boolean): void {
     if (full === this.#full) return;
     this.#full = full;
-    this.#tell({ type: 'full', full });
+    this.#emit({ type: 'full', full });
   }
 
   /** The free space that the node measures. Only `setFull` makes writes fail. */
@@ -194,22 +194,22 @@ export class SimDisk {
 
   setFreeBytes(bytes = plentyBytes): void {
     this.#freeBytes = bytes;
-    this.#tell({ type: 'free', bytes });
+    this.#emit({ type: 'free', bytes });
   }
 
   /** Corrupts a stopped node's disk and describes the loss. Returns undefined if no detectable loss is possible. */
-  damage(kind: DamageKind): string | undefined {
-    assert(!this.#isOpen(), 'a disk is damaged while its node is down');
+  corrupt(kind: CorruptionKind): string | undefined {
+    assert(!this.#isOpen(), 'a disk is corrupted only while its node is down');
     const { log, state } = this.#records;
     for (const records of [log, state]) records.keepCached();
-    const lost = damageRecords(kind, {
+    const lost = corruptRecords(kind, {
       log,
       state,
       marked: this.#mark.read()?.sequence ?? 0,
       copies: this.#copies,
       random: this.#options.random,
     });
-    if (lost !== undefined) this.#tell({ type: 'damage', kind, lost });
+    if (lost !== undefined) this.#emit({ type: 'damage', kind, lost });
     return lost;
   }
 
@@ -221,7 +221,7 @@ export class SimDisk {
   /** Replaces or deletes a stored value, even while the node runs. Returns false if it is not in a table yet. */
   rot(partition: PartitionId, key: Buffer, change: (stored: Buffer) => Buffer | undefined): boolean {
     const done = this.#records.state.rot(this.#valueKey(partition, key), change);
-    if (done) this.#tell({ type: 'rot', partition });
+    if (done) this.#emit({ type: 'rot', partition });
     return done;
   }
 
@@ -237,13 +237,13 @@ export class SimDisk {
 
   /** Wipes a stopped node's disk. */
   empty(): void {
-    assert(!this.#isOpen(), 'a disk is emptied while its node is down');
+    assert(!this.#isOpen(), 'a disk is wiped only while its node is down');
     for (const records of Object.values(this.#records)) records.empty();
     this.#mark.empty();
     this.#identity = newIdentity;
     this.doubts.empty();
     this.#copies = undefined;
-    this.#tell({ type: 'emptied' });
+    this.#emit({ type: 'emptied' });
   }
 
   /** Whether the data directory belongs to no cluster. */
@@ -257,26 +257,26 @@ export class SimDisk {
       records,
       after,
       deliver,
-      fateOf: (changes) => this.#fateOf(records.name, changes),
-      onFailed: (error, left) => this.#tell({ type: 'failed', database: records.name, code: error.code, left }),
-      drawBatchesUntilFold: () =>
-        Math.round(batchesUntilFoldMin * (batchesUntilFoldMax / batchesUntilFoldMin) ** random()),
+      outcomeOf: (changes) => this.#outcomeOf(records.name, changes),
+      onFailed: (error, left) => this.#emit({ type: 'failed', database: records.name, code: error.code, left }),
+      drawBatchesUntilFlush: () =>
+        Math.round(batchesUntilFlushMin * (batchesUntilFlushMax / batchesUntilFlushMin) ** random()),
       checksums: onEvent !== undefined,
     });
   }
 
-  #fateOf(database: DatabaseName, { keys, values, bytes, checksum }: Changes): BatchFate {
+  #outcomeOf(database: DatabaseName, { keys, values, bytes, checksum }: Changes): BatchOutcome {
     const { random, faults } = this.#options;
     const { fsyncMsMin, fsyncMsMax, slowChance, slowMs, stallChance, stallMs, failChance } = faults();
-    this.#tell({ type: 'write', database, keys: keys.length, bytes, checksum });
+    this.#emit({ type: 'write', database, keys: keys.length, bytes, checksum });
     let delayMs = fsyncMsMin + random() * (fsyncMsMax - fsyncMsMin);
     if (this.#chance(slowChance)) {
       delayMs += slowMs;
-      this.#tell({ type: 'slow', database, ms: slowMs });
+      this.#emit({ type: 'slow', database, ms: slowMs });
     }
     if (this.#chance(stallChance)) {
       delayMs += stallMs;
-      this.#tell({ type: 'stall', database, ms: stallMs });
+      this.#emit({ type: 'stall', database, ms: stallMs });
     }
     if (this.#full && values.some((value) => value !== undefined)) {
       return { delayMs, error: diskError('ENOSPC', `${database}: no space left`), left: false };
@@ -306,7 +306,7 @@ export class SimDisk {
     return [part(), part(), part(), part()].map((digits) => digits.padStart(8, '0')).join('');
   }
 
-  #tell(event: DiskEvent): void {
+  #emit(event: DiskEvent): void {
     this.#options.onEvent?.(event);
   }
 }

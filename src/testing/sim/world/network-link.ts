@@ -51,7 +51,7 @@ export class Link {
   #carriesRaft = false;
   #dialing = false;
   /** The link is closed for good. */
-  #over = false;
+  #closed = false;
   /** An established connection was lost, and the immediate reconnect has not finished yet. */
   #lossOpen = false;
   /** Increases with each disconnect, so that responses on an earlier connection are ignored. */
@@ -69,7 +69,7 @@ export class Link {
   }
 
   dial(): void {
-    if (this.#dialing || this.#peer !== undefined || this.#over || !this.#owner.isOpen()) return;
+    if (this.#dialing || this.#peer !== undefined || this.#closed || !this.#owner.isOpen()) return;
     this.#dialing = true;
     const delayMs = this.#lossOpen
       ? this.#network.roundTripMs(this.#owner.endpoint.nodeId, this.#to)
@@ -81,14 +81,14 @@ export class Link {
         this.#lossOpen = false;
         this.#handshake();
         if (this.#peer !== undefined) return;
-        if (afterLoss) this.#tellIfRefused();
+        if (afterLoss) this.#reportIfRefused();
         this.dial();
       }),
     );
   }
 
   /** Reports a refused connection only if no process listens, not if the link is blocked or the handshake fails. */
-  #tellIfRefused(): void {
+  #reportIfRefused(): void {
     const { nodeId, binding } = this.#owner.endpoint;
     if (!this.#owner.isOpen() || this.#isBlocked() || this.#network.attachment(this.#to) !== undefined) return;
     this.#network.options.trace.note(() => `${nodeId} finds nobody at the address of ${this.#to}`);
@@ -103,7 +103,7 @@ export class Link {
   #handshake(): void {
     const { nodeId } = this.#owner.endpoint;
     const peer = this.#network.attachment(this.#to);
-    if (peer === undefined || this.#over || !this.#owner.isOpen() || !peer.isOpen()) return;
+    if (peer === undefined || this.#closed || !this.#owner.isOpen() || !peer.isOpen()) return;
     if (this.#isBlocked()) return;
     const excluded = peer.endpoint.binding.exclusions?.ofNode(this.#owner.hello(this.#to));
     if (excluded !== undefined) return this.#owner.endpoint.binding.handlers.onDialFailed?.(this.#to, excluded);
@@ -126,7 +126,7 @@ export class Link {
 
   /** The owner's process has ended or dropped this peer, so `onPeerDown` is not called. */
   end(reason: string): void {
-    this.#over = true;
+    this.#closed = true;
     this.#epoch += 1;
     this.#queue = [];
     this.#peer = undefined;
@@ -188,20 +188,20 @@ export class Link {
     }
     const { payload: encoded } = encodeRequest(kind, payload, lane);
     const id = this.#requests.nextId();
-    const answer = this.#requests.add(id, timeoutMs);
+    const response = this.#requests.add(id, timeoutMs);
     this.#requests.markSent();
     const epoch = this.#epoch;
     this.#network.carry({ from: this.#owner.endpoint.nodeId, to: this.#to, lane, reliable: true }, () => {
       if (!peer.isOpen()) return;
       peer.endpoint.deliver(() => {
         this.#network.options.scheduler.promisesMove();
-        void this.#answer(peer, { id, kind, payload: encoded, epoch, lane });
+        void this.#respond(peer, { id, kind, payload: encoded, epoch, lane });
       });
     });
-    return answer;
+    return response;
   }
 
-  async #answer(peer: Attachment, request: ArrivedRequest): Promise<void> {
+  async #respond(peer: Attachment, request: ArrivedRequest): Promise<void> {
     const { id, kind, payload, epoch, lane } = request;
     const { handlers } = peer.endpoint.binding;
     const bytes = arrived(payload);
@@ -209,8 +209,8 @@ export class Link {
     try {
       const lent = decodeInPlace(new WireReader(bytes, 0));
       const result = await handlers.onRequest(this.#owner.endpoint.nodeId, kind, lent, lane);
-      const answer = decodePayload(new WireReader(asBuffer(encodePayload(result)), 0));
-      settle = () => this.#requests.settle(id, answer);
+      const response = decodePayload(new WireReader(asBuffer(encodePayload(result)), 0));
+      settle = () => this.#requests.settle(id, response);
     } catch (error) {
       const reason = errorMessage(error);
       settle = () => this.#requests.fail(id, reason);
@@ -232,9 +232,9 @@ function throughTheCodec(envelopes: readonly Envelope[]): readonly Envelope[] {
   const outbox = new FrameOutbox(4096);
   for (const { partition, message } of envelopes) outbox.addMessage(partition, message, messageBytes(message));
   const received: Envelope[] = [];
-  for (const piece of outbox.take()) {
-    const inbox = new FrameInbox(piece.length);
-    inbox.push(piece);
+  for (const chunk of outbox.take()) {
+    const inbox = new FrameInbox(chunk.length);
+    inbox.push(chunk);
     for (let body = inbox.next(); body !== undefined; body = inbox.next()) {
       const frame = decodeFrame(body);
       if (frame.type === 'raft') received.push(...frame.envelopes);

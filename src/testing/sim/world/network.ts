@@ -113,16 +113,16 @@ export class Network {
   }
 
   /**
-   * Blocks one direction. The ends in `told` notice at once, as if they had received a reset, and the others time out.
+   * Blocks one direction. The ends in `notified` notice at once, as if they had received a reset, and the others time out.
    * If only one end has noticed, the connection is half open.
    */
-  block(from: NodeId, to: NodeId, told: ReadonlySet<NodeId>): void {
+  block(from: NodeId, to: NodeId, notified: ReadonlySet<NodeId>): void {
     this.#blocked.add(`${from}>${to}`);
     const breakConnection = (owner: NodeId, peer: NodeId): void => {
       const noticed = (): void => {
         if (this.isBlocked(from, to)) this.#endpoints.get(owner)?.lose(peer, 'the link is dead');
       };
-      if (told.has(owner)) noticed();
+      if (notified.has(owner)) noticed();
       else this.options.scheduler.after(this.options.config.silenceTimeoutMs, noticed);
     };
     breakConnection(from, to);

@@ -8,12 +8,12 @@ import { Violation } from '../violation.ts';
 import type { World } from './world.ts';
 
 /** Passes an applied directory record to the Raft checker. */
-function judgeRecord(judge: RaftJudge, write: StateWrite, index: number): void {
+function checkRecord(checker: RaftJudge, write: StateWrite, index: number): void {
   if (write.type !== 'put') return;
   const decoded = decodeRecord(write.key, write.record.value);
-  if (decoded?.type === 'partition') judge.listed(decoded.record.id, decoded.record.replicas);
-  if (decoded?.type === 'move') judge.planned(decoded.record.partition, decoded.record.target, index);
-  if (decoded?.type === 'node' && decoded.record.standing === 'removed') judge.retired(decoded.record.nodeId, index);
+  if (decoded?.type === 'partition') checker.listed(decoded.record.id, decoded.record.replicas);
+  if (decoded?.type === 'move') checker.planned(decoded.record.partition, decoded.record.target, index);
+  if (decoded?.type === 'node' && decoded.record.standing === 'removed') checker.retired(decoded.record.nodeId, index);
 }
 
 /** A node's replica of each partition, according to the map and, once it is open, to its storage. */
@@ -40,14 +40,14 @@ export function replicaKeys(
 /** Wraps the storage so that the checkers see every write, and see it become durable before the replica does. */
 export function observedStorage(
   storage: Storage,
-  { judge, digests, watches, violated, installing, scheduler }: World,
+  { judge: checker, digests, watches, violated, installing, scheduler }: World,
   nodeId: NodeId,
   keys: ReplicaKeys,
 ): Storage {
   const keyOf = (partition: PartitionId): ReplicaKey => {
     const key = keys.get(partition);
     if (key !== undefined) return key;
-    throw new Violation('dead replicas', `${nodeId} stores for a replica that does not live there`, partition);
+    throw new Violation('dead replicas', `${nodeId} stores for a replica that it does not host`, partition);
   };
   return {
     partitions: () => storage.partitions(),
@@ -55,24 +55,24 @@ export function observedStorage(
       const key = { nodeId, partition, replicaId };
       keys.set(partition, key);
       storage.foundGroup(partition, replicaId);
-      judge.started(key, { ...storage.group(partition), log: storage.log(partition) });
+      checker.started(key, { ...storage.group(partition), log: storage.log(partition) });
     },
     dead: (partition) => storage.dead(partition),
     destroyGroup: async (partition, removed) => {
       const key = { nodeId, partition, replicaId: removed.replicaId };
       try {
-        judge.destroyed(key);
+        checker.destroyed(key);
       } catch (violation) {
         violated(violation);
         throw violation;
       }
       keys.delete(partition);
-      digests.leftOut(nodeId, partition);
+      digests.removed(nodeId, partition);
       // Like an installation, this takes several steps, between which a crash may be injected.
       installing(nodeId);
       scheduler.promisesMove();
       await storage.destroyGroup(partition, removed);
-      judge.gone(key);
+      checker.gone(key);
     },
     group: (partition) => storage.group(partition),
     log: (partition) => storage.log(partition),
@@ -95,12 +95,12 @@ export function observedStorage(
     },
     appendLog: (write, onDurable) => {
       const key = keyOf(write.partition);
-      if (write.compactThrough !== undefined) judge.stateDurable(key, storage.durableAppliedIndex(write.partition));
-      judge.appended(key, write);
+      if (write.compactThrough !== undefined) checker.stateDurable(key, storage.durableAppliedIndex(write.partition));
+      checker.appended(key, write);
       if (write.install !== undefined) installing(key.nodeId);
       storage.appendLog(write, () => {
         try {
-          judge.durable(key, write);
+          checker.durable(key, write);
         } catch (violation) {
           violated(violation);
           return;
@@ -109,9 +109,9 @@ export function observedStorage(
       });
     },
     stageState: (partition, writes, machineState, configuration, kept) => {
-      judge.staged(keyOf(partition), writes, machineState, configuration);
+      checker.staged(keyOf(partition), writes, machineState, configuration);
       if (partition === metadataPartition)
-        for (const write of writes) judgeRecord(judge, write, machineState.appliedIndex);
+        for (const write of writes) checkRecord(checker, write, machineState.appliedIndex);
       else watches.applied(partition, machineState.appliedIndex, writes);
       storage.stageState(partition, writes, machineState, configuration, kept);
     },
@@ -125,18 +125,18 @@ export function observedStorage(
     trapState: (partition, index) => {
       const trap = storage.trapState(partition, index);
       if (trap === undefined) return undefined;
-      const told = (digest: StateDigest): void => digests.summed(nodeId, partition, { index, digest });
-      return { ...trap, sprung: trap.sprung.then((reading) => reading && observedReading(reading, told)) };
+      const onDigest = (digest: StateDigest): void => digests.computed(nodeId, partition, { index, digest });
+      return { ...trap, sprung: trap.sprung.then((reading) => reading && observedReading(reading, onDigest)) };
     },
     beginSnapshot: (partition) => {
-      judge.snapshotDropped(keyOf(partition));
+      checker.snapshotDropped(keyOf(partition));
       return storage.beginSnapshot(partition);
     },
     stageSnapshotChunk: (partition, records) => storage.stageSnapshotChunk(partition, records),
     completeSnapshot: async (partition, machineState, configuration) => {
       await storage.completeSnapshot(partition, machineState, configuration);
       try {
-        judge.snapshotStaged(keyOf(partition), machineState, configuration);
+        checker.snapshotStaged(keyOf(partition), machineState, configuration);
       } catch (violation) {
         violated(violation);
         throw violation;
@@ -149,13 +149,13 @@ export function observedStorage(
   };
 }
 
-function observedReading(reading: StateReading, told: (digest: StateDigest) => void): StateReading {
+function observedReading(reading: StateReading, onDigest: (digest: StateDigest) => void): StateReading {
   return {
     machineState: reading.machineState,
     read: (bytesMax) => reading.read(bytesMax),
     digest: () => {
       const digest = reading.digest();
-      told(digest);
+      onDigest(digest);
       return digest;
     },
     close: () => reading.close(),

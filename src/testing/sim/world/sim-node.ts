@@ -36,7 +36,7 @@ import type { SimDisk } from './disk.ts';
 import { observedStorage, replicaKeys, type ReplicaKeys } from './observed-storage.ts';
 import type { Random } from '../random.ts';
 import { SimClock, type ClockSetting } from './sim-clock.ts';
-import { StampJudge } from '../checkers/stamp-judge.ts';
+import { StampChecker } from '../checkers/stamp-judge.ts';
 import type { World } from './world.ts';
 import { supportedLevel } from '../../../base/feature-levels.ts';
 
@@ -90,7 +90,7 @@ export class SimNode {
     requests: 0,
   };
   /** Its disk was wiped at least once. */
-  #emptied = false;
+  #wiped = false;
   #paused = false;
   #pauses = 0;
   #backlog: (() => void)[] = [];
@@ -254,7 +254,7 @@ export class SimNode {
   empty(): void {
     this.kill();
     this.disk.empty();
-    this.#emptied = true;
+    this.#wiped = true;
     this.#options.world.judge.emptied(this.nodeId);
     this.#note('has lost all that it had stored');
   }
@@ -338,7 +338,7 @@ export class SimNode {
       if (ended()) return;
     }
     // A wiped initial member hosts nothing until it is readmitted, and thereby learns that its replicas are dead.
-    if (!this.#emptied || identity.identity().formation.phase !== 'unformed') this.#startReplicas(storage);
+    if (!this.#wiped || identity.identity().formation.phase !== 'unformed') this.#startReplicas(storage);
     const node = await composeNode({
       config: { ...config, nodeId },
       logger: silentLogger,
@@ -359,9 +359,9 @@ export class SimNode {
         if (ended()) return;
         this.#note(`in doubt: ${reason}`);
         const key = this.#keys.get(partition);
-        if (key !== undefined) world.judge.inDoubt(key);
+        if (key !== undefined) world.judge.quarantined(key);
         // On a disk that was corrupted on purpose, a failed read may be the cause, and not a digest mismatch.
-        if (!this.#options.damageExpected()) world.digests.told(nodeId, partition, reason);
+        if (!this.#options.damageExpected()) world.digests.reported(nodeId, partition, reason);
       },
     });
     if (ended()) return;
@@ -377,17 +377,21 @@ export class SimNode {
 
   /** Reports the stored replicas to the checker. A new replica that never reached the disk no longer exists. */
   #startReplicas(storage: Storage): void {
-    const { world, nodeId, damageExpected } = this.#options;
+    const { world, nodeId } = this.#options;
     this.#keys = replicaKeys(nodeId, allGroups(world.map), storage);
     world.judge.opened(nodeId, this.#keys);
     for (const [partition, key] of this.#keys) {
-      world.judge.started(key, { ...storage.group(partition), log: storage.log(partition) }, damageExpected());
+      world.judge.started(
+        key,
+        { ...storage.group(partition), log: storage.log(partition) },
+        this.#options.damageExpected(),
+      );
     }
   }
 
   #observed(transport: NodeTransport): NodeTransport {
-    const { judge } = this.#options.world;
-    const stamps = new StampJudge(this.nodeId);
+    const { judge: checker } = this.#options.world;
+    const stamps = new StampChecker(this.nodeId);
     return {
       ...transport,
       send: (to, partition, message) => {
@@ -397,10 +401,10 @@ export class SimNode {
           }
           return transport.send(to, partition, message);
         }
-        if (message.type === 'HeartbeatResponse') stamps.said(partition, message.term, message.termStamp);
+        if (message.type === 'HeartbeatResponse') stamps.reported(partition, message.term, message.termStamp);
         const key = this.#keys.get(partition);
-        if (key?.replicaId === message.from) judge.sent(key, message);
-        else judge.sentForDead({ nodeId: this.nodeId, partition, replicaId: message.from }, message);
+        if (key?.replicaId === message.from) checker.sent(key, message);
+        else checker.sentForDead({ nodeId: this.nodeId, partition, replicaId: message.from }, message);
         transport.send(to, partition, message);
       },
     };
@@ -409,7 +413,7 @@ export class SimNode {
   /** Sends a request straight to the router, for tests of the layers below the service. */
   execute(request: KvRequest, options: RequestOptions): Promise<KvOutcome> {
     const start = this.#start;
-    assert(start.node !== undefined, 'only a node that is up is asked');
+    assert(start.node !== undefined, 'requests go only to a node that is up');
     return this.#counted(start, start.node.servicePorts.backend.execute(request, options));
   }
 
@@ -484,14 +488,14 @@ export class SimNode {
 
   /** Handles a fatal error of the node. It is expected if the disk failed or was corrupted, and a bug otherwise. */
   #failed(start: Start, error: unknown): void {
-    const { world, damageExpected, onStopped } = this.#options;
-    if (error instanceof StorageDamage && damageExpected()) {
+    const { world, onStopped } = this.#options;
+    if (error instanceof StorageDamage && this.#options.damageExpected()) {
       this.#end(`is in doubt: ${error.message}`);
       this.disk.kill();
       this.#state = 'in_doubt';
       return;
     }
-    if (error instanceof EmptiedDirectory && this.#emptied) {
+    if (error instanceof EmptiedDirectory && this.#wiped) {
       this.#end(`stops: ${error.message}`);
       this.disk.kill();
       world.scheduler.after(turnMs, () => this.start(true));

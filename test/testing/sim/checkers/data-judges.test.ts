@@ -2,24 +2,24 @@
 import { describe, expect, test } from 'vitest';
 import type { Operation } from '../../../../src/testing/history/types.ts';
 import type { PartitionId } from '../../../../src/core/ports/ids.ts';
-import type { Told } from '../../../../src/testing/sim/workload/answers.ts';
-import { LogClockJudge } from '../../../../src/testing/sim/checkers/log-clock-judge.ts';
-import type { Asked } from '../../../../src/testing/sim/workload/requests.ts';
-import { TransactionJudge } from '../../../../src/testing/sim/checkers/transaction-judge.ts';
+import type { PartOutcome } from '../../../../src/testing/sim/workload/answers.ts';
+import { LogClockChecker } from '../../../../src/testing/sim/checkers/log-clock-judge.ts';
+import type { ClientRequest } from '../../../../src/testing/sim/workload/requests.ts';
+import { TransactionChecker } from '../../../../src/testing/sim/checkers/transaction-judge.ts';
 
 const p1 = 1 as PartitionId;
 
-function asked(what: Asked['what']): Asked {
+function asked(what: ClientRequest['what']): ClientRequest {
   const request = { type: 'get', key: Buffer.from('unused') } as const;
   return { what, parts: [], otherwise: [], request, idempotencyKey: undefined };
 }
 
-function read(key: string, value: string | null, revision = 1): Told {
+function read(key: string, value: string | null, revision = 1): PartOutcome {
   const output = value === null ? null : { value, revision };
   return { part: { op: 'get', key, input: null }, output, outcome: 'ok' };
 }
 
-function counted(number: number, outcome: Operation['outcome'] = 'ok'): Told {
+function counted(number: number, outcome: Operation['outcome'] = 'ok'): PartOutcome {
   return { part: { op: 'put', key: 'count', input: `${number} by v1` }, output: null, outcome };
 }
 
@@ -31,9 +31,9 @@ describe('a pair that is always written together', () => {
     ['is read with one key absent', [read('left', 'v1'), read('right', null)], true],
     ['is read from two different commands', [read('left', 'v1', 1), read('right', 'v1', 2)], true],
   ])('%s', (_what, told, isViolation) => {
-    const judged = (): void => new TransactionJudge().settled(asked('pair'), told);
-    if (isViolation) expect(judged).toThrow('found apart');
-    else expect(judged).not.toThrow();
+    const checked = (): void => new TransactionChecker().settled(asked('pair'), told);
+    if (isViolation) expect(checked).toThrow('read with different values');
+    else expect(checked).not.toThrow();
   });
 });
 
@@ -47,13 +47,13 @@ describe('a counter', () => {
     ['has a count too many', [counted(1), counted(2, 'failed')], '2 by v9', 'counted up to 2'],
     ['became one number twice', [counted(1), counted(1)], '1 by v9', 'became 1 twice'],
   ])('%s', (_what, told, ended, problem) => {
-    const judge = new TransactionJudge();
-    const judged = (): void => {
-      for (const one of told) judge.settled(asked('count'), [one]);
-      judge.ended('count', ended);
+    const checker = new TransactionChecker();
+    const checked = (): void => {
+      for (const one of told) checker.settled(asked('count'), [one]);
+      checker.ended('count', ended);
     };
-    if (problem === undefined) expect(judged).not.toThrow();
-    else expect(judged).toThrow(problem);
+    if (problem === undefined) expect(checked).not.toThrow();
+    else expect(checked).toThrow(problem);
   });
 });
 
@@ -71,35 +71,35 @@ describe('log time', () => {
     ['went ahead no more than clocks may', 0.1, false, 13_000, undefined],
     ['went further', 0.1, false, 15_000, 'went ahead'],
   ])('%s', (_what, drift, restarted, logTime, problem) => {
-    const judge = new LogClockJudge(drift, oneWayMs, () => restarted);
-    judge.told(p1, first);
-    const judged = (): void => judge.told(p1, { logTime, term, from: 10_000, to: 10_010, written });
-    if (problem === undefined) expect(judged).not.toThrow();
-    else expect(judged).toThrow(problem);
+    const checker = new LogClockChecker(drift, oneWayMs, () => restarted);
+    checker.observed(p1, first);
+    const checked = (): void => checker.observed(p1, { logTime, term, from: 10_000, to: 10_010, written });
+    if (problem === undefined) expect(checked).not.toThrow();
+    else expect(checked).toThrow(problem);
   });
 
   test('never regains lost time, from which expiry times were computed', () => {
-    const judge = new LogClockJudge(0, oneWayMs, () => true);
-    judge.told(p1, first);
-    judge.told(p1, { logTime: 2000, term, from: 10_000, to: 10_010, written });
-    judge.told(p1, { logTime: 3000, term, from: 11_000, to: 11_010, written });
-    const madeUp = (): void => judge.told(p1, { logTime: 12_500, term, from: 11_500, to: 11_510, written });
+    const checker = new LogClockChecker(0, oneWayMs, () => true);
+    checker.observed(p1, first);
+    checker.observed(p1, { logTime: 2000, term, from: 10_000, to: 10_010, written });
+    checker.observed(p1, { logTime: 3000, term, from: 11_000, to: 11_010, written });
+    const madeUp = (): void => checker.observed(p1, { logTime: 12_500, term, from: 11_500, to: 11_510, written });
     expect(madeUp).toThrow('went ahead');
   });
 
   test('may lose one message delay at each leader change, and no more', () => {
-    const judge = new LogClockJudge(0, oneWayMs, () => false);
-    judge.told(p1, first);
+    const checker = new LogClockChecker(0, oneWayMs, () => false);
+    checker.observed(p1, first);
     const told = (logTime: number) => (): void =>
-      judge.told(p1, { logTime, term: term + 2, from: 10_000, to: 10_010, written });
+      checker.observed(p1, { logTime, term: term + 2, from: 10_000, to: 10_010, written });
     expect(told(9_800)).not.toThrow();
     expect(told(9_600)).toThrow('fell behind');
   });
 
   test('is not checked before the first write', () => {
-    const judge = new LogClockJudge(0, oneWayMs, () => false);
-    judge.told(p1, { ...first, logTime: 5_000_000, written: false });
-    judge.told(p1, first);
-    expect(() => judge.told(p1, { logTime: 11_000, term, from: 10_000, to: 10_010, written })).not.toThrow();
+    const checker = new LogClockChecker(0, oneWayMs, () => false);
+    checker.observed(p1, { ...first, logTime: 5_000_000, written: false });
+    checker.observed(p1, first);
+    expect(() => checker.observed(p1, { logTime: 11_000, term, from: 10_000, to: 10_010, written })).not.toThrow();
   });
 });

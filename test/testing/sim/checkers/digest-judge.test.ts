@@ -8,11 +8,11 @@ import { simulate } from '../../../../src/testing/sim/simulation.ts';
 const [n1, n2, n3] = ['n1', 'n2', 'n3'] as NodeId[] as [NodeId, NodeId, NodeId];
 const p1 = 1 as PartitionId;
 
-function judged(tell: (judge: DigestJudge) => void): string[] {
+function checked(tell: (checker: DigestJudge) => void): string[] {
   const violations: string[] = [];
-  const judge = new DigestJudge((violation) => violations.push(String(violation)));
-  tell(judge);
-  const unfound = judge.unfound();
+  const checker = new DigestJudge((violation) => violations.push(String(violation)));
+  tell(checker);
+  const unfound = checker.undetected();
   return unfound === undefined ? violations : [...violations, `unfound ${unfound}`];
 }
 
@@ -21,47 +21,47 @@ function at(index: number, sum: string, miscounted?: string): { readonly index: 
 }
 
 test('healthy replicas have the same digest at an index, which may differ at the next', () => {
-  const summed = judged((judge) => {
-    for (const node of [n1, n2, n3]) judge.summed(node, p1, at(5, 'five'));
-    judge.summed(n1, p1, at(6, 'six'));
-    judge.summed(n1, 2 as PartitionId, at(5, 'another partition'));
+  const summed = checked((checker) => {
+    for (const node of [n1, n2, n3]) checker.computed(node, p1, at(5, 'five'));
+    checker.computed(n1, p1, at(6, 'six'));
+    checker.computed(n1, 2 as PartitionId, at(5, 'another partition'));
   });
   expect(summed).toEqual([]);
 });
 
 test('a different digest is a violation unless the disk was corrupted', () => {
-  expect(judged((judge) => [judge.summed(n1, p1, at(5, 'a')), judge.summed(n2, p1, at(5, 'b'))])).toEqual([
-    'Violation: the state of index 5 comes to 61 on n1, and to 62 on n2',
+  expect(checked((checker) => [checker.computed(n1, p1, at(5, 'a')), checker.computed(n2, p1, at(5, 'b'))])).toEqual([
+    'Violation: the digest at index 5 is 61 on n1, but 62 on n2',
   ]);
-  const damaged = judged((judge) => {
-    judge.rotten(n2, p1);
-    judge.summed(n1, p1, at(5, 'a'));
-    judge.summed(n2, p1, at(5, 'b', '1 key, and 2 are counted'));
+  const damaged = checked((checker) => {
+    checker.rotten(n2, p1);
+    checker.computed(n1, p1, at(5, 'a'));
+    checker.computed(n2, p1, at(5, 'b', '1 key, and 2 are counted'));
   });
   expect(damaged).toEqual(['unfound n2/1']);
 });
 
 test('a replica whose stored state differs from its counters is a violation', () => {
-  expect(judged((judge) => judge.summed(n1, p1, at(5, 'a', 'one key is missing')))).toEqual([
-    'Violation: n1 has stored something else than it has counted at index 5: one key is missing',
+  expect(checked((checker) => checker.computed(n1, p1, at(5, 'a', 'one key is missing')))).toEqual([
+    'Violation: n1 has a stored state that differs from its counters at index 5: one key is missing',
   ]);
 });
 
 test('only a corrupt replica may be reported as different, and it must be', () => {
-  expect(judged((judge) => judge.told(n1, p1, 'you differ'))).toEqual([
-    'Violation: n1 is whole, and is told: you differ',
+  expect(checked((checker) => checker.reported(n1, p1, 'you differ'))).toEqual([
+    'Violation: n1 is healthy, but is reported as corrupt: you differ',
   ]);
-  const found = judged((judge) => {
-    judge.rotten(n2, p1);
-    judge.told(n2, p1, 'you differ');
+  const found = checked((checker) => {
+    checker.rotten(n2, p1);
+    checker.reported(n2, p1, 'you differ');
   });
   expect(found).toEqual([]);
 });
 
 test('a replica that is removed for another reason no longer has undetected corruption', () => {
-  const left = judged((judge) => {
-    judge.rotten(n2, p1);
-    judge.leftOut(n2, p1);
+  const left = checked((checker) => {
+    checker.rotten(n2, p1);
+    checker.removed(n2, p1);
   });
   expect(left).toEqual([]);
 });

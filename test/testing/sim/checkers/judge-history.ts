@@ -13,7 +13,7 @@ import {
   type Term,
 } from '../../../../src/core/raft/types.ts';
 import type { NodeId, PartitionId } from '../../../../src/core/ports/ids.ts';
-import type { JudgedWrite } from '../../../../src/testing/sim/checkers/judge/replica-record.ts';
+import type { ObservedWrite } from '../../../../src/testing/sim/checkers/judge/replica-record.ts';
 import type { StoredConfiguration } from '../../../../src/testing/sim/checkers/judge/snapshot-rules.ts';
 import { RaftJudge, type ReplicaKey } from '../../../../src/testing/sim/checkers/raft-judge.ts';
 
@@ -50,14 +50,14 @@ interface ToldDisk extends ToldWrite {
   readonly configuration?: Told;
 }
 
-export class JudgeHistory {
-  readonly judge: RaftJudge;
+export class RaftScript {
+  readonly checker: RaftJudge;
   /** The nodes of replicas that are not on their default node. */
   readonly #nodes = new Map<number, NodeId>();
 
   constructor(replicas = 3, wholeVotersMin = 0) {
     const members = Array.from({ length: replicas }, (_, i) => keyOf(i + 1));
-    this.judge = new RaftJudge(() => members, wholeVotersMin);
+    this.checker = new RaftJudge(() => members, wholeVotersMin);
     for (const { replicaId } of members) this.restart(replicaId, {});
   }
 
@@ -72,9 +72,9 @@ export class JudgeHistory {
   }
 
   /** Submits a write, and returns it so that it can be made durable. */
-  write(replica: number, told: ToldWrite): JudgedWrite {
+  write(replica: number, told: ToldWrite): ObservedWrite {
     const { term, truncateFrom, entries = [], install, compactThrough } = told;
-    const write: JudgedWrite = {
+    const write: ObservedWrite = {
       partition,
       hardState: term === undefined ? undefined : hardState(told),
       truncateFrom: truncateFrom as LogIndex | undefined,
@@ -82,12 +82,12 @@ export class JudgeHistory {
       install: install && { index: install[0] as LogIndex, term: install[1] as Term },
       compactThrough: compactThrough as LogIndex | undefined,
     };
-    this.judge.appended(this.keyOf(replica), write);
+    this.checker.appended(this.keyOf(replica), write);
     return write;
   }
 
-  durable(replica: number, write: JudgedWrite): void {
-    this.judge.durable(this.keyOf(replica), write);
+  durable(replica: number, write: ObservedWrite): void {
+    this.checker.durable(this.keyOf(replica), write);
   }
 
   /** Submits a write and makes it durable. */
@@ -96,17 +96,17 @@ export class JudgeHistory {
   }
 
   crash(replica: number): void {
-    this.judge.crashed(this.keyOf(replica));
+    this.checker.crashed(this.keyOf(replica));
   }
 
   destroy(replica: number): void {
-    this.judge.destroyed(this.keyOf(replica));
+    this.checker.destroyed(this.keyOf(replica));
   }
 
   restart(replica: number, disk: ToldDisk, damaged = false): void {
     const { entries = [], first, state = stateAfter(0, 0), configuration } = disk;
     const found = { hardState: hardState(disk), log: reader(entries.map(entry), first), machineState: state };
-    this.judge.started(
+    this.checker.started(
       this.keyOf(replica),
       { ...found, configuration: configuration && stored(configuration) },
       damaged,
@@ -114,31 +114,31 @@ export class JudgeHistory {
   }
 
   apply(replica: number, index: number, term: number, writes: readonly StateWrite[] = []): void {
-    this.judge.staged(this.keyOf(replica), writes, stateAfter(index, term));
+    this.checker.staged(this.keyOf(replica), writes, stateAfter(index, term));
   }
 
   applyConfiguration(replica: number, configuration: Told): void {
     const [index, term] = configuration;
-    this.judge.staged(this.keyOf(replica), [], stateAfter(index, term), stored(configuration));
+    this.checker.staged(this.keyOf(replica), [], stateAfter(index, term), stored(configuration));
   }
 
   /** Its state up to `index` is durable. */
   flush(replica: number, index: number): void {
-    this.judge.stateDurable(this.keyOf(replica), index as LogIndex);
+    this.checker.stateDurable(this.keyOf(replica), index as LogIndex);
   }
 
   /** Stages a complete snapshot. */
   stage(replica: number, [index, term]: Told, configuration?: Told): void {
-    this.judge.snapshotStaged(this.keyOf(replica), stateAfter(index, term), configuration && stored(configuration));
+    this.checker.snapshotStaged(this.keyOf(replica), stateAfter(index, term), configuration && stored(configuration));
   }
 
   applyState(replica: number, state: MachineState): void {
-    this.judge.staged(this.keyOf(replica), [], state);
+    this.checker.staged(this.keyOf(replica), [], state);
   }
 
   send(from: number, to: number, message: Unaddressed): void {
     const addressed = { ...message, from: from as ReplicaId, to: to as ReplicaId } as Message;
-    this.judge.sent(this.keyOf(from), addressed);
+    this.checker.sent(this.keyOf(from), addressed);
   }
 
   /** `leader` gets the durable votes of `voters`, including itself, and sends its first, empty AppendEntries. */
@@ -217,9 +217,9 @@ export class JudgeHistory {
       [2, 1, 'a'],
       [3, 1, 'b'],
     ],
-  ): JudgeHistory {
+  ): RaftScript {
     // prettier-ignore
-    const history = new JudgeHistory();
+    const history = new RaftScript();
     history.elect(1, 1, [1, 2]);
     history.append(1, 2, 1, { after: [0, 0], entries });
     history.save(1, { entries });

@@ -3,8 +3,8 @@
  * long valid history. Messages arrive at once or never, and disk writes take time.
  */
 import type { Term } from '../../../../src/core/raft/types.ts';
-import type { JudgedWrite } from '../../../../src/testing/sim/checkers/judge/replica-record.ts';
-import { JudgeHistory, stateAfter, type Told, type ToldMembers, type ToldWrite } from './judge-history.ts';
+import type { ObservedWrite } from '../../../../src/testing/sim/checkers/judge/replica-record.ts';
+import { RaftScript, stateAfter, type Told, type ToldMembers, type ToldWrite } from './judge-history.ts';
 import { generator } from './judged-replicas.ts';
 
 interface Disk {
@@ -17,7 +17,7 @@ interface Disk {
 }
 
 interface Pending {
-  readonly write: JudgedWrite;
+  readonly write: ObservedWrite;
   readonly disk: Disk;
   readonly then: () => void;
 }
@@ -60,8 +60,8 @@ class Member {
   }
 }
 
-export class JudgeModel {
-  readonly history = new JudgeHistory(3);
+export class RaftModel {
+  readonly history = new RaftScript(3);
   readonly done = {
     elections: 0,
     changes: 0,

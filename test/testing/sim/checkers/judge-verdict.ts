@@ -4,7 +4,7 @@ import { Violation } from '../../../../src/testing/sim/violation.ts';
 import { partition } from './judge-history.ts';
 
 /** The rule and message of the Violation that `act` throws. */
-function judged(act: () => void): { readonly rule: string; readonly message: string } {
+function checked(act: () => void): { readonly rule: string; readonly message: string } {
   try {
     act();
   } catch (error) {
@@ -17,6 +17,6 @@ function judged(act: () => void): { readonly rule: string; readonly message: str
 
 /** `history` alone is valid, and `act` then breaks the given rule. */
 export function expectViolation(rule: string, says: string, act: () => void): void {
-  const violation = judged(act);
+  const violation = checked(act);
   expect(violation).toEqual({ rule, message: expect.stringContaining(says) as string });
 }

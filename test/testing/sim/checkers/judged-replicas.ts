@@ -17,8 +17,8 @@ export interface WalkOptions {
   readonly fault?: DiskFault;
 }
 
-export class JudgedReplicas {
-  readonly judge: RaftJudge;
+export class CheckedReplicas {
+  readonly checker: RaftJudge;
   readonly #world = new World(['n1', 'n2', 'n3']);
   readonly #random: () => number;
   readonly #fault: DiskFault;
@@ -35,12 +35,12 @@ export class JudgedReplicas {
   private constructor({ seed, fault = 'none' }: WalkOptions) {
     this.#random = generator(seed);
     this.#fault = fault;
-    this.judge = new RaftJudge(() => this.#world.members);
-    this.#world.onSent = ({ from, message }) => this.judge.sent(this.#keyOf(from), message);
+    this.checker = new RaftJudge(() => this.#world.members);
+    this.#world.onSent = ({ from, message }) => this.checker.sent(this.#keyOf(from), message);
   }
 
-  static async walk(options: WalkOptions): Promise<JudgedReplicas> {
-    const replicas = new JudgedReplicas(options);
+  static async walk(options: WalkOptions): Promise<CheckedReplicas> {
+    const replicas = new CheckedReplicas(options);
     for (const { nodeId } of replicas.#world.members) {
       replicas.#host(nodeId, await openMemoryStorage({ automatic: false, after: replicas.#after }));
     }
@@ -96,7 +96,7 @@ export class JudgedReplicas {
 
   async #crash(nodeId: NodeId): Promise<void> {
     this.crashes += 1;
-    this.judge.crashed(this.#keyOf(nodeId));
+    this.checker.crashed(this.#keyOf(nodeId));
     const old = this.#fault === 'forgets' ? this.#oldDisks.get(nodeId) : undefined;
     const disk = await this.#disk(nodeId).crash({ after: this.#after, incarnation: this.crashes + 1 });
     this.#host(nodeId, old ?? disk);
@@ -105,20 +105,20 @@ export class JudgedReplicas {
   #host(nodeId: NodeId, disk: MemoryStorage): void {
     const key = this.#keyOf(nodeId);
     this.#disks.set(nodeId, disk);
-    this.judge.started(key, { ...disk.group(partition), log: disk.log(partition) });
+    this.checker.started(key, { ...disk.group(partition), log: disk.log(partition) });
     this.#world.storages.set(nodeId, {
       ...disk,
       appendLog: (write, onDurable) => {
-        this.judge.appended(key, write);
+        this.checker.appended(key, write);
         const early = this.#fault === 'announces_early';
         disk.appendLog(write, () => {
-          this.judge.durable(key, write);
+          this.checker.durable(key, write);
           if (!early) onDurable();
         });
         if (early) onDurable();
       },
       stageState: (id, writes, machineState) => {
-        this.judge.staged(key, writes, machineState);
+        this.checker.staged(key, writes, machineState);
         disk.stageState(id, writes, machineState);
       },
     });

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import type { Change } from '../../../../src/core/kv/changes.ts';
 import type { PartitionId } from '../../../../src/core/ports/ids.ts';
-import { ListingJudge } from '../../../../src/testing/sim/checkers/listing-judge.ts';
+import { ListingChecker } from '../../../../src/testing/sim/checkers/listing-judge.ts';
 import { WatchJudge } from '../../../../src/testing/sim/checkers/watch-judge.ts';
 
 const partition = 1 as PartitionId;
@@ -13,13 +13,13 @@ function putAt(revision: number): Extract<Change, { type: 'put' }> {
 
 /** Entries 1 to 3 each put the key, and the watch begins after the first. */
 function list(revisions: readonly number[], syncedAt: number): void {
-  const judge = new WatchJudge();
+  const checker = new WatchJudge();
   const apply = (index: number): void =>
-    judge.applied(partition, index, [
+    checker.applied(partition, index, [
       { type: 'put', key, record: { ...putAt(index), expiresAt: 0 }, expiresBefore: 0 },
     ]);
   apply(1);
-  const listing = new ListingJudge(judge, [partition], () => false);
+  const listing = new ListingChecker(checker, [partition], () => false);
   [2, 3].forEach(apply);
   for (const revision of revisions) listing.event(partition, putAt(revision));
   listing.synced(new Map([[partition, { incarnation: 1, index: syncedAt, done: 0 }]]));

@@ -2,7 +2,7 @@
 import { describe, expect, it, test } from 'vitest';
 import type { NodeId, ReplicaDescriptor } from '../../../../src/core/ports/ids.ts';
 import { simulate } from '../../../../src/testing/sim/simulation.ts';
-import { JudgeHistory, keyOf, partition, type Told } from './judge-history.ts';
+import { RaftScript, keyOf, partition, type Told } from './judge-history.ts';
 import { expectViolation } from './judge-verdict.ts';
 
 const first: readonly Told[] = [
@@ -14,8 +14,8 @@ const joint: Told = [4, 1, { voters: [1, 2, 4], outgoing: [1, 2, 3] }];
 const swapped: Told = [5, 1, { voters: [1, 2, 4] }];
 
 /** Replica 1 leads term 1, and replica 4 has joined as a learner. */
-function grown(): JudgeHistory {
-  const history = new JudgeHistory(3, 3);
+function grown(): RaftScript {
+  const history = new RaftScript(3, 3);
   history.elect(1, 1, [1, 2]);
   history.replicate(1, [2], 1, { after: [0, 0], entries: first });
   history.replicate(1, [2], 1, { after: [2, 1], entries: [learning], commit: 2 });
@@ -26,13 +26,13 @@ function grown(): JudgeHistory {
   return history;
 }
 
-function empties(history: JudgeHistory, replica: number): void {
+function empties(history: RaftScript, replica: number): void {
   history.crash(replica);
-  history.judge.emptied(`n${replica}` as NodeId);
+  history.checker.emptied(`n${replica}` as NodeId);
 }
 
-function bears(history: JudgeHistory, replica: number): boolean {
-  return history.judge.bearsLossOf(`n${replica}` as NodeId);
+function bears(history: RaftScript, replica: number): boolean {
+  return history.checker.toleratesLossOf(`n${replica}` as NodeId);
 }
 
 function listed(...replicas: readonly number[]): readonly ReplicaDescriptor[] {
@@ -51,7 +51,7 @@ describe('a wiped node', () => {
     history.replicate(1, [2], 1, { after: learning, entries: [[4, 1, 'b']], commit: 3 });
     empties(history, 2);
     history.append(1, 4, 1, { after: [4, 1], commit: 4 });
-    expect(history.judge.committed(partition)).toBe(4);
+    expect(history.checker.committed(partition)).toBe(4);
   });
 
   it('is tolerated one at a time, until no group names it, and only if each group keeps a majority', () => {
@@ -93,20 +93,20 @@ describe('the directory', () => {
     const history = grown();
     history.replicate(1, [2, 4], 1, { after: learning, entries: [joint], commit: 3 });
     history.replicate(1, [2, 4], 1, { after: joint, entries: [swapped], commit: 4 });
-    history.judge.listed(partition, listed(1, 2, 3));
-    const early = (): void => history.judge.listed(partition, listed(1, 2, 4));
-    expectViolation('directory', 'which the group never had for good', early);
+    history.checker.listed(partition, listed(1, 2, 3));
+    const early = (): void => history.checker.listed(partition, listed(1, 2, 4));
+    expectViolation('directory', 'which the group never committed', early);
     history.append(1, 2, 1, { after: swapped, commit: 5 });
     early();
-    history.judge.listed(partition, listed(1, 2, 3));
+    history.checker.listed(partition, listed(1, 2, 3));
   });
 });
 
 describe('a removed node', () => {
   it('hosts no replica', () => {
     const history = grown();
-    const retires = (index: number): void => history.judge.retired('n3' as NodeId, index);
-    expectViolation('directory', 'n3 still lives there', () => retires(7));
+    const retires = (index: number): void => history.checker.retired('n3' as NodeId, index);
+    expectViolation('directory', 'still hosts n3', () => retires(7));
     // An old record says nothing about later events.
     retires(7);
     history.replicate(1, [2, 4], 1, { after: learning, entries: [joint], commit: 3 });

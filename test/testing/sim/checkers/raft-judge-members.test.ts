@@ -1,7 +1,7 @@
 /** Tests the Raft checker's rules for membership changes and removed replicas. */
 import { describe, expect, it } from 'vitest';
 import { EntryKind, type Message, type Term } from '../../../../src/core/raft/types.ts';
-import { JudgeHistory, keyOf, partition, stateAfter, type Told, type ToldMembers } from './judge-history.ts';
+import { RaftScript, keyOf, partition, stateAfter, type Told, type ToldMembers } from './judge-history.ts';
 import { expectViolation } from './judge-verdict.ts';
 
 const first: readonly Told[] = [
@@ -16,8 +16,8 @@ const joint: Told = [5, 1, { voters: [1, 2, 4], outgoing: [1, 2, 3], hosts: new 
 const swapped: Told = [6, 1, { voters: [1, 2, 4] }];
 
 /** Replica 1 leads term 1, has committed three entries, and replica 4 is a learner that holds them all. */
-function grown(): JudgeHistory {
-  const history = JudgeHistory.replicated();
+function grown(): RaftScript {
+  const history = RaftScript.replicated();
   history.append(1, 2, 1, { after: [3, 1], entries: [learning], commit: 3 });
   history.come(4);
   history.append(1, 4, 1, { after: [0, 0], entries: [...first, learning], commit: 3 });
@@ -29,7 +29,7 @@ function grown(): JudgeHistory {
 }
 
 /** The same after the change. Replicas 1, 2 and 4 hold the removal of replica 3, which does not. */
-function changed(): JudgeHistory {
+function changed(): RaftScript {
   const history = grown();
   history.replicate(1, [2, 4], 1, { after: learning, entries: [joint], commit: 4 });
   history.replicate(1, [2, 4], 1, { after: joint, entries: [swapped], commit: 5 });
@@ -37,11 +37,11 @@ function changed(): JudgeHistory {
   return history;
 }
 
-function appends(history: JudgeHistory, index: number, members: ToldMembers): () => void {
+function appends(history: RaftScript, index: number, members: ToldMembers): () => void {
   return () => history.write(1, { entries: [[index, 1, members]] });
 }
 
-function removed(history: JudgeHistory, from: number, to: number): void {
+function removed(history: RaftScript, from: number, to: number): void {
   history.send(from, to, { type: 'ReplicaRemoved', term: 1 as Term });
 }
 
@@ -72,8 +72,8 @@ describe('a valid history', () => {
     // The leader dies. Replica 4 votes now, and a majority of 1, 2 and 4 is enough.
     history.crash(1);
     history.elect(4, 2, [4, 2], again);
-    expect(history.judge.committed(partition)).toBe(7);
-    expect(history.judge.counts.elections).toBe(2);
+    expect(history.checker.committed(partition)).toBe(7);
+    expect(history.checker.counts.elections).toBe(2);
   });
 
   it('passes: a learner gets a snapshot with the configuration that it covers', () => {
@@ -128,7 +128,7 @@ describe('a valid history', () => {
   });
 
   it('passes: a leader that removes itself leads until that is committed, and the sole remaining voter follows it', () => {
-    const history = new JudgeHistory();
+    const history = new RaftScript();
     // It had voted for itself in this term, and lost.
     history.save(2, { term: 1, vote: 2 });
     history.elect(1, 1, [1, 3]);
@@ -144,14 +144,14 @@ describe('a valid history', () => {
     history.save(2, { term: 2, vote: 2 });
     history.save(2, { entries: [[5, 2]] });
     history.apply(2, 1, 1);
-    expect(history.judge.counts.elections).toBe(2);
+    expect(history.checker.counts.elections).toBe(2);
   });
 });
 
 describe('election safety', () => {
   it('a joint configuration needs both majorities', () => {
     const told: Told = [5, 1, { voters: [4], outgoing: [1, 2, 3] }];
-    const after = (): JudgeHistory => {
+    const after = (): RaftScript => {
       const history = grown();
       history.replicate(1, [2, 4], 1, { after: learning, entries: [told], commit: 4 });
       return history;
@@ -170,7 +170,7 @@ describe('election safety', () => {
   });
 
   it('half of the voters are not a majority', () => {
-    const four = new JudgeHistory(4);
+    const four = new RaftScript(4);
     expectViolation('election safety', 'without a majority', () => four.elect(1, 1, [1, 2]));
     four.elect(3, 2, [3, 2, 4]);
   });
@@ -252,7 +252,7 @@ describe('joint steps', () => {
     const says = 'n1 has the configuration 5 of term 1: the voters change';
     expectViolation('joint steps', says, appends(grown(), 5, { voters: [1, 2, 4] }));
     expectViolation('joint steps', says, appends(grown(), 5, { voters: [1, 2], max: 4 }));
-    const within = (): JudgeHistory => {
+    const within = (): RaftScript => {
       const history = grown();
       history.replicate(1, [2, 4], 1, { after: learning, entries: [joint], commit: 4 });
       return history;
@@ -270,7 +270,11 @@ describe('joint steps', () => {
       voters: [1, 2, 4],
       outgoing: [1, 2],
     })); // prettier-ignore
-    expectViolation('joint steps', 'nobody votes', appends(grown(), 5, { voters: [], outgoing: [1, 2, 3], max: 4 }));
+    expectViolation(
+      'joint steps',
+      'no voter remains',
+      appends(grown(), 5, { voters: [], outgoing: [1, 2, 3], max: 4 }),
+    );
     expectViolation('joint steps', 'replica 5 votes and was no learner before', appends(grown(), 5, {
       voters: [1, 2, 5],
       outgoing: [1, 2, 3],
@@ -281,7 +285,12 @@ describe('joint steps', () => {
     const history = grown();
     const entry = { index: 5, term: 1, kind: EntryKind.configuration, body: Buffer.from([9]) } as never;
     expectViolation('joint steps', 'n1 has entry 5 of term 1, which is no configuration', () =>
-      history.judge.appended(keyOf(1), { partition, hardState: undefined, truncateFrom: undefined, entries: [entry] }),
+      history.checker.appended(keyOf(1), {
+        partition,
+        hardState: undefined,
+        truncateFrom: undefined,
+        entries: [entry],
+      }),
     );
   });
 });
@@ -345,9 +354,9 @@ describe('replica ids', () => {
 
   it('a replica starts with an id that is taken or was never assigned, or next to another replica', () => {
     const moved = grown();
-    expectViolation('replica ids', 'replica 4 comes into being on n9 and lives on n4', () => moved.come(4, 'n9'));
-    const jumped = new JudgeHistory();
-    appends(JudgeHistory.replicated(), 4, { voters: [1, 2, 3], learners: [4], max: 9 });
+    expectViolation('replica ids', 'replica 4 starts on n9, but is already on n4', () => moved.come(4, 'n9'));
+    const jumped = new RaftScript();
+    appends(RaftScript.replicated(), 4, { voters: [1, 2, 3], learners: [4], max: 9 });
     jumped.elect(1, 1, [1, 2]);
     jumped.replicate(1, [2], 1, { after: [0, 0], entries: [[1, 1]] });
     appends(jumped, 2, { voters: [1, 2, 3], max: 9 })();
@@ -366,7 +375,7 @@ describe('replica ids', () => {
 
 describe('a removed replica', () => {
   /** Replica 3 has the whole log, and has applied all but its removal. */
-  function told(): JudgeHistory {
+  function told(): RaftScript {
     const history = changed();
     history.append(1, 3, 1, { after: [0, 0], entries: [...first, learning, joint, swapped], commit: 6 });
     history.save(3, { term: 1, entries: [...first, learning, joint, swapped] });
@@ -446,9 +455,9 @@ describe('a removed replica', () => {
     history.append(1, 2, 1, { after: joint, entries: [swapped], commit: 5 });
     history.save(1, { entries: [swapped] });
     const tells = (): void => removed(history, 1, 3);
-    expectViolation('told removed falsely', 'n1 tells n3 that it was left out, which is not committed', tells);
+    expectViolation('told removed falsely', 'n1 tells n3 that it was removed, which is not committed', tells);
     expectViolation('told removed falsely', 'n1 tells n2', () => removed(history, 1, 2));
-    expectViolation('told removed falsely', 'n1 tells a replica that never was', () => removed(history, 1, 8));
+    expectViolation('told removed falsely', 'n1 tells a replica that never existed', () => removed(history, 1, 8));
     // Only the leader knows that a majority holds it now.
     history.save(4, { entries: [swapped] });
     tells();
@@ -456,7 +465,7 @@ describe('a removed replica', () => {
   });
 
   it('is destroyed before its removal is committed', () => {
-    const says = 'n3 is destroyed, and no committed configuration leaves it out: voters [n1, n2, n3]';
+    const says = 'n3 is destroyed, but no committed configuration removes it: voters [n1, n2, n3]';
     expectViolation('destroyed too early', says, () => grown().destroy(3));
     changed().destroy(3);
   });
@@ -488,12 +497,12 @@ describe('a removed replica', () => {
 
 describe('stored configuration', () => {
   it('differs from that of the entry, or is stored for an entry of another kind', () => {
-    const reached = (): JudgeHistory => {
+    const reached = (): RaftScript => {
       const history = grown();
       for (const index of [1, 2, 3]) history.apply(1, index, 1);
       return history;
     };
-    const says = 'n1 takes the founding configuration for the one after 4 of term 1, and that of 4 of term 1 is';
+    const says = 'n1 takes the bootstrap configuration for the one after 4 of term 1, and that of 4 of term 1 is';
     expectViolation('stored configuration', says, () => reached().apply(1, 4, 1));
     expectViolation('stored configuration', 'or its content differs', () =>
       reached().applyConfiguration(1, [4, 1, { voters: [1, 2, 3] }]),
@@ -517,7 +526,7 @@ describe('stored configuration', () => {
 });
 
 describe('transfer to a lagging target', () => {
-  const transfer = (history: JudgeHistory, to: number) => () =>
+  const transfer = (history: RaftScript, to: number) => () =>
     history.send(1, to, { type: 'TimeoutNow', term: 1 as Term });
 
   it('the target lacks an entry, has it only in memory, or is not a voter', () => {

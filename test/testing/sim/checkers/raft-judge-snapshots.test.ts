@@ -1,7 +1,7 @@
 /** Tests the Raft checker's rules for log compaction and snapshots. */
 import { describe, expect, it } from 'vitest';
 import type { LogReader } from '../../../../src/core/raft/types.ts';
-import { JudgeHistory, keyOf, partition, stateAfter, type Told } from './judge-history.ts';
+import { RaftScript, keyOf, partition, stateAfter, type Told } from './judge-history.ts';
 import { expectViolation } from './judge-verdict.ts';
 
 const first: readonly Told[] = [
@@ -12,8 +12,8 @@ const first: readonly Told[] = [
 const voted = { term: 1, vote: 1 };
 
 /** All three entries are committed; replica 1 has applied them, and its state is durable up to 2. */
-function applied(): JudgeHistory {
-  const history = JudgeHistory.replicated();
+function applied(): RaftScript {
+  const history = RaftScript.replicated();
   history.heartbeat(1, 2, 1, 3);
   for (const index of [1, 2, 3]) history.apply(1, index, 1);
   history.flush(1, 2);
@@ -21,7 +21,7 @@ function applied(): JudgeHistory {
 }
 
 /** Replica 1 has compacted its log up to 2. Replica 3 needs a snapshot, and has entries that were never committed. */
-function behind(): JudgeHistory {
+function behind(): RaftScript {
   const history = applied();
   history.save(1, { compactThrough: 2 });
   history.save(3, { term: 1, entries: [[1, 0], [2, 0]] }); // prettier-ignore
@@ -48,7 +48,7 @@ describe('a valid history', () => {
     history.crash(1);
     history.restart(1, { ...disk, ...voted, first: 3, state: stateAfter(3, 1) });
     history.apply(1, 4, 1);
-    expect(history.judge.committed(partition)).toBe(4);
+    expect(history.checker.committed(partition)).toBe(4);
   });
 
   it('passes: a snapshot replaces a log that ends where it does', () => {
@@ -69,7 +69,7 @@ describe('a valid history', () => {
   });
 
   it('passes: a crash may undo a pending installation and all entries applied after it', () => {
-    const installing = (): JudgeHistory => {
+    const installing = (): RaftScript => {
       const history = behind();
       history.stage(3, [2, 1]);
       history.write(3, { install: [2, 1], entries: [[3, 1, 'b']] });
@@ -89,16 +89,16 @@ describe('a valid history', () => {
     const gone = 'had applied no more than 0';
     expectViolation('recovered state', gone, () => installing().restart(3, { ...old, state: stateAfter(2, 1) }));
     expectViolation('recovered state', 'its log begins at 3', () => installing().restart(3, whole));
-    expectViolation('durable log', '1 writes under way', () => installing().restart(3, { ...old, first: 4 }));
-    expectViolation('durable log', '1 writes under way', () => installing().restart(3, { ...whole, first: 1 }));
+    expectViolation('durable log', '1 writes pending', () => installing().restart(3, { ...old, first: 4 }));
+    expectViolation('durable log', '1 writes pending', () => installing().restart(3, { ...whole, first: 1 }));
   });
 });
 
 describe('compaction', () => {
   it('goes beyond what is committed, applied, or durable as state', () => {
-    const committed = JudgeHistory.replicated();
-    const forgets = (history: JudgeHistory, compactThrough: number) => () => history.save(1, { compactThrough });
-    expectViolation('compaction', 'n1 forgets its log up to 1, and 0 is committed', forgets(committed, 1));
+    const committed = RaftScript.replicated();
+    const forgets = (history: RaftScript, compactThrough: number) => () => history.save(1, { compactThrough });
+    expectViolation('compaction', 'n1 compacts its log up to 1, and 0 is committed', forgets(committed, 1));
     committed.heartbeat(1, 2, 1, 3);
     committed.apply(1, 1, 1);
     expectViolation('compaction', 'up to 2, and has applied 1', forgets(committed, 2));
@@ -132,7 +132,7 @@ describe('compaction', () => {
   });
 
   it('leaves a gap, or the wrong term before the first entry', () => {
-    const crashed = (): JudgeHistory => {
+    const crashed = (): RaftScript => {
       const history = applied();
       history.flush(1, 3);
       history.save(1, { compactThrough: 1 });
@@ -147,15 +147,15 @@ describe('compaction', () => {
     };
     const hardState = { currentTerm: 1, votedFor: 1 } as never;
     expectViolation('durable log', 'holds entry 3 of term 1', () =>
-      crashed().judge.started(keyOf(1), { hardState, log, machineState: stateAfter(3, 1) }),
+      crashed().checker.started(keyOf(1), { hardState, log, machineState: stateAfter(3, 1) }),
     );
-    expectViolation('durable log', 'names 9 for 1, the last entry that it forgot', () =>
+    expectViolation('durable log', 'names 9 for 1, its last compacted entry', () =>
       crashed().restart(1, { ...voted, entries: [[1, 9], ...first.slice(1)], first: 2, state: stateAfter(3, 1) }),
     );
   });
 
   it('the recovered state is older than the start of the log or the durable state', () => {
-    const crashed = (): JudgeHistory => {
+    const crashed = (): RaftScript => {
       const history = behind();
       history.flush(1, 3);
       history.crash(1);
@@ -177,7 +177,7 @@ describe('compaction', () => {
 
 describe('snapshot point', () => {
   it('a snapshot of uncommitted entries', () => {
-    const history = JudgeHistory.replicated();
+    const history = RaftScript.replicated();
     expectViolation('snapshot point', 'n3 is given a snapshot up to 2 of term 1, and only 0 is committed', () =>
       history.stage(3, [2, 1]),
     );
@@ -187,14 +187,14 @@ describe('snapshot point', () => {
   });
 
   it('an installation of a snapshot that is not the staged one', () => {
-    const install = (history: JudgeHistory) => () => history.write(3, { install: [2, 1] });
+    const install = (history: RaftScript) => () => history.write(3, { install: [2, 1] });
     const nothing = 'n3 installs a snapshot up to 2 of term 1, of which nothing is staged';
     const history = behind();
     expectViolation('snapshot point', nothing, install(history));
     history.stage(3, [3, 1]);
     expectViolation('snapshot point', 'and 3 of term 1 is what is staged', install(history));
     history.stage(3, [2, 1]);
-    history.judge.snapshotDropped(keyOf(3));
+    history.checker.snapshotDropped(keyOf(3));
     expectViolation('snapshot point', nothing, install(history));
     history.stage(3, [2, 1]);
     history.crash(3);
@@ -235,7 +235,7 @@ describe('snapshot point', () => {
 
   it('the state differs from that of other replicas at its index', () => {
     expectViolation('state machine safety', 'after applying 2, bytes is 7 on n3 and 0 on n1', () =>
-      behind().judge.snapshotStaged(keyOf(3), { ...stateAfter(2, 1), bytes: 7 }, undefined),
+      behind().checker.snapshotStaged(keyOf(3), { ...stateAfter(2, 1), bytes: 7 }, undefined),
     );
   });
 });
@@ -250,7 +250,7 @@ describe('an installation also breaks the general rules if it', () => {
   });
 
   it("drops entries from a leader's log", () => {
-    const history = JudgeHistory.replicated();
+    const history = RaftScript.replicated();
     history.heartbeat(1, 2, 1, 3);
     for (const index of [1, 2, 3]) history.apply(2, index, 1);
     history.stage(1, [2, 1]);
@@ -264,7 +264,7 @@ describe('an installation also breaks the general rules if it', () => {
     history.stage(3, [2, 1]);
     const write = history.write(3, { install: [2, 1] });
     const success = (): void => history.success(3, 1, 1, 2);
-    expectViolation('spoke too early', 'n3 says in term 1 that it holds 2; only what comes up to 0', success);
+    expectViolation('spoke too early', 'n3 says in term 1 that it holds 2; only entries up to 0', success);
     history.durable(3, write);
     success();
   });

@@ -1,7 +1,7 @@
 /** Three real replicas, driven at random, pass the checker unless their disks misbehave. */
 import { describe, expect, it } from 'vitest';
 import { partition } from './judge-history.ts';
-import { type DiskFault, JudgedReplicas } from './judged-replicas.ts';
+import { type DiskFault, CheckedReplicas } from './judged-replicas.ts';
 import { Violation } from '../../../../src/testing/sim/violation.ts';
 
 const seeds = Array.from({ length: 12 }, (_, i) => i + 1);
@@ -11,9 +11,9 @@ describe('real replicas', { timeout: 180_000 }, () => {
   it('break no rule', async () => {
     let [elections, committed, crashes] = [0, 0, 0];
     for (const seed of seeds) {
-      const replicas = await JudgedReplicas.walk({ seed, steps: 4000 });
-      elections += replicas.judge.counts.elections;
-      committed += replicas.judge.committed(partition);
+      const replicas = await CheckedReplicas.walk({ seed, steps: 4000 });
+      elections += replicas.checker.counts.elections;
+      committed += replicas.checker.committed(partition);
       crashes += replicas.crashes;
     }
     expect(elections).toBeGreaterThan(2 * seeds.length);
@@ -35,7 +35,7 @@ async function rulesBroken(fault: DiskFault): Promise<readonly string[]> {
   const rules: string[] = [];
   for (const seed of seeds) {
     try {
-      await JudgedReplicas.walk({ seed, steps: 4000, fault });
+      await CheckedReplicas.walk({ seed, steps: 4000, fault });
     } catch (error) {
       if (!(error instanceof Violation)) throw error;
       rules.push(error.judge);

@@ -3,7 +3,12 @@ import { describe, expect, test } from 'vitest';
 import { defaults } from '../../../../src/config/config.ts';
 import type { NodeId } from '../../../../src/core/ports/ids.ts';
 import type { Storage } from '../../../../src/core/ports/storage.ts';
-import { damageKinds, SimDisk, type DamageKind, type DiskHandles } from '../../../../src/testing/sim/world/disk.ts';
+import {
+  corruptionKinds,
+  SimDisk,
+  type CorruptionKind,
+  type DiskHandles,
+} from '../../../../src/testing/sim/world/disk.ts';
 import { Random } from '../../../../src/testing/sim/random.ts';
 import type { DatabaseBatch, StateDatabase } from '../../../../src/storage/database.ts';
 import { openGroupCommit } from '../../../../src/storage/group-commit.ts';
@@ -159,7 +164,7 @@ describe('acknowledged writes survive', () => {
 describe('corruption', () => {
   async function damaged(
     seed: number,
-    kind: DamageKind,
+    kind: CorruptionKind,
   ): Promise<{ readonly found: Found; readonly lost: string } | undefined> {
     const driver = new DiskDriver(seed);
     await driver.start();
@@ -172,12 +177,12 @@ describe('corruption', () => {
     await driver.write(driver.whole(1, 120));
     if (driver.whole(0, 1) === 0) driver.cutPower();
     else driver.kill();
-    const lost = driver.disk.damage(kind);
+    const lost = driver.disk.corrupt(kind);
     const found = await driver.start();
     return lost === undefined ? undefined : { found, lost };
   }
 
-  async function outcomes(kind: DamageKind): Promise<Record<string, number>> {
+  async function outcomes(kind: CorruptionKind): Promise<Record<string, number>> {
     const counts: Record<string, number> = {};
     for (const seed of seeds) {
       const outcome = await damaged(seed, kind);
@@ -209,7 +214,7 @@ describe('corruption', () => {
         await driver.start();
         await driver.write(60);
         driver.kill();
-        driver.disk.damage(kind);
+        driver.disk.corrupt(kind);
         driver.wrap = withoutMark;
         await driver.start().catch(() => (wrong += 1));
       }
@@ -238,17 +243,17 @@ describe('corruption', () => {
       if (driver.whole(0, 1) === 0) driver.cutPower();
       else driver.kill();
       driver.disk.setFull(false);
-      const kind = damageKinds[driver.whole(0, 2 * damageKinds.length)];
-      if (kind !== undefined) driver.disk.damage(kind);
+      const kind = corruptionKinds[driver.whole(0, 2 * corruptionKinds.length)];
+      if (kind !== undefined) driver.disk.corrupt(kind);
       if ((await driver.start()) === 'damage') return start;
     }
     return 10;
   }
 
   test('covers every kind above, and needs something to lose', () => {
-    expect(damageKinds).toHaveLength(5);
+    expect(corruptionKinds).toHaveLength(5);
     const { disk } = new DiskDriver(1);
-    expect(damageKinds.map((kind) => disk.damage(kind))).toEqual(damageKinds.map(() => undefined));
+    expect(corruptionKinds.map((kind) => disk.corrupt(kind))).toEqual(corruptionKinds.map(() => undefined));
   });
 
   test('is not injected if HIGHWATER does not cover the loss after a power cut', async () => {
@@ -261,8 +266,8 @@ describe('corruption', () => {
       const cut = driver.events.at(-1);
       if (cut?.type !== 'powerCut' || cut.mark > 0) continue;
       unmarked += 1;
-      expect(driver.disk.damage('rollBack')).toBeUndefined();
-      expect(driver.disk.damage('lostTail') ?? 'state').toMatch(/^state/);
+      expect(driver.disk.corrupt('rollBack')).toBeUndefined();
+      expect(driver.disk.corrupt('lostTail') ?? 'state').toMatch(/^state/);
       expect(await driver.start()).toBe('right');
     }
     expect(unmarked).toBeGreaterThan(10);
@@ -292,10 +297,10 @@ test('the same seed gives the same events, and another seed different ones', asy
     const driver = new DiskDriver(seed);
     await driver.start();
     driver.faults = { ...goodDisk, slowChance: 0.1, stallChance: 0.02, failChance: 0.01 };
-    for (const kind of damageKinds) {
+    for (const kind of corruptionKinds) {
       await driver.write(100);
       driver.cutPower();
-      driver.disk.damage(kind);
+      driver.disk.corrupt(kind);
       if ((await driver.start()) === 'damage') break;
     }
     return JSON.stringify(driver.events);

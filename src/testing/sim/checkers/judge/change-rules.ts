@@ -7,7 +7,7 @@ import {
   type LogIndex,
   type Message,
 } from '../../../../core/raft/types.ts';
-import { named, type KnownEntry } from './entries.ts';
+import { describeEntry, type KnownEntry } from './entries.ts';
 import type { LeaderRecord, PartitionRecord } from './partition-record.ts';
 import type { ReplicaRecord } from './replica-record.ts';
 
@@ -26,14 +26,14 @@ export function checkChange(
   if (entry.kind !== EntryKind.configuration) return;
   if (partition.entries.find(entry.index, entry.term) !== undefined) return;
   const leader = partition.leaderOf(entry.term);
-  const what = `${replica.name} appends the configuration ${named(entry)}`;
+  const what = `${replica.name} appends the configuration ${describeEntry(entry)}`;
   if (leader?.replica !== replica || !hasCommittedInTerm(partition, leader)) {
     partition.fail('change without a committed entry in the term', what);
   }
-  const before = partition.roster.inForce(previous);
+  const before = partition.roster.activeAt(previous);
   const beforeEntry = replica.log[before.index];
   if (beforeEntry === undefined || !partition.isCommitted(replica, beforeEntry, entry.term)) {
-    partition.fail('one change at a time', `${what}, and the one before, ${named(before)}, is not committed`);
+    partition.fail('one change at a time', `${what}, and the one before, ${describeEntry(before)}, is not committed`);
   }
 }
 
@@ -55,25 +55,25 @@ export function checkRemovedVote(
   const { currentTerm, votedFor } = replica.hardState;
   if (next.currentTerm === currentTerm && next.votedFor === votedFor) return;
   const vote = `votes for ${partition.nameOf(next.votedFor)} in term ${next.currentTerm}`;
-  partition.fail('removed replica speaks', `${replica.name} ${vote}, and has applied that it was left out`);
+  partition.fail('removed replica speaks', `${replica.name} ${vote}, but has applied its own removal`);
 }
 
 /** `ReplicaRemoved` requires a committed configuration without its recipient. Only the sender may know of it yet. */
-export function checkToldRemoved(
+export function checkRemovalNotice(
   partition: PartitionRecord,
   replica: ReplicaRecord,
-  told: ReplicaRecord | undefined,
+  recipient: ReplicaRecord | undefined,
 ): void {
-  if (told !== undefined && isRemovalCommitted(partition, replica, told)) return;
-  const whom = told === undefined ? 'a replica that never was' : told.name;
-  partition.fail('told removed falsely', `${replica.name} tells ${whom} that it was left out, which is not committed`);
+  if (recipient !== undefined && isRemovalCommitted(partition, replica, recipient)) return;
+  const whom = recipient === undefined ? 'a replica that never existed' : recipient.name;
+  partition.fail('told removed falsely', `${replica.name} tells ${whom} that it was removed, which is not committed`);
 }
 
 /** A leader knows of a commit before it applies or announces it, so a quorum on `witness`'s log also counts. */
 function isRemovalCommitted(partition: PartitionRecord, witness: ReplicaRecord, removed: ReplicaRecord): boolean {
-  if (partition.committedConfiguration.leavesOut(removed)) return true;
+  if (partition.committedConfiguration.hasRemoved(removed)) return true;
   let first: LogIndex | undefined;
-  for (let at = partition.roster.inForce(witness.lastEntry); at.leavesOut(removed); at = at.previous) {
+  for (let at = partition.roster.activeAt(witness.lastEntry); at.hasRemoved(removed); at = at.previous) {
     first = at.index;
     if (at.previous === undefined) break;
   }
@@ -81,20 +81,20 @@ function isRemovalCommitted(partition: PartitionRecord, witness: ReplicaRecord, 
 }
 
 /** The only message that a node may send for a replica that it no longer hosts is `ReplicaRemoved`. */
-export function checkSpokenForDead(partition: PartitionRecord, replica: ReplicaRecord, message: Message): void {
+export function checkSentForDead(partition: PartitionRecord, replica: ReplicaRecord, message: Message): void {
   if (replica.up || message.type !== 'ReplicaRemoved') {
     const what = `a ${message.type} leaves ${replica.nodeId ?? 'a node'} in the name of ${replica.name}`;
-    partition.fail('dead replicas', `${what}, which does not live there`);
+    partition.fail('dead replicas', `${what}, which is not hosted there`);
   }
-  checkToldRemoved(partition, replica, partition.roster.replica(message.to));
+  checkRemovalNotice(partition, replica, partition.roster.replica(message.to));
 }
 
 /** A replica may be destroyed only after its removal is committed. Until then a quorum may depend on its data. */
 export function checkDestroyed(partition: PartitionRecord, replica: ReplicaRecord): void {
   if (isRemovalCommitted(partition, replica, replica)) return;
-  const { spelled } = partition.committedConfiguration;
+  const { description: spelled } = partition.committedConfiguration;
   partition.fail(
     'destroyed too early',
-    `${replica.name} is destroyed, and no committed configuration leaves it out: ${spelled}`,
+    `${replica.name} is destroyed, but no committed configuration removes it: ${spelled}`,
   );
 }

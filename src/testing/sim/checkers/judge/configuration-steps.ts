@@ -37,8 +37,8 @@ function wrongIds(from: KnownConfiguration, next: Configuration): string | undef
 
 /** Voters change only through a joint configuration, so the quorums of consecutive configurations intersect. */
 function wrongVoters(from: Configuration, next: Configuration): string | undefined {
-  const change = `from voters ${spelled(from)} to ${spelled(next)}`;
-  if (next.voters.length === 0) return `nobody votes any more, ${change}`;
+  const change = `from voters ${describe(from)} to ${describe(next)}`;
+  if (next.voters.length === 0) return `no voter remains, ${change}`;
   const [joint, wasJoint] = [next.votersOutgoing.length > 0, from.votersOutgoing.length > 0];
   if (wasJoint || !joint) {
     // Leaving a joint configuration keeps its incoming voters. Any other step changes only learners.
@@ -55,7 +55,7 @@ function isSame(a: readonly ReplicaId[], b: readonly ReplicaId[]): boolean {
   return a.length === b.length && a.every((id) => b.includes(id));
 }
 
-function spelled({ voters, votersOutgoing }: Configuration): string {
+function describe({ voters, votersOutgoing }: Configuration): string {
   const outgoing = votersOutgoing.length === 0 ? '' : ` (outgoing [${votersOutgoing.join(', ')}])`;
   return `[${voters.join(', ')}]${outgoing}`;
 }

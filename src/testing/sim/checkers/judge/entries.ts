@@ -62,19 +62,23 @@ export class EntryTable {
     const known = this.find(entry.index, entry.term);
     if (known === undefined) return this.#add(entry, previous, node);
     if (!isSameContent(known, entry)) {
-      this.#fail(`entry ${named(entry)} is not the same on ${node} as on ${known.seenAt}`);
+      this.#fail(`entry ${describeEntry(entry)} is not the same on ${node} as on ${known.seenAt}`);
     }
     if (known.previous !== previous) {
-      const before = known.previous === undefined ? 'nothing' : named(known.previous);
-      this.#fail(`entry ${named(entry)} follows ${named(previous)} on ${node} and ${before} on ${known.seenAt}`);
+      const before = known.previous === undefined ? 'nothing' : describeEntry(known.previous);
+      this.#fail(
+        `entry ${describeEntry(entry)} follows ${describeEntry(previous)} on ${node} and ${before} on ${known.seenAt}`,
+      );
     }
     return known;
   }
 
   #add(entry: Entry, previous: KnownEntry, seenAt: string): KnownEntry {
     const { index, term, kind, body } = entry;
-    if (index !== previous.index + 1) this.#fail(`${seenAt} has entry ${named(entry)} right after ${named(previous)}`);
-    if (term < previous.term) this.#fail(`terms fall on ${seenAt}: ${named(entry)} follows ${named(previous)}`);
+    if (index !== previous.index + 1)
+      this.#fail(`${seenAt} has entry ${describeEntry(entry)} right after ${describeEntry(previous)}`);
+    if (term < previous.term)
+      this.#fail(`terms fall on ${seenAt}: ${describeEntry(entry)} follows ${describeEntry(previous)}`);
     const configuration =
       kind === EntryKind.configuration ? this.#configure(entry, previous, seenAt) : previous.configuration;
     const known: KnownEntry = { index, term, kind, body, previous, configuration, seenAt, rival: this.#entries[index] };
@@ -88,7 +92,7 @@ export class EntryTable {
 }
 
 /** Formats an entry's index and term. */
-export function named({ index, term }: { readonly index: number; readonly term: number }): string {
+export function describeEntry({ index, term }: { readonly index: number; readonly term: number }): string {
   return `${index} of term ${term}`;
 }
 

@@ -2,7 +2,7 @@
 import type { Configuration, LogIndex, ReplicaId, Term } from '../../../../core/raft/types.ts';
 import type { ReplicaRecord } from './replica-record.ts';
 
-interface Founded {
+interface ConfigurationEntry {
   /** The index and term of its entry. Both are 0 for the bootstrap configuration. */
   readonly index: LogIndex;
   readonly term: Term;
@@ -24,7 +24,7 @@ export class KnownConfiguration {
   readonly #voters: readonly ReplicaRecord[];
   readonly #outgoing: readonly ReplicaRecord[];
 
-  constructor({ index, term, body, content, previous }: Founded, replica: (id: ReplicaId) => ReplicaRecord) {
+  constructor({ index, term, body, content, previous }: ConfigurationEntry, replica: (id: ReplicaId) => ReplicaRecord) {
     this.index = index;
     this.term = term;
     this.body = body;
@@ -44,7 +44,7 @@ export class KnownConfiguration {
   }
 
   /** Ids are never reused, so a replica whose id was assigned and that is not a member is removed for good. */
-  leavesOut(replica: ReplicaRecord): boolean {
+  hasRemoved(replica: ReplicaRecord): boolean {
     return replica.replicaId <= this.content.replicaIdMax && !this.members.includes(replica);
   }
 
@@ -59,7 +59,7 @@ export class KnownConfiguration {
   }
 
   /** Counts incoming voters that have their data. Voters added since `before` count too, as a loss may be unnoticed. */
-  wholeVoters(before: KnownConfiguration = this): number {
+  intactVoters(before: KnownConfiguration = this): number {
     return this.#voters.filter((voter) => !voter.gone || !before.isVoter(voter)).length;
   }
 
@@ -73,7 +73,7 @@ export class KnownConfiguration {
   }
 
   /** A description for messages. */
-  get spelled(): string {
+  get description(): string {
     const names = (replicas: readonly ReplicaRecord[]): string => replicas.map(({ name }) => name).join(', ');
     const outgoing = this.#outgoing.length === 0 ? '' : ` and outgoing [${names(this.#outgoing)}]`;
     return `voters [${names(this.#voters)}]${outgoing}`;

@@ -1,6 +1,6 @@
 /** Checks the claims that a leader's messages make: that it leads its term, and that entries are committed. */
 import type { HardState, LogIndex, Term } from '../../../../core/raft/types.ts';
-import { named } from './entries.ts';
+import { describeEntry } from './entries.ts';
 import type { LeaderRecord, PartitionRecord } from './partition-record.ts';
 import type { ReplicaRecord } from './replica-record.ts';
 
@@ -34,14 +34,15 @@ export function leadsAlone(
   replica: ReplicaRecord,
   { votedFor, currentTerm }: HardState,
 ): boolean {
-  if (!partition.roster.inForce(replica.lastEntry).isSoleVoter(replica) || votedFor !== replica.replicaId) return false;
+  if (!partition.roster.activeAt(replica.lastEntry).isSoleVoter(replica) || votedFor !== replica.replicaId)
+    return false;
   return (partition.leaderOf(currentTerm)?.replica ?? replica) === replica;
 }
 
 export function announceCommit(partition: PartitionRecord, leader: LeaderRecord, index: LogIndex): void {
   if (index <= leader.commit) return;
   const { replica, term } = leader;
-  takeForCommitted(partition, replica, { index, term, rule: 'commit quorum', does: 'announces' });
+  claimCommitted(partition, replica, { index, term, rule: 'commit quorum', does: 'announces' });
   partition.committedBy(index, term);
   leader.commit = index;
 }
@@ -54,11 +55,11 @@ interface Claim {
   readonly does: string;
 }
 
-export function takeForCommitted(partition: PartitionRecord, replica: ReplicaRecord, claim: Claim): void {
+export function claimCommitted(partition: PartitionRecord, replica: ReplicaRecord, claim: Claim): void {
   const { index, term, rule, does } = claim;
   if (partition.commit(replica, index, term)) return;
   const entry = replica.log[index];
-  const what = entry === undefined ? `${index}` : named(entry);
+  const what = entry === undefined ? `${index}` : describeEntry(entry);
   const why = entry === undefined ? 'beyond the end of its log' : partition.whyUncommitted(replica, entry, term);
   const who = `${replica.name}, ${term === 0 ? 'no leader in this start' : `last leader of term ${term}`},`;
   partition.fail(rule, `${who} ${does} ${what} as committed: ${why}`);

@@ -1,7 +1,7 @@
 /** Checks that a group tolerates a wiped node, and that the directory agrees with the group. */
 import type { ReplicaId } from '../../../../core/raft/types.ts';
 import type { NodeId, ReplicaDescriptor } from '../../../../core/ports/ids.ts';
-import { named } from './entries.ts';
+import { describeEntry } from './entries.ts';
 import type { KnownConfiguration } from './known-configuration.ts';
 import type { PartitionRecord } from './partition-record.ts';
 import type { ReplicaRecord } from './replica-record.ts';
@@ -10,8 +10,8 @@ import type { ReplicaRecord } from './replica-record.ts';
  * Whether every configuration that may become active keeps a majority without this node. It must also have no other
  * wiped member, so that it does not matter which member a pending change promotes next.
  */
-export function bearsLoss(partition: PartitionRecord, nodeId: NodeId): boolean {
-  return livingConfigurations(partition).every(
+export function toleratesLoss(partition: PartitionRecord, nodeId: NodeId): boolean {
+  return possibleConfigurations(partition).every(
     (configuration) =>
       configuration.members.every((member) => !member.gone || member.nodeId === nodeId) &&
       configuration.isQuorum((voter) => !voter.gone && voter.nodeId !== nodeId),
@@ -19,37 +19,34 @@ export function bearsLoss(partition: PartitionRecord, nodeId: NodeId): boolean {
 }
 
 /** The newest committed configuration, and the uncommitted ones in any log that may follow it. */
-function livingConfigurations(partition: PartitionRecord): readonly KnownConfiguration[] {
+function possibleConfigurations(partition: PartitionRecord): readonly KnownConfiguration[] {
   const { committedConfiguration, roster } = partition;
-  const living = new Set([committedConfiguration]);
+  const possible = new Set([committedConfiguration]);
   for (const { gone, lastEntry } of roster.all()) {
-    let next: KnownConfiguration | undefined = gone ? undefined : roster.inForce(lastEntry);
-    for (; next !== undefined && next.index > committedConfiguration.index; next = next.previous) living.add(next);
+    let next: KnownConfiguration | undefined = gone ? undefined : roster.activeAt(lastEntry);
+    for (; next !== undefined && next.index > committedConfiguration.index; next = next.previous) possible.add(next);
   }
-  return [...living];
+  return [...possible];
 }
 
 /** The directory is never ahead of a group: it lists only the voters of a committed, non-joint configuration. */
 export function checkListed(partition: PartitionRecord, replicas: readonly ReplicaDescriptor[]): void {
   const { committedConfiguration } = partition;
-  const listed = spelled(replicas);
+  const listed = describe(replicas);
   for (let at: KnownConfiguration | undefined = committedConfiguration; at !== undefined; at = at.previous) {
     const { voters, hosts } = at.content;
     if (at.isJoint) continue;
-    if (spelled(voters.map((replicaId) => ({ replicaId, nodeId: hosts.get(replicaId) ?? '' }))) === listed) return;
+    if (describe(voters.map((replicaId) => ({ replicaId, nodeId: hosts.get(replicaId) ?? '' }))) === listed) return;
   }
-  const committed = `the newest that it has committed is ${named(committedConfiguration)}, ${committedConfiguration.spelled}`;
-  partition.fail(
-    'directory',
-    `the directory has the members ${listed}, which the group never had for good: ${committed}`,
-  );
+  const committed = `the newest that it has committed is ${describeEntry(committedConfiguration)}, ${committedConfiguration.description}`;
+  partition.fail('directory', `the directory has the members ${listed}, which the group never committed: ${committed}`);
 }
 
 /** A removed node hosts no replica. It receives no messages, so such a replica would never learn of its removal. */
 export function checkRetired(partition: PartitionRecord, nodeId: NodeId): void {
   for (const replica of partition.roster.all()) {
     if (replica.nodeId !== nodeId || replica.starts === 0 || isEnded(replica)) continue;
-    partition.fail('directory', `${nodeId} is no member any more, and ${replica.name} still lives there`);
+    partition.fail('directory', `${nodeId} was removed, but still hosts ${replica.name}`);
   }
 }
 
@@ -67,7 +64,7 @@ function isEnded({ gone, leaving, unstored }: ReplicaRecord): boolean {
   return gone || leaving || unstored;
 }
 
-function spelled(replicas: readonly { readonly replicaId: number; readonly nodeId: string }[]): string {
+function describe(replicas: readonly { readonly replicaId: number; readonly nodeId: string }[]): string {
   return replicas
     .map(({ replicaId, nodeId }) => `${replicaId} on ${nodeId}`)
     .toSorted()

@@ -7,21 +7,18 @@ import type {
   TimeoutNow,
   VoteResponse,
 } from '../../../../core/raft/types.ts';
-import { checkChange, checkToldRemoved } from './change-rules.ts';
-import { named } from './entries.ts';
+import { checkChange, checkRemovalNotice } from './change-rules.ts';
+import { describeEntry } from './entries.ts';
 import { announceCommit, leads } from './leadership.ts';
 import type { PartitionRecord } from './partition-record.ts';
 import type { ReplicaRecord } from './replica-record.ts';
 import { checkSuccess, checkTermDurable } from './rules.ts';
 
-export function judgeMessage(partition: PartitionRecord, replica: ReplicaRecord, message: Message): void {
+export function checkMessage(partition: PartitionRecord, replica: ReplicaRecord, message: Message): void {
   switch (message.type) {
     case 'PreVoteRequest':
       if (!replica.removed) return;
-      return partition.fail(
-        'removed replica speaks',
-        `${replica.name} campaigns, and has applied that it was left out`,
-      );
+      return partition.fail('removed replica speaks', `${replica.name} campaigns, but has applied its own removal`);
     case 'PreVoteResponse':
       // Granting a pre-vote promises nothing, but a rejection reports the term.
       if (!message.granted) checkTermDurable(partition, replica, message);
@@ -30,7 +27,7 @@ export function judgeMessage(partition: PartitionRecord, replica: ReplicaRecord,
       // Otherwise it could crash, campaign in the same term with a shorter log, and count votes for the longer one.
       return checkTermDurable(partition, replica, message);
     case 'VoteResponse':
-      return judgeVote(partition, replica, message);
+      return checkVote(partition, replica, message);
     case 'HeartbeatResponse':
       checkTermDurable(partition, replica, message);
       return checkConfirms(partition, replica, message);
@@ -39,17 +36,17 @@ export function judgeMessage(partition: PartitionRecord, replica: ReplicaRecord,
       if (message.success) checkSuccess(partition, replica, message);
       return;
     case 'AppendEntriesRequest':
-      return judgeAppendEntries(partition, replica, message);
+      return checkAppendEntries(partition, replica, message);
     case 'Heartbeat':
-      return judgeHeartbeat(partition, replica, message);
+      return checkHeartbeat(partition, replica, message);
     case 'TimeoutNow':
-      return judgeTimeoutNow(partition, replica, message);
+      return checkTimeoutNow(partition, replica, message);
     case 'ReplicaRemoved':
-      return checkToldRemoved(partition, replica, partition.roster.replica(message.to));
+      return checkRemovalNotice(partition, replica, partition.roster.replica(message.to));
   }
 }
 
-function judgeVote(partition: PartitionRecord, replica: ReplicaRecord, message: VoteResponse): void {
+function checkVote(partition: PartitionRecord, replica: ReplicaRecord, message: VoteResponse): void {
   checkTermDurable(partition, replica, message);
   const { term, to, granted } = message;
   if (!granted || partition.hasDurableVote(replica, term, to)) return;
@@ -57,7 +54,7 @@ function judgeVote(partition: PartitionRecord, replica: ReplicaRecord, message: 
   partition.fail('spoke too early', `${replica.name} tells ${vote}, which is not durable`);
 }
 
-function judgeAppendEntries(partition: PartitionRecord, replica: ReplicaRecord, message: AppendEntriesRequest): void {
+function checkAppendEntries(partition: PartitionRecord, replica: ReplicaRecord, message: AppendEntriesRequest): void {
   const { term, prevLogIndex, prevLogTerm, entries } = message;
   leads(partition, replica, term);
   const previous = partition.entries.find(prevLogIndex, prevLogTerm);
@@ -65,14 +62,14 @@ function judgeAppendEntries(partition: PartitionRecord, replica: ReplicaRecord, 
   if (previous === undefined && entries.length === 0 && prevLogIndex >= replica.log.length) {
     // Messages leave before the turn's log write is submitted, so one can refer to an entry that was not seen yet.
     replica.claims.push(claimed);
-    return judgeLeaderCommit(partition, replica, message);
+    return checkLeaderCommit(partition, replica, message);
   }
   if (previous === undefined || (prevLogIndex < replica.log.length && replica.log[prevLogIndex] !== previous)) {
-    const what = `${replica.name} leads term ${term} and names ${named(claimed)}, not in its log`;
+    const what = `${replica.name} leads term ${term} and names ${describeEntry(claimed)}, not in its log`;
     return partition.fail('leader append-only', what);
   }
   if (prevLogIndex < replica.first - 1) {
-    const what = `${replica.name} names ${named(claimed)} and sends what follows, but its log begins at ${replica.first}`;
+    const what = `${replica.name} names ${describeEntry(claimed)} and sends what follows, but its log begins at ${replica.first}`;
     partition.fail('compaction', what);
   }
   let last = previous;
@@ -80,13 +77,13 @@ function judgeAppendEntries(partition: PartitionRecord, replica: ReplicaRecord, 
     checkChange(partition, replica, { entry, previous: last });
     last = partition.entries.known(entry, last, replica.name);
     if (last.index < replica.log.length && replica.log[last.index] !== last) {
-      partition.fail('leader append-only', `${replica.name} sends entry ${named(entry)}, not in its log`);
+      partition.fail('leader append-only', `${replica.name} sends entry ${describeEntry(entry)}, not in its log`);
     }
   }
-  judgeLeaderCommit(partition, replica, message);
+  checkLeaderCommit(partition, replica, message);
 }
 
-function judgeLeaderCommit(
+function checkLeaderCommit(
   partition: PartitionRecord,
   replica: ReplicaRecord,
   { term, leaderCommit }: AppendEntriesRequest,
@@ -100,28 +97,31 @@ function judgeLeaderCommit(
 }
 
 /** Entries that the leader referred to before writing them must be in its log now. */
-export function judgeClaims(partition: PartitionRecord, replica: ReplicaRecord): void {
+export function checkClaims(partition: PartitionRecord, replica: ReplicaRecord): void {
   for (const claimed of replica.claims.splice(0)) {
     if (replica.log[claimed.index]?.term === claimed.term) continue;
-    partition.fail('leader append-only', `${replica.name} has named ${named(claimed)}, and wrote something else`);
+    partition.fail(
+      'leader append-only',
+      `${replica.name} has named ${describeEntry(claimed)}, and wrote something else`,
+    );
   }
 }
 
-function judgeHeartbeat(partition: PartitionRecord, replica: ReplicaRecord, message: Heartbeat): void {
+function checkHeartbeat(partition: PartitionRecord, replica: ReplicaRecord, message: Heartbeat): void {
   const { term, to, leaderCommit } = message;
   const leader = leads(partition, replica, term);
   leader.readRound = Math.max(leader.readRound, message.readRound);
   leader.logTime = Math.max(leader.logTime, message.logTime);
   announceCommit(partition, leader, leaderCommit);
-  leader.told.push({ logTime: message.logTime, committed: partition.committedIndex });
+  leader.commitsByTime.push({ logTime: message.logTime, committed: partition.committedIndex });
   checkFreshness(partition, replica, message);
   if (message.quiesce) checkQuiesce(partition, replica, message);
   const receiver = partition.roster.replica(to);
   const entry = replica.log[leaderCommit];
   if (receiver === undefined || entry === undefined) return;
   if (!receiver.holds(entry)) {
-    const told = `that ${named(entry)} is committed and durable there, which it is not`;
-    partition.fail('commit index', `${replica.name} tells ${receiver.name} ${told}`);
+    const claim = `that ${describeEntry(entry)} is committed and durable there, which it is not`;
+    partition.fail('commit index', `${replica.name} tells ${receiver.name} ${claim}`);
   }
   const seen = leader.heartbeats.get(to) ?? { commit: 0, returns: 0 };
   leader.heartbeats.set(to, seen);
@@ -141,8 +141,8 @@ function checkFreshness(partition: PartitionRecord, replica: ReplicaRecord, mess
   if (freshTime === 0) return; // No claim is made.
   const committed = partition.freshness.committedBy(freshTime);
   if (committed === undefined || committed <= freshIndex) return;
-  const told = `that all committed by log time ${freshTime} lies at or below ${freshIndex}`;
-  partition.fail('freshness', `${replica.name} says ${told}, when ${committed} was committed`);
+  const claim = `that all entries committed by log time ${freshTime} are at or below ${freshIndex}`;
+  partition.fail('freshness', `${replica.name} says ${claim}, when ${committed} was committed`);
 }
 
 /** A response confirms a read round or log time only to the leader that requested it, and only in that term. */
@@ -150,12 +150,12 @@ function checkConfirms(partition: PartitionRecord, replica: ReplicaRecord, messa
   const { term, to, readRound, logTime } = message;
   if (readRound === 0 && logTime === 0) return; // Nothing is confirmed.
   const leader = partition.leaderOf(term);
-  const isAsked = leader?.replica.replicaId === to && leader.readRound >= readRound && leader.logTime >= logTime;
-  if (isAsked) return;
-  const told = `round ${readRound} of log time ${logTime} in term ${term}`;
+  const wasRequested = leader?.replica.replicaId === to && leader.readRound >= readRound && leader.logTime >= logTime;
+  if (wasRequested) return;
+  const claim = `round ${readRound} of log time ${logTime} in term ${term}`;
   partition.fail(
     'confirmed unasked',
-    `${replica.name} confirms ${told} to ${partition.nameOf(to)}, which was not asked there`,
+    `${replica.name} confirms ${claim} to ${partition.nameOf(to)}, which did not request it in that term`,
   );
 }
 
@@ -163,22 +163,22 @@ function checkConfirms(partition: PartitionRecord, replica: ReplicaRecord, messa
 function checkQuiesce(partition: PartitionRecord, replica: ReplicaRecord, { leaderCommit }: Heartbeat): void {
   const { lastEntry, name } = replica;
   const fail = (why: string): never =>
-    partition.fail('quiesce', `${name} lets its group fall silent with its log at ${named(lastEntry)}, ${why}`);
+    partition.fail('quiesce', `${name} quiesces its group with its log at ${describeEntry(lastEntry)}, ${why}`);
   if (leaderCommit !== lastEntry.index) fail(`and names ${leaderCommit} as committed`);
-  for (const member of partition.roster.inForce(lastEntry).members) {
+  for (const member of partition.roster.activeAt(lastEntry).members) {
     if (!member.holds(lastEntry)) fail(`which ${member.name} does not hold durably`);
   }
 }
 
 /** The transferee must be a voter with the leader's whole log, which it needs to win the election (thesis 3.10). */
-function judgeTimeoutNow(partition: PartitionRecord, replica: ReplicaRecord, { term, to }: TimeoutNow): void {
+function checkTimeoutNow(partition: PartitionRecord, replica: ReplicaRecord, { term, to }: TimeoutNow): void {
   leads(partition, replica, term);
   const { lastEntry, name } = replica;
   const target = partition.roster.replica(to);
   const fail = (whom: string): never =>
     partition.fail('transfer to a lagging target', `${name} hands the leadership of term ${term} to ${whom}`);
-  if (target === undefined || !partition.roster.inForce(lastEntry).isVoter(target)) {
+  if (target === undefined || !partition.roster.activeAt(lastEntry).isVoter(target)) {
     return fail(`${partition.nameOf(to)}, which does not vote`);
   }
-  if (!target.holds(lastEntry)) fail(`${target.name}, which does not hold ${named(lastEntry)} durably`);
+  if (!target.holds(lastEntry)) fail(`${target.name}, which does not hold ${describeEntry(lastEntry)} durably`);
 }

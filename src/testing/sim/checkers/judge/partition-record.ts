@@ -3,7 +3,7 @@ import type { HardState, LogIndex, ReplicaId, Term } from '../../../../core/raft
 import type { PartitionId, ReplicaDescriptor } from '../../../../core/ports/ids.ts';
 import { Violation } from '../../violation.ts';
 import { AppliedSteps } from './applied-steps.ts';
-import { beforeFirst, EntryTable, named, type KnownEntry } from './entries.ts';
+import { beforeFirst, EntryTable, describeEntry, type KnownEntry } from './entries.ts';
 import { FreshnessTable } from './freshness-table.ts';
 import type { KnownConfiguration } from './known-configuration.ts';
 import { highestWhere, type ReplicaRecord } from './replica-record.ts';
@@ -23,7 +23,7 @@ export interface LeaderRecord {
   readRound: number;
   logTime: number;
   /** The partition's committed index when each of its heartbeats was sent, by ascending log time. */
-  readonly told: { readonly logTime: number; readonly committed: LogIndex }[];
+  readonly commitsByTime: { readonly logTime: number; readonly committed: LogIndex }[];
   /** For each follower, the last commit index in a heartbeat, and how often it has decreased. */
   readonly heartbeats: Map<ReplicaId, { commit: number; returns: number }>;
 }
@@ -56,13 +56,13 @@ export class PartitionRecord {
 
   constructor(
     id: PartitionId,
-    founders: readonly ReplicaDescriptor[],
-    { tally, wholeVotersMin }: { readonly tally: Tally; readonly wholeVotersMin: number },
+    initialMembers: readonly ReplicaDescriptor[],
+    { tally, intactVotersMin }: { readonly tally: Tally; readonly intactVotersMin: number },
   ) {
     this.id = id;
     this.tally = tally;
     this.steps = new AppliedSteps(id);
-    this.roster = new Roster(id, founders, wholeVotersMin);
+    this.roster = new Roster(id, initialMembers, intactVotersMin);
     this.entries = new EntryTable(id, (entry, previous, node) => this.roster.configured(entry, previous, node));
   }
 
@@ -72,7 +72,7 @@ export class PartitionRecord {
 
   /** The newest configuration that is known to be committed. */
   get committedConfiguration(): KnownConfiguration {
-    return this.roster.inForce((this.#committed[this.committedIndex] as Commitment).entry);
+    return this.roster.activeAt((this.#committed[this.committedIndex] as Commitment).entry);
   }
 
   committedAt(index: number): KnownEntry | undefined {
@@ -108,13 +108,13 @@ export class PartitionRecord {
    * it may not know that the entry is committed. Once it knows, it stops leading and sending.
    */
   newLeader(replica: ReplicaRecord, term: Term): LeaderRecord {
-    const configuration = this.roster.inForce(replica.lastEntry);
+    const configuration = this.roster.activeAt(replica.lastEntry);
     if (!configuration.isVoter(replica) && configuration.previous?.isVoter(replica) !== true) {
-      this.fail('election safety', `${replica.name} leads term ${term} and is no voter; ${configuration.spelled}`);
+      this.fail('election safety', `${replica.name} leads term ${term} and is no voter; ${configuration.description}`);
     }
     if (!configuration.isQuorum((voter) => this.hasDurableVote(voter, term, replica.replicaId))) {
       const votes = this.#votes.in(term).map((vote) => vote.map((id) => this.nameOf(id)).join(' for '));
-      const given = `durable votes: ${votes.join(', ')}; ${configuration.spelled}`;
+      const given = `durable votes: ${votes.join(', ')}; ${configuration.description}`;
       this.fail('election safety', `${replica.name} leads term ${term} without a majority; ${given}`);
     }
     const last = replica.lastEntry;
@@ -130,7 +130,7 @@ export class PartitionRecord {
       commit: 0,
       readRound: 0,
       logTime: 0,
-      told: [],
+      commitsByTime: [],
       heartbeats: new Map(),
     };
     const position = this.#leaders.findLastIndex((other) => other.term < term) + 1;
@@ -187,10 +187,10 @@ export class PartitionRecord {
 
   /** Explains why `replica`, which leads or led `term`, has not committed `entry`. */
   whyUncommitted(replica: ReplicaRecord, entry: KnownEntry, term: number): string {
-    const configuration = this.roster.inForce(replica.lastEntry);
+    const configuration = this.roster.activeAt(replica.lastEntry);
     const holders = configuration.members.filter((member) => configuration.isVoter(member) && member.holds(entry));
     const durable = `durable ${holders.length === 0 ? 'on' : 'only on'} [${holders.map(({ name }) => name).join(', ')}]`;
-    const voters = configuration.index === 0 ? '' : ` of ${configuration.spelled}`;
+    const voters = configuration.index === 0 ? '' : ` of ${configuration.description}`;
     if (!configuration.isQuorum((voter) => voter.holds(entry))) return `${durable}${voters}`;
     const rule = `no majority holds an entry of term ${term} there or above (paper 5.4.2)`;
     return `${durable.replace('only ', '')}${voters}, but ${rule}`;
@@ -200,8 +200,8 @@ export class PartitionRecord {
     return this.roster.replica(replica)?.name ?? `replica ${replica}`;
   }
 
-  fail(judge: string, message: string): never {
-    throw new Violation(judge, message, this.id);
+  fail(rule: string, message: string): never {
+    throw new Violation(rule, message, this.id);
   }
 
   /**
@@ -230,9 +230,9 @@ export class PartitionRecord {
   #isCounted(replica: ReplicaRecord, leader: LeaderRecord, entry: KnownEntry): boolean {
     const { log } = replica;
     const { term } = leader;
-    const electedWith = this.roster.inForce(leader.last).index;
+    const electedWith = this.roster.activeAt(leader.last).index;
     let end = Infinity;
-    let configuration: KnownConfiguration | undefined = this.roster.inForce(replica.lastEntry);
+    let configuration: KnownConfiguration | undefined = this.roster.activeAt(replica.lastEntry);
     while (configuration !== undefined && configuration.index >= electedWith && end >= entry.index) {
       if (configuration.term <= term) {
         if (entry.term === term && configuration.isQuorum((voter) => voter.holds(entry))) return true;
@@ -255,7 +255,7 @@ export class PartitionRecord {
    */
   #isCountedByNext(replica: ReplicaRecord, leader: LeaderRecord, entry: KnownEntry): boolean {
     const { log } = replica;
-    const joint = this.roster.inForce(replica.lastEntry);
+    const joint = this.roster.activeAt(replica.lastEntry);
     if (!joint.isJoint || joint.term > leader.term) return false;
     const begun = log[joint.index];
     const isOver =
@@ -266,15 +266,16 @@ export class PartitionRecord {
 
   #lacks(leader: ReplicaRecord, term: Term, entry: KnownEntry): never {
     const own = leader.log[entry.index];
-    const instead = own === undefined ? `its log ends at ${named(leader.lastEntry)}` : `it has ${named(own)} there`;
+    const instead =
+      own === undefined ? `its log ends at ${describeEntry(leader.lastEntry)}` : `it has ${describeEntry(own)} there`;
     this.fail(
       'leader completeness',
-      `${leader.name} leads term ${term} without the committed entry ${named(entry)}: ${instead}`,
+      `${leader.name} leads term ${term} without the committed entry ${describeEntry(entry)}: ${instead}`,
     );
   }
 
   #differs(replica: ReplicaRecord, entry: KnownEntry, committed: KnownEntry): never {
-    const message = `${replica.name} takes ${named(entry)} for committed, but ${named(committed)} was committed there`;
+    const message = `${replica.name} takes ${describeEntry(entry)} for committed, but ${describeEntry(committed)} was committed there`;
     this.fail('state machine safety', message);
   }
 }

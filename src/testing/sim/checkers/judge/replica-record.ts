@@ -13,7 +13,7 @@ import type { LogWrite } from '../../../../core/ports/storage.ts';
 import { beforeFirst, type KnownEntry } from './entries.ts';
 
 /** A write that a replica submits to its storage. */
-export interface JudgedWrite extends LogWrite {
+export interface ObservedWrite extends LogWrite {
   /** Replaces the whole log by a snapshot that ends here, before the rest of the write. */
   readonly install?: SnapshotPoint | undefined;
   /** Compacts the log up to and including this index. */
@@ -28,7 +28,7 @@ export interface KnownWrite {
 }
 
 interface PendingWrite extends KnownWrite {
-  readonly write: JudgedWrite;
+  readonly write: ObservedWrite;
   /** The first index of the log that it removes. */
   readonly cutFrom: number | undefined;
   readonly appliedMaxBefore: number;
@@ -56,7 +56,7 @@ export class ReplicaRecord {
   /** Its destruction has begun since it last started. */
   leaving = false;
   /** It is quarantined as corrupt, and must send no more messages, even after a restart. */
-  inDoubt = false;
+  quarantined = false;
   /** Its node restarted without it, because none of its data had reached the disk. */
   unstored = false;
   /** All its data was destroyed. */
@@ -102,7 +102,7 @@ export class ReplicaRecord {
   }
 
   /** Applies a submitted write to the log in memory. */
-  handOver(write: JudgedWrite, { entries, installed }: KnownWrite): void {
+  submit(write: ObservedWrite, { entries, installed }: KnownWrite): void {
     const cutFrom = installed === undefined ? write.truncateFrom : sharedEnd(this.log, installed) + 1;
     const pending = { write, entries, installed, cutFrom, appliedMaxBefore: this.appliedMax };
     this.#pending.push(pending);
@@ -119,7 +119,7 @@ export class ReplicaRecord {
   }
 
   /** Marks the oldest pending write as durable. Returns false if `write` is not that write. */
-  announce(write: JudgedWrite): boolean {
+  markDurable(write: ObservedWrite): boolean {
     if (this.#pending[0]?.write !== write) return false;
     this.#completeOldest();
     return true;
@@ -242,7 +242,7 @@ function replaceBy(log: KnownEntry[], installed: KnownEntry): void {
   }
 }
 
-function firstAfter(first: number, { install, compactThrough }: JudgedWrite): number {
+function firstAfter(first: number, { install, compactThrough }: ObservedWrite): number {
   return Math.max(install === undefined ? first : install.index + 1, (compactThrough ?? 0) + 1);
 }
 

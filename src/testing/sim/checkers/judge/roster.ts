@@ -4,29 +4,29 @@ import type { Configuration, Entry, LogIndex, ReplicaId, Term } from '../../../.
 import type { NodeId, PartitionId, ReplicaDescriptor } from '../../../../core/ports/ids.ts';
 import { Violation } from '../../violation.ts';
 import { wrongStep } from './configuration-steps.ts';
-import { named, type KnownEntry } from './entries.ts';
+import { describeEntry, type KnownEntry } from './entries.ts';
 import { KnownConfiguration } from './known-configuration.ts';
 import { ReplicaRecord } from './replica-record.ts';
 
 export class Roster {
   readonly #partition: PartitionId;
-  readonly #founding: KnownConfiguration;
-  readonly #wholeVotersMin: number;
+  readonly #bootstrap: KnownConfiguration;
+  readonly #intactVotersMin: number;
   readonly #replicas = new Map<ReplicaId, ReplicaRecord>();
   /** The highest id that any configuration has assigned, even one that was rolled back. */
   #replicaIdMax: number;
 
-  constructor(partition: PartitionId, founders: readonly ReplicaDescriptor[], wholeVotersMin: number) {
+  constructor(partition: PartitionId, initialMembers: readonly ReplicaDescriptor[], intactVotersMin: number) {
     this.#partition = partition;
-    this.#wholeVotersMin = wholeVotersMin;
-    for (const { replicaId, nodeId } of founders) {
-      const replica = this.#named(replicaId);
+    this.#intactVotersMin = intactVotersMin;
+    for (const { replicaId, nodeId } of initialMembers) {
+      const replica = this.#recordOf(replicaId);
       replica.nodeId = nodeId;
       replica.name = nodeId;
     }
-    const content = foundingConfiguration(founders);
+    const content = bootstrapConfiguration(initialMembers);
     const at = { index: 0 as LogIndex, term: 0 as Term, body: undefined, previous: undefined };
-    this.#founding = new KnownConfiguration({ ...at, content }, (replicaId) => this.#named(replicaId));
+    this.#bootstrap = new KnownConfiguration({ ...at, content }, (replicaId) => this.#recordOf(replicaId));
     this.#replicaIdMax = content.replicaIdMax;
   }
 
@@ -36,8 +36,8 @@ export class Roster {
   }
 
   /** The active configuration of a log that ends with `entry`. */
-  inForce(entry: KnownEntry): KnownConfiguration {
-    return entry.configuration ?? this.#founding;
+  activeAt(entry: KnownEntry): KnownConfiguration {
+    return entry.configuration ?? this.#bootstrap;
   }
 
   replica(id: ReplicaId): ReplicaRecord | undefined {
@@ -56,12 +56,12 @@ export class Roster {
   hosted(id: ReplicaId, nodeId: NodeId): ReplicaRecord {
     const known = this.#replicas.get(id);
     if (known === undefined && id <= this.#replicaIdMax) {
-      this.#fail('replica ids', `replica ${id} comes into being on ${nodeId}, and that id was given to nobody`);
+      this.#fail('replica ids', `replica ${id} starts on ${nodeId}, but that id was never assigned`);
     }
-    const replica = known ?? this.#named(id);
+    const replica = known ?? this.#recordOf(id);
     this.#replicaIdMax = Math.max(this.#replicaIdMax, id);
     if (replica.nodeId !== undefined && replica.nodeId !== nodeId) {
-      this.#fail('replica ids', `replica ${id} comes into being on ${nodeId} and lives on ${replica.nodeId} already`);
+      this.#fail('replica ids', `replica ${id} starts on ${nodeId}, but is already on ${replica.nodeId}`);
     }
     for (const other of this.#replicas.values()) {
       if (other === replica || other.nodeId !== nodeId || !other.up) continue;
@@ -74,28 +74,28 @@ export class Roster {
 
   /** Decodes a configuration entry when it is first seen, and checks that it may follow the previous one. */
   configured({ index, term, body }: Entry, previous: KnownEntry, node: string): KnownConfiguration {
-    const before = this.inForce(previous);
+    const before = this.activeAt(previous);
     const content = this.#decoded(body, `${node} has entry ${index} of term ${term}`);
     const wrong = wrongStep(before, content);
     if (wrong !== undefined) {
-      this.#fail(wrong.rule, `${node} has the configuration ${named({ index, term })}: ${wrong.why}`);
+      this.#fail(wrong.rule, `${node} has the configuration ${describeEntry({ index, term })}: ${wrong.why}`);
     }
     this.#replicaIdMax = Math.max(this.#replicaIdMax, content.replicaIdMax);
     const at = { index, term, body, previous: before };
-    const configuration = new KnownConfiguration({ ...at, content }, (replicaId) => this.#named(replicaId));
+    const configuration = new KnownConfiguration({ ...at, content }, (replicaId) => this.#recordOf(replicaId));
     this.#checkRedundancy(before, configuration);
     return configuration;
   }
 
   /** A move removes a voter only after its replacement was added, unless that voter has lost its disk. */
   #checkRedundancy(before: KnownConfiguration, configuration: KnownConfiguration): void {
-    const whole = configuration.wholeVoters(before);
+    const intact = configuration.intactVoters(before);
     // A lower replication factor drops two or more voters, and may keep one whose disk was wiped a moment ago.
     const shrinks = before.content.voters.length - configuration.content.voters.length >= 2;
     const unnoticed = shrinks && !configuration.members.some((member) => member.isLossKnown()) ? 1 : 0;
-    if (whole + unnoticed >= Math.min(this.#wholeVotersMin, before.wholeVoters())) return;
-    const what = `${named(configuration)} leaves ${whole} voters that have their disks: ${configuration.spelled}`;
-    this.#fail('redundancy', `${what}, after ${before.spelled}`);
+    if (intact + unnoticed >= Math.min(this.#intactVotersMin, before.intactVoters())) return;
+    const what = `${describeEntry(configuration)} leaves ${intact} voters that have their disks: ${configuration.description}`;
+    this.#fail('redundancy', `${what}, after ${before.description}`);
   }
 
   #decoded(body: Uint8Array, what: string): Configuration {
@@ -107,7 +107,7 @@ export class Roster {
     }
   }
 
-  #named(id: ReplicaId): ReplicaRecord {
+  #recordOf(id: ReplicaId): ReplicaRecord {
     let replica = this.#replicas.get(id);
     if (replica === undefined) {
       replica = new ReplicaRecord(id);
@@ -116,14 +116,14 @@ export class Roster {
     return replica;
   }
 
-  #fail(judge: string, message: string): never {
-    throw new Violation(judge, message, this.#partition);
+  #fail(rule: string, message: string): never {
+    throw new Violation(rule, message, this.#partition);
   }
 }
 
-function foundingConfiguration(founders: readonly ReplicaDescriptor[]): Configuration {
-  const voters = founders.map(({ replicaId }) => replicaId);
-  const hosts = new Map(founders.map(({ replicaId, nodeId }) => [replicaId, nodeId]));
+function bootstrapConfiguration(initialMembers: readonly ReplicaDescriptor[]): Configuration {
+  const voters = initialMembers.map(({ replicaId }) => replicaId);
+  const hosts = new Map(initialMembers.map(({ replicaId, nodeId }) => [replicaId, nodeId]));
   const replicaIdMax = Math.max(0, ...voters) as ReplicaId;
   return { voters, votersOutgoing: [], learners: [], replicaIdMax, incarnation: 1, hosts };
 }

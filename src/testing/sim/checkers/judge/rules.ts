@@ -10,9 +10,9 @@ import type {
 import { noReplica } from '../../../../core/raft/types.ts';
 import type { MachineState } from '../../../../core/kv/types.ts';
 import { StorageDamage } from '../../../../storage/damage.ts';
-import { isSameContent, named, type KnownEntry } from './entries.ts';
+import { isSameContent, describeEntry, type KnownEntry } from './entries.ts';
 import type { PartitionRecord } from './partition-record.ts';
-import { highestWhere, sharedEnd, type JudgedWrite, type ReplicaRecord } from './replica-record.ts';
+import { highestWhere, sharedEnd, type ObservedWrite, type ReplicaRecord } from './replica-record.ts';
 import { checkStoredConfiguration, type StoredConfiguration } from './snapshot-rules.ts';
 
 /** The term never decreases, and a vote never changes within a term (paper 5.1 and 5.2). */
@@ -21,7 +21,7 @@ export function checkHardState(partition: PartitionRecord, replica: ReplicaRecor
   const { currentTerm, votedFor } = replica.hardState;
   const changesVote = next.currentTerm === currentTerm && votedFor !== noReplica && next.votedFor !== votedFor;
   if (next.currentTerm >= currentTerm && !changesVote) return;
-  const way = `${spelled(partition, replica.hardState)} to ${spelled(partition, next)}`;
+  const way = `${describe(partition, replica.hardState)} to ${describe(partition, next)}`;
   partition.fail('durable term and vote', `${replica.name} goes from ${way}`);
 }
 
@@ -29,7 +29,7 @@ export function checkHardState(partition: PartitionRecord, replica: ReplicaRecor
 export function checkTruncation(
   partition: PartitionRecord,
   replica: ReplicaRecord,
-  { write, installed, term }: { write: JudgedWrite; installed: KnownEntry | undefined; term: Term },
+  { write, installed, term }: { write: ObservedWrite; installed: KnownEntry | undefined; term: Term },
 ): void {
   const { leading, acknowledged, lastEntry, name, log } = replica;
   const cutFrom = installed === undefined ? write.truncateFrom : sharedEnd(log, installed) + 1;
@@ -40,7 +40,8 @@ export function checkTruncation(
   }
   if (acknowledged.term === term && cutFrom <= acknowledged.index) {
     const what = `it has told the leader of that term that it holds all up to ${acknowledged.index}`;
-    const how = installed === undefined ? 'truncates' : `installs a snapshot up to ${named(installed)} and truncates`;
+    const how =
+      installed === undefined ? 'truncates' : `installs a snapshot up to ${describeEntry(installed)} and truncates`;
     partition.fail('acknowledged entry lost', `${name} ${how} from ${cutFrom} in term ${term}, though ${what}`);
   }
 }
@@ -69,14 +70,14 @@ export function checkSuccess(
   const entry = replica.log[index];
   if (entry === undefined || !replica.holds(entry)) {
     const last = replica.matchOf(replica.log);
-    const instead = `only what comes up to ${last} is durable there and stays`;
+    const instead = `only entries up to ${last} are durable there`;
     partition.fail('spoke too early', `${replica.name} says in term ${term} that it holds ${index}; ${instead}`);
   }
   const leader = partition.leaderOf(term)?.replica;
   if (leader?.leading === term && leader.log[index] !== entry) {
     const own = leader.log[index];
-    const theirs = own === undefined ? `ends at ${named(leader.lastEntry)}` : `has ${named(own)} there`;
-    const what = `${leader.name} that their logs match up to ${named(entry)}, but the leader's ${theirs}`;
+    const theirs = own === undefined ? `ends at ${describeEntry(leader.lastEntry)}` : `has ${describeEntry(own)} there`;
+    const what = `${leader.name} that their logs match up to ${describeEntry(entry)}, but the leader's ${theirs}`;
     partition.fail('false match', `${replica.name} tells ${what}`);
   }
   const { acknowledged } = replica;
@@ -92,9 +93,9 @@ export function failRecovery(
   const { hardState, log } = found;
   const last = disk[disk.length - 1] as KnownEntry;
   const lastFound = { index: log.lastIndex(), term: log.term(log.lastIndex()) ?? 0 };
-  const durable = `${spelled(partition, diskHardState)} and ${logSpelled(diskFirst, last)} were durable`;
-  const cameBack = `${spelled(partition, hardState)} and ${logSpelled(log.firstIndex(), lastFound)}`;
-  const message = `${name} came back with ${cameBack}; ${durable}, ${pendingWrites} writes under way`;
+  const durable = `${describe(partition, diskHardState)} and ${describeLog(diskFirst, last)} were durable`;
+  const cameBack = `${describe(partition, hardState)} and ${describeLog(log.firstIndex(), lastFound)}`;
+  const message = `${name} came back with ${cameBack}; ${durable}, ${pendingWrites} writes pending`;
   const { currentTerm, votedFor } = diskHardState;
   const lostVote = hardState.currentTerm === currentTerm && votedFor !== noReplica && hardState.votedFor !== votedFor;
   if (hardState.currentTerm < currentTerm || lostVote) partition.fail('durable term and vote', message);
@@ -108,15 +109,15 @@ export function compareStored(partition: PartitionRecord, replica: ReplicaRecord
   try {
     const before = (stored.firstIndex() - 1) as LogIndex;
     if (stored.term(before) !== replica.log[before]?.term) {
-      const term = `${stored.term(before) ?? 'no term'} for ${before}, the last entry that it forgot`;
+      const term = `${stored.term(before) ?? 'no term'} for ${before}, its last compacted entry`;
       partition.fail('durable log', `the disk of ${replica.name} names ${term}`);
     }
     for (let next = Math.max(stored.firstIndex(), replica.comparedTo + 1) as LogIndex; next <= last;) {
       for (const entry of stored.entries(next, last, Infinity)) {
         const own = replica.log[entry.index];
         if (entry.index !== next || own?.term !== entry.term || !isSameContent(own, entry)) {
-          const expected = own === undefined ? 'nothing' : named(own);
-          const difference = `holds entry ${named(entry)} where ${expected} was written, or with another content`;
+          const expected = own === undefined ? 'nothing' : describeEntry(own);
+          const difference = `holds entry ${describeEntry(entry)} where ${expected} was written, or with another content`;
           partition.fail('durable log', `the disk of ${replica.name} ${difference}`);
         }
         next = (entry.index + 1) as LogIndex;
@@ -137,19 +138,19 @@ export function compareStored(partition: PartitionRecord, replica: ReplicaRecord
 export function recoverState(
   partition: PartitionRecord,
   replica: ReplicaRecord,
-  found: { machineState: MachineState; configuration: StoredConfiguration | undefined; damaged: boolean },
+  found: { machineState: MachineState; configuration: StoredConfiguration | undefined; corrupted: boolean },
 ): void {
   const { name, appliedMax, recoveredApplied, stateDurable, lastEntry, first } = replica;
   const { appliedIndex } = found.machineState;
   const fail = (why: string): never =>
     partition.fail('recovered state', `${name} came back with the state after ${appliedIndex}, ${why}`);
   if (appliedIndex > appliedMax) fail(`and had applied no more than ${appliedMax}`);
-  if (!found.damaged) {
+  if (!found.corrupted) {
     if (appliedIndex < recoveredApplied) fail(`and before that with the state after ${recoveredApplied}`);
     if (appliedIndex < first - 1) fail(`and its log begins at ${first}`);
     if (appliedIndex < stateDurable) fail(`and the state after ${stateDurable} was durable`);
   }
-  if (appliedIndex > lastEntry.index) fail(`and its log ends at ${named(lastEntry)}`);
+  if (appliedIndex > lastEntry.index) fail(`and its log ends at ${describeEntry(lastEntry)}`);
   const covered = partition.committedAt(appliedIndex);
   if (covered === undefined || replica.log[appliedIndex] !== covered)
     return fail('and its log has another entry there');
@@ -158,14 +159,14 @@ export function recoverState(
   replica.appliedIndex = appliedIndex;
   replica.recoveredApplied = appliedIndex;
   replica.stateDurable = appliedIndex;
-  replica.removed = partition.roster.inForce(covered).leavesOut(replica);
+  replica.removed = partition.roster.activeAt(covered).hasRemoved(replica);
 }
 
-function logSpelled(first: number, last: { readonly index: number; readonly term: number }): string {
-  return `the log ${first > 1 ? `from ${first} ` : ''}up to ${named(last)}`;
+function describeLog(first: number, last: { readonly index: number; readonly term: number }): string {
+  return `the log ${first > 1 ? `from ${first} ` : ''}up to ${describeEntry(last)}`;
 }
 
-function spelled(partition: PartitionRecord, { currentTerm, votedFor }: HardState): string {
+function describe(partition: PartitionRecord, { currentTerm, votedFor }: HardState): string {
   const vote = votedFor === noReplica ? 'no vote' : `a vote for ${partition.nameOf(votedFor)}`;
   return `term ${currentTerm} with ${vote}`;
 }
@@ -178,9 +179,9 @@ export function checkFreshState(
 ): void {
   // The timestamp is visible only if the command advanced log time.
   if (logTime === partition.steps.logTimeAfter(appliedIndex - 1)) return;
-  const before = partition.leaderOf(appliedTerm as Term)?.told.findLast((told) => told.logTime < logTime);
+  const before = partition.leaderOf(appliedTerm as Term)?.commitsByTime.findLast((told) => told.logTime < logTime);
   if (before === undefined || before.committed < appliedIndex) return;
-  const stamped = `entry ${named({ index: appliedIndex, term: appliedTerm })}, stamped at log time ${logTime}`;
+  const stamped = `entry ${describeEntry({ index: appliedIndex, term: appliedTerm })}, stamped at log time ${logTime}`;
   const both = `${before.committed} was committed by ${before.logTime}`;
   partition.fail('freshness', `${replica.name} applies ${stamped}, when ${both}`);
 }

@@ -2,10 +2,10 @@
 import { encodeConfiguration } from '../../../../core/raft/configuration.ts';
 import type { MachineState } from '../../../../core/kv/types.ts';
 import type { LogIndex } from '../../../../core/raft/types.ts';
-import { isSameBytes, named, type KnownEntry } from './entries.ts';
+import { isSameBytes, describeEntry, type KnownEntry } from './entries.ts';
 import type { KnownConfiguration } from './known-configuration.ts';
 import type { PartitionRecord } from './partition-record.ts';
-import { sharedEnd, type JudgedWrite, type ReplicaRecord } from './replica-record.ts';
+import { sharedEnd, type ObservedWrite, type ReplicaRecord } from './replica-record.ts';
 
 /** The last configuration entry that a replica's state covers, which is stored with that state. */
 export interface StoredConfiguration {
@@ -29,15 +29,15 @@ export function checkSnapshot(
 export function checkInstall(
   partition: PartitionRecord,
   replica: ReplicaRecord,
-  { install }: JudgedWrite,
+  { install }: ObservedWrite,
 ): KnownEntry | undefined {
   if (install === undefined) return undefined;
   const { name, staged, appliedIndex } = replica;
   const fail = (why: string): never =>
-    partition.fail('snapshot point', `${name} installs a snapshot up to ${named(install)}, ${why}`);
+    partition.fail('snapshot point', `${name} installs a snapshot up to ${describeEntry(install)}, ${why}`);
   const entry = committedPoint(partition, replica, install);
   if (staged?.index !== install.index || staged.term !== install.term) {
-    fail(staged === undefined ? 'of which nothing is staged' : `and ${named(staged)} is what is staged`);
+    fail(staged === undefined ? 'of which nothing is staged' : `and ${describeEntry(staged)} is what is staged`);
   }
   if (install.index <= appliedIndex) fail(`and has applied ${appliedIndex}`);
   return entry;
@@ -47,10 +47,10 @@ export function checkInstall(
 export function checkRetained(partition: PartitionRecord, replica: ReplicaRecord, installed: KnownEntry): void {
   const { log, lastEntry, name } = replica;
   if (lastEntry.index <= installed.index || sharedEnd(log, installed) < installed.index) return;
-  const what = `drops what follows in its log up to ${named(lastEntry)}`;
+  const what = `drops what follows in its log up to ${describeEntry(lastEntry)}`;
   partition.fail(
     'snapshot point',
-    `${name} installs a snapshot up to ${named(installed)}, which it holds, and ${what}`,
+    `${name} installs a snapshot up to ${describeEntry(installed)}, which it holds, and ${what}`,
   );
 }
 
@@ -58,7 +58,7 @@ export function checkRetained(partition: PartitionRecord, replica: ReplicaRecord
 export function checkCompaction(
   partition: PartitionRecord,
   replica: ReplicaRecord,
-  { write, installed }: { readonly write: JudgedWrite; readonly installed: KnownEntry | undefined },
+  { write, installed }: { readonly write: ObservedWrite; readonly installed: KnownEntry | undefined },
 ): void {
   const { compactThrough } = write;
   if (compactThrough === undefined) return;
@@ -66,7 +66,7 @@ export function checkCompaction(
     Math.max(at, installed?.index ?? 0),
   );
   const fail = (why: string): never =>
-    partition.fail('compaction', `${replica.name} forgets its log up to ${compactThrough}, ${why}`);
+    partition.fail('compaction', `${replica.name} compacts its log up to ${compactThrough}, ${why}`);
   if (compactThrough > partition.committedIndex) fail(`and ${partition.committedIndex} is committed`);
   if (compactThrough > (applied as number)) fail(`and has applied ${applied}`);
   if (compactThrough > (durable as number)) fail(`and its state is durable up to ${durable}`);
@@ -78,12 +78,12 @@ export function checkStoredConfiguration(
   { name }: ReplicaRecord,
   { covered, configuration }: { covered: KnownEntry; configuration: StoredConfiguration | undefined },
 ): void {
-  const expected = partition.roster.inForce(covered);
+  const expected = partition.roster.activeAt(covered);
   if (isSameConfiguration(expected, configuration)) return;
   const stored =
-    configuration === undefined ? 'the founding configuration' : `the configuration of ${configuration.index}`;
-  const right = expected.index === 0 ? 'the founding one' : `that of ${named(expected)}`;
-  const what = `${stored} for the one after ${named(covered)}`;
+    configuration === undefined ? 'the bootstrap configuration' : `the configuration of ${configuration.index}`;
+  const right = expected.index === 0 ? 'the bootstrap configuration' : `that of ${describeEntry(expected)}`;
+  const what = `${stored} for the one after ${describeEntry(covered)}`;
   partition.fail('stored configuration', `${name} takes ${what}, and ${right} is, or its content differs`);
 }
 
@@ -104,6 +104,6 @@ function committedPoint(
   const entry = partition.committedAt(point.index);
   if (entry?.term === point.term) return entry;
   const committed =
-    entry === undefined ? `only ${partition.committedIndex} is committed` : `${named(entry)} is committed`;
-  partition.fail('snapshot point', `${name} is given a snapshot up to ${named(point)}, and ${committed}`);
+    entry === undefined ? `only ${partition.committedIndex} is committed` : `${describeEntry(entry)} is committed`;
+  partition.fail('snapshot point', `${name} is given a snapshot up to ${describeEntry(point)}, and ${committed}`);
 }

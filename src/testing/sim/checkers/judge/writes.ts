@@ -1,13 +1,13 @@
 /** Checks a write that a replica submits to its storage, and then applies it to the model. */
 import { checkChange, checkRemovedVote } from './change-rules.ts';
-import { named, type KnownEntry } from './entries.ts';
+import { describeEntry, type KnownEntry } from './entries.ts';
 import { leads, leadsAlone } from './leadership.ts';
 import type { PartitionRecord } from './partition-record.ts';
-import type { JudgedWrite, ReplicaRecord } from './replica-record.ts';
+import type { ObservedWrite, ReplicaRecord } from './replica-record.ts';
 import { checkHardState, checkTruncation, heldCommitted } from './rules.ts';
 import { checkCompaction, checkInstall, checkRetained } from './snapshot-rules.ts';
 
-export function judgeWrite(partition: PartitionRecord, replica: ReplicaRecord, write: JudgedWrite): void {
+export function checkWrite(partition: PartitionRecord, replica: ReplicaRecord, write: ObservedWrite): void {
   const hardState = write.hardState ?? replica.hardState;
   const term = hardState.currentTerm;
   checkHardState(partition, replica, write.hardState);
@@ -18,33 +18,39 @@ export function judgeWrite(partition: PartitionRecord, replica: ReplicaRecord, w
   if (installed !== undefined) checkRetained(partition, replica, installed);
   checkCompaction(partition, replica, { write, installed });
   const committed = heldCommitted(partition, replica);
-  replica.handOver(write, { entries: knownEntries(partition, replica, { write, installed }), installed });
+  replica.submit(write, { entries: knownEntries(partition, replica, { write, installed }), installed });
   if (replica.lastEntry.term > term) {
-    const entry = named(replica.lastEntry);
+    const entry = describeEntry(replica.lastEntry);
     partition.fail('durable term and vote', `${replica.name} writes entry ${entry} and is only in term ${term}`);
   }
   if (replica.log[committed.index] !== committed) {
-    partition.fail('committed entry lost', `${replica.name} drops the committed entry ${named(committed)}`);
+    partition.fail('committed entry lost', `${replica.name} drops the committed entry ${describeEntry(committed)}`);
   }
   if (term > replica.leading) replica.leading = 0;
-  if (installed !== undefined) replica.removed = partition.roster.inForce(installed).leavesOut(replica);
+  if (installed !== undefined) replica.removed = partition.roster.activeAt(installed).hasRemoved(replica);
 }
 
 /** Interns the entries of a write. They must follow the end of the log or its truncation point. */
 function knownEntries(
   partition: PartitionRecord,
   replica: ReplicaRecord,
-  { write, installed }: { readonly write: JudgedWrite; readonly installed: KnownEntry | undefined },
+  { write, installed }: { readonly write: ObservedWrite; readonly installed: KnownEntry | undefined },
 ): KnownEntry[] {
   const end = write.truncateFrom ?? replica.log.length;
   let previous = installed ?? replica.log[end - 1];
   if (previous === undefined) {
-    partition.fail('log matching', `${replica.name} writes at ${end}, its log ends at ${named(replica.lastEntry)}`);
+    partition.fail(
+      'log matching',
+      `${replica.name} writes at ${end}, its log ends at ${describeEntry(replica.lastEntry)}`,
+    );
   }
   const known: KnownEntry[] = [];
   for (const entry of write.entries) {
     if (entry.index !== previous.index + 1) {
-      partition.fail('log matching', `${replica.name} appends ${named(entry)} right after ${named(previous)}`);
+      partition.fail(
+        'log matching',
+        `${replica.name} appends ${describeEntry(entry)} right after ${describeEntry(previous)}`,
+      );
     }
     checkChange(partition, replica, { entry, previous });
     previous = partition.entries.known(entry, previous, replica.name);

@@ -29,15 +29,15 @@ class ClusterChanges implements FaultHooks {
   #attempt(): void {
     const { random, nodes } = this.#context;
     const change = this.#draw();
-    const [asked] = random.shuffle(nodes.filter((node) => node.admin() !== undefined));
-    if (change === undefined || asked === undefined) return;
-    const admin = asked.admin();
+    const [contact] = random.shuffle(nodes.filter((node) => node.admin() !== undefined));
+    if (change === undefined || contact === undefined) return;
+    const admin = contact.admin();
     if (admin === undefined) return;
     const dryRun = random.chance(0.1);
     if (change.type === 'remove_node' && !dryRun) this.#leaving.add(change.nodeId);
-    asked.run(() => {
+    contact.run(() => {
       const changed = admin.changeCluster(change, { dryRun, deadlineAt: admin.nowMs() + changeTimeoutMs });
-      asked.counted(changed).then(
+      contact.counted(changed).then(
         (outcome) => this.#onOutcome(change, dryRun, outcome),
         (error: unknown) => this.#context.world.violated(error),
       );

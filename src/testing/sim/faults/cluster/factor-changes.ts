@@ -17,13 +17,13 @@ export const factorChanges: Fault = {
     let accepted = 0;
     const factors = replicationFactors.filter((factor) => factor >= lowestFactor(swarm) && factor <= nodes.length);
     const attempt = (): void => {
-      const [asked] = random.shuffle(nodes.filter((node) => node.admin() !== undefined));
-      const admin = asked?.admin();
-      if (asked === undefined || admin === undefined) return;
+      const [contact] = random.shuffle(nodes.filter((node) => node.admin() !== undefined));
+      const admin = contact?.admin();
+      if (contact === undefined || admin === undefined) return;
       const change = { type: 'set_replicas', factor: random.pick(factors) } as const;
-      asked.run(() => {
+      contact.run(() => {
         const options = { dryRun: false, deadlineAt: admin.nowMs() + changeTimeoutMs };
-        asked.counted(admin.changeCluster(change, options)).then(
+        contact.counted(admin.changeCluster(change, options)).then(
           ({ type }) => {
             world.trace.text(`replicas ${change.factor} ${type}`);
             world.trace.note(() => `replication factor ${change.factor}: ${type}`);

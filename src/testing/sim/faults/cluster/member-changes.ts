@@ -52,9 +52,9 @@ function keepsInitialNodes(
   change: ConfigurationChange,
 ): boolean {
   if (change.type !== 'changeVoters') return true;
-  const damagedMax = (replicas.length - 1) / 2;
+  const corruptedMax = (replicas.length - 1) / 2;
   const hosts = new Set(change.voters.map((replicaId) => configuration.hosts.get(replicaId)));
-  return replicas.filter(({ nodeId }) => hosts.has(nodeId)).length > damagedMax;
+  return replicas.filter(({ nodeId }) => hosts.has(nodeId)).length > corruptedMax;
 }
 
 function drawChange(

@@ -118,10 +118,10 @@ class RottenValues implements FaultHooks {
         resolve(false);
       });
       node.run(() => {
-        const asked = new Promise<KeyOutcome>((answer, fail) => {
+        const written = new Promise<KeyOutcome>((answer, fail) => {
           kv.write({ ...operation, conditions: unconditional }, clientContext(writeTimeoutMs), { answer, fail });
         });
-        node.counted(asked).then((outcome) => {
+        node.counted(written).then((outcome) => {
           forget();
           resolve(outcome.type === 'done');
         }, reject);

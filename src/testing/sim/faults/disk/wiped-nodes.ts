@@ -47,7 +47,7 @@ class WipedNodes implements FaultHooks {
   onShrinking(staying: readonly SimNode[]): void {
     const { world, swarm, random, nodes, disturbedWithin } = this.#context;
     const node = random.pick(staying);
-    if (swarm.emptyEveryMs === 0 || !random.chance(shrinkShare) || !world.judge.bearsLossOf(node.nodeId)) return;
+    if (swarm.emptyEveryMs === 0 || !random.chance(shrinkShare) || !world.judge.toleratesLossOf(node.nodeId)) return;
     const others = nodes.filter((other) => other !== node && other.state() === 'up');
     for (const other of others) other.kill();
     world.scheduler.after(random.magnitude(50, 500), () => others.forEach((other) => other.start()));
@@ -61,7 +61,7 @@ class WipedNodes implements FaultHooks {
   #attempt(): void {
     const { world, random, nodes } = this.#context;
     const node = random.pick(nodes);
-    if (node.starts > 0 && world.judge.bearsLossOf(node.nodeId)) this.#wipe(node, random.magnitude(50, 5000));
+    if (node.starts > 0 && world.judge.toleratesLossOf(node.nodeId)) this.#wipe(node, random.magnitude(50, 5000));
   }
 
   #wipe(node: SimNode, downMs: number): void {
@@ -85,22 +85,22 @@ class WipedNodes implements FaultHooks {
   #ask(node: SimNode): void {
     const { world, random, nodes } = this.#context;
     const { nodeId } = node;
-    const [asked] = random.shuffle(nodes.filter((other) => other !== node && other.admin() !== undefined));
-    const admin = asked?.admin();
-    if (asked === undefined || admin === undefined) return;
+    const [contact] = random.shuffle(nodes.filter((other) => other !== node && other.admin() !== undefined));
+    const admin = contact?.admin();
+    if (contact === undefined || admin === undefined) return;
     const known = world.map.node(nodeId);
     const { http, peer } = known ?? { http: `http://${nodeId}:1`, peer: `${nodeId}:1` };
-    asked.run(() => {
+    contact.run(() => {
       const options = { dryRun: false, deadlineAt: admin.nowMs() + changeTimeoutMs };
       const change = { type: 'add_node', node: { nodeId, http, peer, labels: {}, weight: 1 } } as const;
-      asked.counted(admin.changeCluster(change, options)).then(
+      contact.counted(admin.changeCluster(change, options)).then(
         (outcome) => {
           const detail = 'detail' in outcome ? outcome.detail : '';
           world.trace.text(`again ${outcome.type}`);
           world.trace.note(() => `${nodeId} asks to rejoin: ${outcome.type} ${detail}`);
           if (findRemovalNotice(detail) === undefined) return;
           const readmission = admin.changeCluster({ type: 'readmit_node', nodeId }, options);
-          asked.counted(readmission).catch((error: unknown) => world.violated(error));
+          contact.counted(readmission).catch((error: unknown) => world.violated(error));
         },
         (error: unknown) => world.violated(error),
       );
