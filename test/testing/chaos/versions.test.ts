@@ -50,7 +50,7 @@ test('an unknown write may be seen or not, and once seen it stays', () => {
 });
 
 test('a write answered "not applied" is never seen', () => {
-  const refused = { ...write(2, [20, 30], 'not_applied'), answer: '503' };
+  const refused = { ...write(2, [20, 30], 'not_applied'), response: '503' };
   expect(violations({ writes: [first, refused], reads: [read(2, [90, 91])] }).slice(0, 2)).toEqual([
     'key "k" is not linearizable: a get returned a value that no put could have written',
     '  [90, 91] reader get -> "2", revision 2',
@@ -72,7 +72,7 @@ test('a version that does not increase is rejected', () => {
 });
 
 test('a violation includes the response to the write', () => {
-  const answered = { ...first, answer: '201 through n1' };
+  const answered = { ...first, response: '201 through n1' };
   expect(violations({ writes: [answered], reads: [read(0, [11, 12])] })).toContain(
     '  [0, 10] writer (201 through n1) put "1" -> done, revision 1',
   );
