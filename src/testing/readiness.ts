@@ -35,10 +35,10 @@ export async function everyPartitionReads({
     }
     const keys = Array.from({ length: keysInParallel }, () => `readiness-${next++}`);
     const results = await Promise.all(
-      keys.map(async (key) => ({ key, answer: await readLinearizably(client, url, key) })),
+      keys.map(async (key) => ({ key, result: await readLinearizably(client, url, key) })),
     );
     const before = served.size;
-    for (const { key, answer: result } of results) {
+    for (const { key, result } of results) {
       if (result.type === 'answered') served.set(result.partition, key);
       else lastRefusal = result.detail;
     }

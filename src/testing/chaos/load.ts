@@ -153,9 +153,9 @@ export class Load {
     this.#paths.release(writer.partition, path);
     this.#writesInFlight -= 1;
     const outcome = this.#writeOutcome(result);
-    const answer = `${describe(result)} through ${path.node.nodeId} by ${path.route}`;
+    const response = `${describe(result)} through ${path.node.nodeId} by ${path.route}`;
     const times = { startedAt, endedAt: performance.now() };
-    this.writes.push({ key, version, ...times, outcome, response: answer, partition: writer.partition });
+    this.writes.push({ key, version, ...times, outcome, response, partition: writer.partition });
     if (outcome === 'unknown') {
       writer.generation += 1;
       writer.version = 0;

@@ -3,7 +3,7 @@
  * idempotency keys. Each request lists the operations that it adds to the history.
  *
  * A multi-key command adds one operation per key, all with the same interval, and each key is checked separately. A
- * linearizable history is linearizable on each key, so this reports no false violations. `transaction-judge.ts` checks
+ * linearizable history is linearizable on each key, so this reports no false violations. `TransactionChecker` checks
  * that the keys change together.
  */
 import { keyHash } from '../../../base/key-hash.ts';

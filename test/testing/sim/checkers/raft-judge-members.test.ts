@@ -360,9 +360,7 @@ describe('replica ids', () => {
     jumped.elect(1, 1, [1, 2]);
     jumped.replicate(1, [2], 1, { after: [0, 0], entries: [[1, 1]] });
     appends(jumped, 2, { voters: [1, 2, 3], max: 9 })();
-    expectViolation('replica ids', 'replica 7 starts on n7, but that id was never assigned', () =>
-      jumped.come(7),
-    );
+    expectViolation('replica ids', 'replica 7 starts on n7, but that id was never assigned', () => jumped.come(7));
     jumped.come(10);
     const beside = grown();
     expectViolation('replica ids', 'n3 starts replica 5 of a partition beside its replica 3', () =>
