@@ -1,7 +1,4 @@
-/**
- * Writers and readers that send requests through any running node, by redirect or forwarding (`ways.ts`), and record
- * the responses in the form that `versions.ts` checks.
- */
+/** Sends writes and reads through any running node (`ways.ts`), and records them for `versions.ts` to check. */
 import { performance } from 'node:perf_hooks';
 import type { TestCluster, TestNode } from '../cluster.ts';
 import { HttpClient, type Response } from '../http.ts';

@@ -1,7 +1,4 @@
-/**
- * Checks TTLs against the log time that responses report. A value never vanishes before its expiry time, and is never
- * returned from that time on.
- */
+/** Checks TTLs in log time: a value never vanishes before its expiry time, and is never returned from then on. */
 import type { Contradiction } from './contradictions.ts';
 import { Kind, type Completed, type Puts } from './known.ts';
 import type { Operation } from './types.ts';

@@ -1,7 +1,4 @@
-/**
- * Converts the operations on one key to the numeric form that the search uses, sorted by call time. Violations that
- * need no search are reported here.
- */
+/** Converts one key's operations to the numeric form of the search, and reports violations that need no search. */
 import { assert } from '../../base/assert.ts';
 import { contradiction, type Contradiction } from './contradictions.ts';
 import { expiryTimes } from './due-times.ts';

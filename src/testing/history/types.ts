@@ -21,10 +21,7 @@ export interface Operation {
   readonly outcome: Outcome;
 }
 
-/**
- * `ok` got a response. `unknown` may take effect at any time after its call, even after `return`, or never. `failed`
- * was not applied and never will be.
- */
+/** `unknown` may take effect at any time after its call, even after `return`, or never. `failed` never does. */
 export type Outcome = 'ok' | 'unknown' | 'failed';
 
 /** The revision that the key must have. `any` requires it to exist, and null requires it to be absent. */

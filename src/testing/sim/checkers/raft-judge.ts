@@ -55,7 +55,7 @@ import {
 } from '../../../core/raft/types.ts';
 import type { NodeId, PartitionId, ReplicaDescriptor } from '../../../core/ports/ids.ts';
 import { checkDestroyed, checkSentForDead } from './judge/change-rules.ts';
-import { describeEntry, type KnownEntry } from './judge/entries.ts';
+import { entryName, type KnownEntry } from './judge/entries.ts';
 import { claimCommitted } from './judge/leadership.ts';
 import { toleratesLoss, checkListed, checkPresent, checkRetired } from './judge/lost-disks.ts';
 import { checkClaims, checkMessage } from './judge/messages.ts';
@@ -290,14 +290,14 @@ export class RaftJudge {
     }
     const entry = replica.log[index];
     if (entry?.term !== term) {
-      const held = entry === undefined ? 'nothing' : describeEntry(entry);
-      const what = `${replica.name} applies ${describeEntry({ index, term })}, its log has ${held}`;
+      const held = entry === undefined ? 'nothing' : entryName(entry);
+      const what = `${replica.name} applies ${entryName({ index, term })}, its log has ${held}`;
       return partition.fail('state machine safety', what);
     }
     if (index < replica.first) {
       partition.fail(
         'applied in order',
-        `${replica.name} applies ${describeEntry(entry)}, its log begins at ${replica.first}`,
+        `${replica.name} applies ${entryName(entry)}, its log begins at ${replica.first}`,
       );
     }
     claimCommitted(partition, replica, { index, term: replica.led, rule: 'applied uncommitted', does: 'applies' });
@@ -309,10 +309,7 @@ export class RaftJudge {
       checkStoredConfiguration(partition, replica, { covered: entry, configuration });
       replica.removed = partition.roster.activeAt(entry).hasRemoved(replica);
     } else if (configuration !== undefined) {
-      partition.fail(
-        'stored configuration',
-        `${replica.name} stores one with ${describeEntry(entry)}, which brings none`,
-      );
+      partition.fail('stored configuration', `${replica.name} stores one with ${entryName(entry)}, which brings none`);
     }
   }
 

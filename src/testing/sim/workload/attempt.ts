@@ -1,7 +1,4 @@
-/**
- * Sends one request to one node after another until it has an outcome. After a lost response, only a request with an
- * idempotency key is retried, because it cannot be applied twice.
- */
+/** Tries one node after another. After a lost response, it retries only a request with an idempotency key. */
 import type { NodeId } from '../../../core/ports/ids.ts';
 import type { RequestContext } from '../../../server/service/context.ts';
 import type { KvService } from '../../../server/service/kv-service.ts';

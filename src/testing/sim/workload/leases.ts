@@ -11,8 +11,9 @@ import type { Swarm } from '../swarm.ts';
 import type { Trace } from '../trace.ts';
 import { Violation } from '../violation.ts';
 import type { SimNode } from '../world/sim-node.ts';
+import { call, pickReady, sleep } from './client.ts';
 import { clientContext } from './context.ts';
-import { callService, type ServiceCallOptions } from './service-call.ts';
+import type { ServiceCallOptions } from './service-call.ts';
 
 export interface LeaseClientsOptions extends ServiceCallOptions {
   readonly trace: Trace;
@@ -168,15 +169,8 @@ export class LeaseClients {
 
   /** Undefined without a response. */
   #call<Result>(run: (kv: KvService) => Promise<Result>): Promise<Result | undefined> {
-    const { random, nodes, scheduler, swarm } = this.#options;
-    const up = nodes.filter((node) => node.admin()?.readiness().ready === true);
-    const node = random.pick(up.length > 0 ? up : nodes);
-    return new Promise((resolve) => {
-      callService(this.#options, { node, waitMs: 2 * swarm.requestTimeoutMs, run }, (reply) => {
-        scheduler.promisesMove();
-        resolve(reply.type === 'response' ? reply.result : undefined);
-      });
-    });
+    const { random, nodes, swarm } = this.#options;
+    return call(this.#options, { node: pickReady(random, nodes), waitMs: 2 * swarm.requestTimeoutMs, run });
   }
 
   #context(): ReturnType<typeof clientContext> {
@@ -184,13 +178,7 @@ export class LeaseClients {
   }
 
   #sleep(ms: number): Promise<void> {
-    const { scheduler } = this.#options;
-    return new Promise((resolve) => {
-      scheduler.after(Math.max(0, ms), () => {
-        scheduler.promisesMove();
-        resolve();
-      });
-    });
+    return sleep(this.#options.scheduler, ms);
   }
 }
 

@@ -11,8 +11,9 @@ import { isRefusal } from '../../../server/service/refusal.ts';
 import { LockChecker } from '../checkers/lock-judge.ts';
 import type { Trace } from '../trace.ts';
 import type { SimNode } from '../world/sim-node.ts';
+import { call, sleep } from './client.ts';
 import { clientContext } from './context.ts';
-import { callService, type ServiceCallOptions } from './service-call.ts';
+import type { ServiceCallOptions } from './service-call.ts';
 
 export interface LockClientsOptions extends ServiceCallOptions {
   readonly trace: Trace;
@@ -200,23 +201,12 @@ export class LockClients {
     node = this.#options.random.pick(this.#options.nodes),
     waitMs = 0,
   ): Promise<Result | undefined> {
-    const { scheduler, timeoutMs } = this.#options;
-    const call = { node, waitMs: waitMs + 2 * timeoutMs, run: (kv: KvService) => run(node.kv() ?? kv) };
-    return new Promise((resolve) => {
-      callService(this.#options, call, (reply) => {
-        scheduler.promisesMove();
-        resolve(reply.type === 'response' ? reply.result : undefined);
-      });
-    });
+    const { timeoutMs } = this.#options;
+    const request = { node, waitMs: waitMs + 2 * timeoutMs, run: (kv: KvService) => run(node.kv() ?? kv) };
+    return call(this.#options, request);
   }
 
   #sleep(ms: number): Promise<void> {
-    const { scheduler } = this.#options;
-    return new Promise((resolve) => {
-      scheduler.after(ms, () => {
-        scheduler.promisesMove();
-        resolve();
-      });
-    });
+    return sleep(this.#options.scheduler, ms);
   }
 }

@@ -1,7 +1,4 @@
-/**
- * A period in which clients use only some of the hot keys and some of the nodes. Groups that get no requests can
- * quiesce, and are woken when the clients return.
- */
+/** A period in which clients use only some hot keys and nodes, so that other groups quiesce and are later woken. */
 import type { Random } from '../random.ts';
 
 export interface Focus<Node> {

@@ -1,7 +1,4 @@
-/**
- * Virtual time: a queue of events ordered by time, and then by when they were scheduled. Everything in the simulation
- * happens in an event or in the promise callbacks that follow from it.
- */
+/** Virtual time. All work happens in events and their promise callbacks, ordered by time and then by scheduling. */
 
 interface Event {
   readonly at: number;

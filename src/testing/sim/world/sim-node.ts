@@ -1,7 +1,4 @@
-/**
- * A simulated machine: a disk and clocks that persist across restarts, and the production node, which `composeNode`
- * builds at each start.
- */
+/** A simulated machine: a disk and clocks that outlive restarts, and the production node from `composeNode`. */
 import { silentLogger } from '../../../base/logger.ts';
 import { assert } from '../../../base/assert.ts';
 import type { PartitionDescriptor } from '../../../cluster/map/descriptors.ts';

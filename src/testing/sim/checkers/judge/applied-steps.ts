@@ -8,7 +8,7 @@ import { rowWriteOf } from '../../../../storage/system-tables/table-list.ts';
 import type { MachineState, StateWrite, ValueRecord } from '../../../../core/kv/types.ts';
 import type { PartitionId } from '../../../../core/ports/ids.ts';
 import { Violation } from '../../violation.ts';
-import { isSameBytes, describeEntry } from './entries.ts';
+import { isSameBytes, entryName } from './entries.ts';
 
 interface AppliedStep {
   readonly writes: readonly StateWrite[];
@@ -38,7 +38,7 @@ export class AppliedSteps {
       return;
     }
     if (!isSameWrites(step.writes, writes)) {
-      const entry = describeEntry({ index: machineState.appliedIndex, term: machineState.appliedTerm });
+      const entry = entryName({ index: machineState.appliedIndex, term: machineState.appliedTerm });
       this.#fail(`entry ${entry} changed other keys or values on ${node} than on ${step.firstBy}`);
     }
     this.#compare(node, step, machineState);

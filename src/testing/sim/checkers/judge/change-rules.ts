@@ -7,7 +7,7 @@ import {
   type LogIndex,
   type Message,
 } from '../../../../core/raft/types.ts';
-import { describeEntry, type KnownEntry } from './entries.ts';
+import { entryName, type KnownEntry } from './entries.ts';
 import type { LeaderRecord, PartitionRecord } from './partition-record.ts';
 import type { ReplicaRecord } from './replica-record.ts';
 
@@ -26,14 +26,14 @@ export function checkChange(
   if (entry.kind !== EntryKind.configuration) return;
   if (partition.entries.find(entry.index, entry.term) !== undefined) return;
   const leader = partition.leaderOf(entry.term);
-  const what = `${replica.name} appends the configuration ${describeEntry(entry)}`;
+  const what = `${replica.name} appends the configuration ${entryName(entry)}`;
   if (leader?.replica !== replica || !hasCommittedInTerm(partition, leader)) {
     partition.fail('change without a committed entry in the term', what);
   }
   const before = partition.roster.activeAt(previous);
   const beforeEntry = replica.log[before.index];
   if (beforeEntry === undefined || !partition.isCommitted(replica, beforeEntry, entry.term)) {
-    partition.fail('one change at a time', `${what}, and the one before, ${describeEntry(before)}, is not committed`);
+    partition.fail('one change at a time', `${what}, and the one before, ${entryName(before)}, is not committed`);
   }
 }
 

@@ -62,12 +62,12 @@ export class EntryTable {
     const known = this.find(entry.index, entry.term);
     if (known === undefined) return this.#add(entry, previous, node);
     if (!isSameContent(known, entry)) {
-      this.#fail(`entry ${describeEntry(entry)} is not the same on ${node} as on ${known.seenAt}`);
+      this.#fail(`entry ${entryName(entry)} is not the same on ${node} as on ${known.seenAt}`);
     }
     if (known.previous !== previous) {
-      const before = known.previous === undefined ? 'nothing' : describeEntry(known.previous);
+      const before = known.previous === undefined ? 'nothing' : entryName(known.previous);
       this.#fail(
-        `entry ${describeEntry(entry)} follows ${describeEntry(previous)} on ${node} and ${before} on ${known.seenAt}`,
+        `entry ${entryName(entry)} follows ${entryName(previous)} on ${node} and ${before} on ${known.seenAt}`,
       );
     }
     return known;
@@ -76,9 +76,8 @@ export class EntryTable {
   #add(entry: Entry, previous: KnownEntry, seenAt: string): KnownEntry {
     const { index, term, kind, body } = entry;
     if (index !== previous.index + 1)
-      this.#fail(`${seenAt} has entry ${describeEntry(entry)} right after ${describeEntry(previous)}`);
-    if (term < previous.term)
-      this.#fail(`terms fall on ${seenAt}: ${describeEntry(entry)} follows ${describeEntry(previous)}`);
+      this.#fail(`${seenAt} has entry ${entryName(entry)} right after ${entryName(previous)}`);
+    if (term < previous.term) this.#fail(`terms fall on ${seenAt}: ${entryName(entry)} follows ${entryName(previous)}`);
     const configuration =
       kind === EntryKind.configuration ? this.#configure(entry, previous, seenAt) : previous.configuration;
     const known: KnownEntry = { index, term, kind, body, previous, configuration, seenAt, rival: this.#entries[index] };
@@ -92,7 +91,7 @@ export class EntryTable {
 }
 
 /** Formats an entry's index and term. */
-export function describeEntry({ index, term }: { readonly index: number; readonly term: number }): string {
+export function entryName({ index, term }: { readonly index: number; readonly term: number }): string {
   return `${index} of term ${term}`;
 }
 

@@ -1,6 +1,6 @@
 /** Checks the claims that a leader's messages make: that it leads its term, and that entries are committed. */
 import type { HardState, LogIndex, Term } from '../../../../core/raft/types.ts';
-import { describeEntry } from './entries.ts';
+import { entryName } from './entries.ts';
 import type { LeaderRecord, PartitionRecord } from './partition-record.ts';
 import type { ReplicaRecord } from './replica-record.ts';
 
@@ -59,7 +59,7 @@ export function claimCommitted(partition: PartitionRecord, replica: ReplicaRecor
   const { index, term, rule, does } = claim;
   if (partition.commit(replica, index, term)) return;
   const entry = replica.log[index];
-  const what = entry === undefined ? `${index}` : describeEntry(entry);
+  const what = entry === undefined ? `${index}` : entryName(entry);
   const why = entry === undefined ? 'beyond the end of its log' : partition.whyUncommitted(replica, entry, term);
   const who = `${replica.name}, ${term === 0 ? 'no leader in this start' : `last leader of term ${term}`},`;
   partition.fail(rule, `${who} ${does} ${what} as committed: ${why}`);

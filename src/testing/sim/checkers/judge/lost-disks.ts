@@ -1,7 +1,7 @@
 /** Checks that a group tolerates a wiped node, and that the directory agrees with the group. */
 import type { ReplicaId } from '../../../../core/raft/types.ts';
 import type { NodeId, ReplicaDescriptor } from '../../../../core/ports/ids.ts';
-import { describeEntry } from './entries.ts';
+import { entryName } from './entries.ts';
 import type { KnownConfiguration } from './known-configuration.ts';
 import type { PartitionRecord } from './partition-record.ts';
 import type { ReplicaRecord } from './replica-record.ts';
@@ -38,7 +38,7 @@ export function checkListed(partition: PartitionRecord, replicas: readonly Repli
     if (at.isJoint) continue;
     if (describe(voters.map((replicaId) => ({ replicaId, nodeId: hosts.get(replicaId) ?? '' }))) === listed) return;
   }
-  const committed = `the newest that it has committed is ${describeEntry(committedConfiguration)}, ${committedConfiguration.description}`;
+  const committed = `the newest that it has committed is ${entryName(committedConfiguration)}, ${committedConfiguration.description}`;
   partition.fail('directory', `the directory has the members ${listed}, which the group never committed: ${committed}`);
 }
 

@@ -8,7 +8,7 @@ import type {
   VoteResponse,
 } from '../../../../core/raft/types.ts';
 import { checkChange, checkRemovalNotice } from './change-rules.ts';
-import { describeEntry } from './entries.ts';
+import { entryName } from './entries.ts';
 import { announceCommit, leads } from './leadership.ts';
 import type { PartitionRecord } from './partition-record.ts';
 import type { ReplicaRecord } from './replica-record.ts';
@@ -65,11 +65,11 @@ function checkAppendEntries(partition: PartitionRecord, replica: ReplicaRecord, 
     return checkLeaderCommit(partition, replica, message);
   }
   if (previous === undefined || (prevLogIndex < replica.log.length && replica.log[prevLogIndex] !== previous)) {
-    const what = `${replica.name} leads term ${term} and names ${describeEntry(claimed)}, not in its log`;
+    const what = `${replica.name} leads term ${term} and names ${entryName(claimed)}, not in its log`;
     return partition.fail('leader append-only', what);
   }
   if (prevLogIndex < replica.first - 1) {
-    const what = `${replica.name} names ${describeEntry(claimed)} and sends what follows, but its log begins at ${replica.first}`;
+    const what = `${replica.name} names ${entryName(claimed)} and sends what follows, but its log begins at ${replica.first}`;
     partition.fail('compaction', what);
   }
   let last = previous;
@@ -77,7 +77,7 @@ function checkAppendEntries(partition: PartitionRecord, replica: ReplicaRecord, 
     checkChange(partition, replica, { entry, previous: last });
     last = partition.entries.known(entry, last, replica.name);
     if (last.index < replica.log.length && replica.log[last.index] !== last) {
-      partition.fail('leader append-only', `${replica.name} sends entry ${describeEntry(entry)}, not in its log`);
+      partition.fail('leader append-only', `${replica.name} sends entry ${entryName(entry)}, not in its log`);
     }
   }
   checkLeaderCommit(partition, replica, message);
@@ -100,10 +100,7 @@ function checkLeaderCommit(
 export function checkClaims(partition: PartitionRecord, replica: ReplicaRecord): void {
   for (const claimed of replica.claims.splice(0)) {
     if (replica.log[claimed.index]?.term === claimed.term) continue;
-    partition.fail(
-      'leader append-only',
-      `${replica.name} has named ${describeEntry(claimed)}, and wrote something else`,
-    );
+    partition.fail('leader append-only', `${replica.name} has named ${entryName(claimed)}, and wrote something else`);
   }
 }
 
@@ -120,7 +117,7 @@ function checkHeartbeat(partition: PartitionRecord, replica: ReplicaRecord, mess
   const entry = replica.log[leaderCommit];
   if (receiver === undefined || entry === undefined) return;
   if (!receiver.holds(entry)) {
-    const claim = `that ${describeEntry(entry)} is committed and durable there, which it is not`;
+    const claim = `that ${entryName(entry)} is committed and durable there, which it is not`;
     partition.fail('commit index', `${replica.name} tells ${receiver.name} ${claim}`);
   }
   const seen = leader.heartbeats.get(to) ?? { commit: 0, returns: 0 };
@@ -163,7 +160,7 @@ function checkConfirms(partition: PartitionRecord, replica: ReplicaRecord, messa
 function checkQuiesce(partition: PartitionRecord, replica: ReplicaRecord, { leaderCommit }: Heartbeat): void {
   const { lastEntry, name } = replica;
   const fail = (why: string): never =>
-    partition.fail('quiesce', `${name} quiesces its group with its log at ${describeEntry(lastEntry)}, ${why}`);
+    partition.fail('quiesce', `${name} quiesces its group with its log at ${entryName(lastEntry)}, ${why}`);
   if (leaderCommit !== lastEntry.index) fail(`and names ${leaderCommit} as committed`);
   for (const member of partition.roster.activeAt(lastEntry).members) {
     if (!member.holds(lastEntry)) fail(`which ${member.name} does not hold durably`);
@@ -180,5 +177,5 @@ function checkTimeoutNow(partition: PartitionRecord, replica: ReplicaRecord, { t
   if (target === undefined || !partition.roster.activeAt(lastEntry).isVoter(target)) {
     return fail(`${partition.nameOf(to)}, which does not vote`);
   }
-  if (!target.holds(lastEntry)) fail(`${target.name}, which does not hold ${describeEntry(lastEntry)} durably`);
+  if (!target.holds(lastEntry)) fail(`${target.name}, which does not hold ${entryName(lastEntry)} durably`);
 }

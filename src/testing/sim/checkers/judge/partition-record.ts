@@ -3,7 +3,7 @@ import type { HardState, LogIndex, ReplicaId, Term } from '../../../../core/raft
 import type { PartitionId, ReplicaDescriptor } from '../../../../core/ports/ids.ts';
 import { Violation } from '../../violation.ts';
 import { AppliedSteps } from './applied-steps.ts';
-import { beforeFirst, EntryTable, describeEntry, type KnownEntry } from './entries.ts';
+import { beforeFirst, EntryTable, entryName, type KnownEntry } from './entries.ts';
 import { FreshnessTable } from './freshness-table.ts';
 import type { KnownConfiguration } from './known-configuration.ts';
 import { highestWhere, type ReplicaRecord } from './replica-record.ts';
@@ -267,15 +267,15 @@ export class PartitionRecord {
   #lacks(leader: ReplicaRecord, term: Term, entry: KnownEntry): never {
     const own = leader.log[entry.index];
     const instead =
-      own === undefined ? `its log ends at ${describeEntry(leader.lastEntry)}` : `it has ${describeEntry(own)} there`;
+      own === undefined ? `its log ends at ${entryName(leader.lastEntry)}` : `it has ${entryName(own)} there`;
     this.fail(
       'leader completeness',
-      `${leader.name} leads term ${term} without the committed entry ${describeEntry(entry)}: ${instead}`,
+      `${leader.name} leads term ${term} without the committed entry ${entryName(entry)}: ${instead}`,
     );
   }
 
   #differs(replica: ReplicaRecord, entry: KnownEntry, committed: KnownEntry): never {
-    const message = `${replica.name} takes ${describeEntry(entry)} for committed, but ${describeEntry(committed)} was committed there`;
+    const message = `${replica.name} takes ${entryName(entry)} for committed, but ${entryName(committed)} was committed there`;
     this.fail('state machine safety', message);
   }
 }

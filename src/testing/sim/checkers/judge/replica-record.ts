@@ -142,10 +142,7 @@ export class ReplicaRecord {
     return highestWhere(end, (index) => this.disk[index] === log[index]);
   }
 
-  /**
-   * Adopts the state that a restart found. Returns false unless that is the durable state plus a prefix of the pending
-   * writes.
-   */
+  /** Adopts a recovered state. Returns false unless it is the durable state plus a prefix of the pending writes. */
   recover(hardState: HardState, stored: LogReader): boolean {
     const survivors = this.#survivors(hardState, stored);
     if (survivors === undefined) return false;

@@ -4,7 +4,7 @@ import type { Configuration, Entry, LogIndex, ReplicaId, Term } from '../../../.
 import type { NodeId, PartitionId, ReplicaDescriptor } from '../../../../core/ports/ids.ts';
 import { Violation } from '../../violation.ts';
 import { wrongStep } from './configuration-steps.ts';
-import { describeEntry, type KnownEntry } from './entries.ts';
+import { entryName, type KnownEntry } from './entries.ts';
 import { KnownConfiguration } from './known-configuration.ts';
 import { ReplicaRecord } from './replica-record.ts';
 
@@ -78,7 +78,7 @@ export class Roster {
     const content = this.#decoded(body, `${node} has entry ${index} of term ${term}`);
     const wrong = wrongStep(before, content);
     if (wrong !== undefined) {
-      this.#fail(wrong.rule, `${node} has the configuration ${describeEntry({ index, term })}: ${wrong.why}`);
+      this.#fail(wrong.rule, `${node} has the configuration ${entryName({ index, term })}: ${wrong.why}`);
     }
     this.#replicaIdMax = Math.max(this.#replicaIdMax, content.replicaIdMax);
     const at = { index, term, body, previous: before };
@@ -94,7 +94,7 @@ export class Roster {
     const shrinks = before.content.voters.length - configuration.content.voters.length >= 2;
     const unnoticed = shrinks && !configuration.members.some((member) => member.isLossKnown()) ? 1 : 0;
     if (intact + unnoticed >= Math.min(this.#intactVotersMin, before.intactVoters())) return;
-    const what = `${describeEntry(configuration)} leaves ${intact} voters that have their disks: ${configuration.description}`;
+    const what = `${entryName(configuration)} leaves ${intact} voters that have their disks: ${configuration.description}`;
     this.#fail('redundancy', `${what}, after ${before.description}`);
   }
 

@@ -10,7 +10,7 @@ import type {
 import { noReplica } from '../../../../core/raft/types.ts';
 import type { MachineState } from '../../../../core/kv/types.ts';
 import { StorageDamage } from '../../../../storage/damage.ts';
-import { isSameContent, describeEntry, type KnownEntry } from './entries.ts';
+import { isSameContent, entryName, type KnownEntry } from './entries.ts';
 import type { PartitionRecord } from './partition-record.ts';
 import { highestWhere, sharedEnd, type ObservedWrite, type ReplicaRecord } from './replica-record.ts';
 import { checkStoredConfiguration, type StoredConfiguration } from './snapshot-rules.ts';
@@ -41,7 +41,7 @@ export function checkTruncation(
   if (acknowledged.term === term && cutFrom <= acknowledged.index) {
     const what = `it has told the leader of that term that it holds all up to ${acknowledged.index}`;
     const how =
-      installed === undefined ? 'truncates' : `installs a snapshot up to ${describeEntry(installed)} and truncates`;
+      installed === undefined ? 'truncates' : `installs a snapshot up to ${entryName(installed)} and truncates`;
     partition.fail('acknowledged entry lost', `${name} ${how} from ${cutFrom} in term ${term}, though ${what}`);
   }
 }
@@ -76,8 +76,8 @@ export function checkSuccess(
   const leader = partition.leaderOf(term)?.replica;
   if (leader?.leading === term && leader.log[index] !== entry) {
     const own = leader.log[index];
-    const theirs = own === undefined ? `ends at ${describeEntry(leader.lastEntry)}` : `has ${describeEntry(own)} there`;
-    const what = `${leader.name} that their logs match up to ${describeEntry(entry)}, but the leader's ${theirs}`;
+    const theirs = own === undefined ? `ends at ${entryName(leader.lastEntry)}` : `has ${entryName(own)} there`;
+    const what = `${leader.name} that their logs match up to ${entryName(entry)}, but the leader's ${theirs}`;
     partition.fail('false match', `${replica.name} tells ${what}`);
   }
   const { acknowledged } = replica;
@@ -116,8 +116,8 @@ export function compareStored(partition: PartitionRecord, replica: ReplicaRecord
       for (const entry of stored.entries(next, last, Infinity)) {
         const own = replica.log[entry.index];
         if (entry.index !== next || own?.term !== entry.term || !isSameContent(own, entry)) {
-          const expected = own === undefined ? 'nothing' : describeEntry(own);
-          const difference = `holds entry ${describeEntry(entry)} where ${expected} was written, or with another content`;
+          const expected = own === undefined ? 'nothing' : entryName(own);
+          const difference = `holds entry ${entryName(entry)} where ${expected} was written, or with another content`;
           partition.fail('durable log', `the disk of ${replica.name} ${difference}`);
         }
         next = (entry.index + 1) as LogIndex;
@@ -150,7 +150,7 @@ export function recoverState(
     if (appliedIndex < first - 1) fail(`and its log begins at ${first}`);
     if (appliedIndex < stateDurable) fail(`and the state after ${stateDurable} was durable`);
   }
-  if (appliedIndex > lastEntry.index) fail(`and its log ends at ${describeEntry(lastEntry)}`);
+  if (appliedIndex > lastEntry.index) fail(`and its log ends at ${entryName(lastEntry)}`);
   const covered = partition.committedAt(appliedIndex);
   if (covered === undefined || replica.log[appliedIndex] !== covered)
     return fail('and its log has another entry there');
@@ -163,7 +163,7 @@ export function recoverState(
 }
 
 function describeLog(first: number, last: { readonly index: number; readonly term: number }): string {
-  return `the log ${first > 1 ? `from ${first} ` : ''}up to ${describeEntry(last)}`;
+  return `the log ${first > 1 ? `from ${first} ` : ''}up to ${entryName(last)}`;
 }
 
 function describe(partition: PartitionRecord, { currentTerm, votedFor }: HardState): string {
@@ -181,7 +181,7 @@ export function checkFreshState(
   if (logTime === partition.steps.logTimeAfter(appliedIndex - 1)) return;
   const before = partition.leaderOf(appliedTerm as Term)?.commitsByTime.findLast((told) => told.logTime < logTime);
   if (before === undefined || before.committed < appliedIndex) return;
-  const stamped = `entry ${describeEntry({ index: appliedIndex, term: appliedTerm })}, stamped at log time ${logTime}`;
+  const stamped = `entry ${entryName({ index: appliedIndex, term: appliedTerm })}, stamped at log time ${logTime}`;
   const both = `${before.committed} was committed by ${before.logTime}`;
   partition.fail('freshness', `${replica.name} applies ${stamped}, when ${both}`);
 }

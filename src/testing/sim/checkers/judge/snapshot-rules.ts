@@ -2,7 +2,7 @@
 import { encodeConfiguration } from '../../../../core/raft/configuration.ts';
 import type { MachineState } from '../../../../core/kv/types.ts';
 import type { LogIndex } from '../../../../core/raft/types.ts';
-import { isSameBytes, describeEntry, type KnownEntry } from './entries.ts';
+import { isSameBytes, entryName, type KnownEntry } from './entries.ts';
 import type { KnownConfiguration } from './known-configuration.ts';
 import type { PartitionRecord } from './partition-record.ts';
 import { sharedEnd, type ObservedWrite, type ReplicaRecord } from './replica-record.ts';
@@ -34,10 +34,10 @@ export function checkInstall(
   if (install === undefined) return undefined;
   const { name, staged, appliedIndex } = replica;
   const fail = (why: string): never =>
-    partition.fail('snapshot point', `${name} installs a snapshot up to ${describeEntry(install)}, ${why}`);
+    partition.fail('snapshot point', `${name} installs a snapshot up to ${entryName(install)}, ${why}`);
   const entry = committedPoint(partition, replica, install);
   if (staged?.index !== install.index || staged.term !== install.term) {
-    fail(staged === undefined ? 'of which nothing is staged' : `and ${describeEntry(staged)} is what is staged`);
+    fail(staged === undefined ? 'of which nothing is staged' : `and ${entryName(staged)} is what is staged`);
   }
   if (install.index <= appliedIndex) fail(`and has applied ${appliedIndex}`);
   return entry;
@@ -47,10 +47,10 @@ export function checkInstall(
 export function checkRetained(partition: PartitionRecord, replica: ReplicaRecord, installed: KnownEntry): void {
   const { log, lastEntry, name } = replica;
   if (lastEntry.index <= installed.index || sharedEnd(log, installed) < installed.index) return;
-  const what = `drops what follows in its log up to ${describeEntry(lastEntry)}`;
+  const what = `drops what follows in its log up to ${entryName(lastEntry)}`;
   partition.fail(
     'snapshot point',
-    `${name} installs a snapshot up to ${describeEntry(installed)}, which it holds, and ${what}`,
+    `${name} installs a snapshot up to ${entryName(installed)}, which it holds, and ${what}`,
   );
 }
 
@@ -82,8 +82,8 @@ export function checkStoredConfiguration(
   if (isSameConfiguration(expected, configuration)) return;
   const stored =
     configuration === undefined ? 'the bootstrap configuration' : `the configuration of ${configuration.index}`;
-  const right = expected.index === 0 ? 'the bootstrap configuration' : `that of ${describeEntry(expected)}`;
-  const what = `${stored} for the one after ${describeEntry(covered)}`;
+  const right = expected.index === 0 ? 'the bootstrap configuration' : `that of ${entryName(expected)}`;
+  const what = `${stored} for the one after ${entryName(covered)}`;
   partition.fail('stored configuration', `${name} takes ${what}, and ${right} is, or its content differs`);
 }
 
@@ -104,6 +104,6 @@ function committedPoint(
   const entry = partition.committedAt(point.index);
   if (entry?.term === point.term) return entry;
   const committed =
-    entry === undefined ? `only ${partition.committedIndex} is committed` : `${describeEntry(entry)} is committed`;
-  partition.fail('snapshot point', `${name} is given a snapshot up to ${describeEntry(point)}, and ${committed}`);
+    entry === undefined ? `only ${partition.committedIndex} is committed` : `${entryName(entry)} is committed`;
+  partition.fail('snapshot point', `${name} is given a snapshot up to ${entryName(point)}, and ${committed}`);
 }

@@ -1,6 +1,6 @@
 /** Checks a write that a replica submits to its storage, and then applies it to the model. */
 import { checkChange, checkRemovedVote } from './change-rules.ts';
-import { describeEntry, type KnownEntry } from './entries.ts';
+import { entryName, type KnownEntry } from './entries.ts';
 import { leads, leadsAlone } from './leadership.ts';
 import type { PartitionRecord } from './partition-record.ts';
 import type { ObservedWrite, ReplicaRecord } from './replica-record.ts';
@@ -20,11 +20,11 @@ export function checkWrite(partition: PartitionRecord, replica: ReplicaRecord, w
   const committed = heldCommitted(partition, replica);
   replica.submit(write, { entries: knownEntries(partition, replica, { write, installed }), installed });
   if (replica.lastEntry.term > term) {
-    const entry = describeEntry(replica.lastEntry);
+    const entry = entryName(replica.lastEntry);
     partition.fail('durable term and vote', `${replica.name} writes entry ${entry} and is only in term ${term}`);
   }
   if (replica.log[committed.index] !== committed) {
-    partition.fail('committed entry lost', `${replica.name} drops the committed entry ${describeEntry(committed)}`);
+    partition.fail('committed entry lost', `${replica.name} drops the committed entry ${entryName(committed)}`);
   }
   if (term > replica.leading) replica.leading = 0;
   if (installed !== undefined) replica.removed = partition.roster.activeAt(installed).hasRemoved(replica);
@@ -39,18 +39,12 @@ function knownEntries(
   const end = write.truncateFrom ?? replica.log.length;
   let previous = installed ?? replica.log[end - 1];
   if (previous === undefined) {
-    partition.fail(
-      'log matching',
-      `${replica.name} writes at ${end}, its log ends at ${describeEntry(replica.lastEntry)}`,
-    );
+    partition.fail('log matching', `${replica.name} writes at ${end}, its log ends at ${entryName(replica.lastEntry)}`);
   }
   const known: KnownEntry[] = [];
   for (const entry of write.entries) {
     if (entry.index !== previous.index + 1) {
-      partition.fail(
-        'log matching',
-        `${replica.name} appends ${describeEntry(entry)} right after ${describeEntry(previous)}`,
-      );
+      partition.fail('log matching', `${replica.name} appends ${entryName(entry)} right after ${entryName(previous)}`);
     }
     checkChange(partition, replica, { entry, previous });
     previous = partition.entries.known(entry, previous, replica.name);
