@@ -122,7 +122,7 @@ async function runNode({ config, advertiseOrigins, notices }: NodeStart): Promis
       if (!hasPrintedReady) process.stdout.write(`ready nodeId=${config.nodeId} http=${node.advertised.http}\n`);
       hasPrintedReady = true;
       failure = await node.failed;
-    } else if (!(failure instanceof NodeRemoved) && node.comesBack(failure) === undefined) {
+    } else if (!(failure instanceof NodeRemoved) && node.rejoinAddresses(failure) === undefined) {
       // Before the node is ready, a failure counts as a failed start, such as an initial member of another cluster.
       exitForFailedStart(failure);
     }
@@ -131,7 +131,7 @@ async function runNode({ config, advertiseOrigins, notices }: NodeStart): Promis
       await (ending.ended ??= http.close(config.limits.drainTimeoutMs).then(() => node.close()));
       continue;
     }
-    joinAt = node.comesBack(failure);
+    joinAt = node.rejoinAddresses(failure);
     if (joinAt === undefined || joinAt.length === 0) exitOnFailure(failure, logger);
     logger.error({ reason: failure.message }, 'stopped serving from this data directory; rejoining the cluster');
     // The node has halted, so there is no point in draining requests.

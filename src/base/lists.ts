@@ -22,7 +22,7 @@ export function appended<T>(list: T[], item: T): T[] {
  * A map with small integer keys, such as partition ids. With many entries, a Map lookup misses the CPU cache two or
  * three times. This needs one memory access, which usually hits.
  */
-export class Numbered<Value extends object> {
+export class IntMap<Value extends object> {
   readonly #values: (Value | undefined)[] = [];
 
   get(number: number): Value | undefined {

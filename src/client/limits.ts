@@ -13,7 +13,7 @@ export const clientLimits = {
   /** A write is not sent with less than this fraction of its timeout left, because it would end `unknown`. */
   attemptShareMin: 0.05,
   /** The node's timeout as a fraction of the attempt's, so that its error still reaches the client. */
-  answerReturnShare: 0.95,
+  nodeTimeoutShare: 0.95,
   /** The backoff doubles from the minimum to the maximum. Each wait is a random 50% to 100% of it. */
   backOffMsMin: 20,
   backOffMsMax: 500,

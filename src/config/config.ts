@@ -5,7 +5,7 @@
 import { isSection, type Schema, type ValueOf } from './declaration.ts';
 import { configSchema } from './schema.ts';
 
-export type { FounderConfig } from './sections/bootstrap.ts';
+export type { InitialMemberConfig } from './sections/bootstrap.ts';
 
 type Declared = ValueOf<typeof configSchema>;
 type Values<Name extends keyof Declared> = Declared[Name];

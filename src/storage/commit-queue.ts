@@ -45,7 +45,7 @@ export class CommitQueue<Item extends Queued> {
     this.#bytes += item.bytes;
   }
 
-  batchUnderWay(): boolean {
+  hasBatchInFlight(): boolean {
     return this.#inBatch.length > 0;
   }
 
@@ -69,7 +69,7 @@ export class CommitQueue<Item extends Queued> {
 
   /** Starts a batch of items with ordinals below `ordinalEnd`, unless there are none or a batch is in flight. */
   start(ordinalEnd = Infinity): void {
-    if (this.batchUnderWay()) return;
+    if (this.hasBatchInFlight()) return;
     const items = this.#takeFront(ordinalEnd);
     if (items.length === 0) return;
     this.#inBatch = items;

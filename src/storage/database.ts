@@ -27,7 +27,7 @@ export interface DatabaseReader {
   /** The records with from <= key <= to as of the start of the scan, in ascending or descending key order. */
   scan(range: ScanRange): AsyncIterable<DatabaseRecord>;
   /** Like `scan`, but yields chunks. In a long scan, awaiting each record costs more than reading it. */
-  scanPieces(range: ScanRange): AsyncIterable<readonly DatabaseRecord[]>;
+  scanChunks(range: ScanRange): AsyncIterable<readonly DatabaseRecord[]>;
 }
 
 export type DatabaseRecord = readonly [key: Buffer, value: Buffer];
@@ -67,7 +67,7 @@ export interface Databases extends Readonly<Record<DatabaseName, Database>> {
 const chunkRecords = 3;
 
 /** For in-memory databases. The chunks are small, so that tests exercise their boundaries. */
-export async function* inPieces<Item>(items: AsyncIterable<Item>): AsyncGenerator<readonly Item[]> {
+export async function* inChunks<Item>(items: AsyncIterable<Item>): AsyncGenerator<readonly Item[]> {
   let chunk: Item[] = [];
   for await (const item of items) {
     chunk.push(item);

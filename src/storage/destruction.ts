@@ -19,7 +19,7 @@ import { noReplica } from '../core/raft/types.ts';
 import type { DatabaseBatch } from './database.ts';
 import type { GroupLog } from './log/group-log.ts';
 import { groupKey, indexKey, indexKeyBytes, RecordKind } from './format/keys.ts';
-import { encodeDead, recordOverheadBytes, type DeadRecord } from './format/records.ts';
+import { encodeTombstone, recordOverheadBytes, type TombstoneRecord } from './format/records.ts';
 import { putRecord } from './format/sealing.ts';
 import type { StagingArea } from './snapshot/staging-area.ts';
 
@@ -42,7 +42,7 @@ export interface DestructionOptions {
   readonly push: (write: DestructionWrite) => Promise<void>;
 }
 
-export const nobodyDead: DeadReplicas = { through: noReplica, configuration: undefined, remains: false };
+export const noDeadReplicas: DeadReplicas = { through: noReplica, configuration: undefined, remains: false };
 
 /** Runs all three steps. The caller must submit no further writes for the group. */
 export async function destroy(
@@ -50,7 +50,7 @@ export async function destroy(
   dead: { readonly through: ReplicaId; readonly configuration: Uint8Array },
 ): Promise<void> {
   const { partition, push, log } = options;
-  let left: DeadRecord | undefined;
+  let left: TombstoneRecord | undefined;
   await push({
     bytes: recordOverheadBytes + dead.configuration.length + 3 * indexKeyBytes,
     encode: (batch, scratch) => {
@@ -58,14 +58,14 @@ export async function destroy(
       for (const kind of [RecordKind.hardState, RecordKind.logStart, RecordKind.replica]) {
         batch.delete(groupKey(partition, kind));
       }
-      return putRecord(batch, encodeDead(scratch, partition, left));
+      return putRecord(batch, encodeTombstone(scratch, partition, left));
     },
   });
-  if (left !== undefined) await destroyRemains(options, left);
+  if (left !== undefined) await resumeDestroy(options, left);
 }
 
 /** Runs steps 2 and 3. The tombstone must be durable. */
-export async function destroyRemains(options: DestructionOptions, dead: DeadRecord): Promise<void> {
+export async function resumeDestroy(options: DestructionOptions, dead: TombstoneRecord): Promise<void> {
   const { partition, push, staging } = options;
   for (let next: number = dead.firstIndex; next <= dead.lastIndex;) {
     const from = next;
@@ -74,7 +74,7 @@ export async function destroyRemains(options: DestructionOptions, dead: DeadReco
       bytes: recordOverheadBytes + dead.configuration.length + (end - from) * indexKeyBytes,
       encode: (batch, scratch) => {
         for (let index = from; index < end; index += 1) batch.delete(indexKey(partition, RecordKind.logEntry, index));
-        return putRecord(batch, encodeDead(scratch, partition, { ...dead, firstIndex: end as LogIndex }));
+        return putRecord(batch, encodeTombstone(scratch, partition, { ...dead, firstIndex: end as LogIndex }));
       },
     });
     next = end;

@@ -1,5 +1,5 @@
 import { assert } from '../base/assert.ts';
-import { Numbered } from '../base/lists.ts';
+import { IntMap } from '../base/lists.ts';
 import type { StorageMeter } from '../core/ports/meters.ts';
 import type { StorageConfig } from '../config/config.ts';
 import type { DueKey, MachineState, RememberedAt, StateReader, StateWrite } from '../core/kv/types.ts';
@@ -12,11 +12,11 @@ import type {
   RecoveredGroup,
   RemovedReplica,
   StateSnapshot,
-  StateTrap,
+  StateBarrier,
   StateView,
   StoredConfiguration,
   LeaseTableName,
-  TimePlace,
+  TimePosition,
   TimeRange,
   ValuePage,
   ValueRange,
@@ -25,23 +25,23 @@ import { BatchSequence, recoverSequence, type RecoveredSequence } from './batch-
 import { CommitQueue, type Queued } from './commit-queue.ts';
 import { StorageDamage } from './damage.ts';
 import type { Databases, DatabaseName } from './database.ts';
-import { nobodyDead, type DestructionWrite } from './destruction.ts';
+import { noDeadReplicas, type DestructionWrite } from './destruction.ts';
 import { Group } from './group.ts';
 import { EntriesInBatch } from './log/group-log.ts';
 import type { SharedState } from './state/group-state.ts';
 import { HeaderCache } from './state/header-cache.ts';
-import { HeaderReading } from './state/header-reading.ts';
+import { HeaderCacheWarmer } from './state/header-reading.ts';
 import type { HighWaterMark, Mark } from './high-water.ts';
 import type { HashSecret } from './state/keyed-hash.ts';
 import { indexKeyBytes, nodePartition } from './format/keys.ts';
 import { emptyGroup, recoverGroups, type StoredGroup } from './recovery.ts';
 import { recordOverheadBytes } from './format/records.ts';
-import type { OfflineStorage, Reincarnation } from './reincarnation.ts';
+import type { OfflineStorage, GroupRecovery } from './reincarnation.ts';
 import type { StagingWrite } from './snapshot/staging-area.ts';
-import { StateHeads, type StoredHeads } from './state/state-heads.ts';
+import { StateHeaders, type StoredStateHeaders } from './state/state-heads.ts';
 import { StateQueue } from './state/state-queue.ts';
 import { OpenSnapshots } from './snapshot/open-snapshots.ts';
-import { StateTraps } from './state/state-traps.ts';
+import { StateBarriers } from './state/state-traps.ts';
 import { ValueCache } from './state/value-cache.ts';
 
 export interface GroupCommitOptions {
@@ -77,7 +77,7 @@ type QueuedLogWrite =
 interface RecoveredStorage {
   readonly logSequence: RecoveredSequence;
   readonly stateSequence: RecoveredSequence;
-  readonly heads: StoredHeads;
+  readonly heads: StoredStateHeaders;
   readonly groups: readonly StoredGroup[];
 }
 
@@ -102,10 +102,10 @@ export class GroupCommit implements OfflineStorage {
   readonly #state: StateQueue;
   readonly #shared: SharedState;
   readonly #inBatch = new EntriesInBatch();
-  readonly #headerReading: HeaderReading;
-  readonly #groups = new Numbered<Group>();
+  readonly #headerReading: HeaderCacheWarmer;
+  readonly #groups = new IntMap<Group>();
   readonly #snapshots: OpenSnapshots;
-  readonly #barriers: StateTraps;
+  readonly #barriers: StateBarriers;
   readonly #reads = new Set<Promise<void>>();
   /** Replica deletions in progress, and the callbacks that reject their log writes if the storage fails. */
   readonly #destructions = new Set<Promise<void>>();
@@ -123,7 +123,7 @@ export class GroupCommit implements OfflineStorage {
     this.#shared = {
       headers: new HeaderCache(config.headerCacheBytes, options.hashSecret ?? [1, 2]),
       values: new ValueCache(config.valueCacheBytes),
-      heads: new StateHeads(recovered.heads),
+      heads: new StateHeaders(recovered.heads),
     };
     const { batchBytesMax } = config;
     const onFailure = (error: unknown): void => this.#fail(error);
@@ -144,14 +144,14 @@ export class GroupCommit implements OfflineStorage {
       onBatch: meter && ((batch) => meter.batchBegun('log', batch)),
     });
     this.#snapshots = new OpenSnapshots(databases.state, (error) => this.#onCorruption(error));
-    this.#barriers = new StateTraps((partition) => this.#snapshots.openReading(partition));
+    this.#barriers = new StateBarriers((partition) => this.#snapshots.openReading(partition));
     this.#state = new StateQueue({
       database: databases.state,
       sequence: new BatchSequence({ config, incarnation, recovered: recovered.stateSequence }),
       config,
       heads: this.#shared.heads,
       after: options.after,
-      traps: this.#barriers,
+      barriers: this.#barriers,
       onDue: () => this.flush(),
       onSynced: () => this.#tryStep(() => this.#synced('state')),
       onSettled: () => {
@@ -161,7 +161,7 @@ export class GroupCommit implements OfflineStorage {
       onFailure,
       onBatch: meter && ((batch) => meter.batchBegun('state', batch)),
     });
-    this.#headerReading = new HeaderReading({
+    this.#headerReading = new HeaderCacheWarmer({
       pauseMs: config.headerReadPauseMs,
       after: options.after,
       onFailure,
@@ -171,9 +171,9 @@ export class GroupCommit implements OfflineStorage {
       this.#groups.set(stored.partition, group);
       if (stored.tombstone === undefined) {
         group.staging.recover(stored);
-        if (group.state.founded) this.#headerReading.add(group.state);
+        if (group.state.hasHeader) this.#headerReading.add(group.state);
       } else
-        this.#untilDestroyed(group, group.destroyRemains(stored.tombstone, this.#pushDestruction)).catch(
+        this.#untilDestroyed(group, group.resumeDestroy(stored.tombstone, this.#pushDestruction)).catch(
           () => undefined,
         );
     }
@@ -183,12 +183,12 @@ export class GroupCommit implements OfflineStorage {
     return this.#groups.values().map(({ recovered }) => recovered.partition);
   }
 
-  foundGroup(partition: PartitionId, replicaId: ReplicaId): void {
-    this.#group(partition).found(replicaId);
+  createGroup(partition: PartitionId, replicaId: ReplicaId): void {
+    this.#group(partition).create(replicaId);
   }
 
   dead(partition: PartitionId): DeadReplicas {
-    return this.#groups.get(partition)?.dead ?? nobodyDead;
+    return this.#groups.get(partition)?.dead ?? noDeadReplicas;
   }
 
   destroyGroup(partition: PartitionId, removed: RemovedReplica): Promise<void> {
@@ -197,17 +197,17 @@ export class GroupCommit implements OfflineStorage {
     return this.#untilDestroyed(group, group.destroy(removed, this.#pushDestruction));
   }
 
-  async reincarnate(groups: readonly Reincarnation[]): Promise<void> {
+  async forceRecovery(groups: readonly GroupRecovery[]): Promise<void> {
     const planned = groups.map((recovery) => {
       const group = this.#group(recovery.partition);
-      return { recovery, group, write: group.reincarnate(recovery) };
+      return { recovery, group, write: group.queueForcedRecovery(recovery) };
     });
     // A single queue item is never split across batches, whatever its size, so all groups change atomically.
     await this.#pushDestruction({
       bytes: planned.reduce((sum, { write, recovery }) => sum + 2 * bytesOf(write) + recovery.configuration.length, 0),
       encode: (batch, scratch) =>
         planned.reduce(
-          (bytes, { recovery, group, write }) => bytes + group.encodeReincarnation(recovery, write, batch, scratch),
+          (bytes, { recovery, group, write }) => bytes + group.encodeForcedRecovery(recovery, write, batch, scratch),
           0,
         ),
     });
@@ -241,7 +241,7 @@ export class GroupCommit implements OfflineStorage {
     return this.#trackRead(this.#group(partition).state.rememberedResults(range));
   }
 
-  leaseIndex(partition: PartitionId, table: LeaseTableName, range: TimeRange): Promise<readonly TimePlace[]> {
+  leaseIndex(partition: PartitionId, table: LeaseTableName, range: TimeRange): Promise<readonly TimePosition[]> {
     return this.#trackRead(this.#group(partition).state.leaseIndex(table, range));
   }
 
@@ -298,7 +298,7 @@ export class GroupCommit implements OfflineStorage {
     return this.#snapshots.openView(this.#group(partition).state.staged());
   }
 
-  trapState(partition: PartitionId, index: LogIndex): StateTrap | undefined {
+  openBarrier(partition: PartitionId, index: LogIndex): StateBarrier | undefined {
     if (this.#failed || this.#closing) return undefined;
     const barrier = this.#barriers.set(partition, index, this.#group(partition).state);
     this.flush();
@@ -308,7 +308,7 @@ export class GroupCommit implements OfflineStorage {
   beginSnapshot(partition: PartitionId): Promise<void> {
     const group = this.#group(partition);
     // Recovery treats a state without a log as data loss, so the group's first log write must come first.
-    if (!group.founded) {
+    if (!group.initialized) {
       this.appendLog({ partition, hardState: undefined, truncateFrom: undefined, entries: [] }, () => undefined);
     }
     return group.staging.begin();
@@ -415,7 +415,7 @@ export class GroupCommit implements OfflineStorage {
   /** After a failure the queues never drain, but a batch in flight must still end before its database closes. */
   #resolveIfIdle(): void {
     const idle = this.#failed
-      ? !this.#log.batchUnderWay() && !this.#state.batchUnderWay()
+      ? !this.#log.hasBatchInFlight() && !this.#state.hasBatchInFlight()
       : this.#log.isEmpty() && this.#state.isEmpty();
     if (idle) this.#closing?.();
   }
@@ -475,7 +475,7 @@ export class GroupCommit implements OfflineStorage {
       recovered,
       shared: this.#shared,
       inBatch: this.#inBatch,
-      founded: initialized,
+      initialized: initialized,
       queue: { push: (write) => this.#stage(write) },
       onBackgroundFailure: (error) => {
         if (!this.#closing) this.#fail(error);

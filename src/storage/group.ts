@@ -3,12 +3,18 @@ import type { Scratch } from '../base/bytes.ts';
 import { noReplica, type LogIndex, type ReplicaId } from '../core/raft/types.ts';
 import type { DeadReplicas, LogWrite, RemovedReplica } from '../core/ports/storage.ts';
 import type { DatabaseBatch, Databases } from './database.ts';
-import { destroy, destroyRemains, type DestructionOptions } from './destruction.ts';
+import { destroy, resumeDestroy, type DestructionOptions } from './destruction.ts';
 import { type EntriesInBatch, GroupLog } from './log/group-log.ts';
 import { GroupState, type SharedState } from './state/group-state.ts';
-import { encodeDead, encodeHardState, encodeLogStart, encodeReplica, type DeadRecord } from './format/records.ts';
+import {
+  encodeTombstone,
+  encodeHardState,
+  encodeLogStart,
+  encodeReplica,
+  type TombstoneRecord,
+} from './format/records.ts';
 import { emptyGroup, type StoredGroup } from './recovery.ts';
-import { reincarnationWrite, type Reincarnation } from './reincarnation.ts';
+import { forcedRecoveryWrite, type GroupRecovery } from './reincarnation.ts';
 import { putRecord } from './format/sealing.ts';
 import { StagingArea, type StagingQueue } from './snapshot/staging-area.ts';
 
@@ -18,7 +24,7 @@ export interface GroupOptions {
   readonly shared: SharedState;
   readonly inBatch: EntriesInBatch;
   /** Whether the log database already holds the group. */
-  readonly founded: boolean;
+  readonly initialized: boolean;
   readonly queue: StagingQueue;
   readonly onBackgroundFailure: (error: unknown) => void;
 }
@@ -34,7 +40,7 @@ export class Group {
   #dead: DeadReplicas;
 
   constructor(options: GroupOptions) {
-    const { databases, recovered, shared, founded, onBackgroundFailure } = options;
+    const { databases, recovered, shared, initialized: founded, onBackgroundFailure } = options;
     this.recovered = recovered;
     this.log = new GroupLog({ database: databases.log, inBatch: options.inBatch, ...recovered });
     this.state = new GroupState(databases.state, recovered, shared);
@@ -50,7 +56,7 @@ export class Group {
   }
 
   /** Whether the log database holds the group, counting the batch that was encoded last. */
-  get founded(): boolean {
+  get initialized(): boolean {
     return this.#initialized;
   }
 
@@ -59,7 +65,7 @@ export class Group {
   }
 
   /** Assigns the id of a new replica. Must precede the replica's first write. */
-  found(replicaId: ReplicaId): void {
+  create(replicaId: ReplicaId): void {
     assert(!this.#initialized, 'a replica is created only once');
     const { through, remains } = this.#dead;
     assert(replicaId > through && !remains, () => `replica ${replicaId} can't be created: ${through} is dead here`);
@@ -84,34 +90,34 @@ export class Group {
     await destroy({ ...this.#destructible(), push }, { through: replicaId, configuration });
   }
 
-  /** Queues a forced recovery, and returns the write to pass to `encodeReincarnation`. */
-  reincarnate(recovery: Reincarnation): LogWrite {
-    if (!this.#initialized) this.found(recovery.replicaId);
-    const write = reincarnationWrite(recovery);
+  /** Queues a forced recovery, and returns the write to pass to `encodeForcedRecovery`. */
+  queueForcedRecovery(recovery: GroupRecovery): LogWrite {
+    if (!this.#initialized) this.create(recovery.replicaId);
+    const write = forcedRecoveryWrite(recovery);
     this.log.queued(write);
     return write;
   }
 
-  encodeReincarnation(recovery: Reincarnation, write: LogWrite, batch: DatabaseBatch, scratch: Scratch): number {
+  encodeForcedRecovery(recovery: GroupRecovery, write: LogWrite, batch: DatabaseBatch, scratch: Scratch): number {
     const { partition, replicaId, configuration } = recovery;
     const through = (replicaId - 1) as ReplicaId;
     assert(through > this.#dead.through && !this.#dead.remains, 'a removed replica cannot be recovered');
     const dead = { through, firstIndex: 1 as LogIndex, lastIndex: 0 as LogIndex, configuration };
     let bytes = this.encodeLogWrite(write, batch, scratch);
     bytes += putRecord(batch, encodeReplica(scratch, partition, replicaId));
-    return bytes + putRecord(batch, encodeDead(scratch, partition, dead));
+    return bytes + putRecord(batch, encodeTombstone(scratch, partition, dead));
   }
 
   /** Resumes a deletion that the previous run did not finish. */
-  async destroyRemains(tombstone: DeadRecord, push: DestructionOptions['push']): Promise<void> {
-    await destroyRemains({ ...this.#destructible(), push }, tombstone);
+  async resumeDestroy(tombstone: TombstoneRecord, push: DestructionOptions['push']): Promise<void> {
+    await resumeDestroy({ ...this.#destructible(), push }, tombstone);
   }
 
   /** The group as the next replica will find it. Call once the deletion has finished. */
   emptied(): StoredGroup {
     const { partition } = this.recovered;
     const dead = { ...this.#dead, remains: false };
-    return { ...emptyGroup(partition), dead, area: this.state.area, stateFounded: this.state.founded };
+    return { ...emptyGroup(partition), dead, area: this.state.area, hasStateHeader: this.state.hasHeader };
   }
 
   #destructible(): Omit<DestructionOptions, 'push'> {

@@ -19,8 +19,8 @@ import type { Database, DatabaseName, Databases, LogStoreName } from './database
 import { openGroupCommit } from './group-commit.ts';
 import { openHighWaterFile } from './high-water.ts';
 import { openLevelStore, type LevelStoreOptions } from './leveldb/level-store.ts';
-import { MergeCycle } from './leveldb/merge-cycle.ts';
-import { watchMergeThread } from './leveldb/merge-thread.ts';
+import { CompactionCycle } from './leveldb/merge-cycle.ts';
+import { watchCompactionThread } from './leveldb/merge-thread.ts';
 import { tableDescriptors } from './leveldb/table-descriptors.ts';
 import { TableTrust } from './leveldb/table-trust.ts';
 import { openLogStore } from './log/log-store.ts';
@@ -48,7 +48,7 @@ export interface LevelStorage extends OfflineStorage {
   /** While the disk is low, the space of deleted records is reclaimed without delay. */
   saveSpace(isLow: boolean): void;
   /** The compaction cycle of the state database. */
-  readonly mergeCycle: MergeCycle;
+  readonly mergeCycle: CompactionCycle;
   /** The state's tables, and the numbers of keys and tables beyond which requests slow down. */
   capacity(): { readonly cachedKeysMax: number; readonly tables: number; readonly openTablesMax: number };
 }
@@ -62,7 +62,7 @@ export async function openLevelStorage(options: LevelStorageOptions): Promise<Le
   const startedAt = performance.now();
   prepareDirectory(directory);
   const logStore = chooseLogStore(options);
-  const compactionThread = await watchMergeThread(after);
+  const compactionThread = await watchCompactionThread(after);
   const highWaterFile = path.join(directory, 'HIGHWATER');
   const highWater = openHighWaterFile(highWaterFile);
   const { tableCheckMs } = config;
@@ -95,9 +95,9 @@ export async function openLevelStorage(options: LevelStorageOptions): Promise<Le
       open('log', (storeOptions) => openLogStore(logStore, storeOptions)),
       open('state', openLevelStore),
     ]);
-    compactionThread.giveWay(config.mergeNiceness);
+    compactionThread.lowerPriority(config.mergeNiceness);
     trust.check([...log.checked.trusted, ...state.checked.trusted]);
-    const mergeCycle = new MergeCycle({ database: state.database, onFailure });
+    const mergeCycle = new CompactionCycle({ database: state.database, onFailure });
     const closeState = async (): Promise<void> => {
       compactionThread.stop();
       await trust.stop();

@@ -6,7 +6,7 @@ import { assert } from '../base/assert.ts';
 import { defaults, type StorageConfig } from '../config/config.ts';
 import type { Clock } from '../base/clock.ts';
 import {
-  inPieces,
+  inChunks,
   type DatabaseBatch,
   type DatabaseName,
   type DatabaseRecord,
@@ -33,7 +33,7 @@ export interface MemoryStorageOptions {
 export type MemoryRecords = Readonly<Record<DatabaseName, Map<string, Buffer>>>;
 
 export interface MemoryStorage extends OfflineStorage {
-  batchUnderWay(database: DatabaseName): boolean;
+  hasBatchInFlight(database: DatabaseName): boolean;
   /** Makes the batch in flight durable. Resolves once its `onDurable` callbacks have run. */
   completeBatch(database: DatabaseName): Promise<void>;
   /** Fails the batch in flight. Resolves once `onFailure` has run. */
@@ -83,10 +83,10 @@ async function open(options: MemoryStorageOptions, disk: Disk): Promise<MemorySt
   };
   return {
     partitions: () => storage.partitions(),
-    foundGroup: (partition, replicaId) => storage.foundGroup(partition, replicaId),
+    createGroup: (partition, replicaId) => storage.createGroup(partition, replicaId),
     dead: (partition) => storage.dead(partition),
     destroyGroup: (partition, removed) => storage.destroyGroup(partition, removed),
-    reincarnate: (groups) => storage.reincarnate(groups),
+    forceRecovery: (groups) => storage.forceRecovery(groups),
     group: (partition) => storage.group(partition),
     log: (partition) => storage.log(partition),
     state: (partition) => storage.state(partition),
@@ -101,7 +101,7 @@ async function open(options: MemoryStorageOptions, disk: Disk): Promise<MemorySt
     durableAppliedIndex: (partition) => storage.durableAppliedIndex(partition),
     openSnapshot: (partition) => storage.openSnapshot(partition),
     openView: (partition) => storage.openView(partition),
-    trapState: (partition, index) => storage.trapState(partition, index),
+    openBarrier: (partition, index) => storage.openBarrier(partition, index),
     beginSnapshot: (partition) => storage.beginSnapshot(partition),
     stageSnapshotChunk: (partition, records) => storage.stageSnapshotChunk(partition, records),
     completeSnapshot: (partition, machineState, configuration) =>
@@ -110,7 +110,7 @@ async function open(options: MemoryStorageOptions, disk: Disk): Promise<MemorySt
     pendingBytes: () => storage.pendingBytes(),
     stagedBytes: () => storage.stagedBytes(),
     close: () => storage.close(),
-    batchUnderWay: (name) => databases[name].batchUnderWay(),
+    hasBatchInFlight: (name) => databases[name].hasBatchInFlight(),
     completeBatch: (name) => databases[name].settle(undefined),
     failBatch: (name, error) => databases[name].settle(error),
     crash: (overrides) => {
@@ -158,8 +158,8 @@ class MemoryDatabase implements StateDatabase {
     return scanRecords(this.#records, range);
   }
 
-  scanPieces(range: ScanRange): AsyncIterable<readonly DatabaseRecord[]> {
-    return inPieces(this.scan(range));
+  scanChunks(range: ScanRange): AsyncIterable<readonly DatabaseRecord[]> {
+    return inChunks(this.scan(range));
   }
 
   snapshot(): DatabaseSnapshot {
@@ -168,7 +168,7 @@ class MemoryDatabase implements StateDatabase {
     return {
       get: (key) => copy.get(key.toString('latin1')),
       scan: (range) => scanRecords(copy, range),
-      scanPieces: (range) => inPieces(scanRecords(copy, range)),
+      scanChunks: (range) => inChunks(scanRecords(copy, range)),
       close: async () => copy.clear(),
     };
   }
@@ -181,7 +181,7 @@ class MemoryDatabase implements StateDatabase {
     this.#dead = true;
   }
 
-  batchUnderWay(): boolean {
+  hasBatchInFlight(): boolean {
     return this.#inFlight !== undefined;
   }
 

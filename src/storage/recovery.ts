@@ -7,28 +7,28 @@ import { noReplica } from '../core/raft/types.ts';
 import { StorageDamage } from './damage.ts';
 import type { Database, DatabaseReader, Databases } from './database.ts';
 import { allOrNone } from './all-or-none.ts';
-import { nobodyDead } from './destruction.ts';
+import { noDeadReplicas } from './destruction.ts';
 import type { ChainPosition } from './log/group-log.ts';
-import { recoverKept } from './state/kept-changes.ts';
+import { recoverChangeRecords } from './state/kept-changes.ts';
 import { groupKey, nodePartition, partitionOfKey, RecordKind, type Area } from './format/keys.ts';
-import { upgradeHeads } from './state/heads-upgrade.ts';
-import { checkedOfEach, recoverLogEnd, storedLogBytes, type CheckedAtLeast } from './log/log-recovery.ts';
+import { upgradeStateHeaders } from './state/heads-upgrade.ts';
+import { tailCheckLimits, recoverLogEnd, storedLogBytes, type TailCheckLimits } from './log/log-recovery.ts';
 import {
-  decodeDead,
+  decodeTombstone,
   decodeHardState,
   decodeLogStart,
   decodeReplica,
-  type DeadRecord,
+  type TombstoneRecord,
   type LogStart,
 } from './format/records.ts';
-import { readHead, readHeads, type StoredHeads } from './state/state-heads.ts';
+import { readStateHeader, readStateHeaders, type StoredStateHeaders } from './state/state-heads.ts';
 import {
   decodeConfigurationRecord,
-  decodeHeadMark,
+  decodeStateMarker,
   decodeStagedSnapshot,
   decodeUnswept,
   type StagedSnapshot,
-  type StateHead,
+  type StateHeader,
 } from './format/state-records.ts';
 
 export interface StoredGroup extends RecoveredGroup {
@@ -38,7 +38,7 @@ export interface StoredGroup extends RecoveredGroup {
   /** The area that holds the values of `machineState`. */
   readonly area: Area;
   /** Whether the state database has a header for the group. */
-  readonly stateFounded: boolean;
+  readonly hasStateHeader: boolean;
   readonly durableAppliedIndex: LogIndex;
   /**
    * A snapshot whose install has committed in the log database, but is not yet the live state on disk. If set,
@@ -48,10 +48,10 @@ export interface StoredGroup extends RecoveredGroup {
   /** The key from which the inactive area may still hold records. */
   readonly unswept: Buffer | undefined;
   /** The indexes of the entries that have a change record for watchers. */
-  readonly kept: readonly LogIndex[];
+  readonly changeRecordIndexes: readonly LogIndex[];
   readonly dead: DeadReplicas;
   /** Set if the replica was removed and its deletion is unfinished. */
-  readonly tombstone: DeadRecord | undefined;
+  readonly tombstone: TombstoneRecord | undefined;
 }
 
 /** A group that has never been written to. */
@@ -64,12 +64,12 @@ export function emptyGroup(partition: PartitionId): StoredGroup {
     configuration: undefined,
     logBytes: 0,
     area: 0,
-    stateFounded: false,
+    hasStateHeader: false,
     durableAppliedIndex: 0 as LogIndex,
     rollForward: undefined,
     unswept: undefined,
-    kept: [],
-    dead: nobodyDead,
+    changeRecordIndexes: [],
+    dead: noDeadReplicas,
     tombstone: undefined,
     start: { firstIndex: 1 as LogIndex, previousTerm: 0 as Term, previousChecksum: 0 },
     last: { index: 0 as LogIndex, term: 0 as Term, checksum: 0 },
@@ -79,14 +79,14 @@ export function emptyGroup(partition: PartitionId): StoredGroup {
 export interface RecoveredGroups {
   /** The groups that have at least one record. */
   readonly groups: readonly StoredGroup[];
-  readonly heads: StoredHeads;
+  readonly heads: StoredStateHeaders;
 }
 
 /** Throws a StorageDamage that names the first missing or corrupt record. */
 export async function recoverGroups(databases: Databases): Promise<RecoveredGroups> {
   const partitions = await storedPartitions(databases.log);
   const heads = await recoverHeads(databases.state, partitions);
-  const checked = checkedOfEach(partitions.length);
+  const checked = tailCheckLimits(partitions.length);
   const groups: StoredGroup[] = [];
   for (let at = 0; at < partitions.length; at += recoveredAtOnce) {
     const some = partitions.slice(at, at + recoveredAtOnce);
@@ -97,22 +97,22 @@ export async function recoverGroups(databases: Databases): Promise<RecoveredGrou
 
 interface RecoveryContext {
   readonly databases: Databases;
-  readonly heads: StoredHeads;
-  readonly checked: CheckedAtLeast;
+  readonly heads: StoredStateHeaders;
+  readonly checked: TailCheckLimits;
 }
 
 /** A group's first state batch includes its header, so state records without a header indicate data loss. */
-async function recoverHeads(state: Database, partitionsWithLog: readonly PartitionId[]): Promise<StoredHeads> {
+async function recoverHeads(state: Database, partitionsWithLog: readonly PartitionId[]): Promise<StoredStateHeaders> {
   const partitions = await storedPartitions(state);
-  const stored = await readHeads(state);
-  const heads = stored.size > 0 ? stored : await upgradeHeads(state, partitions);
+  const stored = await readStateHeaders(state);
+  const heads = stored.size > 0 ? stored : await upgradeStateHeaders(state, partitions);
   const withLog = new Set(partitionsWithLog);
   for (const partition of new Set([...partitions, ...heads.keys()])) {
     if (!withLog.has(partition)) {
       throw new StorageDamage(`partition ${partition}: found state but no log`, partition);
     }
     if (!heads.has(partition)) throw new StorageDamage(`partition ${partition}: machine state is missing`, partition);
-    required(state, partition, RecordKind.machineState, decodeHeadMark, 'machine state');
+    required(state, partition, RecordKind.machineState, decodeStateMarker, 'machine state');
   }
   return heads;
 }
@@ -150,8 +150,8 @@ function readReplica(log: Database, partition: PartitionId): ReplicaId | undefin
 /** With a tombstone, a log is valid only for a higher replica id, and only if no old entries are left to delete. */
 async function recoverGroup(context: RecoveryContext, partition: PartitionId): Promise<StoredGroup> {
   const { log } = context.databases;
-  const tombstone = optional(log, partition, RecordKind.dead, decodeDead);
-  if (tombstone === undefined) return recoverLiveReplica(context, partition, nobodyDead);
+  const tombstone = optional(log, partition, RecordKind.dead, decodeTombstone);
+  if (tombstone === undefined) return recoverLiveReplica(context, partition, noDeadReplicas);
   const hasLog = [RecordKind.hardState, RecordKind.logStart, RecordKind.replica].some(
     (kind) => log.get(groupKey(partition, kind)) !== undefined,
   );
@@ -171,7 +171,7 @@ async function recoverGroup(context: RecoveryContext, partition: PartitionId): P
 async function recoverRemovedReplica(
   { databases: { state }, heads }: RecoveryContext,
   partition: PartitionId,
-  tombstone: DeadRecord,
+  tombstone: TombstoneRecord,
 ): Promise<StoredGroup> {
   const { through, configuration, firstIndex, lastIndex } = tombstone;
   const stateFounded = heads.has(partition);
@@ -184,10 +184,11 @@ async function recoverRemovedReplica(
     tombstone: remains ? tombstone : undefined,
     machineState,
     area,
-    stateFounded,
+    hasStateHeader: stateFounded,
     unswept,
     // The log start record is gone, so search from index 1.
-    kept: machineState.appliedIndex > 0 ? await recoverKept(state, partition, 1 as LogIndex) : [],
+    changeRecordIndexes:
+      machineState.appliedIndex > 0 ? await recoverChangeRecords(state, partition, 1 as LogIndex) : [],
   };
 }
 
@@ -218,11 +219,11 @@ async function recoverLiveReplica(
     start,
     last,
     area,
-    stateFounded,
+    hasStateHeader: stateFounded,
     durableAppliedIndex: durable.machineState.appliedIndex as LogIndex,
     rollForward,
     unswept: optional(state, partition, RecordKind.unswept, decodeUnswept),
-    kept: await recoverKept(state, partition, start.firstIndex),
+    changeRecordIndexes: await recoverChangeRecords(state, partition, start.firstIndex),
     dead,
     tombstone: undefined,
   };
@@ -247,13 +248,13 @@ function pendingInstall(
 
 /** The stored machine state, live area and configuration. Throws a StorageDamage if they are inconsistent. */
 export function readDurableState(state: Pick<DatabaseReader, 'get'>, partition: PartitionId): StagedSnapshot {
-  return durableStateOf(state, partition, readHead(state, partition));
+  return durableStateOf(state, partition, readStateHeader(state, partition));
 }
 
 function durableStateOf(
   state: Pick<DatabaseReader, 'get'>,
   partition: PartitionId,
-  head: StateHead | undefined,
+  head: StateHeader | undefined,
 ): StagedSnapshot {
   if (head === undefined) return { machineState: emptyMachineState, area: 0, configuration: undefined };
   const { machineState, area, configurationIndex } = head;

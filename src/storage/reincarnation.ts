@@ -15,7 +15,7 @@ import type { PartitionId } from '../core/ports/ids.ts';
 import type { LogWrite, Storage } from '../core/ports/storage.ts';
 
 /** The forced recovery of one group. */
-export interface Reincarnation {
+export interface GroupRecovery {
   readonly partition: PartitionId;
   /** Higher than every id that the group has ever issued. */
   readonly replicaId: ReplicaId;
@@ -29,10 +29,10 @@ export interface Reincarnation {
 /** The storage of a stopped node. */
 export interface OfflineStorage extends Storage {
   /** Recovers all groups atomically and durably. The caller must then reopen the storage, whose memory is stale. */
-  reincarnate(groups: readonly Reincarnation[]): Promise<void>;
+  forceRecovery(groups: readonly GroupRecovery[]): Promise<void>;
 }
 
-export function reincarnationWrite({ partition, hardState, entries }: Reincarnation): LogWrite {
+export function forcedRecoveryWrite({ partition, hardState, entries }: GroupRecovery): LogWrite {
   assert(entries.length > 0, 'a forced recovery appends a configuration entry');
   return { partition, hardState, truncateFrom: undefined, entries };
 }

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { appended, emptyList, Numbered } from '../../src/base/lists.ts';
+import { appended, emptyList, IntMap } from '../../src/base/lists.ts';
 
 test('appending grows a list, and the shared empty list stays empty', () => {
   let list = emptyList<number>();
@@ -9,7 +9,7 @@ test('appending grows a list, and the shared empty list stays empty', () => {
 });
 
 test('an integer map finds, replaces and deletes values, and lists them in key order', () => {
-  const values = new Numbered<{ readonly name: string }>();
+  const values = new IntMap<{ readonly name: string }>();
   for (const number of [7, 0, 300, 3]) values.set(number, { name: `n${number}` });
   values.set(3, { name: 'another' });
   values.delete(7);
@@ -26,7 +26,7 @@ test('an integer map finds, replaces and deletes values, and lists them in key o
 });
 
 test('a very large key allocates no memory for the keys below it', () => {
-  const values = new Numbered<object>();
+  const values = new IntMap<object>();
   const [near, far] = [{}, {}];
   values.set(1, near);
   values.set(4_000_000_000, far);
@@ -35,7 +35,7 @@ test('a very large key allocates no memory for the keys below it', () => {
 });
 
 test('the map may be modified while its values are iterated', () => {
-  const values = new Numbered<{ readonly number: number }>();
+  const values = new IntMap<{ readonly number: number }>();
   for (const number of [1, 2, 3]) values.set(number, { number });
   const seen: number[] = [];
   for (const { number } of values.values()) {

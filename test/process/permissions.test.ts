@@ -24,7 +24,7 @@ const open = `
   const identity = await openIdentity({ directory, nodeId: 'n1', clusterName: 'dev' });
   await (await openLevelStorage({ directory, config: defaults.storage, incarnation: 9, onFailure() {} })).close();
   await identity.close();`;
-const quarantine = `await setAside(directory, { doubt: { kind: 'damaged', reason: 'test' }, wallMs: 0, setAsideMax: 3 });`;
+const quarantine = `await quarantineDirectory(directory, { doubt: { kind: 'damaged', reason: 'test' }, wallMs: 0, setAsideMax: 3 });`;
 
 function unprivileged(code: string): string {
   const built = (file: string): string => JSON.stringify(new URL(`../../dist/${file}.js`, import.meta.url));
@@ -32,7 +32,7 @@ function unprivileged(code: string): string {
     import { defaults } from ${built('config/config')};
     import { openIdentity } from ${built('storage/directory/identity')};
     import { openLevelStorage } from ${built('storage/level-storage')};
-    import { setAside } from ${built('storage/directory/set-aside')};
+    import { quarantineDirectory } from ${built('storage/directory/set-aside')};
     const directory = ${JSON.stringify(data)};
     if (process.getuid() === 0) { process.setgroups([]); process.setgid(65534); process.setuid(65534); }
     try { ${code} console.log('ok'); } catch (error) { console.log(String(error)); }`;

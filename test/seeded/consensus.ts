@@ -14,7 +14,7 @@ import {
   configurationOf,
   entriesOfTerms,
   heartbeat,
-  heartbeatAnswered,
+  heartbeatResponse,
   inTerm,
   limits,
   replica,
@@ -314,7 +314,7 @@ export const stories: readonly Story[] = [
       leader.becomeLeader();
       leader.raft.readIndex(1);
       leader.settle();
-      return leader.receive(heartbeatAnswered({ term: 2, readRound: 1 })).reads;
+      return leader.receive(heartbeatResponse({ term: 2, readRound: 1 })).reads;
     },
     without: [],
     planted: [{ context: 1, index: 0 }],
@@ -368,7 +368,7 @@ export const stories: readonly Story[] = [
       ] as const) {
         nodes.network.block(from, to, new Set());
       }
-      nodes.replica('n2').standBack();
+      nodes.replica('n2').prepareShutdown();
       for (const voter of ['n2', 'n3']) nodes.replica(voter).peerGone(n1);
       await nodes.until(() => nodes.leaders().includes('n3'));
       const newest = nodes.replica('n3').status().term;

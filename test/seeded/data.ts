@@ -61,7 +61,7 @@ async function eitherLeads(world: World, names: readonly NodeId[]): Promise<Node
 }
 
 async function sumOf(storage: MemoryStorage): Promise<string> {
-  const reading = await storage.trapState(p1, 1 as LogIndex)?.sprung;
+  const reading = await storage.openBarrier(p1, 1 as LogIndex)?.reached;
   while ((await reading?.read(1000))?.done === false) continue;
   return Buffer.from(reading?.digest().sum ?? []).toString('hex');
 }

@@ -40,7 +40,7 @@ export async function outcomeOf(run: () => unknown): Promise<unknown> {
   } catch (error) {
     // The simulator wraps errors in a violation, whose rule is the name of the original error.
     const failure = error as Error & Partial<Violation>;
-    if (isCrash(failure.judge ?? failure.name)) throw error;
+    if (isCrash(failure.rule ?? failure.name)) throw error;
     return failure.message;
   }
 }

@@ -68,16 +68,16 @@ export function storageContract(name: string, makeHarness: () => StorageHarness)
     });
 
     test('a replica created after bootstrap has its id stored with its first batch', async () => {
-      storage.foundGroup(p1, 5 as ReplicaId);
+      storage.createGroup(p1, 5 as ReplicaId);
       storage = await harness.reopen();
       expect(storage.partitions()).toEqual([]);
-      storage.foundGroup(p1, 5 as ReplicaId);
+      storage.createGroup(p1, 5 as ReplicaId);
       await append(storage, logWrite(p1, { hardState: hardState(3) }));
       await append(storage, logWrite(p2, { hardState: hardState(1) }));
       storage = await harness.reopen();
       expect(storage.partitions()).toEqual([p1, p2]);
       expect([p1, p2].map((partition) => storage.group(partition).replicaId)).toEqual([5, undefined]);
-      expect(() => storage.foundGroup(p1, 6 as ReplicaId)).toThrow('created only once');
+      expect(() => storage.createGroup(p1, 6 as ReplicaId)).toThrow('created only once');
     });
 
     test('hard state, entries of every kind, machine state and values survive reopening', async () => {

@@ -74,7 +74,7 @@ async function completing(storage: MemoryStorage, work: Promise<void>): Promise<
   void work.then(() => {
     progress.done = true;
   });
-  for (; !progress.done; await rest()) if (storage.batchUnderWay('state')) await storage.completeBatch('state');
+  for (; !progress.done; await rest()) if (storage.hasBatchInFlight('state')) await storage.completeBatch('state');
 }
 
 /** Kinds of record that are stored of the partition, each once. */
@@ -100,7 +100,7 @@ async function destroyStepByStep(
   });
   for (;;) {
     await rest();
-    const next = (['state', 'log'] as const).find((name) => storage.batchUnderWay(name));
+    const next = (['state', 'log'] as const).find((name) => storage.hasBatchInFlight(name));
     if (next === undefined) return { moments, gone };
     await storage.completeBatch(next);
     await rest();
@@ -135,7 +135,7 @@ describe('a crash while a replica is destroyed', () => {
       // Once more cut off, after the first batch of the next start.
       const interrupted = await disk.crash(manual);
       for (const name of ['log', 'state'] as const)
-        if (interrupted.batchUnderWay(name)) await interrupted.completeBatch(name);
+        if (interrupted.hasBatchInFlight(name)) await interrupted.completeBatch(name);
       const storage = await interrupted.crash(automatic);
       await untilGone(storage);
       expect([kindsOf(storage, 'log'), kindsOf(storage, 'state')]).toEqual([
@@ -144,7 +144,7 @@ describe('a crash while a replica is destroyed', () => {
       ]);
       expect(Buffer.from(present(storage.dead(p1).configuration)).toString()).toBe('left out 1');
 
-      storage.foundGroup(p1, 5 as ReplicaId);
+      storage.createGroup(p1, 5 as ReplicaId);
       expect(storage.group(p1)).toMatchObject({ hardState: hardState(0, 0), configuration: undefined, logBytes: 0 });
       expect(storage.group(p1).machineState).toEqual({
         appliedIndex: 0,
@@ -196,24 +196,24 @@ test('earlier entries, applied changes and installs are written before the delet
 test('after several deletions the tombstone has the highest id, and no id up to it can be created', async () => {
   const storage = await (await livingGroup()).crash(automatic);
   await storage.destroyGroup(p1, removed(1));
-  storage.foundGroup(p1, 4 as ReplicaId);
+  storage.createGroup(p1, 4 as ReplicaId);
   await append(storage, logWrite(p1, { hardState: hardState(2), entries: entries(1, 3, 2) }));
   await storage.destroyGroup(p1, removed(4));
   expect(kindsOf(storage, 'log')).toEqual([RecordKind.dead]);
-  storage.foundGroup(p1, 6 as ReplicaId);
+  storage.createGroup(p1, 6 as ReplicaId);
   // It never came to store anything of its own.
   await storage.destroyGroup(p1, removed(6));
   const reopened = await storage.crash();
   expect(reopened.dead(p1)).toMatchObject({ through: 6, remains: false });
-  for (const id of [1, 3, 4, 6]) expect(() => reopened.foundGroup(p1, id as ReplicaId)).toThrow('dead here');
-  reopened.foundGroup(p1, 7 as ReplicaId);
+  for (const id of [1, 3, 4, 6]) expect(() => reopened.createGroup(p1, id as ReplicaId)).toThrow('dead here');
+  reopened.createGroup(p1, 7 as ReplicaId);
 });
 
 test('no replica can be created while a deletion is unfinished', async () => {
   const storage = await livingGroup();
   void storage.destroyGroup(p1, removed(1));
   expect(storage.dead(p1)).toMatchObject({ through: 1, remains: true });
-  expect(() => storage.foundGroup(p1, 5 as ReplicaId)).toThrow();
+  expect(() => storage.createGroup(p1, 5 as ReplicaId)).toThrow();
 });
 
 test('a deletion interrupted by a close resumes at the next open', async () => {
@@ -263,7 +263,7 @@ describe('an inconsistent tombstone is corruption', () => {
   test('a later replica lost its id, or its log', async () => {
     for (const kind of [RecordKind.replica, RecordKind.hardState, RecordKind.logStart]) {
       const { storage } = await destroyed();
-      storage.foundGroup(p1, 5 as ReplicaId);
+      storage.createGroup(p1, 5 as ReplicaId);
       await append(storage, logWrite(p1, { hardState: hardState(7), entries: entries(1, 2, 7) }));
       storage.records.log.delete(at(kind));
       await expect(storage.crash()).rejects.toThrow(/replica 1 was removed|is missing/);

@@ -78,9 +78,9 @@ export function digestContract(name: string, makeHarness: () => StorageHarness):
     }
 
     async function readingOf(from: Storage, index: number): Promise<StateReading> {
-      const trap = present(from.trapState(p1, index as LogIndex));
+      const trap = present(from.openBarrier(p1, index as LogIndex));
       await settled(from);
-      return present(await trap.sprung);
+      return present(await trap.reached);
     }
 
     async function digestOf(reading: StateReading, bytesMax = 100): Promise<StateDigest> {
@@ -121,12 +121,12 @@ export function digestContract(name: string, makeHarness: () => StorageHarness):
       const alone = await digestAt(12);
       storage = await filled();
       apply(storage, 1, 8);
-      const trap = present(storage.trapState(p1, 12 as LogIndex));
+      const trap = present(storage.openBarrier(p1, 12 as LogIndex));
       apply(storage, 9, last);
       storage.stageState(p2, [put('other', 'group')], stateOf({ other: 'group' }, 1));
       await append(storage, logWrite(p2, { hardState: hardState(1), entries: entries(1, 1, 1) }));
       await settled(storage);
-      const reading = present(await trap.sprung);
+      const reading = present(await trap.reached);
       expect(reading.machineState).toEqual(machineStateOf(12));
       expect(await digestOf(reading)).toEqual(alone);
       expect([storage.durableAppliedIndex(p1), storage.durableAppliedIndex(p2)]).toEqual([last, 1]);
@@ -134,22 +134,22 @@ export function digestContract(name: string, makeHarness: () => StorageHarness):
 
     test('a barrier captures an applied index that is not durable yet, and nothing later', async () => {
       apply(storage, 1, 12);
-      const trap = present(storage.trapState(p1, 12 as LogIndex));
+      const trap = present(storage.openBarrier(p1, 12 as LogIndex));
       apply(storage, 13, last);
       await settled(storage);
-      expect(present(await trap.sprung).machineState.appliedIndex).toBe(12);
+      expect(present(await trap.reached).machineState.appliedIndex).toBe(12);
     });
 
     test('a barrier does not wait for the flush delay', async () => {
       storage = await filled(60_000);
       apply(storage, 1, 12);
       storage.flush();
-      const here = present(storage.trapState(p1, 12 as LogIndex));
-      expect(present(await here.sprung).machineState.appliedIndex).toBe(12);
-      const ahead = present(storage.trapState(p1, 14 as LogIndex));
+      const here = present(storage.openBarrier(p1, 12 as LogIndex));
+      expect(present(await here.reached).machineState.appliedIndex).toBe(12);
+      const ahead = present(storage.openBarrier(p1, 14 as LogIndex));
       apply(storage, 13, last);
       storage.flush();
-      expect(present(await ahead.sprung).machineState.appliedIndex).toBe(14);
+      expect(present(await ahead.reached).machineState.appliedIndex).toBe(14);
     });
 
     test('the digest is unaffected by concurrent writes and reads, and by the chunk size', async () => {
@@ -166,10 +166,10 @@ export function digestContract(name: string, makeHarness: () => StorageHarness):
 
     test('a barrier yields no state if its index has passed or it is cancelled', async () => {
       apply(storage, 1, 12);
-      expect(storage.trapState(p1, 11 as LogIndex)).toBeUndefined();
-      const trap = present(storage.trapState(p1, 13 as LogIndex));
-      trap.takeBack();
-      expect(await trap.sprung).toBeUndefined();
+      expect(storage.openBarrier(p1, 11 as LogIndex)).toBeUndefined();
+      const trap = present(storage.openBarrier(p1, 13 as LogIndex));
+      trap.cancel();
+      expect(await trap.reached).toBeUndefined();
       apply(storage, 13, last);
       await settled(storage);
       expect(storage.durableAppliedIndex(p1)).toBe(last);
@@ -219,11 +219,11 @@ export function digestContract(name: string, makeHarness: () => StorageHarness):
       await append(target, logWrite(p1, { hardState: hardState(1), entries: entries(1, 4, 1) }));
       apply(target, 1, 4);
       await stage(target, p1, transfer);
-      const trap = present(target.trapState(p1, 9 as LogIndex));
+      const trap = present(target.openBarrier(p1, 9 as LogIndex));
       const installed = append(target, installOf(p1, transfer, entries(13, last, 1)));
-      expect(await trap.sprung).toBeUndefined();
+      expect(await trap.reached).toBeUndefined();
       // Its state is not on the disk yet.
-      expect(target.trapState(p1, 12 as LogIndex)).toBeUndefined();
+      expect(target.openBarrier(p1, 12 as LogIndex)).toBeUndefined();
       await installed;
       await settled(target);
       expect(sumOf(await digestAt(12, target))).toBe(sumOf(await digestAt(12)));
@@ -250,14 +250,14 @@ export function digestContract(name: string, makeHarness: () => StorageHarness):
     });
 
     test('a group that was never written to has a state at index 0', async () => {
-      const reading = present(await present(storage.trapState(p2, 0 as LogIndex)).sprung);
+      const reading = present(await present(storage.openBarrier(p2, 0 as LogIndex)).reached);
       expect(await digestOf(reading)).toMatchObject({ records: 0, bytes: 0, miscounted: undefined });
     });
 
     test('closing the storage rejects pending barriers and reads', async () => {
       apply(storage, 1, 12);
       const reading = await readingOf(storage, 12);
-      const waiting = expect(present(storage.trapState(p1, 20 as LogIndex)).sprung).rejects.toThrow('closing');
+      const waiting = expect(present(storage.openBarrier(p1, 20 as LogIndex)).reached).rejects.toThrow('closing');
       const reopened = harness.reopen();
       await waiting;
       await reopened;

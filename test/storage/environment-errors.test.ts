@@ -6,8 +6,8 @@ import { freeBytesOf } from '../../src/storage/directory/disk-space.ts';
 import { ownerOf } from '../../src/storage/directory/identity.ts';
 import { checkAccess } from '../../src/storage/directory/layout.ts';
 import { openFailure } from '../../src/storage/leveldb/level-errors.ts';
-import { openReplicaDoubts } from '../../src/storage/directory/replica-doubts.ts';
-import { markedDoubt, rebuildNote } from '../../src/storage/directory/set-aside.ts';
+import { openQuarantineStore } from '../../src/storage/directory/replica-doubts.ts';
+import { readQuarantineMarker, rebuildNote } from '../../src/storage/directory/set-aside.ts';
 import { open, temporaryDirectory } from './directories.ts';
 
 let directory: string;
@@ -37,7 +37,8 @@ test.each([
 test('a file that cannot be looked up is not taken for absent', () => {
   const loop = path.join(directory, 'loop');
   fs.symlinkSync(loop, loop);
-  for (const read of [ownerOf, markedDoubt, rebuildNote, openReplicaDoubts]) expect(() => read(loop)).toThrow('ELOOP');
+  for (const read of [ownerOf, readQuarantineMarker, rebuildNote, openQuarantineStore])
+    expect(() => read(loop)).toThrow('ELOOP');
 });
 
 test('a link to a disk that is not mounted stops the start', () => {

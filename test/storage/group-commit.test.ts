@@ -46,7 +46,7 @@ async function storageAtWork(config = defaults.storage) {
 }
 
 const underWay = (storage: MemoryStorage): string[] =>
-  (['log', 'state'] as const).filter((name) => storage.batchUnderWay(name));
+  (['log', 'state'] as const).filter((name) => storage.hasBatchInFlight(name));
 
 describe('log writes', () => {
   test('one batch is in flight at a time, and later writes of all groups share the next', async () => {
@@ -245,8 +245,8 @@ describe('staged state', () => {
       clock.pass();
       storage.flush();
       const [one, other] = turn % 3 === 0 ? (['state', 'log'] as const) : (['log', 'state'] as const);
-      if (!storage.batchUnderWay(one) && !storage.batchUnderWay(other)) continue;
-      await storage.completeBatch(storage.batchUnderWay(one) ? one : other);
+      if (!storage.hasBatchInFlight(one) && !storage.hasBatchInFlight(other)) continue;
+      await storage.completeBatch(storage.hasBatchInFlight(one) ? one : other);
       batches += 1;
       // A crash here must open: recovery refuses state ahead of the log.
       const crashed = await storage.openCopy();

@@ -74,7 +74,7 @@ async function completing(storage: MemoryStorage, name: DatabaseName, work: Prom
     progress.done = true;
   });
   while (!progress.done) {
-    if (storage.batchUnderWay(name)) await storage.completeBatch(name);
+    if (storage.hasBatchInFlight(name)) await storage.completeBatch(name);
     await rest();
   }
 }
@@ -111,7 +111,7 @@ async function installStepByStep(target: MemoryStorage, transfer: Transfer): Pro
   for (let idle = false; !idle;) {
     await rest();
     // The state's first, where both could be: the order that hurts.
-    const next = (['state', 'log'] as const).find((name: DatabaseName) => target.batchUnderWay(name));
+    const next = (['state', 'log'] as const).find((name: DatabaseName) => target.hasBatchInFlight(name));
     idle = next === undefined;
     if (next === undefined) continue;
     await target.completeBatch(next);
@@ -188,11 +188,11 @@ describe('a state that was staged before an install', () => {
     target.flush();
     expect(valuesOf(target, p1, ['a', 'c', 'z'])).toEqual(['new', 'newest', undefined]);
     await rest();
-    expect(target.batchUnderWay('state')).toBe(false);
+    expect(target.hasBatchInFlight('state')).toBe(false);
     for (let idle = false; !idle;) {
       idle = true;
       for (const name of ['log', 'state'] as const) {
-        if (!target.batchUnderWay(name)) continue;
+        if (!target.hasBatchInFlight(name)) continue;
         idle = false;
         await target.completeBatch(name);
         await rest();
@@ -402,7 +402,7 @@ test('install-state-before-index: a crash before the log write leaves the state 
     await completing(target, 'state', stage(target, p1, transfer));
     target.appendLog(installOf(p1, transfer), () => undefined);
     target.flush();
-    if (target.batchUnderWay('state')) await target.completeBatch('state');
+    if (target.hasBatchInFlight('state')) await target.completeBatch('state');
     return target.crash().then(tell, (error: unknown) => (error as Error).message);
   };
   const patched = await importWithBug(

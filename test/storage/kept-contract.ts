@@ -83,7 +83,7 @@ export function keptContract(name: string, makeHarness: () => StorageHarness): v
       await ten();
       await settled(storage);
       await storage.destroyGroup(p1, { replicaId: 4 as ReplicaId, configuration: bytes('without it') });
-      storage.foundGroup(p1, 5 as ReplicaId);
+      storage.createGroup(p1, 5 as ReplicaId);
       await append(storage, logWrite(p1, { hardState: hardState(1), entries: entries(1, 10, 1) }));
       expect([3, 4, 9].map(kept)).toEqual([undefined, undefined, undefined]);
       storage = await harness.reopen();

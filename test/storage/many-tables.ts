@@ -1,7 +1,7 @@
 /** An open LevelDB with more tables than a process maps. */
 import fs from 'node:fs';
 import { defaults } from '../../src/config/config.ts';
-import { behindAllKeys } from '../../src/storage/format/keys.ts';
+import { afterAllKeys } from '../../src/storage/format/keys.ts';
 import { openLevelDatabase, type LevelDatabase } from '../../src/storage/leveldb/level-database.ts';
 import { liveTables } from '../../src/storage/leveldb/manifest.ts';
 import { tableDescriptors } from '../../src/storage/leveldb/table-descriptors.ts';
@@ -35,7 +35,7 @@ export async function openManyTables(): Promise<ManyTables> {
     batch.put(Buffer.from(keyOf(number)), Buffer.from('value'));
     await batch.write();
     // Flushes the memtable, and LevelDB opens the new table. It overlaps no other, so it is never compacted.
-    await database.compactRange(behindAllKeys, behindAllKeys);
+    await database.compactRange(afterAllKeys, afterAllKeys);
   }
   const close = async (): Promise<void> => {
     await database.close();

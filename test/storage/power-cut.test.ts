@@ -138,7 +138,7 @@ describe.each(logStores)('with the log in %s', (logStore) => {
         expect([found.log(p1).lastIndex(), value(found, p1, 'key 299')]).toEqual([1100, 'old']);
       } else {
         while (found.dead(p1).remains) await new Promise(setImmediate);
-        found.foundGroup(p1, 2 as ReplicaId);
+        found.createGroup(p1, 2 as ReplicaId);
         expect([found.log(p1).lastIndex(), value(found, p1, 'key 299')]).toEqual([0, undefined]);
       }
       await found.close();

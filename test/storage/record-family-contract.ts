@@ -118,7 +118,7 @@ export function recordFamilyContract(name: string, makeHarness: () => StorageHar
     // Replicas of different versions exchange both, so these values never change.
     test('a state with every family has this snapshot and this digest', async () => {
       apply([expiring(100, 0), remember('a', 30), remember('b', 10)], { expiring: 1, remembered: 2 });
-      const reading = present(await present(storage.trapState(p1, 1 as LogIndex)).sprung);
+      const reading = present(await present(storage.openBarrier(p1, 1 as LogIndex)).reached);
       await reading.read(Infinity);
       const { sum, records, miscounted } = reading.digest();
       reading.close();

@@ -9,7 +9,7 @@ import { EntryKind, type Entry, type LogIndex, type ReplicaId, type Term } from 
 import type { Storage } from '../../src/core/ports/storage.ts';
 import { openLevelStorage } from '../../src/storage/level-storage.ts';
 import { openMemoryStorage, type MemoryStorage } from '../../src/storage/memory-storage.ts';
-import type { Reincarnation } from '../../src/storage/reincarnation.ts';
+import type { GroupRecovery } from '../../src/storage/reincarnation.ts';
 import {
   append,
   bytes,
@@ -36,7 +36,7 @@ const config = { ...defaults.storage, stateFlushDelayMs: 0, batchBytesMax: 100 }
 async function founded(storage: Storage): Promise<void> {
   await append(storage, logWrite(p1, { hardState: hardState(3, 2), entries: entries(1, 5, 3) }));
   storage.stageState(p1, [put('a', 'one')], stateOf({ a: 'one' }, 3, 3), configurationOf(2));
-  storage.foundGroup(p2, 4 as ReplicaId);
+  storage.createGroup(p2, 4 as ReplicaId);
   await append(storage, logWrite(p2, { hardState: hardState(7), entries: entries(1, 2, 7) }));
   await append(storage, logWrite(p3, { hardState: hardState(1), entries: entries(1, 2, 1) }));
   await settled(storage);
@@ -44,7 +44,7 @@ async function founded(storage: Storage): Promise<void> {
   await settled(storage);
 }
 
-function anew(partition: typeof p1, replicaId: number, last: number): Reincarnation {
+function anew(partition: typeof p1, replicaId: number, last: number): GroupRecovery {
   const index = (last + 1) as LogIndex;
   const configuration = bytes(`alone ${partition}`);
   const first: Entry = { index, term: 100 as Term, kind: EntryKind.configuration, body: configuration };
@@ -101,17 +101,17 @@ async function prepared(): Promise<MemoryStorage> {
 test('a crash before the batch changes no group, and one after it leaves all recovered', async () => {
   const storage = await prepared();
   const done = { is: false };
-  void storage.reincarnate(all).then(() => {
+  void storage.forceRecovery(all).then(() => {
     done.is = true;
   });
-  expect(storage.batchUnderWay('log')).toBe(true);
+  expect(storage.hasBatchInFlight('log')).toBe(true);
   const crashed = await storage.openCopy();
   expect(told(crashed)).toEqual(before);
   expect(value(crashed, p1, 'a')).toBe('one');
 
   await storage.completeBatch('log');
   expect(done.is, 'one batch was all').toBe(true);
-  expect([storage.batchUnderWay('log'), storage.batchUnderWay('state')]).toEqual([false, false]);
+  expect([storage.hasBatchInFlight('log'), storage.hasBatchInFlight('state')]).toEqual([false, false]);
   const begun = await storage.crash({ automatic: true });
   expect(told(begun)).toEqual(after);
   expect(value(begun, p1, 'a')).toBe('one');
@@ -120,7 +120,7 @@ test('a crash before the batch changes no group, and one after it leaves all rec
 test('a failed write rejects and changes nothing', async () => {
   const failures: unknown[] = [];
   const storage = await (await prepared()).crash({ automatic: false, onFailure: (error) => void failures.push(error) });
-  const refused = expect(storage.reincarnate(all)).rejects.toThrow('no space');
+  const refused = expect(storage.forceRecovery(all)).rejects.toThrow('no space');
   await storage.failBatch('log', new Error('no space'));
   await refused;
   expect(failures).toHaveLength(1);
@@ -129,10 +129,10 @@ test('a failed write rejects and changes nothing', async () => {
 
 test('a recovered replica works like any other, and can be recovered again', async () => {
   const first = await (await prepared()).crash({ automatic: true });
-  await first.reincarnate(all);
+  await first.forceRecovery(all);
   const second = await first.crash();
   await append(second, logWrite(p1, { hardState: hardState(101, 50), entries: entries(8, 9, 101) }));
-  await second.reincarnate([{ ...anew(p1, 90, 9), hardState: hardState(200, 90) }].map(inTerm(200)));
+  await second.forceRecovery([{ ...anew(p1, 90, 9), hardState: hardState(200, 90) }].map(inTerm(200)));
   const third = await second.crash();
   expect(told(third)[0]).toContain('replica 90 in term 200 for 90 | applied 3, members 2 | dead to 89');
   expect(read(third, p1, 8, 12)).toEqual([
@@ -143,7 +143,7 @@ test('a recovered replica works like any other, and can be recovered again', asy
   ]);
 });
 
-function inTerm(term: number): (one: Reincarnation) => Reincarnation {
+function inTerm(term: number): (one: GroupRecovery) => GroupRecovery {
   return (one) => ({ ...one, entries: one.entries.map((entry) => ({ ...entry, term: term as Term })) });
 }
 
@@ -159,7 +159,7 @@ test('on disk, the recovery survives reopening', async () => {
     await storage.close();
     const stopped = await open(2);
     expect(told(stopped)).toEqual(before);
-    await stopped.reincarnate(all);
+    await stopped.forceRecovery(all);
     await stopped.close();
     const begun = await open(3);
     expect(told(begun)).toEqual(after);

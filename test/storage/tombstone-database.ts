@@ -1,5 +1,5 @@
 import {
-  inPieces,
+  inChunks,
   type Database,
   type DatabaseBatch,
   type DatabaseRecord,
@@ -52,8 +52,8 @@ export class TombstoneDatabase implements Database {
     }
   }
 
-  scanPieces(range: ScanRange): AsyncIterable<readonly DatabaseRecord[]> {
-    return inPieces(this.scan(range));
+  scanChunks(range: ScanRange): AsyncIterable<readonly DatabaseRecord[]> {
+    return inChunks(this.scan(range));
   }
 
   snapshot(): DatabaseSnapshot {

@@ -171,7 +171,7 @@ test('a destroyed group and its successor are opened without stepping over what 
   expect(databases.state.steppedOver + databases.log.steppedOver - before).toBeLessThan(5);
   expect(await reopen()).toBe(0);
   const transfer = await transferOf(4000);
-  storage.foundGroup(p1, 2 as ReplicaId);
+  storage.createGroup(p1, 2 as ReplicaId);
   await stage(storage, p1, transfer);
   await append(storage, installOf(p1, transfer));
   await settled(storage);

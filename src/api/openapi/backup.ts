@@ -15,7 +15,7 @@ export const backupRouteDescription: RouteDescription = {
         'briefly while the cut is taken, and the timeout applies only to that. If the backup fails later, the ' +
         'connection is closed before the end of the response. Leased keys are omitted.',
       parameters: ['credentials', 'maxPause', 'timeoutMs', 'requestId'],
-      answers: [{ status: 200, description: 'The backup file.', content: { type: 'gzip' } }],
+      responses: [{ status: 200, description: 'The backup file.', content: { type: 'gzip' } }],
       problems: ['backup_failed', 'no_leader', 'restoring', 'feature_not_enabled', 'cross_site_refused'],
     },
   },

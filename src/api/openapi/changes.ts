@@ -43,7 +43,7 @@ export const changeRouteDescriptions: readonly RouteDescription[] = [
         tag: 'cluster',
         summary: 'List the node certificates in use, and the revoked ones',
         parameters: ['requestId'],
-        answers: [
+        responses: [
           { status: 200, description: 'Their serial numbers.', content: { type: 'json', schema: 'certificates' } },
         ],
         problems: [],
@@ -89,7 +89,7 @@ export const changeRouteDescriptions: readonly RouteDescription[] = [
         tag: 'cluster',
         summary: 'List running and queued replica moves',
         parameters: ['timeoutMs', 'requestId'],
-        answers: [
+        responses: [
           {
             status: 200,
             description: 'The moves known to the metadata leader.',
@@ -109,7 +109,7 @@ export const changeRouteDescriptions: readonly RouteDescription[] = [
         tag: 'cluster',
         summary: 'Get the feature levels of the cluster and its nodes',
         parameters: ['requestId'],
-        answers: [
+        responses: [
           {
             status: 200,
             description: 'The levels, and the members that keep the upgrade from being finalized.',
@@ -132,7 +132,7 @@ export const changeRouteDescriptions: readonly RouteDescription[] = [
           'Enables the features of this version. Nodes cannot be rolled back afterwards. Rejected while a member is ' +
           'unreachable or runs an older version. Safe to repeat.',
         parameters: ['timeoutMs', 'requestId'],
-        answers: [
+        responses: [
           {
             status: 200,
             description: 'The level is active, and every reachable node accepts its features.',
@@ -160,7 +160,7 @@ export const changeRouteDescriptions: readonly RouteDescription[] = [
         summary: 'Transfer a partition’s leadership',
         parameters: ['partitionId', 'timeoutMs', 'requestId'],
         body: { type: 'json', schema: 'moveLeader' },
-        answers: [
+        responses: [
           {
             status: 200,
             description: 'The requested node is the leader.',
@@ -201,7 +201,7 @@ function change(
     description: `${description} A change that would lose a quorum is rejected with the reason.`,
     parameters: [...(of === undefined ? [] : [of]), 'dryRun', 'timeoutMs', 'requestId'],
     ...(body === undefined ? {} : { body }),
-    answers: [
+    responses: [
       {
         status: 202,
         description: 'The change is committed. Track its progress at `/v1/cluster/operations`.',

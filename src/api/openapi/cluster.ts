@@ -91,7 +91,7 @@ export const nodeRouteDescriptions: readonly RouteDescription[] = [
           'Covers this node’s replicas, requests, errors, queues, disk batches, elections, snapshots, watches, ' +
           'peers and event loop lag. Available even when peers are unreachable or the node is overloaded.',
         parameters: ['requestId'],
-        answers: [
+        responses: [
           {
             status: 200,
             description: 'Metrics in the Prometheus text format, version 0.0.4.',
@@ -113,7 +113,7 @@ export const nodeRouteDescriptions: readonly RouteDescription[] = [
         summary: 'Get a script or style sheet of the web pages',
         description: 'File names may change between releases.',
         parameters: ['assetFile', 'requestId'],
-        answers: [
+        responses: [
           { status: 200, description: 'The file.', content: { type: 'bytes' } },
           { status: 304, description: 'The cached copy is current.' },
         ],
@@ -128,7 +128,7 @@ export const nodeRouteDescriptions: readonly RouteDescription[] = [
 function htmlPage(operationId: string, summary: string): OperationDescription {
   const description = 'An HTML page that loads nothing from other hosts.';
   const answers = [{ status: 200, description, content: { type: 'html' } }] as const;
-  return { operationId, tag: 'node', access: 'public', summary, parameters: ['requestId'], answers };
+  return { operationId, tag: 'node', access: 'public', summary, parameters: ['requestId'], responses: answers };
 }
 
 /** A GET that responds with JSON of one schema. */
@@ -145,14 +145,14 @@ function jsonGet(
     access: tag === 'node' ? 'public' : monitorSchemas.includes(schema) ? 'monitor' : 'token',
     summary,
     parameters: variable === undefined ? ['requestId'] : [variable.of, 'requestId'],
-    answers: [{ status: 200, description: 'This node’s current view.', content: { type: 'json', schema } }],
+    responses: [{ status: 200, description: 'This node’s current view.', content: { type: 'json', schema } }],
     ...(variable === undefined ? {} : { problems: [variable.problem] }),
   };
 }
 
 function withResponse(
   operation: OperationDescription,
-  response: OperationDescription['answers'][number],
+  response: OperationDescription['responses'][number],
 ): OperationDescription {
-  return { ...operation, answers: [...operation.answers, response] };
+  return { ...operation, responses: [...operation.responses, response] };
 }

@@ -16,7 +16,7 @@ import { headers, parameters, type HeaderName } from './parameters.ts';
 import { simpleRouteDescriptions } from './simple.ts';
 import {
   tags,
-  type AnswerDescription,
+  type ResponseDescription,
   type BodyDescription,
   type ContentDescription,
   type OperationDescription,
@@ -112,7 +112,7 @@ function operation(one: OperationDescription, { isHead } = { isHead: false }): J
     ...(body === undefined ? {} : { requestBody: requestBody(body) }),
     responses: {
       ...problemResponses(one, isHead),
-      ...Object.fromEntries(one.answers.map((answer) => [answer.status, response(answer, isHead)])),
+      ...Object.fromEntries(one.responses.map((answer) => [answer.status, response(answer, isHead)])),
     },
   };
 }
@@ -130,7 +130,7 @@ function requestBody(body: BodyDescription): Json {
   };
 }
 
-function response({ description, headers: named = [], content }: AnswerDescription, isHead: boolean): Json {
+function response({ description, headers: named = [], content }: ResponseDescription, isHead: boolean): Json {
   return {
     description,
     headers: headerReferences(['Flotilla-Node', 'Flotilla-Cluster', 'X-Request-Id', ...named]),

@@ -1,5 +1,5 @@
 /** The routes for single keys. */
-import type { AnswerDescription, OperationDescription, RouteDescription } from './types.ts';
+import type { ResponseDescription, OperationDescription, RouteDescription } from './types.ts';
 import type { ErrorCode } from '../errors.ts';
 import type { HeaderName, ParameterName } from './parameters.ts';
 
@@ -67,7 +67,7 @@ function read({ parameter, suffix, noun }: KeyEncoding): OperationDescription {
     tag: 'keys',
     summary: `Read ${noun}`,
     parameters: [parameter, ...readParameters, 'ifMatch', 'ifNoneMatch'],
-    answers: [
+    responses: [
       {
         status: 200,
         description: 'The value, byte for byte, with the Content-Type it was stored with.',
@@ -81,7 +81,7 @@ function read({ parameter, suffix, noun }: KeyEncoding): OperationDescription {
 }
 
 function write({ parameter, suffix, noun }: KeyEncoding): OperationDescription {
-  const success = (status: number, description: string): AnswerDescription => ({
+  const success = (status: number, description: string): ResponseDescription => ({
     status,
     description,
     headers: ['ETag', 'Idempotency-Replayed', ...origin],
@@ -95,7 +95,7 @@ function write({ parameter, suffix, noun }: KeyEncoding): OperationDescription {
       'Responds once the write is durable on a majority of replicas. The Content-Type is stored with the value.',
     parameters: [parameter, 'ttl', 'keepTtl', 'lease', ...writeParameters],
     body: { type: 'bytes' },
-    answers: [success(200, 'The value was replaced.'), success(201, 'The key was created.')],
+    responses: [success(200, 'The value was replaced.'), success(201, 'The key was created.')],
     problems: [
       'not_leader',
       'invalid_key',
@@ -116,7 +116,7 @@ function remove({ parameter, suffix, noun }: KeyEncoding): OperationDescription 
     tag: 'keys',
     summary: `Delete ${noun}`,
     parameters: [parameter, ...writeParameters],
-    answers: [
+    responses: [
       {
         status: 200,
         description: 'The key was deleted.',

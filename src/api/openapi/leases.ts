@@ -24,7 +24,7 @@ export const leaseRouteDescriptions: readonly RouteDescription[] = [
         summary: 'List leases',
         description: 'Lists the leases of the caller’s token, or all leases for an administrator.',
         parameters: ['leaseLimit', 'leaseCursor', ...common.parameters],
-        answers: [json(200, 'leases', 'A page of leases. `cursor` is absent on the last page.')],
+        responses: [json(200, 'leases', 'A page of leases. `cursor` is absent on the last page.')],
         problems: reading,
       },
       post: {
@@ -35,7 +35,7 @@ export const leaseRouteDescriptions: readonly RouteDescription[] = [
           '`ttl` is 1 second to 24 hours. With `near`, the lease lives in the partition of that key, which makes the ' +
           'first put there faster. A retry grants another lease, and an unused one expires.',
         body: { type: 'json', schema: 'grantLease' },
-        answers: [json(201, 'leaseGrant', 'The lease.')],
+        responses: [json(201, 'leaseGrant', 'The lease.')],
         problems: [...withBody, 'invalid_ttl', 'invalid_key', 'disk_full'],
       },
       delete: {
@@ -46,7 +46,7 @@ export const leaseRouteDescriptions: readonly RouteDescription[] = [
           'Also deletes their keys, which releases their locks. The token may be revoked or expired already. An ' +
           'administrator may name any token, and other callers their own.',
         parameters: ['leaseOwner', 'leaseCursor', ...common.parameters],
-        answers: [json(200, 'revokedLeases', 'How many were revoked. Repeat the request with `cursor`, if present.')],
+        responses: [json(200, 'revokedLeases', 'How many were revoked. Repeat the request with `cursor`, if present.')],
         problems: changing,
       },
     },
@@ -59,7 +59,7 @@ export const leaseRouteDescriptions: readonly RouteDescription[] = [
         operationId: 'keepLeasesAlive',
         summary: 'Renew several leases',
         body: { type: 'json', schema: 'keepLeasesAlive' },
-        answers: [json(200, 'leaseRenewals', 'One result per id, in request order.')],
+        responses: [json(200, 'leaseRenewals', 'One result per id, in request order.')],
         problems: withBody,
       },
     },
@@ -72,7 +72,7 @@ export const leaseRouteDescriptions: readonly RouteDescription[] = [
         operationId: 'keepLeaseAlive',
         summary: 'Renew a lease',
         description: 'Emits no watch event and changes no ETag.',
-        answers: [json(200, 'leaseGrant', 'The lease lasts at least `ttlMs` from when the request was sent.')],
+        responses: [json(200, 'leaseGrant', 'The lease lasts at least `ttlMs` from when the request was sent.')],
         problems: [...changing, 'lease_not_found'],
       },
     },
@@ -85,7 +85,7 @@ export const leaseRouteDescriptions: readonly RouteDescription[] = [
         operationId: 'getLease',
         summary: 'Get a lease',
         parameters: [...forLease.parameters, 'leaseKeys'],
-        answers: [json(200, 'lease', 'The lease.')],
+        responses: [json(200, 'lease', 'The lease.')],
         problems: [...reading, 'lease_not_found'],
       },
       delete: {
@@ -93,7 +93,7 @@ export const leaseRouteDescriptions: readonly RouteDescription[] = [
         operationId: 'revokeLease',
         summary: 'Revoke a lease and delete its keys',
         description: 'The keys are deleted in several steps, not atomically.',
-        answers: [{ status: 204, description: 'The lease has ended and its keys are deleted.' }],
+        responses: [{ status: 204, description: 'The lease has ended and its keys are deleted.' }],
         problems: [...changing, 'lease_not_found'],
       },
     },

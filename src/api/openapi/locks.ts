@@ -21,7 +21,7 @@ export const lockRouteDescriptions: readonly RouteDescription[] = [
         tag: 'locks',
         summary: 'List the locks that are held',
         parameters: ['lockPrefix', 'lockLimit', 'lockCursor', ...common],
-        answers: [
+        responses: [
           {
             status: 200,
             description: 'A page of locks, which may be short. `cursor` is absent on the last page.',
@@ -41,7 +41,7 @@ export const lockRouteDescriptions: readonly RouteDescription[] = [
         summary: 'Get the holder of a lock, or the leader of an election',
         description: 'To follow changes, watch the prefix `locks/{NAME}/`. The key with the lowest revision holds.',
         parameters: ['lockName', ...common],
-        answers: [
+        responses: [
           {
             status: 200,
             description: '`holder` is null if the lock is free.',
@@ -61,7 +61,7 @@ export const lockRouteDescriptions: readonly RouteDescription[] = [
           'it then keeps its place. `value` is text of up to 4,096 bytes, which observers see.',
         parameters: ['lockName', ...common],
         body: { type: 'json', schema: 'acquireLock' },
-        answers: [
+        responses: [
           {
             status: 200,
             description:
@@ -86,7 +86,7 @@ export const lockRouteDescriptions: readonly RouteDescription[] = [
         summary: 'Release a lock, or leave its queue',
         description: 'The lease stays. Repeating the request is harmless.',
         parameters: ['lockName', 'lockLease', 'lockToken', ...common],
-        answers: [{ status: 204, description: 'The contender neither holds the lock nor waits for it.' }],
+        responses: [{ status: 204, description: 'The contender neither holds the lock nor waits for it.' }],
         problems: changing,
       },
     },

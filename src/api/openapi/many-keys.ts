@@ -34,7 +34,7 @@ export const manyKeysRoutes: readonly RouteDescription[] = [
           'failOnStall',
           'requestId',
         ],
-        answers: [
+        responses: [
           {
             status: 200,
             description:
@@ -62,7 +62,7 @@ export const manyKeysRoutes: readonly RouteDescription[] = [
           'timeoutMs',
           'requestId',
         ],
-        answers: [
+        responses: [
           {
             status: 200,
             description: 'The number of deleted keys.',
@@ -98,7 +98,7 @@ export const manyKeysRoutes: readonly RouteDescription[] = [
           'when that lease ends.',
         parameters: ['route', 'routeHeader', 'timeoutMs', 'failOnStall', 'idempotencyKey', 'requestId'],
         body: { type: 'json', schema: 'batch' },
-        answers: [
+        responses: [
           {
             status: 200,
             description: 'One result per operation, in request order.',
@@ -133,7 +133,7 @@ export const manyKeysRoutes: readonly RouteDescription[] = [
           'An item with `txn` instead of `ops` runs as in `POST /v1/txn`, but cannot contain a get.',
         parameters: ['route', 'routeHeader', 'timeoutMs', 'failOnStall', 'requestId'],
         body: { type: 'json', schema: 'batches' },
-        answers: [
+        responses: [
           {
             status: 200,
             description: 'One line per batch, in order of completion.',
@@ -155,7 +155,7 @@ export const manyKeysRoutes: readonly RouteDescription[] = [
           'For `ttlMs`, writes may use `flotilla-session:ID:SLOT:SEQUENCE` as their `Idempotency-Key`. Each slot is a ' +
           'session with one request in flight. A higher sequence number releases the results of earlier requests.',
         parameters: ['requestId'],
-        answers: [{ status: 200, description: 'A new session id.', content: { type: 'json', schema: 'session' } }],
+        responses: [{ status: 200, description: 'A new session id.', content: { type: 'json', schema: 'session' } }],
         problems: ['cross_site_refused', 'feature_not_enabled', 'no_leader'],
       },
     },
@@ -175,7 +175,7 @@ export const manyKeysRoutes: readonly RouteDescription[] = [
           'If an `increment` or `touch` is rejected, nothing is changed.',
         parameters: ['route', 'routeHeader', 'timeoutMs', 'failOnStall', 'idempotencyKey', 'requestId'],
         body: { type: 'json', schema: 'transaction' },
-        answers: [
+        responses: [
           {
             status: 200,
             description: 'Whether all comparisons held, and the results of the branch that ran.',

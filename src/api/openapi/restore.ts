@@ -23,7 +23,7 @@ export const restoreRouteDescription: RouteDescription = {
         'restore is repeated or aborted. A new restore replaces an unfinished one.',
       parameters: ['restoreGeneration', 'restoreCredentials', 'restoreCredentialsOnly', 'requestId'],
       body: { type: 'bytes' },
-      answers: [
+      responses: [
         { status: 200, description: 'The cluster serves the backup.', content: { type: 'json', schema: 'restored' } },
       ],
       problems: ['invalid_backup', 'value_too_large', 'unsupported_media_type', ...problems],
@@ -35,7 +35,7 @@ export const restoreRouteDescription: RouteDescription = {
       summary: 'Abort an unfinished restore',
       description: 'Deletes the keys that it has imported, and opens the empty cluster to clients.',
       parameters: ['requestId'],
-      answers: [
+      responses: [
         {
           status: 200,
           description: '`aborted` is false if no restore was unfinished.',

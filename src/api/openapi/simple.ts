@@ -36,7 +36,7 @@ export const simpleRouteDescriptions: readonly RouteDescription[] = [
         tag: 'simple routes',
         summary: 'Delete a key',
         parameters: ['simpleKeyInQuery', ...writeParameters],
-        answers: [
+        responses: [
           {
             status: 200,
             description: 'The key was deleted.',
@@ -64,7 +64,7 @@ function setOperation(
       'binary data. Returns the value as stored.',
     parameters: [...parameters, ...writeParameters],
     ...(body === undefined ? {} : { body }),
-    answers: [
+    responses: [
       {
         status: 200,
         description: 'The value was stored.',
@@ -89,7 +89,7 @@ function getOperation(operationId: string, key: ParameterName): OperationDescrip
     tag: 'simple routes',
     summary: 'Read a key',
     parameters: [key, 'timeoutMs', 'ifMatch', 'ifNoneMatch', 'requestId'],
-    answers: [
+    responses: [
       {
         status: 200,
         description: 'The value as text, or as base64 if it is not UTF-8.',

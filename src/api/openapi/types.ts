@@ -22,7 +22,7 @@ export interface OperationDescription {
   readonly description?: string;
   readonly parameters?: readonly ParameterName[];
   readonly body?: BodyDescription;
-  readonly answers: readonly AnswerDescription[];
+  readonly responses: readonly ResponseDescription[];
   /** Its errors, in addition to those that any route can return. */
   readonly problems?: readonly ErrorCode[];
 }
@@ -32,7 +32,7 @@ export type BodyDescription =
   | { readonly type: 'bytes' }
   | { readonly type: 'json'; readonly schema: keyof RequestBodies };
 
-export interface AnswerDescription {
+export interface ResponseDescription {
   readonly status: number;
   readonly description: string;
   readonly headers?: readonly HeaderName[];
@@ -52,7 +52,7 @@ export type ContentDescription =
   /** With `lines`, a client that accepts `application/x-ndjson` gets NDJSON of that schema instead. */
   | { readonly type: 'json'; readonly schema: SchemaName; readonly lines?: SchemaName };
 
-export function json(status: number, schema: SchemaName, description: string): AnswerDescription {
+export function json(status: number, schema: SchemaName, description: string): ResponseDescription {
   return { status, description, content: { type: 'json', schema } };
 }
 

@@ -32,7 +32,7 @@ export const watchRoutes: readonly RouteDescription[] = [
           'timeoutMs',
           'requestId',
         ],
-        answers: [
+        responses: [
           {
             status: 200,
             description: 'The event stream.',
@@ -55,7 +55,7 @@ export const watchRoutes: readonly RouteDescription[] = [
           'Take a cursor, read the keys, then watch the same key or prefix from the cursor: no change is missed. ' +
           'The watch may repeat changes that the read already saw.',
         parameters: ['prefix', 'prefixBase64', 'watchedKey', 'watchedKeyBase64', 'route', 'timeoutMs', 'requestId'],
-        answers: [
+        responses: [
           {
             status: 200,
             description: 'A cursor after every write that was acknowledged before this request.',

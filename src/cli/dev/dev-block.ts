@@ -5,7 +5,7 @@ import { version } from '../version.ts';
 import type { HttpClient } from '../../testing/http.ts';
 import type { DevNode } from './dev.ts';
 
-export interface ReadyBlockOptions {
+export interface ReadySummaryOptions {
   readonly nodes: readonly DevNode[];
   readonly client: HttpClient;
   readonly leaders: Leaders;
@@ -16,7 +16,7 @@ export interface ReadyBlockOptions {
 /** The leader of each partition, or null if it is unknown. */
 export type Leaders = ReadonlyMap<number, string | null>;
 
-export async function readyBlock({ nodes, client, leaders, tookMs }: ReadyBlockOptions): Promise<string> {
+export async function readySummary({ nodes, client, leaders, tookMs }: ReadySummaryOptions): Promise<string> {
   const [first] = nodes;
   const bootstrap = first?.config.bootstrap;
   if (first === undefined || bootstrap === undefined) return '';

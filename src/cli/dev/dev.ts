@@ -16,7 +16,7 @@ import { readConfigFile } from '../../config/file.ts';
 import { configKeys } from '../../config/schema.ts';
 import { describeProblem, type Setting } from '../../config/draft.ts';
 import { loadConfiguration, type Flag } from '../../config/configuration.ts';
-import { leadersAt, readyBlock } from './dev-block.ts';
+import { leadersAt, readySummary } from './dev-block.ts';
 import { isRemoved, watchNodes } from './dev-watch.ts';
 import { reportProblems, shortPath } from '../terminal/report.ts';
 import { onStopRequest } from '../terminal/stop-signals.ts';
@@ -86,7 +86,7 @@ export async function runDev(options: DevOptions): Promise<void> {
     const keys = await everyPartitionReads({ client, url: first.config.http.advertise, timeoutMs: readyTimeoutMs });
     const tookMs = performance.now() - startedAtMs;
     const leaders = (await leadersAt(client, first.config.http.advertise)) ?? new Map<number, null>();
-    process.stdout.write(await readyBlock({ nodes: members, client, leaders, tookMs }));
+    process.stdout.write(await readySummary({ nodes: members, client, leaders, tookMs }));
     watchNodes({
       nodes: members,
       client,

@@ -1,7 +1,7 @@
 /** Formats the plan, the result and the data loss of a forced recovery for the terminal. */
 import type { Decision } from '../../server/recovery/decide.ts';
 import type { Survey, SurveyedReplica } from '../../server/recovery/survey.ts';
-import { votersOf, type Held, type Verdict } from '../../server/recovery/verdicts.ts';
+import { votersOf, type SurvivingReplica, type Verdict } from '../../server/recovery/verdicts.ts';
 import { shownBytes } from '../cluster/cluster-lines.ts';
 import { table } from '../terminal/table.ts';
 import { escapeField } from '../terminal/terminal-text.ts';
@@ -36,7 +36,7 @@ export function decisionLines({ verdicts, lost }: Decision): string[] {
   ];
 }
 
-function bestOf(verdict: Verdict): Held | undefined {
+function bestOf(verdict: Verdict): SurvivingReplica | undefined {
   return verdict.type === 'anew' ? verdict.from : verdict.held[0];
 }
 

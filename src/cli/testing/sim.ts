@@ -160,7 +160,7 @@ async function catchMutant(bug: SeededBug, options: Pick<CampaignOptions, 'first
       return false;
     }
     rejectCrash(failure);
-    const { judge, message } = failure.violation;
+    const { rule: judge, message } = failure.violation;
     const seed = `seed ${failure.seed} (attempt ${runs + idle})`;
     say(`caught  ${name} ${judge.padEnd(20)} ${seed}, ${time}: ${message.split('\n', 1)[0]}`);
     return true;
@@ -171,7 +171,7 @@ async function catchMutant(bug: SeededBug, options: Pick<CampaignOptions, 'first
   }
 }
 
-function rejectCrash({ seed, violation: { judge, message } }: Failure): void {
+function rejectCrash({ seed, violation: { rule: judge, message } }: Failure): void {
   if (isCrash(judge)) throw new BrokenMutantError(`seed ${seed} crashed with ${judge}: ${message}`);
 }
 
@@ -244,11 +244,11 @@ function printSummary(campaign: Campaign): void {
 }
 
 function printViolation(
-  violation: { readonly judge: string; readonly message: string; readonly stack?: string },
+  violation: { readonly rule: string; readonly message: string; readonly stack?: string },
   replay: string,
 ): void {
-  say(`\nVIOLATION (${violation.judge}): ${violation.message}`);
-  if (violation.stack !== undefined && violation.judge !== 'linearizability') say(violation.stack);
+  say(`\nVIOLATION (${violation.rule}): ${violation.message}`);
+  if (violation.stack !== undefined && violation.rule !== 'linearizability') say(violation.stack);
   say(buildName());
   say(`replay: ${replay}`);
 }

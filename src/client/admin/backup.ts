@@ -2,7 +2,7 @@
 import { performance } from 'node:perf_hooks';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { abortedRefusal, onAbort } from '../calls/abort.ts';
-import { closedRefusal, gaveUp, judge, tlsRefusal, type Refusal } from '../calls/answers.ts';
+import { closedRefusal, finalRefusal, classifyResponse, tlsRefusal, type Refusal } from '../calls/answers.ts';
 import type { CallLimits } from '../calls/caller.ts';
 import { FlotillaError } from '../flotilla-error.ts';
 import { clientLimits } from '../limits.ts';
@@ -49,7 +49,7 @@ export class Backups {
 
   async #begin(path: string, timeoutMs: number, signal: AbortSignal): Promise<{ node: string; stream: LineStream }> {
     const { nodes, pin, failFast, learnNodes } = this.#parts;
-    const { attemptShare, answerReturnShare, connectTimeoutMs, backOffMsMax } = clientLimits;
+    const { attemptShare, nodeTimeoutShare: answerReturnShare, connectTimeoutMs, backOffMsMax } = clientLimits;
     const deadlineAtMs = performance.now() + timeoutMs;
     const tried = new Set<string>();
     let last: Refusal | undefined;
@@ -70,8 +70,8 @@ export class Backups {
         // An error response is more informative than another node's connection failure.
         if (last?.status === undefined) last = { code, detail: '', outcome: 'not_applied', retryable: true, cause };
       } else {
-        const verdict = judge({ body: Buffer.alloc(0), ...answer, type: 'answer' }, node);
-        if (answer.headers['flotilla-node'] !== undefined) nodes.answered(node);
+        const verdict = classifyResponse({ body: Buffer.alloc(0), ...answer, type: 'answer' }, node);
+        if (answer.headers['flotilla-node'] !== undefined) nodes.responded(node);
         if (verdict.type === 'result') {
           if (answer.type !== 'stream') throw new FlotillaError(noBackup(node));
           learnNodes(node);
@@ -82,10 +82,10 @@ export class Backups {
         if (verdict.type === 'refused' && !verdict.again) throw new FlotillaError(last);
       }
       tried.add(node);
-      const waitMs = nodes.hasRested(tried) ? 0 : (last.retryAfterMs ?? backOffMsMax);
+      const waitMs = nodes.hasAvailable(tried) ? 0 : (last.retryAfterMs ?? backOffMsMax);
       if (waitMs > 0) tried.clear();
       if (performance.now() + waitMs >= deadlineAtMs || (failFast && nodes.allFailed())) {
-        throw new FlotillaError(gaveUp(last, { tried: nodes.describe(), timeoutMs }));
+        throw new FlotillaError(finalRefusal(last, { tried: nodes.describe(), timeoutMs }));
       }
       await sleep(waitMs, undefined, { signal });
     }

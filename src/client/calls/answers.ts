@@ -3,7 +3,7 @@ import type { IncomingHttpHeaders } from 'node:http';
 import { asSentence, type Outcome, type Problem } from '../../api/errors.ts';
 import { FlotillaError, type FlotillaErrorDetails } from '../flotilla-error.ts';
 import { exceedsProxyLimit, foreignReason, isProxyStatus } from './foreign-response.ts';
-import type { HttpAnswer } from '../http/http-exchange.ts';
+import type { NodeResponse } from '../http/http-exchange.ts';
 
 /** A failed attempt. It becomes the call's error, unless another attempt succeeds or fails more informatively. */
 export interface Refusal extends FlotillaErrorDetails {
@@ -19,7 +19,7 @@ export type Verdict =
   | { readonly type: 'refused'; readonly again: boolean; readonly refusal: Refusal };
 
 /** Every response of a node has the `Flotilla-Node` header. One without it comes from a proxy or another server. */
-export function judge(response: HttpAnswer, node: string): Verdict {
+export function classifyResponse(response: NodeResponse, node: string): Verdict {
   const { status, headers } = response;
   if (headers['flotilla-node'] === undefined) return classifyForeign(response, node);
   if ((status >= 200 && status < 300) || status === 304) return { type: 'result' };
@@ -74,7 +74,7 @@ export function moreInformative(earlier: Refusal | undefined, later: Refusal): R
 }
 
 /** The error of a call that has stopped retrying. `tried` lists the nodes that failed, with their reasons. */
-export function gaveUp(
+export function finalRefusal(
   last: Refusal | undefined,
   { tried, timeoutMs }: { readonly tried: string; readonly timeoutMs: number },
 ): Refusal {
@@ -109,7 +109,7 @@ export function dateHeader(headers: IncomingHttpHeaders, name: string): Date | u
 }
 
 /** Parses the body. Throws a FlotillaError if it is not JSON, as when a proxy has modified it. */
-export function jsonOf(response: HttpAnswer, outcome: Outcome): unknown {
+export function jsonOf(response: NodeResponse, outcome: Outcome): unknown {
   const value = parseJson(response.body);
   if (value !== undefined) return value;
   const detail = 'The response is not valid JSON. Check whether a proxy is modifying responses.';
@@ -127,14 +127,14 @@ export function refusalOf(problem: Problem, headers: IncomingHttpHeaders = {}): 
   return { code, detail, outcome, retryable, status, requestId, revision, etag, retryAfterMs, stalled };
 }
 
-function problemOf({ headers, body }: HttpAnswer): Problem | undefined {
+function problemOf({ headers, body }: NodeResponse): Problem | undefined {
   if (headers['content-type']?.startsWith('application/problem+json') !== true) return undefined;
   const value = parseJson(body) as Partial<Problem> | null | undefined;
   return typeof value?.code === 'string' && typeof value.detail === 'string' ? (value as Problem) : undefined;
 }
 
 /** A proxy that reached no node may do so later. Unless it refused the size, a node may have applied the request. */
-function classifyForeign({ status }: HttpAnswer, node: string): Verdict {
+function classifyForeign({ status }: NodeResponse, node: string): Verdict {
   const detail = `${node} ${foreignReason(status)}.${isProxyStatus(status) ? '' : ' Check the address.'}`;
   const outcome = exceedsProxyLimit(status) ? 'not_applied' : 'unknown';
   const refusal: Refusal = { code: 'unexpected_answer', detail, outcome, retryable: false, status };

@@ -37,6 +37,6 @@ export function hasOneAttempt(call: Call, isOnlyNode: boolean): boolean {
 
 /** How long the node may hold a request. It gives up a little before the client, so that its reason still arrives. */
 export function waitHeaders(timeoutMs: number): Record<string, string> {
-  const nodeTimeoutMs = Math.max(1, Math.floor(timeoutMs * clientLimits.answerReturnShare));
+  const nodeTimeoutMs = Math.max(1, Math.floor(timeoutMs * clientLimits.nodeTimeoutShare));
   return { 'Flotilla-Timeout-Ms': String(nodeTimeoutMs), 'Flotilla-Fail-On-Stall': 'true' };
 }

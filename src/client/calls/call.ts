@@ -2,7 +2,7 @@
 import { performance } from 'node:perf_hooks';
 import type { Problem } from '../../api/errors.ts';
 import type { Refusal } from './answers.ts';
-import type { HttpAnswer } from '../http/http-exchange.ts';
+import type { NodeResponse } from '../http/http-exchange.ts';
 import type { RetryPolicy } from './outcome.ts';
 import type { Target } from '../routing/routing.ts';
 
@@ -41,7 +41,7 @@ export interface Call extends CallPolicy {
   /** Older nodes lack the route, so `route_not_found` is final only when no other node is left to try. */
   readonly newRoute?: true;
   /** Finds an error inside a successful response, to be retried like an error response. */
-  readonly problemIn?: (response: HttpAnswer) => Problem | undefined;
+  readonly problemIn?: (response: NodeResponse) => Problem | undefined;
   /** How long a node may hold the request on purpose. It is added to the timeout of the call and of each attempt. */
   readonly waitMs?: number;
   /** Bypasses flow control, and uses none of the `connectionsPerNode`. */
@@ -52,7 +52,7 @@ export interface Call extends CallPolicy {
   readonly onAttempt?: (node: string) => void;
 }
 
-export interface CallResult extends HttpAnswer {
+export interface CallResult extends NodeResponse {
   /** An attempt before the successful one may also have taken effect. */
   readonly resent?: true;
 }

@@ -10,8 +10,8 @@ import { abortedRefusal, onAbort } from './abort.ts';
 import { usesTls } from '../routing/addresses.ts';
 import {
   closedRefusal,
-  gaveUp,
-  judge,
+  finalRefusal,
+  classifyResponse,
   moreInformative,
   numberHeader,
   refusedWith,
@@ -32,14 +32,14 @@ import { attemptMsOf, attemptTimes, hasOneAttempt, waitHeaders } from './attempt
 import { ClusterPin } from '../routing/cluster-pin.ts';
 import type { FlotillaError } from '../flotilla-error.ts';
 import type { Flow } from '../flow-control/flows.ts';
-import { HttpExchanger, type HttpAnswer, type HttpFailure } from '../http/http-exchange.ts';
+import { HttpExchanger, type NodeResponse, type HttpFailure } from '../http/http-exchange.ts';
 import { clientLimits } from '../limits.ts';
 import { Nodes } from '../routing/nodes.ts';
 import { changesState, labelledError } from './outcome.ts';
 import { Routing, type Target } from '../routing/routing.ts';
 import { createAgents } from '../http/tls.ts';
 import { TokenGuard, type TokenOptions } from '../http/token-guard.ts';
-import { Turns } from '../flow-control/turns.ts';
+import { AdmissionControl } from '../flow-control/turns.ts';
 import { waitLimitsOf } from '../flow-control/wait-queue.ts';
 
 export type { Call, CallLimits, CallPolicy, CallResult };
@@ -73,7 +73,7 @@ export class Caller {
   readonly guard: TokenGuard;
   readonly #exchanger: HttpExchanger;
   readonly #nodes: Nodes;
-  readonly #admission: Turns;
+  readonly #admission: AdmissionControl;
   readonly #failFast: boolean;
   readonly #sleepers = new Set<() => void>();
   #closed = false;
@@ -84,7 +84,7 @@ export class Caller {
     const guard = new TokenGuard(servers, options);
     const agents = createAgents(servers.some(usesTls), ca);
     this.#exchanger = new HttpExchanger(connectionsPerNode, { ...agents, calls: agent ?? agents.calls });
-    this.#admission = new Turns(this.#exchanger.connections);
+    this.#admission = new AdmissionControl(this.#exchanger.connections);
     this.#nodes = new Nodes(servers, nowMs);
     this.pin = new ClusterPin(this.#exchanger, this.#nodes, guard, clusterId);
     this.routing = new Routing({ pin: this.pin, guard, exchanger: this.#exchanger, nodes: this.#nodes });
@@ -145,7 +145,7 @@ export class Caller {
           ? this.#failed(state, response, leftMs)
           : this.#responded(state, response, verdict as Verdict);
       if (next === 'result') {
-        const result = response as HttpAnswer;
+        const result = response as NodeResponse;
         return state.mayApply ? { ...result, resent: true } : result;
       }
       if (next.type === 'follow') continue;
@@ -197,8 +197,8 @@ export class Caller {
       }
       return { mayApply: !response.neverSent && response.noEffect !== true };
     }
-    if (response.headers['flotilla-node'] !== undefined) this.#nodes.answered(node);
-    const verdict = judge(response, node);
+    if (response.headers['flotilla-node'] !== undefined) this.#nodes.responded(node);
+    const verdict = classifyResponse(response, node);
     return { mayApply: verdict.type === 'result' || verdict.refusal.outcome === 'unknown', status: response.status };
   }
 
@@ -270,13 +270,13 @@ export class Caller {
   /** The calls ahead of this one may have found that the node does not respond, or which node leads. */
   #betterTarget(state: CallState): Target | undefined {
     const { target, call, redirects, refusedBy } = state;
-    if (this.#nodes.isCooling(target.node) && this.#nodes.hasRested(refusedBy)) return this.#choose(state);
+    if (this.#nodes.isCooling(target.node) && this.#nodes.hasAvailable(refusedBy)) return this.#choose(state);
     if (call.key === undefined || redirects > 0) return undefined;
     const now = this.#choose(state);
     return now.node === target.node && now.leaderless === target.leaderless ? undefined : now;
   }
 
-  #send({ call, target, attempts }: CallState, leftMs: number): Promise<HttpAnswer | HttpFailure> {
+  #send({ call, target, attempts }: CallState, leftMs: number): Promise<NodeResponse | HttpFailure> {
     const { connectTimeoutMs, trustedIdleMs } = clientLimits;
     const isOnlyNode = this.#nodes.count === 1;
     const isOnlyAttempt = hasOneAttempt(call, isOnlyNode);
@@ -334,11 +334,11 @@ export class Caller {
     return { type: 'reroute', waitMs: 0 };
   }
 
-  #responded(state: CallState, response: HttpAnswer, verdict: Verdict): Next | 'result' {
+  #responded(state: CallState, response: NodeResponse, verdict: Verdict): Next | 'result' {
     const { node } = state.target;
     const { key } = state.call;
     const { headers } = response;
-    if (headers['flotilla-node'] !== undefined) this.#nodes.answered(node);
+    if (headers['flotilla-node'] !== undefined) this.#nodes.responded(node);
     // A proxy may refuse an upload after it has forwarded a part of it.
     else if (state.call.upload !== undefined) state.mayApply = true;
     if (verdict.type === 'redirect') return this.#redirected(state, verdict, headers);
@@ -346,7 +346,8 @@ export class Caller {
     if (verdict.type === 'result') return 'result';
     const { refusal, again } = verdict;
     const isOldNode = state.call.newRoute === true && refusal.code === 'route_not_found';
-    if (isOldNode && this.#nodes.hasRested(new Set([...state.refusedBy, node]))) return { type: 'reroute', waitMs: 0 };
+    if (isOldNode && this.#nodes.hasAvailable(new Set([...state.refusedBy, node])))
+      return { type: 'reroute', waitMs: 0 };
     // `change_refused` and `lock_held` can last for minutes or for ever, so they are not retried here.
     if (!again || refusal.code === 'change_refused' || refusal.code === 'lock_held') throw this.#error(state, refusal);
     if (changesState(state.call) && refusal.outcome === 'unknown') state.mayApply = true;
@@ -359,14 +360,14 @@ export class Caller {
     const elsewhere = !refusedByLeader.has(refusal.code);
     const partition = numberHeader(headers, 'flotilla-partition');
     if (elsewhere && partition !== undefined) this.routing.leaders.drop(partition, node);
-    const othersLeft = this.#nodes.hasRested(new Set([...state.refusedBy, node]));
+    const othersLeft = this.#nodes.hasAvailable(new Set([...state.refusedBy, node]));
     return { type: 'reroute', waitMs: elsewhere && othersLeft ? 0 : retryAfterMs };
   }
 
   #redirected(
     state: CallState,
     { node: location, refusal }: { readonly node: string; readonly refusal: Refusal },
-    headers: HttpAnswer['headers'],
+    headers: NodeResponse['headers'],
   ): Next {
     const { node: asked } = state.target;
     state.redirects += 1;
@@ -383,7 +384,7 @@ export class Caller {
   /** Waits `retryAfterMs`, and backs off if no untried node is left. Throws if the wait would pass the deadline. */
   async #backOff(state: CallState, retryAfterMs: number): Promise<void> {
     state.attempts += 1;
-    const hasUntried = this.#nodes.hasRested(state.refusedBy);
+    const hasUntried = this.#nodes.hasAvailable(state.refusedBy);
     const waitMs = Math.max(retryAfterMs, hasUntried ? 0 : backOffMs(state.attempts));
     if (!hasUntried || retryAfterMs > 0) state.refusedBy.clear();
     if (waitMs === 0) return;
@@ -406,7 +407,7 @@ export class Caller {
   #giveUp(state: CallState): FlotillaError {
     if (this.#closed) return this.#error(state, closedRefusal);
     const { last, call } = state;
-    return this.#error(state, gaveUp(last, { tried: this.#nodes.describe(), timeoutMs: call.timeoutMs }));
+    return this.#error(state, finalRefusal(last, { tried: this.#nodes.describe(), timeoutMs: call.timeoutMs }));
   }
 
   #error(state: CallState, refusal: Refusal): FlotillaError {
@@ -414,9 +415,9 @@ export class Caller {
   }
 }
 
-function verdictOf({ call, target }: CallState, response: HttpAnswer): Verdict {
+function verdictOf({ call, target }: CallState, response: NodeResponse): Verdict {
   const problem = response.status === 200 ? call.problemIn?.(response) : undefined;
-  return problem === undefined ? judge(response, target.node) : refusedWith(problem);
+  return problem === undefined ? classifyResponse(response, target.node) : refusedWith(problem);
 }
 
 /** Whether the request was refused for its token and can be resent with a new one. An upload cannot be resent. */

@@ -4,20 +4,20 @@ import { noFreeConnection, queuedTooLong, type Refusal } from '../calls/answers.
 import { leftMsOf, type Call, type CallState } from '../calls/call.ts';
 import { Flows, type Flow } from './flows.ts';
 import type { ConnectionLimiter } from './free-connections.ts';
-import type { HttpAnswer, HttpFailure } from '../http/http-exchange.ts';
+import type { NodeResponse, HttpFailure } from '../http/http-exchange.ts';
 import { attemptMsMin } from './latency.ts';
 import { changesState } from '../calls/outcome.ts';
 import { StalledKeys } from './stalled-keys.ts';
 import type { WaitLimits } from './wait-queue.ts';
 
 interface EndedAttempt {
-  readonly response: HttpAnswer | HttpFailure;
+  readonly response: NodeResponse | HttpFailure;
   /** The response ends the call. */
   readonly isServed: boolean;
   readonly sentAtMs: number;
 }
 
-export class Turns {
+export class AdmissionControl {
   readonly #connections: ConnectionLimiter;
   readonly #flows: Flows;
   readonly #stalled = new StalledKeys();

@@ -39,7 +39,7 @@ export interface HttpRequest {
   readonly onLine?: ((line: string) => void) | undefined;
 }
 
-export interface HttpAnswer {
+export interface NodeResponse {
   readonly type: 'answer';
   readonly status: number;
   /** Names in lower case. */
@@ -88,16 +88,16 @@ export class HttpExchanger {
   }
 
   /** Sends on a connection that the caller has taken from `connections`, and gives it back. Never rejects. */
-  send(request: HttpRequest): Promise<HttpAnswer | HttpFailure> {
+  send(request: HttpRequest): Promise<NodeResponse | HttpFailure> {
     return this.#exchange(request, request.unqueued !== true);
   }
 
   /** Sends without taking a connection: the calls that wait for the response may hold all of them. Never rejects. */
-  probe(request: HttpRequest): Promise<HttpAnswer | HttpFailure> {
+  probe(request: HttpRequest): Promise<NodeResponse | HttpFailure> {
     return this.#exchange(request, false);
   }
 
-  #exchange(request: HttpRequest, givesBack: boolean): Promise<HttpAnswer | HttpFailure> {
+  #exchange(request: HttpRequest, givesBack: boolean): Promise<NodeResponse | HttpFailure> {
     if (this.#closed) return Promise.resolve({ ...failureOf('the store was closed'), neverSent: true });
     return new Promise((resolve) => {
       const { body } = request;

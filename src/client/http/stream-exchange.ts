@@ -4,7 +4,7 @@ import {
   Attempt,
   beginRequest,
   reasonOf,
-  type HttpAnswer,
+  type NodeResponse,
   type HttpFailure,
   type HttpRequest,
 } from './http-exchange.ts';
@@ -33,7 +33,7 @@ export function openLines(
   request: HttpRequest,
   agent: Agent,
   signal: AbortSignal,
-): Promise<LineStream | HttpAnswer | HttpFailure> {
+): Promise<LineStream | NodeResponse | HttpFailure> {
   return new Promise((resolve) => {
     const outgoing = beginRequest(request, agent);
     const attempt = new Attempt(outgoing, request);

@@ -5,7 +5,7 @@ import { abortedRefusal } from '../calls/abort.ts';
 import { closedRefusal, jsonOf, parseJson, refusalOf } from '../calls/answers.ts';
 import type { Caller, CallPolicy } from '../calls/caller.ts';
 import { FlotillaError, invalidArgument } from '../flotilla-error.ts';
-import type { HttpAnswer } from '../http/http-exchange.ts';
+import type { NodeResponse } from '../http/http-exchange.ts';
 import type { KeyOperation } from './key-operation.ts';
 import type { BatchResult } from '../options.ts';
 import { isDecided, labelledError, type RetryPolicy } from '../calls/outcome.ts';
@@ -37,7 +37,7 @@ export async function runBatch(
 ): Promise<BatchResult[]> {
   const body = Buffer.from(JSON.stringify({ ops: operations.map(operationInJson) }));
   let results: readonly JsonResult[] = [];
-  const problemIn = (response: HttpAnswer): Problem | undefined => {
+  const problemIn = (response: NodeResponse): Problem | undefined => {
     if (response.headers['flotilla-node'] === undefined) return undefined;
     const latest = (parseJson(response.body) as { readonly results?: readonly JsonResult[] } | undefined)?.results;
     results = latest?.map((result, i) => combined(results[i], result)) ?? results;
@@ -89,7 +89,7 @@ export function isFromBatch({ idempotencyKey }: RetryPolicy): boolean {
   return idempotencyKey !== undefined && parseSessionKey(idempotencyKey)?.position !== undefined;
 }
 
-function undecidedProblem(response: HttpAnswer): Problem | undefined {
+function undecidedProblem(response: NodeResponse): Problem | undefined {
   const error = (jsonOf(response, 'unknown') as { readonly results?: readonly JsonResult[] }).results?.[0]?.error;
   return error === undefined || isDecided(error.code) ? undefined : error;
 }

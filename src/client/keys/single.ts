@@ -3,7 +3,7 @@ import { dateHeader, jsonOf, numberHeader } from '../calls/answers.ts';
 import { isFromBatch, runOperation } from './batch.ts';
 import type { Call, Caller, CallPolicy } from '../calls/caller.ts';
 import { FlotillaError, invalidArgument } from '../flotilla-error.ts';
-import type { HttpAnswer } from '../http/http-exchange.ts';
+import type { NodeResponse } from '../http/http-exchange.ts';
 import type { KeyOperation } from './key-operation.ts';
 import type { BatchResult, Entry, GetOptions } from '../options.ts';
 import { bytesOf, keyBytes, keyPath, readQuery, ttlText } from '../calls/request-parts.ts';
@@ -54,7 +54,7 @@ interface PutResponse {
   readonly expiresAt?: string;
 }
 
-async function unlessAbsent(caller: Caller, call: Call): Promise<HttpAnswer | undefined> {
+async function unlessAbsent(caller: Caller, call: Call): Promise<NodeResponse | undefined> {
   try {
     return await caller.call(call);
   } catch (error) {
@@ -78,7 +78,7 @@ function headersOf(given: Readonly<Record<string, string | undefined>>): Record<
   return headers;
 }
 
-function entryOf({ headers, body }: HttpAnswer): Entry {
+function entryOf({ headers, body }: NodeResponse): Entry {
   return {
     ...contentOf(body),
     revision: numberHeader(headers, 'flotilla-revision') ?? 0,

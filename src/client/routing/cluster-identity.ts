@@ -1,7 +1,7 @@
 /** Asks addresses which cluster they belong to. */
 import { errorTable } from '../../api/errors.ts';
 import { prefixOf } from './addresses.ts';
-import { failureOf, type HttpAnswer, type HttpExchanger, type HttpFailure } from '../http/http-exchange.ts';
+import { failureOf, type NodeResponse, type HttpExchanger, type HttpFailure } from '../http/http-exchange.ts';
 import { clientLimits } from '../limits.ts';
 
 export type Identity =
@@ -10,7 +10,7 @@ export type Identity =
   /** Another kind of server, or a proxy that does not pass these routes on. */
   | { readonly type: 'unidentified'; readonly status: number }
   /** A node that is overloaded or shutting down. */
-  | HttpAnswer
+  | NodeResponse
   | HttpFailure;
 
 /** Never rejects. */
@@ -44,7 +44,7 @@ export async function identify(exchanger: HttpExchanger, node: string, timeoutMs
 }
 
 /** A node that requires TLS counts as failed, so that a plaintext client moves on to those that still accept it. */
-export function plaintextRefused({ status, body }: HttpAnswer): HttpFailure | undefined {
+export function plaintextRefused({ status, body }: NodeResponse): HttpFailure | undefined {
   if (status !== errorTable.tls_required.status || !body.includes('"code":"tls_required"')) return undefined;
   const reason = "it requires TLS; use https:// and pass the cluster's ca.pem as tls.ca or --ca";
   return { ...failureOf(reason), noEffect: true, tlsFailed: true };

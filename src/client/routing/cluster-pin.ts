@@ -18,7 +18,7 @@ import { identify, mostCommonCluster, plaintextRefused } from './cluster-identit
 import { exceedsProxyLimit, foreignReason } from '../calls/foreign-response.ts';
 import {
   failureOf,
-  type HttpAnswer,
+  type NodeResponse,
   type HttpExchanger,
   type HttpFailure,
   type HttpRequest,
@@ -34,7 +34,7 @@ const identifyTimeoutMs = 5000;
 const voteTimeoutMs = 500;
 
 /** Takes the place of the response to a request that was not sent. */
-type Rejection = HttpAnswer | HttpFailure;
+type Rejection = NodeResponse | HttpFailure;
 
 export class ClusterPin {
   readonly #exchanger: HttpExchanger;
@@ -61,7 +61,7 @@ export class ClusterPin {
   }
 
   /** Like `HttpExchanger.send`: returns the connection that the caller took, and never rejects. */
-  async send(request: HttpRequest): Promise<HttpAnswer | HttpFailure> {
+  async send(request: HttpRequest): Promise<NodeResponse | HttpFailure> {
     const { node } = request;
     const isVerified = this.#exchanger.pooled.sessionWith(node)?.verified === true && this.#guard.allows(node);
     const admitted = isVerified ? request : await this.#admit(request);
@@ -75,7 +75,7 @@ export class ClusterPin {
   }
 
   /** Like `openLines`. Always checks: a stream has its own connection, so it would not notice dead pooled ones. */
-  async openLines(request: HttpRequest, signal: AbortSignal): Promise<LineStream | HttpAnswer | HttpFailure> {
+  async openLines(request: HttpRequest, signal: AbortSignal): Promise<LineStream | NodeResponse | HttpFailure> {
     const admitted = await this.#admit(request, signal);
     if ('type' in admitted) return admitted;
     const response = await openLines(this.#pinned(admitted), this.#exchanger.streamAgent, signal);
@@ -143,7 +143,7 @@ export class ClusterPin {
   }
 
   /** The failure to report instead of `response`, if any. */
-  #checkResponse(request: HttpRequest, response: LineStream | HttpAnswer | HttpFailure): HttpFailure | undefined {
+  #checkResponse(request: HttpRequest, response: LineStream | NodeResponse | HttpFailure): HttpFailure | undefined {
     const failure = response.type === 'failure' ? response : this.#checkSender(request, response);
     return failure === undefined ? undefined : this.#failed(request.node, failure);
   }
@@ -156,7 +156,7 @@ export class ClusterPin {
     return failure;
   }
 
-  #checkSender({ node, upload }: HttpRequest, response: LineStream | HttpAnswer): HttpFailure | undefined {
+  #checkSender({ node, upload }: HttpRequest, response: LineStream | NodeResponse): HttpFailure | undefined {
     const refused = response.type === 'answer' ? plaintextRefused(response) : undefined;
     if (refused !== undefined) return refused;
     const { status, headers } = response;
@@ -168,7 +168,7 @@ export class ClusterPin {
           : undefined;
       }
       // With no other address left to try, the caller reports the response itself.
-      return this.#nodes.hasRested(new Set([node])) ? notANode(status) : undefined;
+      return this.#nodes.hasAvailable(new Set([node])) ? notANode(status) : undefined;
     }
     const clusterId = headers['flotilla-cluster'];
     if (typeof clusterId !== 'string') return undefined;

@@ -70,7 +70,7 @@ export class Nodes {
   }
 
   /** Whether some node outside `except` is not cooling down. */
-  hasRested(except: ReadonlySet<string>): boolean {
+  hasAvailable(except: ReadonlySet<string>): boolean {
     return this.#available(except).length > 0;
   }
 
@@ -121,7 +121,7 @@ export class Nodes {
     return this.allFailed() && (this.#anyResponded ? !failed.includes(false) : failed.includes(true));
   }
 
-  answered(url: string): void {
+  responded(url: string): void {
     this.#anyResponded = true;
     const health = this.#health.get(url);
     if (health === undefined || health.works) return;

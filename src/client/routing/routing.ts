@@ -111,7 +111,7 @@ export class Routing {
     void pin.send(request).then((response) => {
       this.#probing.delete(node);
       if (response.type === 'failure') nodes.failed(node, response.reason, response.tlsFailed);
-      else if (response.headers['flotilla-node'] !== undefined) nodes.answered(node);
+      else if (response.headers['flotilla-node'] !== undefined) nodes.responded(node);
       else nodes.failed(node, foreignReason(response.status));
     });
   }

@@ -7,7 +7,14 @@
 import { performance } from 'node:perf_hooks';
 import type { Problem } from '../../api/errors.ts';
 import { isListingCursor } from '../../base/watch-cursor.ts';
-import { gaveUp, judge, moreInformative, refusalOf, tlsRefusal, type Refusal } from '../calls/answers.ts';
+import {
+  finalRefusal,
+  classifyResponse,
+  moreInformative,
+  refusalOf,
+  tlsRefusal,
+  type Refusal,
+} from '../calls/answers.ts';
 import type { ClusterPin } from '../routing/cluster-pin.ts';
 import { FlotillaError } from '../flotilla-error.ts';
 import type { HttpFailure } from '../http/http-exchange.ts';
@@ -47,7 +54,7 @@ export interface WatchRequest {
   readonly onBegun?: ((leftMs: number) => void) | undefined;
 }
 
-export class WatchLines {
+export class ResumableStream {
   readonly #parts: WatchParts;
   readonly #request: WatchRequest;
   readonly #signal: AbortSignal;
@@ -117,7 +124,7 @@ export class WatchLines {
     leftMs: number,
   ): Promise<LineStream | HttpFailure | { readonly type: 'refused'; retryAfterMs: number }> {
     const { nodes, learnNodes } = this.#parts;
-    const { attemptShare, answerReturnShare, connectTimeoutMs } = clientLimits;
+    const { attemptShare, nodeTimeoutShare: answerReturnShare, connectTimeoutMs } = clientLimits;
     const { timeoutMs: whole } = this.#request;
     // After `synced` the parameter is omitted, so that an older node can take over.
     const path = this.#request.path + (this.#isListing() ? '&initial=true' : '');
@@ -133,8 +140,8 @@ export class WatchLines {
     if (response.type === 'failure') return response;
     const head =
       response.type === 'answer' ? response : { ...response, type: 'answer' as const, body: Buffer.alloc(0) };
-    const verdict = judge(head, node);
-    if (response.headers['flotilla-node'] !== undefined) nodes.answered(node);
+    const verdict = classifyResponse(head, node);
+    if (response.headers['flotilla-node'] !== undefined) nodes.responded(node);
     if (response.type === 'stream' && verdict.type === 'result') {
       learnNodes(node);
       if (!this.#begun) this.#request.onBegun?.(this.#deadlineAtMs - performance.now());
@@ -205,7 +212,7 @@ export class WatchLines {
   /** Always waits, because many watches may have lost their node. `retryAfterMs` applies if no other node is left. */
   async #backOff(retryAfterMs: number): Promise<void> {
     const { nodes, failFast } = this.#parts;
-    const hasUntried = nodes.hasRested(this.#refusedBy);
+    const hasUntried = nodes.hasAvailable(this.#refusedBy);
     if (!hasUntried) this.#refusedBy.clear();
     this.#attempts += 1;
     const { backOffMsMin, watchBackOffMsMax } = clientLimits;
@@ -228,7 +235,7 @@ export class WatchLines {
 
   #giveUp(): FlotillaError {
     const { timeoutMs } = this.#request;
-    return new FlotillaError(gaveUp(this.#last, { tried: this.#parts.nodes.describe(), timeoutMs }));
+    return new FlotillaError(finalRefusal(this.#last, { tried: this.#parts.nodes.describe(), timeoutMs }));
   }
 
   #sleep(ms: number): Promise<void> {

@@ -6,7 +6,7 @@ import type { CallLimits } from '../calls/caller.ts';
 import { FlotillaError, invalidArgument } from '../flotilla-error.ts';
 import { bytesOf, jsonBytes, keyBytes } from '../calls/request-parts.ts';
 import { keyOf, valueOf } from '../keys/values.ts';
-import { WatchLines, type WatchLine, type WatchParts, type WatchRequest } from './watch-lines.ts';
+import { ResumableStream, type WatchLine, type WatchParts, type WatchRequest } from './watch-lines.ts';
 import type { InitialWatchOptions, WatchCursorOptions, WatchEvent } from './watch-options.ts';
 import { WatchStarts } from './watch-starts.ts';
 
@@ -87,7 +87,7 @@ export class Watches {
     const stopListening = signal && onAbort(signal, abort);
     this.#open.add(stop);
     try {
-      for await (const line of new WatchLines(this.#parts, this.#starts, request, stop.signal).all()) {
+      for await (const line of new ResumableStream(this.#parts, this.#starts, request, stop.signal).all()) {
         const event = eventOf(line);
         if (event !== undefined && !skipped.includes(event.type)) yield event;
         if (stop.signal.aborted) break;

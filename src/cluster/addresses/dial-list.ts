@@ -20,7 +20,7 @@ export function dialList(map: LiveMap, { peer, bootstrap }: Pick<Config, 'peer' 
   return memberNodes(map).map(({ nodeId, peer: current }) => {
     const listed = bootstrap?.nodes.find((node) => node.nodeId === nodeId)?.peer;
     // An entry that differs from the stored bootstrap list was edited for a move.
-    const edited = listed === map.founding.node(nodeId)?.peer ? undefined : listed;
+    const edited = listed === map.initial.node(nodeId)?.peer ? undefined : listed;
     const candidates = [map.announced(nodeId)?.peer, overrides.get(nodeId), edited, map.recorded(nodeId)?.peer];
     const [first = current, ...others] = new Set(candidates.filter((address) => address !== undefined));
     return { nodeId, ...hostAndPort(first), fallbacks: others.map(hostAndPort) };

@@ -14,7 +14,7 @@ import type {
   ReplicaId,
 } from '../../core/raft/types.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
-import { isUnanswered, type LeaderQuestions, type Question, type Unanswered } from '../routing/leader-questions.ts';
+import { isUnanswered, type LeaderCalls, type LeaderCall, type Unanswered } from '../routing/leader-questions.ts';
 import { isCount, isFields, type Fields } from '../../base/shapes.ts';
 import { isBytes, isNodeId } from '../../network/rpc/shapes.ts';
 import type { LocalReplicas } from '../routing/local-replicas.ts';
@@ -55,7 +55,7 @@ export interface LocalGroups {
 export type MembersChanged = { readonly type: 'appended' } | { readonly type: 'refused'; readonly detail: string };
 
 export interface GroupMembersPorts {
-  readonly questions: LeaderQuestions;
+  readonly questions: LeaderCalls;
   readonly replicas: Pick<LocalReplicas, 'execute'>;
   readonly groups: LocalGroups;
 }
@@ -65,22 +65,22 @@ const confirmingKey = Buffer.from('?');
 
 export class GroupMembers {
   readonly #ports: GroupMembersPorts;
-  readonly #view: Question<Fields, EncodedView>;
-  readonly #change: Question<EncodedChange, EncodedChanged>;
+  readonly #view: LeaderCall<Fields, EncodedView>;
+  readonly #change: LeaderCall<EncodedChange, EncodedChanged>;
 
   constructor(ports: GroupMembersPorts) {
     this.#ports = ports;
     this.#view = {
       kind: 'group.view',
       decodePayload: (fields) => fields,
-      decodeAnswer: (fields) => (decodeView(fields) === undefined ? undefined : (fields as unknown as EncodedView)),
-      answer: (partition, _payload, deadlineAt) => this.#confirmedView(partition, deadlineAt),
+      decodeResponse: (fields) => (decodeView(fields) === undefined ? undefined : (fields as unknown as EncodedView)),
+      handle: (partition, _payload, deadlineAt) => this.#confirmedView(partition, deadlineAt),
     };
     this.#change = {
       kind: 'group.change',
       decodePayload: decodeChange,
-      decodeAnswer: decodeChanged,
-      answer: (partition, { ifIndex, change }) => Promise.resolve(this.#changeLocally(partition, ifIndex, change)),
+      decodeResponse: decodeChanged,
+      handle: (partition, { ifIndex, change }) => Promise.resolve(this.#changeLocally(partition, ifIndex, change)),
     };
   }
 

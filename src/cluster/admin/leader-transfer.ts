@@ -16,26 +16,26 @@ import type { LimitsConfig } from '../../config/config.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { LeaderHint, NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { Transport } from '../../core/ports/transport.ts';
-import { bestHint, type Knowledge } from '../routing/best-leader.ts';
+import { bestHint, type LeaderSources } from '../routing/best-leader.ts';
 import { Deadlines } from '../routing/deadlines.ts';
 import {
   afterFailure,
   beginSearch,
   neverSent,
-  patienceIsOver,
+  leaderWaitExpired,
   peerToAsk,
   refute,
   type LeaderSearch,
   type Next,
 } from '../routing/leader-search.ts';
 import { LeaderWatch } from '../routing/leader-watch.ts';
-import { transferRpc, type TransferAnswer } from './transfer-messages.ts';
+import { transferRpc, type TransferResponse } from './transfer-messages.ts';
 import type { LocalLeaderships, TransferOutcome } from './transfer-types.ts';
 import type { LocalReplicas } from '../routing/local-replicas.ts';
 import { call } from '../../network/rpc/rpc.ts';
 import type { RpcRegistry } from '../../network/rpc/server.ts';
 
-export interface TransferPorts extends Knowledge {
+export interface TransferPorts extends LeaderSources {
   readonly replicas: LocalReplicas & LocalLeaderships;
   readonly clock: Clock;
   readonly limits: Pick<
@@ -85,7 +85,7 @@ export class LeaderTransfers {
       const deadlineAt = clock.monotonicMs() + Math.min(asked.remainingMs, limits.requestTimeoutMsMax);
       const move = this.#prepare({ ...asked, deadlineAt });
       if (move.type === 'not_found') return move;
-      return this.#deadlines.bound<TransferAnswer>(this.#serveOrRedirect(move), deadlineAt, () => giveUp(move));
+      return this.#deadlines.bound<TransferResponse>(this.#serveOrRedirect(move), deadlineAt, () => giveUp(move));
     });
   }
 
@@ -108,7 +108,7 @@ export class LeaderTransfers {
       const next = await this.#attempt(move);
       if (next === 'again') continue;
       if (next !== 'wait') return next;
-      if (patienceIsOver(this.#ports, move)) break;
+      if (leaderWaitExpired(this.#ports, move)) break;
       await this.#watch.wait(move.partition.id);
     }
     return giveUp(move);
@@ -125,13 +125,13 @@ export class LeaderTransfers {
     return asked === undefined ? 'wait' : this.#forward(move, asked);
   }
 
-  async #serveOrRedirect(move: Transfer): Promise<TransferAnswer> {
+  async #serveOrRedirect(move: Transfer): Promise<TransferResponse> {
     const hint = bestHint(this.#ports, move);
     if (hint?.nodeId === this.#ports.nodeId) return this.#startLocally(move);
     return { type: 'not_leader', partition: move.partition.id, hint };
   }
 
-  async #startLocally(move: Transfer): Promise<TransferAnswer> {
+  async #startLocally(move: Transfer): Promise<TransferResponse> {
     const { replicas, nodeId } = this.#ports;
     const { id } = move.partition;
     const local = replicas.transferLeadership(id, move.to);
@@ -200,7 +200,7 @@ export class LeaderTransfers {
     const leftMs = Math.ceil(move.deadlineAt - clock.monotonicMs());
     const remainingMs = Math.max(1, leftMs - limits.forwardReturnMs);
     move.started = true;
-    let response: TransferAnswer | undefined;
+    let response: TransferResponse | undefined;
     try {
       response = await call(transport, hint.nodeId, transferRpc, { partition: id, to: move.to, remainingMs }, leftMs);
     } catch (failure) {
@@ -213,7 +213,7 @@ export class LeaderTransfers {
     return this.#onResponse(move, hint, response);
   }
 
-  #onResponse(move: Transfer, hint: LeaderHint, response: TransferAnswer): TransferOutcome | Next {
+  #onResponse(move: Transfer, hint: LeaderHint, response: TransferResponse): TransferOutcome | Next {
     switch (response.type) {
       case 'done':
         this.#ports.hints.learn(response.partition, {

@@ -11,7 +11,7 @@ import { memberNodes, type PartitionMap } from '../map/partition-map.ts';
 import { joinStateRpc } from '../metadata/join-messages.ts';
 import type { EventLog } from './event-log.ts';
 import { eventsRpc, mergeEvents, type ClusterEvent } from './events.ts';
-import { statsRpc, type NodeFigures, type NodeStats } from './node-stats.ts';
+import { statsRpc, type NodeMeasurements, type NodeStats } from './node-stats.ts';
 
 export interface MonitorPorts {
   readonly nodeId: NodeId;
@@ -21,7 +21,7 @@ export interface MonitorPorts {
   readonly statusTimeoutMs: number;
   readonly events: Pick<EventLog, 'recent'>;
   /** Undefined where nothing is measured, as in the simulator. */
-  readonly figures: () => NodeFigures | undefined;
+  readonly figures: () => NodeMeasurements | undefined;
 }
 
 export class ClusterMonitor {

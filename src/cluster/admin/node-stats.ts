@@ -14,23 +14,23 @@ export type Counters = Present<'requests' | 'fsync'>;
 export type Histogram = Counters['fsync']['seconds'];
 
 /** The optional parts are absent where the system does not report them, or without TLS. */
-export interface NodeFigures
+export interface NodeMeasurements
   extends
     Counters,
     Present<'version' | 'uptimeMs' | 'timeMs' | 'memoryBytes'>,
     Pick<Reported, 'disk' | 'descriptors' | 'storage' | 'transactions'> {
   readonly certificateExpiresAtMs?: number | undefined;
-  readonly tls?: TlsFigures | undefined;
-  readonly auth?: AuthFigures | undefined;
+  readonly tls?: TlsStats | undefined;
+  readonly auth?: AuthStats | undefined;
 }
 
-export interface TlsFigures extends CertificateTrust {
+export interface TlsStats extends CertificateTrust {
   /** The files on disk cannot be used, so the node still has those that it loaded earlier. */
   readonly reloadFailed: boolean;
 }
 
 /** From the tokens that the node last knew. Expired ones are omitted. */
-export interface AuthFigures {
+export interface AuthStats {
   readonly required: boolean;
   readonly adminTokens: number;
   readonly expiring: readonly { readonly id: string; readonly admin: boolean; readonly expiresAtMs: number }[];
@@ -40,17 +40,17 @@ export interface NodeStats {
   readonly id: NodeId;
   readonly reachable: boolean;
   /** Undefined for a node that is unreachable, is still joining, or runs a release without this call. */
-  readonly figures: NodeFigures | undefined;
+  readonly figures: NodeMeasurements | undefined;
 }
 
 /** A node without figures responds with null, which the caller treats like an unknown call. */
-export const statsRpc: Rpc<null, NodeFigures | null> = {
+export const statsRpc: Rpc<null, NodeMeasurements | null> = {
   name: 'monitor.stats',
   decodeRequest: () => null,
   decodeResponse: decodeFigures,
 };
 
-function decodeFigures(payload: unknown): NodeFigures | undefined {
+function decodeFigures(payload: unknown): NodeMeasurements | undefined {
   const fields = fieldsOf(payload);
   const { version, certificateExpiresAtMs } = fields;
   const process = decodeCounts(fields, 'uptimeMs', 'timeMs', 'memoryBytes');
@@ -73,14 +73,14 @@ function decodeFigures(payload: unknown): NodeFigures | undefined {
   };
 }
 
-function decodeTls(payload: unknown): TlsFigures | undefined {
+function decodeTls(payload: unknown): TlsStats | undefined {
   const { reloadFailed, issuers, authorities } = fieldsOf(payload);
   const isIds = (ids: unknown): ids is string[] => Array.isArray(ids) && ids.every((id) => typeof id === 'string');
   if (typeof reloadFailed !== 'boolean' || !isIds(issuers) || !isIds(authorities)) return undefined;
   return { reloadFailed, issuers, authorities };
 }
 
-function decodeAuth(payload: unknown): AuthFigures | undefined {
+function decodeAuth(payload: unknown): AuthStats | undefined {
   const { required, adminTokens, expiring } = fieldsOf(payload);
   if (typeof required !== 'boolean' || !isCount(adminTokens) || !Array.isArray(expiring)) return undefined;
   const tokens = expiring.map(fieldsOf).flatMap(({ id, admin, expiresAtMs }) => {

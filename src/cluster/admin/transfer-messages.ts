@@ -13,11 +13,11 @@ export interface TransferRequest {
 }
 
 /** With `not_leader`, nothing was started, and `hint` names the likely leader. */
-export type TransferAnswer =
+export type TransferResponse =
   | TransferOutcome
   | { readonly type: 'not_leader'; readonly partition: PartitionId; readonly hint: LeaderHint | undefined };
 
-export const transferRpc: Rpc<TransferRequest, TransferAnswer> = {
+export const transferRpc: Rpc<TransferRequest, TransferResponse> = {
   name: 'transfer',
   encodeRequest: encodeTransfer,
   decodeRequest: decodeTransfer,
@@ -39,7 +39,7 @@ function decodeTransfer(payload: unknown): TransferRequest | undefined {
   return { partition, to, remainingMs };
 }
 
-function encodeTransferResponse(response: TransferAnswer): Fields {
+function encodeTransferResponse(response: TransferResponse): Fields {
   // msgpack has no `undefined`, so an unknown leader is sent as `null`.
   return response.type === 'not_leader' ? { ...response, hint: response.hint ?? null } : { ...response };
 }
@@ -48,7 +48,7 @@ function encodeTransferResponse(response: TransferAnswer): Fields {
 function decodeTransferResponse(
   payload: unknown,
   request: Pick<TransferRequest, 'partition' | 'to'>,
-): TransferAnswer | undefined {
+): TransferResponse | undefined {
   if (!isFields(payload)) return undefined;
   const { type, detail } = payload;
   if (type === 'not_found') return typeof detail === 'string' ? { type, detail } : undefined;
@@ -71,7 +71,7 @@ function decodeTransferResponse(
   }
 }
 
-function decodeNotLeader(partition: PartitionId, hint: unknown): TransferAnswer | undefined {
+function decodeNotLeader(partition: PartitionId, hint: unknown): TransferResponse | undefined {
   if (hint === null) return { type: 'not_leader', partition, hint: undefined };
   if (!isFields(hint)) return undefined;
   const { nodeId, term } = hint;

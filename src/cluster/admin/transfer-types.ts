@@ -1,7 +1,7 @@
 /** The types of a leadership transfer. */
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { Term } from '../../core/raft/types.ts';
-import type { TransferStanding } from '../replica/options.ts';
+import type { TransferState } from '../replica/options.ts';
 
 export type TransferOutcome =
   | { readonly type: 'done'; readonly partition: PartitionId; readonly leader: NodeId; readonly term: number }
@@ -20,7 +20,7 @@ export interface LocalLeaderships {
   /** Starts to transfer a partition that this node leads. */
   transferLeadership(partition: PartitionId, to: NodeId): LocalTransfer;
   /** The state of a transfer to `to` that this node started in `term`. */
-  transferStanding(partition: PartitionId, to: NodeId, term: Term): TransferStanding;
+  transferStanding(partition: PartitionId, to: NodeId, term: Term): TransferState;
 }
 
 export type LocalTransfer =

@@ -6,7 +6,7 @@
  * to be revoked. The local replica of the metadata group could not ensure that, and not every node has one.
  */
 import type { KnownTokensStore } from '../../core/ports/storage.ts';
-import type { AuthFigures } from '../admin/node-stats.ts';
+import type { AuthStats } from '../admin/node-stats.ts';
 import { decodeToken, idOf, indexBySecret, isExpired, type TokenRecord } from './policy.ts';
 
 /** Bounds the series of the expiry metric. */
@@ -37,7 +37,7 @@ export class KnownTokens {
   }
 
   /** Admin tokens come first, so that many short-lived tokens cannot hide one. */
-  expiry(wallMs: number): Omit<AuthFigures, 'required'> {
+  expiry(wallMs: number): Omit<AuthStats, 'required'> {
     const live = this.#tokens
       .filter((token) => !isExpired(token, wallMs))
       .map((token) => ({ id: idOf(token), admin: token.roles.includes('admin'), expiresAtMs: token.expiresAt }));

@@ -22,7 +22,7 @@ import { memberNodes, type PartitionMap } from '../map/partition-map.ts';
 import { metadataPartition, policyKey, type Revised } from '../map/records.ts';
 import type { MetadataState } from '../metadata/state.ts';
 import type { MetadataWriter } from '../metadata/writer.ts';
-import type { Question } from '../routing/leader-questions.ts';
+import type { LeaderCall } from '../routing/leader-questions.ts';
 import type { LocalReplicas } from '../routing/local-replicas.ts';
 import type { AuthMembers } from './members.ts';
 import {
@@ -68,7 +68,7 @@ export interface ChangeRequest extends Fields {
   readonly by: string | null;
 }
 
-export type ChangeAnswer = Fields &
+export type PolicyChangeResponse = Fields &
   ({ readonly type: 'changed'; readonly created: boolean } | { readonly type: 'unknown' } | ChangeRefusal);
 
 /** An arbitrary absent key. Reading it confirms leadership, and that all earlier commits have been applied. */
@@ -77,24 +77,24 @@ const confirmingKey = Buffer.concat([policyKey, Buffer.from('?')]);
 const reservedBytes = 16 * 1024;
 
 export class PolicyLeader {
-  readonly confirmQuestion: Question<ConfirmRequest, Confirmation> = {
+  readonly confirmCall: LeaderCall<ConfirmRequest, Confirmation> = {
     kind: 'auth.confirm',
     decodePayload: decodeConfirmRequest,
-    decodeAnswer: ({ revision, policy }) => {
+    decodeResponse: ({ revision, policy }) => {
       const decoded = policy === null ? null : decodePolicy(policy);
       return isCount(revision) && decoded !== undefined ? { revision, policy: decoded } : undefined;
     },
-    answer: (_partition, request, deadlineAt) => this.#confirm(request, deadlineAt),
+    handle: (_partition, request, deadlineAt) => this.#confirm(request, deadlineAt),
   };
 
-  readonly changeQuestion: Question<ChangeRequest, ChangeAnswer> = {
+  readonly changeCall: LeaderCall<ChangeRequest, PolicyChangeResponse> = {
     kind: 'auth.change',
     decodePayload: ({ change, by }) => {
       const decoded = decodeChange(change);
       return decoded && (by === null || typeof by === 'string') ? { change: decoded, by } : undefined;
     },
-    decodeAnswer: decodeChangeResponse,
-    answer: (_partition, request, deadlineAt) => this.#change(request, deadlineAt),
+    decodeResponse: decodeChangeResponse,
+    handle: (_partition, request, deadlineAt) => this.#change(request, deadlineAt),
   };
 
   readonly #ports: PolicyLeaderPorts;
@@ -141,8 +141,8 @@ export class PolicyLeader {
     return true;
   }
 
-  async #change({ change, by }: ChangeRequest, deadlineAt: number): Promise<ChangeAnswer | undefined> {
-    const response = await this.#serialized(async (): Promise<ChangeAnswer | undefined> => {
+  async #change({ change, by }: ChangeRequest, deadlineAt: number): Promise<PolicyChangeResponse | undefined> {
+    const response = await this.#serialized(async (): Promise<PolicyChangeResponse | undefined> => {
       const current = await this.#read(deadlineAt);
       if (current === undefined) return undefined;
       const bytesMax = Math.min(authLimits.policyBytesMax, this.#ports.limits.commandBytesMax - reservedBytes);
@@ -200,7 +200,7 @@ function decodeConfirmRequest({ nodeId, revision, bootstrap }: Fields): ConfirmR
   return { nodeId, revision, bootstrap: { tokens: decoded, promised: promised === true } };
 }
 
-function decodeChangeResponse({ type, created, code, detail }: Fields): ChangeAnswer | undefined {
+function decodeChangeResponse({ type, created, code, detail }: Fields): PolicyChangeResponse | undefined {
   if (type === 'changed') return { type, created: created === true };
   if (type === 'unknown') return { type };
   const known = changeRefusalCodes.find((one) => one === code);

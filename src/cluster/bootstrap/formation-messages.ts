@@ -4,7 +4,7 @@ import type { Rpc } from '../../network/rpc/rpc.ts';
 import { decodeLevel, decodeLevelReport, type LevelReport } from '../features/level-report.ts';
 
 /** The response to `formation.state`: an initial member's durable state. */
-export type FounderState = {
+export type InitialMemberState = {
   readonly founding: string;
   /** Identifies the member's current start. */
   readonly nonce: string;
@@ -24,10 +24,10 @@ export interface PrepareRequest {
   readonly level: number;
 }
 
-export type PrepareAnswer = { readonly type: 'prepared' } | { readonly type: 'refused'; readonly reason: string };
+export type PrepareResponse = { readonly type: 'prepared' } | { readonly type: 'refused'; readonly reason: string };
 
 /** Asks an initial member for its durable state. The caller sends its own member list for comparison. */
-export const formationStateRpc: Rpc<{ readonly founding: string | undefined }, FounderState> = {
+export const formationStateRpc: Rpc<{ readonly founding: string | undefined }, InitialMemberState> = {
   name: 'formation.state',
   decodeRequest(payload) {
     const { founding } = fieldsOf(payload);
@@ -36,7 +36,7 @@ export const formationStateRpc: Rpc<{ readonly founding: string | undefined }, F
   decodeResponse: decodeMemberState,
 };
 
-export const formationPrepareRpc: Rpc<PrepareRequest, PrepareAnswer> = {
+export const formationPrepareRpc: Rpc<PrepareRequest, PrepareResponse> = {
   name: 'formation.prepare',
   decodeRequest: decodePrepare,
   decodeResponse: decodePrepareResponse,
@@ -45,7 +45,7 @@ export const formationPrepareRpc: Rpc<PrepareRequest, PrepareAnswer> = {
 
 const hex32 = /^[0-9a-f]{32}$/;
 
-function decodeMemberState(payload: unknown): FounderState | undefined {
+function decodeMemberState(payload: unknown): InitialMemberState | undefined {
   if (!isFields(payload)) return undefined;
   const { phase, clusterId, founding, nonce } = payload;
   if (typeof founding !== 'string' || !isHex32(nonce)) return undefined;
@@ -62,7 +62,7 @@ function decodePrepare(payload: unknown): PrepareRequest | undefined {
   return { clusterId, founding, nonce, level: decodeLevel(payload['level']) };
 }
 
-function decodePrepareResponse(payload: unknown): PrepareAnswer | undefined {
+function decodePrepareResponse(payload: unknown): PrepareResponse | undefined {
   if (!isFields(payload)) return undefined;
   const { type, reason } = payload;
   if (type === 'prepared') return { type };

@@ -1,11 +1,11 @@
 /** Decides an initial member's next bootstrap step from all members' durable states. See `formation.ts` for safety. */
 import type { FormationState } from '../../core/ports/identity.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
-import type { FounderState } from './formation-messages.ts';
-import { foundingDifference, isSameApartFromScheme } from './founding.ts';
+import type { InitialMemberState } from './formation-messages.ts';
+import { bootstrapListDifference, isSameApartFromScheme } from './founding.ts';
 import type { LevelReport } from '../features/level-report.ts';
 
-export type Verdict =
+export type BootstrapDecision =
   /** `mayJoin`: this data directory is empty and the cluster is formed, so the node may rejoin. */
   | { readonly type: 'in_doubt'; readonly message: string; readonly mayJoin: boolean }
   | { readonly type: 'refused'; readonly message: string }
@@ -26,21 +26,21 @@ interface Unprepared {
   readonly nonce: string;
 }
 
-export interface Situation {
+export interface BootstrapView {
   readonly own: FormationState;
   /** This node's bootstrap list. Once the node is prepared, it is the stored one. */
   readonly founding: string;
   readonly coordinates: boolean;
   readonly others: readonly NodeId[];
   /** The states of the members that responded. */
-  readonly states: ReadonlyMap<NodeId, FounderState>;
+  readonly states: ReadonlyMap<NodeId, InitialMemberState>;
 }
 
-export function judge(situation: Situation): Verdict {
+export function decideBootstrapStep(situation: BootstrapView): BootstrapDecision {
   const { own, founding, coordinates, others, states } = situation;
   for (const [nodeId, state] of states) {
     const dataLoss = findDataLoss({ own, coordinates, nodeId, state });
-    const difference = foundingDifference(founding, state.founding);
+    const difference = bootstrapListDifference(founding, state.founding);
     if (dataLoss !== undefined) {
       // A different list may mean a different cluster, which an operator must resolve. A node that joins takes the
       // cluster's list, so the schemes in its own do not matter.
@@ -68,17 +68,17 @@ export function judge(situation: Situation): Verdict {
  * The feature level that a node activates as it becomes formed. The coordinator, which is first and has the state of
  * every member, counts durable promises. The other nodes take the level from a formed one.
  */
-export function initialLevel(own: LevelReport, others: readonly FounderState[]): number {
+export function initialLevel(own: LevelReport, others: readonly InitialMemberState[]): number {
   const formed = others.filter(({ phase }) => phase === 'formed');
   if (formed.length > 0) return Math.min(own.promised, Math.max(...formed.map(({ levels }) => levels.active)));
   return Math.min(own.promised, ...others.map(({ levels }) => levels.promised));
 }
 
-export function refusal(nodeId: NodeId, difference: string): Extract<Verdict, { type: 'refused' }> {
+export function refusal(nodeId: NodeId, difference: string): Extract<BootstrapDecision, { type: 'refused' }> {
   return { type: 'refused', message: `${nodeId} has a different bootstrap section: ${difference}` };
 }
 
-function form({ clusterId, founding }: Agreement): Verdict {
+function form({ clusterId, founding }: Agreement): BootstrapDecision {
   return { type: 'form', clusterId, founding };
 }
 
@@ -86,7 +86,7 @@ interface StatePair {
   readonly own: FormationState;
   readonly coordinates: boolean;
   readonly nodeId: NodeId;
-  readonly state: FounderState;
+  readonly state: InitialMemberState;
 }
 
 /** Describes the problem if the two states prove that one of the data directories has lost data. */

@@ -31,11 +31,11 @@ import type { Transport } from '../../core/ports/transport.ts';
 import {
   formationPrepareRpc,
   formationStateRpc,
-  type FounderState,
+  type InitialMemberState,
   type PrepareRequest,
 } from './formation-messages.ts';
-import { initialLevel, judge, refusal, type Verdict } from './formation-rules.ts';
-import { foundingDifference } from './founding.ts';
+import { initialLevel, decideBootstrapStep, refusal, type BootstrapDecision } from './formation-rules.ts';
+import { bootstrapListDifference } from './founding.ts';
 import { tryCall, type Rpc } from '../../network/rpc/rpc.ts';
 import type { RpcRegistry } from '../../network/rpc/server.ts';
 import { baseLevel } from '../../base/feature-levels.ts';
@@ -45,9 +45,9 @@ export interface FormationPorts {
   readonly supportedLevel: number;
   readonly transport: Pick<Transport, 'request'>;
   readonly clock: Clock;
-  /** This node's bootstrap list, encoded by `canonicalFounding`. */
+  /** This node's bootstrap list, encoded by `encodeBootstrapList`. */
   readonly founding: string;
-  readonly founders: readonly NodeId[];
+  readonly initialMembers: readonly NodeId[];
   /** 32 lower-case hex digits from a cryptographic source. */
   readonly drawClusterId: () => string;
   readonly limits: Pick<LimitsConfig, 'formationRetryDelayMs' | 'formationRequestTimeoutMs'>;
@@ -81,7 +81,7 @@ export class Formation {
   constructor(ports: FormationPorts) {
     this.#ports = ports;
     this.#nodeId = ports.store.identity().nodeId;
-    const members = ports.founders.toSorted();
+    const members = ports.initialMembers.toSorted();
     this.#coordinator = members[0] ?? this.#nodeId;
     this.#others = members.filter((nodeId) => nodeId !== this.#nodeId);
   }
@@ -115,7 +115,7 @@ export class Formation {
 
   /** Fetches the state of every initial member, and takes the next step. */
   async #round(): Promise<FormationResult | Next> {
-    const states = new Map<NodeId, FounderState>();
+    const states = new Map<NodeId, InitialMemberState>();
     const request = { founding: this.#ownState().founding };
     await Promise.all(
       this.#others.map(async (nodeId) => {
@@ -129,10 +129,12 @@ export class Formation {
     const own = this.#formation();
     const { founding } = this.#ownState();
     const coordinates = this.#nodeId === this.#coordinator;
-    return this.#execute(judge({ own, founding, coordinates, others: this.#others, states }), [...states.values()]);
+    return this.#execute(decideBootstrapStep({ own, founding, coordinates, others: this.#others, states }), [
+      ...states.values(),
+    ]);
   }
 
-  #execute(decision: Verdict, others: readonly FounderState[]): Promise<Next> | FormationResult | Next {
+  #execute(decision: BootstrapDecision, others: readonly InitialMemberState[]): Promise<Next> | FormationResult | Next {
     const { store, drawClusterId, founding } = this.#ports;
     const own = this.#ownState().levels;
     switch (decision.type) {
@@ -162,7 +164,11 @@ export class Formation {
   }
 
   /** The next round checks the members' durable states to see whether all are prepared. */
-  async #prepareAll({ clusterId, founding, unprepared }: Extract<Verdict, { type: 'prepare' }>): Promise<Next> {
+  async #prepareAll({
+    clusterId,
+    founding,
+    unprepared,
+  }: Extract<BootstrapDecision, { type: 'prepare' }>): Promise<Next> {
     const responses = await Promise.all(
       unprepared.map(async ({ nodeId, nonce }) => {
         const request: PrepareRequest = { clusterId, founding, nonce, level: this.#ports.store.levels().promised };
@@ -179,7 +185,7 @@ export class Formation {
   /** Lets the receiver detect a mismatch too. Otherwise the caller would exit, and the receiver never learn why. */
   #compareLists(founding: string | undefined, from: NodeId): void {
     if (founding === undefined || !this.#others.includes(from)) return;
-    const difference = foundingDifference(this.#ownState().founding, founding);
+    const difference = bootstrapListDifference(this.#ownState().founding, founding);
     if (difference !== undefined) this.#refused = refusal(from, difference);
   }
 
@@ -188,7 +194,7 @@ export class Formation {
     if (from !== this.#coordinator) return `${from} is not the coordinator, ${this.#coordinator} is`;
     const { store, supportedLevel } = this.#ports;
     if (request.nonce !== store.identity().nonce) return 'the request was sent before this node restarted';
-    const difference = foundingDifference(this.#ownState().founding, request.founding);
+    const difference = bootstrapListDifference(this.#ownState().founding, request.founding);
     if (difference !== undefined) return difference;
     const own = this.#formation();
     if (own.phase === 'unformed') {
@@ -210,7 +216,7 @@ export class Formation {
   }
 
   /** Once the node is prepared, the stored bootstrap list overrides the configured one. */
-  #ownState(): FounderState {
+  #ownState(): InitialMemberState {
     const { store, founding, supportedLevel } = this.#ports;
     const { nonce, formation } = store.identity();
     const levels = { supported: supportedLevel, ...store.levels() };

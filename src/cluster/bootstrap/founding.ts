@@ -4,7 +4,7 @@
  */
 import { replicationFactors } from '../../base/replication.ts';
 import { withScheme } from '../../base/url-scheme.ts';
-import type { BootstrapConfig, FounderConfig } from '../../config/config.ts';
+import type { BootstrapConfig, InitialMemberConfig } from '../../config/config.ts';
 import { compareText } from '../placement/ring.ts';
 
 const formatVersion = 1;
@@ -34,7 +34,7 @@ export function bootstrapProblems(bootstrap: BootstrapConfig): readonly string[]
   return problems;
 }
 
-function repeated(nodes: readonly FounderConfig[], field: 'nodeId' | 'peer' | 'http'): readonly string[] {
+function repeated(nodes: readonly InitialMemberConfig[], field: 'nodeId' | 'peer' | 'http'): readonly string[] {
   return [...new Set(nodes.map((node) => node[field]))].flatMap((value) => {
     const sharing = nodes.filter((node) => node[field] === value).map(({ nodeId }) => nodeId);
     if (sharing.length === 1) return [];
@@ -45,7 +45,7 @@ function repeated(nodes: readonly FounderConfig[], field: 'nodeId' | 'peer' | 'h
 }
 
 /** The bootstrap section as canonical JSON: the same text whatever the order of nodes, labels or fields. */
-export function canonicalFounding(bootstrap: BootstrapConfig): string {
+export function encodeBootstrapList(bootstrap: BootstrapConfig): string {
   const nodes = bootstrap.nodes
     .toSorted((a, b) => compareText(a.nodeId, b.nodeId))
     .map(({ nodeId, peer, http, labels }) => ({ nodeId, peer, http, labels: sortedLabels(labels ?? {}) }));
@@ -61,12 +61,12 @@ function sortedLabels(labels: Readonly<Record<string, string>>): readonly (reado
   return Object.entries(labels).toSorted(([a], [b]) => compareText(a, b));
 }
 
-export type ParsedFounding =
+export type ParsedBootstrapList =
   | { readonly type: 'founding'; readonly bootstrap: BootstrapConfig }
   | { readonly type: 'unreadable'; readonly reason: string };
 
-/** Accepts only the exact output of `canonicalFounding`. */
-export function parseFounding(text: string): ParsedFounding {
+/** Accepts only the exact output of `encodeBootstrapList`. */
+export function parseBootstrapList(text: string): ParsedBootstrapList {
   const fields = parseJson(text);
   if (!isRecord(fields)) return unreadable('it is not a JSON object');
   if (fields['version'] !== formatVersion) {
@@ -81,11 +81,11 @@ export function parseFounding(text: string): ParsedFounding {
   const bootstrap = { partitions, replicationFactor, nodes: members };
   const problems = bootstrapProblems(bootstrap);
   if (problems.length > 0) return unreadable(problems.join('; '));
-  if (canonicalFounding(bootstrap) !== text) return unreadable('it is not in canonical form');
+  if (encodeBootstrapList(bootstrap) !== text) return unreadable('it is not in canonical form');
   return { type: 'founding', bootstrap };
 }
 
-function unreadable(reason: string): ParsedFounding {
+function unreadable(reason: string): ParsedBootstrapList {
   return { type: 'unreadable', reason };
 }
 
@@ -97,7 +97,7 @@ function parseJson(text: string): unknown {
   }
 }
 
-function parseMember(value: unknown): FounderConfig | undefined {
+function parseMember(value: unknown): InitialMemberConfig | undefined {
   if (!isRecord(value)) return undefined;
   const { nodeId, peer, http, labels } = value;
   if (typeof nodeId !== 'string' || typeof peer !== 'string' || typeof http !== 'string') return undefined;
@@ -114,9 +114,9 @@ function isRecord(value: unknown): value is Record<string, unknown> {
 }
 
 /** Describes the first difference between two bootstrap lists. Undefined if they agree. */
-export function foundingDifference(ours: string, theirs: string): string | undefined {
+export function bootstrapListDifference(ours: string, theirs: string): string | undefined {
   if (ours === theirs) return undefined;
-  const [mine, other] = [parseFounding(ours), parseFounding(theirs)];
+  const [mine, other] = [parseBootstrapList(ours), parseBootstrapList(theirs)];
   if (mine.type === 'unreadable') return `this node's bootstrap member list is invalid: ${mine.reason}`;
   if (other.type === 'unreadable') return `the peer's bootstrap member list is invalid: ${other.reason}`;
   const [a, b] = [mine.bootstrap, other.bootstrap];
@@ -138,15 +138,15 @@ export function foundingDifference(ours: string, theirs: string): string | undef
 /** Whether two lists agree apart from http:// and https://, which an operator may have changed when moving to TLS. */
 export function isSameApartFromScheme(ours: string, theirs: string): boolean {
   const [mine, other] = [ours, theirs].map((text) => {
-    const parsed = parseFounding(text);
+    const parsed = parseBootstrapList(text);
     if (parsed.type === 'unreadable') return text;
     const nodes = parsed.bootstrap.nodes.map((node) => ({ ...node, http: withScheme(node.http, 'https') }));
-    return canonicalFounding({ ...parsed.bootstrap, nodes });
+    return encodeBootstrapList({ ...parsed.bootstrap, nodes });
   });
   return mine === other;
 }
 
-function memberDifference(here: FounderConfig, there: FounderConfig): string | undefined {
+function memberDifference(here: InitialMemberConfig, there: InitialMemberConfig): string | undefined {
   for (const field of ['peer', 'http'] as const) {
     if (here[field] !== there[field])
       return `${field} of ${here.nodeId} is ${here[field]} here and ${there[field]} there`;

@@ -3,7 +3,7 @@ import type { RpcRegistry } from '../../network/rpc/server.ts';
 import type { Fields } from '../../base/shapes.ts';
 import { metadataPartition } from '../map/records.ts';
 import type { Controller } from '../metadata/controller.ts';
-import { isUnanswered, type LeaderQuestions, type Question } from '../routing/leader-questions.ts';
+import { isUnanswered, type LeaderCalls, type LeaderCall } from '../routing/leader-questions.ts';
 import type { LevelExchange } from './level-exchange.ts';
 import { isLevel } from './level-report.ts';
 import type { NodeLevels } from './node-levels.ts';
@@ -12,7 +12,7 @@ import { blockersOf, upgradeStatus, type UpgradeStatus } from './upgrade-status.
 export interface UpgradePorts {
   readonly levels: NodeLevels;
   readonly levelExchange: LevelExchange;
-  readonly questions: LeaderQuestions;
+  readonly questions: LeaderCalls;
   readonly controller: Pick<Controller, 'leads' | 'raiseLevel'>;
 }
 
@@ -38,18 +38,18 @@ const notConfirmed: FinalizeOutcome = {
 
 export class Upgrade {
   readonly #ports: UpgradePorts;
-  readonly #finalize: Question<{ readonly level: number }, LeaderResponse>;
+  readonly #finalize: LeaderCall<{ readonly level: number }, LeaderResponse>;
 
   constructor(ports: UpgradePorts) {
     this.#ports = ports;
     this.#finalize = {
       kind: 'cluster.finalize',
       decodePayload: ({ level }) => (isLevel(level) ? { level } : undefined),
-      decodeAnswer: ({ type, detail }) => {
+      decodeResponse: ({ type, detail }) => {
         if (type === 'active' || type === 'raising') return { type };
         return type === 'refused' && typeof detail === 'string' ? { type, detail } : undefined;
       },
-      answer: (_partition, { level }, deadlineAt) => this.#finalizeAsLeader(level, deadlineAt),
+      handle: (_partition, { level }, deadlineAt) => this.#finalizeAsLeader(level, deadlineAt),
     };
   }
 

@@ -18,7 +18,7 @@ import type { NodeAddresses, PartitionDescriptor } from './descriptors.ts';
 
 export class LiveMap implements PartitionMap {
   /** The bootstrap map, which never changes. */
-  readonly founding: PartitionMap;
+  readonly initial: PartitionMap;
   readonly #nodes = new Map<NodeId, Revised<NodeRecord>>();
   readonly #partitions = new Map<PartitionId, Revised<PartitionRecord>>();
   readonly #announced = new Map<NodeId, NodeAddresses>();
@@ -29,7 +29,7 @@ export class LiveMap implements PartitionMap {
   #current: PartitionMap;
 
   constructor(initial: PartitionMap) {
-    this.founding = initial;
+    this.initial = initial;
     this.#current = initial;
   }
 
@@ -74,7 +74,7 @@ export class LiveMap implements PartitionMap {
   /** The node as its record or the bootstrap list has it. `node` and `nodes` prefer the addresses that it announced. */
   recorded(nodeId: NodeId): MapNode | undefined {
     const record = this.#nodes.get(nodeId)?.record;
-    if (record === undefined) return this.founding.node(nodeId);
+    if (record === undefined) return this.initial.node(nodeId);
     const { http, peer, labels, weight, standing } = record;
     return { nodeId, http, peer, labels, weight, standing };
   }
@@ -112,7 +112,7 @@ export class LiveMap implements PartitionMap {
   }
 
   /** Merges the newer records, which may arrive in any order and from any node. Returns whether there were any. */
-  take({ nodes, partitions, replication, revocations }: MapChange): boolean {
+  merge({ nodes, partitions, replication, revocations }: MapChange): boolean {
     const newerNodes = mergeNewer(this.#nodes, ({ nodeId }) => nodeId, nodes);
     const newerPartitions = mergeNewer(this.#partitions, ({ id }) => id, partitions);
     const isNewFactor = replication !== undefined && replication.revision > (this.#replication?.revision ?? 0);
@@ -141,7 +141,7 @@ export class LiveMap implements PartitionMap {
   }
 
   #build(epoch: number): PartitionMap {
-    const initial = this.founding;
+    const initial = this.initial;
     const nodeIds = new Set([...initial.nodes.map(({ nodeId }) => nodeId), ...this.#nodes.keys()]);
     const nodes = [...nodeIds].toSorted(compareText).flatMap((nodeId): MapNode[] => {
       const [node, announced] = [this.recorded(nodeId), this.#announced.get(nodeId)];

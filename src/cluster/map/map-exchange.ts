@@ -75,7 +75,7 @@ export class MapExchange {
   /** Announces this node's epoch to all peers, or to `only`. */
   announce(only?: NodeId): void {
     const { map, nodeId, transport, limits } = this.#ports;
-    if (this.#stopped || map.epoch === map.founding.epoch) return;
+    if (this.#stopped || map.epoch === map.initial.epoch) return;
     for (const { nodeId: peer } of memberNodes(map)) {
       if (peer === nodeId || (only !== undefined && peer !== only) || !transport.connected(peer)) continue;
       void tryCall(transport, peer, mapNewerRpc, { epoch: map.epoch }, limits.mapTimeoutMs);
@@ -121,6 +121,6 @@ export class MapExchange {
     const { map, transport, limits } = this.#ports;
     // After a failure, the next poll asks again.
     const change = await tryCall(transport, peer, mapSinceRpc, { epoch: map.epoch }, limits.mapTimeoutMs);
-    if (change && !this.#stopped) map.take(change);
+    if (change && !this.#stopped) map.merge(change);
   }
 }

@@ -6,7 +6,7 @@ import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import { metadataPartition, type NodeStanding } from './records.ts';
 import { bootstrapProblems } from '../bootstrap/founding.ts';
 import { textHash } from '../../base/key-hash.ts';
-import { evenLeaders, evenReplicas } from '../placement/placement.ts';
+import { balanceLeaders, balanceReplicas } from '../placement/placement.ts';
 import { buildRing, compareText, replicasFor } from '../placement/ring.ts';
 import type { NodeDescriptor, PartitionDescriptor } from './descriptors.ts';
 
@@ -75,8 +75,8 @@ export function buildPartitionMap(bootstrap: BootstrapConfig): PartitionMap {
   );
   const ids = Array.from({ length: bootstrap.partitions }, (_, i) => (i + 1) as PartitionId);
   const proposed = ids.map((id) => replicasFor(ring, textHash(`partition ${id}`), bootstrap.replicationFactor));
-  const placements = evenReplicas(proposed, ring.nodes).map((replicas) => replicas.map(({ nodeId }) => nodeId));
-  const leaders = evenLeaders(placements);
+  const placements = balanceReplicas(proposed, ring.nodes).map((replicas) => replicas.map(({ nodeId }) => nodeId));
+  const leaders = balanceLeaders(placements);
   const partitions = ids.map((id, i) => ({
     id,
     from: rangeStart(i, bootstrap.partitions),

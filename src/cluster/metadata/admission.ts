@@ -47,14 +47,14 @@ export interface AdmissionPorts {
   readonly logger: Logger;
 }
 
-export interface Unfit {
+export interface AdmissionRefusal {
   readonly refused: string;
   /** The refusal may be temporary, as with a name that does not resolve yet or a network fault. */
   readonly mayPass?: true;
 }
 
 /** `revision` is that of the node's record before the check. If it has changed, the node may have been admitted. */
-export interface Found {
+export interface CheckedNode {
   readonly state: JoinState;
   readonly revision: number;
   /** The revision of the level record against which the node was checked. */
@@ -76,7 +76,7 @@ export class Admission {
   }
 
   /** Contacts the node and checks whether it may join. Changes nothing. */
-  async check(node: NodeAddition, deadlineAt: number): Promise<Found | Unfit> {
+  async check(node: NodeAddition, deadlineAt: number): Promise<CheckedNode | AdmissionRefusal> {
     const { map, state: records, transport, contact, cluster, nodeId: self } = this.#ports;
     const { nodeId, peer, http } = node;
     const { record: known, revision = 0 } = records.nodes.get(nodeId) ?? {};
@@ -141,7 +141,11 @@ export class Admission {
   }
 
   /** Registers the node as `joining`. `step` then admits it. */
-  async begin(node: NodeAddition, { state, revision, levelRevision }: Found, deadlineAt: number): Promise<boolean> {
+  async begin(
+    node: NodeAddition,
+    { state, revision, levelRevision }: CheckedNode,
+    deadlineAt: number,
+  ): Promise<boolean> {
     const { map, state: records, writer } = this.#ports;
     const { nodeId, http, peer, labels, weight } = node;
     const known = records.nodes.get(nodeId);

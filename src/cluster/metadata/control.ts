@@ -2,7 +2,7 @@
 import { isReplicationFactor } from '../../base/replication.ts';
 import { isSerial } from '../../base/serial-numbers.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
-import { isUnanswered, type LeaderQuestions, type Question } from '../routing/leader-questions.ts';
+import { isUnanswered, type LeaderCalls, type LeaderCall } from '../routing/leader-questions.ts';
 import { isCount, isFields, type Fields } from '../../base/shapes.ts';
 import { isNodeId, isPartitionId } from '../../network/rpc/shapes.ts';
 import type {
@@ -19,10 +19,10 @@ import type {
 } from '../admin/change-types.ts';
 import type { Controller } from './controller.ts';
 import {
-  decodeLeaveAnswer,
+  decodeLeaveResponse,
   decodeLeaveRequest,
-  encodeLeaveAnswer,
-  type EncodedLeaveAnswer,
+  encodeLeaveResponse,
+  type EncodedLeaveResponse,
   type LeaveRequest,
 } from './leaving-out.ts';
 import { metadataPartition } from '../map/records.ts';
@@ -34,34 +34,34 @@ interface ChangeRequest extends Fields {
 }
 
 export class Control {
-  readonly #leaderCalls: LeaderQuestions;
-  readonly #change: Question<ChangeRequest, ClusterChangeOutcome & Fields>;
-  readonly #operations: Question<Fields, { readonly operations: readonly OperationStatus[] } & Fields>;
-  readonly #leave: Question<LeaveRequest & Fields, EncodedLeaveAnswer>;
+  readonly #leaderCalls: LeaderCalls;
+  readonly #change: LeaderCall<ChangeRequest, ClusterChangeOutcome & Fields>;
+  readonly #operations: LeaderCall<Fields, { readonly operations: readonly OperationStatus[] } & Fields>;
+  readonly #leave: LeaderCall<LeaveRequest & Fields, EncodedLeaveResponse>;
 
-  constructor(leaderCalls: LeaderQuestions, controller: Controller) {
+  constructor(leaderCalls: LeaderCalls, controller: Controller) {
     this.#leaderCalls = leaderCalls;
     this.#change = {
       kind: 'cluster.change',
       decodePayload: decodeChangeRequest,
-      decodeAnswer: decodeOutcome,
-      answer: async (_, { change, dryRun }, deadlineAt) => {
+      decodeResponse: decodeOutcome,
+      handle: async (_, { change, dryRun }, deadlineAt) => {
         return await controller.change(change, { dryRun, deadlineAt });
       },
     };
     this.#operations = {
       kind: 'cluster.operations',
       decodePayload: (fields) => fields,
-      decodeAnswer: decodeOperations,
-      answer: () => Promise.resolve(controller.leads() ? { operations: controller.operations() } : undefined),
+      decodeResponse: decodeOperations,
+      handle: () => Promise.resolve(controller.leads() ? { operations: controller.operations() } : undefined),
     };
     this.#leave = {
       kind: 'replica.leave',
       decodePayload: (fields) => decodeLeaveRequest(fields) as (LeaveRequest & Fields) | undefined,
-      decodeAnswer: decodeLeaveAnswer,
-      answer: async (_, request, deadlineAt) => {
-        const response = await controller.leaveOut(request, deadlineAt);
-        return response && encodeLeaveAnswer(response);
+      decodeResponse: decodeLeaveResponse,
+      handle: async (_, request, deadlineAt) => {
+        const response = await controller.removeReplica(request, deadlineAt);
+        return response && encodeLeaveResponse(response);
       },
     };
   }
@@ -85,7 +85,7 @@ export class Control {
   }
 
   /** Asks to remove a quarantined replica of this node from its group. The caller repeats this until `left_out`. */
-  async leave(request: LeaveRequest, deadlineAt: number): Promise<EncodedLeaveAnswer> {
+  async leave(request: LeaveRequest, deadlineAt: number): Promise<EncodedLeaveResponse> {
     const args = { partition: metadataPartition, payload: { ...request }, deadlineAt };
     const response = await this.#leaderCalls.ask(this.#leave, args);
     if (!isUnanswered(response)) return response;

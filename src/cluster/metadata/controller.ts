@@ -26,7 +26,7 @@ import type {
 import type { LocalReplicas } from '../routing/local-replicas.ts';
 import { Admission, type AdmissionPorts } from './admission.ts';
 import { LeaderBalancer } from './leader-balancer.ts';
-import { leaveOut, type LeaveAnswer, type LeaveRequest } from './leaving-out.ts';
+import { removeFromGroup, type LeaveResponse, type LeaveRequest } from './leaving-out.ts';
 import { Moves, type MovesPorts } from './moves.ts';
 import {
   allPartitions,
@@ -152,9 +152,9 @@ export class Controller {
   }
 
   /** Removes a quarantined replica from its group. Returns undefined, with nothing started, on a follower. */
-  async leaveOut(request: LeaveRequest, deadlineAt: number): Promise<LeaveAnswer | undefined> {
+  async removeReplica(request: LeaveRequest, deadlineAt: number): Promise<LeaveResponse | undefined> {
     if (!this.leads() || !(await this.#isConfirmedLeader(deadlineAt))) return undefined;
-    const response = await leaveOut(this.#ports, request, deadlineAt);
+    const response = await removeFromGroup(this.#ports, request, deadlineAt);
     this.wake();
     return response;
   }
@@ -208,7 +208,7 @@ export class Controller {
       return { type: 'refused', detail, ...(mayPass && { mayPass }) };
     }
     const coming = { ...node, standing: 'up' as const };
-    const plan = summaryOf(this.#cluster(), planFor(this.#cluster(), { balance: true, coming }));
+    const plan = summaryOf(this.#cluster(), planFor(this.#cluster(), { balance: true, joining: coming }));
     if (dryRun) return { type: 'accepted', plan };
     const begun = await this.#admission.begin(node, found, deadlineAt);
     return begun ? { type: 'accepted', plan } : notWritten;

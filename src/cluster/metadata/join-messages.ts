@@ -39,7 +39,7 @@ export interface Tombstone {
   readonly configuration: Configuration;
 }
 
-export type AdmissionAnswer = { readonly type: 'admitted' } | { readonly type: 'refused'; readonly reason: string };
+export type AdmissionResponse = { readonly type: 'admitted' } | { readonly type: 'refused'; readonly reason: string };
 
 export const joinStateRpc: Rpc<null, JoinState> = {
   name: 'join.state',
@@ -47,7 +47,7 @@ export const joinStateRpc: Rpc<null, JoinState> = {
   decodeResponse: decodeJoinState,
 };
 
-export const joinAdmitRpc: Rpc<Admission, AdmissionAnswer> = {
+export const joinAdmitRpc: Rpc<Admission, AdmissionResponse> = {
   name: 'join.admit',
   encodeRequest: encodeAdmission,
   decodeRequest: decodeAdmission,
@@ -102,7 +102,7 @@ function decodeTombstone(value: unknown): Tombstone | undefined {
 }
 
 /** Undefined when malformed. */
-function decodeAdmissionResponse(payload: unknown): AdmissionAnswer | undefined {
+function decodeAdmissionResponse(payload: unknown): AdmissionResponse | undefined {
   if (!isFields(payload)) return undefined;
   const { type, reason } = payload;
   if (type === 'admitted') return { type };

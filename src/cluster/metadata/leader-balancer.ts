@@ -7,7 +7,7 @@ import type { Clock } from '../../base/clock.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
 import type { LeaderTransfers } from '../admin/leader-transfer.ts';
 import type { PartitionMap } from '../map/partition-map.ts';
-import { evenerLeaders } from '../placement/planner-leaders.ts';
+import { planLeaderTransfers } from '../placement/planner-leaders.ts';
 import { partitionStatuses, type StatusReports } from '../admin/status.ts';
 
 export interface LeaderBalancerPorts {
@@ -72,7 +72,7 @@ export class LeaderBalancer {
     const partitions = partitionStatuses(map, reports).map(({ id, replicas, leader }) => {
       return { id, replicas: replicas.map(({ nodeId }) => nodeId), leader: leader ?? undefined };
     });
-    const planned = [...evenerLeaders({ partitions, mayLead: new Set(eligible) })];
+    const planned = [...planLeaderTransfers({ partitions, mayLead: new Set(eligible) })];
     const next = planned[this.#failures % Math.max(1, planned.length)];
     if (next === undefined) return 'balanced';
     const [partition, to] = next;

@@ -28,12 +28,12 @@ export interface LeaveRequest {
   readonly replicaId: ReplicaId;
 }
 
-export type LeaveAnswer =
+export type LeaveResponse =
   | { readonly type: 'left_out'; readonly configuration: Configuration }
   /** The caller should retry. `detail` says what the removal is waiting for. */
   | { readonly type: 'not_yet'; readonly detail: string };
 
-export interface LeavingOutPorts {
+export interface ReplicaRemovalPorts {
   readonly map: PartitionMap;
   readonly state: MetadataState;
   readonly writer: MetadataWriter;
@@ -42,11 +42,11 @@ export interface LeavingOutPorts {
 }
 
 /** Call only on the metadata leader, after it has read its group. Idempotent. */
-export async function leaveOut(
-  { map, state, writer, members, clock }: LeavingOutPorts,
+export async function removeFromGroup(
+  { map, state, writer, members, clock }: ReplicaRemovalPorts,
   { partition, nodeId, replicaId }: LeaveRequest,
   deadlineAt: number,
-): Promise<LeaveAnswer> {
+): Promise<LeaveResponse> {
   // Use only half of the time, so that the caller is still waiting when an unresponsive group is reported.
   const now = clock.monotonicMs();
   const view = await members.view(partition, now + (deadlineAt - now) / 2);
@@ -70,7 +70,7 @@ export async function leaveOut(
   return notYet('starting its removal from the group');
 }
 
-function notYet(detail: string): LeaveAnswer {
+function notYet(detail: string): LeaveResponse {
   return { type: 'not_yet', detail };
 }
 
@@ -80,20 +80,20 @@ export function decodeLeaveRequest({ partition, nodeId, replicaId }: Fields): Le
   return { partition, nodeId, replicaId: replicaId as ReplicaId };
 }
 
-/** The wire form of `LeaveAnswer`. */
-export type EncodedLeaveAnswer = Fields &
+/** The wire form of `LeaveResponse`. */
+export type EncodedLeaveResponse = Fields &
   (
     | { readonly type: 'left_out'; readonly configuration: Uint8Array }
     | { readonly type: 'not_yet'; readonly detail: string }
   );
 
-export function encodeLeaveAnswer(response: LeaveAnswer): EncodedLeaveAnswer {
+export function encodeLeaveResponse(response: LeaveResponse): EncodedLeaveResponse {
   if (response.type === 'not_yet') return { ...response };
   return { type: 'left_out', configuration: encodeConfiguration(response.configuration) };
 }
 
 /** Undefined when malformed. */
-export function decodeLeaveAnswer({ type, configuration, detail }: Fields): EncodedLeaveAnswer | undefined {
+export function decodeLeaveResponse({ type, configuration, detail }: Fields): EncodedLeaveResponse | undefined {
   if (type === 'not_yet') return typeof detail === 'string' ? { type, detail } : undefined;
   if (type !== 'left_out' || !isBytes(configuration)) return undefined;
   try {

@@ -87,7 +87,7 @@ function countLive(view: GroupView, voters: readonly ReplicaId[], context: StepC
 }
 
 /** The transferee for a leader that the move removes. Undefined if the leader stays, or no active voter does. */
-export function successorOf(
+export function transfereeOf(
   { configuration, leader, progress }: GroupView,
   target: readonly NodeId[],
 ): NodeId | undefined {

@@ -15,7 +15,7 @@ import { isUnanswered } from '../routing/leader-questions.ts';
 import type { LeaderTransfers } from '../admin/leader-transfer.ts';
 import type { PartitionMap } from '../map/partition-map.ts';
 import type { MoveStep, OperationStatus } from '../admin/change-types.ts';
-import { nextStep, successorOf, type NextStep } from './move.ts';
+import { nextStep, transfereeOf, type NextStep } from './move.ts';
 import { replicasOf, type MoveRecord, type PartitionRecord, type Revised } from '../map/records.ts';
 import type { MetadataState } from './state.ts';
 import type { MetadataWriter, RecordChange } from './writer.ts';
@@ -104,7 +104,7 @@ export class Moves {
   ): Promise<void> {
     const { members, transfers, logger } = this.#ports;
     // A removed leader steps down only after the change, leaving the group briefly leaderless. Transfer first.
-    const transferee = change.type === 'changeVoters' ? successorOf(view, target) : undefined;
+    const transferee = change.type === 'changeVoters' ? transfereeOf(view, target) : undefined;
     if (transferee !== undefined) {
       const moved = await transfers.transfer({ partition: id, to: transferee, deadlineAt });
       return this.#setProgress(

@@ -34,10 +34,10 @@ export interface PlanOptions {
   readonly balance: boolean;
   /** Plan as if one node were draining, or another had joined. */
   readonly leaving?: NodeId;
-  readonly coming?: MapNode;
+  readonly joining?: MapNode;
 }
 
-export function planFor(cluster: Cluster, { balance, leaving, coming }: PlanOptions): Plan {
+export function planFor(cluster: Cluster, { balance, leaving, joining: coming }: PlanOptions): Plan {
   const { replicationFactor, virtualNodes, bytesOf } = cluster;
   const nodes = [...members(cluster).filter(({ nodeId }) => nodeId !== coming?.nodeId), ...(coming ? [coming] : [])];
   const hosts = hostsToSeparate(nodes, replicationFactor);

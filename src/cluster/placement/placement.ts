@@ -15,7 +15,7 @@ import { compareSharing, labelSharing, type RingNode } from './ring.ts';
  * nodes then differ by at most one replica: a node with two more holds a partition that the other lacks, and that
  * replica would have moved. Terminates because each move lowers the sum of squared loads.
  */
-export function evenReplicas(
+export function balanceReplicas(
   proposed: readonly (readonly RingNode[])[],
   nodes: readonly RingNode[],
 ): readonly (readonly RingNode[])[] {
@@ -69,7 +69,7 @@ function lightestReplacement({ replicas, slot, nodes, loads }: Slot): RingNode |
  * Ladner, Lovász, Tamir 2006). After a greedy assignment, leaderships are shifted along chains of partitions, from a
  * node to one that leads at least two fewer. The assignment is optimal when no such chain is left.
  */
-export function evenLeaders(placements: readonly (readonly NodeId[])[]): readonly NodeId[] {
+export function balanceLeaders(placements: readonly (readonly NodeId[])[]): readonly NodeId[] {
   const loads = new Map<NodeId, number>(placements.flat().map((nodeId) => [nodeId, 0]));
   const leaders = placements.map((replicas) => {
     const lightest = replicas.reduce((best, nodeId) => (loadOf(loads, nodeId) < loadOf(loads, best) ? nodeId : best));

@@ -1,18 +1,18 @@
 /** The rebalancing phase of a plan: moves replicas until neither loads nor label separation can improve. */
-import { evenLoads } from './planner-chains.ts';
+import { balanceLoads } from './planner-chains.ts';
 import { firstBy } from './planner-choice.ts';
-import type { Draft, DraftPartition, Place } from './planner-draft.ts';
+import type { Draft, DraftPartition, NodeIndex } from './planner-draft.ts';
 import { Links } from './planner-links.ts';
-import { maybeMend } from './planner-mending.ts';
+import { maybeSeparate } from './planner-mending.ts';
 
 /** Terminates because each round but the last reduces label sharing, and balancing loads never increases it. */
 export function balance(draft: Draft): void {
   const links = new Links(draft, 'any');
-  maybeMend(draft, links);
+  maybeSeparate(draft, links);
   followRing(draft);
   do {
-    evenLoads(draft, links);
-  } while (maybeMend(draft, links));
+    balanceLoads(draft, links);
+  } while (maybeSeparate(draft, links));
 }
 
 /**
@@ -25,7 +25,7 @@ function followRing(draft: Draft): void {
     for (const partition of draft.partitions) {
       for (const from of partition.holders.filter((place) => draft.takes(place))) {
         if (lacking.length === 0) return;
-        if (draft.load(from) <= draft.due(from).most) continue;
+        if (draft.load(from) <= draft.quotaOf(from).most) continue;
         const to = neededStep(draft, partition, { from, proposedOnly, lacking });
         if (to === undefined) continue;
         draft.move(partition, { from, to });
@@ -35,22 +35,22 @@ function followRing(draft: Draft): void {
   }
 }
 
-function belowQuota(draft: Draft): readonly Place[] {
-  return draft.takers.filter((place) => draft.load(place) < draft.due(place).least);
+function belowQuota(draft: Draft): readonly NodeIndex[] {
+  return draft.takers.filter((place) => draft.load(place) < draft.quotaOf(place).least);
 }
 
 interface Source {
-  readonly from: Place;
+  readonly from: NodeIndex;
   readonly proposedOnly: boolean;
   /** The nodes below their rounded-down quota. */
-  readonly lacking: readonly Place[];
+  readonly lacking: readonly NodeIndex[];
 }
 
 function neededStep(
   draft: Draft,
   partition: DraftPartition,
   { from, proposedOnly, lacking }: Source,
-): Place | undefined {
+): NodeIndex | undefined {
   const proposed = draft.proposed(partition);
   if (proposedOnly && proposed.includes(from)) return undefined;
   const candidates = lacking.filter(

@@ -1,6 +1,6 @@
 /** Balances loads by moving replicas from the heaviest nodes to the lightest, through other nodes if necessary. */
 import { firstBy } from './planner-choice.ts';
-import type { Draft, DraftPartition, Place, Step } from './planner-draft.ts';
+import type { Draft, DraftPartition, NodeIndex, Step } from './planner-draft.ts';
 import type { Links } from './planner-links.ts';
 
 /**
@@ -10,10 +10,10 @@ import type { Links } from './planner-links.ts';
  * Terminates because each chain lowers the sum of squared differences from the quotas. Without labels, that sum is
  * minimal when no chain is left, because it is convex and augmenting paths reach every placement.
  */
-export function evenLoads(draft: Draft, links: Links): void {
+export function balanceLoads(draft: Draft, links: Links): void {
   for (let passed = true; passed;) {
     passed = false;
-    const stuck = new Set<Place>();
+    const stuck = new Set<NodeIndex>();
     for (let heavy = heaviest(draft, stuck); heavy !== undefined; heavy = heaviest(draft, stuck)) {
       const { chain, reached } = findChain(draft, heavy, links);
       if (chain.length > 0 && maybePass(draft, chain, links)) passed = true;
@@ -23,7 +23,7 @@ export function evenLoads(draft: Draft, links: Links): void {
   }
 }
 
-function heaviest(draft: Draft, stuck: ReadonlySet<Place>): Place | undefined {
+function heaviest(draft: Draft, stuck: ReadonlySet<NodeIndex>): NodeIndex | undefined {
   const candidates = draft.takers.filter((place) => !stuck.has(place));
   return firstBy(candidates, [(place) => -draft.excess(place), (place) => place]);
 }
@@ -32,33 +32,34 @@ interface Search {
   /** Starts at `heavy`. Empty if no sufficiently light node is reachable. */
   readonly chain: readonly Step[];
   /** Includes `heavy`. */
-  readonly reached: Iterable<Place>;
+  readonly reached: Iterable<NodeIndex>;
 }
 
 /** Breadth-first search, lightest nodes first. An edge means that some replica may move between two nodes. */
-function findChain(draft: Draft, heavy: Place, links: Links): Search {
-  const reachedFrom = new Map<Place, Place | undefined>([[heavy, undefined]]);
+function findChain(draft: Draft, heavy: NodeIndex, links: Links): Search {
+  const reachedFrom = new Map<NodeIndex, NodeIndex | undefined>([[heavy, undefined]]);
   const lightestFirst = draft.takers.toSorted((a, b) => draft.excess(a) - draft.excess(b) || a - b);
-  const lightest = lightestFirst[0] as Place;
-  if (!draft.evens({ from: heavy, to: lightest })) return { chain: [], reached: [heavy] };
+  const lightest = lightestFirst[0] as NodeIndex;
+  if (!draft.improvesBalance({ from: heavy, to: lightest })) return { chain: [], reached: [heavy] };
   let waiting = lightestFirst.filter((place) => place !== heavy);
   // The iteration also visits keys that are added during it.
   for (const from of reachedFrom.keys()) {
-    const unreached: Place[] = [];
+    const unreached: NodeIndex[] = [];
     for (const to of waiting) {
       if (!links.exists({ from, to })) {
         unreached.push(to);
         continue;
       }
       reachedFrom.set(to, from);
-      if (draft.evens({ from: heavy, to })) return { chain: chainTo(to, reachedFrom), reached: reachedFrom.keys() };
+      if (draft.improvesBalance({ from: heavy, to }))
+        return { chain: chainTo(to, reachedFrom), reached: reachedFrom.keys() };
     }
     waiting = unreached;
   }
   return { chain: [], reached: reachedFrom.keys() };
 }
 
-function chainTo(end: Place, reachedFrom: ReadonlyMap<Place, Place | undefined>): readonly Step[] {
+function chainTo(end: NodeIndex, reachedFrom: ReadonlyMap<NodeIndex, NodeIndex | undefined>): readonly Step[] {
   const chain: Step[] = [];
   let to = end;
   for (let from = reachedFrom.get(to); from !== undefined; from = reachedFrom.get(to)) {

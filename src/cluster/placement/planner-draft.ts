@@ -8,26 +8,26 @@ import { quotasOf } from './planner-quotas.ts';
 import { buildRing, compareText, replicasFor, type Ring } from './ring.ts';
 
 /** An index into `Draft.nodes`. Indexes are used because a large plan compares millions of pairs of nodes. */
-export type Place = number;
+export type NodeIndex = number;
 
 export interface DraftPartition {
   readonly id: PartitionId;
   /** The initial holders, except for leaving nodes. */
-  readonly before: readonly Place[];
+  readonly before: readonly NodeIndex[];
   /** The planned holders, without duplicates. */
-  readonly holders: readonly Place[];
+  readonly holders: readonly NodeIndex[];
   /** The initial holders that must give the partition up, sorted. */
   readonly leaving: readonly NodeId[];
 }
 
 /** The move of one replica. */
 export interface Step {
-  readonly from: Place;
-  readonly to: Place;
+  readonly from: NodeIndex;
+  readonly to: NodeIndex;
 }
 
 /** How many replicas a node should hold. */
-export interface Due {
+export interface Quota {
   /** Usually fractional. */
   readonly quota: number;
   /** The quota rounded down and up. */
@@ -36,8 +36,8 @@ export interface Due {
 }
 
 interface Entry extends DraftPartition {
-  readonly holders: Place[];
-  proposed: readonly Place[] | undefined;
+  readonly holders: NodeIndex[];
+  proposed: readonly NodeIndex[] | undefined;
 }
 
 /** Exceeds any replica count, so one more shared zone outweighs any number of shared hosts. */
@@ -51,9 +51,9 @@ export class Draft {
   /** The nodes that are not leaving, sorted by node id. */
   readonly nodes: readonly PlanNode[];
   /** The nodes that may receive and give up replicas. */
-  readonly takers: readonly Place[];
+  readonly takers: readonly NodeIndex[];
   /** `takers`, grouped by zone and host. The nodes of a group have the same label sharing with any partition. */
-  readonly takersByLabels: readonly (readonly Place[])[];
+  readonly takersByLabels: readonly (readonly NodeIndex[])[];
   /** Sorted by id. */
   readonly partitions: readonly DraftPartition[];
   readonly replicationFactor: number;
@@ -64,13 +64,13 @@ export class Draft {
   readonly #loads: Int32Array;
   readonly #loadsBefore: Int32Array;
   readonly #touched: readonly DraftPartition[][];
-  readonly #quotas: readonly Due[];
+  readonly #quotas: readonly Quota[];
   readonly #takes: readonly boolean[];
   readonly #zones: Int32Array;
   readonly #hosts: Int32Array;
   readonly #labels: Int32Array;
   readonly #held: readonly Set<DraftPartition>[];
-  readonly #places: ReadonlyMap<NodeId, Place>;
+  readonly #places: ReadonlyMap<NodeId, NodeIndex>;
   readonly #virtualNodes: number;
   #ring: Ring | undefined;
 
@@ -100,34 +100,34 @@ export class Draft {
     this.#quotas = this.#computeQuotas();
   }
 
-  takes(place: Place): boolean {
+  takes(place: NodeIndex): boolean {
     return this.#takes[place] === true;
   }
 
   /** The index of this taker's group in `takersByLabels`. */
-  labels(place: Place): number {
+  labels(place: NodeIndex): number {
     return this.#labels[place] ?? 0;
   }
 
-  load(place: Place): number {
+  load(place: NodeIndex): number {
     return this.#loads[place] ?? 0;
   }
 
-  loadBefore(place: Place): number {
+  loadBefore(place: NodeIndex): number {
     return this.#loadsBefore[place] ?? 0;
   }
 
   /** The node's load minus its quota. */
-  excess(place: Place): number {
-    return this.load(place) - this.due(place).quota;
+  excess(place: NodeIndex): number {
+    return this.load(place) - this.quotaOf(place).quota;
   }
 
-  due(place: Place): Due {
+  quotaOf(place: NodeIndex): Quota {
     return this.#quotas[place] ?? zeroQuota;
   }
 
   /** Whether the step lowers the sum of squared differences between loads and quotas. */
-  evens({ from, to }: Step): boolean {
+  improvesBalance({ from, to }: Step): boolean {
     return this.excess(from) - this.excess(to) > 1 + roundingMax;
   }
 
@@ -135,11 +135,11 @@ export class Draft {
    * An append-only log with an entry whenever the node receives a partition, or the other holders of one of its
    * partitions change. Cached results about the node stay valid, except for these partitions and those it has lost.
    */
-  touched(place: Place): readonly DraftPartition[] {
+  touched(place: NodeIndex): readonly DraftPartition[] {
     return this.#touched[place] ?? [];
   }
 
-  heldBy(place: Place): ReadonlySet<DraftPartition> {
+  heldBy(place: NodeIndex): ReadonlySet<DraftPartition> {
     return this.#held[place] ?? new Set();
   }
 
@@ -147,7 +147,7 @@ export class Draft {
    * The label sharing: how many of the partition's other holders share the node's zone, then its host, as one number
    * (compare `labelSharing` in `ring.ts`). Exceeding `perHostMax` outweighs both. The holder `without` is ignored.
    */
-  sharing({ holders }: DraftPartition, place: Place, without = place): number {
+  sharing({ holders }: DraftPartition, place: NodeIndex, without = place): number {
     const zone = this.#zones[place];
     const host = this.#hosts[place];
     let shared = 0;
@@ -161,7 +161,7 @@ export class Draft {
   }
 
   /** Whether the node's host has `perHostMax` replicas of the partition on other nodes. */
-  isCrowded(partition: DraftPartition, place: Place): boolean {
+  isCrowded(partition: DraftPartition, place: NodeIndex): boolean {
     return this.perHostMax !== Infinity && this.sharing(partition, place) >= crowdWeight;
   }
 
@@ -171,7 +171,7 @@ export class Draft {
     return label === undefined ? `node ${nodeId}` : `host ${label}`;
   }
 
-  namesOf(places: readonly Place[]): NodeId[] {
+  namesOf(places: readonly NodeIndex[]): NodeId[] {
     return places.toSorted((a, b) => a - b).flatMap((place) => this.nodes[place]?.nodeId ?? []);
   }
 
@@ -193,22 +193,22 @@ export class Draft {
   }
 
   /** The takers that the ring proposes for the partition, in order of preference. Computed lazily. */
-  proposed(partition: DraftPartition): readonly Place[] {
+  proposed(partition: DraftPartition): readonly NodeIndex[] {
     const entry = partition as Entry;
     entry.proposed ??= replicasFor(this.#lazyRing(), textHash(`partition ${entry.id}`), this.replicationFactor).map(
-      ({ nodeId }) => this.#places.get(nodeId) as Place,
+      ({ nodeId }) => this.#places.get(nodeId) as NodeIndex,
     );
     return entry.proposed;
   }
 
-  add(partition: DraftPartition, to: Place): void {
+  add(partition: DraftPartition, to: NodeIndex): void {
     assert(this.takes(to) && !partition.holders.includes(to), () => `partition ${partition.id} cannot go to ${to}`);
     (partition as Entry).holders.push(to);
     this.#count(partition, to);
     this.#touch(partition);
   }
 
-  drop(partition: DraftPartition, from: Place): void {
+  drop(partition: DraftPartition, from: NodeIndex): void {
     const at = partition.holders.indexOf(from);
     assert(this.takes(from) && at !== -1, () => `partition ${partition.id} cannot leave ${from}`);
     (partition as Entry).holders.splice(at, 1);
@@ -222,8 +222,8 @@ export class Draft {
     this.add(partition, to);
   }
 
-  #groupByLabels(): readonly (readonly Place[])[] {
-    const groups = new Map<string, Place[]>();
+  #groupByLabels(): readonly (readonly NodeIndex[])[] {
+    const groups = new Map<string, NodeIndex[]>();
     for (const place of this.takers) {
       const labels = `${this.#zones[place]} ${this.#hosts[place]}`;
       groups.set(labels, [...(groups.get(labels) ?? []), place]);
@@ -245,8 +245,8 @@ export class Draft {
    * Surplus replicas on unavailable nodes go first. Keeping them could leave the smaller group without a majority. One
    * stays, though, if the others are on too few hosts without it.
    */
-  #withoutUnavailableSurplus(before: readonly Place[]): Place[] {
-    const fitting = (places: readonly Place[]): number => {
+  #withoutUnavailableSurplus(before: readonly NodeIndex[]): NodeIndex[] {
+    const fitting = (places: readonly NodeIndex[]): number => {
       const hosts = this.namesOf(places).map((nodeId) => this.hostOf(nodeId));
       return Math.min(this.replicationFactor, replicasThatFit(hosts, this.perHostMax));
     };
@@ -259,7 +259,7 @@ export class Draft {
     return holders;
   }
 
-  #count(partition: DraftPartition, place: Place): void {
+  #count(partition: DraftPartition, place: NodeIndex): void {
     this.#held[place]?.add(partition);
     this.#loads[place] = this.load(place) + 1;
   }
@@ -269,7 +269,7 @@ export class Draft {
   }
 
   /** Divides the replicas that the takers will hold among them by weight. */
-  #computeQuotas(): readonly Due[] {
+  #computeQuotas(): readonly Quota[] {
     let total = 0;
     for (const { holders } of this.partitions) {
       const others = holders.filter((place) => !this.takes(place)).length;
@@ -290,7 +290,7 @@ export class Draft {
   }
 }
 
-function roundQuota(quota: number): Due {
+function roundQuota(quota: number): Quota {
   return { quota, least: Math.floor(quota + roundingMax), most: Math.ceil(quota - roundingMax) };
 }
 

@@ -1,6 +1,6 @@
 /** Plans leadership transfers: leaders become as balanced as the replicas allow, with the fewest transfers. */
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
-import { Leaderships, type Passing } from './planner-leaderships.ts';
+import { Leaderships, type LeadershipMove } from './planner-leaderships.ts';
 import { compareText } from './ring.ts';
 
 export interface LedPartition {
@@ -24,7 +24,7 @@ export interface LeadersRequest {
  * shifted along the cheapest chain of partitions, from the node where that improves the balance most. A step costs 1 if
  * it replaces the current leader, 0 if that one was to be replaced anyway, and -1 if it restores the current leader.
  */
-export function evenerLeaders({ partitions, mayLead }: LeadersRequest): ReadonlyMap<PartitionId, NodeId> {
+export function planLeaderTransfers({ partitions, mayLead }: LeadersRequest): ReadonlyMap<PartitionId, NodeId> {
   const sorted = partitions.toSorted((a, b) => a.id - b.id);
   const eligible = sorted.map(({ replicas }) => [...new Set(replicas)].filter((nodeId) => mayLead.has(nodeId)));
   const nodes = [...new Set(eligible.flat())].toSorted(compareText);
@@ -53,7 +53,7 @@ export function evenerLeaders({ partitions, mayLead }: LeadersRequest): Readonly
  * transfer. Bellman-Ford, in which each node starts with the gain from taking one leadership off it. One unit of
  * imbalance outweighs any number of transfers.
  */
-function cheapestChain(leaderships: Leaderships): readonly Passing[] {
+function cheapestChain(leaderships: Leaderships): readonly LeadershipMove[] {
   const { count, loads } = leaderships;
   const unevenness = 2 * count + 1;
   const costs = Int32Array.from(loads, (load) => -unevenness * load);
@@ -86,8 +86,8 @@ function lightEnd(loads: Int32Array, costs: Int32Array, unevenness: number): num
   return best;
 }
 
-function backFrom(end: number | undefined, cameFrom: Int32Array): readonly Passing[] {
-  const chain: Passing[] = [];
+function backFrom(end: number | undefined, cameFrom: Int32Array): readonly LeadershipMove[] {
+  const chain: LeadershipMove[] = [];
   if (end === undefined) return chain;
   for (let to = end, from = cameFrom[to] as number; from !== -1; to = from, from = cameFrom[to] as number) {
     chain.push({ from, to });

@@ -10,7 +10,7 @@ export interface LeaderChoice {
 }
 
 /** The transfer of one leadership. */
-export interface Passing {
+export interface LeadershipMove {
   readonly from: number;
   readonly to: number;
 }
@@ -45,12 +45,12 @@ export class Leaderships {
   }
 
   /** The change, from -1 to 1, in the number of partitions that get a new leader. `impossible` if none can move. */
-  cost({ from, to }: Passing): number {
+  cost({ from, to }: LeadershipMove): number {
     return this.#costs[this.#pair(from, to)] ?? impossible;
   }
 
   /** Transfers the leadership of the cheapest partition. */
-  pass(passing: Passing): void {
+  pass(passing: LeadershipMove): void {
     const lowest = this.cost(passing);
     for (const led of this.#passable[this.#pair(passing.from, passing.to)] ?? []) {
       if (costOf(led, passing) !== lowest) continue;
@@ -88,7 +88,7 @@ export class Leaderships {
   }
 
   /** Recomputes the lowest cost after a removal. It cannot have fallen, so the scan stops at an equal one. */
-  #cheapest(passing: Passing): number {
+  #cheapest(passing: LeadershipMove): number {
     const pair = this.#pair(passing.from, passing.to);
     const before = this.#costs[pair];
     let lowest = impossible;
@@ -111,6 +111,6 @@ export class Leaderships {
 const noLeader = -1;
 
 /** Always 0 for a leaderless partition, where every choice counts as one change. */
-function costOf({ before }: LeaderChoice, { from, to }: Passing): number {
+function costOf({ before }: LeaderChoice, { from, to }: LeadershipMove): number {
   return Number(to !== before) - Number(from !== before);
 }

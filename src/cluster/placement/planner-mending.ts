@@ -1,13 +1,13 @@
 /** Separates replicas of a partition that share a zone or host. */
 import { againstRing, firstBy } from './planner-choice.ts';
-import type { Draft, DraftPartition, Place, Step } from './planner-draft.ts';
+import type { Draft, DraftPartition, NodeIndex, Step } from './planner-draft.ts';
 import type { Links } from './planner-links.ts';
 
 /**
  * Moves replicas to reduce label sharing: to a node below its quota, or in exchange for a partition whose sharing does
  * not increase. Terminates because each step reduces the total sharing. Returns whether anything moved.
  */
-export function maybeMend(draft: Draft, links: Links): boolean {
+export function maybeSeparate(draft: Draft, links: Links): boolean {
   let separated = false;
   for (;;) {
     const gains = draft.partitions.map((partition) => separationsOf(draft, links, partition).gain);
@@ -69,7 +69,7 @@ interface Choice {
 function separate(draft: Draft, links: Links, { partition, steps }: Choice): void {
   const step = firstBy(steps, [
     ({ to }) => Number(!isBelowQuota(draft, to)),
-    ({ from }) => Number(draft.load(from) <= draft.due(from).most),
+    ({ from }) => Number(draft.load(from) <= draft.quotaOf(from).most),
     (one) => againstRing(draft, partition, one),
     ({ from }) => -draft.excess(from),
     ({ to }) => draft.excess(to),
@@ -83,6 +83,6 @@ function separate(draft: Draft, links: Links, { partition, steps }: Choice): voi
   if (other !== undefined) draft.move(other, back);
 }
 
-function isBelowQuota(draft: Draft, place: Place): boolean {
-  return draft.load(place) < draft.due(place).most;
+function isBelowQuota(draft: Draft, place: NodeIndex): boolean {
+  return draft.load(place) < draft.quotaOf(place).most;
 }

@@ -1,7 +1,7 @@
 /** Turns a draft into moves, and computes a lower bound on their number. */
 import type { NodeId } from '../../core/ports/ids.ts';
 import type { Planned } from './planner.ts';
-import type { Draft, DraftPartition, Place } from './planner-draft.ts';
+import type { Draft, DraftPartition, NodeIndex } from './planner-draft.ts';
 
 /** The moves from the partition's current placement to the planned one. Leaving nodes are replaced first. */
 export function changesOf(draft: Draft, partition: DraftPartition): readonly Planned[] {
@@ -68,8 +68,8 @@ export function leastArrivals(draft: Draft, balanced: boolean): number {
 }
 
 /** The node's final load in any equally good plan: its rounded quota, or its planned load if labels prevent that. */
-function finalLoadOf(draft: Draft, place: Place): { readonly least: number; readonly most: number } {
+function finalLoadOf(draft: Draft, place: NodeIndex): { readonly least: number; readonly most: number } {
   const load = draft.load(place);
-  const quota = draft.due(place);
+  const quota = draft.quotaOf(place);
   return load >= quota.least && load <= quota.most ? quota : { least: load, most: load };
 }

@@ -1,12 +1,12 @@
 /** The required moves: drop surplus replicas, place missing ones and those of leaving nodes, relieve crowded hosts. */
 import { firstBy } from './planner-choice.ts';
-import type { Draft, DraftPartition, Place } from './planner-draft.ts';
+import type { Draft, DraftPartition, NodeIndex } from './planner-draft.ts';
 
 /**
  * Brings each partition to the replication factor, as far as there are nodes. `changesOf` pairs the new holders with
  * the leaving ones later, when the draft is final.
  */
-export function placeWhatMust(draft: Draft): void {
+export function placeRequired(draft: Draft): void {
   for (const partition of draft.partitions) {
     while (partition.holders.length > draft.replicationFactor) {
       const from = surplusHolder(draft, partition);
@@ -28,7 +28,7 @@ export function placeWhatMust(draft: Draft): void {
 }
 
 /** Prefers the holder with the most label sharing, then the most excess load, then one that the ring omits. */
-function surplusHolder(draft: Draft, partition: DraftPartition): Place | undefined {
+function surplusHolder(draft: Draft, partition: DraftPartition): NodeIndex | undefined {
   const candidates = partition.holders.filter((place) => draft.takes(place));
   return firstBy(candidates, [
     (place) => -draft.sharing(partition, place),
@@ -44,14 +44,14 @@ function surplusHolder(draft: Draft, partition: DraftPartition): Place | undefin
  * Safety: never a node on a full host. Rebuilding a failed host's replicas on the other two would let one machine
  * acknowledge writes alone, and its loss would lose them.
  */
-function bestTaker(draft: Draft, partition: DraftPartition): Place | undefined {
+function bestTaker(draft: Draft, partition: DraftPartition): NodeIndex | undefined {
   const candidates = draft.takers.filter(
     (place) => !partition.holders.includes(place) && !draft.isCrowded(partition, place),
   );
   const proposed = draft.proposed(partition);
-  const choice = (place: Place): number => {
+  const choice = (place: NodeIndex): number => {
     const at = proposed.indexOf(place);
-    return at !== -1 && draft.load(place) < draft.due(place).least ? at : proposed.length;
+    return at !== -1 && draft.load(place) < draft.quotaOf(place).least ? at : proposed.length;
   };
   return firstBy(candidates, [
     (place) => draft.sharing(partition, place),

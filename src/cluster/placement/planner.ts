@@ -7,11 +7,11 @@
  */
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import { balance } from './planner-balance.ts';
-import { evenLoads } from './planner-chains.ts';
+import { balanceLoads } from './planner-chains.ts';
 import { Draft } from './planner-draft.ts';
 import { Links } from './planner-links.ts';
 import { changesOf, isArrival, leastArrivals } from './planner-outcome.ts';
-import { placeWhatMust } from './planner-placing.ts';
+import { placeRequired } from './planner-placing.ts';
 import { problemsOf } from './planner-problems.ts';
 
 export interface PlanNode {
@@ -82,9 +82,9 @@ export interface Plan {
  */
 export function planMoves(request: PlanRequest): Plan {
   const draft = new Draft(request);
-  placeWhatMust(draft);
+  placeRequired(draft);
   // Redirect the required moves to the nodes where they improve the balance most.
-  evenLoads(draft, new Links(draft, 'free'));
+  balanceLoads(draft, new Links(draft, 'free'));
   if (request.balance) balance(draft);
   const moves = draft.partitions.flatMap((partition) => changesOf(draft, partition));
   const replicas = Math.max(1, draft.partitions.length * draft.replicationFactor);

@@ -17,11 +17,11 @@ import type { ReplicaOptions, ReplicaOutcome, StaleRead } from './options.ts';
 import { readApplied, type AppliedRead } from './read/applied-read.ts';
 import { Freshness } from './read/freshness.ts';
 import { LinearizableReads } from './read/linearizable-reads.ts';
-import { ReadAnswers } from './read/read-answers.ts';
+import { ReadResponder } from './read/read-answers.ts';
 import { readStale } from './read/stale-read.ts';
 import { Ticks } from './ticks.ts';
 import { LockQueue } from './write/lock-queue.ts';
-import { NamedRequests } from './write/named-requests.ts';
+import { IdempotentRequests } from './write/named-requests.ts';
 import { OwnerQuotas } from './write/owner-quotas.ts';
 import { Proposals } from './write/proposals.ts';
 import { tryFinishing, WriteHold, type HeldState } from './write/write-hold.ts';
@@ -70,7 +70,7 @@ export function createComponents(options: ReplicaOptions, wake: () => void): Com
   const compactor = new LogCompactor({ partition, logBytes, raft, storage, pinnedIndex, limits });
 
   // Writes.
-  const idempotency = new NamedRequests({ state: reader, kept: (): number => applier.state.remembered, limits });
+  const idempotency = new IdempotentRequests({ state: reader, kept: (): number => applier.state.remembered, limits });
   const quotas: OwnerQuotas = new OwnerQuotas({
     partition,
     storage,
@@ -147,7 +147,7 @@ export function createComponents(options: ReplicaOptions, wake: () => void): Com
 
   // Reads and watches.
   const point = (): ChangePoint => ({ incarnation: raft.incarnation, index: applier.state.appliedIndex });
-  const answers = new ReadAnswers({
+  const answers = new ReadResponder({
     partition,
     state: reader,
     storage,

@@ -9,12 +9,12 @@ export function configurationOf(
   stored: StoredConfiguration | undefined,
   members: readonly ReplicaDescriptor[],
 ): ConfigurationAt {
-  if (stored === undefined) return { index: 0 as LogIndex, configuration: foundingConfiguration(members) };
+  if (stored === undefined) return { index: 0 as LogIndex, configuration: bootstrapConfiguration(members) };
   return { index: stored.index, configuration: decodeConfiguration(stored.body) };
 }
 
 /** The configuration that every member starts with. All initial members are voters. */
-export function foundingConfiguration(members: readonly ReplicaDescriptor[]): Configuration {
+export function bootstrapConfiguration(members: readonly ReplicaDescriptor[]): Configuration {
   const voters = members.map((member) => member.replicaId);
   const hosts = new Map(members.map((member) => [member.replicaId, member.nodeId]));
   const replicaIdMax = Math.max(...voters) as ReplicaId;

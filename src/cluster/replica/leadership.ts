@@ -3,12 +3,12 @@ import type { LeaderHint, NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { Raft } from '../../core/raft/raft.ts';
 import { type Leadership, noReplica, type RoleName, type Term, type TransferResult } from '../../core/raft/types.ts';
 import type { MemberHosts } from './member-hosts.ts';
-import type { TransferStanding } from './options.ts';
+import type { TransferState } from './options.ts';
 
 export interface ReplicaLeadershipOptions {
   readonly partition: PartitionId;
   readonly nodeId: NodeId;
-  readonly raft: Pick<Raft, 'term' | 'status' | 'configuration' | 'transferLeadership' | 'toldToTakeOver'>;
+  readonly raft: Pick<Raft, 'term' | 'status' | 'configuration' | 'transferLeadership' | 'hasSentTimeoutNow'>;
   readonly hosts: Pick<MemberHosts, 'hostOf' | 'membersOn'>;
   readonly wake: () => void;
 }
@@ -70,13 +70,13 @@ export class ReplicaLeadership {
   }
 
   /** The state of a transfer to `nodeId` that this replica started in `term`. */
-  transferStanding(nodeId: NodeId, term: Term): TransferStanding {
+  transferStanding(nodeId: NodeId, term: Term): TransferState {
     const { raft, hosts } = this.#options;
     const { role, term: currentTerm, transferee, configuration } = raft.status();
     if (role !== 'leader' || currentTerm !== term) return 'in_doubt';
     const members = hosts.membersOn(nodeId, configuration);
     if (members.includes(transferee)) return 'under_way';
-    return members.some((to) => raft.toldToTakeOver(to)) ? 'in_doubt' : 'given_up';
+    return members.some((to) => raft.hasSentTimeoutNow(to)) ? 'in_doubt' : 'given_up';
   }
 
   /** The best transferee outside `excluded`: the responsive voter with the longest replicated log. */

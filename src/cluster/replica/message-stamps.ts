@@ -11,7 +11,7 @@ import type { Heartbeat, HeartbeatResponse, Message, Term } from '../../core/raf
 import type { LogClock } from './expiry/log-clock.ts';
 import type { ReplicaLeadership } from './leadership.ts';
 import type { MemberHosts } from './member-hosts.ts';
-import type { SharedConfirmations } from './options.ts';
+import type { TermStampService } from './options.ts';
 import type { Freshness } from './read/freshness.ts';
 import type { LinearizableReads } from './read/linearizable-reads.ts';
 
@@ -20,9 +20,9 @@ export interface MessageStampsOptions {
   readonly leadership: Pick<ReplicaLeadership, 'leads' | 'term'>;
   readonly hosts: Pick<MemberHosts, 'hostOf'>;
   readonly logClock: Pick<LogClock, 'now' | 'reading' | 'follow'>;
-  readonly freshness: Pick<Freshness, 'heartbeat' | 'heartbeatAnswered' | 'heard'>;
+  readonly freshness: Pick<Freshness, 'heartbeat' | 'heartbeatAcknowledged' | 'heard'>;
   readonly reads: Pick<LinearizableReads, 'heard'>;
-  readonly termStamps: Pick<SharedConfirmations, 'current' | 'termEntered'> | undefined;
+  readonly termStamps: Pick<TermStampService, 'current' | 'termEntered'> | undefined;
 }
 
 export class MessageStamps {
@@ -95,7 +95,7 @@ export class MessageStamps {
   #observeHeartbeatResponse({ from, term, logTime, termStamp }: HeartbeatResponse): void {
     const { raft, leadership, hosts, freshness, reads } = this.#options;
     if (!leadership.leads || term !== leadership.term) return;
-    freshness.heartbeatAnswered(from, logTime, raft.configuration.configuration);
+    freshness.heartbeatAcknowledged(from, logTime, raft.configuration.configuration);
     const nodeId = hosts.hostOf(from);
     if (nodeId !== undefined) reads.heard({ replicaId: from, nodeId, termStamp });
   }

@@ -7,13 +7,13 @@ import type { LogIndex, Message, RaftLimits, ReplicaId, RoleName, Term } from '.
 import type { KeyBounds } from '../../core/kv/key-bounds.ts';
 import type { ChangePoint } from './change-log.ts';
 import type { CompactionLimits } from './compaction.ts';
-import type { JoinLimits } from './write/join-proposals.ts';
+import type { ProposalBatchLimits } from './write/join-proposals.ts';
 import type { SweepLimits } from './expiry/sweeper.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { LeaderHint, NodeId, PartitionId, ReplicaDescriptor } from '../../core/ports/ids.ts';
 import type { Storage } from '../../core/ports/storage.ts';
 
-export interface ReplicaLimits extends RaftLimits, CompactionLimits, SweepLimits, JoinLimits {
+export interface ReplicaLimits extends RaftLimits, CompactionLimits, SweepLimits, ProposalBatchLimits {
   /** A sweep that is not applied within this time is abandoned, and its items are looked up again. */
   readonly sweepTimeoutMs: number;
   /** With this many idempotency records, new requests with an idempotency key are refused. */
@@ -82,7 +82,7 @@ export interface ReplicaOptions {
   /** Observes the applied writes. */
   readonly observer: StateObserver | undefined;
   /** If undefined, each read is confirmed by a heartbeat round of its own group. */
-  readonly stamps: SharedConfirmations | undefined;
+  readonly stamps: TermStampService | undefined;
 }
 
 /** A replica's backlog: unprocessed messages, uncommitted writes and unconfirmed reads. */
@@ -93,7 +93,7 @@ export interface ReplicaQueues {
 }
 
 /** Confirms leadership for all groups of a node at once. See `server/node/groups/term-stamps.ts`. */
-export interface SharedConfirmations {
+export interface TermStampService {
   /** This node's term stamp, never 0. */
   readonly current: number;
   /** A replica of this node has entered a new term or stopped. */
@@ -171,4 +171,4 @@ export interface StaleRead {
  * The state of a leadership transfer. `given_up`: it certainly has no effect. `in_doubt`: the transferee was sent
  * TimeoutNow and may still take over, or this replica no longer leads the term in which the transfer began.
  */
-export type TransferStanding = 'under_way' | 'given_up' | 'in_doubt';
+export type TransferState = 'under_way' | 'given_up' | 'in_doubt';

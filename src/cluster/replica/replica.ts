@@ -162,7 +162,7 @@ export class Replica implements Driven {
   /** Drops the message if the mailbox is full, or if `sender` does not host the replica that it claims to be from. */
   receive(sender: NodeId, message: Message): void {
     if (this.#messages.length >= this.#options.limits.mailboxMessagesMax) return;
-    if (!this.speaksFor(message.from, sender)) return;
+    if (!this.acceptsSender(message.from, sender)) return;
     this.#messages = appended(this.#messages, message);
     this.#wake();
   }
@@ -216,7 +216,8 @@ export class Replica implements Driven {
   checkMembership(placed: readonly ReplicaDescriptor[]): void {
     this.#unquiesce();
     for (const { replicaId, nodeId } of placed) {
-      if (replicaId !== this.replicaId && this.speaksFor(replicaId, nodeId)) this.#parts.raft.askStranger(replicaId);
+      if (replicaId !== this.replicaId && this.acceptsSender(replicaId, nodeId))
+        this.#parts.raft.askStranger(replicaId);
     }
     this.#wake();
   }
@@ -228,8 +229,8 @@ export class Replica implements Driven {
   }
 
   /** The node is about to stop. The replica keeps leading, but campaigns only if no other member can win. */
-  standBack(): void {
-    this.#parts.raft.standBack();
+  prepareShutdown(): void {
+    this.#parts.raft.prepareShutdown();
   }
 
   /** Compacts the log under tighter limits. A quiesced group stays quiesced. */
@@ -329,7 +330,7 @@ export class Replica implements Driven {
   }
 
   /** False if the replica is known to be hosted by another node. */
-  speaksFor(replicaId: ReplicaId, nodeId: NodeId): boolean {
+  acceptsSender(replicaId: ReplicaId, nodeId: NodeId): boolean {
     return this.#parts.hosts.accepts(replicaId, nodeId);
   }
 

@@ -11,7 +11,7 @@ import type { LocalReplicas } from './local-replicas.ts';
 export const noTerm = 0 as LeaderHint['term'];
 
 /** A node's sources of information about leaders. */
-export interface Knowledge {
+export interface LeaderSources {
   readonly nodeId: NodeId;
   readonly map: PartitionMap;
   readonly hints: LeaderHints;
@@ -23,7 +23,10 @@ export interface Knowledge {
  * The newer of the local replica's leader and the cached hint, unless this search has refuted it. Returns this node
  * only if the local replica says that it leads.
  */
-export function bestHint({ hints, replicas, nodeId, map }: Knowledge, search: LeaderSearch): LeaderHint | undefined {
+export function bestHint(
+  { hints, replicas, nodeId, map }: LeaderSources,
+  search: LeaderSearch,
+): LeaderHint | undefined {
   const { id } = search.partition;
   const known = replicas.leader(id);
   const cached = hints.get(id);
@@ -33,14 +36,14 @@ export function bestHint({ hints, replicas, nodeId, map }: Knowledge, search: Le
 }
 
 /** A replica from the map, for use when there is no hint. */
-export function guessLeader(knowledge: Knowledge, partition: PartitionDescriptor): LeaderHint {
+export function guessLeader(knowledge: LeaderSources, partition: PartitionDescriptor): LeaderHint {
   const [first] = askingOrder(knowledge, partition);
   return { nodeId: first ?? partition.preferredLeader, term: noTerm };
 }
 
 /** The partition's other replicas: connected ones first, and among equals the preferred leader first. */
 export function askingOrder(
-  { transport, nodeId }: Knowledge,
+  { transport, nodeId }: LeaderSources,
   { replicas, preferredLeader }: PartitionDescriptor,
 ): readonly NodeId[] {
   const rank = (id: NodeId): number => (transport.connected(id) ? 0 : 2) + (id === preferredLeader ? 0 : 1);

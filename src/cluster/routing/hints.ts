@@ -1,9 +1,9 @@
 /** The last known leader of each partition. These are only hints: a wrong one costs time, never safety. */
-import { Numbered } from '../../base/lists.ts';
+import { IntMap } from '../../base/lists.ts';
 import type { LeaderHint, PartitionId } from '../../core/ports/ids.ts';
 
 export class LeaderHints {
-  readonly #hints = new Numbered<LeaderHint>();
+  readonly #hints = new IntMap<LeaderHint>();
 
   get(partition: PartitionId): LeaderHint | undefined {
     return this.#hints.get(partition);

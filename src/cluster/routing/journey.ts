@@ -3,35 +3,39 @@ import { nothingRefuted, type LeaderSearch } from './leader-search.ts';
 import type { PartitionDescriptor } from '../map/descriptors.ts';
 import type { KvOutcome, LeaderRequest, RequestOptions } from './requests.ts';
 
-export interface Journey extends LeaderSearch {
+export interface RoutingState extends LeaderSearch {
   readonly request: LeaderRequest;
   readonly options: RequestOptions;
   /** True while a replica that may apply the write has it. */
   mayApply: boolean;
   /** True once a local replica has received the write. The log owns its body from then on. */
-  bodyIsGiven: boolean;
+  logOwnsBody: boolean;
   /** The last refusal. At the deadline, it is more informative than `no_leader`. */
   refusal: KvOutcome | undefined;
 }
 
 /** Lists every field, because spreading `beginSearch()` here cost a tenth of a put's CPU time in V8. */
-export function beginJourney(request: LeaderRequest, options: RequestOptions, partition: PartitionDescriptor): Journey {
+export function beginRouting(
+  request: LeaderRequest,
+  options: RequestOptions,
+  partition: PartitionDescriptor,
+): RoutingState {
   return {
     partition,
     refutedTerm: nothingRefuted,
     waitUntil: undefined,
     asked: 0,
-    strangers: undefined,
+    unlistedRounds: undefined,
     request,
     options,
     mayApply: false,
-    bodyIsGiven: false,
+    logOwnsBody: false,
     refusal: undefined,
   };
 }
 
 /** The outcome when the router gives up. Safety: a write that may still be applied is reported as `unknown`. */
-export function giveUp({ request, partition, mayApply, refusal }: Journey): KvOutcome {
+export function giveUp({ request, partition, mayApply, refusal }: RoutingState): KvOutcome {
   const { id } = partition;
   if (mayApply && request.type === 'write') {
     return { type: 'unknown', partition: id, detail: 'no response within the deadline' };

@@ -6,7 +6,7 @@ import type { Clock } from '../../base/clock.ts';
 import type { LeaderHint, PartitionId } from '../../core/ports/ids.ts';
 import type { Transport } from '../../core/ports/transport.ts';
 import type { LimitsConfig } from '../../config/config.ts';
-import { bestHint, type Knowledge } from './best-leader.ts';
+import { bestHint, type LeaderSources } from './best-leader.ts';
 import { Deadlines } from './deadlines.ts';
 import { afterFailure, beginSearch, peerToAsk, refute, type LeaderSearch, type Next } from './leader-search.ts';
 import { LeaderWatch } from './leader-watch.ts';
@@ -15,7 +15,7 @@ import { isNodeId, isPartitionId, isTerm } from '../../network/rpc/shapes.ts';
 import { tryCall, type Rpc } from '../../network/rpc/rpc.ts';
 import type { RpcRegistry } from '../../network/rpc/server.ts';
 
-export interface LeaderQuestionsPorts extends Knowledge {
+export interface LeaderCallsPorts extends LeaderSources {
   readonly clock: Clock;
   readonly limits: Pick<
     LimitsConfig,
@@ -25,17 +25,17 @@ export interface LeaderQuestionsPorts extends Knowledge {
 }
 
 /** Defines a call: its name, its decoders, and its handler on the leader. */
-export interface Question<Payload extends Fields, Result extends Fields> {
+export interface LeaderCall<Payload extends Fields, Result extends Fields> {
   /** The name of the peer call. */
   readonly kind: string;
   /** Undefined when malformed. */
   decodePayload(fields: Fields): Payload | undefined;
-  decodeAnswer(fields: Fields): Result | undefined;
+  decodeResponse(fields: Fields): Result | undefined;
   /** Responds by `deadlineAt`. Undefined if this node does not lead the partition, in which case it did nothing. */
-  answer(partition: PartitionId, payload: Payload, deadlineAt: number): Promise<Result | undefined>;
+  handle(partition: PartitionId, payload: Payload, deadlineAt: number): Promise<Result | undefined>;
 }
 
-export interface Asking<Payload> {
+export interface LeaderCallArgs<Payload> {
   readonly partition: PartitionId;
   readonly payload: Payload;
   /** On the monotonic clock. */
@@ -57,12 +57,12 @@ interface Search extends LeaderSearch {
   mayHaveRun: boolean;
 }
 
-export class LeaderQuestions {
-  readonly #ports: LeaderQuestionsPorts;
+export class LeaderCalls {
+  readonly #ports: LeaderCallsPorts;
   readonly #watch: LeaderWatch;
   readonly #deadlines: Deadlines;
 
-  constructor(ports: LeaderQuestionsPorts) {
+  constructor(ports: LeaderCallsPorts) {
     this.#ports = ports;
     this.#watch = new LeaderWatch(ports.clock, ports.limits.leaderRetryDelayMs);
     this.#deadlines = new Deadlines(ports.clock, ports.limits.deadlineSweepMs);
@@ -75,8 +75,8 @@ export class LeaderQuestions {
 
   /** Resolves by `deadlineAt`, at most `deadlineSweepMs` late. */
   ask<Payload extends Fields, Result extends Fields>(
-    call: Question<Payload, Result>,
-    args: Asking<Payload>,
+    call: LeaderCall<Payload, Result>,
+    args: LeaderCallArgs<Payload>,
   ): Promise<Result | Unanswered> {
     const partition = this.#ports.map.partition(args.partition);
     if (partition === undefined) return Promise.resolve({ type: 'unanswered', asked: false });
@@ -87,11 +87,14 @@ export class LeaderQuestions {
   }
 
   /** Serves the call from this node's own replica only. The caller continues the search for the leader. */
-  register<Payload extends Fields, Result extends Fields>(server: RpcRegistry, call: Question<Payload, Result>): void {
+  register<Payload extends Fields, Result extends Fields>(
+    server: RpcRegistry,
+    call: LeaderCall<Payload, Result>,
+  ): void {
     const { clock, limits, replicas, nodeId } = this.#ports;
     server.register(rpcOf(call), async ({ partition, payload, remainingMs }): Promise<LeaderResponse<Result>> => {
       const deadlineAt = clock.monotonicMs() + Math.min(remainingMs, limits.requestTimeoutMsMax);
-      const answer = await call.answer(partition, payload, deadlineAt);
+      const answer = await call.handle(partition, payload, deadlineAt);
       if (answer !== undefined) return { type: 'answer', answer };
       const known = replicas.leader(partition);
       return { type: 'not_leader', hint: known === undefined || known.nodeId === nodeId ? null : { ...known } };
@@ -99,8 +102,8 @@ export class LeaderQuestions {
   }
 
   async #search<Payload extends Fields, Result extends Fields>(
-    call: Question<Payload, Result>,
-    args: Asking<Payload>,
+    call: LeaderCall<Payload, Result>,
+    args: LeaderCallArgs<Payload>,
     search: Search,
   ): Promise<Result | Unanswered> {
     while (this.#ports.clock.monotonicMs() < args.deadlineAt) {
@@ -113,8 +116,8 @@ export class LeaderQuestions {
   }
 
   async #attempt<Payload extends Fields, Result extends Fields>(
-    call: Question<Payload, Result>,
-    args: Asking<Payload>,
+    call: LeaderCall<Payload, Result>,
+    args: LeaderCallArgs<Payload>,
     search: Search,
   ): Promise<Result | Next> {
     const { nodeId, hints, replicas } = this.#ports;
@@ -123,7 +126,7 @@ export class LeaderQuestions {
     if (hint?.nodeId === nodeId) {
       const before = search.mayHaveRun;
       search.mayHaveRun = true;
-      const answer = await call.answer(partition, payload, deadlineAt);
+      const answer = await call.handle(partition, payload, deadlineAt);
       if (answer !== undefined) return answer;
       search.mayHaveRun = before;
       const known = replicas.leader(partition);
@@ -134,8 +137,8 @@ export class LeaderQuestions {
   }
 
   async #askPeer<Payload extends Fields, Result extends Fields>(
-    call: Question<Payload, Result>,
-    { partition, payload, deadlineAt }: Asking<Payload>,
+    call: LeaderCall<Payload, Result>,
+    { partition, payload, deadlineAt }: LeaderCallArgs<Payload>,
     { search, hint }: { readonly search: Search; readonly hint: LeaderHint },
   ): Promise<Result | Next> {
     const { clock, limits, transport, hints } = this.#ports;
@@ -163,7 +166,7 @@ type LeaderResponse<Result> =
   | { readonly type: 'not_leader'; readonly hint: LeaderHint | null };
 
 function rpcOf<Payload extends Fields, Result extends Fields>(
-  call: Question<Payload, Result>,
+  call: LeaderCall<Payload, Result>,
 ): Rpc<LeaderRequest<Payload>, LeaderResponse<Result>> {
   return {
     name: call.kind,
@@ -176,7 +179,7 @@ function rpcOf<Payload extends Fields, Result extends Fields>(
     // A malformed response counts as `not_leader`, so that the search moves on.
     decodeResponse(response) {
       const { type, answer, hint } = fieldsOf(response);
-      const decoded = type === 'answer' && isFields(answer) ? call.decodeAnswer(answer) : undefined;
+      const decoded = type === 'answer' && isFields(answer) ? call.decodeResponse(answer) : undefined;
       if (decoded !== undefined) return { type: 'answer', answer: decoded };
       return { type: 'not_leader', hint: decodeHint(hint) ?? null };
     },

@@ -2,7 +2,7 @@
 import type { Clock } from '../../base/clock.ts';
 import type { LeaderHint, NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { LimitsConfig } from '../../config/config.ts';
-import { askingOrder, noTerm, type Knowledge } from './best-leader.ts';
+import { askingOrder, noTerm, type LeaderSources } from './best-leader.ts';
 import type { LeaderHints } from './hints.ts';
 import { memberNodes } from '../map/partition-map.ts';
 import { isFields } from '../../base/shapes.ts';
@@ -18,14 +18,14 @@ export interface LeaderSearch {
   /** The number of turns taken without a hint. */
   asked: number;
   /** Counts the rounds, to rotate through the nodes that the map does not list for the partition. */
-  strangers: number | undefined;
+  unlistedRounds: number | undefined;
 }
 
 /** Lower than every term, including `noTerm`. */
 export const nothingRefuted = -1;
 
 export function beginSearch(partition: PartitionDescriptor): LeaderSearch {
-  return { partition, refutedTerm: nothingRefuted, waitUntil: undefined, asked: 0, strangers: undefined };
+  return { partition, refutedTerm: nothingRefuted, waitUntil: undefined, asked: 0, unlistedRounds: undefined };
 }
 
 /** What to do after an attempt that had no outcome and certainly no effect. */
@@ -33,7 +33,7 @@ export type Next = 'again' | 'wait';
 
 /** The peer to try next, which is `hint` if it is connected. Undefined if the caller should wait. */
 export function peerToAsk(
-  knowledge: Knowledge,
+  knowledge: LeaderSources,
   search: LeaderSearch,
   hint: LeaderHint | undefined,
 ): LeaderHint | undefined {
@@ -58,15 +58,16 @@ export function peerToAsk(
  * controller, which must reach the group to record the move. Undefined in the first round, or if none is connected.
  */
 function unlistedNode(
-  { map, transport, nodeId }: Knowledge,
+  { map, transport, nodeId }: LeaderSources,
   partition: PartitionDescriptor,
   search: LeaderSearch,
 ): NodeId | undefined {
   const isOther = (id: NodeId): boolean =>
     id !== nodeId && !partition.replicas.some((replica) => replica.nodeId === id);
   const reachable = memberNodes(map).filter((node) => isOther(node.nodeId) && transport.connected(node.nodeId));
-  const found = search.strangers === undefined ? undefined : reachable[search.strangers % reachable.length]?.nodeId;
-  search.strangers = (search.strangers ?? -1) + 1;
+  const found =
+    search.unlistedRounds === undefined ? undefined : reachable[search.unlistedRounds % reachable.length]?.nodeId;
+  search.unlistedRounds = (search.unlistedRounds ?? -1) + 1;
   // Skip to the start of the next round.
   if (found === undefined) search.asked++;
   return found;
@@ -111,7 +112,7 @@ export function congested(partition: PartitionId, peer: NodeId): KvOutcome {
   return { type: 'overloaded', partition, detail, retryAfterMs: 1000, congested: true };
 }
 
-export function patienceIsOver(
+export function leaderWaitExpired(
   { clock, limits }: { readonly clock: Clock; readonly limits: Pick<LimitsConfig, 'leaderWaitMsMax'> },
   search: LeaderSearch,
 ): boolean {

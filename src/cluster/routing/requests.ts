@@ -132,7 +132,7 @@ export interface StaleValue {
 }
 
 /** Receives the outcome of a request. Exactly one of the two functions is called, once. */
-export interface Asker<Outcome = KvOutcome> {
+export interface OutcomeCallbacks<Outcome = KvOutcome> {
   readonly answer: (outcome: Outcome) => void;
   /** Called for a bug or an I/O failure, where a promise would be rejected. */
   readonly fail: (error: unknown) => void;

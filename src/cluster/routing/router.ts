@@ -12,17 +12,17 @@ import type { LimitsConfig } from '../../config/config.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { LeaderHint, PartitionId } from '../../core/ports/ids.ts';
 import type { Transport } from '../../core/ports/transport.ts';
-import { bestHint, guessLeader, type Knowledge } from './best-leader.ts';
+import { bestHint, guessLeader, type LeaderSources } from './best-leader.ts';
 import { Deadlines } from './deadlines.ts';
 import { forwardRpc, type ForwardedRequest } from './forwarding.ts';
 import { keyHash } from '../../base/key-hash.ts';
-import { beginJourney, giveUp, type Journey } from './journey.ts';
+import { beginRouting, giveUp, type RoutingState } from './journey.ts';
 import {
   afterFailure,
   congested,
   isCongestion,
   neverSent,
-  patienceIsOver,
+  leaderWaitExpired,
   peerToAsk,
   refute,
   type Next,
@@ -30,10 +30,10 @@ import {
 import { LeaderWatch } from './leader-watch.ts';
 import { StaleReads } from './stale-reads.ts';
 import type { PartitionMap } from '../map/partition-map.ts';
-import { TurnsAnswers } from './turns-answers.ts';
+import { DeferredResponses } from './turns-answers.ts';
 import type { PartitionDescriptor } from '../map/descriptors.ts';
 import type { LocalOutcome, RoutedReplicas } from './local-replicas.ts';
-import type { Asker, KvOutcome, KvRequest, LeaderRequest, RequestOptions } from './requests.ts';
+import type { OutcomeCallbacks, KvOutcome, KvRequest, LeaderRequest, RequestOptions } from './requests.ts';
 import { call, type Rpc } from '../../network/rpc/rpc.ts';
 import type { RpcRegistry } from '../../network/rpc/server.ts';
 
@@ -48,7 +48,7 @@ export type RouterLimits = Pick<
   | 'requestTimeoutMsMax'
 >;
 
-export interface RouterPorts extends Knowledge {
+export interface RouterPorts extends LeaderSources {
   readonly replicas: RoutedReplicas;
   readonly clock: Clock;
   readonly limits: RouterLimits;
@@ -61,7 +61,7 @@ export class Router {
   readonly #watch: LeaderWatch;
   readonly #stale: StaleReads;
   readonly #forwardRpc: Rpc<ForwardedRequest, KvOutcome>;
-  readonly #deferred = new TurnsAnswers<KvOutcome>();
+  readonly #deferred = new DeferredResponses<KvOutcome>();
 
   constructor(ports: RouterPorts) {
     this.#ports = ports;
@@ -77,7 +77,7 @@ export class Router {
   }
 
   /** Like `execute`, but creates no promise as long as this node leads the partition. */
-  perform(request: KvRequest, options: RequestOptions, { answer, fail }: Asker): void {
+  perform(request: KvRequest, options: RequestOptions, { answer, fail }: OutcomeCallbacks): void {
     const partition = partitionFor(this.#ports.map, request);
     if (partition === undefined) {
       const { partition: id } = request as Extract<KvRequest, { type: 'range' | 'point' }>;
@@ -87,7 +87,7 @@ export class Router {
       this.#stale.read(request, partition, options).then(answer, fail);
       return;
     }
-    const state = beginJourney(request, options, partition);
+    const state = beginRouting(request, options, partition);
     const wait = this.#deadlines.begin(options.deadlineAt, () => answer(giveUp(state)));
     const settle = (outcome: KvOutcome): void => {
       if (this.#deadlines.end(wait)) answer(outcome);
@@ -105,7 +105,7 @@ export class Router {
       this.#ports.replicas.perform(partition.id, forReplica(state), options.deadlineAt, (outcome) => {
         const next = this.#onLocalOutcome(state, hint, outcome);
         if (typeof next === 'string') this.#route(state, next).then(settle, onError);
-        else this.#deferred.tell(settle, next);
+        else this.#deferred.add(settle, next);
       });
     } catch (error) {
       onError(error);
@@ -130,11 +130,11 @@ export class Router {
   }
 
   /** `next` is the result of the previous attempt, or 'again' if there was none. */
-  async #route(state: Journey, next: Next): Promise<KvOutcome> {
+  async #route(state: RoutingState, next: Next): Promise<KvOutcome> {
     const { clock } = this.#ports;
     for (let outcome: KvOutcome | Next = next; ; outcome = await this.#attempt(state)) {
       if (outcome === 'wait') {
-        if (patienceIsOver(this.#ports, state)) break;
+        if (leaderWaitExpired(this.#ports, state)) break;
         await this.#watch.wait(state.partition.id);
       } else if (outcome !== 'again') return outcome;
       if (clock.monotonicMs() >= state.options.deadlineAt) break;
@@ -142,7 +142,7 @@ export class Router {
     return giveUp(state);
   }
 
-  #attempt(state: Journey): Promise<KvOutcome | Next> | KvOutcome | Next {
+  #attempt(state: RoutingState): Promise<KvOutcome | Next> | KvOutcome | Next {
     const { nodeId, limits } = this.#ports;
     const hint = bestHint(this.#ports, state);
     if (hint?.nodeId === nodeId) return this.#executeLocally(state, hint);
@@ -152,13 +152,13 @@ export class Router {
     return hops > 0 ? this.#redirectImmediately(state, hint) : this.#redirect(state, hint);
   }
 
-  async #executeLocally(state: Journey, hint: LeaderHint): Promise<KvOutcome | Next> {
+  async #executeLocally(state: RoutingState, hint: LeaderHint): Promise<KvOutcome | Next> {
     const { partition, options } = state;
     const outcome = await this.#ports.replicas.execute(partition.id, forReplica(state), options.deadlineAt);
     return this.#onLocalOutcome(state, hint, outcome);
   }
 
-  #onLocalOutcome(state: Journey, hint: LeaderHint, outcome: LocalOutcome): KvOutcome | Next {
+  #onLocalOutcome(state: RoutingState, hint: LeaderHint, outcome: LocalOutcome): KvOutcome | Next {
     if (outcome.type === 'unknown' && state.request.type !== 'write') return 'wait';
     if (outcome.type !== 'not_leader') return outcome;
     state.mayApply = false;
@@ -166,29 +166,29 @@ export class Router {
   }
 
   /** Redirects the caller. If the leader is unreachable, first waits for a new one. */
-  #redirect(state: Journey, hint: LeaderHint | undefined): KvOutcome | Next {
+  #redirect(state: RoutingState, hint: LeaderHint | undefined): KvOutcome | Next {
     const { replicas, transport, hints } = this.#ports;
     const hosted = replicas.hosts(state.partition.id);
     const guess = (): KvOutcome => this.#notLeader(state, guessLeader(this.#ports, state.partition));
     if (hint === undefined) return hosted ? 'wait' : guess();
-    if (transport.connected(hint.nodeId) || patienceIsOver(this.#ports, state)) return this.#notLeader(state, hint);
+    if (transport.connected(hint.nodeId) || leaderWaitExpired(this.#ports, state)) return this.#notLeader(state, hint);
     hints.drop(state.partition.id, hint);
     return hosted ? 'wait' : guess();
   }
 
-  #redirectImmediately(state: Journey, hint: LeaderHint | undefined): KvOutcome {
+  #redirectImmediately(state: RoutingState, hint: LeaderHint | undefined): KvOutcome {
     if (hint !== undefined) return this.#notLeader(state, hint);
     return this.#ports.replicas.hosts(state.partition.id)
       ? giveUp(state)
       : this.#notLeader(state, guessLeader(this.#ports, state.partition));
   }
 
-  #forward(state: Journey, hint: LeaderHint | undefined): Promise<KvOutcome | Next> | Next {
+  #forward(state: RoutingState, hint: LeaderHint | undefined): Promise<KvOutcome | Next> | Next {
     const asked = peerToAsk(this.#ports, state, hint);
     return asked === undefined ? 'wait' : this.#forwardTo(state, asked);
   }
 
-  async #forwardTo(state: Journey, hint: LeaderHint): Promise<KvOutcome | Next> {
+  async #forwardTo(state: RoutingState, hint: LeaderHint): Promise<KvOutcome | Next> {
     const { request, options } = state;
     const { clock, limits, transport } = this.#ports;
     const leftMs = Math.ceil(options.deadlineAt - clock.monotonicMs());
@@ -209,7 +209,7 @@ export class Router {
     return this.#onForwardOutcome(state, hint, outcome);
   }
 
-  #onForwardOutcome(state: Journey, hint: LeaderHint, outcome: KvOutcome): KvOutcome | Next {
+  #onForwardOutcome(state: RoutingState, hint: LeaderHint, outcome: KvOutcome): KvOutcome | Next {
     const { id } = state.partition;
     // `stale_value` and `too_stale` cannot occur, because stale reads take another path.
     switch (outcome.type) {
@@ -241,7 +241,7 @@ export class Router {
     }
   }
 
-  #onForwardFailure(state: Journey, hint: LeaderHint, failure: unknown): KvOutcome | Next {
+  #onForwardFailure(state: RoutingState, hint: LeaderHint, failure: unknown): KvOutcome | Next {
     if (neverSent(failure)) {
       state.mayApply = false;
       this.#ports.hints.drop(state.partition.id, hint);
@@ -251,14 +251,14 @@ export class Router {
   }
 
   /** Handles an attempt with an unknown outcome: a write ends as `unknown`, and a read is retried. */
-  #onUnknownOutcome(state: Journey, hint: LeaderHint, detail: string): KvOutcome | Next {
+  #onUnknownOutcome(state: RoutingState, hint: LeaderHint, detail: string): KvOutcome | Next {
     const { request, partition } = state;
     this.#ports.hints.drop(partition.id, hint);
     if (request.type === 'write') return { type: 'unknown', partition: partition.id, detail };
     return afterFailure(hint);
   }
 
-  #notLeader(state: Journey, hint: LeaderHint): KvOutcome {
+  #notLeader(state: RoutingState, hint: LeaderHint): KvOutcome {
     const http = this.#ports.map.node(hint.nodeId)?.http;
     if (http === undefined) return giveUp(state);
     return { type: 'not_leader', partition: state.partition.id, hint, http };
@@ -276,11 +276,11 @@ function partitionFor(map: PartitionMap, request: KvRequest): PartitionDescripto
  * Safety: a replica stamps a write's body in place as it appends it, and entries must never change afterwards. If
  * another leader overwrote the entry, a message or disk write may still reference its body. A retry uses a copy.
  */
-function forReplica(state: Journey): LeaderRequest {
+function forReplica(state: RoutingState): LeaderRequest {
   const { request } = state;
   if (request.type !== 'write') return request;
   state.mayApply = true;
-  if (state.bodyIsGiven) return { ...request, body: Buffer.from(request.body) };
-  state.bodyIsGiven = true;
+  if (state.logOwnsBody) return { ...request, body: Buffer.from(request.body) };
+  state.logOwnsBody = true;
   return request;
 }

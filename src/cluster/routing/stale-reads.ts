@@ -3,14 +3,14 @@ import type { LimitsConfig } from '../../config/config.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { Transport } from '../../core/ports/transport.ts';
-import { askingOrder, type Knowledge } from './best-leader.ts';
+import { askingOrder, type LeaderSources } from './best-leader.ts';
 import { forwardRpc } from './forwarding.ts';
 import { congested, isCongestion } from './leader-search.ts';
 import type { PartitionDescriptor } from '../map/descriptors.ts';
 import type { KvOutcome, KvRequest, RequestOptions, Restoring, StaleValue } from './requests.ts';
 import { call } from '../../network/rpc/rpc.ts';
 
-export interface StaleReadsPorts extends Knowledge {
+export interface StaleReadsPorts extends LeaderSources {
   readonly clock: Clock;
   readonly limits: Pick<LimitsConfig, 'hopsMax' | 'forwardReturnMs' | 'staleReadTimeoutMs'>;
   readonly transport: Pick<Transport, 'request' | 'connected'>;

@@ -1,8 +1,8 @@
 /** Defers client responses until the turn ends, so that replication and disk writes start first. */
-export class TurnsAnswers<Outcome> {
+export class DeferredResponses<Outcome> {
   #waiting: { readonly settle: (outcome: Outcome) => void; readonly outcome: Outcome }[] = [];
 
-  tell(settle: (outcome: Outcome) => void, outcome: Outcome): void {
+  add(settle: (outcome: Outcome) => void, outcome: Outcome): void {
     if (this.#waiting.length === 0) queueMicrotask(this.#deliver);
     this.#waiting.push({ settle, outcome });
   }

@@ -7,14 +7,14 @@ import type { Storage } from '../../core/ports/storage.ts';
 import type { Transport } from '../../core/ports/transport.ts';
 import type { Replica } from '../replica/replica.ts';
 import { DigestRounds } from './digest-rounds.ts';
-import { DigestTakings } from './digest-takings.ts';
+import { DigestJobs } from './digest-takings.ts';
 import { stepDown } from './step-down.ts';
 import type { RpcRegistry } from '../../network/rpc/server.ts';
 
 export interface DigestHostOptions {
   readonly config: Pick<Config, 'scrub' | 'raft'>;
   readonly nodeId: NodeId;
-  readonly storage: Pick<Storage, 'trapState'>;
+  readonly storage: Pick<Storage, 'openBarrier'>;
   readonly transport: Pick<Transport, 'request'>;
   readonly clock: Clock;
   /** Uniform in [0, 1). */
@@ -29,7 +29,7 @@ export interface DigestHostOptions {
 
 export class DigestHost {
   readonly #options: DigestHostOptions;
-  readonly #jobs: DigestTakings;
+  readonly #jobs: DigestJobs;
   readonly #rounds: DigestRounds;
   #stopped = false;
 
@@ -37,7 +37,7 @@ export class DigestHost {
     const { config, transport, nodeId, replicas } = options;
     const limits = config.scrub;
     this.#options = options;
-    this.#jobs = new DigestTakings({
+    this.#jobs = new DigestJobs({
       ...options,
       limits,
       onCompared: (partition) => this.#rounds.compared(partition),

@@ -32,7 +32,7 @@ export interface DigestRefused {
   readonly reason: string;
 }
 
-export type DigestBeginAnswer =
+export type DigestBeginResponse =
   | { readonly type: 'begun' }
   /** The node is computing another digest. Retry later. */
   | { readonly type: 'busy' }
@@ -40,15 +40,15 @@ export type DigestBeginAnswer =
   | { readonly type: 'passed' }
   | DigestRefused;
 
-export type DigestResultAnswer =
+export type DigestResultResponse =
   | { readonly type: 'reading' }
   /** `term` is the replica's current term. */
   | ({ readonly type: 'taken'; readonly term: number } & StateDigest)
   | DigestRefused;
 
-export type DigestEndAnswer = { readonly type: 'ended' } | DigestRefused;
+export type DigestEndResponse = { readonly type: 'ended' } | DigestRefused;
 
-export type DigestDiffersAnswer = { readonly type: 'believed' } | DigestRefused;
+export type DigestDiffersResponse = { readonly type: 'believed' } | DigestRefused;
 
 /** SHA-256 needs 32. The rest allows for another hash. */
 const sumBytesMax = 64;
@@ -59,33 +59,33 @@ const textCharactersMax = 500;
 const malformedReply = refusedDigest('malformed request');
 
 /** Only this call starts work. A stopping node still serves the others, so that a running job can finish. */
-export const digestBeginRpc: Rpc<DigestId, DigestBeginAnswer> = {
+export const digestBeginRpc: Rpc<DigestId, DigestBeginResponse> = {
   name: 'digest.begin',
   decodeRequest: decodeDigestId,
-  decodeResponse: decodeDigestBeginAnswer,
+  decodeResponse: decodeDigestBeginResponse,
   malformedReply,
   shutdownReply: () => refusedDigest('the node is shutting down'),
 };
 
-export const digestResultRpc: Rpc<DigestId, DigestResultAnswer> = {
+export const digestResultRpc: Rpc<DigestId, DigestResultResponse> = {
   name: 'digest.result',
   decodeRequest: decodeDigestId,
   encodeResponse: encodeDigestResult,
-  decodeResponse: decodeDigestResultAnswer,
+  decodeResponse: decodeDigestResultResponse,
   malformedReply,
 };
 
-export const digestEndRpc: Rpc<DigestEnd, DigestEndAnswer> = {
+export const digestEndRpc: Rpc<DigestEnd, DigestEndResponse> = {
   name: 'digest.end',
   decodeRequest: decodeDigestEnd,
-  decodeResponse: decodeDigestEndAnswer,
+  decodeResponse: decodeDigestEndResponse,
   malformedReply,
 };
 
-export const digestDiffersRpc: Rpc<DigestDiffers, DigestDiffersAnswer> = {
+export const digestDiffersRpc: Rpc<DigestDiffers, DigestDiffersResponse> = {
   name: 'digest.differs',
   decodeRequest: decodeDigestDiffers,
-  decodeResponse: decodeDigestDiffersAnswer,
+  decodeResponse: decodeDigestDiffersResponse,
   malformedReply,
 };
 
@@ -109,18 +109,18 @@ export function decodeDigestDiffers(payload: unknown): DigestDiffers | undefined
   return { ...id, version, sum, holders };
 }
 
-export function encodeDigestResult(answer: DigestResultAnswer): Fields {
+export function encodeDigestResult(answer: DigestResultResponse): Fields {
   // msgpack has no `undefined`.
   return answer.type === 'taken' ? { ...answer, miscounted: answer.miscounted ?? null } : { ...answer };
 }
 
-export function decodeDigestBeginAnswer(answer: unknown): DigestBeginAnswer | undefined {
+export function decodeDigestBeginResponse(answer: unknown): DigestBeginResponse | undefined {
   if (!isFields(answer)) return undefined;
   const { type } = answer;
   return type === 'begun' || type === 'busy' || type === 'passed' ? { type } : decodeRefused(answer);
 }
 
-export function decodeDigestResultAnswer(answer: unknown): DigestResultAnswer | undefined {
+export function decodeDigestResultResponse(answer: unknown): DigestResultResponse | undefined {
   if (!isFields(answer)) return undefined;
   const { type, term, version, sum, records, bytes, miscounted } = answer;
   if (type === 'reading') return { type };
@@ -130,12 +130,12 @@ export function decodeDigestResultAnswer(answer: unknown): DigestResultAnswer | 
   return { type, term, version, sum, records, bytes, miscounted: miscounted?.slice(0, textCharactersMax) };
 }
 
-function decodeDigestEndAnswer(answer: unknown): DigestEndAnswer | undefined {
+function decodeDigestEndResponse(answer: unknown): DigestEndResponse | undefined {
   if (!isFields(answer)) return undefined;
   return answer['type'] === 'ended' ? { type: 'ended' } : decodeRefused(answer);
 }
 
-export function decodeDigestDiffersAnswer(answer: unknown): DigestDiffersAnswer | undefined {
+export function decodeDigestDiffersResponse(answer: unknown): DigestDiffersResponse | undefined {
   if (!isFields(answer)) return undefined;
   return answer['type'] === 'believed' ? { type: 'believed' } : decodeRefused(answer);
 }

@@ -17,10 +17,10 @@ import {
   digestEndRpc,
   digestResultRpc,
   type DigestId,
-  type DigestResultAnswer,
+  type DigestResultResponse,
 } from './digest-messages.ts';
-import type { TakingStanding } from './digest-taking.ts';
-import { isMajority, verdictOf, type TakenDigest, type Verdict } from './digest-verdict.ts';
+import type { DigestJobStatus } from './digest-taking.ts';
+import { isMajority, verdictOf, type ReplicaDigest, type Verdict } from './digest-verdict.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { StateDigest } from '../../core/ports/storage.ts';
@@ -38,8 +38,8 @@ export interface LedGroup {
   readonly settled: boolean;
 }
 
-export interface OwnTaking {
-  readonly status: TakingStanding;
+export interface OwnDigestJob {
+  readonly status: DigestJobStatus;
   cancel(): void;
 }
 
@@ -49,7 +49,7 @@ export interface RoundPorts {
   readonly request: Caller['request'];
   /** Undefined if this node does not lead the group. */
   readonly group: () => LedGroup | undefined;
-  readonly takeOwn: (index: LogIndex) => OwnTaking | 'busy' | 'passed';
+  readonly takeOwn: (index: LogIndex) => OwnDigestJob | 'busy' | 'passed';
 }
 
 export type RoundOutcome =
@@ -61,7 +61,7 @@ export type RoundOutcome =
       readonly group: LedGroup;
       /** The leader's own digest. */
       readonly digest: StateDigest;
-      readonly digests: readonly TakenDigest[];
+      readonly digests: readonly ReplicaDigest[];
       /** The members that were not compared, each with the reason. */
       readonly leftOut: ReadonlyMap<ReplicaId, string>;
       readonly tookMs: number;
@@ -71,7 +71,7 @@ interface Member {
   readonly id: DigestId;
   readonly node: NodeId;
   respondedAt: number;
-  status: DigestResultAnswer | { readonly type: 'left_out'; readonly reason: string };
+  status: DigestResultResponse | { readonly type: 'left_out'; readonly reason: string };
 }
 
 export class DigestRound {
@@ -106,7 +106,7 @@ export class DigestRound {
     return outcome;
   }
 
-  async #coordinate(group: LedGroup, own: OwnTaking, members: readonly Member[]): Promise<RoundOutcome> {
+  async #coordinate(group: LedGroup, own: OwnDigestJob, members: readonly Member[]): Promise<RoundOutcome> {
     const { limits } = this.#ports;
     const answers = await Promise.all(members.map((member) => this.#begin(member)));
     if (answers.includes('later')) return abandoned('a member is busy or has already applied past the index');
@@ -120,7 +120,7 @@ export class DigestRound {
     }
   }
 
-  #progress(group: LedGroup, own: OwnTaking, members: readonly Member[]): RoundOutcome | 'waiting' {
+  #progress(group: LedGroup, own: OwnDigestJob, members: readonly Member[]): RoundOutcome | 'waiting' {
     if (this.#cancelled) return abandoned('cancelled');
     if (!isSame(group, this.#ports.group())) return abandoned('the leader or the membership changed');
     const newest = Math.max(...members.map(({ status }) => (status.type === 'taken' ? status.term : 0)));
@@ -135,7 +135,7 @@ export class DigestRound {
   }
 
   #compare(group: LedGroup, digest: StateDigest, members: readonly Member[]): RoundOutcome {
-    const digests: TakenDigest[] = [{ replicaId: group.self, sum: digest.sum }];
+    const digests: ReplicaDigest[] = [{ replicaId: group.self, sum: digest.sum }];
     const leftOut = new Map<ReplicaId, string>();
     for (const { id, status } of members) {
       if (status.type !== 'taken') leftOut.set(id.to, 'reason' in status ? status.reason : status.type);

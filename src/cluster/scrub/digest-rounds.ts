@@ -7,7 +7,7 @@ import type { ScrubConfig } from '../../config/config.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { LogIndex, ReplicaId } from '../../core/raft/types.ts';
 import { digestDiffersRpc, type DigestDiffers } from './digest-messages.ts';
-import { DigestRound, type LedGroup, type OwnTaking, type RoundOutcome } from './digest-round.ts';
+import { DigestRound, type LedGroup, type OwnDigestJob, type RoundOutcome } from './digest-round.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { Replica } from '../replica/replica.ts';
@@ -23,7 +23,7 @@ export interface DigestRoundsOptions {
   readonly request: Caller['request'];
   /** The replicas on this node that believe that they lead. */
   readonly led: () => readonly Replica[];
-  readonly takeOwn: (replica: Replica, index: LogIndex) => OwnTaking | 'busy' | 'passed';
+  readonly takeOwn: (replica: Replica, index: LogIndex) => OwnDigestJob | 'busy' | 'passed';
   /** The local leader differs from a majority. `transferees` are the nodes of that majority. */
   readonly onLeaderDiffers: (replica: Replica, transferees: readonly NodeId[], reason: string) => Promise<void>;
   /** Called on a bug. */

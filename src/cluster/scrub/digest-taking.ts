@@ -4,14 +4,14 @@ import type { LogIndex } from '../../core/raft/types.ts';
 import type { ByteRate } from '../../base/byte-rate.ts';
 import type { Clock } from '../../base/clock.ts';
 import { errorMessage } from '../../base/errors.ts';
-import type { StateDigest, StateReading, StateTrap } from '../../core/ports/storage.ts';
+import type { StateDigest, StateReading, StateBarrier } from '../../core/ports/storage.ts';
 
-export type TakingStanding =
+export type DigestJobStatus =
   | { readonly type: 'reading' }
   | { readonly type: 'taken'; readonly digest: StateDigest }
   | { readonly type: 'failed'; readonly reason: string };
 
-export interface TakingPorts {
+export interface DigestJobPorts {
   readonly clock: Clock;
   readonly limits: Pick<ScrubConfig, 'pieceBytes' | 'trapTimeoutMs'>;
   /** Shared by all digest jobs of this node. */
@@ -20,30 +20,30 @@ export interface TakingPorts {
   readonly onFailure: (error: unknown) => void;
 }
 
-export class DigestTaking {
+export class DigestJob {
   readonly index: LogIndex;
   /** Resolves once the job has ended in any way and no longer uses storage. Never rejects. */
   readonly ended: Promise<void>;
-  readonly #ports: TakingPorts;
-  readonly #barrier: StateTrap;
-  #status: TakingStanding = { type: 'reading' };
+  readonly #ports: DigestJobPorts;
+  readonly #barrier: StateBarrier;
+  #status: DigestJobStatus = { type: 'reading' };
   #cancelled = false;
   #endWait: () => void = () => undefined;
 
-  constructor(ports: TakingPorts, index: LogIndex, barrier: StateTrap) {
+  constructor(ports: DigestJobPorts, index: LogIndex, barrier: StateBarrier) {
     this.index = index;
     this.#ports = ports;
     this.#barrier = barrier;
     this.ended = this.#run();
   }
 
-  get status(): TakingStanding {
+  get status(): DigestJobStatus {
     return this.#status;
   }
 
   cancel(): void {
     this.#cancelled = true;
-    this.#barrier.takeBack();
+    this.#barrier.cancel();
     this.#endWait();
   }
 
@@ -70,10 +70,10 @@ export class DigestTaking {
   /** Undefined if the job was cancelled or the state was not captured in time. */
   async #compute(): Promise<StateDigest | undefined> {
     const { clock, limits } = this.#ports;
-    const cancelTimer = clock.after(limits.trapTimeoutMs, () => this.#barrier.takeBack());
+    const cancelTimer = clock.after(limits.trapTimeoutMs, () => this.#barrier.cancel());
     let reading: StateReading | undefined;
     try {
-      reading = await this.#barrier.sprung;
+      reading = await this.#barrier.reached;
     } finally {
       cancelTimer();
     }

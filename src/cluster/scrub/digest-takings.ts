@@ -13,16 +13,16 @@ import {
   digestEndRpc,
   digestResultRpc,
   refusedDigest,
-  type DigestBeginAnswer,
+  type DigestBeginResponse,
   type DigestDiffers,
-  type DigestDiffersAnswer,
+  type DigestDiffersResponse,
   type DigestEnd,
-  type DigestEndAnswer,
+  type DigestEndResponse,
   type DigestId,
   type DigestRefused,
-  type DigestResultAnswer,
+  type DigestResultResponse,
 } from './digest-messages.ts';
-import { DigestTaking } from './digest-taking.ts';
+import { DigestJob } from './digest-taking.ts';
 import { isMajority } from './digest-verdict.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
@@ -30,10 +30,10 @@ import type { Storage } from '../../core/ports/storage.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { RpcRegistry } from '../../network/rpc/server.ts';
 
-export interface DigestTakingsOptions {
+export interface DigestJobsOptions {
   readonly clock: Clock;
   readonly limits: ScrubConfig;
-  readonly storage: Pick<Storage, 'trapState'>;
+  readonly storage: Pick<Storage, 'openBarrier'>;
   readonly replica: (partition: PartitionId) => Replica | undefined;
   /** A leader has compared all replicas of the partition. */
   readonly onCompared: (partition: PartitionId) => void;
@@ -44,37 +44,37 @@ export interface DigestTakingsOptions {
 
 interface LatestJob {
   readonly replicaId: ReplicaId;
-  readonly job: DigestTaking;
+  readonly job: DigestJob;
 }
 
 interface RunningJob {
   readonly partition: PartitionId;
-  readonly job: DigestTaking;
+  readonly job: DigestJob;
   /** Cancels the timer that ends the job when its leader stops polling. */
   cancelTimer: () => void;
 }
 
-export class DigestTakings {
-  readonly #options: DigestTakingsOptions;
+export class DigestJobs {
+  readonly #options: DigestJobsOptions;
   readonly #rate: ByteRate;
   readonly #newest = new Map<PartitionId, LatestJob>();
   #running: RunningJob | undefined;
   #stopped = false;
 
-  constructor(options: DigestTakingsOptions) {
+  constructor(options: DigestJobsOptions) {
     const { clock, limits } = options;
     this.#options = options;
     this.#rate = new ByteRate(clock, { bytesPerSecondMax: limits.bytesPerSecondMax, burstBytes: limits.pieceBytes });
   }
 
   /** Starts a job, unless one is running or the replica has applied past `index`. */
-  take(replica: Pick<Replica, 'partition' | 'replicaId'>, index: LogIndex): DigestTaking | 'busy' | 'passed' {
+  take(replica: Pick<Replica, 'partition' | 'replicaId'>, index: LogIndex): DigestJob | 'busy' | 'passed' {
     const { clock, limits, storage, onFailure } = this.#options;
     const { partition, replicaId } = replica;
     if (this.#running !== undefined || this.#stopped) return 'busy';
-    const barrier = storage.trapState(partition, index);
+    const barrier = storage.openBarrier(partition, index);
     if (barrier === undefined) return 'passed';
-    const job = new DigestTaking({ clock, limits, rate: this.#rate, onFailure }, index, barrier);
+    const job = new DigestJob({ clock, limits, rate: this.#rate, onFailure }, index, barrier);
     const running = { partition, job, cancelTimer: () => undefined };
     this.#running = running;
     this.#newest.set(partition, { replicaId, job });
@@ -114,7 +114,7 @@ export class DigestTakings {
     return undefined;
   }
 
-  #begin(id: DigestId): DigestBeginAnswer {
+  #begin(id: DigestId): DigestBeginResponse {
     const { partition, to: replicaId, index } = id;
     const known = this.#jobOf(id);
     if (known !== undefined && known === this.#running?.job) return { type: 'begun' };
@@ -126,7 +126,7 @@ export class DigestTakings {
     return { type: 'begun' };
   }
 
-  #result(id: DigestId): DigestResultAnswer {
+  #result(id: DigestId): DigestResultResponse {
     const job = this.#jobOf(id);
     if (job === undefined) return refusedDigest(`no digest job for index ${id.index} on this node`);
     this.#keepAlive(job);
@@ -143,13 +143,13 @@ export class DigestTakings {
     }
   }
 
-  #end(end: DigestEnd): DigestEndAnswer {
+  #end(end: DigestEnd): DigestEndResponse {
     this.#jobOf(end)?.cancel();
     if (end.compared) this.#options.onCompared(end.partition);
     return { type: 'ended' };
   }
 
-  #differs(differs: DigestDiffers): DigestDiffersAnswer {
+  #differs(differs: DigestDiffers): DigestDiffersResponse {
     const { partition, to, index, sum, version, holders } = differs;
     const status = this.#jobOf(differs)?.status;
     if (status?.type !== 'taken') return refusedDigest(`this replica has no digest of index ${index}`);
@@ -165,13 +165,13 @@ export class DigestTakings {
     return { type: 'believed' };
   }
 
-  #jobOf({ partition, to, index }: DigestId): DigestTaking | undefined {
+  #jobOf({ partition, to, index }: DigestId): DigestJob | undefined {
     const latest = this.#newest.get(partition);
     return latest?.replicaId === to && latest.job.index === index ? latest.job : undefined;
   }
 
   /** The leader still wants the result, so restart the idle timer. */
-  #keepAlive(job: DigestTaking): void {
+  #keepAlive(job: DigestJob): void {
     const running = this.#running;
     if (running?.job !== job) return;
     running.cancelTimer();

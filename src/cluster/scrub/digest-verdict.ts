@@ -4,7 +4,7 @@
  */
 import type { ReplicaId } from '../../core/raft/types.ts';
 
-export interface TakenDigest {
+export interface ReplicaDigest {
   readonly replicaId: ReplicaId;
   readonly sum: Uint8Array;
 }
@@ -24,8 +24,8 @@ export type Verdict =
   /** The digests differ, and none has a majority. */
   | { readonly type: 'split' };
 
-export function verdictOf(voters: readonly ReplicaId[], digests: readonly TakenDigest[]): Verdict {
-  const bySum = new Map<string, TakenDigest[]>();
+export function verdictOf(voters: readonly ReplicaId[], digests: readonly ReplicaDigest[]): Verdict {
+  const bySum = new Map<string, ReplicaDigest[]>();
   for (const digest of digests) {
     const key = Buffer.from(digest.sum).toString('hex');
     const same = bySum.get(key);

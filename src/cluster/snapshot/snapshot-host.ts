@@ -4,7 +4,7 @@ import type { Logger } from '../../base/logger.ts';
 import type { SnapshotReadings } from '../../core/ports/meters.ts';
 import { encodeConfiguration } from '../../core/raft/configuration.ts';
 import type { LogIndex } from '../../core/raft/types.ts';
-import { foundingConfiguration } from '../replica/founding.ts';
+import { bootstrapConfiguration } from '../replica/founding.ts';
 import type { SnapshotDue } from '../replica/options.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
@@ -54,15 +54,15 @@ export class SnapshotHost {
       limits: { ...config.snapshots, bytesPerSecondMax: config.placement.moveBytesPerSecondMax, frameBytesMax },
       request: (...request) => transport.request(...request),
       openSnapshot: (partition) => storage.openSnapshot(partition),
-      foundingConfiguration: (partition) =>
-        encodeConfiguration(foundingConfiguration(map.partition(partition)?.replicas ?? [])),
+      bootstrapConfiguration: (partition) =>
+        encodeConfiguration(bootstrapConfiguration(map.partition(partition)?.replicas ?? [])),
     });
     this.#receiver = new SnapshotReceiver({
       clock,
       // Not the limits on keys and values, which may have been higher when a record was written.
       limits: { ...config.snapshots, nameBytesMax, recordsBytesMax: frameBytesMax },
       storage,
-      noRoom: (bytes) => options.disks.refusal(bytes),
+      spaceRefusal: (bytes) => options.disks.refusal(bytes),
       wants: (snapshot) => this.#wants(snapshot),
       install: async (snapshot) => {
         const outcome = await options.replica(snapshot.partition)?.install(snapshot);
@@ -139,7 +139,7 @@ export class SnapshotHost {
   #wants({ partition, from, to, term, index, node }: SnapshotId & { readonly node: NodeId }): SnapshotWanted {
     const replica = this.#options.replica(partition);
     if (replica === undefined) return { type: 'refused', reason: `partition ${partition} has no replica here` };
-    if (!replica.speaksFor(from, node)) {
+    if (!replica.acceptsSender(from, node)) {
       return { type: 'refused', reason: `replica ${from} of partition ${partition} is not hosted on ${node}` };
     }
     return replica.wantsSnapshot({ to, term, index });

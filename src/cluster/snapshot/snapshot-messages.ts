@@ -62,7 +62,7 @@ export interface SnapshotRefused {
   readonly reason: string;
 }
 
-export type BeginAnswer =
+export type BeginResponse =
   /** Continue with chunk `sequence` and the records after the key `after`. Null means from the start. */
   | { readonly type: 'go'; readonly after: Uint8Array | null; readonly sequence: number }
   /** The receiving replica has caught up by itself. */
@@ -72,18 +72,18 @@ export type BeginAnswer =
   | SnapshotRefused;
 
 /** `staged`: a chunk is durable at the receiver, or a fragment is in its memory. */
-export type ChunkAnswer = { readonly type: 'staged' } | SnapshotRefused;
+export type ChunkResponse = { readonly type: 'staged' } | SnapshotRefused;
 
-export type EndAnswer = { readonly type: 'installed' } | { readonly type: 'not_needed' } | SnapshotRefused;
+export type EndResponse = { readonly type: 'installed' } | { readonly type: 'not_needed' } | SnapshotRefused;
 
 /** A configuration takes a few dozen bytes per member, so this allows more than a thousand. */
 const configurationBytesMax = 64 * 1024;
 const reasonCharactersMax = 500;
 
-export const snapshotBeginRpc = snapshotRpc('snapshot.begin', decodeBegin, decodeBeginAnswer);
-export const snapshotChunkRpc = snapshotRpc('snapshot.chunk', decodeChunk, decodeChunkAnswer);
-export const snapshotFragmentRpc = snapshotRpc('snapshot.fragment', decodeFragment, decodeChunkAnswer);
-export const snapshotEndRpc = snapshotRpc('snapshot.end', decodeEnd, decodeEndAnswer);
+export const snapshotBeginRpc = snapshotRpc('snapshot.begin', decodeBegin, decodeBeginResponse);
+export const snapshotChunkRpc = snapshotRpc('snapshot.chunk', decodeChunk, decodeChunkResponse);
+export const snapshotFragmentRpc = snapshotRpc('snapshot.fragment', decodeFragment, decodeChunkResponse);
+export const snapshotEndRpc = snapshotRpc('snapshot.end', decodeEnd, decodeEndResponse);
 
 function snapshotRpc<Request, Response>(
   name: string,
@@ -153,7 +153,7 @@ function decodeEnd(payload: unknown): SnapshotEnd | undefined {
   return { ...idOf(payload), last, keys, bytes };
 }
 
-function decodeBeginAnswer(answer: unknown): BeginAnswer | undefined {
+function decodeBeginResponse(answer: unknown): BeginResponse | undefined {
   if (!isFields(answer)) return undefined;
   const { type, after, sequence } = answer;
   if (type === 'not_needed' || type === 'busy') return { type };
@@ -162,12 +162,12 @@ function decodeBeginAnswer(answer: unknown): BeginAnswer | undefined {
   return { type, after, sequence };
 }
 
-function decodeChunkAnswer(answer: unknown): ChunkAnswer | undefined {
+function decodeChunkResponse(answer: unknown): ChunkResponse | undefined {
   if (!isFields(answer)) return undefined;
   return answer['type'] === 'staged' ? { type: 'staged' } : decodeRefused(answer);
 }
 
-function decodeEndAnswer(answer: unknown): EndAnswer | undefined {
+function decodeEndResponse(answer: unknown): EndResponse | undefined {
   if (!isFields(answer)) return undefined;
   const { type } = answer;
   return type === 'installed' || type === 'not_needed' ? { type } : decodeRefused(answer);

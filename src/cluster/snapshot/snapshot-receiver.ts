@@ -23,10 +23,10 @@ import {
   snapshotChunkRpc,
   snapshotEndRpc,
   snapshotFragmentRpc,
-  type BeginAnswer,
-  type ChunkAnswer,
+  type BeginResponse,
+  type ChunkResponse,
   type ChunkLimits,
-  type EndAnswer,
+  type EndResponse,
   type SnapshotBegin,
   type SnapshotChunk,
   type SnapshotEnd,
@@ -39,7 +39,7 @@ export interface SnapshotReceiverOptions {
   readonly limits: SnapshotConfig & ChunkLimits;
   readonly storage: SnapshotStaging;
   /** Why the disk cannot take this many more bytes, or undefined if it can. */
-  readonly noRoom: (bytes: number) => string | undefined;
+  readonly spaceRefusal: (bytes: number) => string | undefined;
   readonly wants: (snapshot: SnapshotId & { readonly node: NodeId }) => SnapshotWanted;
   /**
    * Called when the whole snapshot is durably staged. Safety: it must settle only once storage no longer needs the
@@ -97,7 +97,7 @@ export class SnapshotReceiver {
     this.#receptions.clear();
   }
 
-  async #begin(node: NodeId, begin: SnapshotBegin): Promise<BeginAnswer> {
+  async #begin(node: NodeId, begin: SnapshotBegin): Promise<BeginResponse> {
     const { partition } = begin;
     const configuration = configurationOf(begin);
     if (configuration === undefined) return refused('unsupported configuration version');
@@ -112,7 +112,7 @@ export class SnapshotReceiver {
         continue;
       }
       if (this.#isFull(partition)) return { type: 'busy' };
-      const noRoom = this.#options.noRoom(this.#outstandingBytes(node, begin));
+      const noRoom = this.#options.spaceRefusal(this.#outstandingBytes(node, begin));
       if (noRoom !== undefined) return refused(noRoom);
       if (older?.is(node, begin)) return older.touched().go();
       return this.#startReception(node, begin, configuration);
@@ -120,7 +120,7 @@ export class SnapshotReceiver {
   }
 
   /** The response if the snapshot should not be staged, and otherwise undefined. */
-  #maybeDecline(node: NodeId, begin: SnapshotBegin, older: SnapshotReception | undefined): BeginAnswer | undefined {
+  #maybeDecline(node: NodeId, begin: SnapshotBegin, older: SnapshotReception | undefined): BeginResponse | undefined {
     if (this.#stopped) return shuttingDown();
     if (older?.supersedes(node, begin)) return refused('a snapshot of a later term or index is being received');
     const wanted = this.#options.wants({ ...idOf(begin), node });
@@ -139,14 +139,14 @@ export class SnapshotReceiver {
   }
 
   /** Starts a transfer from the beginning, and discards any earlier one of the partition. */
-  async #startReception(node: NodeId, begin: SnapshotBegin, configuration: Configuration): Promise<BeginAnswer> {
+  async #startReception(node: NodeId, begin: SnapshotBegin, configuration: Configuration): Promise<BeginResponse> {
     const { clock, limits, storage } = this.#options;
     const { partition } = begin;
     this.#receptions.get(partition)?.cancelExpiry();
     const reception = new SnapshotReception(clock, { node, begin, configuration });
     this.#receptions.set(partition, reception);
     reception.expireAfter(limits.resumeMs, () => this.#expired(reception));
-    const started = async (): Promise<BeginAnswer> => {
+    const started = async (): Promise<BeginResponse> => {
       await storage.beginSnapshot(partition);
       return reception.touched().go();
     };
@@ -154,7 +154,7 @@ export class SnapshotReceiver {
   }
 
   /** Not async, so that a duplicate chunk can be freed while the original is being staged. */
-  #chunk(node: NodeId, chunk: SnapshotChunk): Promise<ChunkAnswer> {
+  #chunk(node: NodeId, chunk: SnapshotChunk): Promise<ChunkResponse> {
     const { partition, sequence, after, last } = chunk;
     const reception = this.#receptions.get(partition);
     if (!reception?.is(node, chunk)) return Promise.resolve(noSuchTransfer());
@@ -165,7 +165,7 @@ export class SnapshotReceiver {
       return Promise.resolve(refused('the chunk is out of order: restart the transfer'));
     if (this.#isFull(partition))
       return Promise.resolve(refused('too many other snapshots are being received: restart the transfer'));
-    const noRoom = this.#options.noRoom(0);
+    const noRoom = this.#options.spaceRefusal(0);
     if (noRoom !== undefined) return Promise.resolve(refused(noRoom));
     const records = reception.recordsOf(chunk);
     if (records === undefined) return Promise.resolve(refused('fragments are missing: restart the transfer'));
@@ -174,8 +174,8 @@ export class SnapshotReceiver {
     return staged;
   }
 
-  #stage(reception: SnapshotReception, { partition, last }: SnapshotChunk, records: Buffer): Promise<ChunkAnswer> {
-    const staged = async (): Promise<ChunkAnswer> => {
+  #stage(reception: SnapshotReception, { partition, last }: SnapshotChunk, records: Buffer): Promise<ChunkResponse> {
+    const staged = async (): Promise<ChunkResponse> => {
       await this.#options.storage.stageSnapshotChunk(partition, records);
       reception.staged(last, records.length);
       return { type: 'staged' };
@@ -183,7 +183,7 @@ export class SnapshotReceiver {
     return this.#busy.run(partition, staged, (reason) => this.#fail(reception, reason));
   }
 
-  async #end(node: NodeId, end: SnapshotEnd): Promise<EndAnswer> {
+  async #end(node: NodeId, end: SnapshotEnd): Promise<EndResponse> {
     const { partition } = end;
     const reception = this.#receptions.get(partition);
     if (!reception?.is(node, end)) return noSuchTransfer();
@@ -194,10 +194,10 @@ export class SnapshotReceiver {
     return reception.ending;
   }
 
-  #complete(reception: SnapshotReception): Promise<EndAnswer> {
+  #complete(reception: SnapshotReception): Promise<EndResponse> {
     const { storage, install } = this.#options;
     const { partition, machineState, configurationIndex, configuration } = reception.begin;
-    const completed = async (): Promise<EndAnswer> => {
+    const completed = async (): Promise<EndResponse> => {
       await storage.completeSnapshot(partition, machineState, { index: configurationIndex, body: configuration });
       const type = await install(reception.stagedSnapshot());
       // There may be no time to clear the staged data, so it is left for the next begin.

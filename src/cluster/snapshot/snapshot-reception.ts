@@ -9,9 +9,9 @@ import type { NodeId } from '../../core/ports/ids.ts';
 import type { Storage } from '../../core/ports/storage.ts';
 import {
   refused,
-  type BeginAnswer,
-  type ChunkAnswer,
-  type EndAnswer,
+  type BeginResponse,
+  type ChunkResponse,
+  type EndResponse,
   type SnapshotBegin,
   type SnapshotChunk,
   type SnapshotEnd,
@@ -43,10 +43,10 @@ export class SnapshotReception {
   #fragments: Buffer[] = [];
   #fragmentBytes = 0;
   #touchedAt: number;
-  #inFlight: { readonly last: Uint8Array; readonly answer: Promise<ChunkAnswer> } | undefined;
+  #inFlight: { readonly last: Uint8Array; readonly answer: Promise<ChunkResponse> } | undefined;
   #cancelExpiry: () => void = () => undefined;
   /** The response to 'snapshot.end', once that has arrived. */
-  ending: Promise<EndAnswer> | undefined;
+  ending: Promise<EndResponse> | undefined;
   bytesStaged = 0;
 
   constructor(clock: Clock, { node, begin, configuration }: ReceptionOptions) {
@@ -81,12 +81,12 @@ export class SnapshotReception {
     return other.index < index || (other.index === index && !this.is(node, other));
   }
 
-  go(): BeginAnswer {
+  go(): BeginResponse {
     return { type: 'go', after: this.#last, sequence: this.#nextSequence };
   }
 
   /** The response to a chunk that is already staged or being staged. Undefined for a new one. */
-  known(sequence: number, last: Uint8Array): Promise<ChunkAnswer> | undefined {
+  known(sequence: number, last: Uint8Array): Promise<ChunkResponse> | undefined {
     if (sequence === this.#nextSequence && this.#inFlight !== undefined) {
       return sameKey(this.#inFlight.last, last) ? this.#inFlight.answer : conflictingChunk();
     }
@@ -100,7 +100,7 @@ export class SnapshotReception {
   }
 
   /** A repeated fragment has the same bytes, and is ignored. The chunk's checksum covers all of them. */
-  addFragment({ sequence, offset, records }: SnapshotFragment): ChunkAnswer {
+  addFragment({ sequence, offset, records }: SnapshotFragment): ChunkResponse {
     if (this.ending !== undefined || sequence !== this.#nextSequence || offset > this.#fragmentBytes) {
       return refused('the fragment is out of order: restart the transfer');
     }
@@ -120,7 +120,7 @@ export class SnapshotReception {
   }
 
   /** Before `answer` settles, either `staged` is called or the reception ends. */
-  staging({ last }: SnapshotChunk, answer: Promise<ChunkAnswer>): void {
+  staging({ last }: SnapshotChunk, answer: Promise<ChunkResponse>): void {
     this.#inFlight = { last: new Uint8Array(last), answer };
   }
 
@@ -176,7 +176,7 @@ export function configurationOf({ configuration }: SnapshotBegin): Configuration
   }
 }
 
-function conflictingChunk(): Promise<ChunkAnswer> {
+function conflictingChunk(): Promise<ChunkResponse> {
   return Promise.resolve(refused('another chunk was staged with this sequence number: restart the transfer'));
 }
 

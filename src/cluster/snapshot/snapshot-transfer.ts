@@ -13,7 +13,7 @@ import {
   snapshotChunkRpc,
   snapshotEndRpc,
   snapshotFragmentRpc,
-  type ChunkAnswer,
+  type ChunkResponse,
   type SnapshotBegin,
   type SnapshotChunk,
   type SnapshotEnd,
@@ -51,7 +51,7 @@ export interface TransferPorts extends Caller {
   };
   readonly rate: ByteRate;
   /** The group's encoded bootstrap configuration, which a new member cannot know. */
-  readonly foundingConfiguration: (partition: PartitionId) => Uint8Array;
+  readonly bootstrapConfiguration: (partition: PartitionId) => Uint8Array;
   /** Called with the size of each chunk that the receiver has staged. */
   readonly onStaged: (bytes: number) => void;
 }
@@ -130,7 +130,7 @@ export class SnapshotTransfer {
       ...this.#id,
       snapshotTerm: machineState.appliedTerm as Term,
       configurationIndex: configuration?.index ?? (0 as LogIndex),
-      configuration: configuration?.body ?? this.#ports.foundingConfiguration(this.#target.partition),
+      configuration: configuration?.body ?? this.#ports.bootstrapConfiguration(this.#target.partition),
       machineState,
     };
     const answer = await this.#call(snapshotBeginRpc, begin);
@@ -183,7 +183,7 @@ export class SnapshotTransfer {
   async #deliver(
     { sequence, after, last }: Pick<SnapshotChunk, 'sequence' | 'after' | 'last'>,
     records: Uint8Array,
-  ): Promise<ChunkAnswer | NoResponse> {
+  ): Promise<ChunkResponse | NoResponse> {
     const { chunkBytes, frameBytesMax = Infinity } = this.#ports.limits;
     const head = { ...this.#id, sequence };
     if (records.length + (after?.length ?? 0) + last.length + chunkFieldsBytes <= frameBytesMax) {

@@ -3,7 +3,7 @@ import { integer, oneOf, section, setting, type Format } from '../declaration.ts
 import { hostPort, httpUrl, labels, name } from '../formats.ts';
 
 /** One initial member of a new cluster. */
-export interface FounderConfig {
+export interface InitialMemberConfig {
   readonly nodeId: string;
   /** The `host:port` that other nodes connect to. */
   readonly peer: string;
@@ -47,7 +47,7 @@ export const bootstrap = section('Creates a new cluster. A node has either this 
       'Replicas per partition in a new cluster, at most the number of initial members. To change it later, run ' +
       '`flotilla replicas` and leave this setting as it is.',
   }),
-  nodes: setting<readonly FounderConfig[]>(members, {
+  nodes: setting<readonly InitialMemberConfig[]>(members, {
     defaultText: 'this node in a single-node store',
     required: true,
     public: true,

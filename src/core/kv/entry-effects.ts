@@ -7,7 +7,7 @@ import type { ReadonlyTransactionTable } from './transaction-table.ts';
 import { LeaseEffects } from './lease-effects.ts';
 import type { LeaseRecord } from './leases.ts';
 import {
-  isDue,
+  isExpired,
   type IdempotencyRecord,
   type MachineState,
   type RecordHeader,
@@ -277,7 +277,7 @@ export class EntryEffects {
   /** An expired key is removed before any command sees it. */
   #load(key: Uint8Array): Touched {
     const original = this.#reader.header(key);
-    const expired = original !== undefined && isDue(original, this.logTime);
+    const expired = original !== undefined && isExpired(original, this.logTime);
     return { key, original, expired, current: expired ? undefined : 'original', lease: undefined };
   }
 }

@@ -8,15 +8,15 @@ import { put } from './commands/put.ts';
 const itemHeadBytes = 1 + 4;
 
 /** The key, as latin1, of an encoded put or delete without an idempotency key. Undefined for other commands. */
-export function loneKey(body: Buffer): string | undefined {
+export function batchableKey(body: Buffer): string | undefined {
   const code = body[commandHeaderBytes];
   if (body[1] !== 0 || (code !== put.code && code !== remove.code)) return undefined;
   const from = commandHeaderBytes + 4;
   return body.toString('latin1', from, from + body.readUInt16BE(from - 2));
 }
 
-/** Encodes an unstamped batch of the commands, in order, with a result for each. All must have a `loneKey`. */
-export function joinCommands(bodies: readonly Buffer[]): Buffer {
+/** Encodes an unstamped batch of the commands, in order, with a result for each. All must have a `batchableKey`. */
+export function batchCommands(bodies: readonly Buffer[]): Buffer {
   const bytes = bodies.reduce((sum, body) => sum + itemHeadBytes + body.length - commandHeaderBytes, 0);
   const joined = Buffer.allocUnsafe(commandHeaderBytes + 2 + bytes);
   joined.fill(0, 0, commandHeaderBytes);

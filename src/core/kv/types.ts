@@ -20,7 +20,7 @@ export interface ValueRecord {
 }
 
 /** Whether a key has expired by `logTime`, in ms. An expired key counts as absent. */
-export function isDue({ expiresAt }: { readonly expiresAt: number }, logTime: number): boolean {
+export function isExpired({ expiresAt }: { readonly expiresAt: number }, logTime: number): boolean {
   return expiresAt !== 0 && expiresAt <= logTime;
 }
 

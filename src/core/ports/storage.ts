@@ -71,7 +71,7 @@ export interface RemovedReplica {
  * A quarantined local replica, which must never send another message. Its stored state differs from what it
  * acknowledged, so it may have lost votes and entries. Its group cannot detect that by itself.
  */
-export interface ReplicaDoubt {
+export interface QuarantineRecord {
   readonly partition: PartitionId;
   readonly replicaId: ReplicaId;
   /** A human-readable description of the finding. */
@@ -81,10 +81,10 @@ export interface ReplicaDoubt {
 }
 
 /** At most one record per partition. Every change is durable when the call returns, or the call throws. */
-export interface ReplicaDoubts {
-  all(): readonly ReplicaDoubt[];
+export interface QuarantineStore {
+  all(): readonly QuarantineRecord[];
   /** Replaces the partition's previous record. */
-  put(doubt: ReplicaDoubt): void;
+  put(doubt: QuarantineRecord): void;
   forget(partition: PartitionId): void;
 }
 
@@ -174,17 +174,17 @@ export interface StateView {
 }
 
 /** Waits until a partition's durable state is at exactly one applied index. */
-export interface StateTrap {
+export interface StateBarrier {
   /**
    * Resolves with undefined if the barrier is cancelled or a snapshot skips the index. Rejects if the storage fails or
    * closes, and with a StorageDamage if the machine state is corrupt.
    */
-  readonly sprung: Promise<StateReading | undefined>;
-  takeBack(): void;
+  readonly reached: Promise<StateReading | undefined>;
+  cancel(): void;
 }
 
 /** A position in an index that is ordered by time and then by name. */
-export interface TimePlace {
+export interface TimePosition {
   /** Log time, ms. */
   readonly at: number;
   readonly name: Uint8Array;
@@ -193,7 +193,7 @@ export interface TimePlace {
 export type LeaseTableName = 'records' | 'attachments';
 
 export interface TimeRange {
-  readonly after: TimePlace | undefined;
+  readonly after: TimePosition | undefined;
   /** Log time in ms, inclusive. */
   readonly through: number;
   readonly limit: number;
@@ -228,7 +228,7 @@ export interface Storage {
    * Creates a replica that the partition map does not list. Its id is stored with its first write, and must be above
    * the ids of the partition's dead replicas.
    */
-  foundGroup(partition: PartitionId, replicaId: ReplicaId): void;
+  createGroup(partition: PartitionId, replicaId: ReplicaId): void;
   dead(partition: PartitionId): DeadReplicas;
   /**
    * Deletes all data of a replica, which must not be accessed again. First, one record marks its id and all lower ones
@@ -258,7 +258,7 @@ export interface Storage {
   /** Like `dueKeys`, for idempotency records in order of the time when they were recorded. */
   rememberedResults(partition: PartitionId, range: TimeRange): Promise<readonly RememberedAt[]>;
   /** Like `dueKeys`, for the rows of a lease table. The lease record's revision takes the place of the time. */
-  leaseIndex(partition: PartitionId, table: LeaseTableName, range: TimeRange): Promise<readonly TimePlace[]>;
+  leaseIndex(partition: PartitionId, table: LeaseTableName, range: TimeRange): Promise<readonly TimePosition[]>;
   /**
    * Stages applied changes, which are read from memory until they are durable. `configuration` is set if the entry was
    * a configuration. `kept` is the entry's change record for watches, which is stored for as long as the entry.
@@ -281,7 +281,7 @@ export interface Storage {
    * Opens the state at exactly `index` for a digest, now or once that index is reached. Returns undefined if the state
    * is already beyond it. Each partition can have one barrier at a time.
    */
-  trapState(partition: PartitionId, index: LogIndex): StateTrap | undefined;
+  openBarrier(partition: PartitionId, index: LogIndex): StateBarrier | undefined;
   /**
    * Clears the staging area in bounded batches, even if it holds a complete snapshot. Resolves once that is durable.
    * Concurrent calls share one result.

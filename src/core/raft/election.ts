@@ -62,7 +62,7 @@ export function isVoter({ configurations, replicaId, removed }: Member): boolean
 
 /** Leadership transfer (thesis 3.10): campaigns without a pre-vote, and the voters ignore leader stickiness. */
 export function handleTimeoutNow(member: Member): void {
-  if (!mayCampaign(member) || leavesItToOthers(member)) return;
+  if (!mayCampaign(member) || defersCampaign(member)) return;
   becomePreCandidate(member);
   askForVotes(member, { transfer: true });
 }
@@ -93,13 +93,13 @@ export function tickElection(member: Member): void {
  * unchanged. Liveness needs no knowledge of which peers are reachable or stopping: if no other voter can win, because
  * they all lag or are stopping too, this member eventually campaigns. A sole voter does not wait.
  */
-export function leavesItToOthers({ standsBack, membership }: Member): boolean {
+export function defersCampaign({ isShuttingDown: standsBack, membership }: Member): boolean {
   return standsBack && membership.voterPeers.length > 0;
 }
 
 function ticksUntilCampaign(member: Member): number {
   const { electionTimeout, limits } = member;
-  return leavesItToOthers(member) ? electionTimeout + limits.electionTicksMax : electionTimeout;
+  return defersCampaign(member) ? electionTimeout + limits.electionTicksMax : electionTimeout;
 }
 
 /**
@@ -144,11 +144,11 @@ export function handleVoteRequest(member: Member, request: VoteRequest): void {
     castVote(member, request.from);
     member.electionElapsed = 0;
   }
-  answerVote(member, request, granted);
+  respondToVote(member, request, granted);
 }
 
 /** Safety: the response waits until the vote is durable. Otherwise the member could crash and vote a second time. */
-export function answerVote(member: Member, request: VoteRequest, granted: boolean): void {
+export function respondToVote(member: Member, request: VoteRequest, granted: boolean): void {
   const { replicaId: from, hardState } = member;
   const response: VoteResponse = {
     type: 'VoteResponse',

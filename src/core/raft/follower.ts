@@ -3,7 +3,7 @@ import { assert } from '../../base/assert.ts';
 import { expectCommittedPrefix } from './divergence.ts';
 import { adoptConfiguration, becomeFollower, commitTo, type Follower, type Member, sendWhenDurable } from './member.ts';
 import { isConfiguration } from './membership.ts';
-import { maybeFollowIntoSilence } from './quiescence.ts';
+import { maybeQuiesceFollower } from './quiescence.ts';
 import {
   type AppendEntriesRequest,
   type AppendEntriesResponse,
@@ -33,11 +33,11 @@ export function handleAppendEntries(member: Member, request: AppendEntriesReques
   // Safety: entries after the last one of this request may be from an old leader, so the commit index stops there
   // (paper, figure 2, AppendEntries rule 5).
   commitTo(member, Math.min(request.leaderCommit, lastNewIndex) as LogIndex);
-  answerSuccess(member, request.from, verifiedIndex);
+  acknowledge(member, request.from, verifiedIndex);
 }
 
 /** Acknowledges that the log matches the leader's up to `index`, once that much is durable. */
-export function answerSuccess(member: Member, leader: ReplicaId, index: LogIndex): void {
+export function acknowledge(member: Member, leader: ReplicaId, index: LogIndex): void {
   respond(member, leader, { success: true, index, hintIndex: 0 as LogIndex, hintTerm: 0 as Term });
 }
 
@@ -48,7 +48,7 @@ export function handleHeartbeat(member: Member, heartbeat: Heartbeat): void {
   role.verifiedIndex = Math.max(role.verifiedIndex, heartbeat.leaderCommit) as LogIndex;
   commitTo(member, heartbeat.leaderCommit);
   // A dead leader's last heartbeat may arrive after the news of its death. Nothing would wake a quiesced follower then.
-  if (wasGone || !maybeFollowIntoSilence(member, heartbeat)) respondToHeartbeat(member, heartbeat);
+  if (wasGone || !maybeQuiesceFollower(member, heartbeat)) respondToHeartbeat(member, heartbeat);
 }
 
 /**

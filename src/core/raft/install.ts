@@ -8,9 +8,9 @@
  */
 import { assert } from '../../base/assert.ts';
 import { expectCommittedTerm } from './divergence.ts';
-import { answerSuccess, follow } from './follower.ts';
+import { acknowledge, follow } from './follower.ts';
 import { adoptConfiguration, becomeFollower, commitTo, type Member } from './member.ts';
-import { leavesOut } from './membership.ts';
+import { hasRemoved } from './membership.ts';
 import { type InstallResult, type InstallSnapshot, type LogIndex, noReplica } from './types.ts';
 
 export function installSnapshot(member: Member, request: InstallSnapshot): InstallResult {
@@ -21,13 +21,13 @@ export function installSnapshot(member: Member, request: InstallSnapshot): Insta
   const role = follow(member, from);
   if (index <= member.commitIndex) {
     expectCommittedTerm(member, index, snapshotTerm);
-    answerSuccess(member, from, member.commitIndex);
+    acknowledge(member, from, member.commitIndex);
     return 'not_needed';
   }
   role.verifiedIndex = Math.max(role.verifiedIndex, index) as LogIndex;
   if (member.log.term(index) === snapshotTerm) {
     commitTo(member, index);
-    answerSuccess(member, from, index);
+    acknowledge(member, from, index);
     return 'not_needed';
   }
   member.log.reset({ index, term: snapshotTerm });
@@ -37,7 +37,7 @@ export function installSnapshot(member: Member, request: InstallSnapshot): Insta
   member.appliedIndex = index;
   member.configurations.reset(configuration);
   adoptConfiguration(member);
-  member.removed = leavesOut(configuration.configuration, member.replicaId);
-  answerSuccess(member, from, index);
+  member.removed = hasRemoved(configuration.configuration, member.replicaId);
+  acknowledge(member, from, index);
   return 'installing';
 }

@@ -12,11 +12,11 @@ import {
   send,
 } from './member.ts';
 import type { Progress } from './progress.ts';
-import { maybeFallSilent } from './quiescence.ts';
+import { maybeQuiesceLeader } from './quiescence.ts';
 import { isQuorum, quorumValue } from './quorum.ts';
-import { leaveJoint, leftOut, planChange } from './reconfiguration.ts';
-import { maybeGiveWay } from './slow-disk.ts';
-import { handOverAndStepDown, maybeTellTransferee, repeatToTransferee, tickTransfer } from './transfer.ts';
+import { leaveJoint, removedMembers, planChange } from './reconfiguration.ts';
+import { maybeStepDownForSlowDisk } from './slow-disk.ts';
+import { transferAndStepDown, maybeSendTimeoutNow, resendTimeoutNow, tickTransfer } from './transfer.ts';
 import {
   type AppendEntriesResponse,
   type ChangeResult,
@@ -81,8 +81,8 @@ export function committedBound(member: Member, role: Leader): LogIndex {
 
 export function tickLeader(member: Member, role: Leader): void {
   member.durability.tick();
-  if (maybeGiveWay(member, role)) return;
-  if (maybeFallSilent(member, role))
+  if (maybeStepDownForSlowDisk(member, role)) return;
+  if (maybeQuiesceLeader(member, role))
     return broadcastHeartbeat(member, role, { to: member.membership.peers, readRound: 0 });
   tickTransfer(member, role);
   // Resume a membership change that an aborted transfer delayed.
@@ -103,7 +103,7 @@ export function tickLeader(member: Member, role: Leader): void {
     const readRound = role.reads.isWaiting() ? role.reads.startRound() : 0;
     broadcastHeartbeat(member, role, { to: member.membership.peers, readRound });
     confirmReads(member, role);
-    repeatToTransferee(member, role);
+    resendTimeoutNow(member, role);
   }
 }
 
@@ -122,16 +122,16 @@ function isHeartbeatDue({ limits, log }: Member, role: Leader): boolean {
   let allAccepted = true;
   let allResponded = true;
   for (const progress of role.progress) {
-    const { tookEntries, repairDue, matchIndex } = progress;
+    const { acceptedEntries: tookEntries, repairDue, matchIndex } = progress;
     allAccepted &&= tookEntries;
     allResponded &&= !repairDue && (tookEntries || matchIndex >= role.heartbeatIndex);
-    progress.tookEntries = false;
+    progress.acceptedEntries = false;
   }
-  if (!allResponded) role.entriesFlow = false;
-  else if (allAccepted === role.tookEntries) role.entriesFlow = allAccepted;
-  role.tookEntries = allAccepted && allResponded;
+  if (!allResponded) role.suppressHeartbeats = false;
+  else if (allAccepted === role.acceptedEntries) role.suppressHeartbeats = allAccepted;
+  role.acceptedEntries = allAccepted && allResponded;
   role.heartbeatIndex = log.lastIndex;
-  return !role.entriesFlow || role.reads.isWaiting();
+  return !role.suppressHeartbeats || role.reads.isWaiting();
 }
 
 /** Check-quorum: a leader that hears from no quorum may have been deposed. Each call starts a new interval. */
@@ -141,7 +141,7 @@ function hasQuorumContact(member: Member, role: Leader): boolean {
     configuration,
     (id) => id === member.replicaId || findProgress(role, id)?.recentlyActive === true,
   );
-  for (const progress of role.progress) progress.listenAnew();
+  for (const progress of role.progress) progress.startQuorumInterval();
   return active;
 }
 
@@ -267,15 +267,15 @@ function sendAppend(member: Member, { to, progress, entries }: Sending): void {
 export function handleAppendEntriesResponse(member: Member, role: Leader, response: AppendEntriesResponse): void {
   const { log } = member;
   const progress = progressOf(role, response.from);
-  progress.answered();
+  progress.recordResponse();
   if (response.success) {
-    progress.tookEntries = true;
+    progress.acceptedEntries = true;
     assert(response.index <= log.lastIndex, () => `replica ${response.from} holds ${response.index}, beyond our log`);
     const grew = progress.succeeded(response.index);
     if (progress.state === 'snapshot' && progress.matchIndex + 1 >= log.firstIndex) progress.leaveSnapshot();
     if (progress.nextIndex <= log.lastIndex && progress.canSend()) role.replicationDue = true;
     if (grew && response.index > member.commitIndex) advanceCommit(member, role);
-    if (grew) maybeTellTransferee(member, role);
+    if (grew) maybeSendTimeoutNow(member, role);
     return;
   }
   const floor = Math.max(progress.matchIndex, log.firstIndex - 1) as LogIndex;
@@ -290,7 +290,7 @@ export function handleAppendEntriesResponse(member: Member, role: Leader, respon
 
 export function handleHeartbeatResponse(member: Member, role: Leader, response: HeartbeatResponse): void {
   const progress = progressOf(role, response.from);
-  progress.answered();
+  progress.recordResponse();
   if (progress.repairDue) {
     progress.repairDue = false;
     repair(member, role, { to: response.from, progress });
@@ -342,7 +342,7 @@ export function advanceCommit(member: Member, role: Leader): void {
   commitTo(member, index);
   role.reads.releaseEarly(index);
   if (before !== undefined) afterCommit(member, role, before);
-  maybeTellTransferee(member, role);
+  maybeSendTimeoutNow(member, role);
 }
 
 /** Once a configuration is committed, notifies the removed replicas, releases new learners and continues the change. */
@@ -350,7 +350,7 @@ function afterCommit(member: Member, role: Leader, before: ConfigurationAt): voi
   const { newestCommitted } = member.configurations;
   if (newestCommitted !== before) {
     const { hardState, replicaId: from } = member;
-    for (const to of leftOut(before.configuration, newestCommitted.configuration)) {
+    for (const to of removedMembers(before.configuration, newestCommitted.configuration)) {
       if (to !== from) send(member, { type: 'ReplicaRemoved', from, to, term: hardState.currentTerm });
     }
     for (const progress of role.progress) progress.held = false;
@@ -373,7 +373,7 @@ function finishChange(member: Member, role: Leader): void {
   }
   if (configuration.voters.includes(member.replicaId)) return;
   // Paper, section 6: a leader that is not in the new configuration steps down once that is committed.
-  handOverAndStepDown(member, role);
+  transferAndStepDown(member, role);
   member.removed = true;
 }
 

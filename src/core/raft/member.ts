@@ -6,7 +6,7 @@ import { assert } from '../../base/assert.ts';
 import { appended } from '../../base/lists.ts';
 import type { Durability } from './durability.ts';
 import type { RaftLog } from './log.ts';
-import { type Configurations, isConfiguration, leavesOut, type Membership, membershipOf } from './membership.ts';
+import { type Configurations, isConfiguration, hasRemoved, type Membership, membershipOf } from './membership.ts';
 import { Progress } from './progress.ts';
 import { ReadRounds } from './reads.ts';
 import {
@@ -48,7 +48,7 @@ export interface Transfer {
   readonly to: ReplicaId;
   elapsedTicks: number;
   /** TimeoutNow was sent since the last heartbeat. */
-  told: boolean;
+  timeoutNowSent: boolean;
 }
 
 export interface Leader {
@@ -57,7 +57,7 @@ export interface Leader {
   progress: readonly Progress[];
   transfer: Transfer | undefined;
   /** Replicas sent TimeoutNow in this term. The message may arrive late, even after the transfer was aborted. */
-  readonly told: Set<ReplicaId>;
+  readonly timeoutNowSentTo: Set<ReplicaId>;
   idleTicks: number;
   /** The index of the term's no-op. Entries from here on are of this term, and those before are of earlier terms. */
   readonly termStartIndex: LogIndex;
@@ -69,9 +69,9 @@ export interface Leader {
   /** The last log index at the end of the previous heartbeat interval. */
   heartbeatIndex: LogIndex;
   /** All followers accepted entries in the previous heartbeat interval. */
-  tookEntries: boolean;
+  acceptedEntries: boolean;
   /** Followers accept entries steadily, so heartbeats are suppressed. */
-  entriesFlow: boolean;
+  suppressHeartbeats: boolean;
   /** Ticks for which this leader's disk has been stalled while another voter's durable log was ahead. */
   overtakenTicks: number;
   /** A follower may need entries. Handled once per Ready, so that proposals are batched. */
@@ -109,7 +109,7 @@ export interface Member {
   /** A quiesced member ignores ticks until it is woken. */
   quiesced: boolean;
   /** The node is shutting down, so this member lets other voters campaign first. */
-  standsBack: boolean;
+  isShuttingDown: boolean;
   /** A committed configuration has removed this member. It never votes, campaigns or leads again. */
   removed: boolean;
   /** Messages for the next Ready that need not wait for the disk. */
@@ -162,7 +162,7 @@ export function commitTo(member: Member, index: LogIndex): void {
   if (member.isSettled) return;
   // A removed leader continues until it has notified the others: see `afterCommit` in `leader.ts`.
   for (const { configuration } of member.configurations.committed(index)) {
-    if (member.role.name !== 'leader' && leavesOut(configuration, member.replicaId)) member.removed = true;
+    if (member.role.name !== 'leader' && hasRemoved(configuration, member.replicaId)) member.removed = true;
   }
   member.isSettled = isSettled(member);
 }
@@ -239,15 +239,15 @@ export function becomeLeader(member: Member): Leader {
     name: 'leader',
     progress: member.membership.peers.map((peer) => newProgress(member, peer, termStartIndex)),
     transfer: undefined,
-    told: new Set(),
+    timeoutNowSentTo: new Set(),
     idleTicks: 0,
     termStartIndex,
     reads: new ReadRounds(),
     uncommittedBytes: 0,
     heartbeatElapsed: 0,
     heartbeatIndex: termStartIndex,
-    tookEntries: false,
-    entriesFlow: false,
+    acceptedEntries: false,
+    suppressHeartbeats: false,
     overtakenTicks: 0,
     replicationDue: true,
   };

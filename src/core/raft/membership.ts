@@ -90,6 +90,6 @@ export function isConfiguration(entry: Entry): boolean {
 }
 
 /** Ids are never reused, so an id up to `replicaIdMax` that is not a member has been removed permanently. */
-export function leavesOut(configuration: Configuration, id: ReplicaId): boolean {
+export function hasRemoved(configuration: Configuration, id: ReplicaId): boolean {
   return id <= configuration.replicaIdMax && !membersOf(configuration).includes(id);
 }

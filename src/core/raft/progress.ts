@@ -23,9 +23,9 @@ export class Progress {
   recentlyActive = false;
   #activeBefore = false;
   /** The follower has responded since the leader last woke. Earlier responses do not allow quiescing again. */
-  answeredSinceSilence = false;
+  respondedSinceWake = false;
   /** The follower has accepted entries in the current heartbeat interval. */
-  tookEntries = false;
+  acceptedEntries = false;
   /** The newest ReadIndex round that the follower has acknowledged. */
   acknowledgedRound = 0;
   /**
@@ -63,9 +63,9 @@ export class Progress {
   }
 
   /** Records a response in this term. */
-  answered(): void {
+  recordResponse(): void {
     this.recentlyActive = true;
-    this.answeredSinceSilence = true;
+    this.respondedSinceWake = true;
   }
 
   /** Records an AppendEntries with entries up to `lastIndex`, which is `nextIndex - 1` if it was empty. */
@@ -122,7 +122,7 @@ export class Progress {
     this.#nextIndex = (lastIndex + 1) as LogIndex;
     this.recentlyActive = false;
     this.#activeBefore = false;
-    this.answeredSinceSilence = false;
+    this.respondedSinceWake = false;
     this.acknowledgedRound = 0;
     this.repairDue = true;
   }
@@ -150,13 +150,13 @@ export class Progress {
   }
 
   /** Starts a new check-quorum interval. */
-  listenAnew(): void {
+  startQuorumInterval(): void {
     this.#activeBefore = this.recentlyActive;
     this.recentlyActive = false;
   }
 
   /** The follower responded in this interval or the previous one. The current one alone may have only just begun. */
-  get isThere(): boolean {
+  get isActive(): boolean {
     return this.recentlyActive || this.#activeBefore;
   }
 
@@ -166,7 +166,7 @@ export class Progress {
       matchIndex: this.#matchIndex,
       nextIndex: this.#nextIndex,
       state: this.#state,
-      recentlyActive: this.isThere,
+      recentlyActive: this.isActive,
     };
   }
 }

@@ -10,13 +10,13 @@ import type { Leader, Member } from './member.ts';
 import type { Heartbeat, Message } from './types.ts';
 
 /** Called once per tick. Returns true if the leader quiesces now, and must send the final heartbeat. */
-export function maybeFallSilent(member: Member, role: Leader): boolean {
+export function maybeQuiesceLeader(member: Member, role: Leader): boolean {
   const { quiesceTicks } = member.limits;
   role.idleTicks = isIdle(member, role) ? role.idleTicks + 1 : 0;
   if (quiesceTicks === 0 || role.idleTicks < quiesceTicks) return false;
   // A follower that has not responded may be down, which a quiesced group would not notice.
   for (const progress of role.progress) {
-    if (!progress.recentlyActive || !progress.answeredSinceSilence) return false;
+    if (!progress.recentlyActive || !progress.respondedSinceWake) return false;
   }
   member.quiesced = true;
   return true;
@@ -33,7 +33,7 @@ function isIdle(member: Member, role: Leader): boolean {
 }
 
 /** A follower quiesces only if its whole log is committed and durable. Otherwise it responds and keeps ticking. */
-export function maybeFollowIntoSilence(member: Member, heartbeat: Heartbeat): boolean {
+export function maybeQuiesceFollower(member: Member, heartbeat: Heartbeat): boolean {
   const isFullyCommitted = member.commitIndex === member.log.lastIndex && heartbeat.leaderCommit === member.commitIndex;
   const isDurable = member.durability.durableIndex === member.log.lastIndex;
   member.quiesced = heartbeat.quiesce && isFullyCommitted && isDurable;
@@ -47,12 +47,12 @@ export function wake(member: Member): void {
   member.electionElapsed = 0;
   if (member.role.name !== 'leader') return;
   member.role.idleTicks = 0;
-  for (const progress of member.role.progress) progress.answeredSinceSilence = false;
+  for (const progress of member.role.progress) progress.respondedSinceWake = false;
   member.role.heartbeatElapsed = member.limits.heartbeatTicks;
 }
 
 /** Most messages wake a quiesced member, but late responses do not. */
-export function breaksSilence({ membership, log }: Member, message: Message): boolean {
+export function shouldWake({ membership, log }: Member, message: Message): boolean {
   switch (message.type) {
     case 'PreVoteRequest':
       // A non-member that cannot win may be a learner whose addition was truncated. It requests pre-votes forever.

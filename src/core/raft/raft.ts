@@ -6,7 +6,7 @@ import { assert, unreachable } from '../../base/assert.ts';
 import { emptyList } from '../../base/lists.ts';
 import { Durability } from './durability.ts';
 import {
-  answerVote,
+  respondToVote,
   askStranger,
   campaign,
   countOwnVote,
@@ -17,7 +17,7 @@ import {
   handleVoteResponse,
   isLeaderAlive,
   isVoter,
-  leavesItToOthers,
+  defersCampaign,
   refusePreVote,
   tickElection,
 } from './election.ts';
@@ -48,8 +48,8 @@ import {
   restartElectionTimer,
   sendWhenDurable,
 } from './member.ts';
-import { Configurations, isConfiguration, leavesOut, membershipOf } from './membership.ts';
-import { breaksSilence, wake } from './quiescence.ts';
+import { Configurations, isConfiguration, hasRemoved, membershipOf } from './membership.ts';
+import { shouldWake, wake } from './quiescence.ts';
 import { transferLeadership } from './transfer.ts';
 import {
   type ChangeResult,
@@ -90,7 +90,7 @@ export class Raft implements RaftCore {
   }
 
   step(message: Message): void {
-    if (this.#member.quiesced && breaksSilence(this.#member, message)) wake(this.#member);
+    if (this.#member.quiesced && shouldWake(this.#member, message)) wake(this.#member);
     receive(this.#member, message);
     this.#invariants.check(this.#member);
   }
@@ -105,7 +105,7 @@ export class Raft implements RaftCore {
 
   campaign(): void {
     wake(this.#member);
-    if (!leavesItToOthers(this.#member)) campaign(this.#member);
+    if (!defersCampaign(this.#member)) campaign(this.#member);
     this.#invariants.check(this.#member);
   }
 
@@ -276,9 +276,9 @@ export class Raft implements RaftCore {
     return result;
   }
 
-  toldToTakeOver(replica: ReplicaId): boolean {
+  hasSentTimeoutNow(replica: ReplicaId): boolean {
     const { role } = this.#member;
-    return role.name === 'leader' && role.told.has(replica);
+    return role.name === 'leader' && role.timeoutNowSentTo.has(replica);
   }
 
   changeConfiguration(change: ConfigurationChange): ChangeResult {
@@ -315,8 +315,8 @@ export class Raft implements RaftCore {
     this.#invariants.check(member);
   }
 
-  standBack(): void {
-    this.#member.standsBack = true;
+  prepareShutdown(): void {
+    this.#member.isShuttingDown = true;
   }
 
   wake(): void {
@@ -377,9 +377,9 @@ function newMember(options: RaftOptions): Member {
     electionElapsed: 0,
     electionTimeout: 0,
     quiesced: false,
-    standsBack: false,
+    isShuttingDown: false,
     // Applied configurations are committed, so a removal survives a restart.
-    removed: leavesOut(configuration.configuration, replicaId),
+    removed: hasRemoved(configuration.configuration, replicaId),
     messages: emptyList(),
     rareOutput: undefined,
     configurationChanged: false,
@@ -456,7 +456,7 @@ function isPeer(member: Member, id: ReplicaId): boolean {
 /** Responds to a vote request from a replica that a committed configuration has removed. */
 function maybeNotifyRemoved(member: Member, { type, from: to }: Message): boolean {
   if (type !== 'PreVoteRequest' && type !== 'VoteRequest') return false;
-  if (!leavesOut(member.configurations.newestCommitted.configuration, to)) return false;
+  if (!hasRemoved(member.configurations.newestCommitted.configuration, to)) return false;
   const { replicaId: from, hardState } = member;
   sendWhenDurable(member, { type: 'ReplicaRemoved', from, to, term: hardState.currentTerm }, 0 as LogIndex);
   return true;
@@ -469,7 +469,7 @@ function receiveStale(member: Member, message: Message): void {
       refusePreVote(member, message);
       return;
     case 'VoteRequest':
-      answerVote(member, message, false);
+      respondToVote(member, message, false);
       return;
     case 'AppendEntriesRequest':
     case 'Heartbeat':

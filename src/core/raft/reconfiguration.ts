@@ -85,7 +85,7 @@ export function leaveJoint(configuration: Configuration): Configuration {
 }
 
 /** The members of `before` that are not in `after`. */
-export function leftOut(before: Configuration, after: Configuration): readonly ReplicaId[] {
+export function removedMembers(before: Configuration, after: Configuration): readonly ReplicaId[] {
   const stay = new Set(membersOf(after));
   return membersOf(before).filter((id) => !stay.has(id) && id !== noReplica);
 }

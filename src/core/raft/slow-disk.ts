@@ -6,11 +6,11 @@
  * Safety does not depend on this: the leader counts its own copy of an entry only once it is durable.
  */
 import { findProgress, type Leader, type Member } from './member.ts';
-import { handOverAndStepDown, transferLeadership } from './transfer.ts';
+import { transferAndStepDown, transferLeadership } from './transfer.ts';
 import type { LogIndex, ReplicaId } from './types.ts';
 
 /** Called once per tick. Returns whether the leader stepped down. */
-export function maybeGiveWay(member: Member, role: Leader): boolean {
+export function maybeStepDownForSlowDisk(member: Member, role: Leader): boolean {
   const { limits, membership, replicaId, durability } = member;
   if (durability.waitedTicks === 0 || role.progress.every(({ matchIndex }) => matchIndex <= durability.durableIndex)) {
     role.overtakenTicks = 0;
@@ -21,7 +21,7 @@ export function maybeGiveWay(member: Member, role: Leader): boolean {
   const others = [...voters, ...votersOutgoing].filter((id) => id !== replicaId);
   countOvertaken(member, role, Math.max(0, ...others.map(matchIndex)));
   if (role.overtakenTicks >= limits.diskBehindTicksMax + limits.electionTicksMin) {
-    handOverAndStepDown(member, role);
+    transferAndStepDown(member, role);
     return true;
   }
   if (role.overtakenTicks === limits.diskBehindTicksMax && role.transfer === undefined) {

@@ -18,8 +18,8 @@ export function transferLeadership(member: Member, role: Leader, to: ReplicaId):
   }
   if (!configuration.voters.includes(to)) return { type: 'refused', reason: `replica ${to} is not a voter` };
   if (role.transfer?.to === to) return { type: 'started' };
-  role.transfer = { to, elapsedTicks: 0, told: false };
-  maybeTellTransferee(member, role);
+  role.transfer = { to, elapsedTicks: 0, timeoutNowSent: false };
+  maybeSendTimeoutNow(member, role);
   return { type: 'started' };
 }
 
@@ -32,27 +32,27 @@ export function tickTransfer(member: Member, role: Leader): void {
 }
 
 /** Called whenever the transferee's `matchIndex` or the commit index may have advanced. */
-export function maybeTellTransferee(member: Member, role: Leader): void {
+export function maybeSendTimeoutNow(member: Member, role: Leader): void {
   const { transfer } = role;
-  if (member.role !== role || transfer === undefined || transfer.told) return;
+  if (member.role !== role || transfer === undefined || transfer.timeoutNowSent) return;
   const complete = isCaughtUp(member, role, transfer.to) && member.commitIndex === member.log.lastIndex;
   if (!complete) return;
-  transfer.told = true;
-  role.told.add(transfer.to);
+  transfer.timeoutNowSent = true;
+  role.timeoutNowSentTo.add(transfer.to);
   sendTimeoutNow(member, transfer.to);
 }
 
 /** Resends TimeoutNow with each heartbeat, in case it was lost. */
-export function repeatToTransferee(member: Member, role: Leader): void {
+export function resendTimeoutNow(member: Member, role: Leader): void {
   if (role.transfer === undefined) return;
-  role.transfer.told = false;
-  maybeTellTransferee(member, role);
+  role.transfer.timeoutNowSent = false;
+  maybeSendTimeoutNow(member, role);
 }
 
 /** Steps down, after sending TimeoutNow to an active, up-to-date voter if there is one. */
-export function handOverAndStepDown(member: Member, role: Leader): void {
+export function transferAndStepDown(member: Member, role: Leader): void {
   const { voters } = member.membership.configuration;
-  const transferee = voters.find((id) => findProgress(role, id)?.isThere === true && isCaughtUp(member, role, id));
+  const transferee = voters.find((id) => findProgress(role, id)?.isActive === true && isCaughtUp(member, role, id));
   if (transferee !== undefined) sendTimeoutNow(member, transferee);
   becomeFollower(member, member.hardState.currentTerm, noReplica);
 }

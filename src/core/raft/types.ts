@@ -390,7 +390,7 @@ export interface RaftCore {
    * Whether this leader has sent TimeoutNow to `replica` in this term. If so, that replica may still win an election.
    * If not, an aborted transfer to it can have no effect.
    */
-  toldToTakeOver(replica: ReplicaId): boolean;
+  hasSentTimeoutNow(replica: ReplicaId): boolean;
   /** Changes the members. One change at a time, and only on a leader that has committed an entry of its term. */
   changeConfiguration(change: ConfigurationChange): ChangeResult;
   /**
@@ -409,7 +409,7 @@ export interface RaftCore {
   /** Reports that the node stalled for too long to rely on its leadership. A leader steps down. */
   stalled(): void;
   /** Reports that the node is shutting down. This member then campaigns only after a long time without a leader. */
-  standBack(): void;
+  prepareShutdown(): void;
   /** Wakes a quiesced group, because a connection to a member was lost or established. */
   wake(): void;
   /** Discards the log up to and including `through`, which must be applied, with its state durable. */

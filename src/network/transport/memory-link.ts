@@ -8,7 +8,7 @@ import { decodeFrame } from './frames.ts';
 import { FrameInbox } from './inbox.ts';
 import { messageBytes } from './messages.ts';
 import { FrameOutbox } from './outbox.ts';
-import { arrived, decodeInPlace, decodePayload, encodePayload, takeBack, type EncodedPayload } from './payloads.ts';
+import { copyOnArrival, decodeInPlace, decodePayload, encodePayload, poison, type EncodedPayload } from './payloads.ts';
 import { encodeRequest, requestFailure, RequestTable } from './requests.ts';
 import { WireReader } from './wire.ts';
 
@@ -104,7 +104,7 @@ export class Link {
 
   async #respond(id: number, kind: string, { payload, lane }: Carried): Promise<void> {
     const epoch = this.#epoch;
-    const bytes = arrived(payload);
+    const bytes = copyOnArrival(payload);
     let settle: () => void;
     try {
       const lent = decodeInPlace(new WireReader(bytes, 0));
@@ -115,7 +115,7 @@ export class Link {
       const reason = errorMessage(error);
       settle = () => this.#requests.fail(id, reason);
     } finally {
-      if (lane === 'bulk') takeBack(bytes);
+      if (lane === 'bulk') poison(bytes);
     }
     if (epoch === this.#epoch) this.#schedule(settle, lane);
   }

@@ -76,11 +76,11 @@ function decodeBytes(bytes: Buffer): unknown {
 }
 
 /** For in-memory networks: reads the caller's memory on delivery, which is as late as a socket could. */
-export function arrived({ head, tail }: EncodedPayload): Buffer {
+export function copyOnArrival({ head, tail }: EncodedPayload): Buffer {
   return Buffer.concat([head, tail]);
 }
 
 /** For in-memory networks: overwrites a lent buffer, as reuse would, to expose handlers that keep a view of it. */
-export function takeBack(bytes: Buffer): void {
+export function poison(bytes: Buffer): void {
   bytes.fill(0xdb);
 }

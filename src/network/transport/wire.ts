@@ -30,7 +30,7 @@ export class WireError extends Error {
 }
 
 /** A frame's position in a page. */
-export interface FramePlace {
+export interface FramePosition {
   readonly start: number;
   readonly end: number;
   readonly type: FrameType;
@@ -39,7 +39,7 @@ export interface FramePlace {
 }
 
 /** Writes the header and type of the frame in [start, end). The payload must be at `start + frameOverheadBytes`. */
-export function sealFrame(page: Buffer, { start, end, type, tail }: FramePlace): void {
+export function sealFrame(page: Buffer, { start, end, type, tail }: FramePosition): void {
   const body = start + frameHeaderBytes;
   page[body] = type;
   const checksum = crc32(viewOf(page, body, end));

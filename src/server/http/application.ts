@@ -6,7 +6,7 @@ import { redactTokens } from '../../base/tokens.ts';
 import { maybeRefuseCaller } from './server/authorization.ts';
 import type { Exchange } from './server/exchange.ts';
 import { failure, refusalFailure } from './failure.ts';
-import type { FrontContext } from './front-context.ts';
+import type { HttpContext } from './front-context.ts';
 import { base64KeyPrefix, handleKey, keyPrefix, methodNotAllowed } from './routes/handlers.ts';
 import { RequestMemory } from '../service/memory-budget.ts';
 import { releaseWhenSent } from './response-memory.ts';
@@ -62,7 +62,7 @@ export const routes: readonly Route[] = [
 export type Application = (exchange: Exchange) => void;
 
 /** Returns a function that serves one exchange and ensures that it gets a response. */
-export function createApplication(context: FrontContext): Application {
+export function createApplication(context: HttpContext): Application {
   const application = express();
   application.enable('strict routing');
   application.enable('case sensitive routing');
@@ -114,7 +114,7 @@ function allowsTrailingSlash({ path }: Route): boolean {
 /** These responses are counted only once they are built, so they are refused while the memory budget is overdrawn. */
 const countedAfterwards: readonly Exchange['operation'][] = ['txn', 'cluster', 'page'];
 
-async function serveRoute(context: FrontContext, exchange: Exchange, route: Route): Promise<void> {
+async function serveRoute(context: HttpContext, exchange: Exchange, route: Route): Promise<void> {
   const { method = '', url = '' } = exchange.request;
   exchange.operation = typeof route.operation === 'string' ? route.operation : route.operation(method);
   const permission = route.isStatus ? 'status' : route.access;
@@ -130,18 +130,18 @@ async function serveRoute(context: FrontContext, exchange: Exchange, route: Rout
   }
   const memory = new RequestMemory(budget);
   try {
-    await route.answer(context, exchange, variableOf(route, splitTarget(url).path), memory);
+    await route.serve(context, exchange, variableOf(route, splitTarget(url).path), memory);
   } finally {
     if (route.isStatic !== true) releaseWhenSent(memory, exchange);
   }
 }
 
 /** Runs if no route matched or a route failed. Express's own errors, such as bad percent-encoding, have a status. */
-function handleUnserved(context: FrontContext, exchange: Exchange, error: unknown): void {
+function handleUnserved(context: HttpContext, exchange: Exchange, error: unknown): void {
   if (error instanceof AssertionError) throw error;
-  if (exchange.answered) {
+  if (exchange.isFinished) {
     context.logger.error({ err: error }, 'request failed after its response had started');
-    return exchange.breakOff();
+    return exchange.destroy();
   }
   if (error === undefined || error === null) {
     if (maybeRefuseCaller(context, exchange, 'token', 'unknown route')) return;

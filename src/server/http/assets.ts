@@ -32,13 +32,13 @@ let files: ReadonlySet<string> | undefined;
 const loaded = new Map<string, Asset>();
 
 /** Responds with a script, style sheet or image. `name` may be a client's input. */
-export function answerAsset(exchange: Exchange, name: string): void {
+export function sendAsset(exchange: Exchange, name: string): void {
   const contentType = contentTypes[extname(name)];
   respond(exchange, contentType === undefined ? undefined : load(name), contentType ?? '', []);
 }
 
 /** Responds with an HTML file. `allowed` holds the content security policy's directives; all else is forbidden. */
-export function answerHtml(exchange: Exchange, name: string, allowed: readonly string[]): void {
+export function sendHtml(exchange: Exchange, name: string, allowed: readonly string[]): void {
   const policy = ["default-src 'none'", ...allowed, "base-uri 'none'", "form-action 'none'", "frame-ancestors 'none'"];
   const headers = ['Content-Security-Policy', policy.join('; '), 'Referrer-Policy', 'no-referrer'];
   respond(exchange, load(name), 'text/html; charset=utf-8', headers);
@@ -60,8 +60,8 @@ function respond(exchange: Exchange, asset: Asset | undefined, contentType: stri
   headers.push('ETag', `W/${asset.etag}`, 'Cache-Control', 'no-cache', 'Vary', 'Accept-Encoding');
   if (cached.includes(asset.etag)) return exchange.notModified(headers);
   headers.push('Content-Type', contentType, 'X-Content-Type-Options', 'nosniff');
-  if (acceptsGzip(encodings)) exchange.answer(200, [...headers, 'Content-Encoding', 'gzip'], asset.compressed);
-  else exchange.answer(200, headers, (asset.plain ??= gunzipSync(asset.compressed)));
+  if (acceptsGzip(encodings)) exchange.respond(200, [...headers, 'Content-Encoding', 'gzip'], asset.compressed);
+  else exchange.respond(200, headers, (asset.plain ??= gunzipSync(asset.compressed)));
 }
 
 function load(name: string): Asset | undefined {

@@ -7,16 +7,16 @@ import { withScheme } from '../../base/url-scheme.ts';
 import type { ClusterStatus } from '../../cluster/admin/status-types.ts';
 import { isTls } from '../../network/sockets/listen.ts';
 import { isRefusal, type Refusal } from '../service/refusal.ts';
-import type { FrontContext } from './front-context.ts';
+import type { HttpContext } from './front-context.ts';
 import type { Exchange } from './server/exchange.ts';
 
-export function memberUrl({ config }: FrontContext, exchange: Exchange, url: string): string {
+export function memberUrl({ config }: HttpContext, exchange: Exchange, url: string): string {
   // An https:// URL of a node without TLS belongs to a proxy.
   if (config.tls.http === 'off') return url;
   return withScheme(url, isTls(exchange.connection.socket) ? 'https' : 'http');
 }
 
-export async function clusterStatusFor(context: FrontContext, exchange: Exchange): Promise<ClusterStatus | Refusal> {
+export async function clusterStatusFor(context: HttpContext, exchange: Exchange): Promise<ClusterStatus | Refusal> {
   const status = await context.admin.clusterStatus(exchange.principal);
   if (isRefusal(status)) return status;
   return { ...status, nodes: status.nodes.map((node) => ({ ...node, http: memberUrl(context, exchange, node.http) })) };

@@ -10,7 +10,7 @@ export function releaseWhenSent(memory: RequestMemory, exchange: Exchange): void
   const isDirect = connection.direct !== undefined;
   const output: Writable = isDirect ? connection.socket : exchange.node.response;
   // A watch outlives its handler and has a budget of its own.
-  memory.finish(exchange.answered ? output.writableLength : 0);
+  memory.finish(exchange.isFinished ? output.writableLength : 0);
   if (!memory.isCharged) return;
   const release = (): void => {
     memory.finish(0);

@@ -4,7 +4,7 @@ import { cursorLengthMax } from '../service/watch/cursor.ts';
 import type { RequestHead } from './server/carrier.ts';
 import type { Exchange } from './server/exchange.ts';
 import type { Failure } from './failure.ts';
-import type { FrontContext } from './front-context.ts';
+import type { HttpContext } from './front-context.ts';
 
 export const eventStream = 'text/event-stream';
 export const ndjson = 'application/x-ndjson';
@@ -31,14 +31,14 @@ export function cursorInUrl(url: string): string {
  * temporary refusal reaches it as a stream of one `end` event. That requires a cursor: without one, the client would
  * take the 200 as the start of its watch and miss the changes until the next attempt.
  */
-export function refuse({ metrics }: FrontContext, exchange: Exchange, refusal: Failure): void {
+export function refuse({ metrics }: HttpContext, exchange: Exchange, refusal: Failure): void {
   const cursor = eventSourceCursor(exchange.request);
   if (cursor === undefined) return exchange.problem(refusal);
   const reason = problem({ ...refusal, requestId: exchange.requestId() });
   if (!reason.retryable) return exchange.problem(refusal);
   metrics.requests.refused(refusal.code);
   const body = retryEvent(cursor, reason);
-  exchange.answer(200, ['Content-Type', eventStream, 'Cache-Control', 'no-store', 'Vary', 'Accept'], body);
+  exchange.respond(200, ['Content-Type', eventStream, 'Cache-Control', 'no-store', 'Vary', 'Accept'], body);
 }
 
 /** The id is repeated because a parser may start each connection with an empty one. */

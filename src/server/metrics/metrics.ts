@@ -7,28 +7,28 @@ import type { Counters } from '../../cluster/admin/node-stats.ts';
 import type { MetricsConfig } from '../../config/config.ts';
 import type { Certificates } from '../../network/sockets/certificates.ts';
 import { NodeGauges } from './node-gauges.ts';
-import type { Exposition, FrontMetrics, FrontReadings, NodeReadings } from './ports.ts';
+import type { Exposition, HttpMetrics, HttpReadings, NodeReadings } from './ports.ts';
 import { ProcessMetrics } from './process-metrics.ts';
-import { FrontGauges, RequestMetrics } from './request-metrics.ts';
+import { HttpGauges, RequestMetrics } from './request-metrics.ts';
 import { ReplicaGauges } from './replica-gauges.ts';
 import { StorageMetrics } from './storage-metrics.ts';
 import { registerTlsGauges } from './tls-gauges.ts';
 
-export class Metrics implements FrontMetrics {
+export class Metrics implements HttpMetrics {
   readonly requests: RequestMetrics;
   readonly storage: StorageMetrics;
   readonly #registry = new Registry();
-  readonly #http: FrontGauges;
+  readonly #http: HttpGauges;
   readonly #node: NodeGauges;
   readonly #replicas: ReplicaGauges;
   readonly #process: ProcessMetrics;
-  #httpReadings: () => FrontReadings | undefined = () => undefined;
+  #httpReadings: () => HttpReadings | undefined = () => undefined;
   #nodeReadings: () => NodeReadings | undefined = () => undefined;
 
   constructor(config: MetricsConfig, certificates?: Pick<Certificates, 'readings'>) {
     const registry = this.#registry;
     this.requests = new RequestMetrics(registry);
-    this.#http = new FrontGauges(registry);
+    this.#http = new HttpGauges(registry);
     this.#replicas = new ReplicaGauges(registry, config.partitionsMax);
     this.storage = new StorageMetrics(registry);
     this.#node = new NodeGauges(registry);
@@ -36,7 +36,7 @@ export class Metrics implements FrontMetrics {
     registerTlsGauges(registry, () => certificates?.readings());
   }
 
-  followFront(readings: () => FrontReadings): void {
+  followHttp(readings: () => HttpReadings): void {
     this.#httpReadings = readings;
   }
 

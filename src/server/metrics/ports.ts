@@ -49,7 +49,7 @@ export type RequestOutcome =
 /** Called for every request, so it must be cheap. */
 export interface RequestMeter {
   /** `ms` runs from the request's headers until the response is written, or until its stream starts. */
-  answered(operation: Operation, outcome: RequestOutcome, ms: number): void;
+  responded(operation: Operation, outcome: RequestOutcome, ms: number): void;
   /** One operation or transaction within a `batch` or `batches` request has ended. */
   batched(operation: BatchedOperation, outcome: RequestOutcome): void;
   /** A request got an error response. */
@@ -61,7 +61,7 @@ export interface RequestMeter {
 }
 
 /** The HTTP server's state at a scrape. */
-export interface FrontReadings {
+export interface HttpReadings {
   readonly requests: number;
   readonly connections: number;
   readonly plaintextConnections: number;
@@ -74,10 +74,10 @@ export interface Exposition {
 }
 
 /** The HTTP server's interface to the metrics. */
-export interface FrontMetrics {
+export interface HttpMetrics {
   readonly requests: RequestMeter;
   /** Sets the function that each scrape calls. */
-  followFront(readings: () => FrontReadings): void;
+  followHttp(readings: () => HttpReadings): void;
   /** Reads the current values, without contacting other nodes. */
   scrape(): Promise<Exposition>;
 }

@@ -2,7 +2,7 @@
 import { Counter, Gauge, type Registry } from 'prom-client';
 import { errorCodes, type ErrorCode } from '../../api/errors.ts';
 import type { Counters } from '../../cluster/admin/node-stats.ts';
-import type { BatchedOperation, FrontReadings, Operation, RequestMeter, RequestOutcome } from './ports.ts';
+import type { BatchedOperation, HttpReadings, Operation, RequestMeter, RequestOutcome } from './ports.ts';
 import { TalliedHistogram, type Tally } from './tallies.ts';
 
 /** In seconds. A put on an idle node takes a few ms, mostly for the disk. The default deadline is 5 s. */
@@ -75,7 +75,7 @@ export class RequestMetrics implements RequestMeter {
     });
   }
 
-  answered(operation: Operation, outcome: RequestOutcome, ms: number): void {
+  responded(operation: Operation, outcome: RequestOutcome, ms: number): void {
     let outcomes = this.#tallies.get(operation);
     if (outcomes === undefined) this.#tallies.set(operation, (outcomes = new Map<RequestOutcome, Tally<Labels>>()));
     let tally = outcomes.get(outcome);
@@ -138,7 +138,7 @@ export class RequestMetrics implements RequestMeter {
   }
 }
 
-export class FrontGauges {
+export class HttpGauges {
   readonly #requests: Gauge;
   readonly #connections: Gauge;
   readonly #plaintextConnections: Gauge;
@@ -162,7 +162,7 @@ export class FrontGauges {
     });
   }
 
-  take({ requests, connections, plaintextConnections }: FrontReadings): void {
+  take({ requests, connections, plaintextConnections }: HttpReadings): void {
     this.#requests.set(requests);
     this.#connections.set(connections);
     this.#plaintextConnections.set(plaintextConnections);

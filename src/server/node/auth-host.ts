@@ -1,19 +1,15 @@
 /** Connects a node's parts in authentication, and implements the port of `AuthService` on them. */
 import type { Logger } from '../../base/logger.ts';
-import type { AuthFigures } from '../../cluster/admin/node-stats.ts';
+import type { AuthStats } from '../../cluster/admin/node-stats.ts';
 import { AuthMembers, type MemberReports } from '../../cluster/auth/members.ts';
 import { PolicyCache } from '../../cluster/auth/policy-cache.ts';
-import { PolicyLeader, type ChangeAnswer, type ChangeRequest } from '../../cluster/auth/policy-leader.ts';
+import { PolicyLeader, type PolicyChangeResponse, type ChangeRequest } from '../../cluster/auth/policy-leader.ts';
 import type { Policy } from '../../cluster/auth/policy.ts';
 import type { NodeLevels } from '../../cluster/features/node-levels.ts';
 import { metadataPartition } from '../../cluster/map/records.ts';
 import type { MetadataState } from '../../cluster/metadata/state.ts';
 import { MetadataWriter } from '../../cluster/metadata/writer.ts';
-import {
-  isUnanswered,
-  type LeaderQuestions,
-  type LeaderQuestionsPorts,
-} from '../../cluster/routing/leader-questions.ts';
+import { isUnanswered, type LeaderCalls, type LeaderCallsPorts } from '../../cluster/routing/leader-questions.ts';
 import { featureRefusal, type Feature } from '../../base/feature-levels.ts';
 import { isLoopback } from '../../base/loopback.ts';
 import { tokenIdOf } from '../../base/tokens.ts';
@@ -29,8 +25,8 @@ import type { AuthBackend } from '../service/auth/auth-service.ts';
 export interface AuthHostOptions {
   readonly config: Config;
   readonly state: MetadataState;
-  readonly knowledge: Omit<LeaderQuestionsPorts, 'clock' | 'limits'>;
-  readonly questions: LeaderQuestions;
+  readonly knowledge: Omit<LeaderCallsPorts, 'clock' | 'limits'>;
+  readonly questions: LeaderCalls;
   readonly identity: IdentityStore;
   readonly knownTokens?: KnownTokensStore | undefined;
   readonly levels: NodeLevels;
@@ -54,7 +50,7 @@ export class AuthHost implements AuthBackend {
       config: config.auth,
       confirm: async (payload, deadlineAt) => {
         const asking = { partition: metadataPartition, payload, deadlineAt };
-        const answer = await questions.ask(this.#leader.confirmQuestion, asking);
+        const answer = await questions.ask(this.#leader.confirmCall, asking);
         return isUnanswered(answer) ? undefined : answer;
       },
     });
@@ -71,8 +67,8 @@ export class AuthHost implements AuthBackend {
 
   register(server: RpcRegistry): void {
     const { questions } = this.#options;
-    questions.register(server, this.#leader.confirmQuestion);
-    questions.register(server, this.#leader.changeQuestion);
+    questions.register(server, this.#leader.confirmCall);
+    questions.register(server, this.#leader.changeCall);
     this.#members.register(server);
   }
 
@@ -95,7 +91,7 @@ export class AuthHost implements AuthBackend {
     return this.featureRefusal()?.detail ?? 'tokens and roles are not confirmed by the metadata group';
   }
 
-  figures(): AuthFigures {
+  figures(): AuthStats {
     return { required: this.cache.required, ...this.cache.lastKnown.expiry(this.#options.clock.wallMs()) };
   }
 
@@ -107,9 +103,9 @@ export class AuthHost implements AuthBackend {
     return this.cache.refresh(deadlineAt);
   }
 
-  async changePolicy(payload: ChangeRequest, deadlineAt: number): Promise<ChangeAnswer | undefined> {
+  async changePolicy(payload: ChangeRequest, deadlineAt: number): Promise<PolicyChangeResponse | undefined> {
     const asking = { partition: metadataPartition, payload, deadlineAt };
-    const answer = await this.#options.questions.ask(this.#leader.changeQuestion, asking);
+    const answer = await this.#options.questions.ask(this.#leader.changeCall, asking);
     if (!isUnanswered(answer)) return answer;
     return answer.asked ? { type: 'unknown' } : undefined;
   }

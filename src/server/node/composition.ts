@@ -9,10 +9,10 @@ import type { Clock } from '../../base/clock.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { DialTarget } from '../../cluster/addresses/dial-list.ts';
 import { EventLog } from '../../cluster/admin/event-log.ts';
-import type { NodeFigures } from '../../cluster/admin/node-stats.ts';
+import type { NodeMeasurements } from '../../cluster/admin/node-stats.ts';
 import { statusRpc } from '../../cluster/admin/status.ts';
 import type { FormationResult } from '../../cluster/bootstrap/formation.ts';
-import { canonicalFounding, parseFounding } from '../../cluster/bootstrap/founding.ts';
+import { encodeBootstrapList, parseBootstrapList } from '../../cluster/bootstrap/founding.ts';
 import { NodeLevels } from '../../cluster/features/node-levels.ts';
 import type { NodeAddresses } from '../../cluster/map/descriptors.ts';
 import { LiveMap } from '../../cluster/map/live-map.ts';
@@ -22,7 +22,7 @@ import type { Replica } from '../../cluster/replica/replica.ts';
 import type { BootstrapConfig, Config } from '../../config/config.ts';
 import type { IdentityStore, NodeIdentity } from '../../core/ports/identity.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
-import type { DiskSpace, KnownTokensStore, ReplicaDoubts, Storage } from '../../core/ports/storage.ts';
+import type { DiskSpace, KnownTokensStore, QuarantineStore, Storage } from '../../core/ports/storage.ts';
 import type { Exclusions, Hello, Transport, TransportHandlers } from '../../core/ports/transport.ts';
 import { RpcServer } from '../../network/rpc/server.ts';
 import type { PeerStatistics } from '../../network/transport/tcp-transport.ts';
@@ -32,7 +32,7 @@ import type { ServicePorts } from '../service/backend.ts';
 import type { KvService } from '../service/kv-service.ts';
 import type { Services } from '../service/services.ts';
 import type { RebuildNote } from '../../storage/directory/set-aside.ts';
-import type { MergeCycle } from '../../storage/leveldb/merge-cycle.ts';
+import type { CompactionCycle } from '../../storage/leveldb/merge-cycle.ts';
 import type { WriteAdmission } from './admission/write-admission.ts';
 import { logWhileNotReady } from './lifecycle/connectivity.ts';
 import { registerLeaving } from './lifecycle/leaving.ts';
@@ -93,9 +93,9 @@ export interface NodeParts {
   readonly storage: Storage;
   readonly disk: DiskSpace;
   /** Absent if storage has no compactions. */
-  readonly mergeCycle?: MergeCycle;
+  readonly compactionCycle?: CompactionCycle;
   /** Measures the process. Absent in the simulator. */
-  readonly figures?: (() => NodeFigures | undefined) | undefined;
+  readonly figures?: (() => NodeMeasurements | undefined) | undefined;
   /** The owner must report each flush of the log to it. */
   readonly admission: WriteAdmission;
   /** The disk has become low on space, or has recovered. While it is low, storage should reclaim space eagerly. */
@@ -110,18 +110,18 @@ export interface NodeParts {
   /** Set if the node joined with an empty directory, for example after a quarantine. */
   readonly rebuild?: RebuildNote | undefined;
   /** Called once the replicas that were lost with the old directory have been rebuilt. */
-  readonly onWhole?: () => void;
+  readonly onRebuilt?: () => void;
   /** See `isSuperseded`. May be called more than once. */
   readonly onSuperseded?: () => void;
   /** This node was removed from the cluster. It has stored that and halted. */
   readonly onRemoved?: () => void;
   /** The serial number of the certificate that this node presents to peers now. Absent without peer TLS. */
   readonly ownSerial?: (() => string) | undefined;
-  readonly doubts: ReplicaDoubts;
+  readonly doubts: QuarantineStore;
   /** Absent in the simulator. */
   readonly knownTokens?: KnownTokensStore;
   /** Called for each local replica that is quarantined from now on. */
-  readonly onReplicaInDoubt?: (partition: PartitionId, reason: string) => void;
+  readonly onReplicaQuarantined?: (partition: PartitionId, reason: string) => void;
 }
 
 export interface ComposedNode {
@@ -198,7 +198,7 @@ function loadBase(parts: NodeParts): NodeBase {
   const { nodeId, formation } = identity.identity();
   const founding = formation.phase === 'unformed' ? foundingOf(config) : formation.founding;
   const map = new LiveMap(buildPartitionMap(bootstrapOf(founding)));
-  map.take(decodeMapChange(identity.map()) ?? { nodes: [], partitions: [] });
+  map.merge(decodeMapChange(identity.map()) ?? { nodes: [], partitions: [] });
   const levels = new NodeLevels({ identity, supportedLevel, logger });
   const events = new EventLog({ nodeId, map, clock });
   return { parts, nodeId, founding, map, levels, events };
@@ -223,8 +223,8 @@ function serveSubsystems(subsystems: Subsystems): RpcServer {
 /** Tracks the rebuild of a node that joined without data, and reports if the cluster has replaced its replicas. */
 function followRebuild({ parts, nodeId, map }: NodeBase): Rebuilding | undefined {
   const { incarnation } = parts.identity.identity();
-  const { rebuild, logger, onWhole = () => undefined } = parts;
-  const rebuilding = rebuild && new Rebuilding({ map, nodeId, note: rebuild, logger, onWhole });
+  const { rebuild, logger, onRebuilt: onWhole = () => undefined } = parts;
+  const rebuilding = rebuild && new Rebuilding({ map, nodeId, note: rebuild, logger, onRebuilt: onWhole });
   const checkSuperseded = (): void => {
     if (isSuperseded(map, { nodeId, incarnation })) parts.onSuperseded?.();
   };
@@ -254,11 +254,11 @@ function begin(result: FormationResult, { parts: { onFailure }, transport, host,
 
 function foundingOf({ bootstrap }: Config): string {
   assert(bootstrap !== undefined, 'a node that has not joined a cluster has a bootstrap configuration');
-  return canonicalFounding(bootstrap);
+  return encodeBootstrapList(bootstrap);
 }
 
 function bootstrapOf(founding: string): BootstrapConfig {
-  const parsed = parseFounding(founding);
+  const parsed = parseBootstrapList(founding);
   if (parsed.type === 'unreadable') throw new Error(`invalid bootstrap member list: ${parsed.reason}`);
   return parsed.bootstrap;
 }

@@ -1,7 +1,7 @@
 /** Connects `KvService` to this node's router and watches. */
 import { keyHash } from '../../base/key-hash.ts';
 import type { LiveMap } from '../../cluster/map/live-map.ts';
-import type { Asker, KvOutcome, KvRequest, RequestOptions } from '../../cluster/routing/requests.ts';
+import type { OutcomeCallbacks, KvOutcome, KvRequest, RequestOptions } from '../../cluster/routing/requests.ts';
 import type { Router } from '../../cluster/routing/router.ts';
 import type { LeaseId } from '../../core/kv/leases.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
@@ -34,7 +34,7 @@ export class NodeKvBackend implements KvBackend {
     return this.#options.router.execute(request, options);
   }
 
-  perform(request: KvRequest, options: RequestOptions, caller: Asker): void {
+  perform(request: KvRequest, options: RequestOptions, caller: OutcomeCallbacks): void {
     if (this.#shuttingDown) caller.answer({ type: 'shutting_down' });
     else this.#options.router.perform(request, options, caller);
   }

@@ -14,13 +14,13 @@
 import type { Logger } from '../../base/logger.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
 import type { Transport } from '../../core/ports/transport.ts';
-import type { MergeCycle } from '../../storage/leveldb/merge-cycle.ts';
+import type { CompactionCycle } from '../../storage/leveldb/merge-cycle.ts';
 import { notification, tryCall } from '../../network/rpc/rpc.ts';
 import type { RpcRegistry } from '../../network/rpc/server.ts';
 
-export interface MergeSpacingOptions {
+export interface CompactionSpacingOptions {
   readonly nodeId: NodeId;
-  readonly cycle: Pick<MergeCycle, 'position' | 'onBegan' | 'mergeEarlyAt'>;
+  readonly cycle: Pick<CompactionCycle, 'position' | 'onBegan' | 'mergeEarlyAt'>;
   readonly transport: Pick<Transport, 'request' | 'connected'>;
   /** The nodes to notify. */
   readonly members: () => readonly NodeId[];
@@ -43,14 +43,14 @@ const silentCyclesMax = 2;
 /** The response is ignored. */
 const requestTimeoutMs = 3000;
 
-export class MergeSpacing {
-  readonly #options: MergeSpacingOptions;
+export class CompactionSpacing {
+  readonly #options: CompactionSpacingOptions;
   /** This node's position and cycle when each peer's latest compaction started. */
   readonly #peerPositions = new Map<NodeId, { readonly position: number; readonly cycle: number }>();
   #cycle = 0;
   #movesFrom = 0;
 
-  constructor(options: MergeSpacingOptions) {
+  constructor(options: CompactionSpacingOptions) {
     this.#options = options;
     options.cycle.onBegan(() => this.#compactionStarted());
   }

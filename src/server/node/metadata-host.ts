@@ -2,8 +2,8 @@
 import type { Config } from '../../config/config.ts';
 import type { Logger } from '../../base/logger.ts';
 import { GroupMembers, type LocalGroups } from '../../cluster/admin/group-members.ts';
-import type { Knowledge } from '../../cluster/routing/best-leader.ts';
-import { LeaderQuestions } from '../../cluster/routing/leader-questions.ts';
+import type { LeaderSources } from '../../cluster/routing/best-leader.ts';
+import { LeaderCalls } from '../../cluster/routing/leader-questions.ts';
 import type { LeaderTransfers } from '../../cluster/admin/leader-transfer.ts';
 import type { LiveMap } from '../../cluster/map/live-map.ts';
 import { MapExchange } from '../../cluster/map/map-exchange.ts';
@@ -20,7 +20,7 @@ import type { Clock } from '../../base/clock.ts';
 import type { IdentityStore } from '../../core/ports/identity.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { Transport } from '../../core/ports/transport.ts';
-import { memberSeenRpc, seenAnswer } from './lifecycle/incarnations.ts';
+import { memberSeenRpc, seenResponse } from './lifecycle/incarnations.ts';
 import { joinStateRpc } from '../../cluster/metadata/join-messages.ts';
 import type { RpcRegistry } from '../../network/rpc/server.ts';
 import { LevelExchange } from '../../cluster/features/level-exchange.ts';
@@ -35,7 +35,7 @@ export interface MetadataHostOptions {
   readonly map: LiveMap;
   readonly state: MetadataState;
   readonly groups: LocalGroups;
-  readonly knowledge: Knowledge & { readonly transport: Pick<Transport, 'request' | 'connected'> };
+  readonly knowledge: LeaderSources & { readonly transport: Pick<Transport, 'request' | 'connected'> };
   readonly transfers: LeaderTransfers;
   readonly reports: () => Promise<StatusReports>;
   readonly identity: IdentityStore;
@@ -48,7 +48,7 @@ export interface MetadataHostOptions {
   readonly logger: Logger;
   readonly onFailure: (error: unknown) => void;
   /** Makes the local replicas that the map places elsewhere check whether they were removed. */
-  readonly lookAround: () => void;
+  readonly checkUnplaced: () => void;
   /** Whether the node is known to be low on disk space. */
   readonly isLow: (nodeId: NodeId) => boolean;
   /** The serial number of the certificate that this node presents to peers. */
@@ -63,7 +63,7 @@ export class MetadataHost {
   readonly auth: AuthHost;
   readonly revocations: Revocations;
   readonly #options: MetadataHostOptions;
-  readonly #questions: LeaderQuestions;
+  readonly #questions: LeaderCalls;
   readonly #members: GroupMembers;
   readonly #controller: Controller;
   readonly #exchange: MapExchange;
@@ -76,7 +76,7 @@ export class MetadataHost {
     this.#options = options;
     const { config, map, state, groups, knowledge, identity, levels, clock } = options;
     const { nodeId, replicas, transport } = knowledge;
-    this.#questions = new LeaderQuestions({ ...knowledge, clock, limits: config.limits });
+    this.#questions = new LeaderCalls({ ...knowledge, clock, limits: config.limits });
     this.#members = new GroupMembers({ questions: this.#questions, replicas, groups });
     const levelExchange = new LevelExchange({ ...options, transport, limits: config.limits });
     this.#levelExchange = levelExchange;
@@ -87,7 +87,7 @@ export class MetadataHost {
       transport,
       limits: config.placement,
       onPoll: () => {
-        options.lookAround();
+        options.checkUnplaced();
         levelExchange.poll();
       },
     });
@@ -115,7 +115,7 @@ export class MetadataHost {
     map.onChange(() => {
       if (this.#controller.leads()) this.#exchange.announce();
       if (!this.#maybeSaveEssentials()) this.#planSave(config.placement.mapSaveDelayMs);
-      options.lookAround();
+      options.checkUnplaced();
     });
     state.onApplied(() => {
       if (state.level?.record.phase === 'active') levels.activate(state.level.record.level);
@@ -163,7 +163,7 @@ export class MetadataHost {
     this.#members.register(server);
     this.control.register(server);
     this.revocations.register(server);
-    server.register(memberSeenRpc, (_request, from) => seenAnswer(identity, from));
+    server.register(memberSeenRpc, (_request, from) => seenResponse(identity, from));
     server.register(joinStateRpc, () => {
       const { incarnation } = identity.identity();
       return { phase: 'member', clusterId: clusterIdOf(identity), incarnation, levels: levels.report() };

@@ -16,20 +16,20 @@ import { LogDivergence } from '../../core/raft/divergence.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
 import type { Storage } from '../../core/ports/storage.ts';
 import { StorageDamage } from '../../storage/damage.ts';
-import { diskSpaceOf, roomToStart } from '../../storage/directory/disk-space.ts';
+import { diskSpaceOf, checkSpaceToStart } from '../../storage/directory/disk-space.ts';
 import { isLiveCopy, openIdentity, type Listeners, type OpenIdentity } from '../../storage/directory/identity.ts';
 import { openKnownTokens } from '../../storage/directory/known-tokens.ts';
 import { expectDatabases } from '../../storage/directory/layout.ts';
 import { openLevelStorage } from '../../storage/level-storage.ts';
-import { openReplicaDoubts } from '../../storage/directory/replica-doubts.ts';
+import { openQuarantineStore } from '../../storage/directory/replica-doubts.ts';
 import {
   forgetRebuild,
-  markedDoubt,
-  markInDoubt,
+  readQuarantineMarker,
+  writeQuarantineMarker,
   noteEmpty,
   rebuildNote,
-  setAside,
-  type Doubt,
+  quarantineDirectory,
+  type QuarantineMarker,
 } from '../../storage/directory/set-aside.ts';
 import type { PeerTls } from '../../network/transport/peer-tls.ts';
 import { systemClock } from './clock.ts';
@@ -37,8 +37,8 @@ import type { NodeParts, NodeTransport, TransportBinding } from './composition.t
 import { addressesOfOthers, DirectoryInDoubt, irreplaceable, rebuildSources } from './quarantine/doubt.ts';
 import { advertisedAddresses, withListeners, type Advertised } from './lifecycle/advertised.ts';
 import { isRemoved } from './lifecycle/exclusions.ts';
-import { canRebuild, findOldCopy } from './lifecycle/old-copy.ts';
-import { tellOfRecoveries } from './lifecycle/recoveries.ts';
+import { canRebuild, findStaleCopy } from './lifecycle/old-copy.ts';
+import { logRecoveries } from './lifecycle/recoveries.ts';
 import { planJoin, reviewQuarantined, unquarantineCommand, warnIfOnlyInitialMember } from './lifecycle/rejoin.ts';
 import { WriteAdmission } from './admission/write-admission.ts';
 import { supportedLevel } from '../../base/feature-levels.ts';
@@ -74,7 +74,7 @@ export interface RunningNode {
   /** Resolves when the node must stop for a disk failure, corruption or a broken invariant. It has halted by then. */
   readonly failed: Promise<Error>;
   /** If another `startNode` can recover from the failure by rejoining without data, the addresses to join at. */
-  comesBack(error: Error): readonly string[] | undefined;
+  rejoinAddresses(error: Error): readonly string[] | undefined;
   /** Resolves when the disk is nearly full. Nothing has failed yet, so the node can still shut down cleanly. */
   readonly full: Promise<Error>;
   /** Transfers this node's leaderships where possible. The node keeps serving requests. */
@@ -109,7 +109,12 @@ async function startOrQuarantine(options: NodeOptions, inherited: Inherited): Pr
     // If the move fails, the peer that proved the directory stale may be down at the next start.
     if (doubt.kind === 'old copy') mark(config.dataDir, doubt, logger);
     const { setAsideMax } = config.storage;
-    const { movedTo } = await setAside(config.dataDir, { doubt, wallMs: systemClock.wallMs(), setAsideMax, joinAt });
+    const { movedTo } = await quarantineDirectory(config.dataDir, {
+      doubt,
+      wallMs: systemClock.wallMs(),
+      setAsideMax,
+      joinAt,
+    });
     logger.error(
       { reason: doubt.reason, movedTo },
       `quarantined the ${doubt.kind === 'damaged' ? 'corrupt' : 'stale'} data directory; rejoining the cluster`,
@@ -126,9 +131,9 @@ async function startOn(options: NodeOptions, inherited: Inherited): Promise<Runn
   const full = createFailure();
   const nodeId = config.nodeId as NodeId;
   const disk = diskSpaceOf(config.dataDir);
-  await roomToStart(disk, { directory: config.dataDir, freeBytesStop: config.storage.diskFreeBytesStop });
+  await checkSpaceToStart(disk, { directory: config.dataDir, freeBytesStop: config.storage.diskFreeBytesStop });
   const opened: { identity?: OpenIdentity; storage?: Storage } = {};
-  const quarantineError = (doubt: Doubt): DirectoryInDoubt =>
+  const quarantineError = (doubt: QuarantineMarker): DirectoryInDoubt =>
     new DirectoryInDoubt(doubt, rebuildSources({ config, identity: opened.identity, joinAt }));
   const admission = new WriteAdmission({ limits: config.limits, now: () => clock.monotonicMs() });
   try {
@@ -142,12 +147,12 @@ async function startOn(options: NodeOptions, inherited: Inherited): Promise<Runn
     // Before it is a member, a node may have tried ports that were never its own.
     const earlier = identity.identity().formation.phase === 'formed' ? identity.listeners() : inherited.listeners;
     inherited.listeners = withListeners(earlier, config);
-    tellOfRecoveries(config.dataDir, logger, identity.authPromised());
-    const marked = markedDoubt(config.dataDir);
+    logRecoveries(config.dataDir, logger, identity.authPromised());
+    const marked = readQuarantineMarker(config.dataDir);
     if (marked !== undefined) throw quarantineError(marked);
     if (identity.identity().formation.phase === 'formed') expectDatabases(config.dataDir);
     identity.saveListeners(inherited.listeners);
-    const doubts = openReplicaDoubts(config.dataDir);
+    const doubts = openQuarantineStore(config.dataDir);
     const opening = openLevelStorage({
       directory: config.dataDir,
       config: config.storage,
@@ -190,7 +195,7 @@ async function startOn(options: NodeOptions, inherited: Inherited): Promise<Runn
       identity,
       storage,
       disk,
-      mergeCycle: storage.mergeCycle,
+      compactionCycle: storage.mergeCycle,
       figures: () => {
         const measured = options.figures?.();
         return measured && { ...measured, storage: storage.capacity() };
@@ -208,7 +213,7 @@ async function startOn(options: NodeOptions, inherited: Inherited): Promise<Runn
         failure.report(quarantineError({ kind: 'old copy', reason: 'the cluster has replaced its replicas' })),
       onRemoved: () => failure.report(new NodeRemoved(removalAdvice(nodeId))),
       ownSerial: tls && (() => canonicalSerial(tls.certificates.current.certificate.serialNumber)),
-      onWhole: () => forgetRebuild(config.dataDir),
+      onRebuilt: () => forgetRebuild(config.dataDir),
     });
     let isMarked = false;
     failure.onReport((error) => {
@@ -225,7 +230,7 @@ async function startOn(options: NodeOptions, inherited: Inherited): Promise<Runn
       ready: node.ready,
       failed: failure.failed,
       full: full.failed,
-      comesBack: (error) => {
+      rejoinAddresses: (error) => {
         if (!isMarked && !(error instanceof EmptiedDirectory)) return undefined;
         return addressesOfOthers({ config, identity, joinAt });
       },
@@ -275,7 +280,7 @@ interface Starting {
 async function checkStale(
   { config, logger, onWaiting }: NodeOptions,
   { identity, listen }: Omit<Starting, 'storage'>,
-): Promise<Doubt | undefined> {
+): Promise<QuarantineMarker | undefined> {
   const { dataDir, limits } = config;
   const map = storedMap(identity);
   const members = map === undefined ? [] : dialList(map, config).filter(({ nodeId }) => nodeId !== config.nodeId);
@@ -285,7 +290,7 @@ async function checkStale(
         'may lack acknowledged writes. Start those nodes, and list any that have moved in peer.addresses. If the original never ran after the copy was taken, you can ' +
         `instead stop this node and run "${unquarantineCommand(dataDir)} --unsafe"`,
     );
-  const reason = await findOldCopy({
+  const reason = await findStaleCopy({
     identity,
     map,
     members,
@@ -321,7 +326,7 @@ async function joinIfNeeded(options: NodeOptions, { identity, storage, listen }:
 }
 
 /** The failures of a running node that call for quarantine. After any other, the node exits and its data stays. */
-function quarantineCauseOf(error: Error): Doubt | undefined {
+function quarantineCauseOf(error: Error): QuarantineMarker | undefined {
   if (error instanceof DirectoryInDoubt) return error.doubt;
   // Rebuilding only a diverged replica would delete what may be the last copy of acknowledged writes.
   const isCorrupt = error instanceof StorageDamage || error instanceof LogDivergence;
@@ -352,9 +357,9 @@ function meterOf(admission: WriteAdmission, meter: StorageMeter | undefined): St
 }
 
 /** Writes the quarantine marker for the next start. Returns false if that fails, in which case the node must exit. */
-function mark(directory: string, doubt: Doubt, logger: Logger): boolean {
+function mark(directory: string, doubt: QuarantineMarker, logger: Logger): boolean {
   try {
-    markInDoubt(directory, doubt);
+    writeQuarantineMarker(directory, doubt);
     return true;
   } catch (error) {
     logger.error({ err: error }, 'cannot write the quarantine marker; check the disk before restarting this node');

@@ -4,7 +4,7 @@
  */
 import { readdirSync } from 'node:fs';
 import { certificateTrust } from '../../base/certificate-trust.ts';
-import type { Counters, NodeFigures, TlsFigures } from '../../cluster/admin/node-stats.ts';
+import type { Counters, NodeMeasurements, TlsStats } from '../../cluster/admin/node-stats.ts';
 import type { Certificates } from '../../network/sockets/certificates.ts';
 import { descriptorLimit } from '../../storage/leveldb/descriptor-limit.ts';
 
@@ -18,9 +18,9 @@ export interface FigureSources {
   readonly counters: () => Counters | undefined;
 }
 
-export function processFigures({ version, certificates, counters }: FigureSources): () => NodeFigures | undefined {
+export function processFigures({ version, certificates, counters }: FigureSources): () => NodeMeasurements | undefined {
   let limit: number | undefined;
-  let descriptors: NodeFigures['descriptors'];
+  let descriptors: NodeMeasurements['descriptors'];
   let countedAt = -Infinity;
   return () => {
     const counted = counters();
@@ -43,12 +43,12 @@ export function processFigures({ version, certificates, counters }: FigureSource
   };
 }
 
-function tlsFigures(certificates: Pick<Certificates, 'readings' | 'current'>): TlsFigures {
+function tlsFigures(certificates: Pick<Certificates, 'readings' | 'current'>): TlsStats {
   const { issuers, authorities } = certificates.current;
   return { reloadFailed: certificates.readings().reloadFailed, ...certificateTrust(issuers, authorities) };
 }
 
-function countDescriptors(limit: number): NodeFigures['descriptors'] {
+function countDescriptors(limit: number): NodeMeasurements['descriptors'] {
   if (limit === Infinity) return undefined;
   try {
     return { open: readdirSync('/dev/fd').length, limit };

@@ -7,10 +7,10 @@ import type { MetadataState } from '../../cluster/metadata/state.ts';
 import { MetadataWriter, type RecordChange } from '../../cluster/metadata/writer.ts';
 import {
   isUnanswered,
-  LeaderQuestions,
-  type Asking,
-  type LeaderQuestionsPorts,
-  type Question,
+  LeaderCalls,
+  type LeaderCallArgs,
+  type LeaderCallsPorts,
+  type LeaderCall,
 } from '../../cluster/routing/leader-questions.ts';
 import { CommandFormatError, decodeCommand, encodeCommand } from '../../core/kv/command.ts';
 import type { RestoreCommand, RestoreResult } from '../../core/kv/commands/restore.ts';
@@ -31,14 +31,14 @@ import {
 } from '../service/restore/backend.ts';
 import type { HostedReplicas } from './groups/hosted-replicas.ts';
 
-export interface RestoreHostPorts extends LeaderQuestionsPorts {
+export interface RestoreHostPorts extends LeaderCallsPorts {
   readonly map: LiveMap;
   readonly replicas: HostedReplicas;
   readonly metadata: Pick<MetadataState, 'loaded' | 'partitions'>;
   readonly storage: Pick<Storage, 'values'>;
   readonly isStopped: () => boolean;
   /** Receives a corrupt record. */
-  readonly onDamage: (error: unknown) => void;
+  readonly onCorruption: (error: unknown) => void;
 }
 
 type Applied = { readonly type: 'applied'; readonly result: Uint8Array };
@@ -53,44 +53,44 @@ const mapRecordsPerEntry = 64;
 
 export class RestoreHost implements RestoreBackend {
   readonly #ports: RestoreHostPorts;
-  readonly #questions: LeaderQuestions;
+  readonly #questions: LeaderCalls;
 
-  readonly #step: Question<StepRequest, Applied | Blocked> = {
+  readonly #step: LeaderCall<StepRequest, Applied | Blocked> = {
     kind: 'restore.step',
     // Safety: a command that cannot be decoded would stop every replica.
     decodePayload: ({ body }) => (isRestore(body, (bytes) => decodeCommand(bytes).command) ? { body } : undefined),
-    decodeAnswer: ({ result, ...rest }) =>
+    decodeResponse: ({ result, ...rest }) =>
       isRestore(result, decodeResult) ? { type: 'applied', result } : decodeBlocked(rest),
-    answer: (partition, { body }, deadlineAt) => this.#propose(partition, body, deadlineAt),
+    handle: (partition, { body }, deadlineAt) => this.#propose(partition, body, deadlineAt),
   };
 
-  readonly #leftovers: Question<LeftoversRequest, KeyPage | Blocked> = {
+  readonly #leftovers: LeaderCall<LeftoversRequest, KeyPage | Blocked> = {
     kind: 'restore.leftovers',
     decodePayload: ({ attempt, from }) => (isCount(attempt) && isBytes(from) ? { attempt, from } : undefined),
-    decodeAnswer: ({ keys, more, ...rest }) =>
+    decodeResponse: ({ keys, more, ...rest }) =>
       Array.isArray(keys) && keys.every(isBytes) ? { type: 'keys', keys, more: more === true } : decodeBlocked(rest),
-    answer: (partition, request) => this.#asLeader(partition, (replica) => this.#listKeys(replica, request)),
+    handle: (partition, request) => this.#asLeader(partition, (replica) => this.#listKeys(replica, request)),
   };
 
-  readonly #raise: Question<RaiseRequest, Done | Blocked> = {
+  readonly #raise: LeaderCall<RaiseRequest, Done | Blocked> = {
     kind: 'restore.raise',
     decodePayload: ({ attempt, generation }) =>
       isCount(attempt) && isGeneration(generation) ? { attempt, generation } : undefined,
-    decodeAnswer: decodeDone,
-    answer: (partition, request) => this.#asLeader(partition, (replica) => raiseGeneration(replica, request)),
+    decodeResponse: decodeDone,
+    handle: (partition, request) => this.#asLeader(partition, (replica) => raiseGeneration(replica, request)),
   };
 
-  readonly #record: Question<RecordRequest, Done | Blocked> = {
+  readonly #record: LeaderCall<RecordRequest, Done | Blocked> = {
     kind: 'restore.record',
     decodePayload: ({ generation }) => (isGeneration(generation) ? { generation } : undefined),
-    decodeAnswer: decodeDone,
-    answer: (_partition, { generation }, deadlineAt) =>
+    decodeResponse: decodeDone,
+    handle: (_partition, { generation }, deadlineAt) =>
       this.#asLeader(metadataPartition, () => this.#writeMap(generation, deadlineAt)),
   };
 
   constructor(ports: RestoreHostPorts) {
     this.#ports = ports;
-    this.#questions = new LeaderQuestions(ports);
+    this.#questions = new LeaderCalls(ports);
   }
 
   register(server: RpcRegistry): void {
@@ -118,8 +118,8 @@ export class RestoreHost implements RestoreBackend {
   }
 
   async #ask<Payload extends Fields, Answer extends Fields>(
-    question: Question<Payload, Answer>,
-    asking: Asking<Payload>,
+    question: LeaderCall<Payload, Answer>,
+    asking: LeaderCallArgs<Payload>,
   ): Promise<Answer | Blocked> {
     if (this.#ports.isStopped()) return blocked('the node that runs the restore is shutting down', true);
     const answer = await this.#questions.ask(question, asking);
@@ -144,7 +144,7 @@ export class RestoreHost implements RestoreBackend {
     try {
       return await serve(replica);
     } catch (error) {
-      if (error instanceof Error && error.name === 'StorageDamage') this.#ports.onDamage(error);
+      if (error instanceof Error && error.name === 'StorageDamage') this.#ports.onCorruption(error);
       else if (!this.#ports.isStopped() && replica === this.#ports.replicas.replica(partition)) throw error;
       return undefined;
     }
@@ -162,7 +162,7 @@ export class RestoreHost implements RestoreBackend {
   async #writeMap(generation: number, deadlineAt: number): Promise<Done | Blocked> {
     const { map, metadata, replicas } = this.#ports;
     if (!metadata.loaded) return blocked('its leader is still starting');
-    const changes = map.founding.partitions.flatMap(({ id, epoch, incarnation, replicas, preferredLeader }) => {
+    const changes = map.initial.partitions.flatMap(({ id, epoch, incarnation, replicas, preferredLeader }) => {
       const stored = metadata.partitions.get(id);
       const known = stored?.record ?? { id, epoch, incarnation, replicas, preferredLeader };
       const record = { type: 'partition', record: { ...known, incarnation: generation } } as const;

@@ -5,12 +5,12 @@ import type { MapChange } from '../../cluster/map/records.ts';
 import { memberNodes } from '../../cluster/map/partition-map.ts';
 import { compareText } from '../../cluster/placement/ring.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
-import { directoryOf, type Directory } from './directory.ts';
-import { mapOfFounding, type Survey } from './survey.ts';
-import { verdictOf, type Beginning, type Verdict } from './verdicts.ts';
+import { recoveredMetadataOf, type RecoveredMetadata } from './directory.ts';
+import { mapOfBootstrap, type Survey } from './survey.ts';
+import { verdictOf, type RecoveredReplica, type Verdict } from './verdicts.ts';
 
 /** A node that the operator has declared lost. */
-export interface Lost {
+export interface LostNode {
   readonly nodeId: NodeId;
   /** Its latest known membership (`stayOf`). This one and all earlier ones are fenced. */
   readonly stay: number;
@@ -19,12 +19,12 @@ export interface Lost {
 export interface Decision {
   /** A hash of the decision, by which the operator confirms that all survivors agree. */
   readonly name: string;
-  readonly lost: readonly Lost[];
+  readonly lost: readonly LostNode[];
   /** The metadata group first. */
   readonly verdicts: readonly Verdict[];
-  readonly beginnings: readonly Beginning[];
+  readonly beginnings: readonly RecoveredReplica[];
   /** The metadata writes, if the metadata group is recovered too. */
-  readonly directory: Directory | undefined;
+  readonly directory: RecoveredMetadata | undefined;
   /** The newest known partition map, including those writes. */
   readonly map: MapChange;
 }
@@ -53,8 +53,8 @@ export function decide(unsorted: readonly Survey[], names: readonly NodeId[]): D
   const lost = [...new Set(names)].toSorted().map((nodeId) => ({ nodeId, stay: lastStay(map, surveys, nodeId) }));
   const verdicts = verdictsOf(map, surveys, new Set(names));
   const beginnings = verdicts.flatMap((verdict) => ('beginning' in verdict ? [verdict.beginning] : []));
-  const directory = directoryOf({ map, verdicts, lost });
-  if (directory !== undefined) map.take(directory.change);
+  const directory = recoveredMetadataOf({ map, verdicts, lost });
+  if (directory !== undefined) map.merge(directory.change);
   const name = createHash('sha256')
     .update(JSON.stringify([lost, beginnings.map(({ configuration: _, ...rest }) => rest), map.changesSince(0)]))
     .digest('hex')
@@ -63,8 +63,8 @@ export function decide(unsorted: readonly Survey[], names: readonly NodeId[]): D
 }
 
 function newestMap(surveys: readonly Survey[]): LiveMap {
-  const map = new LiveMap(mapOfFounding(surveys[0]?.founding ?? ''));
-  for (const survey of surveys) map.take(survey.map);
+  const map = new LiveMap(mapOfBootstrap(surveys[0]?.founding ?? ''));
+  for (const survey of surveys) map.merge(survey.map);
   return map;
 }
 
@@ -104,7 +104,7 @@ function lastStay(map: LiveMap, surveys: readonly Survey[], nodeId: NodeId): num
 function verdictsOf(map: LiveMap, surveys: readonly Survey[], lost: ReadonlySet<NodeId>): readonly Verdict[] {
   const beginnings = new Map<NodeId, number>();
   return [map.metadata, ...map.partitions].map((partition) => {
-    const verdict = verdictOf({ surveys, lost, partition, beginnings });
+    const verdict = verdictOf({ surveys, lost, partition, recoveriesByNode: beginnings });
     if ('beginning' in verdict) {
       const { nodeId } = verdict.beginning;
       beginnings.set(nodeId, (beginnings.get(nodeId) ?? 0) + 1);

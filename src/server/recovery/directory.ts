@@ -19,27 +19,27 @@ import { revisionOf } from '../../core/kv/revision.ts';
 import { unconditional } from '../../core/kv/types.ts';
 import { EntryKind, type Entry, type LogIndex } from '../../core/raft/types.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
-import type { Lost } from './decide.ts';
-import { compareLogs, type Held, type Verdict } from './verdicts.ts';
+import type { LostNode } from './decide.ts';
+import { compareLogs, type SurvivingReplica, type Verdict } from './verdicts.ts';
 
-export interface Directory {
+export interface RecoveredMetadata {
   /** Appended after the new configuration entry. */
   readonly entries: readonly Entry[];
   /** The same records as a map change, with the revisions that they will have. */
   readonly change: MapChange;
 }
 
-export interface DirectoryInput {
+export interface RecoveredMetadataInput {
   readonly map: LiveMap;
   readonly verdicts: readonly Verdict[];
-  readonly lost: readonly Lost[];
+  readonly lost: readonly LostNode[];
 }
 
 /** Records per log entry. */
 const recordsMax = 256;
 
 /** Undefined if the metadata group is not being recovered, because only its own majority may write to it. */
-export function directoryOf(input: DirectoryInput): Directory | undefined {
+export function recoveredMetadataOf(input: RecoveredMetadataInput): RecoveredMetadata | undefined {
   const { map, verdicts } = input;
   const own = verdicts.find(({ partition }) => partition === metadataPartition);
   if (own === undefined || !('beginning' in own)) return undefined;
@@ -54,7 +54,7 @@ export function directoryOf(input: DirectoryInput): Directory | undefined {
   ];
   const stamp = {
     logTime: own.type === 'empty' ? 0 : own.from.replica.logTime,
-    rangeEpoch: map.founding.metadata.epoch,
+    rangeEpoch: map.initial.metadata.epoch,
     incarnation,
   };
   const entries: Entry[] = [];
@@ -74,7 +74,7 @@ export function directoryOf(input: DirectoryInput): Directory | undefined {
   return { entries, change };
 }
 
-function lastRevision({ replica: { configuration, lastIndex } }: Held): number {
+function lastRevision({ replica: { configuration, lastIndex } }: SurvivingReplica): number {
   return revisionOf(configuration.incarnation, lastIndex);
 }
 
@@ -84,7 +84,7 @@ function itemOf(record: MetadataRecord) {
   return { operation, dedup: undefined };
 }
 
-function nodeRecords({ map, lost }: DirectoryInput, logRevision: number): readonly MetadataRecord[] {
+function nodeRecords({ map, lost }: RecoveredMetadataInput, logRevision: number): readonly MetadataRecord[] {
   const { nodes } = map.changesSince(logRevision);
   const gone = lost.flatMap(({ nodeId, stay }): NodeRecord[] => {
     const node = map.node(nodeId);
@@ -109,7 +109,7 @@ function singleRecords(map: LiveMap, logRevision: number): readonly MetadataReco
   return records;
 }
 
-function partitionRecords({ map, verdicts }: DirectoryInput, logRevision: number): readonly MetadataRecord[] {
+function partitionRecords({ map, verdicts }: RecoveredMetadataInput, logRevision: number): readonly MetadataRecord[] {
   const missing = new Set(map.changesSince(logRevision).partitions.map(({ record }) => record.id));
   return verdicts.flatMap((verdict): MetadataRecord[] => {
     const known = map.partition(verdict.partition);
@@ -132,7 +132,7 @@ function partitionRecords({ map, verdicts }: DirectoryInput, logRevision: number
 }
 
 /** The voters according to the most up-to-date surviving log, which may be newer than the partition map. */
-function currentVoters(held: readonly Held[]): PartitionRecord['replicas'] | undefined {
+function currentVoters(held: readonly SurvivingReplica[]): PartitionRecord['replicas'] | undefined {
   const [best] = held.toSorted((a, b) => compareLogs(b.replica, a.replica));
   if (best === undefined) return undefined;
   const { voters, hosts } = best.replica.configuration;

@@ -1,12 +1,12 @@
 /** The file format in which surveys are copied between survivors, so that all decide from the same input. */
-import { parseFounding } from '../../cluster/bootstrap/founding.ts';
+import { parseBootstrapList } from '../../cluster/bootstrap/founding.ts';
 import { decodeMapChange, encodeMapChange } from '../../cluster/map/records.ts';
 import { isCount, isFields, type Fields } from '../../base/shapes.ts';
 import { isNodeId, isPartitionId } from '../../network/rpc/shapes.ts';
 import { decodeConfiguration, encodeConfiguration } from '../../core/raft/configuration.ts';
 import type { LogIndex, ReplicaId, Term } from '../../core/raft/types.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
-import type { Survey, SurveyedDead, SurveyedReplica, SurveyedTransaction } from './survey.ts';
+import type { Survey, SurveyedTombstone, SurveyedReplica, SurveyedTransaction } from './survey.ts';
 
 const surveyVersion = 1;
 
@@ -24,7 +24,7 @@ export function decodeSurvey(text: string): Survey | undefined {
   if (fields['surveyVersion'] !== surveyVersion) return undefined;
   const { nodeId, clusterName, clusterId, founding } = fields;
   if (!isNodeId(nodeId) || typeof clusterName !== 'string' || typeof clusterId !== 'string') return undefined;
-  if (typeof founding !== 'string' || parseFounding(founding).type === 'unreadable') return undefined;
+  if (typeof founding !== 'string' || parseBootstrapList(founding).type === 'unreadable') return undefined;
   const map = decodeMapChange(fields['map']);
   const seen = listOf(fields['seen'], toSeen);
   const replicas = listOf(fields['replicas'], toReplica);
@@ -86,7 +86,7 @@ function toTransaction({ id, committed, keys }: Fields): SurveyedTransaction | u
   return Array.isArray(keys) && keys.every((key) => typeof key === 'string') ? { id, committed, keys } : undefined;
 }
 
-function toDead({ partition, through, replicaIdMax }: Fields): SurveyedDead | undefined {
+function toDead({ partition, through, replicaIdMax }: Fields): SurveyedTombstone | undefined {
   if (!isPartitionId(partition) || !isCount(through) || !isCount(replicaIdMax)) return undefined;
   return { partition, through: through as ReplicaId, replicaIdMax: replicaIdMax as ReplicaId };
 }

@@ -1,5 +1,5 @@
 /** A survey lists the replicas and the cluster map in a stopped node's directory. It is the input of a recovery. */
-import { parseFounding } from '../../cluster/bootstrap/founding.ts';
+import { parseBootstrapList } from '../../cluster/bootstrap/founding.ts';
 import { LiveMap } from '../../cluster/map/live-map.ts';
 import { decodeMapChange, givenUpNonce, metadataPartition, stayOf, type MapChange } from '../../cluster/map/records.ts';
 import { MetadataState } from '../../cluster/metadata/state.ts';
@@ -7,12 +7,12 @@ import { buildPartitionMap, type PartitionMap } from '../../cluster/map/partitio
 import type { PartitionDescriptor } from '../../cluster/map/descriptors.ts';
 import { formatTransactionId, type TransactionRecord } from '../../core/kv/intents.ts';
 import { decodeConfiguration } from '../../core/raft/configuration.ts';
-import { Configurations, isConfiguration, leavesOut } from '../../core/raft/membership.ts';
+import { Configurations, isConfiguration, hasRemoved } from '../../core/raft/membership.ts';
 import type { Configuration, LogIndex, ReplicaId, Term } from '../../core/raft/types.ts';
 import { configurationOf } from '../../cluster/replica/founding.ts';
 import type { IdentityStore, PeerIncarnation } from '../../core/ports/identity.ts';
 import type { NodeId, PartitionId, ReplicaDescriptor } from '../../core/ports/ids.ts';
-import type { ReplicaDoubts, Storage } from '../../core/ports/storage.ts';
+import type { QuarantineStore, Storage } from '../../core/ports/storage.ts';
 
 /** One stored replica. */
 export interface SurveyedReplica {
@@ -47,7 +47,7 @@ export interface SurveyedTransaction {
 }
 
 /** The replica ids that a tombstone has retired on this node. */
-export interface SurveyedDead {
+export interface SurveyedTombstone {
   readonly partition: PartitionId;
   readonly through: ReplicaId;
   /** The highest id issued, according to the tombstone's configuration. */
@@ -65,27 +65,27 @@ export interface Survey {
   /** For each peer, the membership (`stayOf`) of the latest start that this node has seen. */
   readonly seen: readonly { readonly nodeId: NodeId; readonly stay: number }[];
   readonly replicas: readonly SurveyedReplica[];
-  readonly dead: readonly SurveyedDead[];
+  readonly dead: readonly SurveyedTombstone[];
 }
 
 export interface SurveyParts {
   readonly identity: Pick<IdentityStore, 'identity' | 'map' | 'peer'>;
   readonly storage: Pick<Storage, 'partitions' | 'group' | 'dead' | 'log' | 'state' | 'values'>;
-  readonly doubts: Pick<ReplicaDoubts, 'all'>;
+  readonly quarantine: Pick<QuarantineStore, 'all'>;
 }
 
 /** Includes initial replicas that have never been written to. Refuses a node that is not a cluster member. */
 export async function surveyOf(parts: SurveyParts): Promise<Survey | { readonly refused: string }> {
-  const { identity, storage, doubts } = parts;
+  const { identity, storage, quarantine: doubts } = parts;
   const { nodeId, clusterName, formation } = identity.identity();
   if (formation.phase !== 'formed')
     return {
       refused: `${nodeId} is not a cluster member yet; if its data was quarantined, run flotilla unquarantine first`,
     };
   const { clusterId, founding } = formation;
-  const initialMap = mapOfFounding(founding);
+  const initialMap = mapOfBootstrap(founding);
   const map = new LiveMap(initialMap);
-  map.take(decodeMapChange(identity.map()) ?? { nodes: [], partitions: [] });
+  map.merge(decodeMapChange(identity.map()) ?? { nodes: [], partitions: [] });
   const partitions = [initialMap.metadata, ...initialMap.partitions];
   const replicas = partitions.flatMap((partition) => {
     const replicaId = hostedReplica(storage, nodeId, partition);
@@ -117,8 +117,8 @@ export async function surveyOf(parts: SurveyParts): Promise<Survey | { readonly 
 }
 
 /** Throws if this version cannot parse the bootstrap member list. */
-export function mapOfFounding(founding: string): PartitionMap {
-  const parsed = parseFounding(founding);
+export function mapOfBootstrap(founding: string): PartitionMap {
+  const parsed = parseBootstrapList(founding);
   if (parsed.type === 'unreadable') throw new Error(`invalid bootstrap member list: ${parsed.reason}`);
   return buildPartitionMap(parsed.bootstrap);
 }
@@ -156,7 +156,7 @@ function surveyReplica(
     for (const entry of entries) if (isConfiguration(entry)) configurations.append(entry);
     next = (next + entries.length) as LogIndex;
   }
-  const removed = leavesOut(configurations.newestCommitted.configuration, replicaId);
+  const removed = hasRemoved(configurations.newestCommitted.configuration, replicaId);
   const transactions = storage.state(partition).transactions().records().map(surveyTransaction);
   return {
     partition,
@@ -182,7 +182,7 @@ function surveyTransaction(record: TransactionRecord): SurveyedTransaction {
 
 function readRecords(storage: SurveyParts['storage'], map: LiveMap): Promise<void> {
   return new Promise((resolve, reject) => {
-    const state = new MetadataState({ storage, onMapChange: (change) => void map.take(change), onFailure: reject });
+    const state = new MetadataState({ storage, onMapChange: (change) => void map.merge(change), onFailure: reject });
     state.onApplied(resolve);
     state.replaced();
   });

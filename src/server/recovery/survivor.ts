@@ -17,12 +17,12 @@ import {
   type AuditedPartition,
   type RecoveryBegun,
 } from '../../storage/directory/recovery-audit.ts';
-import type { OfflineStorage, Reincarnation } from '../../storage/reincarnation.ts';
-import { openReplicaDoubts } from '../../storage/directory/replica-doubts.ts';
-import { markedDoubt } from '../../storage/directory/set-aside.ts';
+import type { OfflineStorage, GroupRecovery } from '../../storage/reincarnation.ts';
+import { openQuarantineStore } from '../../storage/directory/replica-doubts.ts';
+import { readQuarantineMarker } from '../../storage/directory/set-aside.ts';
 import type { Decision } from './decide.ts';
 import { surveyOf, type Survey, type SurveyedReplica } from './survey.ts';
-import { votersOf, type Beginning, type Verdict } from './verdicts.ts';
+import { votersOf, type RecoveredReplica, type Verdict } from './verdicts.ts';
 
 export interface Survivor {
   readonly survey: Survey;
@@ -57,12 +57,12 @@ export async function openSurvivor(directory: string): Promise<Opened> {
   }
   const open: { close(): Promise<void> }[] = [identity];
   try {
-    const marker = markedDoubt(directory);
+    const marker = readQuarantineMarker(directory);
     if (marker !== undefined)
       return { type: 'refused', problem: `${directory} is marked for quarantine: ${marker.reason}` };
     const disk = await openDisk(directory, identity);
     open.unshift(disk.storage);
-    const survey = await surveyOf({ identity, storage: disk.storage, doubts: openReplicaDoubts(directory) });
+    const survey = await surveyOf({ identity, storage: disk.storage, quarantine: openQuarantineStore(directory) });
     if (!('refused' in survey)) {
       open.splice(0);
       return { type: 'opened', survivor: new StoppedNode({ directory, identity, disk, survey }) };
@@ -128,7 +128,7 @@ class StoppedNode implements Survivor {
       const { storage, failed } = this.#disk;
       // Opening the storage resumed any unfinished replica deletions. Wait for them.
       while (own.some(({ partition }) => storage.dead(partition).remains)) await Promise.race([pause(), failed]);
-      await Promise.race([storage.reincarnate(own.map((beginning) => reincarnationOf(beginning, decision))), failed]);
+      await Promise.race([storage.forceRecovery(own.map((beginning) => groupRecoveryOf(beginning, decision))), failed]);
       await this.#reopen(begun);
     }
     this.#identity.saveMap(encodeMapChange(decision.map));
@@ -162,7 +162,7 @@ class StoppedNode implements Survivor {
     const survey = await surveyOf({
       identity: this.#identity,
       storage: this.#disk.storage,
-      doubts: openReplicaDoubts(this.#directory),
+      quarantine: openQuarantineStore(this.#directory),
     });
     if ('refused' in survey || !isStored(begun, survey.replicas)) {
       throw new Error('the recovered partitions could not be read back: check the disk');
@@ -228,7 +228,7 @@ function auditOf(verdict: Verdict, self: NodeId): readonly AuditedPartition[] {
   ];
 }
 
-function reincarnationOf(beginning: Beginning, { directory }: Decision): Reincarnation {
+function groupRecoveryOf(beginning: RecoveredReplica, { directory }: Decision): GroupRecovery {
   const { partition, replicaId, index, term } = beginning;
   const configuration = encodeConfiguration(beginning.configuration);
   const first: Entry = { index, term, kind: EntryKind.configuration, body: configuration };

@@ -16,7 +16,7 @@ import { exists, prepareDirectory, syncDirectory } from '../../storage/directory
 import { lockDirectory } from '../../storage/directory/directory-lock.ts';
 import { isLiveCopy, openIdentity, ownerOf, type Owner } from '../../storage/directory/identity.ts';
 import { databaseFiles, dataEntries, isDatabase, journalName, supersededName } from '../../storage/directory/layout.ts';
-import { markedDoubt, quarantinedDirectories, setAsideWithin } from '../../storage/directory/set-aside.ts';
+import { readQuarantineMarker, quarantinedDirectories, quarantineWithin } from '../../storage/directory/set-aside.ts';
 import { copyDurably, makeVerifiedCopy, type Repair } from './verified-copy.ts';
 
 export interface UnquarantineOptions {
@@ -92,7 +92,7 @@ async function restore(options: UnquarantineOptions, source: string, owner: Owne
   if (options.dryRun === true) return { type: 'verified', source, repair };
   const doubt = { kind: 'replaced', reason: `replaced by ${source}`, atStartup: true } as const;
   const holdsData = !isResumed && ownerOf(data)?.formation.phase === 'formed';
-  const replacedTo = holdsData ? setAsideWithin(data, { doubt, wallMs: Date.now() }) : undefined;
+  const replacedTo = holdsData ? quarantineWithin(data, { doubt, wallMs: Date.now() }) : undefined;
   writeChecked(journal, { source });
   install({ staging, data });
   writeChecked(path.join(source, restoredName), { at: new Date().toISOString() });
@@ -106,7 +106,7 @@ function targetProblem({ data, replace }: UnquarantineOptions, source: Owner): s
   const holdsFiles = dataEntries(data).some(
     (name) => isDatabase(name) && databaseFiles(path.join(data, name)).length > 0,
   );
-  if (markedDoubt(data) !== undefined || (current === undefined && holdsFiles)) {
+  if (readQuarantineMarker(data) !== undefined || (current === undefined && holdsFiles)) {
     return `${data} is not fully quarantined yet: start the node once, stop it, and run this command again`;
   }
   if (current === undefined) return undefined;
@@ -130,7 +130,7 @@ function sourceProblem({ unsafe }: UnquarantineOptions, source: string): string 
     return `${source} is not writable, so it cannot be marked as restored. Fix its permissions or mount it read-write`;
   }
   if (unsafe === true) return undefined;
-  const marker = markedDoubt(source);
+  const marker = readQuarantineMarker(source);
   const isSuperseded = exists(path.join(source, supersededName));
   if (isSuperseded || marker?.kind === 'old copy' || /\.old-\d/.test(path.basename(source)) || isLiveCopy(source)) {
     return `${source} may be a stale copy that lacks acknowledged writes. If no newer data is left, add --unsafe`;

@@ -7,13 +7,13 @@ import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { Survey, SurveyedReplica } from './survey.ts';
 
 /** A surviving replica and its node. */
-export interface Held {
+export interface SurvivingReplica {
   readonly nodeId: NodeId;
   readonly replica: SurveyedReplica;
 }
 
 /** The new sole replica of a recovered partition. */
-export interface Beginning {
+export interface RecoveredReplica {
   readonly partition: PartitionId;
   readonly nodeId: NodeId;
   readonly replicaId: ReplicaId;
@@ -27,22 +27,22 @@ export interface Beginning {
 
 export type Verdict =
   /** The survivors can elect a leader, so the partition is left alone. */
-  | { readonly type: 'alive'; readonly partition: PartitionId; readonly held: readonly Held[] }
+  | { readonly type: 'alive'; readonly partition: PartitionId; readonly held: readonly SurvivingReplica[] }
   /** The survivors cannot elect a leader, but no voter was declared lost. The partition is left alone. */
-  | { readonly type: 'stuck'; readonly partition: PartitionId; readonly held: readonly Held[] }
+  | { readonly type: 'stuck'; readonly partition: PartitionId; readonly held: readonly SurvivingReplica[] }
   | {
       readonly type: 'anew';
       readonly partition: PartitionId;
-      readonly held: readonly Held[];
-      readonly from: Held;
-      readonly beginning: Beginning;
+      readonly held: readonly SurvivingReplica[];
+      readonly from: SurvivingReplica;
+      readonly beginning: RecoveredReplica;
     }
   /** No survivor has a replica, so the partition restarts empty. */
   | {
       readonly type: 'empty';
       readonly partition: PartitionId;
       readonly held: readonly [];
-      readonly beginning: Beginning;
+      readonly beginning: RecoveredReplica;
     };
 
 export interface VerdictInput {
@@ -51,7 +51,7 @@ export interface VerdictInput {
   /** From the newest of the survivors' maps. */
   readonly partition: PartitionDescriptor;
   /** The number of partitions recovered on each node so far. Ties between replicas go to the node with fewer. */
-  readonly beginnings: ReadonlyMap<NodeId, number>;
+  readonly recoveriesByNode: ReadonlyMap<NodeId, number>;
 }
 
 /** Skips the replica ids that the lost majority may have issued without any survivor knowing. */
@@ -69,8 +69,9 @@ export function verdictOf(input: VerdictInput): Verdict {
   const [best] = held.toSorted((a, b) => byRank(a, b, input));
   const needed = best === undefined ? partition.replicas.map(({ nodeId }) => nodeId) : votersOf(best.replica);
   if (!needed.some((nodeId) => lost.has(nodeId))) return { type: 'stuck', partition: id, held };
-  if (best !== undefined) return { type: 'anew', partition: id, held, from: best, beginning: beginningOf(input, best) };
-  return { type: 'empty', partition: id, held: [], beginning: beginningOf(input, undefined) };
+  if (best !== undefined)
+    return { type: 'anew', partition: id, held, from: best, beginning: recoveredReplicaOf(input, best) };
+  return { type: 'empty', partition: id, held: [], beginning: recoveredReplicaOf(input, undefined) };
 }
 
 /** The sorted nodes of all voters, including outgoing ones, in the replica's newest configuration. */
@@ -83,7 +84,7 @@ export function votersOf({ configuration }: Pick<SurveyedReplica, 'configuration
  * Whether any of these replicas could win an election with only their votes (Raft paper, 5.2 and 5.4.1). A candidate
  * needs a quorum of its own newest configuration, and gets the votes of replicas whose logs are not ahead of its own.
  */
-function canElect(held: readonly Held[]): boolean {
+function canElect(held: readonly SurvivingReplica[]): boolean {
   return held.some(({ replica: candidate }) => {
     if (!candidate.votes) return false;
     const granting = held.filter(({ replica }) => !replica.removed && compareLogs(replica, candidate) <= 0);
@@ -100,8 +101,8 @@ export function compareLogs(
 }
 
 /** The most up-to-date log ranks first, because it has every committed entry that any survivor has. */
-function byRank(a: Held, b: Held, { beginnings }: VerdictInput): number {
-  const load = ({ nodeId }: Held): number => beginnings.get(nodeId) ?? 0;
+function byRank(a: SurvivingReplica, b: SurvivingReplica, { recoveriesByNode: beginnings }: VerdictInput): number {
+  const load = ({ nodeId }: SurvivingReplica): number => beginnings.get(nodeId) ?? 0;
   return (
     compareLogs(b.replica, a.replica) ||
     Number(b.replica.votes) - Number(a.replica.votes) ||
@@ -110,7 +111,7 @@ function byRank(a: Held, b: Held, { beginnings }: VerdictInput): number {
   );
 }
 
-function beginningOf(input: VerdictInput, from: Held | undefined): Beginning {
+function recoveredReplicaOf(input: VerdictInput, from: SurvivingReplica | undefined): RecoveredReplica {
   const { surveys, partition } = input;
   const { id } = partition;
   const replicas = surveys.flatMap((survey) => survey.replicas.filter((replica) => replica.partition === id));
@@ -145,7 +146,7 @@ function beginningOf(input: VerdictInput, from: Held | undefined): Beginning {
 }
 
 /** A partition without survivors restarts on the node with the fewest recovered partitions. */
-function leastLoadedNode({ surveys, beginnings }: VerdictInput): NodeId {
+function leastLoadedNode({ surveys, recoveriesByNode: beginnings }: VerdictInput): NodeId {
   const load = ({ nodeId }: Survey): number => beginnings.get(nodeId) ?? 0;
   const [place] = surveys.toSorted((a, b) => load(a) - load(b) || compareText(a.nodeId, b.nodeId));
   return place?.nodeId as NodeId;

@@ -7,7 +7,7 @@ import { prepareDirectory, syncDirectory } from '../../storage/directory/data-di
 import { openIdentity, type Owner } from '../../storage/directory/identity.ts';
 import { anchorName, databaseFiles, dataEntries, expectDatabases } from '../../storage/directory/layout.ts';
 import { openLevelStorage } from '../../storage/level-storage.ts';
-import { openReplicaDoubts } from '../../storage/directory/replica-doubts.ts';
+import { openQuarantineStore } from '../../storage/directory/replica-doubts.ts';
 import { maybeRewriteCurrent, resetState } from '../../storage/state/state-repair.ts';
 
 export type Repair = 'none' | 'current_rewritten' | 'state_reset';
@@ -82,7 +82,7 @@ async function verify({ to: directory, owner: { nodeId, clusterName } }: CopyOpt
   try {
     expectDatabases(directory);
     identity.map();
-    openReplicaDoubts(directory);
+    openQuarantineStore(directory);
     const failures: unknown[] = [];
     const { incarnation } = identity.identity();
     const onFailure = (error: unknown): void => void failures.push(error);

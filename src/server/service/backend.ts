@@ -1,6 +1,6 @@
 /** The port through which `KvService` reaches the partitions. A node implements it; tests may replace it. */
 import type { Quotas } from '../../base/quotas.ts';
-import type { Asker, KvOutcome, KvRequest, Origin, RequestOptions } from '../../cluster/routing/requests.ts';
+import type { OutcomeCallbacks, KvOutcome, KvRequest, Origin, RequestOptions } from '../../cluster/routing/requests.ts';
 import type { LimitsConfig } from '../../config/config.ts';
 import type { LeaseId } from '../../core/kv/leases.ts';
 import type { Clock } from '../../base/clock.ts';
@@ -14,7 +14,7 @@ export interface KvBackend {
   /** Delivers a request to its partition, and responds by the deadline. */
   execute(request: KvRequest, options: RequestOptions): Promise<KvOutcome>;
   /** Like `execute`, but without a promise if this node is the leader. For the single-key hot path. */
-  perform(request: KvRequest, options: RequestOptions, caller: Asker): void;
+  perform(request: KvRequest, options: RequestOptions, caller: OutcomeCallbacks): void;
   /** The outcome of any write of `key`, if this node is certain to refuse it now. */
   refusal(key: Uint8Array): KvOutcome | undefined;
   /** The feature level that clients may use. Pass it to `featureRefusal` before proposing a newer command. */

@@ -5,7 +5,7 @@
  * The service reaches time and the cluster only through ports, so the simulator runs it deterministically.
  */
 import { featureRefusal, isFeature } from '../../base/feature-levels.ts';
-import type { Asker, KvOutcome, KvRequest, RequestOptions } from '../../cluster/routing/requests.ts';
+import type { OutcomeCallbacks, KvOutcome, KvRequest, RequestOptions } from '../../cluster/routing/requests.ts';
 import { encodeCommand } from '../../core/kv/command.ts';
 import type { DeleteOperation } from '../../core/kv/commands/delete.ts';
 import type { PutOperation } from '../../core/kv/commands/put.ts';
@@ -39,7 +39,7 @@ export type KeyOutcome = KvOutcome | Refusal;
  * Receives the outcome of a single-key operation, which uses callbacks because promises cost measurable throughput.
  * A callback may run before the operation returns.
  */
-export type Caller = Asker<KeyOutcome>;
+export type KeyCallbacks = OutcomeCallbacks<KeyOutcome>;
 
 export interface WatchRequest extends Omit<WatchCall, 'owner' | 'deadlineAt' | 'list' | 'byTag' | 'fromLeader'> {
   /** Lists the current entries first. With `from` it is ignored: the cursor says what is left to list. */
@@ -69,7 +69,7 @@ export class KvService {
     this.#batches = new Batches(ports);
   }
 
-  get(key: Uint8Array, consistency: Consistency, context: RequestContext, caller: Caller): void {
+  get(key: Uint8Array, consistency: Consistency, context: RequestContext, caller: KeyCallbacks): void {
     const ports = this.#ports;
     const refused = this.#admitKey(context, 'read', key) ?? this.charge(context);
     if (refused !== undefined) return caller.answer(refused);
@@ -83,7 +83,7 @@ export class KvService {
   }
 
   /** Puts or deletes one key. */
-  write(operation: PutOperation | DeleteOperation, context: RequestContext, caller: Caller): void {
+  write(operation: PutOperation | DeleteOperation, context: RequestContext, caller: KeyCallbacks): void {
     const refused =
       this.#admitOperation(context, operation) ??
       checkSession(this.#ports, context.idempotencyKey) ??
@@ -97,7 +97,7 @@ export class KvService {
   async #writeLeased(
     operation: PutOperation | DeleteOperation,
     context: RequestContext,
-    { options, caller }: { readonly options: RequestOptions; readonly caller: Caller },
+    { options, caller }: { readonly options: RequestOptions; readonly caller: KeyCallbacks },
   ): Promise<void> {
     const prepared = await this.leases.prepare([operation], context);
     if (isRefusal(prepared)) caller.answer(prepared);

@@ -47,7 +47,7 @@ function blockBytes({ bsize, frsize = 0 }: Blocks): number {
 }
 
 /** Rejects if the free space is already below the stop threshold, because opening the databases writes too. */
-export async function roomToStart(
+export async function checkSpaceToStart(
   disk: DiskSpace,
   { directory, freeBytesStop }: Omit<Shortage, 'freeBytes'>,
 ): Promise<void> {

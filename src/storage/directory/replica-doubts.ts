@@ -2,7 +2,7 @@
 import path from 'node:path';
 import type { ReplicaId } from '../../core/raft/types.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
-import type { ReplicaDoubt, ReplicaDoubts } from '../../core/ports/storage.ts';
+import type { QuarantineRecord, QuarantineStore } from '../../core/ports/storage.ts';
 import { readChecked, writeChecked } from './checked-file.ts';
 import { StorageDamage } from '../damage.ts';
 import { exists } from './data-directory.ts';
@@ -10,15 +10,15 @@ import { exists } from './data-directory.ts';
 const fileName = 'replicas-in-doubt.json';
 
 /** Throws a StorageDamage if the file is corrupt, because any replica might then be a quarantined one. */
-export function openReplicaDoubts(directory: string): ReplicaDoubts {
+export function openQuarantineStore(directory: string): QuarantineStore {
   const file = path.join(directory, fileName);
   let records = exists(file) ? decodeRecords(readChecked(file)) : [];
   if (records === undefined) throw new StorageDamage(`${file} is corrupt`);
-  const save = (changed: readonly ReplicaDoubt[]): void => {
+  const save = (changed: readonly QuarantineRecord[]): void => {
     writeChecked(file, { doubts: changed });
     records = changed;
   };
-  const others = (partition: PartitionId): readonly ReplicaDoubt[] =>
+  const others = (partition: PartitionId): readonly QuarantineRecord[] =>
     (records ?? []).filter((record) => record.partition !== partition);
   return {
     all: () => records ?? [],
@@ -27,14 +27,14 @@ export function openReplicaDoubts(directory: string): ReplicaDoubts {
   };
 }
 
-function decodeRecords(content: unknown): readonly ReplicaDoubt[] | undefined {
+function decodeRecords(content: unknown): readonly QuarantineRecord[] | undefined {
   const { doubts } = (content ?? {}) as { readonly doubts?: unknown };
   if (!Array.isArray(doubts)) return undefined;
   const decoded = doubts.map(decodeRecord);
   return decoded.every((record) => record !== undefined) ? decoded : undefined;
 }
 
-function decodeRecord(value: unknown): ReplicaDoubt | undefined {
+function decodeRecord(value: unknown): QuarantineRecord | undefined {
   const { partition, replicaId, reason, isGone } = (value ?? {}) as Readonly<Record<string, unknown>>;
   if (typeof partition !== 'number' || typeof replicaId !== 'number') return undefined;
   if (typeof reason !== 'string' || typeof isGone !== 'boolean') return undefined;

@@ -27,11 +27,11 @@ import {
 } from './layout.ts';
 
 /** `old copy`: stale, or possibly so. `damaged`: corrupt. `replaced`: moved by `flotilla unquarantine --replace`. */
-export type DoubtKind = 'old copy' | 'damaged' | 'replaced';
+export type QuarantineKind = 'old copy' | 'damaged' | 'replaced';
 
 /** Why a directory is quarantined. */
-export interface Doubt {
-  readonly kind: DoubtKind;
+export interface QuarantineMarker {
+  readonly kind: QuarantineKind;
   readonly reason: string;
   /** Found by the start-up checks, so running them again shows whether the problem persists. */
   readonly atStartup?: true;
@@ -40,7 +40,7 @@ export interface Doubt {
 /** Why a directory started empty. Kept until the rebuild is complete. */
 export interface RebuildNote {
   /** `empty`: nothing was quarantined. */
-  readonly kind: DoubtKind | 'empty';
+  readonly kind: QuarantineKind | 'empty';
   readonly reason: string;
   /** The quarantined directory. */
   readonly movedTo?: string;
@@ -50,33 +50,37 @@ export interface RebuildNote {
   readonly sinceMs: number;
 }
 
-export interface SetAsideOptions {
-  readonly doubt: Doubt;
+export interface QuarantineDirectoryOptions {
+  readonly doubt: QuarantineMarker;
   readonly wallMs: number;
   /** Limit on quarantined directories per data directory. */
   readonly setAsideMax: number;
   readonly joinAt?: readonly string[];
 }
 
-const suffixes: Readonly<Record<DoubtKind, string>> = { 'old copy': 'old', damaged: 'damaged', replaced: 'replaced' };
+const suffixes: Readonly<Record<QuarantineKind, string>> = {
+  'old copy': 'old',
+  damaged: 'damaged',
+  replaced: 'replaced',
+};
 
 /** Durably bars the directory from use, even if it passes the start-up checks. The first finding is kept. */
-export function markInDoubt(directory: string, doubt: Doubt): void {
+export function writeQuarantineMarker(directory: string, doubt: QuarantineMarker): void {
   const file = path.join(directory, markerName);
   if (!exists(file)) writeChecked(file, doubt);
 }
 
 /** A corrupt marker still counts. */
-export function markedDoubt(directory: string): Doubt | undefined {
+export function readQuarantineMarker(directory: string): QuarantineMarker | undefined {
   const file = path.join(directory, markerName);
   if (!exists(file)) return undefined;
-  return (readChecked(file) as Doubt | undefined) ?? { kind: 'damaged', reason: `${file} is corrupt` };
+  return (readChecked(file) as QuarantineMarker | undefined) ?? { kind: 'damaged', reason: `${file} is corrupt` };
 }
 
 /** Quarantines a closed data directory and leaves a rebuild note in its place. Can be repeated after any failure. */
-export async function setAside(
+export async function quarantineDirectory(
   directory: string,
-  options: SetAsideOptions,
+  options: QuarantineDirectoryOptions,
 ): Promise<RebuildNote & { readonly movedTo: string }> {
   const { kind, reason } = options.doubt;
   const from = path.resolve(directory);
@@ -99,7 +103,7 @@ export async function setAside(
   }
 }
 
-function move(from: string, options: SetAsideOptions): string {
+function move(from: string, options: QuarantineDirectoryOptions): string {
   const interrupted = interruptedMove(from);
   if (interrupted !== undefined) return moveInto(from, interrupted);
   const others = quarantinedDirectories(from).map((other) => path.basename(other));
@@ -109,13 +113,13 @@ function move(from: string, options: SetAsideOptions): string {
     );
   }
   const to = `${from}.${nameOf(options)}`;
-  if (!maybeRename(from, to)) return setAsideWithin(from, options);
+  if (!maybeRename(from, to)) return quarantineWithin(from, options);
   syncDirectory(path.dirname(from));
   prepareDirectory(from);
   return to;
 }
 
-function nameOf({ doubt, wallMs }: Pick<SetAsideOptions, 'doubt' | 'wallMs'>): string {
+function nameOf({ doubt, wallMs }: Pick<QuarantineDirectoryOptions, 'doubt' | 'wallMs'>): string {
   return `${suffixes[doubt.kind]}-${new Date(wallMs).toISOString().replaceAll(':', '-')}`;
 }
 
@@ -145,8 +149,11 @@ function isDatabaseVolume(entry: string): boolean {
 }
 
 /** Moves the node's files into a new subdirectory and returns it. The caller holds the directory lock. */
-export function setAsideWithin(directory: string, options: Pick<SetAsideOptions, 'doubt' | 'wallMs'>): string {
-  markInDoubt(directory, options.doubt);
+export function quarantineWithin(
+  directory: string,
+  options: Pick<QuarantineDirectoryOptions, 'doubt' | 'wallMs'>,
+): string {
+  writeQuarantineMarker(directory, options.doubt);
   const to = path.join(directory, innerPrefix + nameOf(options));
   fs.mkdirSync(to, { mode: 0o700 });
   return moveInto(directory, to);
@@ -154,7 +161,7 @@ export function setAsideWithin(directory: string, options: Pick<SetAsideOptions,
 
 /** The target of an unfinished move. Removes empty targets, so that failed attempts do not count against the limit. */
 function interruptedMove(directory: string): string | undefined {
-  if (markedDoubt(directory) === undefined) return undefined;
+  if (readQuarantineMarker(directory) === undefined) return undefined;
   for (const inner of innerDirectories(directory)) if (fs.readdirSync(inner).length === 0) fs.rmdirSync(inner);
   const remaining = [markerName, ...dataEntries(directory)];
   const isTaken = (entry: string): boolean => exists(entry) && !isLink(entry);

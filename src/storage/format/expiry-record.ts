@@ -11,12 +11,12 @@ const contentBytes = 1 + 8 + 4;
 export const expiryFamily: RecordFamily = {
   prefix: expiryPrefix,
   verify: (key, value) => {
-    decodeDue(key, value);
+    decodeExpiryEntry(key, value);
     return { ...nothingCounted, expiring: 1 };
   },
 };
 
-export function encodeDue(scratch: Scratch, place: Place, due: DueKey): EncodedRecord {
+export function encodeExpiryEntry(scratch: Scratch, place: Place, due: DueKey): EncodedRecord {
   const bytes = scratch.take(timedKeyBytes(expiryPrefix, due.key) + contentBytes + checksumBytes);
   const keyEnd = writeTimedKey(bytes, place, expiryPrefix, due.expiresAt, due.key);
   bytes[keyEnd] = version;
@@ -25,7 +25,7 @@ export function encodeDue(scratch: Scratch, place: Place, due: DueKey): EncodedR
   return seal(bytes, keyEnd, keyEnd + contentBytes);
 }
 
-export function decodeDue(key: Buffer, value: Buffer): DueKey {
+export function decodeExpiryEntry(key: Buffer, value: Buffer): DueKey {
   const what = (): string => 'expiry index entry';
   unseal(key, value, contentBytes, what);
   const { at: expiresAt, name } = decodeTimedKey(key, expiryPrefix, what);

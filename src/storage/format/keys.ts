@@ -48,7 +48,7 @@ export const keyPrefixBytes = 5;
 export const indexKeyBytes = keyPrefixBytes + 8;
 
 /** Sorts after every record. It is never the key of a record. */
-export const behindAllKeys = Buffer.alloc(keyPrefixBytes, 0xff);
+export const afterAllKeys = Buffer.alloc(keyPrefixBytes, 0xff);
 
 export function writeKeyPrefix(bytes: Buffer, partition: PartitionId, kind: RecordKind): void {
   writeU32(bytes, partition, 0);
@@ -167,7 +167,7 @@ export function withinArea(key: Buffer): Buffer {
 }
 
 /** The immediate successor of `key` in byte order. */
-export function keyBehind(key: Uint8Array): Buffer {
+export function successorKey(key: Uint8Array): Buffer {
   const bytes = Buffer.alloc(key.length + 1);
   writeBytes(bytes, key, 0);
   return bytes;

@@ -13,7 +13,7 @@ import {
 } from './keys.ts';
 import {
   checksumBytes,
-  damagedRecord,
+  corruptRecord,
   decodeNumbers,
   decodeNumbersAndBody,
   encodeNumbers,
@@ -79,7 +79,7 @@ export function decodeEntry(key: Buffer, value: Buffer): ChainedEntry {
   const index = indexOfKey(key);
   const checksum = unseal(key, value, entryHeaderBytes, () => `log entry ${index}`);
   const kind = value[1] as EntryKind;
-  if (kind > 2) throw damagedRecord(partition, `log entry ${index}`, `has the unknown kind ${kind}`);
+  if (kind > 2) throw corruptRecord(partition, `log entry ${index}`, `has the unknown kind ${kind}`);
   const term = readU64(value, 2) as Term;
   const body = viewOf(value, entryHeaderBytes, value.length - checksumBytes);
   return { entry: { index, term, kind, body }, previousChecksum: readU32(value, 10), checksum };
@@ -105,7 +105,7 @@ export function decodeReplica(key: Buffer, value: Buffer): ReplicaId {
 }
 
 /** A tombstone: the replica ids that are permanently retired on this node. */
-export interface DeadRecord {
+export interface TombstoneRecord {
   /** The highest retired id. All lower ones are retired too. */
   readonly through: ReplicaId;
   /** The log entries that remain to be deleted. There are none if `firstIndex > lastIndex`. */
@@ -115,12 +115,12 @@ export interface DeadRecord {
   readonly configuration: Uint8Array;
 }
 
-export function encodeDead(scratch: Scratch, partition: PartitionId, dead: DeadRecord): EncodedRecord {
+export function encodeTombstone(scratch: Scratch, partition: PartitionId, dead: TombstoneRecord): EncodedRecord {
   const fields = [dead.through, dead.firstIndex, dead.lastIndex];
   return encodeNumbers(scratch, partition, RecordKind.dead, fields, { body: dead.configuration });
 }
 
-export function decodeDead(key: Buffer, value: Buffer): DeadRecord {
+export function decodeTombstone(key: Buffer, value: Buffer): TombstoneRecord {
   const { fields, body } = decodeNumbersAndBody(key, value, 3, () => 'tombstone');
   const [through, firstIndex, lastIndex] = fields;
   return {

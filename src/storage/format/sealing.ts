@@ -6,7 +6,7 @@
 import { crc32 } from 'node:zlib';
 import { readU32, readU64, type Scratch, viewOf, writeBytes, writeU32, writeU64 } from '../../base/bytes.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
-import type { TimePlace } from '../../core/ports/storage.ts';
+import type { TimePosition } from '../../core/ports/storage.ts';
 import { StorageDamage } from '../damage.ts';
 import type { DatabaseBatch, SealedBytes } from '../database.ts';
 import {
@@ -86,7 +86,7 @@ export function decodeNumbers(
   versionMax = version,
 ): number[] {
   const { fields, body } = decodeNumbersAndBody(key, value, count, what, versionMax);
-  if (body.length > 0) throw damagedRecord(partitionOfKey(key), what(), `has the wrong length ${value.length}`);
+  if (body.length > 0) throw corruptRecord(partitionOfKey(key), what(), `has the wrong length ${value.length}`);
   return fields;
 }
 
@@ -124,30 +124,30 @@ export function unseal(
 ): number {
   const partition = partitionOfKey(key);
   if (value.length < headerBytes + checksumBytes)
-    throw damagedRecord(partition, what(), `is truncated: ${value.length} bytes`);
+    throw corruptRecord(partition, what(), `is truncated: ${value.length} bytes`);
   const contentEnd = value.length - checksumBytes;
   const stored = readU32(value, contentEnd);
   const computed = crc32(viewOf(value, 0, contentEnd), crc32(key));
   if (stored !== computed) {
-    throw damagedRecord(partition, what(), `is corrupt: checksum ${hex(computed)}, stored ${hex(stored)}`);
+    throw corruptRecord(partition, what(), `is corrupt: checksum ${hex(computed)}, stored ${hex(stored)}`);
   }
   const found = value[0] ?? 0;
   if (found === 0 || found > versionMax) {
-    throw damagedRecord(partition, what(), `has version ${found}, but this node supports up to ${versionMax}`);
+    throw corruptRecord(partition, what(), `has version ${found}, but this node supports up to ${versionMax}`);
   }
   return stored;
 }
 
 /** Reads a key that `writeTimedKey` wrote. */
-export function decodeTimedKey(key: Buffer, prefix: Buffer, what: () => string): TimePlace {
+export function decodeTimedKey(key: Buffer, prefix: Buffer, what: () => string): TimePosition {
   const timeAt = keyPrefixBytes + prefix.length;
   if (key.length <= timeAt + 8) {
-    throw damagedRecord(partitionOfKey(key), what(), `has a truncated key: ${key.length} bytes`);
+    throw corruptRecord(partitionOfKey(key), what(), `has a truncated key: ${key.length} bytes`);
   }
   return { at: readU64(key, timeAt), name: key.subarray(timeAt + 8) };
 }
 
-export function damagedRecord(partition: PartitionId, what: string, problem: string): StorageDamage {
+export function corruptRecord(partition: PartitionId, what: string, problem: string): StorageDamage {
   if (partition === nodePartition) return new StorageDamage(`${what} ${problem}`);
   return new StorageDamage(`partition ${partition}: ${what} ${problem}`, partition);
 }

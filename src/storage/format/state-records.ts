@@ -7,7 +7,7 @@ import type { StoredConfiguration } from '../../core/ports/storage.ts';
 import { nodePartition, partitionOfKey, RecordKind, type Area } from './keys.ts';
 import {
   checksumBytes,
-  damagedRecord,
+  corruptRecord,
   decodeNumbers,
   decodeNumbersAndBody,
   encodeNumbers,
@@ -16,7 +16,7 @@ import {
 } from './sealing.ts';
 
 /** A group's state header. */
-export interface StateHead {
+export interface StateHeader {
   readonly machineState: MachineState;
   /** The live area. */
   readonly area: Area;
@@ -42,10 +42,10 @@ const headsRowFields = 1 + headFields;
 const headMarkVersion = 2;
 const headMarkBytes = 1 + checksumBytes;
 
-export const headsRowBytes = 8 * headsRowFields;
+export const headerRowBytes = 8 * headsRowFields;
 
 /** Writes one partition's row of a header record. */
-export function writeHeadsRow(rows: Buffer, at: number, partition: PartitionId, head: StateHead): void {
+export function writeHeaderRow(rows: Buffer, at: number, partition: PartitionId, head: StateHeader): void {
   const { machineState, area, configurationIndex } = head;
   // Avoids the array of `fieldsOf`, because this runs ten times a second for every active group.
   writeU64(rows, partition, at);
@@ -61,16 +61,16 @@ export function writeHeadsRow(rows: Buffer, at: number, partition: PartitionId, 
   writeU64(rows, configurationIndex ?? 0, at + 80);
 }
 
-/** Encodes the node's header record `number` from consecutive rows written by `writeHeadsRow`. */
-export function encodeHeads(scratch: Scratch, number: number, rows: Buffer): EncodedRecord {
+/** Encodes the node's header record `number` from consecutive rows written by `writeHeaderRow`. */
+export function encodeStateHeaders(scratch: Scratch, number: number, rows: Buffer): EncodedRecord {
   return encodeNumbers(scratch, nodePartition, RecordKind.heads, [], { index: number, body: rows });
 }
 
-export function decodeHeads(key: Buffer, value: Buffer): ReadonlyMap<PartitionId, StateHead> {
+export function decodeStateHeaders(key: Buffer, value: Buffer): ReadonlyMap<PartitionId, StateHeader> {
   const what = (): string => 'machine states';
   const count = Math.max(0, Math.floor((value.length - checksumBytes) / 8 / headsRowFields));
   const fields = decodeNumbers(key, value, count * headsRowFields, what);
-  const heads = new Map<PartitionId, StateHead>();
+  const heads = new Map<PartitionId, StateHeader>();
   for (let at = 0; at < fields.length; at += headsRowFields) {
     const partition = fields[at] as PartitionId;
     heads.set(
@@ -85,24 +85,24 @@ export function decodeHeads(key: Buffer, value: Buffer): ReadonlyMap<PartitionId
  * A permanent marker, written with a group's first header. It reveals a lost header. It also sorts first in the group,
  * so a seek to the group's first record skips no LevelDB tombstones.
  */
-export function encodeHeadMark(scratch: Scratch, partition: PartitionId): EncodedRecord {
+export function encodeStateMarker(scratch: Scratch, partition: PartitionId): EncodedRecord {
   return encodeNumbers(scratch, partition, RecordKind.machineState, [], { recordVersion: headMarkVersion });
 }
 
 /** The marker has no content, so this only verifies it. */
-export function decodeHeadMark(key: Buffer, value: Buffer): true {
+export function decodeStateMarker(key: Buffer, value: Buffer): true {
   decodeNumbers(key, value, 0, () => 'machine state', headMarkVersion);
   return true;
 }
 
 /** Up to format 3, the header itself was stored under the marker's key. Returns undefined for a marker. */
-export function decodeOldHead(key: Buffer, value: Buffer): StateHead | undefined {
+export function decodeOldStateHeader(key: Buffer, value: Buffer): StateHeader | undefined {
   if (value.length === headMarkBytes) return undefined;
   const what = (): string => 'machine state';
   return headOf(decodeNumbers(key, value, headFields, what), (found) => checkedFlag(key, what, found));
 }
 
-function headOf(fields: readonly number[], checked: (found: number | undefined) => Area): StateHead {
+function headOf(fields: readonly number[], checked: (found: number | undefined) => Area): StateHeader {
   const [area, configured, index] = fields.slice(stateFields);
   return {
     machineState: machineStateOf(fields),
@@ -169,5 +169,5 @@ function machineStateOf(fields: readonly number[]): MachineState {
 /** Validates an area number or a boolean. */
 function checkedFlag(key: Buffer, what: () => string, found: number | undefined): Area {
   if (found === 0 || found === 1) return found;
-  throw damagedRecord(partitionOfKey(key), what(), `has the invalid flag ${found}: expected 0 or 1`);
+  throw corruptRecord(partitionOfKey(key), what(), `has the invalid flag ${found}: expected 0 or 1`);
 }

@@ -13,7 +13,7 @@ import type { ValueRecord } from '../../core/kv/types.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
 import { areaPrefixBytes, partitionOfKey, valuePrefix, writeValuePrefix, type Area } from './keys.ts';
 import { nothingCounted, type RecordFamily } from './record-family.ts';
-import { checksumBytes, damagedRecord, seal, unseal, version, type EncodedRecord } from './sealing.ts';
+import { checksumBytes, corruptRecord, seal, unseal, version, type EncodedRecord } from './sealing.ts';
 
 /** version, flags, revision, generation */
 const valueHeaderBytes = 1 + 1 + 8 + 4;
@@ -75,11 +75,11 @@ export function decodeValue(key: Buffer, value: Buffer): ValueRecord {
   unseal(key, value, valueHeaderBytes, what);
   const flags = value[1] ?? 0;
   if ((flags & ~knownValueFlags) !== 0) {
-    throw damagedRecord(partitionOfKey(key), what(), `has unknown flags ${flags}`);
+    throw corruptRecord(partitionOfKey(key), what(), `has unknown flags ${flags}`);
   }
   const contentEnd = value.length - checksumBytes;
   const fits = (end: number): void => {
-    if (end > contentEnd) throw damagedRecord(partitionOfKey(key), what(), `has fields beyond its end`);
+    if (end > contentEnd) throw corruptRecord(partitionOfKey(key), what(), `has fields beyond its end`);
   };
   let offset = valueHeaderBytes;
   let expiresAt = 0;

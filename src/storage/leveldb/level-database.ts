@@ -14,7 +14,7 @@ import {
   type DatabaseSnapshot,
   type ScanRange,
 } from '../database.ts';
-import { behindAllKeys } from '../format/keys.ts';
+import { afterAllKeys } from '../format/keys.ts';
 import { openFailure } from './level-errors.ts';
 import { LiveTables } from './live-tables.ts';
 import { tableDescriptors, type TableDescriptors } from './table-descriptors.ts';
@@ -107,7 +107,7 @@ function databaseOf(opened: Opened, config: StorageConfig): LevelDatabase {
     rewriteRange: (from, to) => rewriteRange(level, from, to),
     compactLevel0: () => compactLevel0(level),
     deleteObsolete: async () => {
-      if (tables.hasObsolete) await level.compactRange(behindAllKeys, behindAllKeys);
+      if (tables.hasObsolete) await level.compactRange(afterAllKeys, afterAllKeys);
     },
     level0Tables: () => Number(level.getProperty('leveldb.num-files-at-level0')),
     tableCount: () => tables.count,
@@ -121,12 +121,12 @@ function databaseOf(opened: Opened, config: StorageConfig): LevelDatabase {
 
 /**
  * LevelDB compacts by key range, and includes every level-0 table that overlaps a selected one. A tombstone at
- * `behindAllKeys` extends the next flushed table to a key that no other table reaches. Compacting that single key
+ * `afterAllKeys` extends the next flushed table to a key that no other table reaches. Compacting that single key
  * selects this table and those that overlap it, but no later ones. The compaction drops the tombstone.
  */
 async function compactLevel0(level: Opened['level']): Promise<void> {
-  await level.del(behindAllKeys);
-  await level.compactRange(behindAllKeys, behindAllKeys);
+  await level.del(afterAllKeys);
+  await level.compactRange(afterAllKeys, afterAllKeys);
 }
 
 /**
@@ -138,7 +138,7 @@ async function compactLevel0(level: Opened['level']): Promise<void> {
  */
 async function rewriteRange(level: Opened['level'], from: Buffer, to: Buffer): Promise<void> {
   const [first, last] = [from, to].map((key) => Buffer.concat([key, Buffer.alloc(0x10100)])) as [Buffer, Buffer];
-  await level.compactRange(behindAllKeys, behindAllKeys);
+  await level.compactRange(afterAllKeys, afterAllKeys);
   await level.batch([first, last].map((key) => ({ type: 'del', key })));
   await level.compactRange(from, last);
 }
@@ -154,7 +154,7 @@ const noOptions = {};
 function readerOf(opened: Opened, snapshot?: Snapshot): DatabaseReader {
   const { level, tables } = opened;
   const options = snapshot ? { snapshot } : noOptions;
-  const chunks = (range: ScanRange) => verified(scanPieces(level, range, snapshot), range, tables);
+  const chunks = (range: ScanRange) => verified(scanChunks(level, range, snapshot), range, tables);
   return {
     get: (key) => {
       const value = lookUp(opened, key, options);
@@ -162,7 +162,7 @@ function readerOf(opened: Opened, snapshot?: Snapshot): DatabaseReader {
       return value;
     },
     scan: (range) => flatten(chunks(range)),
-    scanPieces: chunks,
+    scanChunks: chunks,
   };
 }
 
@@ -231,7 +231,7 @@ function openSnapshot(opened: Opened): DatabaseSnapshot {
 const highWaterMarkBytes = 256 * 1024;
 const readAtOnceMax = 64;
 
-function scanPieces(
+function scanChunks(
   level: ClassicLevel<Buffer, Buffer>,
   range: ScanRange,
   snapshot?: Snapshot,

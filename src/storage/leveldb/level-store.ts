@@ -37,11 +37,11 @@ export async function openLevelStore(options: LevelStoreOptions): Promise<LevelS
     await level.close();
   };
   return {
-    database: { ...tombstones.observing(space.noticing(level)), close },
+    database: { ...tombstones.observing(space.observing(level)), close },
     checked,
     saveSpace(isLow) {
       if (isLow) space.requestFullPass();
-      space.hurry(isLow);
+      space.setDiskLow(isLow);
     },
   };
 }

@@ -25,7 +25,7 @@ const turnBytes = 1024 * 1024;
 const backlogShare = 1 / 128;
 
 /** How long the periodic check takes to visit every table. */
-export function lookRoundMs(tables: number, checkMs: number): number {
+export function checkRoundMs(tables: number, checkMs: number): number {
   return Math.ceil(tables / tablesPerCheck) * checkMs;
 }
 

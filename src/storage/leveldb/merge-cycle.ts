@@ -8,15 +8,15 @@
 import type { LevelDatabase } from './level-database.ts';
 
 /** LevelDB's `kL0_CompactionTrigger`. */
-export const tablesToMerge = 4;
+export const level0CompactionTrigger = 4;
 
-export interface MergeCycleOptions {
+export interface CompactionCycleOptions {
   readonly database: Pick<LevelDatabase, 'level0Tables' | 'compactLevel0'>;
   readonly onFailure: (error: unknown) => void;
 }
 
-export class MergeCycle {
-  readonly #options: MergeCycleOptions;
+export class CompactionCycle {
+  readonly #options: CompactionCycleOptions;
   #onBegan: () => void = () => undefined;
   #tables = 0;
   #isCompacting = false;
@@ -28,7 +28,7 @@ export class MergeCycle {
   #earlyCompaction: Promise<void> | undefined;
   #stopped = false;
 
-  constructor(options: MergeCycleOptions) {
+  constructor(options: CompactionCycleOptions) {
     this.#options = options;
   }
 
@@ -47,7 +47,7 @@ export class MergeCycle {
     if (this.#bytes !== undefined) this.#bytes += bytes;
     const before = this.#tables;
     this.#tables = this.#options.database.level0Tables();
-    const isDue = this.#tables >= tablesToMerge;
+    const isDue = this.#tables >= level0CompactionTrigger;
     const hasEnded = this.#tables < before;
     // Since the last poll, a compaction may have started and ended, or one may have ended and the next started.
     const hasBegun = isDue ? hasEnded || !this.#isCompacting : hasEnded && !this.#isCompacting;

@@ -19,16 +19,16 @@ const pollMs = 1000;
 /** The thread's id. A process has only one, however many databases it opens. */
 let threadId: number | undefined;
 
-export interface MergeThread {
+export interface CompactionThread {
   /** Sets the thread's niceness to that of the process plus `niceness` (0 to 19), now or when the thread starts. */
-  giveWay(niceness: number): void;
+  lowerPriority(niceness: number): void;
   /** Stops looking for the thread. */
   stop(): void;
 }
 
 /** Call before opening a database. */
-export async function watchMergeThread(after: Clock['after']): Promise<MergeThread> {
-  if (!fs.existsSync(threadsDirectory)) return { giveWay: () => undefined, stop: () => undefined };
+export async function watchCompactionThread(after: Clock['after']): Promise<CompactionThread> {
+  if (!fs.existsSync(threadsDirectory)) return { lowerPriority: () => undefined, stop: () => undefined };
   // An asynchronous file call starts Node's thread pool, so that its threads are not mistaken for LevelDB's.
   await fs.promises.access(threadsDirectory);
   const before = new Set(threads());
@@ -40,7 +40,7 @@ export async function watchMergeThread(after: Clock['after']): Promise<MergeThre
     if (threadId !== undefined) lowerPriority(threadId, niceness);
     else if (started.length === 0) cancel = after(pollMs, () => giveWay(niceness));
   };
-  return { giveWay, stop: () => cancel() };
+  return { lowerPriority: giveWay, stop: () => cancel() };
 }
 
 /** Empty if the directory cannot be opened right now. */

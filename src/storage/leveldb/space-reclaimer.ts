@@ -9,7 +9,7 @@
 import type { StorageConfig } from '../../config/config.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { Database, DatabaseBatch } from '../database.ts';
-import { behindAllKeys, nodePartition, keyPrefixBytes } from '../format/keys.ts';
+import { afterAllKeys, nodePartition, keyPrefixBytes } from '../format/keys.ts';
 import type { LevelDatabase } from './level-database.ts';
 
 export interface SpaceReclaimerOptions {
@@ -56,12 +56,12 @@ export class SpaceReclaimer {
   }
 
   /** Wraps the database to track the ranges that its batches delete. */
-  noticing<Observed extends Database>(database: Observed): Observed {
+  observing<Observed extends Database>(database: Observed): Observed {
     return { ...database, batch: () => this.#observeBatch(database.batch()) };
   }
 
   /** Reclaiming runs only while the disk is low. */
-  hurry(isLow: boolean): void {
+  setDiskLow(isLow: boolean): void {
     this.#isLow = isLow;
     this.#cancel();
     if (isLow) this.#plan(this.#options.config.spaceCheckMs);
@@ -128,7 +128,7 @@ export class SpaceReclaimer {
     }
     const from = this.#fullPassFrom;
     if (from !== undefined && nowMs() - this.#fullPassEndedAt >= fullPassIntervalMs) {
-      this.#fullPassFrom = await this.#compact({ from, to: behindAllKeys, keyBytes: fullPassKeyBytes, isHalf: false });
+      this.#fullPassFrom = await this.#compact({ from, to: afterAllKeys, keyBytes: fullPassKeyBytes, isHalf: false });
       if (this.#fullPassFrom === undefined) this.#fullPassEndedAt = nowMs();
     }
     await this.#options.database.deleteObsolete();

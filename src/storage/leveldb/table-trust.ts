@@ -17,7 +17,7 @@ import path from 'node:path';
 import type { Clock } from '../../base/clock.ts';
 import { readChecked, writeChecked } from '../directory/checked-file.ts';
 import { syncDirectory } from '../directory/data-directory.ts';
-import { lookRoundMs } from './live-tables.ts';
+import { checkRoundMs } from './live-tables.ts';
 import type { LiveTable } from './manifest.ts';
 import { Pauses } from '../pauses.ts';
 import { checkLater } from './table-check.ts';
@@ -63,7 +63,7 @@ export class TableTrust {
     const record = takeBootRecord(options.directory);
     const { ino, mtimeMs } = fs.statSync(options.highWaterFile);
     const isValid = record?.bootId === currentBootId() && record?.highWaterInode === ino;
-    this.before = (tables) => (isValid ? mtimeMs - lookRoundMs(tables, record.tableCheckMs) - lateMsMax : -Infinity);
+    this.before = (tables) => (isValid ? mtimeMs - checkRoundMs(tables, record.tableCheckMs) - lateMsMax : -Infinity);
   }
 
   /** Verifies the trusted tables in the background. The caller has verified all others. */

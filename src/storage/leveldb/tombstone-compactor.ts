@@ -12,9 +12,9 @@
 import type { StorageConfig } from '../../config/config.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { DatabaseBatch, DatabaseRecord, DatabaseSnapshot, ScanRange, StateDatabase } from '../database.ts';
-import { behindAllKeys, keyPrefixBytes } from '../format/keys.ts';
+import { afterAllKeys, keyPrefixBytes } from '../format/keys.ts';
 import type { LevelDatabase } from './level-database.ts';
-import { tablesToMerge } from './merge-cycle.ts';
+import { level0CompactionTrigger } from './merge-cycle.ts';
 import { middleOf } from './space-reclaimer.ts';
 
 export interface TombstoneCompactorOptions {
@@ -75,7 +75,7 @@ export class TombstoneCompactor {
   observing<Observed extends StateDatabase>(database: Observed): Observed {
     const snapshot = (): DatabaseSnapshot => {
       const opened = database.snapshot();
-      return { ...opened, scanPieces: (range) => this.#observeScan(range, opened.scanPieces(range)) };
+      return { ...opened, scanChunks: (range) => this.#observeScan(range, opened.scanChunks(range)) };
     };
     return { ...database, snapshot, batch: () => this.#observeBatch(database.batch()) };
   }
@@ -155,7 +155,8 @@ export class TombstoneCompactor {
   async #compactOne(): Promise<number> {
     const { database, config, nowMs } = this.#options;
     for (const [partition, scan] of [...this.#nominated].slice(0, checksAtOnce)) {
-      const isBusy = this.#recentBytes() > config.writeBufferBytes / 2 || database.level0Tables() >= tablesToMerge;
+      const isBusy =
+        this.#recentBytes() > config.writeBufferBytes / 2 || database.level0Tables() >= level0CompactionTrigger;
       if (this.#stopped || isBusy) break;
       this.#nominated.delete(partition);
       // An iterator also skips the tombstones beyond its range, up to the next record.
@@ -176,7 +177,7 @@ export class TombstoneCompactor {
 
   /** The nearest record beyond `key`, or the end of the key space. */
   async #neighbour(key: Buffer, reverse: boolean): Promise<Buffer> {
-    const range = reverse ? { from: Buffer.alloc(keyPrefixBytes), to: key } : { from: key, to: behindAllKeys };
+    const range = reverse ? { from: Buffer.alloc(keyPrefixBytes), to: key } : { from: key, to: afterAllKeys };
     for await (const [found] of this.#options.database.scan({ ...range, reverse, limit: 2, keysOnly: true })) {
       if (!found.equals(key)) return found;
     }

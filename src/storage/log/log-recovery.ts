@@ -29,13 +29,13 @@ const checkedBytes = 4 * 1024 * 1024;
 /** Entries per scan. */
 const chunkEntries = 256;
 
-export interface CheckedAtLeast {
+export interface TailCheckLimits {
   readonly entries: number;
   readonly bytes: number;
 }
 
 /** One group's share. Verification stops at whichever limit it reaches first. */
-export function checkedOfEach(groups: number): CheckedAtLeast {
+export function tailCheckLimits(groups: number): TailCheckLimits {
   return { entries: Math.max(checkedEntriesOfEach, Math.ceil(checkedEntries / groups)), bytes: checkedBytes / groups };
 }
 
@@ -43,7 +43,7 @@ export function checkedOfEach(groups: number): CheckedAtLeast {
 export async function recoverLogEnd(
   database: Database,
   partition: PartitionId,
-  options: { readonly start: LogStart; readonly applied: MachineState; readonly checked: CheckedAtLeast },
+  options: { readonly start: LogStart; readonly applied: MachineState; readonly checked: TailCheckLimits },
 ): Promise<ChainPosition> {
   const { start, checked } = options;
   const { appliedIndex, appliedTerm } = options.applied;

@@ -25,7 +25,7 @@ export async function openLogStore(name: LogStoreName, options: LevelStoreOption
     case 'wal': {
       await maybeUpgradeLog(options);
       const database = await openWriteAheadLog(options);
-      return { database, checked: { bytes: 0, trusted: [] }, saveSpace: (isLow) => database.hurry(isLow) };
+      return { database, checked: { bytes: 0, trusted: [] }, saveSpace: (isLow) => database.setDiskLow(isLow) };
     }
     case 'leveldb': {
       const blockCacheBytes = Math.min(options.config.blockCacheBytes, blockCacheBytesMax);

@@ -7,13 +7,13 @@ import { OverlaidView, type StagedState } from '../state/state-view.ts';
 import { DurableSnapshot } from './state-snapshot.ts';
 
 /** Options of every reader that is built on a snapshot of the state database. */
-export interface MomentOptions {
+export interface SnapshotReaderOptions {
   readonly snapshot: DatabaseSnapshot;
   readonly partition: PartitionId;
   /** Called once, on close. `closed` resolves when the database snapshot has been released. */
   readonly onClose: (closed: Promise<void>) => void;
   /** Called in addition to rejecting the read, because the reader may treat that as an ordinary failure. */
-  readonly onDamage: (error: StorageDamage) => void;
+  readonly onCorruption: (error: StorageDamage) => void;
 }
 
 /** Tracks the open snapshots, digest readers and views, so that all of them are closed before the database. */
@@ -49,14 +49,14 @@ export class OpenSnapshots {
 
   #openReader<Reader extends { close(): void }>(
     partition: PartitionId,
-    make: (options: MomentOptions) => Reader,
+    make: (options: SnapshotReaderOptions) => Reader,
   ): Reader {
     const snapshot = this.#database.snapshot();
     try {
       const opened = make({
         snapshot,
         partition,
-        onDamage: this.#onDamage,
+        onCorruption: this.#onDamage,
         onClose: (closed) => {
           this.#open.delete(opened);
           this.#trackClose(closed);

@@ -9,7 +9,16 @@ import { SnapshotDamage } from '../damage.ts';
 import type { Database, DatabaseBatch } from '../database.ts';
 import type { GroupState } from '../state/group-state.ts';
 import { addCounts, describeCounts } from '../state/area-records.ts';
-import { areaEnd, areaKey, groupKey, keyBehind, otherArea, RecordKind, withinArea, type Area } from '../format/keys.ts';
+import {
+  areaEnd,
+  areaKey,
+  groupKey,
+  successorKey,
+  otherArea,
+  RecordKind,
+  withinArea,
+  type Area,
+} from '../format/keys.ts';
 import { nothingCounted, type AreaCounts } from '../format/record-family.ts';
 import type { StoredGroup } from '../recovery.ts';
 import { putRecord } from '../format/sealing.ts';
@@ -164,7 +173,7 @@ export class StagingArea {
   async destroy(): Promise<void> {
     this.#destroyed = true;
     await this.settled();
-    if (!this.#state.founded) return;
+    if (!this.#state.hasHeader) return;
     const stagedKey = groupKey(this.#partition, RecordKind.stagedSnapshot);
     await this.#queue.push({ bytes: sweptKeyBytes, urgent: false, encode: (batch) => (batch.delete(stagedKey), 0) });
     // The queue is ordered, so all earlier writes to either area are durable now.
@@ -208,14 +217,14 @@ export class StagingArea {
 
   async #emptyArea(): Promise<void> {
     await this.#background;
-    const firstHeader = this.#state.found();
+    const firstHeader = this.#state.takeFirstHeader();
     // Invalidates any completed snapshot before its records are deleted, and waits for all earlier writes.
     await this.#queue.push({
       bytes: 4 * sweptKeyBytes,
       urgent: true,
       encode: (batch, scratch) => {
         batch.delete(groupKey(this.#partition, RecordKind.stagedSnapshot));
-        if (firstHeader !== undefined) this.#state.encodeFounding(firstHeader);
+        if (firstHeader !== undefined) this.#state.encodeFirstHeader(firstHeader);
         return putRecord(batch, encodeUnswept(scratch, this.#partition, noKey));
       },
     });
@@ -238,7 +247,7 @@ export class StagingArea {
       for await (const [key] of this.#database.scan(range)) keys.push(key);
       const last = keys.at(-1);
       swept = keys.length < sweptKeysMax;
-      if (last !== undefined) next = keyBehind(withinArea(last));
+      if (last !== undefined) next = successorKey(withinArea(last));
       const mark = swept ? markAfter : next;
       await this.#queue.push({
         bytes: (keys.length + 1) * sweptKeyBytes,

@@ -6,8 +6,8 @@ import type { SnapshotChunk, StateSnapshot, StoredConfiguration } from '../../co
 import { StorageDamage } from '../damage.ts';
 import type { DatabaseSnapshot } from '../database.ts';
 import { areaCounts } from '../state/area-records.ts';
-import { areaEnd, areaKey, keyBehind, withinArea, type Area } from '../format/keys.ts';
-import type { MomentOptions } from './open-snapshots.ts';
+import { areaEnd, areaKey, successorKey, withinArea, type Area } from '../format/keys.ts';
+import type { SnapshotReaderOptions } from './open-snapshots.ts';
 import { readDurableState } from '../recovery.ts';
 import { ChunkWriter } from './snapshot-chunk.ts';
 import { StateScan } from '../state/state-scan.ts';
@@ -30,12 +30,12 @@ export class DurableSnapshot implements StateSnapshot {
   #reading = false;
 
   /** Throws a StorageDamage if the machine state is corrupt. */
-  constructor(options: MomentOptions) {
+  constructor(options: SnapshotReaderOptions) {
     const { snapshot, partition } = options;
     this.#snapshot = snapshot;
     this.#partition = partition;
     this.#onClose = options.onClose;
-    this.#onCorruption = options.onDamage;
+    this.#onCorruption = options.onCorruption;
     const { machineState, area, configuration } = readDurableState(snapshot, partition);
     this.machineState = machineState;
     this.configuration = configuration;
@@ -91,8 +91,8 @@ export class DurableSnapshot implements StateSnapshot {
       if (after !== undefined && open.last?.equals(after) === true) return (this.#scan = open);
       await open.close();
     }
-    const from = areaKey(this.#partition, this.#area, after === undefined ? noKey : keyBehind(after));
-    this.#scan = new StateScan(this.#snapshot.scanPieces({ from, to: areaEnd(this.#partition, this.#area) }));
+    const from = areaKey(this.#partition, this.#area, after === undefined ? noKey : successorKey(after));
+    this.#scan = new StateScan(this.#snapshot.scanChunks({ from, to: areaEnd(this.#partition, this.#area) }));
     return this.#scan;
   }
 }

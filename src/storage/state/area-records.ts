@@ -2,7 +2,7 @@
 import { expiryFamily } from '../format/expiry-record.ts';
 import { keyPrefixBytes, partitionOfKey } from '../format/keys.ts';
 import type { AreaCounts, RecordFamily } from '../format/record-family.ts';
-import { damagedRecord } from '../format/sealing.ts';
+import { corruptRecord } from '../format/sealing.ts';
 import { valueFamily } from '../format/value-record.ts';
 import { familiesOf } from '../system-tables/system-table.ts';
 import { systemTables } from '../system-tables/table-list.ts';
@@ -12,7 +12,7 @@ export const recordFamilies: readonly RecordFamily[] = [valueFamily, expiryFamil
 /** Throws a StorageDamage if the record is corrupt or belongs to no family. */
 export function areaCounts(key: Buffer, value: Buffer): AreaCounts {
   for (const { prefix, verify } of recordFamilies) if (hasPrefix(key, prefix)) return verify(key, value);
-  throw damagedRecord(partitionOfKey(key), 'state record', `is in unknown key space ${key[keyPrefixBytes]}`);
+  throw corruptRecord(partitionOfKey(key), 'state record', `is in unknown key space ${key[keyPrefixBytes]}`);
 }
 
 function hasPrefix(key: Buffer, prefix: Buffer): boolean {

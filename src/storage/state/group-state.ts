@@ -19,7 +19,7 @@ import type { PartitionId } from '../../core/ports/ids.ts';
 import type {
   LeaseTableName,
   StoredConfiguration,
-  TimePlace,
+  TimePosition,
   TimeRange,
   ValuePage,
   ValueRange,
@@ -29,7 +29,7 @@ import type { DatabaseBatch, StateDatabase } from '../database.ts';
 import { groupKey, RecordKind, type Area } from '../format/keys.ts';
 import { recordOverheadBytes } from '../format/records.ts';
 import { putRecord } from '../format/sealing.ts';
-import { encodeConfigurationRecord, type StagedSnapshot, type StateHead } from '../format/state-records.ts';
+import { encodeConfigurationRecord, type StagedSnapshot, type StateHeader } from '../format/state-records.ts';
 import type { StoredGroup } from '../recovery.ts';
 import { encodeRowWrite, GroupTables } from '../system-tables/group-tables.ts';
 import { idempotencyTable, sessionHorizonName, sessionHorizonTable } from '../system-tables/idempotency.ts';
@@ -39,8 +39,8 @@ import { rowWriteBytes, type RowWrite } from '../system-tables/system-table.ts';
 import { rowWriteOf } from '../system-tables/table-list.ts';
 import { loadTransactions } from '../system-tables/transactions.ts';
 import { GroupValues, isValueWrite, valueWriteBytes, type StagedValues, type ValueCaches } from './group-values.ts';
-import { KeptChanges } from './kept-changes.ts';
-import type { StateHeads } from './state-heads.ts';
+import { ChangeRecordStore } from './kept-changes.ts';
+import type { StateHeaders } from './state-heads.ts';
 import type { StagedState } from './state-view.ts';
 
 /** What an applied entry stores besides its writes. */
@@ -65,7 +65,7 @@ export interface StagedChange extends StagedValues, EntryExtras {
 
 /** Shared by all groups of the node. */
 export interface SharedState extends ValueCaches {
-  readonly heads: StateHeads;
+  readonly heads: StateHeaders;
 }
 
 /**
@@ -77,9 +77,9 @@ export class GroupState implements StateReader {
   readonly #database: StateDatabase;
   readonly #values: GroupValues;
   readonly #tables: GroupTables;
-  readonly #heads: StateHeads;
+  readonly #heads: StateHeaders;
   /** Undefined until the first change record. Most groups have none. */
-  #kept: KeptChanges | undefined;
+  #kept: ChangeRecordStore | undefined;
   /** Undefined until its first use after a start or a snapshot. */
   #restoreRecord: RestoreRecord | undefined;
   /** Likewise. Safety: every entry is checked against the locks, so none is applied before they are loaded. */
@@ -96,7 +96,7 @@ export class GroupState implements StateReader {
   readonly #firstState: MachineState;
 
   constructor(database: StateDatabase, recovered: StoredGroup, shared: SharedState) {
-    const { partition, area, machineState, stateFounded } = recovered;
+    const { partition, area, machineState, hasStateHeader: stateFounded } = recovered;
     this.partition = partition;
     this.#database = database;
     const isEmpty = !stateFounded && machineState.appliedIndex === 0;
@@ -105,7 +105,8 @@ export class GroupState implements StateReader {
     if (isEmpty) this.#restoreRecord = neverRestored;
     if (isEmpty) this.#transactions = new TransactionTable();
     this.#heads = shared.heads;
-    if (recovered.kept.length > 0) this.#kept = new KeptChanges(database, partition, recovered.kept);
+    if (recovered.changeRecordIndexes.length > 0)
+      this.#kept = new ChangeRecordStore(database, partition, recovered.changeRecordIndexes);
     this.#area = area;
     this.#configurationIndex = recovered.configuration?.index;
     this.#appliedIndex = machineState.appliedIndex;
@@ -120,7 +121,7 @@ export class GroupState implements StateReader {
   }
 
   /** Whether a written or queued batch has the group's state header. */
-  get founded(): boolean {
+  get hasHeader(): boolean {
     return this.#hasHeader;
   }
 
@@ -201,11 +202,11 @@ export class GroupState implements StateReader {
     return this.#tables.get(attachmentTable, key);
   }
 
-  leaseIndex(table: LeaseTableName, range: TimeRange): Promise<readonly TimePlace[]> {
+  leaseIndex(table: LeaseTableName, range: TimeRange): Promise<readonly TimePosition[]> {
     return table === 'records' ? this.#tables.byTime(leaseTable, range) : this.#tables.byTime(attachmentTable, range);
   }
 
-  /** The change record of an applied entry that is still in the log. See `KeptChanges.get`. */
+  /** The change record of an applied entry that is still in the log. See `ChangeRecordStore.get`. */
   kept(index: LogIndex): Uint8Array | undefined {
     return this.#kept?.get(index);
   }
@@ -238,7 +239,7 @@ export class GroupState implements StateReader {
     this.#hasHeader = true;
     if (configuration !== undefined) this.#configurationIndex = configuration.index;
     if (kept !== undefined) {
-      this.#kept ??= new KeptChanges(this.#database, this.partition, []);
+      this.#kept ??= new ChangeRecordStore(this.#database, this.partition, []);
       this.#kept.stage(machineState.appliedIndex as LogIndex, kept);
     }
     return {
@@ -271,7 +272,7 @@ export class GroupState implements StateReader {
     }
     // The group's newest change does the rest if it is in the same batch.
     if (this.#newestOrdinal > change.ordinal && this.#newestOrdinal <= batchEnd) return bytes;
-    if (logStart !== undefined) this.#kept?.encodeForgotten(logStart, batch);
+    if (logStart !== undefined) this.#kept?.deleteBefore(logStart, batch);
     this.#heads.set(partition, { machineState, area, configurationIndex });
     return bytes;
   }
@@ -314,7 +315,7 @@ export class GroupState implements StateReader {
   ): number {
     // The log up to the snapshot is gone. An empty snapshot deletes the replica, and with it the whole log.
     const logStart = machineState.appliedIndex === 0 ? Infinity : machineState.appliedIndex + 1;
-    this.#kept?.encodeForgotten(logStart as LogIndex, batch);
+    this.#kept?.deleteBefore(logStart as LogIndex, batch);
     this.#heads.set(this.partition, { machineState, area, configurationIndex: configuration?.index });
     if (configuration !== undefined) {
       return putRecord(batch, encodeConfigurationRecord(scratch, this.partition, configuration));
@@ -332,14 +333,14 @@ export class GroupState implements StateReader {
    * The state header that the next queued write must include, unless an earlier write does. A group has a header from
    * its first state batch on, so recovery treats records without one as corruption.
    */
-  found(): StateHead | undefined {
+  takeFirstHeader(): StateHeader | undefined {
     if (this.#hasHeader) return undefined;
     this.#hasHeader = true;
     return { machineState: this.#firstState, area: this.#area, configurationIndex: this.#configurationIndex };
   }
 
   /** Adds the result of `found` to the batch that is being encoded. */
-  encodeFounding(head: StateHead): void {
+  encodeFirstHeader(head: StateHeader): void {
     this.#heads.set(this.partition, head);
   }
 }

@@ -4,11 +4,11 @@ import type { PartitionId } from '../../core/ports/ids.ts';
 import type { TimeRange, ValuePage, ValueRange } from '../../core/ports/storage.ts';
 import { StorageDamage } from '../damage.ts';
 import type { DatabaseBatch, StateDatabase } from '../database.ts';
-import { decodeDue, encodeDue } from '../format/expiry-record.ts';
+import { decodeExpiryEntry, encodeExpiryEntry } from '../format/expiry-record.ts';
 import { areaPrefixBytes, expiryPrefix, timedKey, valueKey, valuesEnd, type Area, type Place } from '../format/keys.ts';
 import { putRecord } from '../format/sealing.ts';
 import { decodeValue, encodeValue, valueRecordBytes } from '../format/value-record.ts';
-import type { HeaderCache, Known } from './header-cache.ts';
+import type { HeaderCache, CachedHeader } from './header-cache.ts';
 import { keyOfOverlay, overlayKey, type Overlay } from './overlay.ts';
 import { readRange, type StagedValue } from './range-read.ts';
 import { readTimeOrder, type TimeOrder } from './time-order.ts';
@@ -107,7 +107,7 @@ export class GroupValues {
       database: this.#database,
       place: { partition: this.#partition, area: this.#area },
       prefix: expiryPrefix,
-      decode: decodeDue,
+      decode: decodeExpiryEntry,
       placeOf: ({ key, expiresAt }) => ({ at: expiresAt, name: key }),
       isLive: ({ key, expiresAt }) => this.header(key)?.expiresAt === expiresAt,
       staged: () => this.#stagedDue(),
@@ -122,7 +122,7 @@ export class GroupValues {
   async readHeaders(shouldContinue: () => Promise<boolean>): Promise<void> {
     const [partition, area, group] = [this.#partition, this.#area, this.#cacheGroup];
     const range = { from: valueKey(partition, area, noBytes), to: valuesEnd(partition, area) };
-    for await (const chunk of this.#database.scanPieces(range)) {
+    for await (const chunk of this.#database.scanChunks(range)) {
       if (this.#cacheGroup !== group) return;
       for (const [key, value] of chunk) {
         const known = headerOf(decodeValue(key, value));
@@ -130,7 +130,7 @@ export class GroupValues {
       }
       if (!(await shouldContinue())) return;
     }
-    this.#headers.learntAll(group);
+    this.#headers.markComplete(group);
   }
 
   /** Makes the write visible to reads, and returns its overlay key. */
@@ -242,10 +242,12 @@ function encodeWrite(
   const bytes = putRecord(batch, encodeValue(scratch, partition, area, key, write.record));
   const { expiresAt, revision, incarnation } = write.record;
   if (expiresAt === 0) return bytes;
-  return bytes + putRecord(batch, encodeDue(scratch, { partition, area }, { key, expiresAt, revision, incarnation }));
+  return (
+    bytes + putRecord(batch, encodeExpiryEntry(scratch, { partition, area }, { key, expiresAt, revision, incarnation }))
+  );
 }
 
-function headerOf(record: ValueRecord | undefined): Known {
+function headerOf(record: ValueRecord | undefined): CachedHeader {
   if (record === undefined) return 'absent';
   const { value, revision, incarnation, expiresAt } = record;
   return { valueBytes: value.length, revision, incarnation, expiresAt };

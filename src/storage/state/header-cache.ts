@@ -17,7 +17,7 @@ import type { RecordHeader } from '../../core/kv/types.ts';
 import { KeyedHash, type HashSecret } from './keyed-hash.ts';
 
 /** A key's header, or `absent` if it has no record. */
-export type Known = RecordHeader | 'absent';
+export type CachedHeader = RecordHeader | 'absent';
 
 const bucketKeys = 16;
 /**
@@ -86,9 +86,9 @@ export class HeaderCache {
     return this.#isComplete.push(isEmpty) - 1;
   }
 
-  get(group: number, key: Uint8Array): Known | undefined {
+  get(group: number, key: Uint8Array): CachedHeader | undefined {
     if (this.#bucketsMax === 0) return undefined;
-    this.#hash.take(group, key);
+    this.#hash.compute(group, key);
     const at = this.#find();
     if (at < 0) return this.#isComplete[group] === true && !this.#mayHaveEvicted() ? 'absent' : undefined;
     const size = this.#word(at + Word.size);
@@ -105,9 +105,9 @@ export class HeaderCache {
     };
   }
 
-  put(group: number, key: Uint8Array, known: Known): void {
+  put(group: number, key: Uint8Array, known: CachedHeader): void {
     if (this.#bucketsMax === 0) return;
-    this.#hash.take(group, key);
+    this.#hash.compute(group, key);
     const found = this.#find();
     this.#write(found < 0 ? this.#add() : found, known);
     if (found < 0) this.#maybeGrow();
@@ -120,9 +120,9 @@ export class HeaderCache {
    * Safety: the scan must start after `newGroup`. Every later write has called `put`, so a key that is neither cached
    * nor evicted has not changed since the scan read it.
    */
-  learn(group: number, key: Uint8Array, known: Known): boolean {
+  learn(group: number, key: Uint8Array, known: CachedHeader): boolean {
     if (this.#bucketsMax === 0) return false;
-    this.#hash.take(group, key);
+    this.#hash.compute(group, key);
     if (this.#find() >= 0 || this.#mayHaveEvicted()) return true;
     const at = this.#addWithoutEviction();
     if (at < 0) return false;
@@ -132,11 +132,11 @@ export class HeaderCache {
   }
 
   /** Call after `learn` has accepted every key of a full scan. From then on a miss can prove a key absent. */
-  learntAll(group: number): void {
+  markComplete(group: number): void {
     this.#isComplete[group] = true;
   }
 
-  #write(at: number, known: Known): void {
+  #write(at: number, known: CachedHeader): void {
     const words = this.#words;
     if (known === 'absent') {
       words.fill(0, at + Word.revision, at + restWords);

@@ -12,22 +12,22 @@ import { Pauses } from '../pauses.ts';
 /** Lets a starting node recover its logs and elect leaders first. */
 const beginsAfterMs = 1000;
 
-export interface HeaderReadingOptions {
+export interface HeaderCacheWarmerOptions {
   /** The pause between two chunks. 0 disables warming. */
   readonly pauseMs: number;
   readonly after: Clock['after'];
   readonly onFailure: (error: unknown) => void;
 }
 
-export class HeaderReading {
-  readonly #options: HeaderReadingOptions;
+export class HeaderCacheWarmer {
+  readonly #options: HeaderCacheWarmerOptions;
   readonly #waiting = new Set<GroupState>();
   readonly #pauses: Pauses;
   /** Undefined while no scan is running or scheduled. */
   #reading: Promise<void> | undefined;
   #stopped = false;
 
-  constructor(options: HeaderReadingOptions) {
+  constructor(options: HeaderCacheWarmerOptions) {
     this.#options = options;
     this.#pauses = new Pauses(options.after);
   }

@@ -22,7 +22,7 @@ import { decodeNumbersAndBody, encodeNumbers, putRecord } from '../format/sealin
 const leftOverEntriesMax = 20_000;
 
 /** The indexes of the stored records in ascending order, including leftovers of compacted entries. */
-export async function recoverKept(
+export async function recoverChangeRecords(
   database: Database,
   partition: PartitionId,
   firstIndex: LogIndex,
@@ -38,7 +38,7 @@ export async function recoverKept(
   return indexes;
 }
 
-export class KeptChanges {
+export class ChangeRecordStore {
   readonly #database: Database;
   readonly #partition: PartitionId;
   /** The indexes of all stored and staged records, in ascending order. */
@@ -81,7 +81,7 @@ export class KeptChanges {
   }
 
   /** Deletes the records of the entries before `firstIndex`. */
-  encodeForgotten(firstIndex: LogIndex, batch: DatabaseBatch): void {
+  deleteBefore(firstIndex: LogIndex, batch: DatabaseBatch): void {
     if ((this.#indexes[0] ?? Infinity) >= firstIndex) return;
     const at = this.#indexes.findIndex((index) => index >= firstIndex);
     for (const index of this.#indexes.splice(0, at === -1 ? this.#indexes.length : at)) {

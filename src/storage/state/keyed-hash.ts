@@ -22,7 +22,7 @@ export class KeyedHash {
   }
 
   /** Hashes `group`, a u32, followed by `key`. */
-  take(group: number, key: Uint8Array): void {
+  compute(group: number, key: Uint8Array): void {
     const [k0, k1] = this.#secret;
     let v0 = k0 | 0;
     let v1 = k1 ^ 0xee;

@@ -3,7 +3,7 @@
  * when the read starts, so it sees the state at one point in time.
  */
 import { afterFolder, afterKey, folderOf, isEmptyRange, isInFolder } from '../../core/kv/folders.ts';
-import { isDue, type DueKey, type KeyValue, type ValueRecord } from '../../core/kv/types.ts';
+import { isExpired, type DueKey, type KeyValue, type ValueRecord } from '../../core/kv/types.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
 import type { ValuePage, ValueRange } from '../../core/ports/storage.ts';
 import type { DatabaseReader, DatabaseRecord, ScanRange } from '../database.ts';
@@ -59,7 +59,7 @@ function storedWithin(
   size: Pick<ScanRange, 'atOnce' | 'limit'>,
 ): AsyncIterable<readonly DatabaseRecord[]> {
   const [from, to] = scanEnds(source, range);
-  return source.database.scanPieces({ from, to, reverse: range.reverse, ...size });
+  return source.database.scanChunks({ from, to, reverse: range.reverse, ...size });
 }
 
 /**
@@ -140,7 +140,7 @@ class Page {
       this.skipped += 1;
       return true;
     }
-    const taken = isDue(record, this.#range.dueBy) ? this.#addDue(key, record) : this.#addValue(key, record);
+    const taken = isExpired(record, this.#range.dueBy) ? this.#addDue(key, record) : this.#addValue(key, record);
     if (taken) this.#last = key;
     return taken;
   }

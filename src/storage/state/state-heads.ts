@@ -13,18 +13,18 @@ import type { DatabaseBatch, DatabaseReader } from '../database.ts';
 import { indexKey, nodePartition, RecordKind } from '../format/keys.ts';
 import { putRecord } from '../format/sealing.ts';
 import {
-  decodeHeads,
-  encodeHeadMark,
-  encodeHeads,
-  headsRowBytes,
-  type StateHead,
-  writeHeadsRow,
+  decodeStateHeaders,
+  encodeStateMarker,
+  encodeStateHeaders,
+  headerRowBytes,
+  type StateHeader,
+  writeHeaderRow,
 } from '../format/state-records.ts';
 
 /** A change to one partition also rewrites the other headers of its record, less than 3 KiB. */
 const partitionsPerRecord = 32;
 
-export type StoredHeads = ReadonlyMap<PartitionId, StateHead>;
+export type StoredStateHeaders = ReadonlyMap<PartitionId, StateHeader>;
 
 /** Kept in encoded form, so that writing a record does not have to visit its groups. */
 interface HeadsRecord {
@@ -33,7 +33,7 @@ interface HeadsRecord {
   readonly rows: Buffer;
 }
 
-export class StateHeads {
+export class StateHeaders {
   /** By record number. */
   readonly #records = new Map<number, HeadsRecord>();
   /** The numbers of the records to rewrite in the current batch. */
@@ -41,12 +41,12 @@ export class StateHeads {
   /** Partitions that got their first header in the current batch, and so need a marker. */
   #unmarked: PartitionId[] = [];
 
-  constructor(stored: StoredHeads) {
+  constructor(stored: StoredStateHeaders) {
     for (const [partition, head] of stored) this.#write(partition, head);
   }
 
   /** Call while a batch is being encoded, before `encode`. */
-  set(partition: PartitionId, head: StateHead): void {
+  set(partition: PartitionId, head: StateHeader): void {
     if (this.#write(partition, head) === 'added') this.#unmarked.push(partition);
     this.#changed.add(recordNumber(partition));
   }
@@ -54,28 +54,31 @@ export class StateHeads {
   /** Adds the headers that were set since the last batch. Returns the bytes added. */
   encode(batch: DatabaseBatch, scratch: Scratch): number {
     let bytes = 0;
-    for (const partition of this.#unmarked) bytes += putRecord(batch, encodeHeadMark(scratch, partition));
+    for (const partition of this.#unmarked) bytes += putRecord(batch, encodeStateMarker(scratch, partition));
     this.#unmarked = [];
     for (const number of this.#changed) {
       const { partitions, rows } = this.#record(number);
-      bytes += putRecord(batch, encodeHeads(scratch, number, viewOf(rows, 0, partitions.length * headsRowBytes)));
+      bytes += putRecord(
+        batch,
+        encodeStateHeaders(scratch, number, viewOf(rows, 0, partitions.length * headerRowBytes)),
+      );
     }
     this.#changed.clear();
     return bytes;
   }
 
-  #write(partition: PartitionId, head: StateHead): 'added' | 'replaced' {
+  #write(partition: PartitionId, head: StateHeader): 'added' | 'replaced' {
     const { partitions, rows } = this.#record(recordNumber(partition));
     const known = partitions.indexOf(partition);
     const row = known < 0 ? partitions.push(partition) - 1 : known;
-    writeHeadsRow(rows, row * headsRowBytes, partition, head);
+    writeHeaderRow(rows, row * headerRowBytes, partition, head);
     return known < 0 ? 'added' : 'replaced';
   }
 
   #record(number: number): HeadsRecord {
     let record = this.#records.get(number);
     if (record === undefined) {
-      record = { partitions: [], rows: Buffer.alloc(partitionsPerRecord * headsRowBytes) };
+      record = { partitions: [], rows: Buffer.alloc(partitionsPerRecord * headerRowBytes) };
       this.#records.set(number, record);
     }
     return record;
@@ -86,26 +89,26 @@ export class StateHeads {
  * Undefined if the group has no state yet. Corruption is attributed to this group alone. The others can continue,
  * because their next batch rewrites the whole record from memory.
  */
-export function readHead(state: Pick<DatabaseReader, 'get'>, partition: PartitionId): StateHead | undefined {
+export function readStateHeader(state: Pick<DatabaseReader, 'get'>, partition: PartitionId): StateHeader | undefined {
   const key = indexKey(nodePartition, RecordKind.heads, recordNumber(partition));
   const value = state.get(key);
   if (value === undefined) return undefined;
   try {
-    return decodeHeads(key, value).get(partition);
+    return decodeStateHeaders(key, value).get(partition);
   } catch (error) {
     if (!(error instanceof StorageDamage)) throw error;
     throw new StorageDamage(`partition ${partition}: ${error.message}`, partition, { cause: error });
   }
 }
 
-export async function readHeads(state: DatabaseReader): Promise<StoredHeads> {
-  const heads = new Map<PartitionId, StateHead>();
+export async function readStateHeaders(state: DatabaseReader): Promise<StoredStateHeaders> {
+  const heads = new Map<PartitionId, StateHeader>();
   const range = {
     from: indexKey(nodePartition, RecordKind.heads, 0),
     to: indexKey(nodePartition, RecordKind.heads, Number.MAX_SAFE_INTEGER),
   };
   for await (const [key, value] of state.scan(range)) {
-    for (const [partition, head] of decodeHeads(key, value)) heads.set(partition, head);
+    for (const [partition, head] of decodeStateHeaders(key, value)) heads.set(partition, head);
   }
   return heads;
 }

@@ -4,8 +4,8 @@ import type { PartitionId } from '../../core/ports/ids.ts';
 import { CommitQueue, type CommitQueueOptions, type Queued } from '../commit-queue.ts';
 import type { GroupState, StagedChange } from './group-state.ts';
 import type { StagingWrite } from '../snapshot/staging-area.ts';
-import type { StateHeads } from './state-heads.ts';
-import type { StateTraps } from './state-traps.ts';
+import type { StateHeaders } from './state-heads.ts';
+import type { StateBarriers } from './state-traps.ts';
 
 interface QueuedChange extends Queued {
   readonly type: 'applied';
@@ -31,9 +31,9 @@ export interface StateQueueOptions extends Pick<
 > {
   readonly config: StorageConfig;
   /** Items set their groups' headers while they are encoded. */
-  readonly heads: Pick<StateHeads, 'encode'>;
+  readonly heads: Pick<StateHeaders, 'encode'>;
   readonly after: Clock['after'];
-  readonly traps: Pick<StateTraps, 'ordinalEnd' | 'durable'>;
+  readonly barriers: Pick<StateBarriers, 'ordinalEnd' | 'durable'>;
   /** Called when the flush delay has expired. */
   readonly onDue: () => void;
   /** Called after the fsync. If it returns false, nothing is reported as durable. */
@@ -98,8 +98,8 @@ export class StateQueue {
 
   /** Starts a batch of ordinals below `ordinalEnd` if none is in flight, and one is due or `now` is set. */
   flush(ordinalEnd: number, now: boolean): void {
-    if (this.#queue.waitingBytes() === 0 || this.#queue.batchUnderWay()) return;
-    const { config, after, traps } = this.#options;
+    if (this.#queue.waitingBytes() === 0 || this.#queue.hasBatchInFlight()) return;
+    const { config, after, barriers: traps } = this.#options;
     const barrierEnd = traps.ordinalEnd();
     const isUrgent = this.#urgent > 0 || barrierEnd < Infinity || this.#queue.waitingBytes() > config.batchBytesMax / 2;
     if (!isUrgent && !this.#due && !now) {
@@ -107,7 +107,7 @@ export class StateQueue {
       return;
     }
     this.#queue.start(Math.min(ordinalEnd, barrierEnd));
-    if (!this.#queue.batchUnderWay()) return;
+    if (!this.#queue.hasBatchInFlight()) return;
     this.stop();
     this.#due = false;
   }
@@ -123,8 +123,8 @@ export class StateQueue {
     for (const waiting of this.#waiting) waiting.reject(error);
   }
 
-  batchUnderWay(): boolean {
-    return this.#queue.batchUnderWay();
+  hasBatchInFlight(): boolean {
+    return this.#queue.hasBatchInFlight();
   }
 
   isEmpty(): boolean {
@@ -155,7 +155,7 @@ export class StateQueue {
       this.#waiting.delete(item.waiting);
       item.waiting.resolve();
     }
-    this.#options.traps.durable(end);
+    this.#options.barriers.durable(end);
     this.#options.onSettled();
   }
 }

@@ -5,10 +5,10 @@ import { addCounts, areaCounts, describeCounts } from './area-records.ts';
 import type { DatabaseSnapshot } from '../database.ts';
 import { areaEnd, areaKey } from '../format/keys.ts';
 import { nothingCounted, type AreaCounts } from '../format/record-family.ts';
-import type { MomentOptions } from '../snapshot/open-snapshots.ts';
+import type { SnapshotReaderOptions } from '../snapshot/open-snapshots.ts';
 import { readDurableState } from '../recovery.ts';
 import { StateScan } from './state-scan.ts';
-import { StateSum, sumVersion } from './state-sum.ts';
+import { StateHasher, digestVersion } from './state-sum.ts';
 
 /** Computes the digest of one partition's durable state in one pass over a snapshot, holding only the read-ahead. */
 export class DurableReading implements StateReading {
@@ -16,7 +16,7 @@ export class DurableReading implements StateReading {
   readonly #snapshot: DatabaseSnapshot;
   readonly #onClose: (closed: Promise<void>) => void;
   readonly #scan: StateScan;
-  readonly #sum: StateSum;
+  readonly #sum: StateHasher;
   #counts: AreaCounts = nothingCounted;
   #records = 0;
   #bytes = 0;
@@ -25,14 +25,14 @@ export class DurableReading implements StateReading {
   #closed = false;
 
   /** Throws a StorageDamage if the machine state is corrupt. */
-  constructor({ snapshot, partition, onClose }: MomentOptions) {
+  constructor({ snapshot, partition, onClose }: SnapshotReaderOptions) {
     this.#snapshot = snapshot;
     this.#onClose = onClose;
     const { machineState, area, configuration } = readDurableState(snapshot, partition);
     this.machineState = machineState;
-    this.#sum = new StateSum(machineState, configuration);
+    this.#sum = new StateHasher(machineState, configuration);
     const range = { from: areaKey(partition, area, noKey), to: areaEnd(partition, area) };
-    this.#scan = new StateScan(snapshot.scanPieces(range));
+    this.#scan = new StateScan(snapshot.scanChunks(range));
   }
 
   async read(bytesMax: number): Promise<ReadPart> {
@@ -51,7 +51,7 @@ export class DurableReading implements StateReading {
   digest(): StateDigest {
     assert(this.#done, 'a state is summed up when all of it is read');
     return {
-      version: sumVersion,
+      version: digestVersion,
       sum: this.#sum.finish(),
       records: this.#records,
       bytes: this.#bytes,

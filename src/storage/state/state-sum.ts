@@ -23,11 +23,11 @@ import type { StoredConfiguration } from '../../core/ports/storage.ts';
 import { withinArea } from '../format/keys.ts';
 import { checksumBytes } from '../format/sealing.ts';
 
-export const sumVersion = 1;
+export const digestVersion = 1;
 const headBytes = 1 + 7 * 8 + 8;
 const recordHeaderBytes = 6;
 
-export class StateSum {
+export class StateHasher {
   readonly #hash = createHash('sha256');
   readonly #header = Buffer.allocUnsafe(recordHeaderBytes);
 
@@ -35,7 +35,7 @@ export class StateSum {
     const { appliedIndex, appliedTerm, logTime, keys, bytes, expiring, remembered } = machineState;
     const { index, body } = configuration ?? { index: 0, body: noBytes };
     const head = Buffer.alloc(headBytes + 4);
-    head[0] = sumVersion;
+    head[0] = digestVersion;
     [appliedIndex, appliedTerm, logTime, keys, bytes, expiring, remembered, index].forEach((field, at) =>
       writeU64(head, field, 1 + 8 * at),
     );

@@ -6,11 +6,11 @@
 import { assert } from '../../base/assert.ts';
 import type { LogIndex } from '../../core/raft/types.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
-import type { StateReading, StateTrap } from '../../core/ports/storage.ts';
+import type { StateReading, StateBarrier } from '../../core/ports/storage.ts';
 import { StorageDamage } from '../damage.ts';
 
 /** A group's state, including its queued changes. */
-export interface TrappedState {
+export interface BarrierTarget {
   readonly appliedIndex: number;
   durableAppliedIndex(): LogIndex;
   /** The ordinal of the newest change, until it is durable. */
@@ -25,7 +25,7 @@ interface Barrier {
   readonly reject: (error: unknown) => void;
 }
 
-export class StateTraps {
+export class StateBarriers {
   readonly #open: (partition: PartitionId) => StateReading;
   readonly #barriers = new Map<PartitionId, Barrier>();
 
@@ -34,7 +34,7 @@ export class StateTraps {
   }
 
   /** Returns undefined if the state is already past the index. */
-  set(partition: PartitionId, index: LogIndex, state: TrappedState): StateTrap | undefined {
+  set(partition: PartitionId, index: LogIndex, state: BarrierTarget): StateBarrier | undefined {
     assert(!this.#barriers.has(partition), () => `partition ${partition}: one barrier at a time`);
     const { appliedIndex, pendingOrdinal } = state;
     if (appliedIndex > index) return undefined;
@@ -47,8 +47,8 @@ export class StateTraps {
     if (isHere && isDurable) this.#fire(partition, barrier);
     else this.#barriers.set(partition, barrier);
     return {
-      sprung: promise,
-      takeBack: () => {
+      reached: promise,
+      cancel: () => {
         if (this.#barriers.get(partition) === barrier) this.release(partition);
       },
     };
@@ -107,9 +107,9 @@ export class StateTraps {
   }
 }
 
-function deferred(): Pick<Barrier, 'resolve' | 'reject'> & { readonly promise: StateTrap['sprung'] } {
+function deferred(): Pick<Barrier, 'resolve' | 'reject'> & { readonly promise: StateBarrier['reached'] } {
   let resolve: Barrier['resolve'] = () => undefined;
   let reject: Barrier['reject'] = () => undefined;
-  const promise: StateTrap['sprung'] = new Promise((...settle) => ([resolve, reject] = settle));
+  const promise: StateBarrier['reached'] = new Promise((...settle) => ([resolve, reject] = settle));
   return { promise, resolve, reject };
 }

@@ -3,7 +3,7 @@ import type { KeyRange, KeyValue, RangePage, StateWrite } from '../../core/kv/ty
 import type { StateView } from '../../core/ports/storage.ts';
 import { StorageDamage } from '../damage.ts';
 import { namedKey, type Place } from '../format/keys.ts';
-import type { MomentOptions } from '../snapshot/open-snapshots.ts';
+import type { SnapshotReaderOptions } from '../snapshot/open-snapshots.ts';
 import { attachmentTable } from '../system-tables/leases.ts';
 import { decodeRow, type SystemTable } from '../system-tables/system-table.ts';
 import { overlayKey, type Overlay } from './overlay.ts';
@@ -21,12 +21,12 @@ export interface StagedState {
  * barrier, it waits for no disk write, and any number can be open at once.
  */
 export class OverlaidView implements StateView {
-  readonly #options: MomentOptions;
+  readonly #options: SnapshotReaderOptions;
   #staged: StagedState;
   readonly #reads = new Set<Promise<unknown>>();
   #closed = false;
 
-  constructor(options: MomentOptions, staged: StagedState) {
+  constructor(options: SnapshotReaderOptions, staged: StagedState) {
     this.#options = options;
     this.#staged = staged;
   }
@@ -86,7 +86,7 @@ export class OverlaidView implements StateView {
     }
     const range = { from: namedKey(place, table.prefix, first), to: namedKey(place, table.prefix, last) };
     const nameAt = range.from.length - first.length;
-    for await (const chunk of this.#options.snapshot.scanPieces(range)) {
+    for await (const chunk of this.#options.snapshot.scanChunks(range)) {
       for (const [key, value] of chunk) {
         const name = overlayKey(key.subarray(nameAt));
         if (staged?.has(name) !== true) visit(name, decodeRow(table, key, value));
@@ -102,7 +102,7 @@ export class OverlaidView implements StateView {
     try {
       return await read;
     } catch (error) {
-      if (error instanceof StorageDamage) this.#options.onDamage(error);
+      if (error instanceof StorageDamage) this.#options.onCorruption(error);
       throw error;
     } finally {
       this.#reads.delete(read);

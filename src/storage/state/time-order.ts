@@ -2,16 +2,16 @@
  * Reads a time index by merging a database scan with the staged items. A stored entry may be obsolete, with its delete
  * still queued, so each is checked against the current state.
  */
-import type { TimePlace, TimeRange } from '../../core/ports/storage.ts';
+import type { TimePosition, TimeRange } from '../../core/ports/storage.ts';
 import type { Database } from '../database.ts';
-import { keyBehind, namedKey, timedKey, type Place } from '../format/keys.ts';
+import { successorKey, namedKey, timedKey, type Place } from '../format/keys.ts';
 
 export interface TimeOrder<Item> {
   readonly database: Database;
   readonly place: Place;
   readonly prefix: Buffer;
   readonly decode: (key: Buffer, value: Buffer) => Item;
-  readonly placeOf: (item: Item) => TimePlace;
+  readonly placeOf: (item: Item) => TimePosition;
   /** Whether the item is in the current state. */
   readonly isLive: (item: Item) => boolean;
   /** The items that are staged and not yet durable, in any order. */
@@ -29,7 +29,7 @@ export async function readTimeOrder<Item>(order: TimeOrder<Item>, range: TimeRan
   });
   const durable: Item[] = [];
   const from =
-    after === undefined ? namedKey(place, prefix, noName) : keyBehind(timedKey(place, prefix, after.at, after.name));
+    after === undefined ? namedKey(place, prefix, noName) : successorKey(timedKey(place, prefix, after.at, after.name));
   const to = timedKey(place, prefix, Math.min(through, Number.MAX_SAFE_INTEGER - 1) + 1, noName);
   for await (const [key, value] of database.scan({ from, to, atOnce: limit })) {
     const item = decode(key, value);
@@ -51,11 +51,11 @@ export async function readTimeOrder<Item>(order: TimeOrder<Item>, range: TimeRan
   ];
 }
 
-function comparePlaces(one: TimePlace, other: TimePlace): number {
+function comparePlaces(one: TimePosition, other: TimePosition): number {
   return one.at - other.at || Buffer.compare(one.name, other.name);
 }
 
-function textOf({ at, name }: TimePlace): string {
+function textOf({ at, name }: TimePosition): string {
   return `${at} ${Buffer.from(name).toString('latin1')}`;
 }
 

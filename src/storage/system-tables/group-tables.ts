@@ -1,5 +1,5 @@
 import type { Scratch } from '../../base/bytes.ts';
-import type { TimePlace, TimeRange } from '../../core/ports/storage.ts';
+import type { TimePosition, TimeRange } from '../../core/ports/storage.ts';
 import type { DatabaseBatch, StateDatabase } from '../database.ts';
 import { namedKey, timedKey, type Place } from '../format/keys.ts';
 import type { AreaCounts } from '../format/record-family.ts';
@@ -50,9 +50,9 @@ export class GroupTables {
   }
 
   /** The names and times of the rows of a table that has a time index, oldest first. */
-  byTime<Row>(table: SystemTable<Row>, range: TimeRange): Promise<readonly TimePlace[]> {
+  byTime<Row>(table: SystemTable<Row>, range: TimeRange): Promise<readonly TimePosition[]> {
     const index = timeIndexOf(table);
-    const order: TimeOrder<TimePlace> = {
+    const order: TimeOrder<TimePosition> = {
       database: this.#database,
       place: this.#place,
       prefix: index.prefix,

@@ -7,7 +7,7 @@
 import { assert } from '../../base/assert.ts';
 import { type Scratch, viewOf, writeBytes } from '../../base/bytes.ts';
 import { ByteReader, CommandFormatError } from '../../core/kv/byte-reader.ts';
-import type { TimePlace } from '../../core/ports/storage.ts';
+import type { TimePosition } from '../../core/ports/storage.ts';
 import {
   namedKeyBytes,
   partitionOfKey,
@@ -19,7 +19,7 @@ import {
 import { nothingCounted, type AreaCounts, type RecordFamily } from '../format/record-family.ts';
 import {
   checksumBytes,
-  damagedRecord,
+  corruptRecord,
   decodeTimedKey,
   seal,
   unseal,
@@ -125,7 +125,7 @@ export function decodeRow<Row>(table: SystemTable<Row>, key: Buffer, value: Buff
     return table.decode(new ByteReader(viewOf(value, 1, value.length - checksumBytes)));
   } catch (error) {
     if (!(error instanceof CommandFormatError)) throw error;
-    throw damagedRecord(partitionOfKey(key), what(), `cannot be decoded: ${error.message}`);
+    throw corruptRecord(partitionOfKey(key), what(), `cannot be decoded: ${error.message}`);
   }
 }
 
@@ -133,7 +133,7 @@ export function encodeIndexEntry(
   scratch: Scratch,
   place: Place,
   table: SystemTable,
-  { at, name }: TimePlace,
+  { at, name }: TimePosition,
 ): EncodedRecord {
   const { prefix } = timeIndexOf(table);
   const bytes = scratch.take(timedKeyBytes(prefix, name) + envelopeBytes);
@@ -143,7 +143,7 @@ export function encodeIndexEntry(
 }
 
 /** Throws a StorageDamage. */
-export function decodeIndexEntry(table: SystemTable, key: Buffer, value: Buffer): TimePlace {
+export function decodeIndexEntry(table: SystemTable, key: Buffer, value: Buffer): TimePosition {
   const what = (): string => `${table.name} index entry`;
   unseal(key, value, 1, what);
   return decodeTimedKey(key, timeIndexOf(table).prefix, what);

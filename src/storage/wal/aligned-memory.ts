@@ -13,7 +13,7 @@ const spare: Buffer[] = [];
 const spareMax = 4;
 
 /** Returns at least `bytes` bytes, which may hold old content. */
-export function takeMemory(bytes: number): Buffer {
+export function acquireAlignedMemory(bytes: number): Buffer {
   const units = Math.ceil(bytes / unitBytes);
   const at = spare.findIndex(({ length }) => length === units * unitBytes);
   if (at !== -1) return spare.splice(at, 1)[0] as Buffer;
@@ -27,6 +27,6 @@ export function takeMemory(bytes: number): Buffer {
 }
 
 /** The caller must no longer use any view of `memory`. */
-export function giveBackMemory(memory: Buffer): void {
+export function releaseAlignedMemory(memory: Buffer): void {
   if (spare.length < spareMax) spare.push(memory);
 }

@@ -4,7 +4,7 @@ import { endOfRecord, type RecordIndex } from './record-index.ts';
 import type { Segment } from './segment.ts';
 
 /** Iterates over a segment's live records: those that no later record has replaced or deleted. */
-export class AliveRecords {
+export class LiveRecords {
   readonly #bytes: Buffer;
   readonly #segment: Segment;
   readonly #index: RecordIndex;

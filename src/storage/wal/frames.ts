@@ -20,12 +20,12 @@ export const blockBytes = 4096;
 export const frameHeaderBytes = 28;
 export const recordHeaderBytes = 5;
 
-export interface FrameHead {
+export interface FrameHeader {
   readonly number: number;
   readonly oldestSegment: number;
 }
 
-export interface Frame extends FrameHead {
+export interface Frame extends FrameHeader {
   /** The records are in [from, to). The next frame starts at `end`. */
   readonly from: number;
   readonly to: number;
@@ -40,7 +40,7 @@ export function wholeBlocks(bytes: number): number {
 export function sealFrame(
   bytes: Buffer,
   { at, recordBytes, salt }: { readonly at: number; readonly recordBytes: number; readonly salt: number },
-  { number, oldestSegment }: FrameHead,
+  { number, oldestSegment }: FrameHeader,
 ): number {
   const from = at + frameHeaderBytes;
   const to = from + recordBytes;
@@ -55,7 +55,7 @@ export function sealFrame(
 }
 
 /** The frame header at `at`, if it is valid. The frame's records may be incomplete. */
-function readHead(bytes: Buffer, at: number, salt: number): FrameHead | undefined {
+function readHead(bytes: Buffer, at: number, salt: number): FrameHeader | undefined {
   if (at + frameHeaderBytes > bytes.length) return undefined;
   if (readU32(bytes, at) !== crc32(viewOf(bytes, at + 4, at + frameHeaderBytes), salt)) return undefined;
   return { number: readU64(bytes, at + 12), oldestSegment: readU64(bytes, at + 20) };
@@ -72,7 +72,7 @@ function readFrame(bytes: Buffer, at: number, salt: number): Frame | undefined {
 }
 
 /** Searches from `at` for a frame, complete or not, with a number above `number`. Returns its number. */
-export function frameBegunAfter(
+export function findLaterFrame(
   bytes: Buffer,
   { at, salt, number }: { readonly at: number; readonly salt: number; readonly number: number },
 ): number | undefined {

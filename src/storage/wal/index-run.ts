@@ -1,7 +1,7 @@
 import { assert } from '../../base/assert.ts';
 
 /** The location of a record's value. */
-export interface Place {
+export interface ValueLocation {
   /** The segment's number. */
   readonly segment: number;
   readonly at: number;
@@ -38,7 +38,7 @@ export class IndexRun {
     return this.#count === 0 ? undefined : this.#first + this.#span - 1;
   }
 
-  find(index: number): Place | undefined {
+  find(index: number): ValueLocation | undefined {
     const slot = this.#slotOf(index);
     const length = slot === undefined ? 0 : this.#at(slot + 2);
     return slot === undefined || length === 0
@@ -52,7 +52,7 @@ export class IndexRun {
     return slot === undefined ? 0 : Math.max(0, this.#at(slot + 2) - 1);
   }
 
-  put(index: number, { segment, at, bytes }: Place): void {
+  put(index: number, { segment, at, bytes }: ValueLocation): void {
     // A slot outside the span is known to be empty. Not reading it avoids a CPU cache miss with many groups.
     const isNew = this.#slotOf(index) === undefined;
     this.#extendTo(index);

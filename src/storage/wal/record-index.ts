@@ -7,7 +7,7 @@ import type { PartitionId } from '../../core/ports/ids.ts';
 import { lowest } from '../binary-search.ts';
 import { indexKey, indexKeyBytes, keyPrefixBytes, writeKeyPrefix, type RecordKind } from '../format/keys.ts';
 import { recordHeaderBytes } from './frames.ts';
-import { IndexRun, type Place } from './index-run.ts';
+import { IndexRun, type ValueLocation } from './index-run.ts';
 
 export interface KeyRange {
   readonly from: Buffer;
@@ -31,7 +31,7 @@ export class RecordIndex {
   /** Keyed by partition and kind, packed into one number that sorts as their bytes do. */
   readonly #runs = new Map<number, IndexRun>();
   /** Keyed by Latin-1 strings, which sort as their bytes do. */
-  readonly #single = new Map<string, Place>();
+  readonly #single = new Map<string, ValueLocation>();
   /** Built on demand and dropped by any write. Ranges are read during recovery, when nothing is written. */
   #sorted: readonly KeyGroup[] | undefined;
   readonly #onLiveBytes: (segment: number, bytes: number) => void;
@@ -59,7 +59,7 @@ export class RecordIndex {
     if (written > 0) this.#onLiveBytes(segment, written);
   }
 
-  find(key: Buffer): Place | undefined {
+  find(key: Buffer): ValueLocation | undefined {
     if (key.length !== indexKeyBytes) return this.#single.get(key.toString('latin1'));
     return this.#runs.get(runOf(key, 0))?.find(readU64(key, keyPrefixBytes));
   }
@@ -103,7 +103,7 @@ export class RecordIndex {
     return [...single, ...runs].sort((one, other) => one.key.compare(other.key));
   }
 
-  #setNumbered(bytes: Buffer, keyAt: number, place: Place | undefined): void {
+  #setNumbered(bytes: Buffer, keyAt: number, place: ValueLocation | undefined): void {
     const id = runOf(bytes, keyAt);
     const index = readU64(bytes, keyAt + keyPrefixBytes);
     let run = this.#runs.get(id);
@@ -116,13 +116,13 @@ export class RecordIndex {
     }
   }
 
-  #setSingle(key: string, place: Place | undefined): void {
+  #setSingle(key: string, place: ValueLocation | undefined): void {
     this.#replaced(key.length, this.#single.get(key));
     if (place === undefined) this.#single.delete(key);
     else this.#single.set(key, place);
   }
 
-  #replaced(keyBytes: number, before: Place | undefined): void {
+  #replaced(keyBytes: number, before: ValueLocation | undefined): void {
     if (before !== undefined) this.#onLiveBytes(before.segment, -recordHeaderBytes - keyBytes - before.bytes);
   }
 }

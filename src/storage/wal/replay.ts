@@ -12,7 +12,7 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { readFailure, StorageDamage } from '../damage.ts';
-import { frameBegunAfter, framesOf, type Frame } from './frames.ts';
+import { findLaterFrame, framesOf, type Frame } from './frames.ts';
 import type { RecordIndex } from './record-index.ts';
 import { parseSegmentName, Segment } from './segment.ts';
 
@@ -122,7 +122,7 @@ function expectNoneAfter(
   segment: Segment,
   { at, expected }: { readonly at: number; readonly expected: number },
 ): void {
-  const later = frameBegunAfter(bytes, { at, salt: segment.salt, number: expected });
+  const later = findLaterFrame(bytes, { at, salt: segment.salt, number: expected });
   if (later !== undefined) throw missing(segment, expected, later);
 }
 

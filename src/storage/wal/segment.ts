@@ -39,7 +39,7 @@ export class Segment implements SegmentName {
   /** The space that the file takes on disk. */
   fileBytes: number;
   /** The size of the records that no later record has replaced or deleted. */
-  aliveBytes = 0;
+  liveBytes = 0;
   /** The segment's content. Only the newest two segments are kept in memory. */
   memory: Buffer | undefined;
   #file: number | undefined;

@@ -4,7 +4,7 @@
  * to persist its size and block map.
  */
 import fs from 'node:fs';
-import { giveBackMemory, takeMemory } from './aligned-memory.ts';
+import { releaseAlignedMemory, acquireAlignedMemory } from './aligned-memory.ts';
 import { blockBytes } from './frames.ts';
 
 /** On other systems, O_DSYNC may leave data in the disk's cache. They use Node's fdatasync, which flushes it. */
@@ -100,12 +100,12 @@ export class SyncedFile {
   }
 
   async #writeZeros(from: number, to: number): Promise<void> {
-    const zeros = takeMemory(preallocateBytesMax).fill(0);
+    const zeros = acquireAlignedMemory(preallocateBytesMax).fill(0);
     try {
       await this.#write(zeros, 0, to - from, from);
       this.#length = Math.max(this.#length, to);
     } finally {
-      giveBackMemory(zeros);
+      releaseAlignedMemory(zeros);
     }
   }
 

@@ -15,8 +15,8 @@ import type { StorageConfig } from '../../config/config.ts';
 import { readFailure, StorageDamage } from '../damage.ts';
 import { prepareDirectory } from '../directory/data-directory.ts';
 import type { Database, DatabaseBatch, DatabaseRecord, ScanRange } from '../database.ts';
-import { giveBackMemory, takeMemory } from './aligned-memory.ts';
-import { AliveRecords } from './alive-records.ts';
+import { releaseAlignedMemory, acquireAlignedMemory } from './aligned-memory.ts';
+import { LiveRecords } from './alive-records.ts';
 import { frameHeaderBytes, sealFrame, wholeBlocks } from './frames.ts';
 import { BatchMemory, RecordBatch } from './record-batch.ts';
 import { RecordIndex, type Records } from './record-index.ts';
@@ -88,7 +88,7 @@ export class WriteAheadLog implements Database {
     this.#index = new RecordIndex((number, bytes) => {
       const segment = this.#segments.get(number);
       assert(segment !== undefined, () => `segment ${number} is indexed but unknown`);
-      segment.aliveBytes += bytes;
+      segment.liveBytes += bytes;
       this.#liveBytes += bytes;
     });
   }
@@ -122,10 +122,10 @@ export class WriteAheadLog implements Database {
   }
 
   async *scan(range: ScanRange): AsyncGenerator<DatabaseRecord> {
-    for await (const chunk of this.scanPieces(range)) yield* chunk;
+    for await (const chunk of this.scanChunks(range)) yield* chunk;
   }
 
-  async *scanPieces({ from, to, reverse = false, limit = Infinity }: ScanRange): AsyncGenerator<DatabaseRecord[]> {
+  async *scanChunks({ from, to, reverse = false, limit = Infinity }: ScanRange): AsyncGenerator<DatabaseRecord[]> {
     let chunk: DatabaseRecord[] = [];
     let left = limit;
     this.#updateIndex();
@@ -148,7 +148,7 @@ export class WriteAheadLog implements Database {
   }
 
   /** While the disk is low, unused space is reclaimed without delay. */
-  hurry(isLow: boolean): void {
+  setDiskLow(isLow: boolean): void {
     this.#isLow = isLow;
     if (!isLow) return;
     this.#updateIndex();
@@ -233,7 +233,7 @@ export class WriteAheadLog implements Database {
     this.#updateIndex();
     const before = this.#head;
     const { segment } = next;
-    segment.memory = takeMemory(bytes);
+    segment.memory = acquireAlignedMemory(bytes);
     this.#head = { ...next, memory: segment.memory, end: 0 };
     this.#add(segment);
     this.#next = this.#prepare(logSegmentBytes);
@@ -268,7 +268,7 @@ export class WriteAheadLog implements Database {
   #oldestLive(): Segment {
     let newest: Segment | undefined;
     for (const segment of this.#segments.values()) {
-      if (segment.aliveBytes > 0) return segment;
+      if (segment.liveBytes > 0) return segment;
       newest = segment;
     }
     assert(newest !== undefined, 'the active segment exists');
@@ -312,7 +312,7 @@ export class WriteAheadLog implements Database {
   async #collectGarbage(): Promise<void> {
     while (this.#isWasteful()) {
       const oldest = this.#oldestLive();
-      const records = new AliveRecords(await readSegment(oldest), oldest, this.#index);
+      const records = new LiveRecords(await readSegment(oldest), oldest, this.#index);
       while (!records.isDone && !this.#closed) {
         // Liveness is checked when the frame's turn comes, so a copy never overwrites a newer version.
         await this.#append(() => {
@@ -323,8 +323,8 @@ export class WriteAheadLog implements Database {
         });
       }
       this.#updateIndex();
-      if (records.isDone && oldest.aliveBytes > 0) {
-        throw new StorageDamage(`${oldest.path} has lost ${oldest.aliveBytes} bytes of live records`);
+      if (records.isDone && oldest.liveBytes > 0) {
+        throw new StorageDamage(`${oldest.path} has lost ${oldest.liveBytes} bytes of live records`);
       }
     }
     // An empty frame records that the old segments are obsolete.
@@ -343,13 +343,13 @@ async function readSegment(segment: Segment): Promise<Buffer> {
   try {
     return await fs.promises.readFile(segment.path);
   } catch (error) {
-    throw segment.aliveBytes > 0 ? readFailure(segment.path, error) : error;
+    throw segment.liveBytes > 0 ? readFailure(segment.path, error) : error;
   }
 }
 
 /** Releases a segment's buffer. Later reads go to the file. */
 function releaseMemory(segment: Segment): void {
-  if (segment.memory !== undefined) giveBackMemory(segment.memory);
+  if (segment.memory !== undefined) releaseAlignedMemory(segment.memory);
   segment.memory = undefined;
 }
 

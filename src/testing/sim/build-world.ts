@@ -3,11 +3,11 @@ import { keyHash } from '../../base/key-hash.ts';
 import { buildPartitionMap, type PartitionMap } from '../../cluster/map/partition-map.ts';
 import type { TransactionClients } from '../history/transaction-clients.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
-import { DigestJudge } from './checkers/digest-judge.ts';
+import { DigestChecker } from './checkers/digest-judge.ts';
 import { LogClockChecker } from './checkers/log-clock-judge.ts';
-import { RaftJudge } from './checkers/raft-judge.ts';
+import { RaftChecker } from './checkers/raft-judge.ts';
 import { TransactionChecker } from './checkers/transaction-judge.ts';
-import { WatchJudge } from './checkers/watch-judge.ts';
+import { WatchChecker } from './checkers/watch-judge.ts';
 import { lowestFactor } from './faults/cluster/factor-changes.ts';
 import { FaultInjector } from './faults/fault-injector.ts';
 import { Random } from './random.ts';
@@ -83,9 +83,9 @@ export function buildWorld({ seed, swarm: overrides = {}, print }: SimulationOpt
       quality: swarm.quality,
       encoded: swarm.encoded,
     }),
-    judge: buildRaftChecker(map, swarm),
-    digests: new DigestJudge(violated),
-    watches: new WatchJudge(),
+    raftChecker: buildRaftChecker(map, swarm),
+    digests: new DigestChecker(violated),
+    watches: new WatchChecker(),
     keyIn: probeKeys(map),
     installing: (nodeId) => injector.installing(nodeId),
     violated,
@@ -96,8 +96,8 @@ export function buildWorld({ seed, swarm: overrides = {}, print }: SimulationOpt
     backups.turnTo(leader);
   };
   const injector: FaultInjector = new FaultInjector({ world, swarm, nodes, onCutOff });
-  world.judge.onElected = (partition) => injector.elected(partition);
-  world.judge.onShrinking = (target) => injector.shrinking(target);
+  world.raftChecker.onElected = (partition) => injector.elected(partition);
+  world.raftChecker.onShrinking = (target) => injector.shrinking(target);
 
   const watchers = new Watchers({ world, random: new Random(seed, 'watchers'), nodes });
   const leases = new LeaseClients({ scheduler, trace, random: new Random(seed, 'leases'), nodes, swarm, violated });
@@ -154,7 +154,7 @@ function buildNodes(world: World, swarm: Swarm, injector: () => FaultInjector): 
       random: new Random(seed, `disk ${nodeId}`).next,
       after: (delayMs, run) =>
         scheduler.after(delayMs, () => {
-          scheduler.promisesMove();
+          scheduler.maySettlePromises();
           run();
         }),
       faults: () => injector().diskFaults(nodeId),
@@ -173,16 +173,16 @@ function buildNodes(world: World, swarm: Swarm, injector: () => FaultInjector): 
       random: new Random(seed, `node ${nodeId}`),
       joins: index >= swarm.nodes,
       clock: { rate: 1 + clocks.between(-1, 1) * swarm.clockDrift, wallOffsetMs: 0 },
-      damageExpected: () => injector().isCorrupted(nodeId),
+      corruptionExpected: () => injector().isCorrupted(nodeId),
       onStopped: () => injector().restartLater(node),
     });
     return node;
   });
 }
 
-function buildRaftChecker(map: PartitionMap, swarm: Swarm): RaftJudge {
+function buildRaftChecker(map: PartitionMap, swarm: Swarm): RaftChecker {
   const members = new Map([map.metadata, ...map.partitions].map((partition) => [partition.id, partition.replicas]));
-  return new RaftJudge(
+  return new RaftChecker(
     (partition) => members.get(partition) ?? [],
     swarm.clusterChangeEveryMs > 0 ? lowestFactor(swarm) : 0,
   );

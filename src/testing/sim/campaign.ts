@@ -44,7 +44,7 @@ export interface Campaign {
 
 export interface Failure {
   readonly seed: number;
-  readonly violation: { readonly judge: string; readonly message: string };
+  readonly violation: { readonly rule: string; readonly message: string };
 }
 
 /** A run takes seconds, or a minute on a busy machine. This limit keeps an endless loop from hanging the campaign. */
@@ -85,7 +85,7 @@ export function runCampaign(options: CampaignOptions): Promise<Campaign> {
       const isStuck = (): void => {
         tally.fail({
           seed: task.seed,
-          violation: { judge: 'end', message: `has not ended after ${runMsMax / 1000} s` },
+          violation: { rule: 'end', message: `has not ended after ${runMsMax / 1000} s` },
         });
         end(() => resolve(tally));
       };

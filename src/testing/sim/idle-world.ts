@@ -3,7 +3,7 @@
  * partitions. It runs on virtual time without faults. It has no checkers and keeps no history, so that a hundred nodes
  * with thousands of partitions fit in one process.
  */
-import { canonicalFounding } from '../../cluster/bootstrap/founding.ts';
+import { encodeBootstrapList } from '../../cluster/bootstrap/founding.ts';
 import {
   encodeRecord,
   keyOfRecord,
@@ -20,7 +20,7 @@ import { composeNode, type ComposedNode } from '../../server/node/composition.ts
 import { WriteAdmission } from '../../server/node/admission/write-admission.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
 import { openMemoryStorage } from '../../storage/memory-storage.ts';
-import { SimDoubts } from './world/disk-doubts.ts';
+import { SimQuarantineStore } from './world/disk-doubts.ts';
 import { newIdentity, SimIdentity } from './world/disk-identity.ts';
 import { raftKind, totalOf, TrafficMeter, type Load } from './idle-traffic.ts';
 import { Network } from './world/network.ts';
@@ -180,7 +180,7 @@ class IdleWorld {
     const random = new Random(seed, `node ${nodeId}`);
     const clock = new SimClock(this.#scheduler, { rate: 1, wallOffsetMs: 0 }, (event) => event());
     const onFailure = (error: unknown): void => void (this.#broken ??= error);
-    const founding = canonicalFounding(this.#bootstrap);
+    const founding = encodeBootstrapList(this.#bootstrap);
     const identity = new SimIdentity({
       self: { nodeId, clusterName: defaults.clusterName, nonce: random.hex(32) },
       // Skip the bootstrap, which is not being measured.
@@ -201,11 +201,11 @@ class IdleWorld {
       storage,
       admission: new WriteAdmission({ limits: defaults.limits, now: () => clock.monotonicMs() }),
       disk: { measure: (then) => then(undefined) },
-      doubts: new SimDoubts(),
+      doubts: new SimQuarantineStore(),
       startTransport: (given) => {
         const binding = this.#meter.countResponses(nodeId, given);
         const deliver = (event: () => void): void => {
-          this.#scheduler.promisesMove();
+          this.#scheduler.maySettlePromises();
           event();
         };
         const transport = this.#network.attach({ nodeId, number, binding, clock, deliver });
@@ -219,7 +219,7 @@ class IdleWorld {
   /** Storage creates promises in every turn. */
   #soon(delayMs: number, run: () => void): void {
     this.#scheduler.after(delayMs, () => {
-      this.#scheduler.promisesMove();
+      this.#scheduler.maySettlePromises();
       run();
     });
   }

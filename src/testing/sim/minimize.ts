@@ -17,7 +17,7 @@ export async function minimize(
   let last = failing;
   const attempt = async (change: Partial<Swarm>, description: string): Promise<void> => {
     const report = await simulate({ seed, swarm: { ...smallest, ...change } });
-    if (report.violation?.judge !== failing.violation?.judge || report.simulatedMs > last.simulatedMs) return;
+    if (report.violation?.rule !== failing.violation?.rule || report.simulatedMs > last.simulatedMs) return;
     smallest = { ...smallest, ...change };
     last = report;
     onProgress(`${description}: still fails, after ${(report.simulatedMs / 1000).toFixed(1)} s`);

@@ -69,7 +69,7 @@ export function buildReport(
   epilogueMs: number,
 ): SimulationReport {
   const { world, swarm, nodes, injector, workload, watchers } = simulation;
-  const { seed, scheduler, network, trace, judge: checker, digests } = world;
+  const { seed, scheduler, network, trace, raftChecker: checker, digests } = world;
   const count = (outcome: Operation['outcome']): number =>
     workload.operations.filter((operation) => operation.outcome === outcome).length;
   return {

@@ -5,12 +5,12 @@ import type { PartitionId } from '../../core/ports/ids.ts';
 export class Violation extends Error {
   override readonly name = 'Violation';
   /** The short name of the broken rule. */
-  readonly judge: string;
+  readonly rule: string;
   readonly partition: PartitionId | undefined;
 
   constructor(rule: string, message: string, partition?: PartitionId) {
     super(message);
-    this.judge = rule;
+    this.rule = rule;
     this.partition = partition;
   }
 

@@ -16,7 +16,7 @@ export interface Task {
 
 /** A report for the main thread. It omits the history, which is long. */
 export type Finished = Omit<SimulationReport, 'history' | 'violation'> & {
-  readonly violation: { readonly judge: string; readonly message: string } | undefined;
+  readonly violation: { readonly rule: string; readonly message: string } | undefined;
   readonly realMs: number;
 };
 
@@ -34,7 +34,7 @@ async function run({ seed, swarm }: Task): Promise<Finished> {
   const { history: _, violation, ...report } = await simulate({ seed, swarm });
   return {
     ...report,
-    violation: violation && { judge: violation.judge, message: violation.message },
+    violation: violation && { rule: violation.rule, message: violation.message },
     realMs: performance.now() - startedAt,
   };
 }

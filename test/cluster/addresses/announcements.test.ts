@@ -32,7 +32,7 @@ test('an announcement ends with its start, and when the node rejoins without its
   world.meet(6);
   expect(world.map.node(n2)?.peer).toBe(recorded);
   world.announce(6, 'new');
-  world.map.take(ofNodes([nodeRecord('n2', { stay: 1, standing: 'joining', peer: 'wiped:2' }), 7]));
+  world.map.merge(ofNodes([nodeRecord('n2', { stay: 1, standing: 'joining', peer: 'wiped:2' }), 7]));
   expect(world.map.node(n2)?.peer).toBe('wiped:2');
 });
 
@@ -52,7 +52,7 @@ test('a member is dialed at its announced address, then the configured ones, the
     const target = dialList(world.map, config).find(({ nodeId }) => nodeId === n2);
     return target === undefined ? [] : [target, ...(target.fallbacks ?? [])].map(formatAddress);
   };
-  world.map.take(ofNodes([nodeRecord('n2', { peer: 'recorded:2' }), 7]));
+  world.map.merge(ofNodes([nodeRecord('n2', { peer: 'recorded:2' }), 7]));
   expect(dialed({ peer, bootstrap: founders })).toEqual(['recorded:2']);
   world.meet(5);
   world.announce(5, 'announced');

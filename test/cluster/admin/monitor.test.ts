@@ -13,7 +13,7 @@ import { Nodes, p1 } from '../../server/node/world.ts';
 const [n1, n2, n3] = ['n1', 'n2', 'n3'] as [NodeId, NodeId, NodeId];
 
 function ask<T>(nodes: Nodes, at: string, call: (admin: AdminBackend) => Promise<T>) {
-  nodes.world.scheduler.promisesMove();
+  nodes.world.scheduler.maySettlePromises();
   return nodes.done(call(nodes.node(at).admin()!));
 }
 
@@ -88,7 +88,7 @@ test('polling leaves a quiesced partition asleep', async () => {
   const isAsleep = (): boolean => ['n1', 'n2', 'n3'].every((name) => nodes.replica(name).status().quiesced);
   await nodes.until(isAsleep, 60_000);
   const admin = nodes.node('n1').admin()!;
-  nodes.world.scheduler.promisesMove();
+  nodes.world.scheduler.maySettlePromises();
   const polled = Promise.all([admin.stats(), admin.events(10), admin.clusterStatus(), admin.partitionStatus()]);
   expect(await nodes.untilEvent(() => !isAsleep(), 1000)).toBe(false);
   await nodes.done(polled);

@@ -4,7 +4,7 @@ import { LeaderTransfers } from '../../../src/cluster/admin/leader-transfer.ts';
 import type { LocalLeaderships, LocalTransfer } from '../../../src/cluster/admin/transfer-types.ts';
 import type { LocalReplicas } from '../../../src/cluster/routing/local-replicas.ts';
 import type { StaleValue } from '../../../src/cluster/routing/requests.ts';
-import type { TransferStanding } from '../../../src/cluster/replica/options.ts';
+import type { TransferState } from '../../../src/cluster/replica/options.ts';
 import type { LeaderHint, NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
 import { failure, hint, limits, onePartition, overTheWire, partition, type Fault } from '../routing/router-world.ts';
 import { VirtualClock } from '../virtual-clock.ts';
@@ -19,7 +19,7 @@ class FakeReplica implements LocalReplicas, LocalLeaderships {
   readonly begun: string[] = [];
   answer: (() => LocalTransfer) | undefined;
   /** Of every transfer begun here. */
-  standing: TransferStanding = 'under_way';
+  standing: TransferState = 'under_way';
   readonly #nodeId: NodeId;
 
   constructor(nodeId: NodeId) {
@@ -51,7 +51,7 @@ class FakeReplica implements LocalReplicas, LocalLeaderships {
     return { type: 'started', term: this.knows.term };
   }
 
-  transferStanding(): TransferStanding {
+  transferStanding(): TransferState {
     return this.standing;
   }
 }

@@ -120,7 +120,7 @@ describe('enabling', () => {
     await world.must(enable);
     const { nodes } = world;
     const [at = ''] = world.followers;
-    nodes.node(at).empty();
+    nodes.node(at).wipe();
     nodes.node(at).start();
     await nodes.untilEvent(() => nodes.node(at).services() !== undefined, 1000);
     nodes.asked.length = 0;

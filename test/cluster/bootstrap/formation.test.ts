@@ -1,7 +1,7 @@
 /** Bootstrap agrees on one cluster id despite any crashes, and wiped members stay out. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { canonicalFounding } from '../../../src/cluster/bootstrap/founding.ts';
+import { encodeBootstrapList } from '../../../src/cluster/bootstrap/founding.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
 import { bootstrap } from './founders.ts';
 import { FoundingWorld, type CrashPoint } from './founding-world.ts';
@@ -189,7 +189,7 @@ describe('a disk that was wiped after the cluster was formed', () => {
 
   test('members that are prepared for different clusters are detected, and nothing is formed', async () => {
     const world = new FoundingWorld(bootstrap(3));
-    const founding = canonicalFounding(bootstrap(3));
+    const founding = encodeBootstrapList(bootstrap(3));
     world.founder('n1').disk = { phase: 'prepared', clusterId: 'a'.repeat(32), founding };
     world.founder('n3').disk = { phase: 'prepared', clusterId: 'b'.repeat(32), founding };
     for (const name of names) world.start(name);

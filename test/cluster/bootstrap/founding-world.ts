@@ -1,7 +1,7 @@
 /** Initial members with disks, processes that crash, and a network that a test can delay, cut or tamper with. */
 import { decode, encode } from '@msgpack/msgpack';
 import { Formation, type FormationResult } from '../../../src/cluster/bootstrap/formation.ts';
-import { canonicalFounding } from '../../../src/cluster/bootstrap/founding.ts';
+import { encodeBootstrapList } from '../../../src/cluster/bootstrap/founding.ts';
 import type { BootstrapConfig } from '../../../src/config/config.ts';
 import type { FormationState, IdentityStore, NodeIdentity, StoredLevels } from '../../../src/core/ports/identity.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
@@ -131,8 +131,8 @@ export class FoundingWorld {
         after: (delayMs, callback) => this.clock.after(delayMs, () => process().alive && callback()),
       },
       transport: { request: (to, kind, payload) => this.#carry(founder, to, kind, payload) },
-      founding: canonicalFounding(bootstrap),
-      founders: bootstrap.nodes.map(({ nodeId }) => nodeId as NodeId),
+      founding: encodeBootstrapList(bootstrap),
+      initialMembers: bootstrap.nodes.map(({ nodeId }) => nodeId as NodeId),
       drawClusterId: () => hex32(`c${++this.#ids}`),
       limits: { formationRetryDelayMs: 50, formationRequestTimeoutMs: 1000 },
       onWaiting: (reason) => this.waiting.push(`${founder.nodeId}: ${reason}`),

@@ -2,9 +2,9 @@
 import { expect, test } from 'vitest';
 import {
   bootstrapProblems,
-  canonicalFounding,
-  foundingDifference,
-  parseFounding,
+  encodeBootstrapList,
+  bootstrapListDifference,
+  parseBootstrapList,
 } from '../../../src/cluster/bootstrap/founding.ts';
 import { buildPartitionMap } from '../../../src/cluster/map/partition-map.ts';
 import type { BootstrapConfig } from '../../../src/config/config.ts';
@@ -19,7 +19,7 @@ test('the canonical text is frozen', () => {
       { nodeId: 'n1', peer: 'h1:2', http: 'http://h1:1', labels: { zone: 'a', host: 'x' } },
     ],
   };
-  expect(canonicalFounding(list)).toBe(
+  expect(encodeBootstrapList(list)).toBe(
     '{"version":1,"partitions":2,"replicationFactor":1,"nodes":[' +
       '{"nodeId":"n1","peer":"h1:2","http":"http://h1:1","labels":[["host","x"],["zone","a"]]},' +
       '{"nodeId":"n2","peer":"h2:2","http":"http://h2:1","labels":[]}]}',
@@ -28,7 +28,7 @@ test('the canonical text is frozen', () => {
 
 test('parsing returns the same list, with any label names', () => {
   const list = bootstrap(3, () => ({ zone: 'a', __proto__x: 'y', 7: 'seven' }));
-  const parsed = parseFounding(canonicalFounding(list));
+  const parsed = parseBootstrapList(encodeBootstrapList(list));
   expect(parsed).toEqual({ type: 'founding', bootstrap: list });
 });
 
@@ -38,10 +38,10 @@ test.each([
   ['{"version":2}', 'its version is 2, but this node supports 1'],
   ['{"version":1}', 'partitions, replicationFactor or nodes is missing'],
   ['{"version":1,"partitions":1,"replicationFactor":1,"nodes":[{}]}', 'a node in it is malformed'],
-  [canonicalFounding(bootstrap(3)).replace('"partitions":12', '"partitions":0'), 'partitions is 0: expected'],
-  [` ${canonicalFounding(bootstrap(3))}`, 'it is not in canonical form'],
+  [encodeBootstrapList(bootstrap(3)).replace('"partitions":12', '"partitions":0'), 'partitions is 0: expected'],
+  [` ${encodeBootstrapList(bootstrap(3))}`, 'it is not in canonical form'],
 ])('%s is not accepted as a bootstrap list', (text, reason) => {
-  const parsed = parseFounding(text);
+  const parsed = parseBootstrapList(text);
   expect(parsed.type === 'unreadable' && parsed.reason).toContain(reason);
 });
 
@@ -82,7 +82,7 @@ test('a difference between two lists is described', () => {
     nodes: ours.nodes.map((node, i) => (i === 1 ? { ...node, ...change } : node)),
   });
   const difference = (theirs: BootstrapConfig): string | undefined =>
-    foundingDifference(canonicalFounding(ours), canonicalFounding(theirs));
+    bootstrapListDifference(encodeBootstrapList(ours), encodeBootstrapList(theirs));
   expect(difference(ours)).toBeUndefined();
   expect(difference({ ...ours, partitions: 24 })).toBe('partitions is 12 here and 24 there');
   expect(difference({ ...ours, replicationFactor: 1 })).toBe('replicationFactor is 3 here and 1 there');
@@ -90,5 +90,7 @@ test('a difference between two lists is described', () => {
   expect(difference(bootstrap(4))).toBe('initial member n4 is listed there but not here');
   expect(difference(changed({ peer: 'h:1' }))).toBe('peer of n2 is 127.0.0.1:7102 here and h:1 there');
   expect(difference(changed({ labels: { zone: 'b' } }))).toBe('labels of n2 are {} here and {"zone":"b"} there');
-  expect(foundingDifference(canonicalFounding(ours), 'junk')).toContain("the peer's bootstrap member list is invalid");
+  expect(bootstrapListDifference(encodeBootstrapList(ours), 'junk')).toContain(
+    "the peer's bootstrap member list is invalid",
+  );
 });

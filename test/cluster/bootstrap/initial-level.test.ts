@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest';
-import type { FounderState } from '../../../src/cluster/bootstrap/formation-messages.ts';
+import type { InitialMemberState } from '../../../src/cluster/bootstrap/formation-messages.ts';
 import { initialLevel } from '../../../src/cluster/bootstrap/formation-rules.ts';
 
 const own = { supported: 2, promised: 2, active: 1 };
 
-function founder(phase: 'prepared' | 'formed', promised: number, active = 1): FounderState {
+function founder(phase: 'prepared' | 'formed', promised: number, active = 1): InitialMemberState {
   return { phase, clusterId: 'c'.repeat(32), founding: '', nonce: '', levels: { supported: 2, promised, active } };
 }
 

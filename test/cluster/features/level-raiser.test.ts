@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { silentLogger } from '../../../src/base/logger.ts';
 import { LevelRaiser, type LevelRaiserPorts } from '../../../src/cluster/features/level-raiser.ts';
 import type { LevelReport } from '../../../src/cluster/features/level-report.ts';
-import type { Found } from '../../../src/cluster/metadata/admission.ts';
+import type { CheckedNode } from '../../../src/cluster/metadata/admission.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
 import { addition, AdmissionWorld } from '../metadata/admission-world.ts';
 import type { Joiner } from '../metadata/metadata-world.ts';
@@ -85,7 +85,7 @@ describe('admission', () => {
     const found = await world.admission.check(addition('n4'), Infinity);
     expect(found).not.toHaveProperty('refused');
     await world.record(raising);
-    expect(await world.admission.begin(addition('n4'), found as Found, Infinity)).toBe(false);
+    expect(await world.admission.begin(addition('n4'), found as CheckedNode, Infinity)).toBe(false);
     expect(world.known()).toBeUndefined();
   });
 

@@ -15,7 +15,7 @@ const names = ['n1', 'n2', 'n3'];
 
 function ask<T>(nodes: Nodes, at: string, call: (admin: AdminBackend, deadlineAt: number) => Promise<T>): Promise<T> {
   const admin = nodes.node(at).admin() ?? expect.unreachable(`${at} is not up`);
-  nodes.world.scheduler.promisesMove();
+  nodes.world.scheduler.maySettlePromises();
   return call(admin, admin.nowMs() + 3000);
 }
 
@@ -90,7 +90,7 @@ describe('a new cluster', () => {
     const nodes = await Nodes.start();
     const emptied = nodes.node('n3');
     for (const node of nodes.all) node.kill();
-    emptied.empty();
+    emptied.wipe();
     emptied.start();
     await nodes.until(() => emptied.activeLevel() !== undefined);
     expect(emptied.activeLevel()).toBe(unknownLevel);

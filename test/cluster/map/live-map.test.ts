@@ -26,10 +26,10 @@ describe('the bootstrap map', () => {
 
   test('is not changed by records', () => {
     const map = new LiveMap(founding);
-    map.take(ofNodes([nodeRecord('n1', { standing: 'removed' }), 5]));
-    map.take(ofPartitions([partitionRecord(3, 2, ['n4']), 6]));
-    expect(map.founding).toBe(founding);
-    expect(map.founding.node(n1)?.standing).toBe('up');
+    map.merge(ofNodes([nodeRecord('n1', { standing: 'removed' }), 5]));
+    map.merge(ofPartitions([partitionRecord(3, 2, ['n4']), 6]));
+    expect(map.initial).toBe(founding);
+    expect(map.initial.node(n1)?.standing).toBe('up');
   });
 });
 
@@ -37,7 +37,7 @@ describe('merging records', () => {
   test('a new node is listed in order of ids, with its weight, labels and stay', () => {
     const map = new LiveMap(buildPartitionMap({ ...bootstrap(3), nodes: bootstrap(4).nodes.slice(1) }));
     const record = nodeRecord('n1', { weight: 2, labels: { zone: 'a' }, standing: 'joining', stay: 2 });
-    expect(map.take(ofNodes([record, 8]))).toBe(true);
+    expect(map.merge(ofNodes([record, 8]))).toBe(true);
     expect(map.nodes.map(({ nodeId }) => nodeId)).toEqual(['n1', 'n2', 'n3', 'n4']);
     const { stay: _stay, nonce: _nonce, ...known } = record;
     expect(map.node(n1)).toEqual(known);
@@ -47,14 +47,14 @@ describe('merging records', () => {
 
   test('a removed node stays listed as removed', () => {
     const map = new LiveMap(founding);
-    map.take(ofNodes([nodeRecord('n1', { standing: 'removed' }), 5]));
+    map.merge(ofNodes([nodeRecord('n1', { standing: 'removed' }), 5]));
     expect(map.nodes.map(({ nodeId, standing }) => `${nodeId} ${standing}`)).toEqual(['n1 removed', 'n2 up', 'n3 up']);
   });
 
   test('a partition keeps its range and generation when its members change', () => {
     const map = new LiveMap(founding);
     const before = map.partition(id(3));
-    map.take(ofPartitions([partitionRecord(3, 2, ['n4', 'n2']), 6]));
+    map.merge(ofPartitions([partitionRecord(3, 2, ['n4', 'n2']), 6]));
     const after = map.partition(id(3));
     expect(after).toEqual({ ...before, ...partitionRecord(3, 2, ['n4', 'n2']) });
     expect(map.partitionOf(before?.from ?? -1)).toBe(after);
@@ -65,41 +65,41 @@ describe('merging records', () => {
 
   test('the metadata group moves like any other', () => {
     const map = new LiveMap(founding);
-    map.take(ofPartitions([partitionRecord(0, 2, ['n4']), 6]));
+    map.merge(ofPartitions([partitionRecord(0, 2, ['n4']), 6]));
     expect(map.metadata).toEqual({ ...founding.metadata, ...partitionRecord(0, 2, ['n4']) });
     expect(map.partitions).toEqual(founding.partitions);
   });
 
   test('an older or duplicate record of a node is ignored', () => {
     const map = new LiveMap(founding);
-    map.take(ofNodes([nodeRecord('n4'), 9]));
-    expect(map.take(ofNodes([nodeRecord('n4', { standing: 'joining' }), 7]))).toBe(false);
-    expect(map.take(ofNodes([nodeRecord('n4', { standing: 'removed' }), 9]))).toBe(false);
-    expect(map.take({ nodes: [], partitions: [] })).toBe(false);
+    map.merge(ofNodes([nodeRecord('n4'), 9]));
+    expect(map.merge(ofNodes([nodeRecord('n4', { standing: 'joining' }), 7]))).toBe(false);
+    expect(map.merge(ofNodes([nodeRecord('n4', { standing: 'removed' }), 9]))).toBe(false);
+    expect(map.merge({ nodes: [], partitions: [] })).toBe(false);
     expect(map.node(n4)?.standing).toBe('up');
     expect(map.epoch).toBe(9);
   });
 
   test('an unknown record below the epoch is merged, and the epoch is unchanged', () => {
     const map = new LiveMap(founding);
-    map.take(ofNodes([nodeRecord('n4'), 9]));
-    expect(map.take(ofPartitions([partitionRecord(3, 2, ['n4']), 6]))).toBe(true);
+    map.merge(ofNodes([nodeRecord('n4'), 9]));
+    expect(map.merge(ofPartitions([partitionRecord(3, 2, ['n4']), 6]))).toBe(true);
     expect(map.partition(id(3))?.epoch).toBe(2);
     expect(map.epoch).toBe(9);
   });
 
   test('the newer records of a partly outdated change are merged', () => {
     const map = new LiveMap(founding);
-    map.take(ofNodes([nodeRecord('n4'), 9]));
-    expect(map.take(ofNodes([nodeRecord('n4', { standing: 'joining' }), 7], [nodeRecord('n5'), 10]))).toBe(true);
+    map.merge(ofNodes([nodeRecord('n4'), 9]));
+    expect(map.merge(ofNodes([nodeRecord('n4', { standing: 'joining' }), 7], [nodeRecord('n5'), 10]))).toBe(true);
     expect(map.nodes.map(({ nodeId, standing }) => `${nodeId} ${standing}`).slice(3)).toEqual(['n4 up', 'n5 up']);
   });
 });
 
 test('the changes since an epoch are those with a higher revision', () => {
   const map = new LiveMap(founding);
-  map.take(ofNodes([nodeRecord('n4'), 9], [nodeRecord('n5'), 4]));
-  map.take(ofPartitions([partitionRecord(3, 2, ['n4']), 6]));
+  map.merge(ofNodes([nodeRecord('n4'), 9], [nodeRecord('n5'), 4]));
+  map.merge(ofPartitions([partitionRecord(3, 2, ['n4']), 6]));
   expect(map.changesSince(9)).toEqual({ nodes: [], partitions: [] });
   expect(map.changesSince(6)).toEqual(ofNodes([nodeRecord('n4'), 9]));
   expect(map.changesSince(5)).toEqual({
@@ -114,9 +114,9 @@ test('listeners are called after each change, and only then', () => {
   const heard: string[] = [];
   map.onChange(() => heard.push(`one at ${map.epoch}`));
   map.onChange(() => heard.push(`two at ${map.epoch}`));
-  map.take(ofNodes([nodeRecord('n4'), 9]));
-  map.take(ofNodes([nodeRecord('n4'), 9]));
-  map.take(ofPartitions([partitionRecord(3, 2, ['n4']), 11]));
+  map.merge(ofNodes([nodeRecord('n4'), 9]));
+  map.merge(ofNodes([nodeRecord('n4'), 9]));
+  map.merge(ofPartitions([partitionRecord(3, 2, ['n4']), 11]));
   expect(heard).toEqual(['one at 9', 'two at 9', 'one at 11', 'two at 11']);
 });
 
@@ -134,7 +134,7 @@ test('the result does not depend on the order or repetition of changes', () => {
     ofNodes([nodeRecord('n1', { standing: 'removed' }), 12]),
   ];
   const inOrder = new LiveMap(founding);
-  for (const change of changes) inOrder.take(change);
+  for (const change of changes) inOrder.merge(change);
   const place = fc.nat({ max: changes.length - 1 });
   const order = fc.tuple(fc.array(place), fc.shuffledSubarray([...changes.keys()], { minLength: changes.length }));
   fc.assert(
@@ -142,7 +142,7 @@ test('the result does not depend on the order or repetition of changes', () => {
       const map = new LiveMap(founding);
       let epoch = map.epoch;
       for (const i of [...some, ...all]) {
-        map.take(changes[i] as MapChange);
+        map.merge(changes[i] as MapChange);
         expect(map.epoch).toBeGreaterThanOrEqual(epoch);
         epoch = map.epoch;
       }
@@ -162,9 +162,9 @@ test('the result does not depend on the order or repetition of changes', () => {
 
 test('the replication factor reaches a node whose epoch has passed its record, and never goes back', () => {
   const [source, node] = [0, 1].map(() => new LiveMap(buildPartitionMap(bootstrap(5)))) as [LiveMap, LiveMap];
-  source.take(withFactor(5, 4));
-  for (const map of [source, node]) map.take(ofNodes([nodeRecord('n6'), 9]));
-  expect(node.take(source.changesSince(node.epoch))).toBe(true);
-  expect(node.take(withFactor(1, 3))).toBe(false);
-  expect([node.replicationFactor, node.epoch, node.founding.replicationFactor]).toEqual([5, 9, 3]);
+  source.merge(withFactor(5, 4));
+  for (const map of [source, node]) map.merge(ofNodes([nodeRecord('n6'), 9]));
+  expect(node.merge(source.changesSince(node.epoch))).toBe(true);
+  expect(node.merge(withFactor(1, 3))).toBe(false);
+  expect([node.replicationFactor, node.epoch, node.initial.replicationFactor]).toEqual([5, 9, 3]);
 });

@@ -66,8 +66,8 @@ const change = {
 describe('the announcement of a newer map', () => {
   test('reaches all members, and each fetches what it lacks', async () => {
     const world = new World();
-    world.node('n1').map.take(change);
-    world.node('n3').map.take(ofPartitions([partitionRecord(3, 2, ['n4', 'n2']), 8]));
+    world.node('n1').map.merge(change);
+    world.node('n3').map.merge(ofPartitions([partitionRecord(3, 2, ['n4', 'n2']), 8]));
     world.node('n1').exchange.announce();
     await world.clock.advance(0);
     expect(world.epochs()).toEqual([9, 9, 9, 9]);
@@ -79,7 +79,7 @@ describe('the announcement of a newer map', () => {
 
   test('can be sent to a single peer', async () => {
     const world = new World();
-    world.node('n1').map.take(change);
+    world.node('n1').map.merge(change);
     world.node('n1').exchange.announce('n3' as NodeId);
     await world.clock.advance(0);
     expect(world.epochs()).toEqual([9, 1, 9, 1]);
@@ -87,7 +87,7 @@ describe('the announcement of a newer map', () => {
 
   test('from a peer that is not connected yet is remembered until it is', async () => {
     const world = new World();
-    world.node('n1').map.take(change);
+    world.node('n1').map.merge(change);
     const { exchange } = world.node('n2');
     exchange.peerUp('n1' as NodeId);
     world.down.add('n1');
@@ -106,7 +106,7 @@ describe('the announcement of a newer map', () => {
 
   test('is not sent to non-members or disconnected peers', async () => {
     const world = new World();
-    world.node('n1').map.take(ofNodes([nodeRecord('n2', { standing: 'removed' }), 9]));
+    world.node('n1').map.merge(ofNodes([nodeRecord('n2', { standing: 'removed' }), 9]));
     world.down.add('n3');
     world.node('n1').exchange.announce();
     await world.clock.advance(0);
@@ -122,8 +122,8 @@ describe('the announcement of a newer map', () => {
 
   test('is ignored by a node whose map is at least as new', async () => {
     const world = new World();
-    for (const name of all) world.node(name).map.take(change);
-    world.node('n2').map.take(ofNodes([nodeRecord('n5', { standing: 'draining' }), 10]));
+    for (const name of all) world.node(name).map.merge(change);
+    world.node('n2').map.merge(ofNodes([nodeRecord('n5', { standing: 'draining' }), 10]));
     world.node('n1').exchange.announce();
     await world.clock.advance(0);
     expect(world.asked).toEqual(['n1>n2 map.newer', 'n1>n3 map.newer', 'n1>n4 map.newer']);
@@ -153,7 +153,7 @@ describe('polling', () => {
       return deliver();
     };
     for (const name of all) world.node(name).exchange.start();
-    world.node('n1').map.take(change);
+    world.node('n1').map.merge(change);
     world.node('n1').exchange.announce();
     await world.clock.advance(limits.mapPollMs - 1);
     expect(world.epochs()).toEqual([9, 1, 1, 1]);
@@ -164,7 +164,7 @@ describe('polling', () => {
   test('skips disconnected peers, and continues if none is connected or a response is lost', async () => {
     const world = new World();
     const { exchange, map } = world.node('n4');
-    world.node('n3').map.take(change);
+    world.node('n3').map.merge(change);
     for (const name of ['n1', 'n2', 'n3']) world.down.add(name);
     exchange.start();
     await world.clock.advance(limits.mapPollMs);
@@ -183,7 +183,7 @@ describe('polling', () => {
   test('asks the current hosts of the metadata group', async () => {
     const world = new World();
     const { exchange, map } = world.node('n1');
-    map.take(ofPartitions([partitionRecord(0, 2, ['n1', 'n4']), 8]));
+    map.merge(ofPartitions([partitionRecord(0, 2, ['n1', 'n4']), 8]));
     exchange.start();
     await world.clock.advance(4 * limits.mapPollMs);
     expect(world.asked).toEqual(['n4', 'n2', 'n4', 'n3'].map((name) => `n1>${name} map.since`));
@@ -191,8 +191,8 @@ describe('polling', () => {
 
   test('finds the metadata group after it has moved to a node that its former host does not know', async () => {
     const world = new World();
-    for (const name of all) world.node(name).map.take(ofPartitions([partitionRecord(0, 2, ['n1']), 7]));
-    world.node('n3').map.take(change);
+    for (const name of all) world.node(name).map.merge(ofPartitions([partitionRecord(0, 2, ['n1']), 7]));
+    world.node('n3').map.merge(change);
     for (const name of all) world.node(name).exchange.start();
     await world.clock.advance(4 * limits.mapPollMs);
     expect(world.epochs()).toEqual([9, 9, 9, 9]);
@@ -201,7 +201,7 @@ describe('polling', () => {
   test('ends when the node stops, after which responses are ignored and nothing is announced', async () => {
     const world = new World();
     const { exchange, map } = world.node('n4');
-    world.node('n1').map.take(change);
+    world.node('n1').map.merge(change);
     world.fault = async (deliver) => {
       await new Promise<void>((resolve) => world.clock.after(100, resolve));
       return deliver();
@@ -224,7 +224,7 @@ describe('peer messages are validated', () => {
     async (payload) => {
       const world = new World();
       const { exchange, map } = world.node('n1');
-      map.take(change);
+      map.merge(change);
       expect(serveNow(exchange, 'map.since', payload, 'n2')).toBeNull();
       expect(serveNow(exchange, 'map.newer', payload, 'n2')).toBeNull();
       await world.clock.advance(0);

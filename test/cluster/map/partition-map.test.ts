@@ -2,7 +2,7 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import type { BootstrapConfig } from '../../../src/config/config.ts';
-import { evenLeaders } from '../../../src/cluster/placement/placement.ts';
+import { balanceLeaders } from '../../../src/cluster/placement/placement.ts';
 import { buildPartitionMap, type PartitionMap } from '../../../src/cluster/map/partition-map.ts';
 import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
 import { bootstrap } from '../bootstrap/founders.ts';
@@ -95,7 +95,7 @@ test('balancing never puts two replicas in one zone while there are enough zones
 });
 
 test('leaderships are passed along chains where no direct exchange helps', () => {
-  const leaders = evenLeaders([['a'], ['a', 'b'], ['b', 'c'], ['a', 'b'], ['b', 'c'], ['c']] as NodeId[][]);
+  const leaders = balanceLeaders([['a'], ['a', 'b'], ['b', 'c'], ['a', 'b'], ['b', 'c'], ['c']] as NodeId[][]);
   const led = (name: string): number => leaders.filter((leader) => leader === name).length;
   expect([led('a'), led('b'), led('c')]).toEqual([2, 2, 2]);
 });

@@ -1,7 +1,7 @@
 /** Calls to the controller from any node, and their outcomes when no leader responds. */
 import { describe, expect, test } from 'vitest';
 import { LeaderHints } from '../../../src/cluster/routing/hints.ts';
-import { LeaderQuestions } from '../../../src/cluster/routing/leader-questions.ts';
+import { LeaderCalls } from '../../../src/cluster/routing/leader-questions.ts';
 import { Control } from '../../../src/cluster/metadata/control.ts';
 import type { Controller } from '../../../src/cluster/metadata/controller.ts';
 import type {
@@ -68,7 +68,7 @@ class World {
       };
       const { clock } = this;
       const hints = new LeaderHints();
-      const questions = new LeaderQuestions({ nodeId, map, hints, replicas, transport, clock, limits });
+      const questions = new LeaderCalls({ nodeId, map, hints, replicas, transport, clock, limits });
       this.#controls.set(nodeId, new Control(questions, this.#controllerOf(nodeId)));
     }
   }

@@ -4,7 +4,7 @@
  */
 import { GroupMembers } from '../../../src/cluster/admin/group-members.ts';
 import { LeaderHints } from '../../../src/cluster/routing/hints.ts';
-import { LeaderQuestions } from '../../../src/cluster/routing/leader-questions.ts';
+import { LeaderCalls } from '../../../src/cluster/routing/leader-questions.ts';
 import type { LeaderTransfers } from '../../../src/cluster/admin/leader-transfer.ts';
 import { LiveMap } from '../../../src/cluster/map/live-map.ts';
 import { decodeAdmission, type Admission, type JoinState } from '../../../src/cluster/metadata/join-messages.ts';
@@ -126,7 +126,7 @@ export class MetadataWorld {
     };
     this.state = new MetadataState({
       storage: { values: () => Promise.resolve({ values: [], moreAfter: undefined, due: [] }) },
-      onMapChange: (change) => void this.map.take(change),
+      onMapChange: (change) => void this.map.merge(change),
       onFailure: (error) => void this.failures.push(error),
     });
     this.writer = new MetadataWriter(this.replicas);
@@ -135,7 +135,7 @@ export class MetadataWorld {
     // The groups' own leaders stay where they are when the controller is deposed.
     const everywhere = { ...replicas, leader: () => hint('n1', 1) };
     const hints = new LeaderHints();
-    const questions = new LeaderQuestions({ nodeId: n1, map, hints, replicas: everywhere, transport, clock, limits });
+    const questions = new LeaderCalls({ nodeId: n1, map, hints, replicas: everywhere, transport, clock, limits });
     this.members = new GroupMembers({ questions, replicas: everywhere, groups: this.#localGroups() });
   }
 

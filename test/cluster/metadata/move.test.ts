@@ -1,7 +1,7 @@
 /** The next step of a move, given the group's state and the target nodes. */
 import fc from 'fast-check';
 import { afterEach, describe, expect, test } from 'vitest';
-import { nextStep, successorOf, type NextStep } from '../../../src/cluster/metadata/move.ts';
+import { nextStep, transfereeOf, type NextStep } from '../../../src/cluster/metadata/move.ts';
 import type { LogIndex } from '../../../src/core/raft/types.ts';
 import { FakeGroup, promotionLagMax, viewOf, type ViewParts } from './move-world.ts';
 import { names } from './samples.ts';
@@ -196,7 +196,7 @@ describe('a learner is waited for', () => {
 
 describe('the transferee of a leader that is removed', () => {
   function heir(parts: Partial<ViewParts>, ...target: readonly string[]): string | undefined {
-    return successorOf(viewOf({ voters: three, leader: 1, ...parts }), names(...target));
+    return transfereeOf(viewOf({ voters: three, leader: 1, ...parts }), names(...target));
   }
 
   test('is undefined if the leader stays', () => {

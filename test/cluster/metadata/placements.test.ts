@@ -36,9 +36,9 @@ function cluster(
 ): Cluster {
   const map = new LiveMap(buildPartitionMap({ ...bootstrap(5), partitions: 3 }));
   for (const partition of [0, 1, 2, 3]) {
-    map.take(ofPartitions([partitionRecord(partition, 2, placements[partition] ?? ['n1', 'n2', 'n3']), 5]));
+    map.merge(ofPartitions([partitionRecord(partition, 2, placements[partition] ?? ['n1', 'n2', 'n3']), 5]));
   }
-  for (const [name, standing] of Object.entries(standings)) map.take(ofNodes([nodeRecord(name, { standing }), 6]));
+  for (const [name, standing] of Object.entries(standings)) map.merge(ofNodes([nodeRecord(name, { standing }), 6]));
   return {
     map,
     moves: new Map(
@@ -160,11 +160,11 @@ describe('planned moves', () => {
   test('can assume that a node has joined or rejoined', () => {
     const { nodeId, http, peer, labels, weight } = nodeRecord('n6');
     const coming = { nodeId, http, peer, labels, weight, standing: 'up' as const };
-    expect(outcome(cluster({}), { balance: true, coming }).flat()).toContain('n6');
+    expect(outcome(cluster({}), { balance: true, joining: coming }).flat()).toContain('n6');
     const back = { ...coming, nodeId: name('n5') };
     const gone = cluster({}, { standings: { n5: 'removed' }, down: ['n5'] });
     expect(outcome(gone, { balance: true }).flat()).not.toContain('n5');
-    expect(outcome(gone, { balance: true, coming: back }).flat(), 'though nobody reaches it yet').toContain('n5');
+    expect(outcome(gone, { balance: true, joining: back }).flat(), 'though nobody reaches it yet').toContain('n5');
   });
 });
 

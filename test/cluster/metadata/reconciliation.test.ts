@@ -198,9 +198,9 @@ describe('a learner that the directory does not list is removed', () => {
     const { world, partition } = await withUnlistedLearner();
     const [replicaId] = world.group(partition).learners.keys();
     const request = { partition, nodeId: n4, replicaId: replicaId as ReplicaId };
-    await world.controller.leaveOut(request, world.clock.monotonicMs() + 1000);
+    await world.controller.removeReplica(request, world.clock.monotonicMs() + 1000);
     await world.rest();
-    const answer = await world.controller.leaveOut(request, world.clock.monotonicMs() + 1000);
+    const answer = await world.controller.removeReplica(request, world.clock.monotonicMs() + 1000);
     expect(answer?.type).toBe('left_out');
   });
 });

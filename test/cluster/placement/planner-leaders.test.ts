@@ -1,7 +1,7 @@
 /** Balancing leaders with the fewest transfers. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { evenerLeaders, type LeadersRequest } from '../../../src/cluster/placement/planner-leaders.ts';
+import { planLeaderTransfers, type LeadersRequest } from '../../../src/cluster/placement/planner-leaders.ts';
 import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
 
 /** `'*a b c'`: led by a, with replicas on b and c too. */
@@ -16,12 +16,12 @@ function led(texts: readonly string[], mayLead = 'a b c d e'): LeadersRequest {
 }
 
 function changes(asked: LeadersRequest): readonly string[] {
-  return [...evenerLeaders(asked)].map(([id, leader]) => `${id} ${leader}`);
+  return [...planLeaderTransfers(asked)].map(([id, leader]) => `${id} ${leader}`);
 }
 
 test('if one node leads everything, each other node gets its share with no extra transfer', () => {
   const asked = led(Array.from({ length: 6 }, () => '*a b c'));
-  const given = [...evenerLeaders(asked).values()];
+  const given = [...planLeaderTransfers(asked).values()];
   expect(given.toSorted()).toEqual(['b', 'b', 'c', 'c']);
 });
 
@@ -37,7 +37,7 @@ test('where no direct exchange helps, leaderships are passed along a chain', () 
 });
 
 test('an ineligible or unknown leader is replaced by the least loaded candidate', () => {
-  const given = evenerLeaders(led(['*a b c', 'a b c', '*d b c', '*b c', '*a b', 'b c'], 'b c'));
+  const given = planLeaderTransfers(led(['*a b c', 'a b c', '*d b c', '*b c', '*a b', 'b c'], 'b c'));
   expect([...given.keys()]).toEqual([1, 2, 3, 5, 6]);
   expect([...given.values()].filter((leader) => leader === 'c')).toHaveLength(3);
 });
@@ -45,7 +45,7 @@ test('an ineligible or unknown leader is replaced by the least loaded candidate'
 test('a leader without a replica counts as none', () => {
   const { partitions, mayLead } = led(['a b', '*a c']);
   const misled = partitions.map((partition) => ({ ...partition, leader: partition.leader ?? ('c' as NodeId) }));
-  expect([...evenerLeaders({ partitions: misled, mayLead })]).toEqual([[1, 'b']]);
+  expect([...planLeaderTransfers({ partitions: misled, mayLead })]).toEqual([[1, 'b']]);
 });
 
 test('a partition of which no replica may lead is left alone', () => {
@@ -59,7 +59,7 @@ test('the order of partitions and replicas does not matter', () => {
     ...asked,
     partitions: asked.partitions.toReversed().map((p) => ({ ...p, replicas: p.replicas.toReversed() })),
   };
-  expect([...evenerLeaders(turned)]).toEqual([...evenerLeaders(asked)]);
+  expect([...planLeaderTransfers(turned)]).toEqual([...planLeaderTransfers(asked)]);
 });
 
 interface Judged {
@@ -109,7 +109,7 @@ test('the result is optimally balanced, with the fewest changes', () => {
   });
   fc.assert(
     fc.property(request, (asked) => {
-      const given = evenerLeaders(asked);
+      const given = planLeaderTransfers(asked);
       const may = (leader: NodeId | undefined): NodeId | undefined =>
         leader !== undefined && asked.mayLead.has(leader) ? leader : undefined;
       const made = judge(

@@ -1,7 +1,7 @@
 /** With 100 nodes and 4,096 partitions, plans are fast and move at most a fifth more than the lower bound. */
 import { expect, test } from 'vitest';
 import { planMoves, type Plan, type PlanRequest } from '../../../src/cluster/placement/planner.ts';
-import { evenerLeaders } from '../../../src/cluster/placement/planner-leaders.ts';
+import { planLeaderTransfers } from '../../../src/cluster/placement/planner-leaders.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
 import { after, loads, nodes, request, settled, spread, standing, unplaced, worse } from './planner-world.ts';
 
@@ -70,7 +70,7 @@ test('the leaders of 4,096 partitions are balanced in time from the worst case',
     leader: replicas.toSorted()[0],
   }));
   const mayLead = new Set(members.map(({ nodeId }) => nodeId));
-  const { result: changed, tookMs } = timed(() => evenerLeaders({ partitions, mayLead }));
+  const { result: changed, tookMs } = timed(() => planLeaderTransfers({ partitions, mayLead }));
   expect(tookMs).toBeLessThan(planMsMax);
   const leads = new Map<NodeId, number>(members.map(({ nodeId }) => [nodeId, 0]));
   for (const { id, leader } of partitions) {

@@ -8,8 +8,8 @@ import { encodeConfiguration } from '../../../src/core/raft/configuration.ts';
 import type { Message, ReplicaId } from '../../../src/core/raft/types.ts';
 import type { Clock } from '../../../src/base/clock.ts';
 import type { LeaderHint, NodeId, PartitionId, ReplicaDescriptor } from '../../../src/core/ports/ids.ts';
-import type { ReplicaOutcome, SharedConfirmations, SnapshotDue } from '../../../src/cluster/replica/options.ts';
-import { foundingConfiguration } from '../../../src/cluster/replica/founding.ts';
+import type { ReplicaOutcome, TermStampService, SnapshotDue } from '../../../src/cluster/replica/options.ts';
+import { bootstrapConfiguration } from '../../../src/cluster/replica/founding.ts';
 import { Replica } from '../../../src/cluster/replica/replica.ts';
 import { SnapshotReceiver } from '../../../src/cluster/snapshot/snapshot-receiver.ts';
 import { SnapshotSender } from '../../../src/cluster/snapshot/snapshot-sender.ts';
@@ -44,7 +44,7 @@ export class World {
   /** Nodes that are known to have little room left, and what is said of it. */
   readonly lowDisks = new Map<NodeId, string>();
   /** Term stamps for the replicas that are hosted from now on. */
-  readonly stamps = new Map<NodeId, SharedConfirmations>();
+  readonly stamps = new Map<NodeId, TermStampService>();
   readonly members: readonly ReplicaDescriptor[];
   /** Followers that need what a leader's log no longer has. */
   readonly snapshotsDue: SnapshotDue[] = [];
@@ -224,13 +224,13 @@ export class World {
         limits,
         request: (to, kind, payload) => this.#request({ from: nodeId, to }, kind, payload),
         openSnapshot: (id) => storage.openSnapshot(id),
-        foundingConfiguration: () => encodeConfiguration(foundingConfiguration(this.members)),
+        bootstrapConfiguration: () => encodeConfiguration(bootstrapConfiguration(this.members)),
       }),
       receiver: new SnapshotReceiver({
         clock,
         limits: { ...limits, nameBytesMax: 1024, recordsBytesMax: 2 * 1024 * 1024 },
         storage,
-        noRoom: () => this.lowDisks.get(nodeId),
+        spaceRefusal: () => this.lowDisks.get(nodeId),
         wants: ({ to, term, index }) => this.node(nodeId).wantsSnapshot({ to, term, index }),
         install: (staged) => this.node(nodeId).install(staged),
       }),
@@ -276,7 +276,7 @@ export class World {
     for (const [nodeId, storage] of this.storages) {
       for (const database of ['log', 'state'] as const) {
         const stalled = database === 'log' ? this.stalled : this.stateStalled;
-        if (stalled.has(nodeId) || !storage.batchUnderWay(database)) continue;
+        if (stalled.has(nodeId) || !storage.hasBatchInFlight(database)) continue;
         await storage.completeBatch(database);
         moved = true;
       }

@@ -69,8 +69,8 @@ describe('the leader responds', () => {
     const world = new QuestionsWorld();
     world.elect('n1', 3);
     const { double, replica } = world.node('n1');
-    const answer = double.answer.bind(double);
-    double.answer = (...asked) => {
+    const answer = double.handle.bind(double);
+    double.handle = (...asked) => {
       if (replica.knows?.nodeId === 'n1') world.elect('n2', 4);
       return answer(...asked);
     };
@@ -137,14 +137,14 @@ describe('no leader responds in time', () => {
   test('a local handler that does not finish in time may have taken effect', async () => {
     const world = new QuestionsWorld();
     world.elect('n1', 3);
-    world.node('n1').double.answer = () => never;
+    world.node('n1').double.handle = () => never;
     expect((await world.ask('n1', { timeoutMs: 700 })).outcome).toEqual(unanswered(true));
   });
 
   test('a local replica that no longer leads has done nothing', async () => {
     const world = new QuestionsWorld();
     world.elect('n1', 3);
-    world.node('n1').double.answer = () => Promise.resolve(undefined);
+    world.node('n1').double.handle = () => Promise.resolve(undefined);
     expect((await world.ask('n1', { timeoutMs: 700 })).outcome).toEqual(unanswered(false));
   });
 
@@ -232,7 +232,7 @@ describe('peer messages are validated', () => {
     expect(await serveQuestion(questions, double, request)).toEqual({ type: 'not_leader', hint: null });
     replica.knows = hint('n2', 3);
     expect(await serveQuestion(questions, double, request)).toEqual({ type: 'not_leader', hint: hint('n2', 3) });
-    double.answer = () => Promise.resolve(undefined);
+    double.handle = () => Promise.resolve(undefined);
     replica.knows = hint('n1', 4);
     expect(await serveQuestion(questions, double, request)).toEqual({ type: 'not_leader', hint: null });
     expect(world.asked).toEqual([]);

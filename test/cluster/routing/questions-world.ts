@@ -1,7 +1,7 @@
 /** Nodes n1 to n4 that call a partition's leader over a scripted network. */
 import { GroupMembers, type GroupView } from '../../../src/cluster/admin/group-members.ts';
 import { LeaderHints } from '../../../src/cluster/routing/hints.ts';
-import { LeaderQuestions, type Question, type Unanswered } from '../../../src/cluster/routing/leader-questions.ts';
+import { LeaderCalls, type LeaderCall, type Unanswered } from '../../../src/cluster/routing/leader-questions.ts';
 import { isCount, type Fields } from '../../../src/base/shapes.ts';
 import type { ChangeResult, ConfigurationChange, LogIndex } from '../../../src/core/raft/types.ts';
 import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
@@ -45,13 +45,13 @@ class FakeGroups {
 }
 
 interface WorldNode {
-  readonly questions: LeaderQuestions;
+  readonly questions: LeaderCalls;
   readonly members: GroupMembers;
   readonly groups: FakeGroups;
   readonly hints: LeaderHints;
   readonly replica: FakeReplica;
   /** "What is twice that?" */
-  readonly double: Question<Fields & { readonly of: number }, Doubled>;
+  readonly double: LeaderCall<Fields & { readonly of: number }, Doubled>;
   /** Questions that came to this node while it led, and the time that they were given. */
   readonly answered: { readonly of: number; readonly leftMs: number }[];
 }
@@ -116,14 +116,14 @@ export class QuestionsWorld {
       connected: (to: NodeId) => !this.down.has(to),
       request: (to: NodeId, kind: string, payload: unknown) => this.#carry(nodeId, to, kind, payload),
     };
-    const questions = new LeaderQuestions({ nodeId, map, hints, replicas: replica, transport, clock, limits });
+    const questions = new LeaderCalls({ nodeId, map, hints, replicas: replica, transport, clock, limits });
     const members = new GroupMembers({ questions, replicas: replica, groups });
     const answered: WorldNode['answered'] = [];
     const double: WorldNode['double'] = {
       kind: 'double',
       decodePayload: ({ of }) => (isCount(of) ? { of } : undefined),
-      decodeAnswer: ({ by, twice }) => (typeof by === 'string' && isCount(twice) ? { by, twice } : undefined),
-      answer: (_, { of }, deadlineAt) => {
+      decodeResponse: ({ by, twice }) => (typeof by === 'string' && isCount(twice) ? { by, twice } : undefined),
+      handle: (_, { of }, deadlineAt) => {
         if (replica.knows?.nodeId !== nodeId) return Promise.resolve(undefined);
         answered.push({ of, leftMs: deadlineAt - clock.monotonicMs() });
         return Promise.resolve({ by: nodeId, twice: 2 * of });
@@ -146,8 +146,8 @@ export class QuestionsWorld {
 }
 
 export function serveQuestion<Payload extends Fields, Answer extends Fields>(
-  questions: LeaderQuestions,
-  question: Question<Payload, Answer>,
+  questions: LeaderCalls,
+  question: LeaderCall<Payload, Answer>,
   request: unknown,
 ): Promise<unknown> {
   return serve({ register: (server) => questions.register(server, question) }, question.kind, request);

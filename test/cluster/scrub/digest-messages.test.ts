@@ -1,12 +1,12 @@
 /** Scrub messages: valid ones survive a round trip, and malformed ones are refused. */
 import { expect, test } from 'vitest';
 import {
-  decodeDigestBeginAnswer,
+  decodeDigestBeginResponse,
   decodeDigestDiffers,
-  decodeDigestDiffersAnswer,
+  decodeDigestDiffersResponse,
   decodeDigestEnd,
   decodeDigestId,
-  decodeDigestResultAnswer,
+  decodeDigestResultResponse,
   encodeDigestResult,
   refusedDigest,
 } from '../../../src/cluster/scrub/digest-messages.ts';
@@ -49,16 +49,16 @@ test.each([
 });
 
 test('responses are decoded', () => {
-  for (const type of ['begun', 'busy', 'passed']) expect(decodeDigestBeginAnswer({ type })).toEqual({ type });
-  expect(decodeDigestResultAnswer(encodeDigestResult({ type: 'reading' }))).toEqual({ type: 'reading' });
+  for (const type of ['begun', 'busy', 'passed']) expect(decodeDigestBeginResponse({ type })).toEqual({ type });
+  expect(decodeDigestResultResponse(encodeDigestResult({ type: 'reading' }))).toEqual({ type: 'reading' });
   for (const miscounted of [undefined, '1 key, and 2 are counted']) {
     const answer = { ...taken, miscounted };
-    expect(decodeDigestResultAnswer(encodeDigestResult(answer))).toEqual(answer);
+    expect(decodeDigestResultResponse(encodeDigestResult(answer))).toEqual(answer);
   }
-  expect(decodeDigestDiffersAnswer({ type: 'believed' })).toEqual({ type: 'believed' });
+  expect(decodeDigestDiffersResponse({ type: 'believed' })).toEqual({ type: 'believed' });
   const refused = refusedDigest('r'.repeat(1000));
   expect(refused.reason).toHaveLength(500);
-  for (const decode of [decodeDigestBeginAnswer, decodeDigestResultAnswer, decodeDigestDiffersAnswer]) {
+  for (const decode of [decodeDigestBeginResponse, decodeDigestResultResponse, decodeDigestDiffersResponse]) {
     expect(decode(refused)).toEqual(refused);
     expect([decode(null), decode('begun'), decode({ type: 'sung' }), decode({ type: 'refused' })]).toEqual(
       Array.from({ length: 4 }),
@@ -75,5 +75,5 @@ test.each([
   { miscounted: 7 },
   { version: null },
 ])('a digest with %j is malformed', (change) => {
-  expect(decodeDigestResultAnswer({ ...encodeDigestResult(taken), ...change })).toBeUndefined();
+  expect(decodeDigestResultResponse({ ...encodeDigestResult(taken), ...change })).toBeUndefined();
 });

@@ -5,10 +5,10 @@ import { encodeDigestResult, refusedDigest, type DigestId } from '../../../src/c
 import {
   DigestRound,
   type LedGroup,
-  type OwnTaking,
+  type OwnDigestJob,
   type RoundOutcome,
 } from '../../../src/cluster/scrub/digest-round.ts';
-import type { TakingStanding } from '../../../src/cluster/scrub/digest-taking.ts';
+import type { DigestJobStatus } from '../../../src/cluster/scrub/digest-taking.ts';
 import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
 import type { StateDigest } from '../../../src/core/ports/storage.ts';
 import { VirtualClock } from '../virtual-clock.ts';
@@ -28,7 +28,7 @@ class World {
   /** What a node answers; rejects where it has none. */
   readonly begins = new Map<string, unknown>();
   readonly results = new Map<string, unknown>();
-  own: TakingStanding | 'busy' | 'passed' = { type: 'taken', digest: digestOf('same') };
+  own: DigestJobStatus | 'busy' | 'passed' = { type: 'taken', digest: digestOf('same') };
   ownCancelled = false;
   group: LedGroup | undefined = {
     self: 1 as ReplicaId,
@@ -75,9 +75,9 @@ class World {
     return this.clock.until(round.run(), 60_000);
   }
 
-  #takeOwn(): OwnTaking | 'busy' | 'passed' {
+  #takeOwn(): OwnDigestJob | 'busy' | 'passed' {
     if (this.own === 'busy' || this.own === 'passed') return this.own;
-    const status = (): TakingStanding => this.own as TakingStanding;
+    const status = (): DigestJobStatus => this.own as DigestJobStatus;
     return {
       get status() {
         return status();

@@ -1,7 +1,7 @@
 /** Digest jobs for a remote leader: who may start one, one at a time, and when a replica accepts that it differs. */
 import { beforeEach, expect, test } from 'vitest';
 import { defaults } from '../../../src/config/config.ts';
-import { DigestTakings } from '../../../src/cluster/scrub/digest-takings.ts';
+import { DigestJobs } from '../../../src/cluster/scrub/digest-takings.ts';
 import type { Configuration, LogIndex, ReplicaId, Term } from '../../../src/core/raft/types.ts';
 import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
 import type { Replica } from '../../../src/cluster/replica/replica.ts';
@@ -23,7 +23,7 @@ class World {
   term = 5;
   voters = [leader, here, third];
   storage!: MemoryStorage;
-  takings!: DigestTakings;
+  takings!: DigestJobs;
 
   /** Partition 1 has applied ten entries and a kilobyte, which takes a second to read; partition 2 one. */
   static async start(): Promise<World> {
@@ -37,7 +37,7 @@ class World {
     world.storage.stageState(p1, writes, stateOf(values, 10));
     world.storage.stageState(p2, [put('a', 'one')], stateOf({ a: 'one' }, 1));
     await settled(world.storage);
-    world.takings = new DigestTakings({
+    world.takings = new DigestJobs({
       clock: world.clock,
       limits,
       storage: world.storage,

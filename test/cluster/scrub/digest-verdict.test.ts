@@ -2,12 +2,12 @@
 import { expect, test } from 'vitest';
 import fc from 'fast-check';
 import type { ReplicaId } from '../../../src/core/raft/types.ts';
-import { verdictOf, type TakenDigest, type Verdict } from '../../../src/cluster/scrub/digest-verdict.ts';
+import { verdictOf, type ReplicaDigest, type Verdict } from '../../../src/cluster/scrub/digest-verdict.ts';
 
 const ids = (...numbers: readonly number[]): ReplicaId[] => numbers as ReplicaId[];
 
 /** `1a 2a 3b`: replica 1 holds a, and so on. */
-function digests(text: string): TakenDigest[] {
+function digests(text: string): ReplicaDigest[] {
   return text
     .split(' ')
     .map((one) => ({ replicaId: Number(one.slice(0, -1)) as ReplicaId, sum: Buffer.from(one.slice(-1)) }));

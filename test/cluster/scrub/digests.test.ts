@@ -51,7 +51,7 @@ async function put(nodes: Nodes, key: string, value: string): Promise<void> {
 }
 
 async function write(nodes: Nodes, at: string, command: Command, name?: string): Promise<boolean> {
-  nodes.world.scheduler.promisesMove();
+  nodes.world.scheduler.maySettlePromises();
   const digest = Buffer.alloc(16, name);
   const body = encodeCommand(command, name === undefined ? undefined : { name: Buffer.from(name), digest });
   const deadlineAt = nodes.now() + 1000;

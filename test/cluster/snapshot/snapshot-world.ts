@@ -68,7 +68,7 @@ export class Receiving {
       clock: this.#clock,
       limits: { ...limits, nameBytesMax: 100, recordsBytesMax: 4000 },
       storage: this.staging,
-      noRoom: (bytes) => (bytes > this.roomBytes ? `no room for ${bytes} bytes` : undefined),
+      spaceRefusal: (bytes) => (bytes > this.roomBytes ? `no room for ${bytes} bytes` : undefined),
       wants: ({ partition, index }) =>
         this.wanted.type === 'yes' && index <= (this.appliedIndex.get(partition) ?? 0)
           ? { type: 'not_needed' }
@@ -119,7 +119,7 @@ export class World {
       request: (to, kind, payload, timeoutMs) =>
         this.#request(node, { to, kind, payload: payload as Sent['payload'] }, timeoutMs),
       openSnapshot: (partition) => this.source(partition).open(),
-      foundingConfiguration: () => founding,
+      bootstrapConfiguration: () => founding,
     });
   }
 

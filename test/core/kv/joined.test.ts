@@ -1,21 +1,21 @@
 /** Writes have the same effect in a shared entry as in separate ones. */
 import { expect, test } from 'vitest';
 import { decodeCommand, encodeCommand } from '../../../src/core/kv/command.ts';
-import { joinCommands, loneKey } from '../../../src/core/kv/joined.ts';
+import { batchCommands, batchableKey } from '../../../src/core/kv/joined.ts';
 import type { Command } from '../../../src/core/kv/commands/table.ts';
 import { del, get, named, put } from './partition.ts';
 
 test('only single puts and deletes without an idempotency key can be batched', () => {
-  expect(loneKey(encodeCommand(put('k/ü', 'v', { ttlMs: 5 })))).toBe(Buffer.from('k/ü').toString('latin1'));
-  expect(loneKey(encodeCommand(del('k')))).toBe('k');
-  expect(loneKey(encodeCommand(put('k', 'v'), named('name', 1)))).toBeUndefined();
+  expect(batchableKey(encodeCommand(put('k/ü', 'v', { ttlMs: 5 })))).toBe(Buffer.from('k/ü').toString('latin1'));
+  expect(batchableKey(encodeCommand(del('k')))).toBe('k');
+  expect(batchableKey(encodeCommand(put('k', 'v'), named('name', 1)))).toBeUndefined();
   const items = [{ operation: put('k', 'v'), dedup: undefined }];
   const others: Command[] = [
     { type: 'batch', items },
     { type: 'transaction', compare: [], then: [get('k')], otherwise: [] },
     { type: 'sweep', expire: [], forget: [] },
   ];
-  for (const command of others) expect(loneKey(encodeCommand(command))).toBeUndefined();
+  for (const command of others) expect(batchableKey(encodeCommand(command))).toBeUndefined();
 });
 
 test('batching encoded commands gives the same bytes as encoding a batch of their operations', () => {
@@ -24,7 +24,7 @@ test('batching encoded commands gives the same bytes as encoding a batch of thei
     del('b', { match: undefined, noneMatch: [{ incarnation: 4, revision: 9 }] }),
     put('c', ''),
   ];
-  const joined = joinCommands(operations.map((operation) => encodeCommand(operation)));
+  const joined = batchCommands(operations.map((operation) => encodeCommand(operation)));
   const items = operations.map((operation) => ({ operation, dedup: undefined }));
   expect(joined.equals(encodeCommand({ type: 'batch', items }))).toBe(true);
   expect(decodeCommand(joined).command).toEqual({ type: 'batch', items });

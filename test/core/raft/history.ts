@@ -1,6 +1,6 @@
 /** One seeded random history of a group, with all kinds of faults and the invariants that must survive them. */
 import { membersOf } from '../../../src/core/raft/configuration.ts';
-import { leavesOut } from '../../../src/core/raft/membership.ts';
+import { hasRemoved } from '../../../src/core/raft/membership.ts';
 import type { Configuration, ConfigurationChange, Message, RaftLimits } from '../../../src/core/raft/types.ts';
 import { EntryKind } from '../../../src/core/raft/types.ts';
 import { bytesOf, replica } from './member.ts';
@@ -306,7 +306,7 @@ export class History {
     }
     return (
       network.ids
-        .filter((id) => leavesOut(configuration, replica(id)) && !network.member(id).raft.status().removed)
+        .filter((id) => hasRemoved(configuration, replica(id)) && !network.member(id).raft.status().removed)
         // Whoever knows none of those who are still there has nobody to ask: its shell has to do away with it.
         .filter((id) =>
           network

@@ -455,7 +455,7 @@ export function heartbeat(fields: {
   };
 }
 
-export function heartbeatAnswered(fields: { from?: number; to?: number; term: number; readRound?: number }): Message {
+export function heartbeatResponse(fields: { from?: number; to?: number; term: number; readRound?: number }): Message {
   return {
     type: 'HeartbeatResponse',
     from: replica(fields.from ?? 2),

@@ -3,13 +3,13 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { asBuffer } from '../../../src/base/bytes.ts';
 import {
-  arrived,
+  copyOnArrival,
   decodeInPlace,
   decodePayload,
   encodeInPlace,
   encodePayload,
   payloadBytes,
-  takeBack,
+  poison,
 } from '../../../src/network/transport/payloads.ts';
 import { WireReader } from '../../../src/network/transport/wire.ts';
 
@@ -23,7 +23,7 @@ describe('a payload that is encoded in place', () => {
   ];
 
   it.each(ending)('is these bytes: %s', (_, payload, hex) => {
-    expect(arrived(encodeInPlace(payload)).toString('hex')).toBe(hex.replaceAll(' ', ''));
+    expect(copyOnArrival(encodeInPlace(payload)).toString('hex')).toBe(hex.replaceAll(' ', ''));
   });
 
   it('shares the memory of its last byte string, and of no other', () => {
@@ -52,7 +52,7 @@ describe('a payload that is encoded in place', () => {
     fc.assert(
       fc.property(payloads, (payload) => {
         const expected = decodePayload(new WireReader(asBuffer(encodePayload(payload)), 0));
-        expect(decodePayload(new WireReader(arrived(encodeInPlace(payload)), 0))).toEqual(expected);
+        expect(decodePayload(new WireReader(copyOnArrival(encodeInPlace(payload)), 0))).toEqual(expected);
       }),
       { numRuns: 200 },
     );
@@ -61,11 +61,11 @@ describe('a payload that is encoded in place', () => {
 
 describe('a payload that is decoded', () => {
   it('in place shares its byte strings with the frame, and otherwise does not', () => {
-    const frame = arrived(encodeInPlace(chunk));
+    const frame = copyOnArrival(encodeInPlace(chunk));
     const lent = decodeInPlace(new WireReader(frame, 0));
     const copied = decodePayload(new WireReader(frame, 0));
     expect([lent, copied]).toEqual([chunk, chunk]);
-    takeBack(frame);
+    poison(frame);
     expect(lent).not.toEqual(chunk);
     expect(copied).toEqual(chunk);
   });

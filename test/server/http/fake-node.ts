@@ -16,7 +16,13 @@ import type {
   Readiness,
 } from '../../../src/cluster/admin/status-types.ts';
 import type { TransferOutcome } from '../../../src/cluster/admin/transfer-types.ts';
-import type { Asker, KvOutcome, KvRequest, Origin, RequestOptions } from '../../../src/cluster/routing/requests.ts';
+import type {
+  OutcomeCallbacks,
+  KvOutcome,
+  KvRequest,
+  Origin,
+  RequestOptions,
+} from '../../../src/cluster/routing/requests.ts';
 import type { AdminBackend } from '../../../src/server/service/admin-backend.ts';
 import type { KvBackend, ServicePorts } from '../../../src/server/service/backend.ts';
 import { KvService } from '../../../src/server/service/kv-service.ts';
@@ -135,7 +141,7 @@ export class FakeNode implements KvBackend, AdminBackend {
     return answer === undefined ? store() : answer(request, store);
   }
 
-  perform(request: KvRequest, options: RequestOptions, { answer, fail }: Asker): void {
+  perform(request: KvRequest, options: RequestOptions, { answer, fail }: OutcomeCallbacks): void {
     this.execute(request, options).then(answer, fail);
   }
 

@@ -1,7 +1,7 @@
 /** A policy in memory, changed by the real rules, in place of the metadata group. It requires no tokens by default. */
 import type { MemberReports } from '../../../src/cluster/auth/members.ts';
 import { changePolicy } from '../../../src/cluster/auth/policy-changes.ts';
-import type { ChangeAnswer, ChangeRequest } from '../../../src/cluster/auth/policy-leader.ts';
+import type { PolicyChangeResponse, ChangeRequest } from '../../../src/cluster/auth/policy-leader.ts';
 import { emptyPolicy, type Policy } from '../../../src/cluster/auth/policy.ts';
 import { authLimits } from '../../../src/api/limits.ts';
 import { supportedLevel } from '../../../src/base/feature-levels.ts';
@@ -38,7 +38,7 @@ export class FakePolicy implements AuthBackend {
     return Promise.resolve(this.policy);
   }
 
-  changePolicy({ change, by }: ChangeRequest): Promise<ChangeAnswer> {
+  changePolicy({ change, by }: ChangeRequest): Promise<PolicyChangeResponse> {
     const context = { by, wallMs: this.#wallMs(), bytesMax: authLimits.policyBytesMax, level: supportedLevel };
     const changed = changePolicy(this.policy, change, context);
     if (changed.type === 'refused') return Promise.resolve({ ...changed });

@@ -28,17 +28,17 @@ it.each(['limit=0', 'limit=1001', 'limit=', 'limit=1.5', 'limit=1&limit=2', 'typ
 it('counts requests for data and shed requests, but no monitoring, watches or redirects', () => {
   const { requests } = front.metrics;
   for (const operation of ['cluster', 'watch', 'metrics', 'page', 'health'] as const) {
-    requests.answered(operation, 'ok', 60_000);
-    requests.answered(operation, 'unavailable', 60_000);
+    requests.responded(operation, 'ok', 60_000);
+    requests.responded(operation, 'unavailable', 60_000);
   }
-  requests.answered('put', 'redirected', 1);
-  requests.answered('none', 'refused', 1);
-  requests.answered('none', 'overloaded', 1);
-  requests.answered('get', 'not_found', 0.5);
-  requests.answered('put', 'ok', 0.1);
-  requests.answered('lease', 'ok', 0.1);
-  requests.answered('lock', 'ok', 30_000);
-  requests.answered('txn', 'unknown', 20_000);
+  requests.responded('put', 'redirected', 1);
+  requests.responded('none', 'refused', 1);
+  requests.responded('none', 'overloaded', 1);
+  requests.responded('get', 'not_found', 0.5);
+  requests.responded('put', 'ok', 0.1);
+  requests.responded('lease', 'ok', 0.1);
+  requests.responded('lock', 'ok', 30_000);
+  requests.responded('txn', 'unknown', 20_000);
   const { total, errors, seconds } = front.metrics.counters().requests;
   expect({ total, errors }).toEqual({ total: 6, errors: 2 });
   expect(seconds.counts).toEqual([3, ...Array<number>(seconds.bounds.length - 1).fill(0), 1]);

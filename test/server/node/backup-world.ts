@@ -24,7 +24,7 @@ export async function lead(nodes: Nodes, partition: number, to: NodeId): Promise
 }
 
 export function started<T>(nodes: Nodes, at: string, work: Promise<T>): Promise<T> {
-  nodes.world.scheduler.promisesMove();
+  nodes.world.scheduler.maySettlePromises();
   return nodes.node(at).counted(work);
 }
 
@@ -38,7 +38,7 @@ export function keyIn(nodes: Nodes, partition: number, name: string): string {
 /** Resolves with the time that the write took. */
 export async function write(nodes: Nodes, at: string, operation: PutOperation): Promise<number> {
   const request = { type: 'write', key: operation.key, body: encodeCommand(operation) } as const;
-  nodes.world.scheduler.promisesMove();
+  nodes.world.scheduler.maySettlePromises();
   const writing = nodes.node(at).execute(request, { route: 'forward', hops: 0, deadlineAt: nodes.now() + 5000 });
   const { outcome, tookMs } = await nodes.done(writing);
   if (outcome.type !== 'done') throw new Error(`the write failed: ${outcome.type}`);

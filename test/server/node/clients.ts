@@ -65,11 +65,11 @@ export class Clients {
   /** False when it was not acknowledged. */
   async #put(node: SimNode, key: string, value: string): Promise<boolean> {
     const { scheduler } = this.#nodes.world;
-    scheduler.promisesMove();
+    scheduler.maySettlePromises();
     let forget: () => void = () => undefined;
     const died = new Promise<undefined>((resolve) => {
       forget = node.onEnd(() => {
-        scheduler.promisesMove();
+        scheduler.maySettlePromises();
         resolve(undefined);
       });
     });

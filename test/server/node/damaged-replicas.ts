@@ -35,7 +35,7 @@ export function turnBit(nodes: Nodes, name: string, key = 'key-7'): void {
 
 /** Who answers it. */
 export async function staleRead(nodes: Nodes, at: string, key: string): Promise<string> {
-  nodes.world.scheduler.promisesMove();
+  nodes.world.scheduler.maySettlePromises();
   const request = { type: 'stale', key: Buffer.from(key), stalenessMsMax: Infinity } as const;
   const asked = nodes.node(at).execute(request, { route: 'forward', deadlineAt: nodes.now() + 1500, hops: 0 });
   const origins: string[] = [];

@@ -13,7 +13,7 @@ const lowBytes = diskFreeBytesMin - 1;
 const knownWithinMs = diskCheckMs + 50;
 
 async function write(nodes: Nodes, at: string, command: Command): Promise<KvOutcome> {
-  nodes.world.scheduler.promisesMove();
+  nodes.world.scheduler.maySettlePromises();
   const request = { type: 'write', key: Buffer.from('k'), body: encodeCommand(command) } as const;
   const options = { route: 'forward', deadlineAt: nodes.now() + 5000, hops: 0 } as const;
   return (await nodes.done(nodes.node(at).execute(request, options))).outcome;
@@ -97,7 +97,7 @@ async function drain(nodes: Nodes, at: string, nodeId: string): Promise<unknown>
   const change = { type: 'remove_node', nodeId: nodeId as NodeId } as const;
   const options = { dryRun: false, deadlineAt: nodes.now() + 5000 };
   const asked = node.counted(node.admin()?.changeCluster(change, options) ?? Promise.reject(new Error('it is down')));
-  nodes.world.scheduler.promisesMove();
+  nodes.world.scheduler.maySettlePromises();
   return (await nodes.done(asked)).outcome;
 }
 

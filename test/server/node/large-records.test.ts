@@ -23,7 +23,7 @@ async function start() {
   const node = nodes.node('n1');
   const id = sessionId(Math.floor(node.servicePorts()!.clock.wallMs()), Buffer.alloc(10));
   const done = async <T>(work: Promise<T>): Promise<T> => {
-    nodes.world.scheduler.promisesMove();
+    nodes.world.scheduler.maySettlePromises();
     return (await nodes.done(node.counted(work))).outcome;
   };
   const keyAt = (position: number, sequence = 1): string => positionKey(sessionKey(id, 0, sequence), position);

@@ -44,7 +44,7 @@ export class Client {
   }
 
   start<T>(work: Promise<T>): Promise<T> {
-    this.#nodes.world.scheduler.promisesMove();
+    this.#nodes.world.scheduler.maySettlePromises();
     return this.#nodes.node(this.#name).counted(work);
   }
 

@@ -36,7 +36,7 @@ export class Listener {
     this.at = at;
     const from = this.cursor === undefined ? undefined : parseCursor(this.#target, this.cursor);
     if (typeof from === 'string') throw new Error(`the cursor is ${from}`);
-    this.#nodes.world.scheduler.promisesMove();
+    this.#nodes.world.scheduler.maySettlePromises();
     const watch = kv.watch({ target: this.#target, from, begin: () => this.#sink() }, clientContext(3000));
     const { outcome } = await this.#nodes.done(watch);
     if (outcome.type === 'refused') throw new Error(outcome.detail);
@@ -51,7 +51,7 @@ export class Listener {
   unstick(): void {
     this.stuck = false;
     this.untaken = 0;
-    this.#nodes.world.scheduler.promisesMove();
+    this.#nodes.world.scheduler.maySettlePromises();
     this.#unstick();
   }
 

@@ -20,7 +20,7 @@ export async function start(options?: NodesOptions) {
   const nodes = await Nodes.start(options);
   await nodes.lead('n1');
   const kv = (at = 'n1'): KvService => {
-    nodes.world.scheduler.promisesMove();
+    nodes.world.scheduler.maySettlePromises();
     return nodes.node(at).kv() as KvService;
   };
   const done = async <T>(work: Promise<T>): Promise<T> => (await nodes.done(work)).outcome;

@@ -1,9 +1,9 @@
 /** Nodes that compact at the same time become staggered, and stay so. */
 import { describe, expect, test } from 'vitest';
 import { silentLogger } from '../../../src/base/logger.ts';
-import { MergeSpacing } from '../../../src/server/node/merge-spacing.ts';
+import { CompactionSpacing } from '../../../src/server/node/merge-spacing.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
-import { MergeCycle } from '../../../src/storage/leveldb/merge-cycle.ts';
+import { CompactionCycle } from '../../../src/storage/leveldb/merge-cycle.ts';
 import { LevelModel } from '../../storage/level-model.ts';
 import { serve } from '../../network/rpc/serve.ts';
 
@@ -13,15 +13,18 @@ const batchesPerCycle = 40;
 
 class SpacedNode {
   readonly level = new LevelModel({ memtableBytes: batchBytes * 10, mergeBatches: 12 });
-  readonly cycle = new MergeCycle({ database: this.level, onFailure: (error) => expect.unreachable(String(error)) });
+  readonly cycle = new CompactionCycle({
+    database: this.level,
+    onFailure: (error) => expect.unreachable(String(error)),
+  });
   readonly nodeId: NodeId;
-  readonly spacing: MergeSpacing;
+  readonly spacing: CompactionSpacing;
   /** In batches of the world. */
   readonly beganAt: number[] = [];
 
   constructor(nodeId: NodeId, world: World) {
     this.nodeId = nodeId;
-    this.spacing = new MergeSpacing({
+    this.spacing = new CompactionSpacing({
       nodeId,
       cycle: {
         position: () => this.cycle.position(),

@@ -54,7 +54,7 @@ export class MovingWorld {
 
   private constructor(nodes: Nodes, seed: number) {
     this.nodes = nodes;
-    nodes.world.judge.isLost = (nodeId) => this.#lost.has(nodeId);
+    nodes.world.raftChecker.isLost = (nodeId) => this.#lost.has(nodeId);
     this.#clients = new Clients(nodes, new Random(seed, 'clients'));
   }
 
@@ -128,7 +128,7 @@ export class MovingWorld {
     const { mover } = this;
     const admin = mover?.admin();
     if (mover === undefined || admin === undefined) throw new Error('nobody leads the metadata group');
-    this.nodes.world.scheduler.promisesMove();
+    this.nodes.world.scheduler.maySettlePromises();
     const options = { dryRun: false, deadlineAt: admin.nowMs() + changeTimeoutMs };
     void mover.counted(admin.changeCluster(change, options));
   }
@@ -159,7 +159,7 @@ export class MovingWorld {
     const { nodes } = this;
     const down = nodes.all.find((node) => node.state() !== 'up' && !this.#lost.has(node.nodeId));
     if (down !== undefined) return `${down.nodeId} is ${down.state()}`;
-    nodes.world.scheduler.promisesMove();
+    nodes.world.scheduler.maySettlePromises();
     const left = (await nodes.done(findUnsettled(nodes.world, nodes.all), 20_000)).outcome;
     return left ?? this.#disagreement() ?? this.#remains();
   }

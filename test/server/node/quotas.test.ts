@@ -24,7 +24,7 @@ async function start(options: NodesOptions = {}, required = true) {
     ? [await world.createToken('admin'), await world.createToken('admin')]
     : [newToken(), newToken()];
   const kv = (at = 'n1'): KvService => {
-    world.nodes.world.scheduler.promisesMove();
+    world.nodes.world.scheduler.maySettlePromises();
     return world.services(at).kv;
   };
   const done = async <T>(work: Promise<T>): Promise<T> => (await world.nodes.done(work)).outcome;

@@ -34,7 +34,7 @@ async function withoutN2({ isDown = false } = {}): Promise<AuthWorld> {
   const world = await AuthWorld.start({ required: true }, { nodes: 4 });
   await world.put('n1', world.admin, 'k');
   if (isDown) world.nodes.node('n2').kill();
-  world.nodes.world.judge.isLost = (nodeId) => isDown && nodeId === n2;
+  world.nodes.world.raftChecker.isLost = (nodeId) => isDown && nodeId === n2;
   expect(await change(world, { type: 'remove_node', nodeId: n2 })).toMatchObject({ type: 'accepted' });
   await untilState(world, 'removed');
   await world.pass(2000);
@@ -118,7 +118,7 @@ test.each([
     onBootstrap: () => undefined,
   } as unknown as PolicyLeaderPorts);
   const bootstrap = { tokens: [{ hash: tokenHash(newToken()), role: 'admin' as const }], promised: true };
-  await leader.confirmQuestion.answer(metadataPartition, { nodeId: nodeId as NodeId, revision: 0, bootstrap }, 0);
+  await leader.confirmCall.handle(metadataPartition, { nodeId: nodeId as NodeId, revision: 0, bootstrap }, 0);
   expect(written).toBe(writes);
 });
 

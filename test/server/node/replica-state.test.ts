@@ -26,7 +26,7 @@ test('a replica is in the state `snapshot` while it is sent one, and `ok` once i
   const states = async (): Promise<Record<string, string>> => {
     const admin = nodes.node('n2').admin();
     if (admin === undefined) throw new Error('n2 is down');
-    nodes.world.scheduler.promisesMove();
+    nodes.world.scheduler.maySettlePromises();
     const [partition] = (await nodes.done(admin.partitionStatus())).outcome;
     return Object.fromEntries(partition?.replicas.map(({ nodeId, state }) => [nodeId, state]) ?? []);
   };

@@ -11,7 +11,7 @@ import { Nodes, p1 } from './world.ts';
 async function setFactor(nodes: Nodes, factor: number, dryRun = false): Promise<ClusterChangeOutcome> {
   const admin = nodes.all.findLast((node) => node.admin() !== undefined)?.admin();
   if (admin === undefined) throw new Error('no node is up');
-  nodes.world.scheduler.promisesMove();
+  nodes.world.scheduler.maySettlePromises();
   const options = { dryRun, deadlineAt: admin.nowMs() + 5000 };
   return (await nodes.done(admin.changeCluster({ type: 'set_replicas', factor }, options))).outcome;
 }

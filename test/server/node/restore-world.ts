@@ -40,7 +40,7 @@ export class Target {
   services(at: string): Services {
     const services = this.nodes.node(at).services();
     if (services === undefined) throw new Error(`${at} is not up`);
-    this.nodes.world.scheduler.promisesMove();
+    this.nodes.world.scheduler.maySettlePromises();
     return services;
   }
 
@@ -105,7 +105,7 @@ export class Target {
     const served: string[] = [];
     for (const { id: partition } of this.nodes.world.map.partitions) {
       const options = { route: 'forward', hops: 0, deadlineAt: this.nodes.now() + 10_000 } as const;
-      this.nodes.world.scheduler.promisesMove();
+      this.nodes.world.scheduler.maySettlePromises();
       const outcome = await this.finish(this.nodes.node(at).execute({ type: 'range', partition, range }, options));
       if (outcome.type !== 'values') served.push(outcome.type);
       else served.push(...outcome.page.values.map(({ key }) => Buffer.from(key).toString()));

@@ -15,7 +15,7 @@ async function start(settings: NodesOptions['settings'] = {}) {
   const nodes = await Nodes.start({ partitions: 3, settings });
   const node = nodes.node('n1');
   const [kv, { backend }] = [node.kv()!, node.servicePorts()!];
-  const begin = <T>(work: Promise<T>): Promise<T> => (nodes.world.scheduler.promisesMove(), node.counted(work));
+  const begin = <T>(work: Promise<T>): Promise<T> => (nodes.world.scheduler.maySettlePromises(), node.counted(work));
   const done = async <T>(work: Promise<T>): Promise<T> => (await nodes.done(begin(work), 60_000)).outcome;
   const page = (query: ScanQuery, limit = 100, timeoutMs = 5000): Promise<PageOutcome> => {
     const memory = new RequestMemory(kv.memory);

@@ -49,7 +49,7 @@ export class Client {
   }
 
   start<T>(work: Promise<T>): Promise<T> {
-    this.#nodes.world.scheduler.promisesMove();
+    this.#nodes.world.scheduler.maySettlePromises();
     return this.node.counted(work);
   }
 
@@ -101,7 +101,7 @@ export class Client {
       return resumed.then(send);
     };
     return () => {
-      this.#nodes.world.scheduler.promisesMove();
+      this.#nodes.world.scheduler.maySettlePromises();
       resume();
     };
   }

@@ -45,7 +45,7 @@ test('delivery pauses inside a log entry when the buffer of a watcher is full', 
   const put = { type: 'put', value: Buffer.alloc(10), contentType: '', ttlMs: 0, conditions: unconditional } as const;
   const items = keys.map((key) => ({ operation: { ...put, key: Buffer.from(key) }, dedup: undefined }));
   const request = { type: 'write', key: Buffer.from('k0'), body: encodeCommand({ type: 'batch', items }) } as const;
-  nodes.world.scheduler.promisesMove();
+  nodes.world.scheduler.maySettlePromises();
   await nodes.done(nodes.node('n1').execute(request, { route: 'forward', deadlineAt: nodes.now() + 3000, hops: 0 }));
   await nodes.run(500);
   expect(listener.told).toHaveLength(3);

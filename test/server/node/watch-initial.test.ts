@@ -20,7 +20,7 @@ function startWrite(nodes: Nodes, key: string, value?: Buffer): Promise<unknown>
   const body = encodeCommand(
     value ? { type: 'put', ...head, value, contentType: '', ttlMs: 0 } : { type: 'delete', ...head },
   );
-  nodes.world.scheduler.promisesMove();
+  nodes.world.scheduler.maySettlePromises();
   const options = { route: 'forward', deadlineAt: nodes.now() + 3000, hops: 0 } as const;
   return nodes.node('n1').execute({ type: 'write', key: head.key, body }, options);
 }

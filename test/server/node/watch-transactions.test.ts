@@ -16,7 +16,7 @@ import { Nodes } from './world.ts';
 const portsOf = (nodes: Nodes, name: string): ServicePorts => nodes.node(name).servicePorts() as ServicePorts;
 
 async function done<T>(nodes: Nodes, start: () => Promise<T>): Promise<T> {
-  nodes.world.scheduler.promisesMove();
+  nodes.world.scheduler.maySettlePromises();
   return (await nodes.done(start(), 60_000)).outcome;
 }
 
@@ -92,7 +92,7 @@ describe('while a transaction is stuck', () => {
       const backend = new Proxy(ports.backend, {
         get: (target, method: keyof KvBackend) => (method === 'execute' ? execute : target[method].bind(target)),
       });
-      nodes.world.scheduler.promisesMove();
+      nodes.world.scheduler.maySettlePromises();
       void transact(new KvService({ ...ports, backend }, allowAll), ...[home, ...locked].map((key) => put(key, 'v')));
       await nodes.until(() => isPrepared);
       nodes.node(hostOf(1)).kill();

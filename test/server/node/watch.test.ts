@@ -14,7 +14,7 @@ import { Listener } from './listener.ts';
 import { Nodes } from './world.ts';
 
 async function execute(nodes: Nodes, command: Command, key = 'k'): Promise<void> {
-  nodes.world.scheduler.promisesMove();
+  nodes.world.scheduler.maySettlePromises();
   const request = { type: 'write', key: Buffer.from(key), body: encodeCommand(command) } as const;
   const options = { route: 'forward', deadlineAt: nodes.now() + 3000, hops: 0 } as const;
   await nodes.done(nodes.node(nodes.leaders()[0] ?? 'n1').execute(request, options));

@@ -5,14 +5,14 @@ import type { TransferOutcome } from '../../../src/cluster/admin/transfer-types.
 import type { KvOutcome } from '../../../src/cluster/routing/requests.ts';
 import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
 import type { Replica } from '../../../src/cluster/replica/replica.ts';
-import { DigestJudge } from '../../../src/testing/sim/checkers/digest-judge.ts';
+import { DigestChecker } from '../../../src/testing/sim/checkers/digest-judge.ts';
 import { SimDisk } from '../../../src/testing/sim/world/disk.ts';
 import { Network } from '../../../src/testing/sim/world/network.ts';
 import { Random } from '../../../src/testing/sim/random.ts';
-import { RaftJudge } from '../../../src/testing/sim/checkers/raft-judge.ts';
+import { RaftChecker } from '../../../src/testing/sim/checkers/raft-judge.ts';
 import { Scheduler } from '../../../src/testing/sim/world/scheduler.ts';
 import { SimNode } from '../../../src/testing/sim/world/sim-node.ts';
-import { WatchJudge } from '../../../src/testing/sim/checkers/watch-judge.ts';
+import { WatchChecker } from '../../../src/testing/sim/checkers/watch-judge.ts';
 import { Trace } from '../../../src/testing/sim/trace.ts';
 import type { World } from '../../../src/testing/sim/world/world.ts';
 import { goodDisk, quality, slowDisk } from './quality.ts';
@@ -104,20 +104,20 @@ export class Nodes {
       map,
       scheduler,
       network: this.network,
-      judge: new RaftJudge((id) => map.partition(id)?.replicas ?? []),
+      raftChecker: new RaftChecker((id) => map.partition(id)?.replicas ?? []),
       trace,
       keyIn: () => 'probe',
       installing: () => undefined,
       digests: this.#digests(),
-      watches: new WatchJudge(),
+      watches: new WatchChecker(),
       violated: (violation) => (this.#broken ??= violation),
     };
     this.#nodes = founders.map((nodeId, number) => this.#machine(nodeId, number, false));
   }
 
-  #digests(): DigestJudge {
-    const judge = new DigestJudge((violation) => (this.#broken ??= violation));
-    judge.onTold = (nodeId, partition, reason) =>
+  #digests(): DigestChecker {
+    const judge = new DigestChecker((violation) => (this.#broken ??= violation));
+    judge.onReported = (nodeId, partition, reason) =>
       this.differing.push({ nodeId, partition, reason, leaders: this.leaders().join() });
     return judge;
   }
@@ -141,7 +141,7 @@ export class Nodes {
     const { scheduler, config } = this.world;
     const after = (delayMs: number, run: () => void): (() => void) =>
       scheduler.after(delayMs, () => {
-        scheduler.promisesMove();
+        scheduler.maySettlePromises();
         run();
       });
     const disk = new SimDisk({
@@ -159,7 +159,7 @@ export class Nodes {
       random: new Random(seed, `node ${nodeId}`),
       clock: { rate: 1, wallOffsetMs: 0 },
       joins,
-      damageExpected: () => false,
+      corruptionExpected: () => false,
       onStopped: () => undefined,
     });
   }
@@ -172,7 +172,7 @@ export class Nodes {
   replaceMachine(name: string): SimNode {
     const number = this.#nodes.indexOf(this.node(name));
     this.node(name).kill();
-    this.world.judge.emptied(name as NodeId);
+    this.world.raftChecker.wiped(name as NodeId);
     const machine = this.#machine(name as NodeId, number, true);
     this.#nodes[number] = machine;
     return machine;
@@ -193,7 +193,7 @@ export class Nodes {
 
   /** A value changes on the disk of a node, or vanishes, behind the database's back. */
   rot(name: string, key: string, change: (stored: Buffer) => Buffer | undefined): void {
-    this.world.digests.rotten(name as NodeId, p1);
+    this.world.digests.corrupted(name as NodeId, p1);
     if (!this.node(name).disk.rot(p1, Buffer.from(key), change)) throw new Error(`${name} has no ${key} in a table`);
   }
 
@@ -271,13 +271,13 @@ export class Nodes {
   async move(at: string, to: string, timeoutMs = 5000): Promise<TransferOutcome> {
     const admin = this.node(at).admin();
     if (admin === undefined) throw new Error(`${at} is not up`);
-    this.world.scheduler.promisesMove();
+    this.world.scheduler.maySettlePromises();
     return admin.transferLeadership(p1, to as NodeId, admin.nowMs() + timeoutMs);
   }
 
   /** A linearizable read, through the node `at`. */
   async get(at: string, timeoutMs = 5000): Promise<KvOutcome> {
-    this.world.scheduler.promisesMove();
+    this.world.scheduler.maySettlePromises();
     const deadlineAt = this.now() + timeoutMs;
     return this.node(at).execute({ type: 'read', key: Buffer.from('k') }, { route: 'forward', deadlineAt, hops: 0 });
   }

@@ -145,7 +145,7 @@ describe('the recovered metadata', () => {
 
   function mapAfter(decision: Decision): LiveMap {
     const map = new LiveMap(founded);
-    map.take(decision.map);
+    map.merge(decision.map);
     return map;
   }
 

@@ -32,7 +32,7 @@ async function begunAnew(): Promise<World> {
   const last = storage.log(partition).lastIndex();
   const configuration = encodeConfiguration(members({ voters: { 50: 'n1' }, incarnation: 2 }));
   const entry = { index: (last + 1) as LogIndex, term: 90 as Term, kind: EntryKind.configuration, body: configuration };
-  const done = storage.reincarnate([
+  const done = storage.forceRecovery([
     {
       partition,
       replicaId: 50 as ReplicaId,
@@ -90,7 +90,7 @@ test('it grows by adding replicas, and every later leader keeps the generation',
     n2,
     await openMemoryStorage({ automatic: false, after: (delayMs, run) => world.clock.after(delayMs, run) }),
   );
-  world.storage('n2').foundGroup(partition, 51 as ReplicaId);
+  world.storage('n2').createGroup(partition, 51 as ReplicaId);
   world.host(n2, {}, 51);
   await world.ticks(4);
   expect(leader.changeConfiguration({ type: 'changeVoters', voters: [50, 51] as ReplicaId[] })).toMatchObject({

@@ -1,17 +1,17 @@
 /** Survey builders. The default is five initial members and four partitions of three replicas. */
-import { canonicalFounding } from '../../../src/cluster/bootstrap/founding.ts';
+import { encodeBootstrapList } from '../../../src/cluster/bootstrap/founding.ts';
 import type { MapChange, NodeRecord, PartitionRecord } from '../../../src/cluster/map/records.ts';
 import type { Configuration, LogIndex, ReplicaId, Term } from '../../../src/core/raft/types.ts';
 import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
-import { mapOfFounding, type Survey, type SurveyedReplica } from '../../../src/server/recovery/survey.ts';
+import { mapOfBootstrap, type Survey, type SurveyedReplica } from '../../../src/server/recovery/survey.ts';
 
 export const names = ['n1', 'n2', 'n3', 'n4', 'n5'] as NodeId[];
-export const founding = canonicalFounding({
+export const founding = encodeBootstrapList({
   partitions: 4,
   replicationFactor: 3,
   nodes: names.map((nodeId, i) => ({ nodeId, http: `http://h${i + 1}:1`, peer: `h${i + 1}:2` })),
 });
-export const founded = mapOfFounding(founding);
+export const founded = mapOfBootstrap(founding);
 
 /** Ids and their hosts, as in `{ 1: 'n1', 4: 'n4' }`. */
 type Hosts = Readonly<Record<number, string>>;

@@ -13,7 +13,7 @@ import { decodeSurvey, encodeSurvey } from '../../../src/server/recovery/survey-
 import { openSurvivor, type Survivor } from '../../../src/server/recovery/survivor.ts';
 import type { LogStoreName } from '../../../src/storage/database.ts';
 import { openIdentity, type OpenIdentity } from '../../../src/storage/directory/identity.ts';
-import { openReplicaDoubts } from '../../../src/storage/directory/replica-doubts.ts';
+import { openQuarantineStore } from '../../../src/storage/directory/replica-doubts.ts';
 import { openLevelStorage } from '../../../src/storage/level-storage.ts';
 import {
   appendAudit,
@@ -21,7 +21,7 @@ import {
   readAudit,
   unfinishedRecovery,
 } from '../../../src/storage/directory/recovery-audit.ts';
-import { markInDoubt } from '../../../src/storage/directory/set-aside.ts';
+import { writeQuarantineMarker } from '../../../src/storage/directory/set-aside.ts';
 import { append, entries, hardState, logWrite, put, settled, stateOf } from '../../storage/building.ts';
 import { logStoreIn, temporaryDirectory } from '../../storage/directories.ts';
 import { founded, founding, members, names } from './surveys.ts';
@@ -155,7 +155,7 @@ test('a directory that is empty, has no member or is in use is refused, the last
   expect(await refused(fresh), 'nothing is held on to').toBe(
     'n9 is not a cluster member yet; if its data was quarantined, run flotilla unquarantine first',
   );
-  markInDoubt(directory, { kind: 'damaged', reason: 'a record is not as it was written' });
+  writeQuarantineMarker(directory, { kind: 'damaged', reason: 'a record is not as it was written' });
   expect(await refused(directory)).toBe(`${directory} is marked for quarantine: a record is not as it was written`);
   opened.push(await identityOf());
   expect(await refused(directory)).toBe(
@@ -164,7 +164,7 @@ test('a directory that is empty, has no member or is in use is refused, the last
 });
 
 test('a quarantined replica is not used, even if all its records are present', async () => {
-  openReplicaDoubts(directory).put({
+  openQuarantineStore(directory).put({
     partition: first,
     replicaId: ownId(first) as ReplicaId,
     reason: 'it differs',

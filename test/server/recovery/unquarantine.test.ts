@@ -6,11 +6,11 @@ import { unquarantine, type UnquarantineOptions } from '../../../src/server/reco
 import type { NodeId } from '../../../src/core/ports/ids.ts';
 import { isLiveCopy, openIdentity, ownerOf } from '../../../src/storage/directory/identity.ts';
 import {
-  markedDoubt,
-  markInDoubt,
+  readQuarantineMarker,
+  writeQuarantineMarker,
   quarantinedDirectories,
-  setAside,
-  type Doubt,
+  quarantineDirectory,
+  type QuarantineMarker,
 } from '../../../src/storage/directory/set-aside.ts';
 import { append, logWrite, p1, read } from '../../storage/building.ts';
 import {
@@ -54,7 +54,7 @@ test.each(Object.entries(layouts))(
       arrange();
       const log = fs.realpathSync(path.join(data, 'log'));
       crashed = await crashesAfter(count, quarantine);
-      if (markedDoubt(data) !== undefined || ownerOf(data) !== undefined) await quarantine();
+      if (readQuarantineMarker(data) !== undefined || ownerOf(data) !== undefined) await quarantine();
       expect(quarantinedDirectories(data)).toHaveLength(1);
       await startEmpty();
       expect(fs.realpathSync(path.join(data, 'log'))).toBe(log);
@@ -87,7 +87,7 @@ test('foreign files stay where they are', async () => {
 });
 
 test('a directory that an earlier version left half moved, with the limit used up, is finished', async () => {
-  markInDoubt(data, { kind: 'damaged', reason: 'identity.json is missing' });
+  writeQuarantineMarker(data, { kind: 'damaged', reason: 'identity.json is missing' });
   for (const attempt of [1, 2, 3]) fs.mkdirSync(path.join(data, `set-aside.damaged-${attempt}`));
   const first = path.join(data, 'set-aside.damaged-1');
   for (const name of ['identity.json', 'HIGHWATER', 'log'])
@@ -175,11 +175,11 @@ describe('even with --unsafe, a restore refuses', () => {
   });
 });
 
-test.each<Doubt>([
+test.each<QuarantineMarker>([
   { kind: 'old copy', reason: 'n2 has seen start 6' },
   { kind: 'damaged', reason: 'the state differs from the majority' },
 ])('a directory quarantined because $reason needs --unsafe', async (doubt) => {
-  markInDoubt(data, doubt);
+  writeQuarantineMarker(data, doubt);
   await quarantine();
   expect(await restore()).toContain('add --unsafe');
   expect(await restore({ unsafe: true })).toBe('restored');
@@ -233,7 +233,7 @@ async function startEmpty(): Promise<void> {
 
 async function quarantine(): Promise<string> {
   const doubt = { kind: 'damaged', reason: 'test', atStartup: true } as const;
-  return (await setAside(data, { doubt, wallMs: (wallMs += 1), setAsideMax: 3 })).movedTo;
+  return (await quarantineDirectory(data, { doubt, wallMs: (wallMs += 1), setAsideMax: 3 })).movedTo;
 }
 
 async function restore(options: Partial<UnquarantineOptions> = {}): Promise<string> {

@@ -1,8 +1,8 @@
 /** The verdict for one partition after nodes are permanently lost. */
 import { describe, expect, test } from 'vitest';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
-import type { Survey, SurveyedDead } from '../../../src/server/recovery/survey.ts';
-import { verdictOf, type Beginning, type Verdict } from '../../../src/server/recovery/verdicts.ts';
+import type { Survey, SurveyedTombstone } from '../../../src/server/recovery/survey.ts';
+import { verdictOf, type RecoveredReplica, type Verdict } from '../../../src/server/recovery/verdicts.ts';
 import { founded, members, replica, survey } from './surveys.ts';
 
 const partition = founded.partition(1 as never)!;
@@ -19,11 +19,11 @@ function verdict(surveys: readonly Survey[], { lost, beginnings = [] }: Told): V
     surveys,
     lost: new Set(lost as NodeId[]),
     partition,
-    beginnings: new Map(beginnings.map(([nodeId, count]) => [nodeId as NodeId, count])),
+    recoveriesByNode: new Map(beginnings.map(([nodeId, count]) => [nodeId as NodeId, count])),
   });
 }
 
-function beginning(found: Verdict): Beginning {
+function beginning(found: Verdict): RecoveredReplica {
   if (!('beginning' in found)) throw new Error(`nothing begins: ${found.type}`);
   return found.beginning;
 }
@@ -154,7 +154,7 @@ describe('the new replica', () => {
 
   test('has an id above all known ones, including tombstones, and a term above all known terms', () => {
     const knowing = members({ voters: { 1: 'n1', 2: 'n2', 3: 'n3' }, max: 9 });
-    const dead: SurveyedDead = {
+    const dead: SurveyedTombstone = {
       partition: partition.id,
       through: 12 as never,
       replicaIdMax: 40 as never,
@@ -178,7 +178,7 @@ describe('the new replica', () => {
       surveys: [survey('n2')],
       lost: new Set(partition.replicas.map(({ nodeId }) => nodeId)),
       partition: { ...partition, incarnation: 4 },
-      beginnings: new Map(),
+      recoveriesByNode: new Map(),
     });
     expect(beginning(told)).toMatchObject({ incarnation: 5, term: 4 * 2 ** 20 });
   });

@@ -3,7 +3,7 @@ import { existsSync, statfsSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { DiskFullError, diskSpaceOf, roomToStart } from '../../../src/storage/directory/disk-space.ts';
+import { DiskFullError, diskSpaceOf, checkSpaceToStart } from '../../../src/storage/directory/disk-space.ts';
 
 const MiB = 1024 * 1024;
 
@@ -28,9 +28,9 @@ test('a node starts with the minimum free space, or if the space is unknown', as
   const disk = (freeBytes: number | undefined) => ({
     measure: (then: (bytes: typeof freeBytes) => void) => then(freeBytes),
   });
-  await roomToStart(disk(100 * MiB), bound);
-  await roomToStart(disk(undefined), bound);
-  const refusal = roomToStart(disk(100 * MiB - 1), bound);
+  await checkSpaceToStart(disk(100 * MiB), bound);
+  await checkSpaceToStart(disk(undefined), bound);
+  const refusal = checkSpaceToStart(disk(100 * MiB - 1), bound);
   await expect(refusal).rejects.toThrow(DiskFullError);
   await expect(refusal).rejects.toThrow(
     'the disk of data directory /data/n1 has 99 MiB left, but a node needs at least 100 MiB (storage.diskFreeBytesStop)',

@@ -3,7 +3,7 @@ import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { tellOfRecoveries } from '../../../src/server/node/lifecycle/recoveries.ts';
+import { logRecoveries } from '../../../src/server/node/lifecycle/recoveries.ts';
 import { isStored } from '../../../src/server/recovery/survivor.ts';
 import {
   appendAudit,
@@ -51,7 +51,7 @@ test('reading succeeds with any bit flipped', () => {
     const turned = Buffer.from(written);
     turned[bit >> 3]! ^= 1 << (bit & 7);
     fs.writeFileSync(auditFile(directory), turned);
-    tellOfRecoveries(directory, { warn: () => void (told += 1) });
+    logRecoveries(directory, { warn: () => void (told += 1) });
     for (const record of readAudit(directory)) if (record.event === 'begun') isStored(record, []);
   }
   // Most turned bits are within names and numbers.

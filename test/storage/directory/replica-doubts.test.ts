@@ -5,9 +5,9 @@ import path from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import type { ReplicaId } from '../../../src/core/raft/types.ts';
 import type { PartitionId } from '../../../src/core/ports/ids.ts';
-import type { ReplicaDoubt } from '../../../src/core/ports/storage.ts';
+import type { QuarantineRecord } from '../../../src/core/ports/storage.ts';
 import { StorageDamage } from '../../../src/storage/damage.ts';
-import { openReplicaDoubts } from '../../../src/storage/directory/replica-doubts.ts';
+import { openQuarantineStore } from '../../../src/storage/directory/replica-doubts.ts';
 
 let directory: string;
 beforeEach(() => {
@@ -15,7 +15,7 @@ beforeEach(() => {
 });
 afterEach(() => fs.rmSync(directory, { recursive: true }));
 
-const doubtOf = (partition: number, replicaId: number, isGone = false): ReplicaDoubt => ({
+const doubtOf = (partition: number, replicaId: number, isGone = false): QuarantineRecord => ({
   partition: partition as PartitionId,
   replicaId: replicaId as ReplicaId,
   reason: 'a value is corrupt',
@@ -23,29 +23,29 @@ const doubtOf = (partition: number, replicaId: number, isGone = false): ReplicaD
 });
 
 test('keeps the newest record of each partition across restarts, until it is removed', () => {
-  const doubts = openReplicaDoubts(directory);
+  const doubts = openQuarantineStore(directory);
   expect(doubts.all()).toEqual([]);
   doubts.put(doubtOf(3, 2));
   doubts.put(doubtOf(4, 1));
   doubts.put(doubtOf(3, 2, true));
-  expect(openReplicaDoubts(directory).all()).toEqual([doubtOf(4, 1), doubtOf(3, 2, true)]);
-  openReplicaDoubts(directory).forget(4 as PartitionId);
-  expect(openReplicaDoubts(directory).all()).toEqual([doubtOf(3, 2, true)]);
+  expect(openQuarantineStore(directory).all()).toEqual([doubtOf(4, 1), doubtOf(3, 2, true)]);
+  openQuarantineStore(directory).forget(4 as PartitionId);
+  expect(openQuarantineStore(directory).all()).toEqual([doubtOf(3, 2, true)]);
 });
 
 test('a modified file either reads as written or is reported as corrupt', () => {
-  openReplicaDoubts(directory).put(doubtOf(3, 2));
+  openQuarantineStore(directory).put(doubtOf(3, 2));
   const [name = ''] = fs.readdirSync(directory);
   const file = path.join(directory, name);
   const written = fs.readFileSync(file);
-  const before = openReplicaDoubts(directory).all();
+  const before = openQuarantineStore(directory).all();
   let found = 0;
   for (let at = 0; at < written.length; at += 1) {
     const turned = Buffer.from(written);
     turned[at]! ^= 1 << (at & 7);
     fs.writeFileSync(file, turned);
     try {
-      expect(openReplicaDoubts(directory).all()).toEqual(before);
+      expect(openQuarantineStore(directory).all()).toEqual(before);
     } catch (error) {
       expect(error).toBeInstanceOf(StorageDamage);
       found += 1;
@@ -53,5 +53,5 @@ test('a modified file either reads as written or is reported as corrupt', () => 
   }
   expect(found).toBeGreaterThan(written.length / 2);
   fs.writeFileSync(file, '');
-  expect(() => openReplicaDoubts(directory)).toThrow(StorageDamage);
+  expect(() => openQuarantineStore(directory)).toThrow(StorageDamage);
 });

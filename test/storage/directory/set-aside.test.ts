@@ -5,12 +5,12 @@ import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { lockDirectory } from '../../../src/storage/directory/directory-lock.ts';
 import {
   forgetRebuild,
-  markedDoubt,
-  markInDoubt,
+  readQuarantineMarker,
+  writeQuarantineMarker,
   noteEmpty,
   rebuildNote,
-  setAside,
-  type SetAsideOptions,
+  quarantineDirectory,
+  type QuarantineDirectoryOptions,
 } from '../../../src/storage/directory/set-aside.ts';
 
 let root: string;
@@ -24,7 +24,7 @@ beforeEach(() => {
 });
 afterEach(() => fs.rmSync(root, { recursive: true }));
 
-const when: SetAsideOptions = {
+const when: QuarantineDirectoryOptions = {
   doubt: { kind: 'old copy', reason: 'n2 has seen start 6' },
   wallMs: Date.UTC(2026, 11, 1, 18),
   setAsideMax: 2,
@@ -32,7 +32,7 @@ const when: SetAsideOptions = {
 const damaged = { ...when, doubt: { kind: 'damaged', reason: 'table file 000005.ldb is corrupt' } as const };
 
 test('the directory is renamed intact with a timestamp, and its replacement records the reason', async () => {
-  const note = await setAside(data, when);
+  const note = await quarantineDirectory(data, when);
   expect(note).toEqual({
     kind: 'old copy',
     reason: 'n2 has seen start 6',
@@ -47,39 +47,42 @@ test('the directory is renamed intact with a timestamp, and its replacement reco
 });
 
 test('a corrupt directory has that kind in its name', async () => {
-  const { movedTo } = await setAside(data, damaged);
+  const { movedTo } = await quarantineDirectory(data, damaged);
   expect(path.basename(movedTo)).toBe('data.damaged-2026-12-01T18-00-00.000Z');
 });
 
 test('an existing target is not replaced, and the error says what to do', async () => {
   fs.mkdirSync(path.join(root, 'data.old-2026-12-01T18-00-00.000Z'));
-  await expect(setAside(data, when)).rejects.toThrow(/n2 has seen start 6.*already exists; move it away/);
+  await expect(quarantineDirectory(data, when)).rejects.toThrow(/n2 has seen start 6.*already exists; move it away/);
   expect(fs.readFileSync(path.join(data, 'identity.json'), 'utf8')).toBe('old');
 });
 
 test('a directory locked by another process is left alone', async () => {
   const unlock = await lockDirectory(data);
-  await expect(setAside(data, when)).rejects.toThrow(/is in use by another process/);
+  await expect(quarantineDirectory(data, when)).rejects.toThrow(/is in use by another process/);
   await unlock();
   expect(fs.existsSync(path.join(data, 'identity.json'))).toBe(true);
 });
 
 test('at the limit, the error says to check the disk', async () => {
-  await setAside(data, when);
-  await setAside(data, damaged);
+  await quarantineDirectory(data, when);
+  await quarantineDirectory(data, damaged);
   const once = { ...when, wallMs: when.wallMs + 1 };
-  await expect(setAside(data, once)).rejects.toThrow(
+  await expect(quarantineDirectory(data, once)).rejects.toThrow(
     /2 quarantined directories exist \(storage.setAsideMax\): check the disk, then move data\.damaged-.*, data\.old-.* away/,
   );
   expect(fs.existsSync(data)).toBe(true);
 });
 
 test('a finding of a running node persists to its next start, even if the marker is corrupt', () => {
-  expect(markedDoubt(data)).toBeUndefined();
-  markInDoubt(data, damaged.doubt);
-  expect(markedDoubt(data)).toEqual(damaged.doubt);
+  expect(readQuarantineMarker(data)).toBeUndefined();
+  writeQuarantineMarker(data, damaged.doubt);
+  expect(readQuarantineMarker(data)).toEqual(damaged.doubt);
   fs.truncateSync(path.join(data, 'in-doubt.json'), 7);
-  expect(markedDoubt(data)).toMatchObject({ kind: 'damaged', reason: expect.stringContaining('is corrupt') as string });
+  expect(readQuarantineMarker(data)).toMatchObject({
+    kind: 'damaged',
+    reason: expect.stringContaining('is corrupt') as string,
+  });
 });
 
 test('a corrupt lock database does not prevent a start, and still locks', async () => {
@@ -116,34 +119,36 @@ describe('a directory that cannot be renamed, such as a mount point', () => {
   });
 
   test('moves its content into a subdirectory', async () => {
-    const { movedTo } = await setAside(data, damaged);
+    const { movedTo } = await quarantineDirectory(data, damaged);
     expect(movedTo).toBe(path.join(data, 'set-aside.damaged-2026-12-01T18-00-00.000Z'));
     expect(fs.readFileSync(path.join(movedTo, 'identity.json'), 'utf8')).toBe('old');
     expect(fs.readFileSync(path.join(movedTo, 'log', 'CURRENT'), 'utf8')).toBe('what it says');
     expect(fs.readdirSync(data).toSorted()).toEqual(['lock', 'rebuilding.json', path.basename(movedTo)]);
-    expect(markedDoubt(data)).toBeUndefined();
+    expect(readQuarantineMarker(data)).toBeUndefined();
     expect(rebuildNote(data)?.movedTo).toBe(movedTo);
   });
 
   test('stays marked until the move is complete, wherever it is interrupted', async () => {
     for (renamesLeft = 0; ;) {
       const some = renamesLeft;
-      const outcome = await setAside(data, { ...damaged, wallMs: when.wallMs + some, setAsideMax: 10 }).catch(
-        (error: unknown) => error as Error,
-      );
+      const outcome = await quarantineDirectory(data, {
+        ...damaged,
+        wallMs: when.wallMs + some,
+        setAsideMax: 10,
+      }).catch((error: unknown) => error as Error);
       if (!(outcome instanceof Error)) break;
       expect(outcome.message).toMatch(/EIO.*No data was deleted; fix the cause and restart/);
-      expect(markedDoubt(data)).toEqual(damaged.doubt);
+      expect(readQuarantineMarker(data)).toEqual(damaged.doubt);
       renamesLeft = some + 1;
     }
-    expect(markedDoubt(data)).toBeUndefined();
+    expect(readQuarantineMarker(data)).toBeUndefined();
     expect(fs.existsSync(path.join(data, 'identity.json'))).toBe(false);
   });
 
   test('counts earlier quarantines against the limit too', async () => {
-    await setAside(data, when);
-    await setAside(data, damaged);
-    await expect(setAside(data, { ...when, wallMs: when.wallMs + 1 })).rejects.toThrow(
+    await quarantineDirectory(data, when);
+    await quarantineDirectory(data, damaged);
+    await expect(quarantineDirectory(data, { ...when, wallMs: when.wallMs + 1 })).rejects.toThrow(
       /2 quarantined directories exist \(storage.setAsideMax\): check the disk, then move set-aside\.damaged-.*, set-aside\.old-.* away/,
     );
   });

@@ -10,13 +10,13 @@ import type { LogIndex, ReplicaId, Term } from '../../../src/core/raft/types.ts'
 import type { PartitionId } from '../../../src/core/ports/ids.ts';
 import { encodeMark } from '../../../src/storage/high-water.ts';
 import {
-  decodeDead,
+  decodeTombstone,
   decodeEntry,
   decodeHardState,
   decodeLogStart,
   decodeReplica,
   decodeSequence,
-  encodeDead,
+  encodeTombstone,
   encodeEntry,
   encodeHardState,
   encodeLogStart,
@@ -26,19 +26,19 @@ import {
 import { type EncodedRecord } from '../../../src/storage/format/sealing.ts';
 import {
   decodeConfigurationRecord,
-  decodeHeads,
-  decodeOldHead,
+  decodeStateHeaders,
+  decodeOldStateHeader,
   decodeStagedSnapshot,
   decodeUnswept,
   encodeConfigurationRecord,
-  encodeHeadMark,
-  encodeHeads,
+  encodeStateMarker,
+  encodeStateHeaders,
   encodeStagedSnapshot,
   encodeUnswept,
-  headsRowBytes,
-  writeHeadsRow,
+  headerRowBytes,
+  writeHeaderRow,
 } from '../../../src/storage/format/state-records.ts';
-import { decodeDue, encodeDue } from '../../../src/storage/format/expiry-record.ts';
+import { decodeExpiryEntry, encodeExpiryEntry } from '../../../src/storage/format/expiry-record.ts';
 import {
   idempotencyTable,
   sessionHorizonName,
@@ -118,13 +118,13 @@ const written: Record<
   },
   tombstone: {
     encode: () =>
-      encodeDead(scratch, partition, {
+      encodeTombstone(scratch, partition, {
         through: 5 as ReplicaId,
         firstIndex: 259 as LogIndex,
         lastIndex: 300 as LogIndex,
         configuration: bytes('who'),
       }),
-    decode: decodeDead,
+    decode: decodeTombstone,
     key: '01020304 00',
     value: '01 0000000000000005 0000000000000103 000000000000012c 77686f',
     content: { through: 5, firstIndex: 259, lastIndex: 300, configuration: bytes('who') },
@@ -143,13 +143,13 @@ const written: Record<
   },
   "two groups' machine states, one without a configuration of its own": {
     encode: () => {
-      const rows = Buffer.alloc(2 * headsRowBytes);
-      writeHeadsRow(rows, 0, partition, { machineState, area: 1, configurationIndex: 17 as LogIndex });
+      const rows = Buffer.alloc(2 * headerRowBytes);
+      writeHeaderRow(rows, 0, partition, { machineState, area: 1, configurationIndex: 17 as LogIndex });
       const empty = { machineState: emptyMachineState, area: 0, configurationIndex: undefined } as const;
-      writeHeadsRow(rows, headsRowBytes, 65 as PartitionId, empty);
-      return encodeHeads(scratch, 2, rows);
+      writeHeaderRow(rows, headerRowBytes, 65 as PartitionId, empty);
+      return encodeStateHeaders(scratch, 2, rows);
     },
-    decode: decodeHeads,
+    decode: decodeStateHeaders,
     key: 'ffffffff 0e 0000000000000002',
     //      version; of each: partition, applied index, applied term, log time, keys, bytes, keys with a due time, results, live area, has a
     //      configuration, its index
@@ -279,8 +279,12 @@ const written: Record<
   },
   'expiry index entry': {
     encode: () =>
-      encodeDue(scratch, { partition, area: 0 }, { key: bytes('h'), expiresAt: 260, revision: 258, incarnation: 1 }),
-    decode: decodeDue,
+      encodeExpiryEntry(
+        scratch,
+        { partition, area: 0 },
+        { key: bytes('h'), expiresAt: 260, revision: 258, incarnation: 1 },
+      ),
+    decode: decodeExpiryEntry,
     //    due at, key
     key: '01020304 05 02 0000000000000104 68',
     //      version, revision, incarnation
@@ -353,15 +357,15 @@ describe.each(Object.entries(written))('%s', (_name, golden) => {
 
 test('a machine state of format 3 is still readable', () => {
   const key = fromHex('01020304 03');
-  const head = decodeOldHead(key, sealed(key, fromHex(`01 ${goldenHead}`)));
+  const head = decodeOldStateHeader(key, sealed(key, fromHex(`01 ${goldenHead}`)));
   expect(head).toEqual({ machineState, area: 1, configurationIndex: 17 });
 });
 
 test('the state marker uses the key of the old machine state', () => {
   const key = fromHex('01020304 03');
-  const mark = encodeHeadMark(scratch, partition);
+  const mark = encodeStateMarker(scratch, partition);
   expect([mark.key, mark.value]).toEqual([key, sealed(key, fromHex('02'))]);
-  expect(decodeOldHead(mark.key, mark.value)).toBeUndefined();
+  expect(decodeOldStateHeader(mark.key, mark.value)).toBeUndefined();
 });
 
 test.each([
@@ -383,7 +387,7 @@ test.each([
   ],
 ])('%s: a valid checksum is not enough', (message, hexKey, hex) => {
   const key = fromHex(hexKey);
-  const decode = { 3: decodeOldHead, 5: decodeValue, 8: decodeStagedSnapshot, 14: decodeHeads }[
+  const decode = { 3: decodeOldStateHeader, 5: decodeValue, 8: decodeStagedSnapshot, 14: decodeStateHeaders }[
     key[4] as 3 | 5 | 8 | 14
   ];
   expect(() => decode(key, sealed(key, fromHex(hex)))).toThrow(message);

@@ -6,13 +6,13 @@ import { defaults } from '../../../src/config/config.ts';
 import type { PartitionId } from '../../../src/core/ports/ids.ts';
 import { indexKey, nodePartition, RecordKind, valueKey } from '../../../src/storage/format/keys.ts';
 import { openLevelDatabase, type LevelDatabase } from '../../../src/storage/leveldb/level-database.ts';
-import { MergeCycle } from '../../../src/storage/leveldb/merge-cycle.ts';
+import { CompactionCycle } from '../../../src/storage/leveldb/merge-cycle.ts';
 import { temporaryDirectory } from '../directories.ts';
 import { LevelModel } from '../level-model.ts';
 
 class World {
   readonly level: LevelModel;
-  readonly cycle: MergeCycle;
+  readonly cycle: CompactionCycle;
   batches = 0;
   /** After how many batches each merge began. */
   readonly began: number[] = [];
@@ -20,7 +20,7 @@ class World {
   /** Ten batches fill a memtable, and forty a cycle. */
   constructor(mergeBatches = 12) {
     this.level = new LevelModel({ memtableBytes: 100, mergeBatches });
-    this.cycle = new MergeCycle({ database: this.level, onFailure: (error) => expect.unreachable(String(error)) });
+    this.cycle = new CompactionCycle({ database: this.level, onFailure: (error) => expect.unreachable(String(error)) });
     this.cycle.onBegan(() => this.began.push(this.batches));
   }
 
@@ -73,7 +73,7 @@ test('a failed early compaction is reported, and stopping waits for it', async (
   let tables = 0;
   let fail: (error: Error) => void = () => undefined;
   const compactLevel0 = (): Promise<void> => new Promise((_, reject) => (fail = reject));
-  const cycle = new MergeCycle({
+  const cycle = new CompactionCycle({
     database: { level0Tables: () => tables, compactLevel0 },
     onFailure: (error) => failures.push(error),
   });
@@ -94,7 +94,7 @@ test('a failed early compaction is reported, and stopping waits for it', async (
 describe('LevelDB', () => {
   let root: string;
   let database: LevelDatabase;
-  let cycle: MergeCycle;
+  let cycle: CompactionCycle;
   let written: number;
   /** Tables that waited as each merge began. */
   let waiting: number[];
@@ -106,7 +106,7 @@ describe('LevelDB', () => {
     const after = (): (() => void) => () => undefined;
     const directory = path.join(root, 'state');
     database = await openLevelDatabase({ directory, config, mayCreate: true, after, onFailure });
-    cycle = new MergeCycle({ database, onFailure });
+    cycle = new CompactionCycle({ database, onFailure });
     written = 0;
     waiting = [];
     cycle.onBegan(() => waiting.push(database.level0Tables()));

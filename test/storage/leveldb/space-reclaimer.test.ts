@@ -36,7 +36,7 @@ class World {
     onFailure: (error) => this.failures.push(error),
   });
   readonly #batch: DatabaseBatch = { put: () => undefined, delete: () => undefined, write: () => Promise.resolve() };
-  readonly database = this.space.noticing({ batch: () => this.#batch } as unknown as Database);
+  readonly database = this.space.observing({ batch: () => this.#batch } as unknown as Database);
 
   async delete(...keys: readonly Buffer[]): Promise<void> {
     const batch = this.database.batch();
@@ -68,7 +68,7 @@ describe('deleted data', () => {
     await world.delete(of('m'), of('c'), of('x', p2));
     await world.delete(of('p'), namedKey({ partition: p1, area: 0 }, Buffer.of(0), bytes('name')));
     await world.delete(indexKey(nodePartition, RecordKind.batchSequence, 7), groupKey(p1, RecordKind.configuration));
-    world.space.hurry(true);
+    world.space.setDiskLow(true);
     await world.clock.advance(checkMs);
     expect(world.merged).toEqual(['1 c-p', '2 x-x', '1 name-name']);
     await world.clock.advance(10 * checkMs);
@@ -80,7 +80,7 @@ describe('deleted data', () => {
 
   test('is tracked only after its batch is written', async () => {
     const world = new World();
-    world.space.hurry(true);
+    world.space.setDiskLow(true);
     const batch = world.database.batch();
     batch.delete(of('a'));
     await world.clock.advance(checkMs);
@@ -99,7 +99,7 @@ describe('deleted data', () => {
     };
     world.bytesOf = (from, to) => 100 * within(from, to, 'h') + 60 * within(from, to, 's');
     await world.delete(of('a'), of('z'));
-    world.space.hurry(true);
+    world.space.setDiskLow(true);
     await world.clock.advance(checkMs);
     expect(world.merged.length).toBeGreaterThan(1);
     expect(world.merged.length).toBeLessThan(100);
@@ -110,7 +110,7 @@ describe('deleted data', () => {
     const world = new World();
     world.mergeMs = 2000;
     await world.delete(of('a'));
-    world.space.hurry(true);
+    world.space.setDiskLow(true);
     await world.clock.advance(checkMs + world.mergeMs);
     await world.delete(of('b'));
     await world.clock.advance(4 * world.mergeMs - 1);
@@ -123,12 +123,12 @@ describe('deleted data', () => {
     const world = new World();
     world.mergeMs = 2000;
     await world.delete(of('a'), of('b', p2));
-    world.space.hurry(true);
+    world.space.setDiskLow(true);
     await world.clock.advance(checkMs + 1);
-    world.space.hurry(false);
+    world.space.setDiskLow(false);
     await world.clock.advance(100_000);
     expect(world.merged).toEqual(['1 a-a']);
-    world.space.hurry(true);
+    world.space.setDiskLow(true);
     await world.clock.advance(checkMs);
     expect(world.merged).toEqual(['1 a-a', '2 b-b']);
   });
@@ -136,7 +136,7 @@ describe('deleted data', () => {
   test('in earlier runs is covered by a full pass, at most once an hour', async () => {
     const world = new World();
     world.space.requestFullPass();
-    world.space.hurry(true);
+    world.space.setDiskLow(true);
     await world.clock.advance(checkMs);
     world.space.requestFullPass();
     await world.clock.advance(3_500_000);
@@ -149,7 +149,7 @@ describe('deleted data', () => {
     const world = new World();
     world.mergeMs = 500;
     await world.delete(of('a'), of('b', p2));
-    world.space.hurry(true);
+    world.space.setDiskLow(true);
     await world.clock.advance(checkMs);
     const stopped = world.space.stop();
     expect((await world.clock.until(stopped, 1000)).tookMs).toBe(500);
@@ -161,7 +161,7 @@ describe('deleted data', () => {
       throw new Error('the disk is gone');
     };
     await failing.delete(of('a'));
-    failing.space.hurry(true);
+    failing.space.setDiskLow(true);
     await failing.clock.advance(checkMs);
     expect(failing.failures).toHaveLength(1);
   });

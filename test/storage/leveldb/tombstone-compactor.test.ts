@@ -32,7 +32,7 @@ async function churn(database: StateDatabase, keys: number): Promise<void> {
 
 async function scan(database: StateDatabase, from: string, to: string, reverse = false): Promise<void> {
   const snapshot = database.snapshot();
-  for await (const piece of snapshot.scanPieces({ from: key(from), to: key(to), reverse })) expect(piece).toBeDefined();
+  for await (const piece of snapshot.scanChunks({ from: key(from), to: key(to), reverse })) expect(piece).toBeDefined();
   await snapshot.close();
 }
 
@@ -92,13 +92,13 @@ describe('a compaction', () => {
         },
       },
     });
-    const scanPieces = async function* () {
+    const scanChunks = async function* () {
       await clock.advance(10);
       yield [];
     };
     const database = compactor.observing({
       batch: () => ({ put: () => undefined, write: () => Promise.resolve() }),
-      snapshot: () => ({ scanPieces, close: () => Promise.resolve() }),
+      snapshot: () => ({ scanChunks, close: () => Promise.resolve() }),
     } as unknown as StateDatabase);
     return { clock, compacted, load, database };
   }

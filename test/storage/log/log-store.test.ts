@@ -9,7 +9,7 @@ import { unquarantine } from '../../../src/server/recovery/unquarantine.ts';
 import type { LogStoreName } from '../../../src/storage/database.ts';
 import { readChecked, writeChecked } from '../../../src/storage/directory/checked-file.ts';
 import { openIdentity, storedLogStore } from '../../../src/storage/directory/identity.ts';
-import { setAside } from '../../../src/storage/directory/set-aside.ts';
+import { quarantineDirectory } from '../../../src/storage/directory/set-aside.ts';
 import { openLevelStorage, type LevelStorage } from '../../../src/storage/level-storage.ts';
 import { append, bodies, entries, entry, hardState, logWrite, machineState, p1, read, settled } from '../building.ts';
 import { logStoreIn, logStores, open, temporaryDirectory } from '../directories.ts';
@@ -122,7 +122,7 @@ describe.each(logStores)('a directory created with %s', (created) => {
   test('is replaced by one with the configured store when quarantined, and is restored with its own', async () => {
     await run(created, write);
     const doubt = { kind: 'damaged', reason: 'test', atStartup: true } as const;
-    await setAside(directory, { doubt, wallMs: 0, setAsideMax: 1 });
+    await quarantineDirectory(directory, { doubt, wallMs: 0, setAsideMax: 1 });
     await (await openIdentity({ directory, nodeId: 'n1' as NodeId, clusterName: 'dev', logStore: other })).close();
     await (await open(directory, small)).close();
     expect(logStoreIn(directory)).toBe(other);

@@ -2,7 +2,7 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { revisionOf as revisionAt } from '../../../src/core/kv/revision.ts';
-import { bucketBytes, HeaderCache, type Known } from '../../../src/storage/state/header-cache.ts';
+import { bucketBytes, HeaderCache, type CachedHeader } from '../../../src/storage/state/header-cache.ts';
 import { KeyedHash } from '../../../src/storage/state/keyed-hash.ts';
 
 const header = (revision: number) => ({ valueBytes: 3, revision, incarnation: 1, expiresAt: 0 });
@@ -18,7 +18,7 @@ function crowd(cache: HeaderCache, group: number, count: number): void {
   for (let i = 0; i < count; i += 1) cache.put(group, bytes(`other-${i}`), header(i + 1));
 }
 
-function revisionOf(known: Known | undefined): number | undefined {
+function revisionOf(known: CachedHeader | undefined): number | undefined {
   return known === 'absent' ? 0 : known?.revision;
 }
 
@@ -92,7 +92,9 @@ const steps = fc.array(
     name: fc.integer({ min: 0, max: 100 }),
     length: fc.oneof({ weight: 5, arbitrary: fc.constant(8) }, lengths),
     /** What is put; undefined only asks. */
-    known: fc.option(fc.constantFrom<Known>('absent', header(1), { ...header(2), expiresAt: 7 }), { nil: undefined }),
+    known: fc.option(fc.constantFrom<CachedHeader>('absent', header(1), { ...header(2), expiresAt: 7 }), {
+      nil: undefined,
+    }),
   }),
   { minLength: 100, maxLength: 1000 },
 );
@@ -103,7 +105,7 @@ test('under eviction and growth, a hit is the last put and an absent key was nev
     const cache = cacheOf(buckets);
     // Of the third one keys may be in the database that were never put here.
     for (const isEmpty of [true, true, false]) cache.newGroup(isEmpty);
-    const model = new Map<string, Known>();
+    const model = new Map<string, CachedHeader>();
     for (const { group, name, length, known } of all) {
       // They differ in one byte, now here and now there.
       const key = Buffer.alloc(length);
@@ -130,7 +132,7 @@ test('a key evicted before the table grew is not learnt, because it may have bee
   const hash = new KeyedHash(secret);
   // Of the first 16 buckets all these have the same two.
   const crowded = Array.from({ length: 10_000 }, (_, number) => bytes(`key ${number}`)).filter((key) => {
-    hash.take(group, key);
+    hash.compute(group, key);
     return [hash.second, hash.third].every((word) => word < 2 ** 29);
   });
   for (const key of crowded.slice(0, 40)) cache.put(group, key, header(2));
@@ -148,14 +150,14 @@ test('learning during writes never returns a stale header and never evicts', () 
   const writes = fc.array(
     fc.record({
       name: fc.integer({ min: 0, max: 150 }),
-      known: fc.constantFrom<Known>('absent', header(2), header(3)),
+      known: fc.constantFrom<CachedHeader>('absent', header(2), header(3)),
     }),
     { minLength: 100, maxLength: 200 },
   );
   const holds = fc.property(fc.constantFrom(1, 5, 8, 16, 40), writes, (buckets, all) => {
     const cache = cacheOf(buckets);
     const group = cache.newGroup(false);
-    const model = new Map<number, Known>();
+    const model = new Map<number, CachedHeader>();
     const key = (name: number): Buffer => bytes(`key ${name}`);
     // Every second one was stored before; each of them is learnt in turn, between two writes.
     let hadRoom = true;
@@ -170,7 +172,7 @@ test('learning during writes never returns a stale header and never evicts', () 
       seen[hadRoom ? 'learnt' : 'refused'] += 1;
       expect(others.filter((one) => revisionOf(cache.get(group, key(one))) !== revisionOf(model.get(one)))).toEqual([]);
     }
-    if (hadRoom) cache.learntAll(group);
+    if (hadRoom) cache.markComplete(group);
     const wrong: number[] = [];
     for (let name = 0; name <= 152; name += 1) {
       const got = cache.get(group, key(name));

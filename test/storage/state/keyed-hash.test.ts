@@ -4,7 +4,7 @@ import { KeyedHash } from '../../../src/storage/state/keyed-hash.ts';
 
 function hashOf(key: Uint8Array, group = 0, secret: readonly [number, number] = [1, 2]): readonly number[] {
   const hash = new KeyedHash(secret);
-  hash.take(group, key);
+  hash.compute(group, key);
   return [hash.first, hash.second, hash.third];
 }
 

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import type { PartitionId } from '../../../src/core/ports/ids.ts';
-import type { TimePlace } from '../../../src/core/ports/storage.ts';
+import type { TimePosition } from '../../../src/core/ports/storage.ts';
 import type { Database } from '../../../src/storage/database.ts';
 import { timedKey } from '../../../src/storage/format/keys.ts';
 import { decodeTimedKey } from '../../../src/storage/format/sealing.ts';
@@ -16,7 +16,7 @@ test('rows that are deleted during the scan leave no gap before the staged ones'
       if (key.compare(from) >= 0) yield await Promise.resolve([key, Buffer.alloc(0)]);
     }
   }
-  const found = await readTimeOrder<TimePlace>(
+  const found = await readTimeOrder<TimePosition>(
     {
       database: { scan } as unknown as Database,
       place,

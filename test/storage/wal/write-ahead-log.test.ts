@@ -170,7 +170,7 @@ test('a low disk reclaims unused space at once', async () => {
     Array.from({ length: 30 }, (_, index) => [entryKey(1, index + 1), undefined] as const),
   );
   expect(segments().length).toBeGreaterThan(5);
-  log.hurry(true);
+  log.setDiskLow(true);
   await expect.poll(() => segments().length).toBeLessThanOrEqual(3);
   expect(log.get(kept[0])).toEqual(kept[1]);
 });

@@ -20,7 +20,7 @@ import type { ReplicaOutcome } from '../options.ts';
 import type { StateConfig } from '../../../config/config.ts';
 import type { Clock } from '../../../base/clock.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
-import type { Storage, TimePlace, TimeRange } from '../../../core/ports/storage.ts';
+import type { Storage, TimePosition, TimeRange } from '../../../core/ports/storage.ts';
 
 export type SweepLimits = Pick<
   StateConfig,
@@ -177,13 +177,13 @@ export class Sweeper {
 interface ScanOptions<Item> {
   readonly through: number;
   readonly limit: number;
-  readonly placeOf: (item: Item) => TimePlace;
+  readonly placeOf: (item: Item) => TimePosition;
 }
 
 /** A cursor over one time index: how far it has been swept, and when its next item expires. */
 class SweepCursor {
   /** No item remains at or before this position. */
-  #sweptThrough: TimePlace | undefined;
+  #sweptThrough: TimePosition | undefined;
   /** No item is earlier than this log time. 0 if unknown. */
   #nextAt = 0;
   /** The time of the earliest item added since the last scan began. */
@@ -201,7 +201,7 @@ class SweepCursor {
     if (this.#sweptThrough !== undefined && at <= this.#sweptThrough.at) this.#sweptThrough = { at, name: noName };
   }
 
-  swept(places: readonly TimePlace[]): void {
+  swept(places: readonly TimePosition[]): void {
     const last = places.at(-1);
     if (last === undefined) return;
     // An item that was added in the meantime may sort before `last`.
@@ -235,11 +235,11 @@ class SweepCursor {
 
 const noName = Buffer.alloc(0);
 
-function placeOfDue({ key, expiresAt }: DueKey): TimePlace {
+function placeOfDue({ key, expiresAt }: DueKey): TimePosition {
   return { at: expiresAt, name: key };
 }
 
-function placeOfRemembered(remembered: RememberedAt): TimePlace {
+function placeOfRemembered(remembered: RememberedAt): TimePosition {
   return remembered;
 }
 

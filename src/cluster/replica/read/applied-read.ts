@@ -2,7 +2,7 @@
 import type { LeaseId, LeaseRecord } from '../../../core/kv/leases.ts';
 import { isRestoring } from '../../../core/kv/restore-record.ts';
 import { revisionOf } from '../../../core/kv/revision.ts';
-import { isDue, type RecordHeader, type StateReader } from '../../../core/kv/types.ts';
+import { isExpired, type RecordHeader, type StateReader } from '../../../core/kv/types.ts';
 import type { ChangePoint } from '../change-log.ts';
 
 export interface AppliedRead {
@@ -23,6 +23,6 @@ export function readApplied(
 ): AppliedRead | undefined {
   if (isRestoring(state.restoreRecord()) || state.transactions().isLocked(key)) return undefined;
   const stored = state.header(key);
-  const header = stored === undefined || isDue(stored, logTime) ? undefined : stored;
+  const header = stored === undefined || isExpired(stored, logTime) ? undefined : stored;
   return { header, lease: state.lease(lease), incarnation, revision: revisionOf(incarnation, index), logTime };
 }

@@ -63,7 +63,7 @@ export class Freshness {
   }
 
   /** A voter has acknowledged, in this leader's term, the heartbeat that was sent at `logTime`. */
-  heartbeatAnswered(by: ReplicaId, logTime: number, configuration: Configuration): void {
+  heartbeatAcknowledged(by: ReplicaId, logTime: number, configuration: Configuration): void {
     if (logTime <= (this.#acknowledgedAt.get(by) ?? 0)) return;
     this.#acknowledgedAt.set(by, logTime);
     this.#confirm(configuration);

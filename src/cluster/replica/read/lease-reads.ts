@@ -2,10 +2,10 @@
 import { ByteReader } from '../../../core/kv/byte-reader.ts';
 import { readLeaseId, type LeaseId, type LeaseQuery, type LeaseRecord } from '../../../core/kv/leases.ts';
 import { lockName } from '../../../core/kv/transaction-table.ts';
-import { isDue, type CommandResult, type StateReader } from '../../../core/kv/types.ts';
+import { isExpired, type CommandResult, type StateReader } from '../../../core/kv/types.ts';
 import { asBuffer } from '../../../base/bytes.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
-import type { Storage, TimePlace } from '../../../core/ports/storage.ts';
+import type { Storage, TimePosition } from '../../../core/ports/storage.ts';
 
 export interface LeaseTables {
   readonly partition: PartitionId;
@@ -72,7 +72,7 @@ async function readKeys(
 /** Whether the key's current value belongs to a lease. */
 export function isAttached(state: StateReader, key: Uint8Array, logTime: number): boolean {
   const header = state.header(key);
-  return header !== undefined && !isDue(header, logTime) && header.revision === state.attachment(key)?.revision;
+  return header !== undefined && !isExpired(header, logTime) && header.revision === state.attachment(key)?.revision;
 }
 
 export class KeyPage {
@@ -94,10 +94,14 @@ export async function* walk(
   { partition, storage }: LeaseTables,
   table: 'records' | 'attachments',
   { from, through, pageSize = 256 }: { readonly from: number; readonly through: number; readonly pageSize?: number },
-): AsyncGenerator<TimePlace> {
-  let after: TimePlace | undefined = { at: from, name: Buffer.alloc(0) };
+): AsyncGenerator<TimePosition> {
+  let after: TimePosition | undefined = { at: from, name: Buffer.alloc(0) };
   while (after !== undefined) {
-    const page: readonly TimePlace[] = await storage.leaseIndex(partition, table, { after, through, limit: pageSize });
+    const page: readonly TimePosition[] = await storage.leaseIndex(partition, table, {
+      after,
+      through,
+      limit: pageSize,
+    });
     yield* page;
     after = page[pageSize - 1];
   }

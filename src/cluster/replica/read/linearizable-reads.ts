@@ -8,7 +8,7 @@
 import type { Raft } from '../../../core/raft/raft.ts';
 import type { LogIndex, ReadState } from '../../../core/raft/types.ts';
 import { type Confirmer, Confirmers } from './confirmers.ts';
-import type { ReplicaLimits, ReplicaOutcome, SharedConfirmations } from '../options.ts';
+import type { ReplicaLimits, ReplicaOutcome, TermStampService } from '../options.ts';
 import { PendingReads, type WaitingRead } from '../pending.ts';
 import type { NodeId } from '../../../core/ports/ids.ts';
 
@@ -16,7 +16,7 @@ export interface LinearizableReadsOptions {
   readonly self: NodeId;
   readonly raft: Pick<Raft, 'readIndex' | 'readIndexWith'>;
   readonly limits: Pick<ReplicaLimits, 'pendingRequestsMax'>;
-  readonly stamps: SharedConfirmations | undefined;
+  readonly stamps: TermStampService | undefined;
   readonly leads: () => boolean;
   readonly appliedIndex: () => number;
   readonly wake: () => void;

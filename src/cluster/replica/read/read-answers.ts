@@ -9,7 +9,7 @@
  */
 import { lockedRanges } from '../../../core/kv/key-bounds.ts';
 import { isRestoring } from '../../../core/kv/restore-record.ts';
-import { isDue } from '../../../core/kv/types.ts';
+import { isExpired } from '../../../core/kv/types.ts';
 import type { ChangePoint } from '../change-log.ts';
 import type { ReplicaOutcome } from '../options.ts';
 import type { PointQuery, WaitingRead } from '../pending.ts';
@@ -17,7 +17,7 @@ import type { LockQueue } from '../write/lock-queue.ts';
 import { removeExpired } from './expired-keys.ts';
 import { RangeReads, type RangeReadsOptions } from './range-reads.ts';
 
-export interface ReadAnswersOptions extends RangeReadsOptions {
+export interface ReadResponderOptions extends RangeReadsOptions {
   /** The applied position. */
   readonly point: () => ChangePoint;
   readonly locks: LockQueue;
@@ -25,11 +25,11 @@ export interface ReadAnswersOptions extends RangeReadsOptions {
 
 const restoring: ReplicaOutcome = { type: 'restoring' };
 
-export class ReadAnswers {
-  readonly #options: ReadAnswersOptions;
+export class ReadResponder {
+  readonly #options: ReadResponderOptions;
   readonly #ranges: RangeReads;
 
-  constructor(options: ReadAnswersOptions) {
+  constructor(options: ReadResponderOptions) {
     this.#options = options;
     this.#ranges = new RangeReads(options);
   }
@@ -61,7 +61,7 @@ export class ReadAnswers {
     if (state.transactions().isLocked(key)) return locks.whenUnlocked(key, read, () => this.#answerKey(key, read));
     const logTime = now();
     const record = state.get(key);
-    if (record === undefined || !isDue(record, logTime)) {
+    if (record === undefined || !isExpired(record, logTime)) {
       return read.answer({ type: 'value', term: term(), record, logTime });
     }
     removeExpired(this.#options.propose, [{ key, ...record }], read.deadlineAt, (failure) => {

@@ -1,5 +1,5 @@
 /** Reads a key from the local state without contacting the leader, and reports how old that state may be. */
-import { isDue, type MachineState, type StateReader } from '../../../core/kv/types.ts';
+import { isExpired, type MachineState, type StateReader } from '../../../core/kv/types.ts';
 import type { Clock } from '../../../base/clock.ts';
 import type { LogClock } from '../expiry/log-clock.ts';
 import type { ReplicaLeadership } from '../leadership.ts';
@@ -25,7 +25,7 @@ export function readStale(sources: StaleReadSources, key: Uint8Array): StaleRead
   const ageMs = freshAt === undefined ? clock.wallMs() - appliedAt : logTime - freshAt;
   return {
     term: leadership.term,
-    record: record === undefined || isDue(record, logTime) ? undefined : record,
+    record: record === undefined || isExpired(record, logTime) ? undefined : record,
     logTime,
     stalenessMs: Math.max(0, Math.floor(ageMs)),
     estimated: freshAt === undefined,

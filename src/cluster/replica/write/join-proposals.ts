@@ -5,7 +5,7 @@
  * Safety: the writes are applied one by one, in order of arrival, and each has its own result. An entry has a single
  * revision, so it never holds two writes of one key: they would get the same ETag.
  */
-import { joinCommands, loneKey } from '../../../core/kv/joined.ts';
+import { batchCommands, batchableKey } from '../../../core/kv/joined.ts';
 import type { ReplicaOutcome } from '../options.ts';
 
 export interface Proposed {
@@ -17,7 +17,7 @@ export interface Proposed {
   readonly requests: number;
 }
 
-export interface JoinLimits {
+export interface ProposalBatchLimits {
   /** The size of an entry that holds several writes. */
   readonly joinedBytesMax: number;
   /** Writes whose deadlines differ by more than this do not share an entry. */
@@ -27,9 +27,9 @@ export interface JoinLimits {
 /** A write above 1/16 of `joinedBytesMax` is not copied into a batch: its own entry costs little by comparison. */
 const joinedSharesMin = 16;
 
-export function joinProposals(
+export function batchProposals(
   proposals: readonly Proposed[],
-  { joinedBytesMax, tickMs }: JoinLimits,
+  { joinedBytesMax, tickMs }: ProposalBatchLimits,
 ): readonly Proposed[] {
   if (proposals.length < 2) return proposals;
   const entries: Proposed[] = [];
@@ -45,7 +45,7 @@ export function joinProposals(
   };
   for (const proposal of proposals) {
     const { body, deadlineAt } = proposal;
-    const key = body.length > joinedBytesMax / joinedSharesMin ? undefined : loneKey(body);
+    const key = body.length > joinedBytesMax / joinedSharesMin ? undefined : batchableKey(body);
     const isApart = Math.abs(deadlineAt - (group[0]?.deadlineAt ?? deadlineAt)) > tickMs;
     if (key === undefined || isApart || keys.has(key) || bytes + body.length > joinedBytesMax) close();
     if (key === undefined) {
@@ -62,7 +62,7 @@ export function joinProposals(
 
 function joinGroup(group: readonly Proposed[]): Proposed {
   return {
-    body: joinCommands(group.map(({ body }) => body)),
+    body: batchCommands(group.map(({ body }) => body)),
     deadlineAt: Math.max(...group.map(({ deadlineAt }) => deadlineAt)),
     requests: group.length,
     answer: (outcome) => {

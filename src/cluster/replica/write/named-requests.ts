@@ -15,7 +15,7 @@ import type { CommandResult, Dedup, OperationResult, RequestName, StateReader } 
 import type { ReplicaOutcome } from '../options.ts';
 import type { Waiting } from '../pending.ts';
 
-export interface NamedRequestsOptions {
+export interface IdempotentRequestsOptions {
   readonly state: Pick<StateReader, 'remembered' | 'sessionHorizon'>;
   /** The number of stored idempotency records. */
   readonly kept: () => number;
@@ -29,12 +29,12 @@ export type WriteRefusal = Extract<ReplicaOutcome, { type: 'overloaded' | 'disk_
 
 type Waiter = Waiting<ReplicaOutcome>;
 
-export class NamedRequests {
-  readonly #options: NamedRequestsOptions;
+export class IdempotentRequests {
+  readonly #options: IdempotentRequestsOptions;
   /** The number of attempts in flight, by request name. */
   readonly #inFlight = new Map<string, number>();
 
-  constructor(options: NamedRequestsOptions) {
+  constructor(options: IdempotentRequestsOptions) {
     this.#options = options;
   }
 

@@ -19,8 +19,8 @@ import type { ReplicaLeadership } from '../leadership.ts';
 import type { MemberHosts } from '../member-hosts.ts';
 import type { ReplicaLimits, ReplicaOutcome } from '../options.ts';
 import { PendingProposals, type Waiting } from '../pending.ts';
-import { type JoinLimits, joinProposals, type Proposed } from './join-proposals.ts';
-import type { NamedRequests, WriteRefusal } from './named-requests.ts';
+import { type ProposalBatchLimits, batchProposals, type Proposed } from './join-proposals.ts';
+import type { IdempotentRequests, WriteRefusal } from './named-requests.ts';
 import type { OwnerQuotas } from './owner-quotas.ts';
 
 export interface ProposalsOptions {
@@ -30,12 +30,12 @@ export interface ProposalsOptions {
   readonly leadership: Pick<ReplicaLeadership, 'leads' | 'term'>;
   readonly hosts: Pick<MemberHosts, 'hostOf'>;
   readonly logClock: Pick<LogClock, 'now'>;
-  readonly idempotency: NamedRequests;
+  readonly idempotency: IdempotentRequests;
   readonly quotas: Pick<OwnerQuotas, 'admit'>;
   readonly storage: Pick<Storage, 'pendingBytes'>;
   /** Nodes that are low on disk space, each with a message for the client. */
   readonly lowDisks: ReadonlyMap<NodeId, string>;
-  readonly limits: JoinLimits & Pick<ReplicaLimits, 'pendingRequestsMax' | 'pendingBytesMax'>;
+  readonly limits: ProposalBatchLimits & Pick<ReplicaLimits, 'pendingRequestsMax' | 'pendingBytesMax'>;
   readonly wake: () => void;
 }
 
@@ -84,7 +84,7 @@ export class Proposals {
   proposeQueued(): void {
     if (this.#queued.length === 0 || this.isHeld) return;
     const { raft, logClock, epoch, limits } = this.#options;
-    const proposals = joinProposals(this.#queued, limits);
+    const proposals = batchProposals(this.#queued, limits);
     this.#queued = emptyList();
     // The recovery generation comes from the log. The partition map may be stale, and a generation must never decrease.
     const stamp = { logTime: logClock.now(), rangeEpoch: epoch, incarnation: raft.incarnation };

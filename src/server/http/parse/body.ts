@@ -26,7 +26,7 @@ export function readBody(
   if (headers['transfer-encoding'] === undefined && (declared === undefined || declared === '0')) return empty;
   const refusal = checkDeclaredBody(exchange, bytesMax);
   if (refusal !== undefined) return refusal;
-  exchange.welcomeBody();
+  exchange.sendContinue();
   return collect(exchange, bytesMax, memory, weight);
 }
 

@@ -18,9 +18,9 @@ export async function* streamBody(exchange: Exchange, silenceMs: number): AsyncG
   const events = ['readable', 'end', 'close'];
   for (const event of events) request.on(event, onEvent);
   connection.upload = exchange;
-  exchange.welcomeBody();
+  exchange.sendContinue();
   try {
-    while (!request.readableEnded && !exchange.answered) {
+    while (!request.readableEnded && !exchange.isFinished) {
       const chunk = request.read() as Buffer | null;
       if (chunk !== null) {
         yield chunk;

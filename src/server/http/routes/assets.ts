@@ -1,5 +1,5 @@
 /** The scripts and style sheets of the web pages. */
-import { answerAsset } from '../assets.ts';
+import { sendAsset } from '../assets.ts';
 import { reading, type Route } from './route.ts';
 
 export const assetsRoute: Route = {
@@ -8,5 +8,5 @@ export const assetsRoute: Route = {
   operation: 'page',
   methods: reading,
   isStatic: true,
-  answer: (_context, exchange, name) => answerAsset(exchange, name),
+  serve: (_context, exchange, name) => sendAsset(exchange, name),
 };

@@ -11,7 +11,7 @@ import type { RequestMemory } from '../../service/memory-budget.ts';
 import { isRefusal, type Refusal } from '../../service/refusal.ts';
 import { checked, type CheckedBody } from '../checked-body.ts';
 import { failure, refusalFailure, type Failure } from '../failure.ts';
-import type { FrontContext } from '../front-context.ts';
+import type { HttpContext } from '../front-context.ts';
 import { parseJson, readJsonBytes } from '../parse/json-body.ts';
 import { parseQuery, parseSwitch, parseTimeout } from '../parse/key-options.ts';
 import { percentDecode, splitTarget } from '../parse/target.ts';
@@ -19,7 +19,7 @@ import type { Exchange } from '../server/exchange.ts';
 import { reading, type Route } from './route.ts';
 
 interface AuthRequest {
-  readonly auth: FrontContext['auth'];
+  readonly auth: HttpContext['auth'];
   readonly call: AuthCall;
   readonly method: string;
   /** The role name or token id in the path. */
@@ -115,7 +115,7 @@ function route(
     access,
     methods,
     operation: 'auth',
-    answer: async (context, exchange, variable, memory) => {
+    serve: async (context, exchange, variable, memory) => {
       const takesForce = path === '/v1/auth/tokens/' && exchange.request.method === 'DELETE';
       const request = await readRequest(context, exchange, { variable, memory, takesForce });
       const result = 'type' in request ? request : await serve(request);
@@ -127,7 +127,7 @@ function route(
 }
 
 async function readRequest(
-  { auth, admin, config: { limits } }: FrontContext,
+  { auth, admin, config: { limits } }: HttpContext,
   exchange: Exchange,
   route: { readonly variable: string; readonly memory: RequestMemory; readonly takesForce: boolean },
 ): Promise<AuthRequest | Failure | { readonly type: 'aborted' }> {

@@ -8,7 +8,7 @@ import { isTls } from '../../../network/sockets/listen.ts';
 import type { RunningBackup } from '../../service/backup/running-backup.ts';
 import { isRefusal } from '../../service/refusal.ts';
 import { failure, refusalFailure, type Failure } from '../failure.ts';
-import type { FrontContext } from '../front-context.ts';
+import type { HttpContext } from '../front-context.ts';
 import { parseQuery, parseSwitch, parseTimeout } from '../parse/key-options.ts';
 import { splitTarget } from '../parse/target.ts';
 import { isCrossSite } from '../server/cross-site.ts';
@@ -20,10 +20,10 @@ export const backupRoute: Route = {
   access: 'backup',
   operation: 'backup',
   methods: ['GET'],
-  answer: serveBackup,
+  serve: serveBackup,
 };
 
-async function serveBackup({ backups, admin, config }: FrontContext, exchange: Exchange): Promise<void> {
+async function serveBackup({ backups, admin, config }: HttpContext, exchange: Exchange): Promise<void> {
   const query = parseBackup(exchange, config.limits);
   if (query.type === 'failure') return exchange.problem(query);
   const { credentials, pauseMs, timeoutMs } = query;
@@ -50,7 +50,7 @@ async function serveBackup({ backups, admin, config }: FrontContext, exchange: E
 function abort(exchange: Exchange): void {
   const { socket } = exchange.connection;
   if (!socket.destroyed && !isTls(socket)) socket.resetAndDestroy();
-  exchange.breakOff();
+  exchange.destroy();
 }
 
 async function send(backup: RunningBackup, exchange: Exchange): Promise<void> {

@@ -7,7 +7,7 @@ import { checked } from '../checked-body.ts';
 import type { Exchange } from '../server/exchange.ts';
 import { countBatched } from '../batch-metrics.ts';
 import { failure, refusalFailure, type Failure } from '../failure.ts';
-import type { FrontContext } from '../front-context.ts';
+import type { HttpContext } from '../front-context.ts';
 import { readJson } from '../parse/json-body.ts';
 import { failedInJson, parseOperation, resultInJson, type JsonResult } from '../parse/json-operations.ts';
 import { parseRequestOptions } from '../parse/key-options.ts';
@@ -22,10 +22,10 @@ export const batchRoute: Route = {
   access: 'token',
   operation: 'batch',
   methods: ['POST'],
-  answer: serveBatch,
+  serve: serveBatch,
 };
 
-async function serveBatch(context: FrontContext, exchange: Exchange, _: string, memory: RequestMemory): Promise<void> {
+async function serveBatch(context: HttpContext, exchange: Exchange, _: string, memory: RequestMemory): Promise<void> {
   const { config } = context;
   const { limits } = config;
   const options = parseRequestOptions(exchange, config);
@@ -45,7 +45,7 @@ interface BatchRequest {
 }
 
 export async function runJsonBatch(
-  context: FrontContext,
+  context: HttpContext,
   exchange: Exchange,
   { ops, request, memory }: BatchRequest,
 ): Promise<

@@ -9,10 +9,10 @@ import type { RequestContext } from '../../service/context.ts';
 import type { RequestMemory } from '../../service/memory-budget.ts';
 import { countBatched } from '../batch-metrics.ts';
 import { failure, type Failure } from '../failure.ts';
-import type { FrontContext } from '../front-context.ts';
+import type { HttpContext } from '../front-context.ts';
 import { readJson } from '../parse/json-body.ts';
 import { parseRequestOptions } from '../parse/key-options.ts';
-import type { AnswerStream } from '../server/answer-stream.ts';
+import type { ResponseStream } from '../server/answer-stream.ts';
 import type { Exchange } from '../server/exchange.ts';
 import { runJsonBatch } from './batch.ts';
 import type { Route } from './route.ts';
@@ -23,15 +23,10 @@ export const batchesRoute: Route = {
   access: 'token',
   operation: 'batches',
   methods: ['POST'],
-  answer: serveBatches,
+  serve: serveBatches,
 };
 
-async function serveBatches(
-  context: FrontContext,
-  exchange: Exchange,
-  _: string,
-  memory: RequestMemory,
-): Promise<void> {
+async function serveBatches(context: HttpContext, exchange: Exchange, _: string, memory: RequestMemory): Promise<void> {
   const options = parseRequestOptions(exchange, context.config);
   if (options.type === 'failure') return exchange.problem(options);
   if (options.idempotencyKey !== undefined) {
@@ -82,7 +77,7 @@ const contentType = ['Content-Type', 'application/x-ndjson', 'Cache-Control', 'n
 /** Writes the lines of one event loop turn together. Partitions that share a leader tend to complete together. */
 class Lines {
   readonly #exchange: Exchange;
-  #stream: AnswerStream | undefined;
+  #stream: ResponseStream | undefined;
   #unsent = '';
   #missing: number;
 
@@ -101,9 +96,9 @@ class Lines {
   #flush(): void {
     const [exchange, text] = [this.#exchange, this.#unsent];
     this.#unsent = '';
-    if (text === '' || exchange.answered) return;
+    if (text === '' || exchange.isFinished) return;
     if (this.#missing > 0) (this.#stream ??= exchange.stream([...contentType])).send(text);
-    else if (this.#stream === undefined) exchange.answer(200, [...contentType], text);
+    else if (this.#stream === undefined) exchange.respond(200, [...contentType], text);
     else this.#stream.end(text);
   }
 }

@@ -5,7 +5,7 @@ import { readJson } from '../parse/json-body.ts';
 import { changeCluster, parseChangeCall } from './change.ts';
 import { maybeRefuseQuery } from './no-query.ts';
 import { reading, type Route } from './route.ts';
-import { answerStatus } from './status-answer.ts';
+import { sendStatus } from './status-answer.ts';
 
 export const certificateRoutes: readonly Route[] = [
   {
@@ -13,14 +13,14 @@ export const certificateRoutes: readonly Route[] = [
     access: 'monitor',
     operation: 'cluster',
     methods: reading,
-    answer: async ({ admin }, exchange) => {
+    serve: async ({ admin }, exchange) => {
       if (maybeRefuseQuery(exchange)) return;
       const status = await admin.certificates(exchange.principal);
-      if (isRefusal(status)) return answerStatus(exchange, 'certificates', status);
+      if (isRefusal(status)) return sendStatus(exchange, 'certificates', status);
       const revoked = status.revoked.map(({ serial, nodeId, revokedAtMs }) => {
         return { serial, nodeId, revokedAt: new Date(revokedAtMs).toISOString() };
       });
-      answerStatus(exchange, 'certificates', { nodes: status.nodes, revoked });
+      sendStatus(exchange, 'certificates', { nodes: status.nodes, revoked });
     },
   },
   {
@@ -28,7 +28,7 @@ export const certificateRoutes: readonly Route[] = [
     access: 'admin',
     operation: 'change_cluster',
     methods: ['POST'],
-    answer: async (context, exchange, _, memory) => {
+    serve: async (context, exchange, _, memory) => {
       const { limits } = context.config;
       const call = parseChangeCall(exchange, limits);
       if (call.type === 'failure') return exchange.problem(call);

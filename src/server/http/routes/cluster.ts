@@ -16,7 +16,7 @@ import { operationsRoute } from './operations.ts';
 import { rebalanceRoute } from './rebalance.ts';
 import { replicasRoute } from './replicas.ts';
 import { reading, type Route } from './route.ts';
-import { answerStatus } from './status-answer.ts';
+import { sendStatus } from './status-answer.ts';
 import { upgradeRoutes } from './upgrade.ts';
 
 export const clusterRoutes: readonly Route[] = [
@@ -26,9 +26,9 @@ export const clusterRoutes: readonly Route[] = [
     isStatus: true,
     operation: 'cluster',
     methods: reading,
-    answer: async (context, exchange) => {
+    serve: async (context, exchange) => {
       if (maybeRefuseQuery(exchange)) return;
-      answerStatus(exchange, 'cluster', await clusterStatusFor(context, exchange));
+      sendStatus(exchange, 'cluster', await clusterStatusFor(context, exchange));
     },
   },
   {
@@ -37,9 +37,9 @@ export const clusterRoutes: readonly Route[] = [
     isStatus: true,
     operation: 'cluster',
     methods: reading,
-    answer: async (context, exchange) => {
+    serve: async (context, exchange) => {
       if (maybeRefuseQuery(exchange)) return;
-      answerStatus(exchange, 'partitions', await context.admin.partitionStatus(exchange.principal));
+      sendStatus(exchange, 'partitions', await context.admin.partitionStatus(exchange.principal));
     },
   },
   ...nodeRoutes,
@@ -56,11 +56,11 @@ export const clusterRoutes: readonly Route[] = [
     access: 'monitor',
     operation: 'cluster',
     methods: reading,
-    answer: async (context, exchange, id) => {
+    serve: async (context, exchange, id) => {
       if (maybeRefuseQuery(exchange)) return;
       const partition = await partitionOf(context.admin, exchange.principal, id);
       if (partition === undefined) exchange.problem(failure('not_found', 'There is no partition with this id.'));
-      else answerStatus(exchange, 'partition', partition);
+      else sendStatus(exchange, 'partition', partition);
     },
   },
   {
@@ -68,7 +68,7 @@ export const clusterRoutes: readonly Route[] = [
     access: 'token',
     operation: 'cluster',
     methods: reading,
-    answer: (context, exchange, text) => {
+    serve: (context, exchange, text) => {
       if (maybeRefuseQuery(exchange)) return;
       const key = parsePathKey(text, context.config.limits.keyBytesMax);
       if (key.type === 'failure') return exchange.problem(key);

@@ -1,5 +1,5 @@
 /** The API reference: Swagger UI, which `src/console/api-viewer/` configures. */
-import { answerHtml } from '../assets.ts';
+import { sendHtml } from '../assets.ts';
 import { maybeRefuseQuery } from './no-query.ts';
 import { reading, type Route } from './route.ts';
 
@@ -12,8 +12,8 @@ export const docsRoute: Route = {
   operation: 'page',
   methods: reading,
   isStatic: true,
-  answer: (_context, exchange) => {
+  serve: (_context, exchange) => {
     if (maybeRefuseQuery(exchange)) return;
-    answerHtml(exchange, exchange.request.url?.includes('/docs/') ? 'docs-slash.html' : 'docs.html', allowed);
+    sendHtml(exchange, exchange.request.url?.includes('/docs/') ? 'docs-slash.html' : 'docs.html', allowed);
   },
 };

@@ -5,7 +5,7 @@
 import { maybeRefuseCaller } from '../server/authorization.ts';
 import type { Exchange } from '../server/exchange.ts';
 import { failure, type Failure } from '../failure.ts';
-import type { FrontContext } from '../front-context.ts';
+import type { HttpContext } from '../front-context.ts';
 import { failed, type KeyCall } from './key-call.ts';
 import { parseKeyOptions } from '../parse/key-options.ts';
 import { parseBase64UrlKey, parsePathKey } from '../parse/key.ts';
@@ -19,7 +19,7 @@ export const base64KeyPrefix = '/v1/kv64/';
 export const keyMethods = 'GET, HEAD, PUT, DELETE';
 
 /** The path must start with one of the two prefixes. */
-export function handleKey(context: FrontContext, exchange: Exchange): void {
+export function handleKey(context: HttpContext, exchange: Exchange): void {
   if (maybeRefuseCaller(context, exchange, 'token', keyPrefix)) return;
   const { request } = exchange;
   const { limits } = context.config;

@@ -5,14 +5,14 @@ import type { RequestMemory } from '../../service/memory-budget.ts';
 import type { Refusal } from '../../service/refusal.ts';
 import type { CheckedBody } from '../checked-body.ts';
 import { failure, refusalFailure, type Failure } from '../failure.ts';
-import type { FrontContext } from '../front-context.ts';
+import type { HttpContext } from '../front-context.ts';
 import { parseClientTimeout, parseQuery, plainContext } from '../parse/key-options.ts';
 import { splitTarget } from '../parse/target.ts';
 import type { Exchange } from '../server/exchange.ts';
 import { reading, type Route } from './route.ts';
 
 export interface JsonRequest {
-  readonly server: FrontContext;
+  readonly server: HttpContext;
   readonly exchange: Exchange;
   readonly memory: RequestMemory;
   readonly context: RequestContext;
@@ -36,21 +36,21 @@ export function jsonRoute(path: string, operation: Operation, handlers: Readonly
     access: 'token',
     operation,
     methods: Object.keys(handlers).flatMap((method) => (method === 'GET' ? reading : method)),
-    answer: async (server, exchange, variable, memory) => {
+    serve: async (server, exchange, variable, memory) => {
       const { method = '' } = exchange.request;
       const [parameters, serve] = handlers[method === 'HEAD' ? 'GET' : method] as Handler;
       const parsed = parseRequest(server, exchange, parameters);
       const reply = 'type' in parsed ? parsed : await serve({ server, exchange, memory, variable, ...parsed });
       if (reply.type === 'aborted') exchange.abandon();
       else if (reply.type !== 'reply') exchange.problem(reply.type === 'refused' ? refusalFailure(reply) : reply);
-      else if (reply.body === undefined) exchange.answer(reply.status, [], '');
+      else if (reply.body === undefined) exchange.respond(reply.status, [], '');
       else exchange.json(reply.status, reply.body);
     },
   };
 }
 
 function parseRequest(
-  { config }: FrontContext,
+  { config }: HttpContext,
   exchange: Exchange,
   parameters: readonly string[],
 ): Pick<JsonRequest, 'context' | 'query'> | Failure {

@@ -3,17 +3,17 @@ import { formatETag } from '../../../api/etag.ts';
 import { AssertionError } from '../../../base/assert.ts';
 import type { Origin } from '../../../cluster/routing/requests.ts';
 import type { Version } from '../../../core/kv/types.ts';
-import type { Caller, KeyOutcome } from '../../service/kv-service.ts';
+import type { KeyCallbacks, KeyOutcome } from '../../service/kv-service.ts';
 import type { Exchange } from '../server/exchange.ts';
 import { failure, type Failure } from '../failure.ts';
-import type { FrontContext } from '../front-context.ts';
+import type { HttpContext } from '../front-context.ts';
 import type { KeyOptions } from '../parse/key-options.ts';
 import { memberUrl } from '../member-urls.ts';
 import { outcomeFailure } from '../outcome-failure.ts';
 import { originForm } from '../parse/target.ts';
 
 export interface Call {
-  readonly context: FrontContext;
+  readonly context: HttpContext;
   readonly exchange: Exchange;
 }
 
@@ -23,7 +23,7 @@ export interface KeyCall extends Call {
 }
 
 /** Passes the outcome of a single-key operation to `respond`, and turns an exception into a 500. */
-export function callerOf(call: KeyCall, respond: (call: KeyCall, outcome: KeyOutcome) => void): Caller {
+export function callerOf(call: KeyCall, respond: (call: KeyCall, outcome: KeyOutcome) => void): KeyCallbacks {
   const fail = (error: unknown): void => failed(call, error);
   const answer = (outcome: KeyOutcome): void => {
     try {
@@ -39,7 +39,7 @@ export function callerOf(call: KeyCall, respond: (call: KeyCall, outcome: KeyOut
 export function failed({ context, exchange }: Call, error: unknown): void {
   if (error instanceof AssertionError) throw error;
   context.logger.error({ err: error, method: exchange.request.method }, 'request failed with an internal error');
-  if (exchange.answered) return exchange.breakOff();
+  if (exchange.isFinished) return exchange.destroy();
   const detail = "An internal error occurred. See this node's log for details.";
   exchange.problem(failure('internal_error', detail, { outcome: exchange.safe ? 'not_applied' : 'unknown' }));
 }
@@ -88,6 +88,6 @@ export function originHeaders(call: Call, origin: Origin): string[] {
 }
 
 /** Converts an expiry in log time to wall time, in ISO 8601 with milliseconds. The result may be in the past. */
-export function timeOfDay(call: Call, expiresAt: number, logTime: number): string {
+export function expiryTime(call: Call, expiresAt: number, logTime: number): string {
   return call.context.kv.expiryOf(expiresAt, logTime).toISOString();
 }

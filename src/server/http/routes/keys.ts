@@ -7,7 +7,7 @@ import type { ScanEvent } from '../../service/scan/delivery.ts';
 import type { ScanItem } from '../../service/scan/merge.ts';
 import { checked } from '../checked-body.ts';
 import { refusalFailure } from '../failure.ts';
-import type { FrontContext } from '../front-context.ts';
+import type { HttpContext } from '../front-context.ts';
 import { outcomeFailure } from '../outcome-failure.ts';
 import { failsOnStall, plainContext } from '../parse/key-options.ts';
 import { parseScan, type ScanCall } from '../parse/scan-query.ts';
@@ -22,14 +22,14 @@ export const keysRoute: Route = {
   access: 'token',
   operation: (method) => (method === 'DELETE' ? 'delete_prefix' : 'scan'),
   methods: ['GET', 'HEAD', 'DELETE'],
-  answer: (context, exchange, _, memory) =>
+  serve: (context, exchange, _, memory) =>
     exchange.request.method === 'DELETE' ? deletePrefix(context, exchange) : serveScan(context, exchange, memory),
 };
 
 const ndjson = 'application/x-ndjson';
 const scanHeaders = ['Flotilla-Scan', 'per-partition', 'Flotilla-Consistency', 'linearizable', 'Vary', 'Accept'];
 
-async function serveScan(context: FrontContext, exchange: Exchange, memory: RequestMemory): Promise<void> {
+async function serveScan(context: HttpContext, exchange: Exchange, memory: RequestMemory): Promise<void> {
   const { headers, url = '' } = exchange.request;
   const call = parseScan({ headers, query: splitTarget(url).query }, context.config.limits);
   if (call.type === 'failure') return exchange.problem(call);
@@ -52,7 +52,7 @@ const writeCharacters = 64 * 1024;
 
 /** Sends one line per item, and a last line that says how the scan ended. */
 async function streamLines(
-  context: FrontContext,
+  context: HttpContext,
   exchange: Exchange,
   call: ScanCall,
   events: AsyncIterable<ScanEvent>,
@@ -84,7 +84,7 @@ async function streamLines(
       }
     }
   } catch (error) {
-    exchange.breakOff();
+    exchange.destroy();
     throw error;
   }
 }
@@ -99,7 +99,7 @@ function folderInJson(folder: Uint8Array) {
 }
 
 /** Every item has the same properties, so V8 uses one shape. JSON omits the undefined ones. */
-function itemInJson({ kv }: FrontContext, { query }: ScanCall, item: ScanItem) {
+function itemInJson({ kv }: HttpContext, { query }: ScanCall, item: ScanItem) {
   const { key, record, logTime, leased } = item;
   const { metadata = false } = query;
   const { revision, incarnation, expiresAt, contentType } = record;

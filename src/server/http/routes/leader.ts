@@ -6,7 +6,7 @@ import { checked } from '../checked-body.ts';
 import type { Exchange } from '../server/exchange.ts';
 import { isRefusal } from '../../service/refusal.ts';
 import { failure, refusalFailure, type Failure } from '../failure.ts';
-import type { FrontContext } from '../front-context.ts';
+import type { HttpContext } from '../front-context.ts';
 import { readJson } from '../parse/json-body.ts';
 import { parseTimeout } from '../parse/key-options.ts';
 import type { RequestMemory } from '../../service/memory-budget.ts';
@@ -19,11 +19,11 @@ export const leaderRoute: Route = {
   access: 'admin',
   operation: 'change_cluster',
   methods: ['POST'],
-  answer: moveLeader,
+  serve: moveLeader,
 };
 
 async function moveLeader(
-  { admin, config }: FrontContext,
+  { admin, config }: HttpContext,
   exchange: Exchange,
   id: string,
   memory: RequestMemory,

@@ -38,7 +38,7 @@ async function acquire({ server, exchange, memory, context }: JsonRequest, name:
       ...terms,
       name,
       onClientGone: (stop) => exchange.connection.whenClientEnds(stop),
-      onWaited: (waitedMs) => (exchange.begunAt += waitedMs),
+      onWaited: (waitedMs) => (exchange.startedAt += waitedMs),
     },
     context,
   );

@@ -7,9 +7,9 @@ export const metricsRoute: Route = {
   access: 'monitor',
   operation: 'metrics',
   methods: reading,
-  answer: async ({ metrics }, exchange) => {
+  serve: async ({ metrics }, exchange) => {
     if (maybeRefuseQuery(exchange)) return;
     const { contentType, text } = await metrics.scrape();
-    exchange.answer(200, ['Content-Type', contentType, 'Cache-Control', 'no-store'], text);
+    exchange.respond(200, ['Content-Type', contentType, 'Cache-Control', 'no-store'], text);
   },
 };

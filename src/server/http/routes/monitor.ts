@@ -8,7 +8,7 @@ import { parseQuery } from '../parse/key-options.ts';
 import { splitTarget } from '../parse/target.ts';
 import { maybeRefuseQuery } from './no-query.ts';
 import { reading, type Route } from './route.ts';
-import { answerStatus } from './status-answer.ts';
+import { sendStatus } from './status-answer.ts';
 
 export const monitorRoutes: readonly Route[] = [
   {
@@ -16,10 +16,10 @@ export const monitorRoutes: readonly Route[] = [
     access: 'monitor',
     operation: 'cluster',
     methods: reading,
-    answer: async ({ admin }, exchange) => {
+    serve: async ({ admin }, exchange) => {
       if (maybeRefuseQuery(exchange)) return;
       const stats = await admin.stats(exchange.principal);
-      answerStatus(exchange, 'clusterStats', isRefusal(stats) ? stats : { nodes: stats.map(statsInJson) });
+      sendStatus(exchange, 'clusterStats', isRefusal(stats) ? stats : { nodes: stats.map(statsInJson) });
     },
   },
   {
@@ -27,11 +27,11 @@ export const monitorRoutes: readonly Route[] = [
     access: 'monitor',
     operation: 'cluster',
     methods: reading,
-    answer: async ({ admin }, exchange) => {
+    serve: async ({ admin }, exchange) => {
       const limit = parseLimit(splitTarget(exchange.request.url ?? '').query);
       if (typeof limit !== 'number') return exchange.problem(limit);
       const events = await admin.events(exchange.principal, limit);
-      answerStatus(exchange, 'clusterEvents', isRefusal(events) ? events : { events: events.map(eventInJson) });
+      sendStatus(exchange, 'clusterEvents', isRefusal(events) ? events : { events: events.map(eventInJson) });
     },
   },
 ];

@@ -4,7 +4,7 @@ import type { NodeAddition } from '../../../cluster/admin/change-types.ts';
 import type { NodeId } from '../../../core/ports/ids.ts';
 import type { Exchange } from '../server/exchange.ts';
 import { failure } from '../failure.ts';
-import type { FrontContext } from '../front-context.ts';
+import type { HttpContext } from '../front-context.ts';
 import { readJson } from '../parse/json-body.ts';
 import type { RequestMemory } from '../../service/memory-budget.ts';
 import { percentDecode } from '../parse/target.ts';
@@ -12,13 +12,13 @@ import { changeCluster, parseChangeCall, readBareCall } from './change.ts';
 import type { Route } from './route.ts';
 
 export const nodeRoutes: readonly Route[] = [
-  { path: '/v1/cluster/nodes', access: 'join', operation: 'change_cluster', methods: ['POST'], answer: addNode },
+  { path: '/v1/cluster/nodes', access: 'join', operation: 'change_cluster', methods: ['POST'], serve: addNode },
   // Before the route whose variable rest would match it.
   nodeRoute('/v1/cluster/nodes/{id}/readmit', 'POST', 'readmit_node'),
   nodeRoute('/v1/cluster/nodes/', 'DELETE', 'remove_node'),
 ];
 
-async function addNode(context: FrontContext, exchange: Exchange, _: string, memory: RequestMemory): Promise<void> {
+async function addNode(context: HttpContext, exchange: Exchange, _: string, memory: RequestMemory): Promise<void> {
   const { limits } = context.config;
   const call = parseChangeCall(exchange, limits);
   if (call.type === 'failure') return exchange.problem(call);
@@ -32,7 +32,7 @@ async function addNode(context: FrontContext, exchange: Exchange, _: string, mem
 
 /** A change that needs only the node id in the path. */
 function nodeRoute(path: string, method: string, type: 'remove_node' | 'readmit_node'): Route {
-  const serve: Route['answer'] = async (context, exchange, variable, memory) => {
+  const serve: Route['serve'] = async (context, exchange, variable, memory) => {
     const call = await readBareCall(exchange, context.config.limits, memory);
     if (call.type === 'aborted') return exchange.abandon();
     if (call.type === 'failure') return exchange.problem(call);
@@ -40,7 +40,7 @@ function nodeRoute(path: string, method: string, type: 'remove_node' | 'readmit_
     if (nodeId === undefined) return exchange.problem(failure('not_found', 'There is no node with this id.'));
     await changeCluster(context, exchange, { change: { type, nodeId }, call });
   };
-  return { path, access: 'admin', operation: 'change_cluster', methods: [method], answer: serve };
+  return { path, access: 'admin', operation: 'change_cluster', methods: [method], serve: serve };
 }
 
 const nodeIdShape = new RegExp(nodeIdPattern);

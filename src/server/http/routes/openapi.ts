@@ -11,7 +11,7 @@ export const openApiRoute: Route = {
   access: 'public',
   operation: 'page',
   methods: reading,
-  answer: (_context, exchange) => {
+  serve: (_context, exchange) => {
     if (!maybeRefuseQuery(exchange)) sendDocument(exchange);
   },
 };

@@ -14,7 +14,7 @@ export const operationsRoute: Route = {
   access: 'monitor',
   operation: 'cluster',
   methods: reading,
-  answer: async ({ admin, config }, exchange) => {
+  serve: async ({ admin, config }, exchange) => {
     if (maybeRefuseQuery(exchange)) return;
     const timeoutMs = parseTimeout(exchange.request.headers, config.limits);
     if (typeof timeoutMs !== 'number') return exchange.problem(timeoutMs);

@@ -1,5 +1,5 @@
 /** The console at `/`. Its source is in `src/console/`. */
-import { answerHtml } from '../assets.ts';
+import { sendHtml } from '../assets.ts';
 import { reading, type Route } from './route.ts';
 
 const allowed = [
@@ -19,6 +19,6 @@ export const pageRoutes: readonly Route[] = [
     operation: 'page',
     methods: reading,
     isStatic: true,
-    answer: (_context, exchange) => answerHtml(exchange, 'console.html', allowed),
+    serve: (_context, exchange) => sendHtml(exchange, 'console.html', allowed),
   },
 ];

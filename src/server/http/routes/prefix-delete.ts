@@ -2,14 +2,14 @@
 import { asSentence } from '../../../api/errors.ts';
 import { checked } from '../checked-body.ts';
 import { failure, refusalFailure, type Failure } from '../failure.ts';
-import type { FrontContext } from '../front-context.ts';
+import type { HttpContext } from '../front-context.ts';
 import { outcomeFailure } from '../outcome-failure.ts';
 import { parseClientTimeout, parseQuery, plainContext } from '../parse/key-options.ts';
 import { parseBytes } from '../parse/scan-query.ts';
 import { splitTarget } from '../parse/target.ts';
 import type { Exchange } from '../server/exchange.ts';
 
-export async function deletePrefix({ kv, config: { limits } }: FrontContext, exchange: Exchange): Promise<void> {
+export async function deletePrefix({ kv, config: { limits } }: HttpContext, exchange: Exchange): Promise<void> {
   const { headers, url = '' } = exchange.request;
   const timeoutMs = parseClientTimeout(headers, limits);
   if (typeof timeoutMs === 'object') return exchange.problem(timeoutMs);

@@ -5,7 +5,15 @@ import type { KvOutcome, Origin } from '../../../cluster/routing/requests.ts';
 import { conditionsHold } from '../../../core/kv/conditions.ts';
 import type { ValueRecord } from '../../../core/kv/types.ts';
 import { octetStream } from '../parse/content-type.ts';
-import { callerOf, originHeaders, refuse, refuseAbsent, refuseCondition, timeOfDay, type KeyCall } from './key-call.ts';
+import {
+  callerOf,
+  originHeaders,
+  refuse,
+  refuseAbsent,
+  refuseCondition,
+  expiryTime,
+  type KeyCall,
+} from './key-call.ts';
 import { freeBytesPerRequest, RequestMemory } from '../../service/memory-budget.ts';
 import type { KeyOutcome } from '../../service/kv-service.ts';
 import { refusalFailure } from '../failure.ts';
@@ -16,11 +24,11 @@ type ReadOutcome = Extract<KvOutcome, { type: 'value' | 'stale_value' }>;
 /** Responds, possibly asynchronously. */
 export function readKey(call: KeyCall): void {
   const { context, key, options } = call;
-  context.kv.get(key, options.consistency, options, callerOf(call, answerRead));
+  context.kv.get(key, options.consistency, options, callerOf(call, respondToRead));
 }
 
 /** `sendValue` sends the value once the conditions have passed. It receives all headers that describe the value. */
-export function answerRead(call: KeyCall, outcome: KeyOutcome, sendValue = sendBytes): void {
+export function respondToRead(call: KeyCall, outcome: KeyOutcome, sendValue = sendBytes): void {
   const { exchange, options } = call;
   if (outcome.type !== 'value' && outcome.type !== 'stale_value') return refuse(call, outcome);
   const { record } = outcome;
@@ -41,12 +49,12 @@ function sendBytes({ context, exchange }: KeyCall, record: ValueRecord, headers:
   headers.push('Content-Type', contentType, 'X-Content-Type-Options', 'nosniff', 'Content-Security-Policy', 'sandbox');
   const value = asBuffer(record.value);
   if (value.length <= freeBytesPerRequest || exchange.request.method === 'HEAD') {
-    return exchange.answer(200, headers, value);
+    return exchange.respond(200, headers, value);
   }
   const memory = new RequestMemory(context.kv.memory);
   if (!memory.maybeReserve(value.length)) return exchange.problem(refusalFailure(memory.refusal));
   try {
-    exchange.answer(200, headers, value);
+    exchange.respond(200, headers, value);
   } finally {
     releaseWhenSent(memory, exchange);
   }
@@ -68,6 +76,6 @@ function valueHeaders(call: KeyCall, outcome: ReadOutcome, record: ValueRecord):
   const headers = originHeaders(call, originOf(call, outcome));
   headers.push('ETag', formatETag(incarnation, revision), 'Flotilla-Revision', String(revision));
   headers.push('Cache-Control', 'no-store');
-  if (expiresAt !== 0) headers.push('Flotilla-Expires-At', timeOfDay(call, expiresAt, outcome.logTime));
+  if (expiresAt !== 0) headers.push('Flotilla-Expires-At', expiryTime(call, expiresAt, outcome.logTime));
   return headers;
 }

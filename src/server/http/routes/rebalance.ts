@@ -7,7 +7,7 @@ export const rebalanceRoute: Route = {
   access: 'admin',
   operation: 'change_cluster',
   methods: ['POST'],
-  answer: async (context, exchange, _, memory) => {
+  serve: async (context, exchange, _, memory) => {
     const call = await readBareCall(exchange, context.config.limits, memory);
     if (call.type === 'aborted') return exchange.abandon();
     if (call.type === 'failure') return exchange.problem(call);

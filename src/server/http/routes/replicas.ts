@@ -8,7 +8,7 @@ export const replicasRoute: Route = {
   access: 'admin',
   operation: 'change_cluster',
   methods: ['PUT'],
-  answer: async (context, exchange, _, memory) => {
+  serve: async (context, exchange, _, memory) => {
     const { limits } = context.config;
     const call = parseChangeCall(exchange, limits);
     if (call.type === 'failure') return exchange.problem(call);

@@ -6,7 +6,7 @@ import type { RequestMemory } from '../../service/memory-budget.ts';
 import { isRefusal, refusal, type Refusal } from '../../service/refusal.ts';
 import { checked } from '../checked-body.ts';
 import { failure, refusalFailure, type Failure } from '../failure.ts';
-import type { FrontContext } from '../front-context.ts';
+import type { HttpContext } from '../front-context.ts';
 import { checkDeclaredBody, readBody } from '../parse/body.ts';
 import { parseQuery, parseSwitch } from '../parse/key-options.ts';
 import { splitTarget } from '../parse/target.ts';
@@ -20,11 +20,11 @@ export const restoreRoute: Route = {
   access: 'admin',
   operation: 'restore',
   methods: ['POST', 'DELETE'],
-  answer: (context, exchange, _, memory) =>
+  serve: (context, exchange, _, memory) =>
     exchange.request.method === 'POST' ? restore(context, exchange) : abort(context, exchange, memory),
 };
 
-async function restore({ restores, config }: FrontContext, exchange: Exchange): Promise<void> {
+async function restore({ restores, config }: HttpContext, exchange: Exchange): Promise<void> {
   const query = checkDeclaredBody(exchange, Infinity) ?? parseRestore(exchange);
   if (query.type === 'failure') return exchange.problem(query);
   const read = async (visitor: BackupVisitor): Promise<BackupSummary | Refusal> => {
@@ -46,7 +46,7 @@ async function restore({ restores, config }: FrontContext, exchange: Exchange): 
   else exchange.json(200, checked('restored', outcome));
 }
 
-async function abort({ restores, config }: FrontContext, exchange: Exchange, memory: RequestMemory): Promise<void> {
+async function abort({ restores, config }: HttpContext, exchange: Exchange, memory: RequestMemory): Promise<void> {
   if (maybeRefuseQuery(exchange)) return;
   const body = await readBody(exchange, config.limits.jsonBytesMax, memory);
   if (body.type === 'aborted') return exchange.abandon();

@@ -1,7 +1,7 @@
 /** The declaration of a route. Single-key requests use `handlers.ts` instead. */
 import type { Operation } from '../../metrics/ports.ts';
 import type { Exchange } from '../server/exchange.ts';
-import type { FrontContext } from '../front-context.ts';
+import type { HttpContext } from '../front-context.ts';
 import type { Permission } from '../../service/access.ts';
 import type { RequestMemory } from '../../service/memory-budget.ts';
 
@@ -19,8 +19,8 @@ export interface Route {
   /** All responses share one buffer, so unsent ones do not count against the memory budget. */
   readonly isStatic?: true;
   /** Serves the request. `variable` is the raw rest or segment, and empty for an exact path. */
-  readonly answer: (
-    context: FrontContext,
+  readonly serve: (
+    context: HttpContext,
     exchange: Exchange,
     variable: string,
     memory: RequestMemory,

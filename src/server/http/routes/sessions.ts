@@ -9,7 +9,7 @@ export const sessionsRoute: Route = {
   access: 'token',
   operation: 'session',
   methods: ['POST'],
-  answer: ({ kv }, exchange) => {
+  serve: ({ kv }, exchange) => {
     if (maybeRefuseQuery(exchange)) return;
     const session = kv.issueSession();
     if (session.type === 'refused') exchange.problem(refusalFailure(session));

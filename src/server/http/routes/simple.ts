@@ -16,7 +16,7 @@ import { checked } from '../checked-body.ts';
 import { parseConditions } from '../parse/conditions.ts';
 import type { Exchange } from '../server/exchange.ts';
 import { failure, refusalFailure, type Failure } from '../failure.ts';
-import type { FrontContext } from '../front-context.ts';
+import type { HttpContext } from '../front-context.ts';
 import { parseJson, readJsonBytes } from '../parse/json-body.ts';
 import { memberText } from '../parse/json-member.ts';
 import { parseJsonKey, parseJsonValue, valueInJson } from '../parse/json-operations.ts';
@@ -24,7 +24,7 @@ import type { KeyCall } from './key-call.ts';
 import { parseIdempotencyKey, parseQuery, parseTimeout } from '../parse/key-options.ts';
 import { checkKeyBytes, keyInJson, parsePathKey } from '../parse/key.ts';
 import { bytesToEncode, type RequestMemory } from '../../service/memory-budget.ts';
-import { answerRead } from './read-key.ts';
+import { respondToRead } from './read-key.ts';
 import { setSlashHint } from '../route-hints.ts';
 import { percentDecode, splitTarget } from '../parse/target.ts';
 import { refuseWrite, write, writtenHeaders } from './write-key.ts';
@@ -33,12 +33,12 @@ import type { Route } from './route.ts';
 const textType = 'text/plain; charset=utf-8';
 
 export const simpleRoutes: readonly Route[] = [
-  { path: '/set', access: 'token', operation: 'put', methods: ['POST', 'GET'], answer: setByBodyOrQuery },
-  { path: '/put', access: 'token', operation: 'put', methods: ['PUT'], answer: setByBody },
-  { path: '/set/', access: 'token', operation: 'put', methods: ['POST'], answer: setByPath },
-  { path: '/get', access: 'token', operation: 'get', methods: ['GET', 'HEAD'], answer: getByQuery },
-  { path: '/get/', access: 'token', operation: 'get', methods: ['GET', 'HEAD'], answer: getByPath },
-  { path: '/delete', access: 'token', operation: 'delete', methods: ['DELETE'], answer: deleteByQuery },
+  { path: '/set', access: 'token', operation: 'put', methods: ['POST', 'GET'], serve: setByBodyOrQuery },
+  { path: '/put', access: 'token', operation: 'put', methods: ['PUT'], serve: setByBody },
+  { path: '/set/', access: 'token', operation: 'put', methods: ['POST'], serve: setByPath },
+  { path: '/get', access: 'token', operation: 'get', methods: ['GET', 'HEAD'], serve: getByQuery },
+  { path: '/get/', access: 'token', operation: 'get', methods: ['GET', 'HEAD'], serve: getByPath },
+  { path: '/delete', access: 'token', operation: 'delete', methods: ['DELETE'], serve: deleteByQuery },
 ];
 
 interface SetRequest {
@@ -50,7 +50,7 @@ interface SetRequest {
 }
 
 function setByBodyOrQuery(
-  context: FrontContext,
+  context: HttpContext,
   exchange: Exchange,
   rest: string,
   memory: RequestMemory,
@@ -58,7 +58,7 @@ function setByBodyOrQuery(
   return exchange.request.method === 'GET' ? setByQuery(context, exchange) : setByBody(context, exchange, rest, memory);
 }
 
-async function setByBody(context: FrontContext, exchange: Exchange, _: string, memory: RequestMemory): Promise<void> {
+async function setByBody(context: HttpContext, exchange: Exchange, _: string, memory: RequestMemory): Promise<void> {
   const query = parametersOf(exchange, []);
   if (query.type === 'failure') return exchange.problem(query);
   const { limits } = context.config;
@@ -84,7 +84,7 @@ function parseSetRequest(json: Buffer, { keyBytesMax, valueBytesMax }: Config['l
   return { ...setting, value: bytes, contentType: value === undefined ? '' : textType };
 }
 
-async function setByQuery(context: FrontContext, exchange: Exchange): Promise<void> {
+async function setByQuery(context: HttpContext, exchange: Exchange): Promise<void> {
   const query = parametersOf(exchange, ['key', 'value', 'ttl']);
   if (query.type === 'failure') return exchange.problem(query);
   const key = query.values.get('key');
@@ -105,7 +105,7 @@ async function setByQuery(context: FrontContext, exchange: Exchange): Promise<vo
 }
 
 /** The key ends at the first slash. Further slashes belong to the value. */
-async function setByPath(context: FrontContext, exchange: Exchange, rest: string): Promise<void> {
+async function setByPath(context: HttpContext, exchange: Exchange, rest: string): Promise<void> {
   const query = parametersOf(exchange, []);
   if (query.type === 'failure') return exchange.problem(query);
   const slash = rest.indexOf('/');
@@ -120,7 +120,7 @@ async function setByPath(context: FrontContext, exchange: Exchange, rest: string
   await set(context, exchange, { type: 'setting', key: key.bytes, value, contentType: textType, ttl: undefined });
 }
 
-async function set(context: FrontContext, exchange: Exchange, setting: SetRequest): Promise<void> {
+async function set(context: HttpContext, exchange: Exchange, setting: SetRequest): Promise<void> {
   const { key, value, contentType, ttl } = setting;
   const call = callFor(context, exchange, key);
   if (call.type === 'failure') return exchange.problem(call);
@@ -138,18 +138,13 @@ async function set(context: FrontContext, exchange: Exchange, setting: SetReques
   exchange.json(200, checked('simpleSet', { ...keyInJson(key), ...valueInJson(value), revision }), headers);
 }
 
-async function getByQuery(context: FrontContext, exchange: Exchange, _: string, memory: RequestMemory): Promise<void> {
+async function getByQuery(context: HttpContext, exchange: Exchange, _: string, memory: RequestMemory): Promise<void> {
   const key = keyOfQuery(exchange, '/get?key=name');
   if (Buffer.isBuffer(key)) await get(context, exchange, key, memory);
   else exchange.problem(key);
 }
 
-async function getByPath(
-  context: FrontContext,
-  exchange: Exchange,
-  rest: string,
-  memory: RequestMemory,
-): Promise<void> {
+async function getByPath(context: HttpContext, exchange: Exchange, rest: string, memory: RequestMemory): Promise<void> {
   const query = parametersOf(exchange, []);
   if (query.type === 'failure') return exchange.problem(query);
   if (!rest.startsWith('key=')) {
@@ -160,13 +155,13 @@ async function getByPath(
   await get(context, exchange, key.bytes, memory);
 }
 
-async function get(context: FrontContext, exchange: Exchange, key: Buffer, memory: RequestMemory): Promise<void> {
+async function get(context: HttpContext, exchange: Exchange, key: Buffer, memory: RequestMemory): Promise<void> {
   const call = callFor(context, exchange, key);
   if (call.type === 'failure') return exchange.problem(call);
   const outcome = await new Promise<KeyOutcome>((answer, fail) => {
     context.kv.get(key, linearizable, call.options, { answer, fail });
   });
-  answerRead(call, outcome, (_, record, headers) => {
+  respondToRead(call, outcome, (_, record, headers) => {
     if (memory.maybeReserve(bytesToEncode(record.value))) sendJson(call, record, headers);
     else exchange.problem(refusalFailure(memory.refusal));
   });
@@ -175,10 +170,10 @@ async function get(context: FrontContext, exchange: Exchange, key: Buffer, memor
 function sendJson({ exchange, key }: KeyCall, record: ValueRecord, headers: string[]): void {
   headers.push('Content-Type', 'application/json');
   const body = checked('simpleGet', { ...keyInJson(key), ...valueInJson(asBuffer(record.value)) });
-  exchange.answer(200, headers, `${JSON.stringify(body)}\n`);
+  exchange.respond(200, headers, `${JSON.stringify(body)}\n`);
 }
 
-async function deleteByQuery(context: FrontContext, exchange: Exchange): Promise<void> {
+async function deleteByQuery(context: HttpContext, exchange: Exchange): Promise<void> {
   const key = keyOfQuery(exchange, '/delete?key=name');
   if (!Buffer.isBuffer(key)) return exchange.problem(key);
   const call = callFor(context, exchange, key);
@@ -189,7 +184,7 @@ async function deleteByQuery(context: FrontContext, exchange: Exchange): Promise
 }
 
 function callFor(
-  context: FrontContext,
+  context: HttpContext,
   exchange: Exchange,
   key: Buffer,
 ): (KeyCall & { readonly type: 'call' }) | Failure {

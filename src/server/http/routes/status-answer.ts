@@ -5,7 +5,7 @@ import { refusalFailure } from '../failure.ts';
 import type { Exchange } from '../server/exchange.ts';
 
 /** Responds with a status that a service returned, or with its refusal. Checks the status like `checked`. */
-export function answerStatus<Name extends SchemaName, Body extends OutgoingBody<Name> | Refusal>(
+export function sendStatus<Name extends SchemaName, Body extends OutgoingBody<Name> | Refusal>(
   exchange: Exchange,
   _schema: Name,
   status: Body & OnlyFieldsOf<Name, Exclude<Body, Refusal>>,

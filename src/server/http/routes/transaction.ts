@@ -7,7 +7,7 @@ import type { Comparison, TransactionCommand } from '../../../core/kv/commands/t
 import { checked } from '../checked-body.ts';
 import type { Exchange } from '../server/exchange.ts';
 import { failure, refusalFailure, type Failure } from '../failure.ts';
-import type { FrontContext } from '../front-context.ts';
+import type { HttpContext } from '../front-context.ts';
 import { readJson } from '../parse/json-body.ts';
 import {
   parseJsonKey,
@@ -17,7 +17,7 @@ import {
   type JsonResult,
   type ParsedOperation,
 } from '../parse/json-operations.ts';
-import { originHeaders, timeOfDay, type Call } from './key-call.ts';
+import { originHeaders, expiryTime, type Call } from './key-call.ts';
 import { parseRequestOptions } from '../parse/key-options.ts';
 import type { RequestContext } from '../../service/context.ts';
 import type { RequestMemory } from '../../service/memory-budget.ts';
@@ -30,13 +30,13 @@ export const transactionRoute: Route = {
   access: 'token',
   operation: 'txn',
   methods: ['POST'],
-  answer: serveTransaction,
+  serve: serveTransaction,
 };
 
 type Limits = Config['limits'];
 
 async function serveTransaction(
-  context: FrontContext,
+  context: HttpContext,
   exchange: Exchange,
   _: string,
   memory: RequestMemory,
@@ -81,7 +81,7 @@ export async function runJsonTransaction(
   const resultContext = {
     partition: outcome.origin.partition,
     requestId: exchange.requestId(),
-    timeOfDay: (expiresAt: number) => timeOfDay(call, expiresAt, outcome.logTime),
+    timeOfDay: (expiresAt: number) => expiryTime(call, expiresAt, outcome.logTime),
   };
   const operations = succeeded ? transaction.then : transaction.otherwise;
   const inJson = results.map((result, i) => resultInJson((operations[i] as Operation).key, result, resultContext));

@@ -10,7 +10,7 @@ import { readBody } from '../parse/body.ts';
 import { parseTimeout } from '../parse/key-options.ts';
 import { maybeRefuseQuery } from './no-query.ts';
 import { reading, type Route } from './route.ts';
-import { answerStatus } from './status-answer.ts';
+import { sendStatus } from './status-answer.ts';
 
 export const upgradeRoutes: readonly Route[] = [
   {
@@ -18,9 +18,9 @@ export const upgradeRoutes: readonly Route[] = [
     access: 'monitor',
     operation: 'cluster',
     methods: reading,
-    answer: async ({ admin }, exchange) => {
+    serve: async ({ admin }, exchange) => {
       if (maybeRefuseQuery(exchange)) return;
-      answerStatus(exchange, 'upgrade', await admin.upgradeStatus(exchange.principal));
+      sendStatus(exchange, 'upgrade', await admin.upgradeStatus(exchange.principal));
     },
   },
   {
@@ -29,7 +29,7 @@ export const upgradeRoutes: readonly Route[] = [
     operation: 'change_cluster',
     methods: ['POST'],
     // Finalizing cannot be undone, so a query or body, which may ask for a dry run, is never ignored.
-    answer: async ({ admin, config }, exchange, _, memory) => {
+    serve: async ({ admin, config }, exchange, _, memory) => {
       if (maybeRefuseQuery(exchange)) return;
       const timeoutMs = parseTimeout(exchange.request.headers, config.limits);
       if (typeof timeoutMs !== 'number') return exchange.problem(timeoutMs);

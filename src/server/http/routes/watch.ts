@@ -6,7 +6,7 @@ import type { Refusal } from '../../service/refusal.ts';
 import { checked } from '../checked-body.ts';
 import type { Exchange } from '../server/exchange.ts';
 import { failure, refusalFailure, type Failure } from '../failure.ts';
-import type { FrontContext } from '../front-context.ts';
+import type { HttpContext } from '../front-context.ts';
 import { outcomeFailure } from '../outcome-failure.ts';
 import { plainContext } from '../parse/key-options.ts';
 import { splitTarget } from '../parse/target.ts';
@@ -20,7 +20,7 @@ export const watchRoute: Route = {
   access: 'token',
   operation: 'watch',
   methods: ['GET'],
-  answer: serveWatch,
+  serve: serveWatch,
 };
 
 export const watchCursorRoute: Route = {
@@ -28,11 +28,11 @@ export const watchCursorRoute: Route = {
   access: 'token',
   operation: 'watch',
   methods: ['GET'],
-  answer: serveCursor,
+  serve: serveCursor,
 };
 
 /** Returns the first bookmark of a watch that would start now. */
-async function serveCursor({ kv, config }: FrontContext, exchange: Exchange): Promise<void> {
+async function serveCursor({ kv, config }: HttpContext, exchange: Exchange): Promise<void> {
   const { headers, url = '' } = exchange.request;
   const call = parseWatch({ headers, query: splitTarget(url).query }, config.limits);
   if (call.type === 'failure') return exchange.problem(call);
@@ -57,7 +57,7 @@ async function serveCursor({ kv, config }: FrontContext, exchange: Exchange): Pr
   if (outcome.type !== 'watching') exchange.problem(refusalOf(outcome));
 }
 
-async function serveWatch(context: FrontContext, exchange: Exchange): Promise<void> {
+async function serveWatch(context: HttpContext, exchange: Exchange): Promise<void> {
   const { kv, config } = context;
   const { headers, url = '' } = exchange.request;
   const call = parseWatch({ headers, query: splitTarget(url).query }, config.limits);
@@ -96,9 +96,9 @@ async function serveWatch(context: FrontContext, exchange: Exchange): Promise<vo
 /** How long a browser waits before it reconnects. */
 const retryMs = 500;
 
-const bodiesByNode = new WeakMap<FrontContext, SharedBodies>();
+const bodiesByNode = new WeakMap<HttpContext, SharedBodies>();
 
-function bodiesOf(context: FrontContext): SharedBodies {
+function bodiesOf(context: HttpContext): SharedBodies {
   const bodies = bodiesByNode.get(context) ?? new SharedBodies();
   bodiesByNode.set(context, bodies);
   return bodies;

@@ -16,7 +16,7 @@ import {
   refuse,
   refuseAbsent,
   refuseCondition,
-  timeOfDay,
+  expiryTime,
   type Call,
   type KeyCall,
 } from './key-call.ts';
@@ -95,7 +95,7 @@ function respondToPut(call: KeyCall, outcome: KeyOutcome): void {
   const headers = writtenHeaders(call, outcome);
   headers.push('ETag', formatETag(incarnation, revision));
   const { partition } = outcome.origin;
-  const expiry = expiresAt === 0 ? undefined : timeOfDay(call, expiresAt, outcome.logTime);
+  const expiry = expiresAt === 0 ? undefined : expiryTime(call, expiresAt, outcome.logTime);
   // Field by field, because spreading two objects cost as much as the rest of the response.
   const { key, keyBase64 } = keyInJson(call.key);
   const body = checked('putResult', { key, keyBase64, revision, partition, created, expiresAt: expiry });

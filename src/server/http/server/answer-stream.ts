@@ -2,7 +2,7 @@
 import type { ServerResponse } from 'node:http';
 import type { Connection } from './connection.ts';
 
-export interface AnswerStreamOptions {
+export interface ResponseStreamOptions {
   readonly response: ServerResponse;
   readonly connection: Connection;
   /** The connection is closed if the client reads nothing for this long. */
@@ -10,13 +10,13 @@ export interface AnswerStreamOptions {
   readonly ended: () => void;
 }
 
-export class AnswerStream {
-  readonly #options: AnswerStreamOptions;
+export class ResponseStream {
+  readonly #options: ResponseStreamOptions;
   #ended = false;
   #draining: Promise<void> | undefined;
   readonly #unsubscribe: () => void;
 
-  constructor(options: AnswerStreamOptions) {
+  constructor(options: ResponseStreamOptions) {
     this.#options = options;
     this.#unsubscribe = options.connection.whenClosed(() => this.#end());
   }

@@ -7,7 +7,7 @@ import { errorTable, problem, problemContentType, type ErrorCode } from '../../.
 import type { Connection } from './connection.ts';
 import type { ExchangeHost } from './exchange.ts';
 
-export function answerBrokenRequest(options: {
+export function refuseBrokenRequest(options: {
   readonly error: NodeJS.ErrnoException;
   readonly connection: Connection;
   readonly host: ExchangeHost;
@@ -30,7 +30,7 @@ export function answerBrokenRequest(options: {
  * Closes an idle connection. A request that is already in transit is dropped without being served. Its client reads
  * this error as the response, which is accurate.
  */
-export function answerBeforeRequest(connection: Connection, host: ExchangeHost): void {
+export function closeIdleConnection(connection: Connection, host: ExchangeHost): void {
   if (connection.closing) return;
   connection.closing = true;
   endWith({ code: 'shutting_down', detail: 'This node is shutting down. Try another node.' }, connection, host);

@@ -2,7 +2,7 @@
 import type { Socket } from 'node:net';
 import { assert } from '../../../base/assert.ts';
 import { TlsAcceptor } from '../../../network/sockets/tls-acceptor.ts';
-import type { FrontContext } from '../front-context.ts';
+import type { HttpContext } from '../front-context.ts';
 import { rawProblem, type ProblemHost } from './broken-request.ts';
 
 /** The request is never parsed. It is not redirected either: a client that followed would keep sending plaintext. */
@@ -13,7 +13,7 @@ const tlsRequired = {
 
 /** Returns undefined if the port has no TLS. */
 export function createClientAcceptor(
-  context: Pick<FrontContext, 'certificates' | 'logger'> & { readonly config: Pick<FrontContext['config'], 'tls'> },
+  context: Pick<HttpContext, 'certificates' | 'logger'> & { readonly config: Pick<HttpContext['config'], 'tls'> },
   host: ProblemHost,
   onAccepted: (socket: Socket) => void,
 ): TlsAcceptor | undefined {

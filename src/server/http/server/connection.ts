@@ -82,7 +82,7 @@ export class Connection {
   }
 
   /** The number of running and queued requests. */
-  get unanswered(): number {
+  get pendingRequests(): number {
     return this.#running + this.#waiting.length;
   }
 
@@ -111,9 +111,9 @@ export class Connection {
    * take a running write for refused. So the error is written only if no earlier request is pending.
    */
   afterBrokenBytes(): 'answer' | 'finish_earlier' | 'cut_off' {
-    if (this.unanswered === 0) return 'answer';
+    if (this.pendingRequests === 0) return 'answer';
     if (this.#latest?.request.complete === true) return 'finish_earlier';
-    return this.unanswered === 1 ? 'answer' : 'cut_off';
+    return this.pendingRequests === 1 ? 'answer' : 'cut_off';
   }
 
   #mayRun(exchange: Exchange): boolean {

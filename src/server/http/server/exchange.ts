@@ -7,7 +7,7 @@ import { assert } from '../../../base/assert.ts';
 import type { Operation } from '../../metrics/ports.ts';
 import type { Principal } from '../../service/access.ts';
 import { checked, type CheckedBody } from '../checked-body.ts';
-import { AnswerStream } from './answer-stream.ts';
+import { ResponseStream } from './answer-stream.ts';
 import type { DirectCarrier, NodeCarrier, RequestHead, Responder } from './carrier.ts';
 import type { Connection } from './connection.ts';
 import type { Failure } from '../failure.ts';
@@ -25,7 +25,7 @@ export interface ExchangeHost {
   draining(): boolean;
   newRequestId(): string;
   /** Called before each response is sent. It may add headers. */
-  answering(exchange: Exchange, status: number, headers: string[]): void;
+  beforeResponse(exchange: Exchange, status: number, headers: string[]): void;
   /** Called for each error response. */
   refused(code: ErrorCode): void;
   finished(exchange: Exchange): void;
@@ -48,9 +48,9 @@ export class Exchange {
   /** For metrics and logs. */
   operation: Operation = 'none';
   /** When its headers arrived, in monotonic ms, plus any time that it asked to wait. Its duration counts from here. */
-  begunAt = performance.now();
+  startedAt = performance.now();
   /** The response has started. */
-  begunAnswer = false;
+  responseStarted = false;
   readonly #response: Responder;
   readonly #node: NodeCarrier | undefined;
   readonly #host: ExchangeHost;
@@ -84,23 +84,23 @@ export class Exchange {
   }
 
   /** Responds. `headers` is name, value, name, value. The length, node and connection headers are appended to it. */
-  answer(status: number, headers: string[], body: Buffer | string): void {
+  respond(status: number, headers: string[], body: Buffer | string): void {
     const requestId = this.#requestId ?? this.#sentRequestId();
     if (requestId !== undefined) headers.push('X-Request-Id', requestId);
     this.#write(status, headers, body);
   }
 
   notModified(headers: string[]): void {
-    this.answer(304, headers, '');
+    this.respond(304, headers, '');
   }
 
   json(status: number, body: CheckedBody, headers: string[] = []): void {
     headers.push('Content-Type', 'application/json', 'Cache-Control', 'no-store');
-    this.answer(status, headers, `${JSON.stringify(body)}\n`);
+    this.respond(status, headers, `${JSON.stringify(body)}\n`);
   }
 
   /** Starts a response of unknown length. The caller must end it. */
-  stream(headers: string[]): AnswerStream {
+  stream(headers: string[]): ResponseStream {
     const requestId = this.#requestId ?? this.#sentRequestId();
     if (requestId !== undefined) headers.push('X-Request-Id', requestId);
     // An unwanted request body is not read during the stream, so the connection must close afterwards.
@@ -109,7 +109,7 @@ export class Exchange {
     const { connection } = this;
     const { response } = this.node;
     const { streamStallTimeoutMs: stallTimeoutMs } = this.#host;
-    return new AnswerStream({ response, connection, stallTimeoutMs, ended: () => this.#finish() });
+    return new ResponseStream({ response, connection, stallTimeoutMs, ended: () => this.#finish() });
   }
 
   /** The client's request id, or a generated one. Every call returns the same id. */
@@ -128,7 +128,7 @@ export class Exchange {
   }
 
   /** Sends "100 Continue" if the client is waiting for it. */
-  welcomeBody(): void {
+  sendContinue(): void {
     if (!this.#awaitsContinue) return;
     this.#awaitsContinue = false;
     this.node.response.writeContinue();
@@ -140,7 +140,7 @@ export class Exchange {
   }
 
   /** Destroys the connection, after a failure during or after the response. */
-  breakOff(): void {
+  destroy(): void {
     this.connection.socket.destroy();
     this.#finish();
   }
@@ -152,7 +152,7 @@ export class Exchange {
     this.#host.detached();
   }
 
-  get answered(): boolean {
+  get isFinished(): boolean {
     return this.#finished;
   }
 
@@ -169,14 +169,14 @@ export class Exchange {
   }
 
   #writeHead(status: number, headers: string[], lingers = false): void {
-    this.begunAnswer = true;
-    this.#host.answering(this, status, headers);
+    this.responseStarted = true;
+    this.#host.beforeResponse(this, status, headers);
     headers.push('Flotilla-Node', this.#host.nodeId);
     const clusterId = this.#host.clusterId();
     if (clusterId !== undefined) headers.push('Flotilla-Cluster', clusterId);
     const { connection } = this;
     // Only the last pipelined response may close the connection, because Node drops those after it.
-    const last = !this.entered || connection.unanswered === 1;
+    const last = !this.entered || connection.pendingRequests === 1;
     if (lingers || (last && (connection.closing || this.#host.draining()))) {
       headers.push('Connection', 'close');
       connection.closing = true;

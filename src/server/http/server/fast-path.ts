@@ -3,11 +3,11 @@
  * They pass the same checks (`gate.ts`) and reach the same handlers.
  */
 import type { Exchange } from './exchange.ts';
-import type { FrontContext } from '../front-context.ts';
+import type { HttpContext } from '../front-context.ts';
 import { handleKey, keyPrefix } from '../routes/handlers.ts';
 
 /** Serves the exchange if it is a single-key request in the usual form, and returns whether it was. */
-export function maybeHandleFast(context: FrontContext, exchange: Exchange): boolean {
+export function maybeHandleFast(context: HttpContext, exchange: Exchange): boolean {
   if (!context.config.limits.fastPath) return false;
   if (exchange.request.url?.startsWith(keyPrefix) !== true) return false;
   switch (exchange.request.method) {

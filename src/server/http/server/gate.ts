@@ -34,7 +34,7 @@ function checkLoad(limits: Config['limits'], exchange: Exchange, load: Load): Fa
     const isReserved = method === 'POST' && renewalUrl.test(url) && load.requests <= 2 * limits.requestsMax;
     if (!isReserved) return refusalFailure(load.overload);
   }
-  if (exchange.connection.unanswered >= limits.pipelinedRequestsMax) {
+  if (exchange.connection.pendingRequests >= limits.pipelinedRequestsMax) {
     return overloaded(
       `More than ${limits.pipelinedRequestsMax} requests are pipelined on this connection. Send fewer at once.`,
     );

@@ -5,7 +5,7 @@ import type { RequestMeter, RequestOutcome } from '../../metrics/ports.ts';
 import type { Exchange } from './exchange.ts';
 import { SlowRequests } from './slow-requests.ts';
 
-export class RequestWatch {
+export class RequestObserver {
   readonly #meter: RequestMeter;
   readonly #slowMs: number;
   readonly #slow: SlowRequests;
@@ -17,7 +17,7 @@ export class RequestWatch {
   }
 
   /** Call before `headers` (name, value, name, value) are sent. A slow response gets the request id of its log line. */
-  answering(exchange: Exchange, status: number, headers: string[]): void {
+  beforeResponse(exchange: Exchange, status: number, headers: string[]): void {
     const outcome = outcomeOf(status);
     const ms = this.#count(exchange, outcome);
     if (ms < this.#slowMs) return;
@@ -41,9 +41,9 @@ export class RequestWatch {
     this.#slow.close();
   }
 
-  #count({ operation, begunAt }: Exchange, outcome: RequestOutcome): number {
+  #count({ operation, startedAt: begunAt }: Exchange, outcome: RequestOutcome): number {
     const ms = performance.now() - begunAt;
-    this.#meter.answered(operation, outcome, ms);
+    this.#meter.responded(operation, outcome, ms);
     return ms;
   }
 

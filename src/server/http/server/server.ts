@@ -3,7 +3,7 @@ import type { IncomingMessage, Server, ServerOptions, ServerResponse } from 'nod
 import type { Socket } from 'node:net';
 import type { ErrorCode } from '../../../api/errors.ts';
 import { assert } from '../../../base/assert.ts';
-import type { FrontReadings } from '../../metrics/ports.ts';
+import type { HttpReadings } from '../../metrics/ports.ts';
 import type { Address } from '../../../network/sockets/dial.ts';
 import {
   createHttpServer,
@@ -15,7 +15,7 @@ import {
 import type { TlsAcceptor } from '../../../network/sockets/tls-acceptor.ts';
 import type { LoadShedder } from '../../service/load-shedder.ts';
 import { createApplication, type Application } from '../application.ts';
-import { answerBeforeRequest, answerBrokenRequest } from './broken-request.ts';
+import { closeIdleConnection, refuseBrokenRequest } from './broken-request.ts';
 import type { DirectCarrier, NodeCarrier } from './carrier.ts';
 import { createClientAcceptor } from './client-tls.ts';
 import { Connection } from './connection.ts';
@@ -23,10 +23,10 @@ import { DirectConnection } from './direct-connection.ts';
 import { Exchange, type ExchangeHost } from './exchange.ts';
 import { failure } from '../failure.ts';
 import { maybeHandleFast } from './fast-path.ts';
-import type { FrontContext } from '../front-context.ts';
+import type { HttpContext } from '../front-context.ts';
 import { checkAdmission, checkCluster, checkRequest } from './gate.ts';
 import { RequestIds } from './request-ids.ts';
-import { RequestWatch } from './request-watch.ts';
+import { RequestObserver } from './request-watch.ts';
 import { cursorAllowanceBytes, refuse } from '../watch-resume.ts';
 
 export interface HttpServer {
@@ -55,13 +55,13 @@ export class ListenError extends Error {
 }
 
 /** Listens on `config.http`. Port 0 selects a free port. Rejects with a `ListenError`. */
-export async function startHttp(options: FrontContext): Promise<HttpServer> {
+export async function startHttp(options: HttpContext): Promise<HttpServer> {
   const listener = new Listener(options);
   const { host } = options.config.http;
   const port = await listen(listener.server, options.config.http).catch((error: unknown) => {
     throw listenError(options.config.http, error as NodeJS.ErrnoException);
   });
-  options.metrics.followFront(() => listener.readings());
+  options.metrics.followHttp(() => listener.readings());
   // A failed accept, as when no file descriptor is left, must not stop the server.
   listener.server.on('error', (error) => options.logger.error({ err: error }, 'HTTP listener error'));
   const scheme = options.config.tls.http === 'required' ? 'https' : 'http';
@@ -85,7 +85,7 @@ const quietTurnsMax = 200;
 const refusalLogIntervalMs = 1000;
 
 /** A watch stream is always the last response on its connection. */
-function isOpenWatch({ operation, answered, connection }: Exchange): boolean {
+function isOpenWatch({ operation, isFinished: answered, connection }: Exchange): boolean {
   return operation === 'watch' && !answered && connection.closing;
 }
 
@@ -96,11 +96,11 @@ class Listener implements ExchangeHost {
   readonly lingerTimeoutMs: number;
   readonly unreadBytesMax: number;
   readonly streamStallTimeoutMs: number;
-  readonly #context: FrontContext;
+  readonly #context: HttpContext;
   readonly #application: Application;
   readonly #connections = new Map<Socket, Connection>();
   readonly #requestIds = new RequestIds();
-  readonly #watch: RequestWatch;
+  readonly #watch: RequestObserver;
   readonly #shedder: LoadShedder;
   readonly #acceptor: TlsAcceptor | undefined;
   /** The number of connections accepted so far. */
@@ -114,7 +114,7 @@ class Listener implements ExchangeHost {
   #waitedMs = 0;
   #refusalLoggedAt = -Infinity;
 
-  constructor(context: FrontContext) {
+  constructor(context: HttpContext) {
     this.#context = context;
     this.nodeId = context.admin.nodeId;
     this.lingerTimeoutMs = context.config.limits.lingerTimeoutMs;
@@ -122,7 +122,7 @@ class Listener implements ExchangeHost {
     this.streamStallTimeoutMs = context.config.limits.streamStallTimeoutMs;
     this.#shedder = context.kv.startLoadShedder();
     this.#application = createApplication(context);
-    this.#watch = new RequestWatch(context.metrics.requests, context.config.limits, context.logger);
+    this.#watch = new RequestObserver(context.metrics.requests, context.config.limits, context.logger);
     this.server = createHttpServer(serverOptions(context));
     this.server.maxConnections = context.config.limits.connectionsMax;
     // The total size of the headers is limited already. A limit on their number would silently drop the excess.
@@ -149,8 +149,8 @@ class Listener implements ExchangeHost {
     return this.#requestIds.next();
   }
 
-  answering(exchange: Exchange, status: number, headers: string[]): void {
-    this.#watch.answering(exchange, status, headers);
+  beforeResponse(exchange: Exchange, status: number, headers: string[]): void {
+    this.#watch.beforeResponse(exchange, status, headers);
   }
 
   refused(code: ErrorCode): void {
@@ -163,12 +163,12 @@ class Listener implements ExchangeHost {
 
   finished(exchange: Exchange): void {
     if (!exchange.detached) this.#requests -= 1;
-    if (!exchange.begunAnswer) this.#watch.gone(exchange);
+    if (!exchange.responseStarted) this.#watch.gone(exchange);
     const { connection } = exchange;
     if (exchange.entered) connection.leave();
   }
 
-  readings(): FrontReadings {
+  readings(): HttpReadings {
     const plaintextConnections = [...this.#connections.keys()].filter((socket) => !isTls(socket)).length;
     return { requests: this.#requests, connections: this.#connections.size, plaintextConnections };
   }
@@ -197,7 +197,7 @@ class Listener implements ExchangeHost {
     this.#acceptor?.closePending();
     // A connection with a request in flight is closed by its response.
     for (const connection of this.#connections.values()) {
-      if (connection.unanswered === 0) answerBeforeRequest(connection, this);
+      if (connection.pendingRequests === 0) closeIdleConnection(connection, this);
     }
     const graceTimer = setTimeout(() => this.#closeAll(), graceMs);
     await closed;
@@ -230,7 +230,7 @@ class Listener implements ExchangeHost {
       const poll = (): void => {
         const idle =
           (this.#acceptor?.pending ?? 0) > 0 ||
-          [...this.#connections.values()].some(({ unanswered }) => unanswered === 0);
+          [...this.#connections.values()].some(({ pendingRequests: unanswered }) => unanswered === 0);
         if (idle && performance.now() - startedAt < drainIdleMs) setTimeout(poll, drainPollMs);
         else resolve();
       };
@@ -257,7 +257,7 @@ class Listener implements ExchangeHost {
       }
       const overdue = connection.direct?.overdue(this.#waitedMs);
       if (overdue === 'keepAliveTimeoutMs') socket.destroy();
-      else if (overdue !== undefined) answerBrokenRequest({ error: noRequestError, connection, host: this });
+      else if (overdue !== undefined) refuseBrokenRequest({ error: noRequestError, connection, host: this });
     }
   }
 
@@ -307,9 +307,9 @@ class Listener implements ExchangeHost {
     server.on('clientError', (error: NodeJS.ErrnoException, socket) => {
       const connection = this.#connections.get(socket as Socket);
       // Node reports its timeout for the whole request once, and goes on reading if nothing is done about it.
-      if (error.code === noRequestError.code && connection?.upload?.answered === false) return;
+      if (error.code === noRequestError.code && connection?.upload?.isFinished === false) return;
       if (connection === undefined) socket.destroy();
-      else answerBrokenRequest({ error, connection, host: this });
+      else refuseBrokenRequest({ error, connection, host: this });
     });
     server.on('drop', () => this.#connectionRefused());
   }
@@ -362,7 +362,7 @@ class Listener implements ExchangeHost {
   }
 }
 
-function serverOptions({ config: { limits }, kv }: FrontContext): ServerOptions {
+function serverOptions({ config: { limits }, kv }: HttpContext): ServerOptions {
   return {
     maxHeaderSize: limits.headerBytesMax + cursorAllowanceBytes(kv.partitionCount()),
     headersTimeout: limits.headersTimeoutMs,

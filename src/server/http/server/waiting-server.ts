@@ -5,7 +5,7 @@ import { assert } from '../../../base/assert.ts';
 import type { Logger } from '../../../base/logger.ts';
 import { removalAdvice } from '../../../base/removal-notice.ts';
 import { createHttpServer, interceptConnections, listen } from '../../../network/sockets/listen.ts';
-import type { FrontContext } from '../front-context.ts';
+import type { HttpContext } from '../front-context.ts';
 import { createClientAcceptor } from './client-tls.ts';
 import { RequestIds } from './request-ids.ts';
 import { eventSourceCursor, eventStream, retryEvent } from '../watch-resume.ts';
@@ -21,7 +21,7 @@ export interface WaitingServer {
 /** Never rejects: if the port is unavailable, the node keeps waiting and its regular listener reports the error. */
 export async function startWaitingServer(options: {
   readonly config: Pick<Config, 'nodeId' | 'http' | 'tls'>;
-  readonly certificates?: FrontContext['certificates'];
+  readonly certificates?: HttpContext['certificates'];
   readonly logger: Logger;
   readonly reason: () => string;
 }): Promise<WaitingServer> {

@@ -1,6 +1,6 @@
 /** Queues client writes while the log's disk stalls briefly. Writes to a disk that is slow are refused instead. */
 import type { LimitsConfig } from '../../../config/config.ts';
-import { longFlushUnderWayMin, type WriteAdmission } from './write-admission.ts';
+import { longFlushInFlightMin, type WriteAdmission } from './write-admission.ts';
 
 /** Exactly one of `start` and `refuse` is called, once. */
 export interface StalledWrite {
@@ -16,7 +16,7 @@ export interface StalledWrite {
 export interface StalledWritesOptions {
   readonly admission: Pick<
     WriteAdmission,
-    'begin' | 'isDiskQuick' | 'isStalled' | 'reason' | 'underWay' | 'underWayMax'
+    'begin' | 'isDiskQuick' | 'isStalled' | 'reason' | 'inFlight' | 'inFlightMax'
   >;
   readonly limits: Pick<LimitsConfig, 'stallWaitMs' | 'stalledBytesMax'>;
   /** Monotonic ms. */
@@ -77,10 +77,10 @@ export class StalledWrites {
   turn(): void {
     if (this.size === 0) return;
     const { admission, now } = this.#options;
-    while (this.size > 0 && admission.underWay < longFlushUnderWayMin && admission.begin() === undefined) {
+    while (this.size > 0 && admission.inFlight < longFlushInFlightMin && admission.begin() === undefined) {
       this.#dequeued(this.#queue.shift())?.start();
     }
-    const capacity = admission.isDiskQuick ? Infinity : Math.max(0, admission.underWayMax - admission.underWay);
+    const capacity = admission.isDiskQuick ? Infinity : Math.max(0, admission.inFlightMax - admission.inFlight);
     while (this.size > capacity) this.#dequeued(this.#queue.pop())?.refuse(admission.reason());
     const at = now();
     while ((this.#queue[0]?.refusedAt ?? Infinity) <= at)

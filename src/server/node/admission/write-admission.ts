@@ -19,7 +19,7 @@ const longFlushFraction = 1 / 3;
 /** A long flush is divided by at least this many writes. With fewer, it says nothing about the cost of one. */
 const longFlushWrites = 64;
 /** A long flush alone never lowers the limit below this. It may be a stall, in which retries gain nothing. */
-export const longFlushUnderWayMin = 128;
+export const longFlushInFlightMin = 128;
 
 interface Sample {
   /** The total duration of its flushes. */
@@ -66,22 +66,22 @@ export class WriteAdmission {
   }
 
   /** Client writes that were admitted and have no response yet. */
-  get underWay(): number {
+  get inFlight(): number {
     return this.#inFlight;
   }
 
   /** The limit on writes in flight. Infinity until the disk has been measured or a flush takes long. */
-  get underWayMax(): number {
+  get inFlightMax(): number {
     const { writesUnderWayMin, writeWaitMs } = this.#options.limits;
     return Math.max(writesUnderWayMin, Math.floor(writeWaitMs / this.#msPerWrite()));
   }
 
   /**
-   * Whether, at its median speed, the disk writes `longFlushUnderWayMin` writes in less than a long flush. A long flush
+   * Whether, at its median speed, the disk writes `longFlushInFlightMin` writes in less than a long flush. A long flush
    * on such a disk is presumably a stall. On any other, it predicts the next flush.
    */
   get isDiskQuick(): boolean {
-    return !this.#isLong(this.#medianMs * longFlushUnderWayMin);
+    return !this.#isLong(this.#medianMs * longFlushInFlightMin);
   }
 
   /** Whether a fast disk is in a long flush. */
@@ -96,7 +96,7 @@ export class WriteAdmission {
 
   /** Whether a client write would be refused now. */
   get isFull(): boolean {
-    return this.#inFlight >= this.underWayMax;
+    return this.#inFlight >= this.inFlightMax;
   }
 
   /** Admits a client write, or returns the reason to refuse it. Call `end` when an admitted write completes. */
@@ -167,7 +167,7 @@ export class WriteAdmission {
     const flushMs = this.#flushMsAtLeast(begunAt);
     const { writeWaitMs } = this.#options.limits;
     if (!this.#isLong(flushMs)) return this.#medianMs;
-    const fromThisFlush = Math.min(flushMs / Math.max(writes, longFlushWrites), writeWaitMs / longFlushUnderWayMin);
+    const fromThisFlush = Math.min(flushMs / Math.max(writes, longFlushWrites), writeWaitMs / longFlushInFlightMin);
     return Math.max(this.#medianMs, fromThisFlush, this.#samples.at(-1) ?? 0);
   }
 

@@ -6,7 +6,7 @@ import type { Config } from '../../../config/config.ts';
 import type { NodeReadings } from '../../metrics/ports.ts';
 import type { Clock } from '../../../base/clock.ts';
 import type { NodeId, PartitionId } from '../../../core/ports/ids.ts';
-import type { ReplicaDoubts, Storage } from '../../../core/ports/storage.ts';
+import type { QuarantineStore, Storage } from '../../../core/ports/storage.ts';
 import type { PeerMessage, Transport } from '../../../core/ports/transport.ts';
 import type { Driven, ReplicaOptions, StateObserver } from '../../../cluster/replica/options.ts';
 import type { Replica } from '../../../cluster/replica/replica.ts';
@@ -19,7 +19,7 @@ import { StalledWrites } from '../admission/stalled-writes.ts';
 import type { WriteAdmission } from '../admission/write-admission.ts';
 import { handOver } from '../lifecycle/hand-over.ts';
 import { QuarantinePolicy } from '../quarantine/policy.ts';
-import { ReplicasInDoubt, type ReplicasInDoubtOptions } from '../quarantine/replicas-in-doubt.ts';
+import { QuarantinedReplicas, type QuarantinedReplicasOptions } from '../quarantine/replicas-in-doubt.ts';
 import { DriveLoop } from './drive-loop.ts';
 import { HostedReplicas } from './hosted-replicas.ts';
 import { LedGroups } from './local-groups.ts';
@@ -53,9 +53,9 @@ export interface GroupHostOptions {
   /** Stops the node. */
   readonly onFailure: (error: unknown) => void;
   /** The durable record of quarantined replicas. */
-  readonly doubts: ReplicaDoubts;
+  readonly doubts: QuarantineStore;
   /** Called for each replica that is quarantined from now on. */
-  readonly onReplicaInDoubt?: ((partition: PartitionId, reason: string) => void) | undefined;
+  readonly onReplicaQuarantined?: ((partition: PartitionId, reason: string) => void) | undefined;
   readonly disks: Pick<DiskWatch, 'low' | 'refusal'>;
   readonly admission: WriteAdmission;
   /** Observes the state of the metadata replica, if this node hosts one. */
@@ -74,7 +74,7 @@ export class GroupHost {
   readonly peers: PeerLiveness;
   readonly readiness: GroupReadiness;
   readonly lifecycle: ReplicaLifecycle;
-  readonly quarantined: ReplicasInDoubt;
+  readonly quarantined: QuarantinedReplicas;
   readonly #options: GroupHostOptions;
   readonly #stalledWrites: StalledWrites;
   readonly #loop: DriveLoop;
@@ -86,7 +86,8 @@ export class GroupHost {
   readonly #factory: ReplicaFactory;
   readonly #policy: QuarantinePolicy;
   #onLeaderChanged: (partition: PartitionId) => void = () => undefined;
-  #leave: ReplicasInDoubtOptions['leave'] = () => Promise.resolve({ type: 'not_yet', detail: 'the node is starting' });
+  #leave: QuarantinedReplicasOptions['leave'] = () =>
+    Promise.resolve({ type: 'not_yet', detail: 'the node is starting' });
   #halted = false;
 
   constructor(options: GroupHostOptions) {
@@ -124,7 +125,7 @@ export class GroupHost {
     const termStamps: TermStamps = new TermStamps({
       incarnation,
       transport,
-      answerTicksMax: config.raft.heartbeatTicks,
+      responseTicksMax: config.raft.heartbeatTicks,
       wake: () => wake(termStamps),
     });
     this.#termStamps = termStamps;
@@ -133,11 +134,11 @@ export class GroupHost {
     this.#ticker = new Ticker({ clock, limits: config.raft, replicas, peers, termStamps, logBudget, wake, contain });
 
     // Snapshots, scrubbing and quarantine.
-    this.#snapshots = new SnapshotHost({ ...options, map: map.founding, replica, onFailure });
+    this.#snapshots = new SnapshotHost({ ...options, map: map.initial, replica, onFailure });
     const onDiffers = (partition: PartitionId, reason: string): void => this.#policy.diverged(partition, reason);
     this.#digests = new DigestHost({ ...options, replica, replicas, onDiffers, onFailure });
     this.#removed = new RemovedReplicas({ ...options, endSnapshots: (partition) => this.#snapshots.end(partition) });
-    this.quarantined = new ReplicasInDoubt({
+    this.quarantined = new QuarantinedReplicas({
       ...options,
       replicasInDoubtMax: config.storage.replicasInDoubtMax,
       limits: config.placement,
@@ -158,7 +159,7 @@ export class GroupHost {
     this.#factory = new ReplicaFactory({
       nodeId,
       config,
-      partitionCount: map.founding.partitions.length,
+      partitionCount: map.initial.partitions.length,
       shared: {
         storage,
         transport,
@@ -188,7 +189,7 @@ export class GroupHost {
       digests: this.#digests,
       metadata,
       onLeaderChanged: (partition) => this.#onLeaderChanged(partition),
-      onQuarantined: options.onReplicaInDoubt,
+      onQuarantined: options.onReplicaQuarantined,
       logger,
     });
     this.readiness = this.lifecycle.readiness;
@@ -200,7 +201,7 @@ export class GroupHost {
   }
 
   /** Sets the call with which a quarantined replica requests its removal from its group. */
-  leavesBy(leave: ReplicasInDoubtOptions['leave']): void {
+  setRemovalRequester(leave: QuarantinedReplicasOptions['leave']): void {
     this.#leave = leave;
   }
 
@@ -220,7 +221,7 @@ export class GroupHost {
   handOver(nonce: string): Promise<void> {
     const { nodeId, transport, clock, config } = this.#options;
     const { raft } = config;
-    for (const replica of this.replicas.all()) replica.standBack();
+    for (const replica of this.replicas.all()) replica.prepareShutdown();
     return handOver({
       clock,
       transport,

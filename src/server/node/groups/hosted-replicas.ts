@@ -1,13 +1,13 @@
 /** The replicas that run on this node, and the entry point for reads, writes, watches and leadership transfers. */
 import { unreachable } from '../../../base/assert.ts';
-import { Numbered } from '../../../base/lists.ts';
+import { IntMap } from '../../../base/lists.ts';
 import type { LeaseId } from '../../../core/kv/leases.ts';
 import { isRestoring } from '../../../core/kv/restore-record.ts';
 import { isLeaseRenewal, settlesTransaction } from '../../../core/kv/command.ts';
 import type { RaftStatus, Term } from '../../../core/raft/types.ts';
 import type { LeaderHint, NodeId, PartitionId } from '../../../core/ports/ids.ts';
 import type { ChangePoint, ChangesOutcome } from '../../../cluster/replica/change-log.ts';
-import type { ReplicaOutcome, ReplicaQueues, TransferStanding } from '../../../cluster/replica/options.ts';
+import type { ReplicaOutcome, ReplicaQueues, TransferState } from '../../../cluster/replica/options.ts';
 import type { Replica } from '../../../cluster/replica/replica.ts';
 import type { WriteOptions } from '../../../cluster/replica/write/lock-queue.ts';
 import { metadataPartition } from '../../../cluster/map/records.ts';
@@ -43,7 +43,7 @@ export interface HostedReplicasOptions {
 
 export class HostedReplicas implements RoutedReplicas, LocalLeaderships, LocalChanges {
   readonly #options: HostedReplicasOptions;
-  readonly #replicas = new Numbered<Replica>();
+  readonly #replicas = new IntMap<Replica>();
 
   constructor(options: HostedReplicasOptions) {
     this.#options = options;
@@ -162,7 +162,7 @@ export class HostedReplicas implements RoutedReplicas, LocalLeaderships, LocalCh
     }
   }
 
-  transferStanding(partition: PartitionId, to: NodeId, term: Term): TransferStanding {
+  transferStanding(partition: PartitionId, to: NodeId, term: Term): TransferState {
     return this.#replicas.get(partition)?.leadership.transferStanding(to, term) ?? 'in_doubt';
   }
 

@@ -2,13 +2,13 @@
 import type { ReplicaStatus } from '../../../cluster/admin/status-types.ts';
 import type { Logger } from '../../../base/logger.ts';
 import { decodeConfiguration } from '../../../core/raft/configuration.ts';
-import { leavesOut } from '../../../core/raft/membership.ts';
+import { hasRemoved } from '../../../core/raft/membership.ts';
 import type { Message, ReplicaId } from '../../../core/raft/types.ts';
 import type { NodeId, PartitionId } from '../../../core/ports/ids.ts';
 import type { Storage } from '../../../core/ports/storage.ts';
 import type { Transport } from '../../../core/ports/transport.ts';
 import type { Replica } from '../../../cluster/replica/replica.ts';
-import { silentStatus } from './silent-status.ts';
+import { inactiveStatus } from './silent-status.ts';
 
 export interface RemovedReplicasOptions {
   readonly storage: Pick<Storage, 'dead' | 'destroyGroup'>;
@@ -18,7 +18,7 @@ export interface RemovedReplicasOptions {
   readonly logger: Logger;
 }
 
-export interface LeftOut {
+export interface RemovedReplica {
   readonly partition: PartitionId;
   readonly replicaId: ReplicaId;
   /** The newest configuration that is known to be committed, encoded. */
@@ -50,7 +50,7 @@ export class RemovedReplicas {
   }
 
   /** Whether the previous replica's data is gone, so that a new replica may be created. */
-  isRoom(partition: PartitionId): boolean {
+  canCreate(partition: PartitionId): boolean {
     return !this.#deleting.has(partition) && !this.#options.storage.dead(partition).remains;
   }
 
@@ -59,14 +59,14 @@ export class RemovedReplicas {
    * back, and it must learn of its removal again. The node has to stay a member until then, or no peer would tell it.
    */
   statuses(nodeId: NodeId): ReplicaStatus[] {
-    return [...this.#deleting.keys()].map((partition) => silentStatus('stopped', partition, nodeId));
+    return [...this.#deleting.keys()].map((partition) => inactiveStatus('stopped', partition, nodeId));
   }
 
   /**
    * Deletes a stopped replica that a committed configuration excludes, and then calls `gone`. If the node stops before
    * the tombstone is durable, the replica learns of its removal again.
    */
-  destroy(removed: LeftOut, gone: () => void = () => undefined): void {
+  destroy(removed: RemovedReplica, gone: () => void = () => undefined): void {
     const { partition, replicaId } = removed;
     const { logger } = this.#options;
     this.#deleting.set(partition, replicaId);
@@ -93,7 +93,7 @@ export class RemovedReplicas {
     const { storage, transport } = this.#options;
     const { configuration } = storage.dead(partition);
     const known = [configuration && decodeConfiguration(configuration), successor?.committedConfiguration()];
-    if (!known.some((one) => one !== undefined && leavesOut(one, from))) return;
+    if (!known.some((one) => one !== undefined && hasRemoved(one, from))) return;
     transport.send(sender, partition, { type: 'ReplicaRemoved', from: to, to: from, term });
     transport.flush();
   }
@@ -102,7 +102,7 @@ export class RemovedReplicas {
     this.#stopped = true;
   }
 
-  async #destroy({ partition, replicaId, configuration }: LeftOut): Promise<void> {
+  async #destroy({ partition, replicaId, configuration }: RemovedReplica): Promise<void> {
     const { storage, endSnapshots } = this.#options;
     const ending = endSnapshots(partition);
     if (ending !== undefined) await ending;

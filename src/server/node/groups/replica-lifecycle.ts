@@ -16,7 +16,7 @@ import type { ReplicaId } from '../../../core/raft/types.ts';
 import type { Replica } from '../../../cluster/replica/replica.ts';
 import type { DigestHost } from '../../../cluster/scrub/digest-host.ts';
 import type { SnapshotHost } from '../../../cluster/snapshot/snapshot-host.ts';
-import type { ReplicasInDoubt } from '../quarantine/replicas-in-doubt.ts';
+import type { QuarantinedReplicas } from '../quarantine/replicas-in-doubt.ts';
 import type { HostedReplicas } from './hosted-replicas.ts';
 import { GroupReadiness } from './readiness.ts';
 import type { RemovedReplicas } from './removed-replicas.ts';
@@ -25,11 +25,11 @@ import type { ReplicaFactory } from './replica-factory.ts';
 export interface ReplicaLifecycleOptions {
   readonly nodeId: NodeId;
   readonly map: LiveMap;
-  readonly storage: Pick<Storage, 'partitions' | 'group' | 'foundGroup'>;
+  readonly storage: Pick<Storage, 'partitions' | 'group' | 'createGroup'>;
   readonly factory: Pick<ReplicaFactory, 'create'>;
   readonly replicas: Pick<HostedReplicas, 'add' | 'remove' | 'replica' | 'all'>;
-  readonly removed: Pick<RemovedReplicas, 'isDead' | 'isRoom' | 'destroy'>;
-  readonly quarantined: Pick<ReplicasInDoubt, 'start' | 'has'>;
+  readonly removed: Pick<RemovedReplicas, 'isDead' | 'canCreate' | 'destroy'>;
+  readonly quarantined: Pick<QuarantinedReplicas, 'start' | 'has'>;
   readonly snapshots: Pick<SnapshotHost, 'end' | 'leadershipLost'>;
   readonly digests: Pick<DigestHost, 'end'>;
   /** Learns when the metadata replica appears and disappears. */
@@ -50,7 +50,7 @@ export class ReplicaLifecycle {
   constructor(options: ReplicaLifecycleOptions) {
     const { nodeId, map, storage, replicas } = options;
     this.#options = options;
-    this.#initial = [map.founding.metadata, ...map.founding.partitions].filter((partition) =>
+    this.#initial = [map.initial.metadata, ...map.initial.partitions].filter((partition) =>
       partition.replicas.some((replica) => replica.nodeId === nodeId),
     );
     const addedLater = storage.partitions().filter((id) => storage.group(id).replicaId !== undefined);
@@ -83,11 +83,11 @@ export class ReplicaLifecycle {
    */
   createForLeader(id: PartitionId, replicaId: ReplicaId): Replica | undefined {
     const { map, storage, removed, quarantined, logger } = this.#options;
-    if (!this.#started || !removed.isRoom(id) || quarantined.has(id)) return undefined;
-    const partition = map.founding.partition(id);
+    if (!this.#started || !removed.canCreate(id) || quarantined.has(id)) return undefined;
+    const partition = map.initial.partition(id);
     if (partition === undefined || partition.replicas.some((one) => one.replicaId === replicaId)) return undefined;
     logger.info({ partition: id, replicaId }, 'creating a replica');
-    storage.foundGroup(id, replicaId);
+    storage.createGroup(id, replicaId);
     return this.#add(partition, replicaId);
   }
 
@@ -132,7 +132,7 @@ export class ReplicaLifecycle {
   /** Restarts a replica that was added after bootstrap. */
   #startStored(id: PartitionId): void {
     const { map, storage, replicas, quarantined } = this.#options;
-    const partition = map.founding.partition(id);
+    const partition = map.initial.partition(id);
     const { replicaId } = storage.group(id);
     if (partition === undefined || replicaId === undefined || replicas.replica(id) !== undefined) return;
     if (quarantined.has(id)) this.readiness.stopAwaiting(id);

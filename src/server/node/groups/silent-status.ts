@@ -2,7 +2,7 @@ import type { ReplicaStatus } from '../../../cluster/admin/status-types.ts';
 import type { NodeId, PartitionId } from '../../../core/ports/ids.ts';
 
 /** The status of a replica that is not running. */
-export function silentStatus(
+export function inactiveStatus(
   state: Extract<ReplicaStatus['state'], 'in_doubt' | 'stopped'>,
   partition: PartitionId,
   nodeId: NodeId,

@@ -20,14 +20,14 @@
 import { unreachable } from '../../../base/assert.ts';
 import type { NodeId, PartitionId } from '../../../core/ports/ids.ts';
 import type { NodeMessage, TermStampRequest, TermStampResponse, Transport } from '../../../core/ports/transport.ts';
-import type { Driven, SharedConfirmations } from '../../../cluster/replica/options.ts';
+import type { Driven, TermStampService } from '../../../cluster/replica/options.ts';
 
 export interface TermStampsOptions {
   /** The node's start counter. */
   readonly incarnation: number;
   readonly transport: Pick<Transport, 'send' | 'flush' | 'connected'>;
   /** Reads fall back to their own group's round if no response arrives within this many ticks. */
-  readonly answerTicksMax: number;
+  readonly responseTicksMax: number;
   /** Requests a `drive`. */
   readonly wake: () => void;
 }
@@ -58,7 +58,7 @@ const incarnationsMax = 2 ** 29;
 /** These messages are addressed to a node, so their partition is ignored. */
 const noPartition = 0 as PartitionId;
 
-export class TermStamps implements SharedConfirmations, Driven {
+export class TermStamps implements TermStampService, Driven {
   /** See `Driven`. */
   isWaiting = false;
   readonly #options: TermStampsOptions;
@@ -124,7 +124,7 @@ export class TermStamps implements SharedConfirmations, Driven {
   tick(): void {
     for (const [nodeId, peer] of this.#peers) {
       for (const round of peer.rounds) round.ticks += 1;
-      if ((peer.rounds[0]?.ticks ?? 0) > this.#options.answerTicksMax) {
+      if ((peer.rounds[0]?.ticks ?? 0) > this.#options.responseTicksMax) {
         peer.isLate = true;
         this.#giveUp(peer);
       }

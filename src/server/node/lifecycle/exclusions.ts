@@ -51,7 +51,7 @@ export function takeRemovalNotice(map: LiveMap, identity: Pick<IdentityStore, 'i
   const [notice, own] = [findRemovalNotice(refusal), map.recorded(nodeId)];
   if (own === undefined || notice?.nodeId !== nodeId || notice.clusterId !== clusterIdOf(identity)) return;
   const record = { ...own, standing: 'removed', stay: map.stayOf(nodeId), nonce: '' } as const;
-  map.take({ nodes: [{ record, revision: notice.revision }], partitions: [] });
+  map.merge({ nodes: [{ record, revision: notice.revision }], partitions: [] });
 }
 
 function clusterIdOf(identity: Pick<IdentityStore, 'identity'>): string {

@@ -3,7 +3,7 @@
  *
  * The node first announces its shutdown. Once a peer has responded, it sends this node no more requests or leaderships.
  * A request that finds no leader meanwhile waits for the next one on the node that received it. The local replicas
- * avoid campaigning (`Replica.standBack`), so that no leadership returns.
+ * avoid campaigning (`Replica.prepareShutdown`), so that no leadership returns.
  */
 import { sleep, type Clock } from '../../../base/clock.ts';
 import type { NodeId, PartitionId } from '../../../core/ports/ids.ts';

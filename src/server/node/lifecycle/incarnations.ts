@@ -53,7 +53,7 @@ export function verifyIncarnation(
   return undefined;
 }
 
-export interface SeenAnswer {
+export interface SeenResponse {
   /** The newest start of the caller that the peer has seen. */
   readonly seen: PeerIncarnation | null;
   /** The peer's own directory was copied too, after it last met the caller. */
@@ -61,7 +61,7 @@ export interface SeenAnswer {
 }
 
 /** Asked by a node that checks whether its data directory is stale (`old-copy.ts`). */
-export const memberSeenRpc: Rpc<{ readonly clusterId: string | null }, SeenAnswer> = {
+export const memberSeenRpc: Rpc<{ readonly clusterId: string | null }, SeenResponse> = {
   name: 'member.seen',
   decodeRequest(payload) {
     const { clusterId } = fieldsOf(payload);
@@ -80,13 +80,13 @@ export const memberSeenRpc: Rpc<{ readonly clusterId: string | null }, SeenAnswe
 /** Only an identity on a real disk can have been copied. */
 type Witness = Pick<IdentityStore, 'peer'> & Partial<Pick<OpenIdentity, 'wasCopiedSinceMeeting'>>;
 
-export function seenAnswer(identity: Witness, from: NodeId): SeenAnswer {
+export function seenResponse(identity: Witness, from: NodeId): SeenResponse {
   const seen = identity.peer(from) ?? null;
   return identity.wasCopiedSinceMeeting?.(from) === true ? { seen, copied: true } : { seen };
 }
 
 /** Describes a start of this node that `peer` has seen and that does not precede `own`. Undefined if there is none. */
-export function laterStart(own: PeerIncarnation, peer: NodeId, { seen }: SeenAnswer): string | undefined {
+export function laterStart(own: PeerIncarnation, peer: NodeId, { seen }: SeenResponse): string | undefined {
   if (seen === null || seen.incarnation < own.incarnation) return undefined;
   const { incarnation, nonce } = seen;
   if (incarnation === own.incarnation && nonce === own.nonce) return undefined;

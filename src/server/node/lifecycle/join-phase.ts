@@ -7,12 +7,12 @@
  */
 import type { Config } from '../../../config/config.ts';
 import type { Logger } from '../../../base/logger.ts';
-import { parseFounding } from '../../../cluster/bootstrap/founding.ts';
+import { parseBootstrapList } from '../../../cluster/bootstrap/founding.ts';
 import {
   joinAdmitRpc,
   joinStateRpc,
   type Admission,
-  type AdmissionAnswer,
+  type AdmissionResponse,
   type JoinState,
 } from '../../../cluster/metadata/join-messages.ts';
 import { encodeMapChange, incarnationOf } from '../../../cluster/map/records.ts';
@@ -50,7 +50,7 @@ export async function awaitAdmission(options: JoinPhaseOptions): Promise<void> {
     failed = reject;
   });
   const fail = (error: unknown): void => failed?.(asError(error));
-  let inFlight: { readonly name: string; readonly answer: Promise<AdmissionAnswer> } | undefined;
+  let inFlight: { readonly name: string; readonly answer: Promise<AdmissionResponse> } | undefined;
   const server = new RpcServer('this node is waiting to be added to the cluster');
   server.register(joinStateRpc, () => ownState(options));
   server.register(joinAdmitRpc, (admission) => {
@@ -109,10 +109,13 @@ function ownState({ identity, supportedLevel }: JoinPhaseOptions): JoinState {
   return { phase: 'joining', nonce, clusterName, levels };
 }
 
-async function admit({ identity, storage, logger }: JoinPhaseOptions, admission: Admission): Promise<AdmissionAnswer> {
+async function admit(
+  { identity, storage, logger }: JoinPhaseOptions,
+  admission: Admission,
+): Promise<AdmissionResponse> {
   const { nonce, clusterId, founding, stay, levels, map } = admission;
   if (nonce !== identity.identity().nonce) return refused('the request was sent before this node restarted');
-  const list = parseFounding(founding);
+  const list = parseBootstrapList(founding);
   if (list.type === 'unreadable') return refused(`invalid bootstrap member list: ${list.reason}`);
   await writeTombstones(storage, admission);
   identity.saveMap(encodeMapChange(map));
@@ -130,6 +133,6 @@ async function writeTombstones(storage: JoinPhaseOptions['storage'], { tombstone
   }
 }
 
-function refused(reason: string): AdmissionAnswer {
+function refused(reason: string): AdmissionResponse {
   return { type: 'refused', reason };
 }

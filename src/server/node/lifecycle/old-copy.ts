@@ -22,12 +22,12 @@ import type { IdentityStore, PeerIncarnation } from '../../../core/ports/identit
 import type { NodeId } from '../../../core/ports/ids.ts';
 import type { NodeTransport, TransportBinding } from '../composition.ts';
 import { exclusionsOf, isRemoved, takeRemovalNotice } from './exclusions.ts';
-import { laterStart, memberSeenRpc, seenAnswer, verifyIncarnation } from './incarnations.ts';
+import { laterStart, memberSeenRpc, seenResponse, verifyIncarnation } from './incarnations.ts';
 import { tryCall } from '../../../network/rpc/rpc.ts';
 import { RpcServer } from '../../../network/rpc/server.ts';
 import { supportedLevel } from '../../../base/feature-levels.ts';
 
-export interface OldCopyOptions {
+export interface StaleCopyOptions {
   readonly identity: Pick<IdentityStore, 'identity' | 'peer' | 'savePeer' | 'saveMap'>;
   /** The stored map. If a member says that this node was removed, the check stores that and ends. */
   readonly map?: LiveMap | undefined;
@@ -68,7 +68,7 @@ export function canRebuild(identity: Pick<IdentityStore, 'identity' | 'map'>): b
 }
 
 /** Resolves with the reason to quarantine the directory, if there is one. Rejects if it cannot listen. */
-export async function findOldCopy(options: OldCopyOptions): Promise<string | undefined> {
+export async function findStaleCopy(options: StaleCopyOptions): Promise<string | undefined> {
   const { identity, map, members, startTransport, clock, limits, logger, liveCopy } = options;
   if (members.length === 0) return undefined;
   const { nodeId, incarnation, nonce, formation } = identity.identity();
@@ -99,7 +99,7 @@ export async function findOldCopy(options: OldCopyOptions): Promise<string | und
   const server = new RpcServer(startingReason);
   server.register(memberSeenRpc, (request, from) => {
     if (isForeign(request.clusterId)) throw new Error(startingReason);
-    return seenAnswer(identity, from);
+    return seenResponse(identity, from);
   });
   const transport = await startTransport({
     self: { nodeId, incarnation, nonce, clusterId: undefined, featureLevel: supportedLevel },

@@ -3,7 +3,7 @@ import type { Logger } from '../../../base/logger.ts';
 import { metadataPartition } from '../../../cluster/map/records.ts';
 import { auditFile, readAudit, unfinishedRecovery } from '../../../storage/directory/recovery-audit.ts';
 
-export function tellOfRecoveries(directory: string, logger: Pick<Logger, 'warn'>, requiresTokens = false): void {
+export function logRecoveries(directory: string, logger: Pick<Logger, 'warn'>, requiresTokens = false): void {
   const unfinished = unfinishedRecovery(directory);
   for (const record of readAudit(directory)) {
     if (record.event !== 'begun') continue;

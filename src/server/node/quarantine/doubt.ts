@@ -9,23 +9,23 @@
  * The whole directory is quarantined because one log batch or table block holds records of many groups.
  */
 import type { Config } from '../../../config/config.ts';
-import { parseFounding } from '../../../cluster/bootstrap/founding.ts';
+import { parseBootstrapList } from '../../../cluster/bootstrap/founding.ts';
 import { onlyCopiesOn } from '../../../cluster/map/partition-map.ts';
 import { storedMap } from '../../../cluster/map/stored-map.ts';
 import type { IdentityStore } from '../../../core/ports/identity.ts';
 import type { NodeId } from '../../../core/ports/ids.ts';
 import { StorageDamage } from '../../../storage/damage.ts';
-import type { Doubt } from '../../../storage/directory/set-aside.ts';
+import type { QuarantineMarker } from '../../../storage/directory/set-aside.ts';
 import { otherMembers } from '../lifecycle/old-copy.ts';
 
 /** The directory must be quarantined. It is closed by the time `startOn` throws this. */
 export class DirectoryInDoubt extends Error {
   override readonly name = 'DirectoryInDoubt';
-  readonly doubt: Doubt;
+  readonly doubt: QuarantineMarker;
   /** HTTP addresses of the members that can rebuild the node. May be empty. */
   readonly joinAt: readonly string[];
 
-  constructor(doubt: Doubt, joinAt: readonly string[]) {
+  constructor(doubt: QuarantineMarker, joinAt: readonly string[]) {
     super(doubt.reason);
     this.doubt = doubt;
     this.joinAt = joinAt;
@@ -33,7 +33,7 @@ export class DirectoryInDoubt extends Error {
 }
 
 /** The error message for a directory that no peer can rebuild, and that is therefore left in place. */
-export function irreplaceable(directory: string, { reason }: Doubt): string {
+export function irreplaceable(directory: string, { reason }: QuarantineMarker): string {
   return `${reason}; data directory ${directory} was left in place because no other node can rebuild it: restore a backup, or move it elsewhere and try "flotilla unquarantine --data ${directory} --from <new path>"`;
 }
 
@@ -73,7 +73,7 @@ export function addressesOfOthers({ config, identity, joinAt }: Known): readonly
 function bootstrapOf({ config, identity }: Omit<Known, 'joinAt'>): Config['bootstrap'] {
   const formation = identity?.identity().formation;
   const parsed =
-    formation === undefined || formation.phase === 'unformed' ? undefined : parseFounding(formation.founding);
+    formation === undefined || formation.phase === 'unformed' ? undefined : parseBootstrapList(formation.founding);
   return parsed?.type === 'founding' ? parsed.bootstrap : config.bootstrap;
 }
 

@@ -10,12 +10,12 @@ import type { PartitionId } from '../../../core/ports/ids.ts';
 import type { Replica } from '../../../cluster/replica/replica.ts';
 import { StorageDamage } from '../../../storage/damage.ts';
 import type { PeerLiveness } from '../groups/peer-liveness.ts';
-import type { ReplicasInDoubt } from './replicas-in-doubt.ts';
+import type { QuarantinedReplicas } from './replicas-in-doubt.ts';
 
 export interface QuarantinePolicyOptions {
   readonly map: LiveMap;
   readonly peers: Pick<PeerLiveness, 'areAllConnected'>;
-  readonly quarantined: Pick<ReplicasInDoubt, 'has' | 'hasRoom' | 'add'>;
+  readonly quarantined: Pick<QuarantinedReplicas, 'has' | 'hasRoom' | 'add'>;
   readonly replica: (partition: PartitionId) => Replica | undefined;
   /** Stops a replica whose quarantine is durable. */
   readonly evict: (replica: Replica, reason: string) => void;

@@ -13,7 +13,7 @@ export interface RebuildingOptions {
   readonly note: RebuildNote;
   readonly logger: Pick<Logger, 'info'>;
   /** Called once, when the rebuild is complete and its note can be deleted. */
-  readonly onWhole: () => void;
+  readonly onRebuilt: () => void;
 }
 
 /**
@@ -44,7 +44,7 @@ export class Rebuilding {
   }
 
   #check(): void {
-    const { map, nodeId, note, logger, onWhole } = this.#options;
+    const { map, nodeId, note, logger, onRebuilt: onWhole } = this.#options;
     if (this.#isComplete || map.node(nodeId)?.standing !== 'up' || this.#lacking().length > 0) return;
     this.#isComplete = true;
     onWhole();

@@ -11,40 +11,40 @@
 import type { ReplicaStatus } from '../../../cluster/admin/status-types.ts';
 import type { LiveMap } from '../../../cluster/map/live-map.ts';
 import { lackingReplicas } from '../../../cluster/map/partition-map.ts';
-import type { EncodedLeaveAnswer, LeaveRequest } from '../../../cluster/metadata/leaving-out.ts';
+import type { EncodedLeaveResponse, LeaveRequest } from '../../../cluster/metadata/leaving-out.ts';
 import type { Logger } from '../../../base/logger.ts';
 import type { ReplicaId } from '../../../core/raft/types.ts';
 import type { Clock } from '../../../base/clock.ts';
 import type { NodeId, PartitionId } from '../../../core/ports/ids.ts';
-import type { ReplicaDoubt, ReplicaDoubts } from '../../../core/ports/storage.ts';
+import type { QuarantineRecord, QuarantineStore } from '../../../core/ports/storage.ts';
 import type { Replica } from '../../../cluster/replica/replica.ts';
-import type { LeftOut } from '../groups/removed-replicas.ts';
-import { silentStatus } from '../groups/silent-status.ts';
+import type { RemovedReplica } from '../groups/removed-replicas.ts';
+import { inactiveStatus } from '../groups/silent-status.ts';
 
-export interface ReplicasInDoubtOptions {
+export interface QuarantinedReplicasOptions {
   readonly nodeId: NodeId;
-  readonly doubts: ReplicaDoubts;
+  readonly doubts: QuarantineStore;
   readonly map: LiveMap;
   readonly clock: Clock;
   readonly replicasInDoubtMax: number;
   readonly limits: { readonly stepTimeoutMs: number; readonly idleStepMs: number };
   /** Asks the leader of the metadata group to remove the replica. */
-  readonly leave: (request: LeaveRequest, deadlineAt: number) => Promise<EncodedLeaveAnswer>;
+  readonly leave: (request: LeaveRequest, deadlineAt: number) => Promise<EncodedLeaveResponse>;
   /** Whether the replica id has been removed from this node. */
   readonly isDead: (partition: PartitionId, replicaId: ReplicaId) => boolean;
   /** Deletes a replica that a committed configuration excludes. */
-  readonly destroy: (removed: LeftOut, gone: () => void) => void;
+  readonly destroy: (removed: RemovedReplica, gone: () => void) => void;
   readonly logger: Logger;
   readonly onFailure: (error: unknown) => void;
 }
 
-export class ReplicasInDoubt {
-  readonly #options: ReplicasInDoubtOptions;
+export class QuarantinedReplicas {
+  readonly #options: QuarantinedReplicasOptions;
   /** A description of what each quarantined replica is waiting for. */
   readonly #waiting = new Map<PartitionId, string>();
   #stopped = false;
 
-  constructor(options: ReplicasInDoubtOptions) {
+  constructor(options: QuarantinedReplicasOptions) {
     this.#options = options;
     options.map.onChange(() => this.#forgetReplaced());
   }
@@ -88,7 +88,7 @@ export class ReplicasInDoubt {
     const { nodeId, isDead } = this.#options;
     // `RemovedReplicas` reports those that are already being deleted.
     const retained = this.#silent().filter(({ partition, replicaId }) => !isDead(partition, replicaId));
-    return retained.map(({ partition }) => silentStatus('in_doubt', partition, nodeId));
+    return retained.map(({ partition }) => inactiveStatus('in_doubt', partition, nodeId));
   }
 
   /** Why the node is not ready. Undefined if no replica is quarantined or awaits its replacement. */
@@ -102,22 +102,22 @@ export class ReplicasInDoubt {
     return this.#stopped;
   }
 
-  #describe({ partition, reason, isGone }: ReplicaDoubt): string {
+  #describe({ partition, reason, isGone }: QuarantineRecord): string {
     const why = `partition ${partition}: the local replica was quarantined (${reason})`;
     return isGone
       ? `${why}, and its replacement is not ready yet`
       : `${why}: ${this.#waiting.get(partition) ?? 'requesting its removal from the group'}`;
   }
 
-  #silent(): readonly ReplicaDoubt[] {
+  #silent(): readonly QuarantineRecord[] {
     return this.#options.doubts.all().filter(({ isGone }) => !isGone);
   }
 
-  #requestRemoval(doubt: ReplicaDoubt): void {
+  #requestRemoval(doubt: QuarantineRecord): void {
     this.#requestRemovalOnce(doubt).catch(this.#options.onFailure);
   }
 
-  async #requestRemovalOnce(doubt: ReplicaDoubt): Promise<void> {
+  async #requestRemovalOnce(doubt: QuarantineRecord): Promise<void> {
     if (this.#isStopped()) return;
     const { nodeId, leave, clock, limits, logger } = this.#options;
     const { partition, replicaId } = doubt;
@@ -133,7 +133,7 @@ export class ReplicasInDoubt {
     clock.after(limits.idleStepMs, () => this.#requestRemoval(doubt));
   }
 
-  #removed(doubt: ReplicaDoubt, configuration: Uint8Array): void {
+  #removed(doubt: QuarantineRecord, configuration: Uint8Array): void {
     const { destroy, doubts } = this.#options;
     const { partition, replicaId } = doubt;
     this.#waiting.set(partition, 'it was removed from its group, and its data is being deleted');

@@ -68,7 +68,7 @@ export function buildServices(
     metadata: records,
     storage,
     isStopped,
-    onDamage: (error) => host.fail(error),
+    onCorruption: (error) => host.fail(error),
   });
   restore.register(server);
   const services = createServices({ kv: servicePorts, admin, auth, backup, restore, policy: auth.cache, audit });

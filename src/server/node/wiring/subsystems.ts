@@ -4,7 +4,7 @@ import { Announcements } from '../../../cluster/addresses/announcements.ts';
 import type { EventLog } from '../../../cluster/admin/event-log.ts';
 import { LeaderTransfers } from '../../../cluster/admin/leader-transfer.ts';
 import { ClusterMonitor } from '../../../cluster/admin/monitor.ts';
-import type { NodeFigures } from '../../../cluster/admin/node-stats.ts';
+import type { NodeMeasurements } from '../../../cluster/admin/node-stats.ts';
 import { collectStatus, type StatusReports } from '../../../cluster/admin/status.ts';
 import { Formation } from '../../../cluster/bootstrap/formation.ts';
 import type { NodeLevels } from '../../../cluster/features/node-levels.ts';
@@ -25,7 +25,7 @@ import { WatchHub } from '../../service/watch/hub.ts';
 import { DiskWatch } from '../admission/disk-watch.ts';
 import type { NodeParts, NodeTransport } from '../composition.ts';
 import { GroupHost } from '../groups/group-host.ts';
-import { MergeSpacing } from '../merge-spacing.ts';
+import { CompactionSpacing } from '../merge-spacing.ts';
 import { MetadataHost } from '../metadata-host.ts';
 import { Dialer, memberTransport } from './peers.ts';
 
@@ -69,9 +69,11 @@ export function buildGroups(base: ConnectedBase, hooks: GroupHooks) {
     onFull: parts.onDiskFull ?? onFailure,
     logger,
   });
-  const merges = parts.mergeCycle && new MergeSpacing({ nodeId, cycle: parts.mergeCycle, transport, members, logger });
+  const merges =
+    parts.compactionCycle &&
+    new CompactionSpacing({ nodeId, cycle: parts.compactionCycle, transport, members, logger });
   const hints = new LeaderHints();
-  const records = new MetadataState({ storage, onMapChange: (change) => void map.take(change), onFailure });
+  const records = new MetadataState({ storage, onMapChange: (change) => void map.merge(change), onFailure });
   const history = new HistoryLeases({ nodeId, map, clock, transport });
   const quotas = new Quotas(hooks.requiresTokens);
   const host = new GroupHost({
@@ -89,7 +91,7 @@ export function buildGroups(base: ConnectedBase, hooks: GroupHooks) {
     logger,
     onFailure,
     doubts: parts.doubts,
-    onReplicaInDoubt: parts.onReplicaInDoubt,
+    onReplicaQuarantined: parts.onReplicaQuarantined,
     metadata: records,
     disks,
     admission: parts.admission,
@@ -136,7 +138,7 @@ export function buildControl(base: Routing) {
   const { statusTimeoutMs } = config.limits;
   const reports = (): Promise<StatusReports> =>
     collectStatus({ nodeId, map, transport: ports.transport, statusTimeoutMs, local: () => host.statuses() });
-  const figures = (): NodeFigures | undefined => {
+  const figures = (): NodeMeasurements | undefined => {
     const measured = parts.figures?.();
     const transactions = { conflicts: host.lockWaits, ...host.replicas.unresolvedTransactions() };
     return measured && { ...measured, disk: disks.space, transactions, auth: metadata.auth.figures() };
@@ -160,12 +162,12 @@ export function buildControl(base: Routing) {
     clock,
     logger,
     onFailure,
-    lookAround: () => host.lifecycle.checkUnplaced(),
+    checkUnplaced: () => host.lifecycle.checkUnplaced(),
     ownSerial: () => parts.ownSerial?.(),
     isLow: (peer) => disks.low.has(peer),
     contact: (peer, address) => dialer.contact(peer, address),
   });
-  host.leavesBy((request, deadlineAt) => metadata.control.leave(request, deadlineAt));
+  host.setRemovalRequester((request, deadlineAt) => metadata.control.leave(request, deadlineAt));
   dialer.followMap();
   host.onLeaderChanged((partition) => {
     router.leaderChanged(partition);
@@ -179,7 +181,7 @@ export function buildControl(base: Routing) {
     transport,
     clock,
     founding,
-    founders: map.founding.nodes.map((node) => node.nodeId),
+    initialMembers: map.initial.nodes.map((node) => node.nodeId),
     drawClusterId: parts.drawClusterId,
     limits: config.limits,
     onWaiting: (reason) => logger.info(`bootstrap: ${reason}`),
@@ -194,7 +196,7 @@ export function buildBackups(control: ReturnType<typeof buildControl>) {
     replica: (partition) => host.replicas.replica(partition),
     clock,
     config,
-    onDamage: (error) => host.fail(error),
+    onCorruption: (error) => host.fail(error),
   });
   const backups = new BackupCoordinator({ ...ports, router, source: cuts, random, drawId: parts.drawClusterId });
   return { ...control, cuts, backups };

@@ -5,7 +5,7 @@ import type { Feature, FeatureRefusal } from '../../../base/feature-levels.ts';
 import { newSecretOf, newToken, redactTokens, tokenHash, tokenIdOf } from '../../../base/tokens.ts';
 import type { MemberReports } from '../../../cluster/auth/members.ts';
 import { noSuchRole, noSuchToken, type PolicyChange } from '../../../cluster/auth/policy-changes.ts';
-import type { ChangeAnswer, ChangeRequest } from '../../../cluster/auth/policy-leader.ts';
+import type { PolicyChangeResponse, ChangeRequest } from '../../../cluster/auth/policy-leader.ts';
 import {
   allRoles,
   emptyPolicy,
@@ -32,7 +32,7 @@ export interface AuthBackend {
   featureRefusal(feature: Feature): FeatureRefusal | undefined;
   /** Linearizable. Also updates the copy that this node authorizes by. */
   readPolicy(deadlineAt: number): Promise<Policy | undefined>;
-  changePolicy(request: ChangeRequest, deadlineAt: number): Promise<ChangeAnswer | undefined>;
+  changePolicy(request: ChangeRequest, deadlineAt: number): Promise<PolicyChangeResponse | undefined>;
   /** Makes every connected member refresh its copy. */
   syncMembers(): Promise<MemberReports>;
 }

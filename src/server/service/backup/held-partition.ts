@@ -1,6 +1,6 @@
 /** One partition of a cut, on its leader: held, then confirmed, then read page by page. */
 import type { BackupRecord } from '../../../api/backup/format.ts';
-import { isDue } from '../../../core/kv/types.ts';
+import { isExpired } from '../../../core/kv/types.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
 import type { Replica } from '../../../cluster/replica/replica.ts';
 import type { HeldState } from '../../../cluster/replica/write/write-hold.ts';
@@ -80,7 +80,7 @@ export class HeldPartition {
       keysOnly: false,
       ...limits,
     });
-    const live = values.filter(({ record }) => !isDue(record, logTime));
+    const live = values.filter(({ record }) => !isExpired(record, logTime));
     // Restored without its lease, such a key would never go away.
     const leased = await view.leased(live);
     const records: BackupRecord[] = [];

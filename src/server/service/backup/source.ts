@@ -28,7 +28,7 @@ export interface CutSourcePorts {
   readonly clock: Clock;
   readonly config: Pick<Config, 'limits' | 'transport'>;
   /** Called if a record is corrupt. */
-  readonly onDamage: (error: unknown) => void;
+  readonly onCorruption: (error: unknown) => void;
 }
 
 /** How long a round may take beyond the pause. A partition without writes can still be confirmed then. */
@@ -118,7 +118,7 @@ export class CutSource {
       return (await held?.page(from, this.#pageLimits)) ?? failed('gone');
     } catch (error) {
       // Any other error means that storage has failed or is closing, which the node knows already.
-      if (error instanceof Error && error.name === 'StorageDamage') this.#ports.onDamage(error);
+      if (error instanceof Error && error.name === 'StorageDamage') this.#ports.onCorruption(error);
       return this.#fail(id, failed('gone'));
     }
   }

@@ -99,7 +99,7 @@ export class WatchBuffers {
   }
 
   /** Resolves when the event that the watcher was refused is likely to fit, or when the watcher has ended. */
-  async room(watcher: Watcher): Promise<void> {
+  async waitForSpace(watcher: Watcher): Promise<void> {
     await watcher.sink.drained();
     if (watcher.ended) return;
     const waiter = this.#waiters.get(watcher);

@@ -7,7 +7,7 @@ import type { PartitionId } from '../../../core/ports/ids.ts';
 import type { ChangePoint } from '../../../cluster/replica/change-log.ts';
 import { bytesOfChange } from './buffers.ts';
 import type { ChangeSource, Polled } from './change-source.ts';
-import { ReadSlots } from './read-slots.ts';
+import { ReadBudget } from './read-slots.ts';
 
 const partitionBytesMax = 4 * 1024 * 1024;
 /** A large page is kept briefly, because watchers tend to catch up together but not in step. */
@@ -18,7 +18,7 @@ const cachedMs = 1000;
 export class CatchUpReads {
   readonly #source: Pick<ChangeSource, 'poll'>;
   readonly #clock: Clock;
-  readonly #slots = new Map<PartitionId, ReadSlots>();
+  readonly #slots = new Map<PartitionId, ReadBudget>();
   readonly #inFlight = new Map<string, Promise<Polled>>();
   /** Applied entries never change, so a page is valid whichever replica returned it. */
   readonly #cache = new Map<string, Polled>();
@@ -42,7 +42,7 @@ export class CatchUpReads {
   }
 
   async #read(partition: PartitionId, after: ChangePoint, distrustLocal: boolean): Promise<Polled> {
-    const slots = this.#slots.get(partition) ?? new ReadSlots(this.#clock, partitionBytesMax);
+    const slots = this.#slots.get(partition) ?? new ReadBudget(this.#clock, partitionBytesMax);
     this.#slots.set(partition, slots);
     const slot = await slots.take();
     try {

@@ -7,8 +7,8 @@ import type { ChangePoint, ChangesOutcome } from '../../../cluster/replica/chang
 import type { Clock } from '../../../base/clock.ts';
 import type { NodeId, PartitionId } from '../../../core/ports/ids.ts';
 import type { Transport } from '../../../core/ports/transport.ts';
-import { askingOrder, type Knowledge } from '../../../cluster/routing/best-leader.ts';
-import { changesRpc, type ChangesAnswer, type ChangesQuestion } from './changes-messages.ts';
+import { askingOrder, type LeaderSources } from '../../../cluster/routing/best-leader.ts';
+import { changesRpc, type ChangesResponse, type ChangesRequest } from './changes-messages.ts';
 import { tryCall } from '../../../network/rpc/rpc.ts';
 import type { RpcRegistry } from '../../../network/rpc/server.ts';
 
@@ -20,7 +20,7 @@ export interface LocalChanges {
   onMore(partition: PartitionId, callback: () => void): () => void;
 }
 
-export interface ChangeSourcePorts extends Knowledge {
+export interface ChangeSourcePorts extends LeaderSources {
   readonly clock: Clock;
   readonly transport: Pick<Transport, 'request' | 'connected'>;
   readonly local: LocalChanges;
@@ -78,10 +78,10 @@ export class ChangeSource {
     return distrustLocal && leader !== nodeId ? [...remote, nodeId] : [nodeId, ...remote];
   }
 
-  async #readLocal(request: ChangesQuestion): Promise<ChangesAnswer> {
+  async #readLocal(request: ChangesRequest): Promise<ChangesResponse> {
     const { local } = this.#ports;
     const { partition, after, bytesMax, waitMs } = request;
-    const read = (): ChangesAnswer => local.changes(partition, after, bytesMax) ?? { type: 'not_here' };
+    const read = (): ChangesResponse => local.changes(partition, after, bytesMax) ?? { type: 'not_here' };
     const found = read();
     if (waitMs === 0 || found.type !== 'changes' || found.through.index > after.index) return found;
     await this.#waitForMore(partition, waitMs);
@@ -102,7 +102,7 @@ export class ChangeSource {
     });
   }
 
-  #readRemote(nodeId: NodeId, request: ChangesQuestion): Promise<ChangesAnswer | undefined> {
+  #readRemote(nodeId: NodeId, request: ChangesRequest): Promise<ChangesResponse | undefined> {
     const { transport, limits } = this.#ports;
     return tryCall(transport, nodeId, changesRpc, request, request.waitMs + limits.pollReturnMs);
   }

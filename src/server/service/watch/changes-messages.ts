@@ -8,7 +8,7 @@ import { isCount, isFields, type Fields } from '../../../base/shapes.ts';
 import { isBytes, isPartitionId } from '../../../network/rpc/shapes.ts';
 import type { Rpc } from '../../../network/rpc/rpc.ts';
 
-export interface ChangesQuestion {
+export interface ChangesRequest {
   readonly partition: PartitionId;
   readonly after: ChangePoint;
   readonly bytesMax: number;
@@ -17,22 +17,22 @@ export interface ChangesQuestion {
 }
 
 /** `not_here`: the node has no replica that can serve the read. */
-export type ChangesAnswer = ChangesOutcome | { readonly type: 'not_here' };
+export type ChangesResponse = ChangesOutcome | { readonly type: 'not_here' };
 
-export const changesRpc: Rpc<ChangesQuestion, ChangesAnswer> = {
+export const changesRpc: Rpc<ChangesRequest, ChangesResponse> = {
   name: 'changes',
-  encodeRequest: encodeQuestion,
-  decodeRequest: decodeQuestion,
+  encodeRequest: encodeChangesRequest,
+  decodeRequest: decodeChangesRequest,
   encodeResponse: encodeChanges,
   decodeResponse: decodeChanges,
   shutdownReply: () => ({ type: 'not_here' }),
 };
 
-export function encodeQuestion({ partition, after, bytesMax, waitMs }: ChangesQuestion): Fields {
+export function encodeChangesRequest({ partition, after, bytesMax, waitMs }: ChangesRequest): Fields {
   return { partition, ...after, bytesMax, waitMs };
 }
 
-export function decodeQuestion(payload: unknown): ChangesQuestion | undefined {
+export function decodeChangesRequest(payload: unknown): ChangesRequest | undefined {
   if (!isFields(payload)) return undefined;
   const { partition, incarnation, index, bytesMax, waitMs } = payload;
   if (!isPartitionId(partition) || !isCount(bytesMax) || !isCount(waitMs)) return undefined;
@@ -46,7 +46,7 @@ export function decodeQuestion(payload: unknown): ChangesQuestion | undefined {
  * `incarnation, revision` come last if they differ from the entry's own: the writes of a transaction across partitions
  * have the version of their prepare. Nodes of 0.1 neither send nor read these two parts.
  */
-export function encodeChanges(response: ChangesAnswer): Fields {
+export function encodeChanges(response: ChangesResponse): Fields {
   if (response.type !== 'changes') return response;
   const { type, through, entries } = response;
   const encoded = entries.map(({ index, changes }) => {
@@ -67,7 +67,7 @@ function versionOfEntry(incarnation: number, index: number): Version {
   return { incarnation, revision: revisionOf(incarnation, index) };
 }
 
-export function decodeChanges(payload: unknown): ChangesAnswer | undefined {
+export function decodeChanges(payload: unknown): ChangesResponse | undefined {
   if (!isFields(payload)) return undefined;
   const { type, detail, incarnation, index, entries } = payload;
   if (type === 'not_here') return { type };

@@ -124,7 +124,7 @@ export class Feed {
     const { partition, buffers } = this.#options;
     for (const watcher of this.#index.candidatesFor(entries)) {
       if (watcher.ended || watcher.isBehind(partition)) continue;
-      if (!watcher.tell(partition, entries, through, buffers)) void this.#catchUp(watcher);
+      if (!watcher.deliver(partition, entries, through, buffers)) void this.#catchUp(watcher);
     }
     this.#position = through;
     if (this.#goal !== undefined && this.#isAt(this.#goal)) this.#settle();
@@ -162,7 +162,7 @@ export class Feed {
     // The feed has read further, so a local replica that returns nothing is lagging.
     let isLocalLagging = false;
     for (;;) {
-      await buffers.room(watcher);
+      await buffers.waitForSpace(watcher);
       if (this.#isOver(watcher) || this.#maybeFollow(watcher)) return;
       const step = await this.#catchUpOnePage(watcher, this.#distrustLocal || isLocalLagging);
       if (step === 'empty') isLocalLagging = true;
@@ -178,7 +178,7 @@ export class Feed {
     if (found.type === 'too_old') watcher.end(found);
     if (found.type !== 'changes') return 'failed';
     if (found.through.index <= watcher.at(partition).index) return 'empty';
-    watcher.tell(partition, found.entries, found.through, buffers);
+    watcher.deliver(partition, found.entries, found.through, buffers);
     watcher.assuredAt = clock.monotonicMs();
     return 'read';
   }

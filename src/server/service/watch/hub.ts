@@ -20,7 +20,7 @@ import { Feed } from './feed.ts';
 import type { ReadListingPage } from './listing-page.ts';
 import { Listing } from './listing.ts';
 import { mayLackWrites, type AskPoint } from './positions.ts';
-import { ReadSlots } from './read-slots.ts';
+import { ReadBudget } from './read-slots.ts';
 import { SharedPoints } from './shared-points.ts';
 import { Watcher, type WatchSink } from './watcher.ts';
 
@@ -77,7 +77,7 @@ export class WatchHub {
   readonly #points: SharedPoints;
   readonly #buffers: WatchBuffers;
   readonly #catchUp: CatchUpReads;
-  readonly #listingSlots: ReadSlots;
+  readonly #listingSlots: ReadBudget;
   readonly #feeds = new Map<PartitionId, Feed>();
   /** Maps each watcher to its owner. */
   readonly #watchers = new Map<Watcher, string>();
@@ -94,7 +94,7 @@ export class WatchHub {
     const { point: ask, source, clock, limits } = options;
     this.#buffers = new WatchBuffers(clock, limits);
     this.#catchUp = new CatchUpReads(source, clock);
-    this.#listingSlots = new ReadSlots(clock, listingBytesMax);
+    this.#listingSlots = new ReadBudget(clock, listingBytesMax);
     this.#points = new SharedPoints({ ask, clock, waitMs: limits.sharedQuestionMs });
   }
 

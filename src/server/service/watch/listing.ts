@@ -25,7 +25,7 @@ import type { ChangePoint } from '../../../cluster/replica/change-log.ts';
 import type { WatchBuffers } from './buffers.ts';
 import type { CatchUpReads } from './catch-up-reads.ts';
 import type { ListingPage, ReadListingPage } from './listing-page.ts';
-import type { ReadSlot, ReadSlots } from './read-slots.ts';
+import type { ReadSlot, ReadBudget } from './read-slots.ts';
 import type { Watcher } from './watcher.ts';
 
 export interface ListingPorts {
@@ -33,7 +33,7 @@ export interface ListingPorts {
   readonly catchUp: CatchUpReads;
   readonly buffers: WatchBuffers;
   /** Limits the pages of all listings. Undefined for a listing that is exempt. */
-  readonly slots: ReadSlots | undefined;
+  readonly slots: ReadBudget | undefined;
   readonly clock: Clock;
   readonly limits: Pick<WatchConfig, 'contactMs' | 'retryMs'>;
   /** A position at or after every entry that was committed before the call. Reads wait for locks by themselves. */
@@ -58,7 +58,7 @@ export class Listing {
     const watcher = this.#watcher;
     const { buffers, slots } = this.#ports;
     while (watcher.unlisted !== undefined && !watcher.ended) {
-      await buffers.room(watcher);
+      await buffers.waitForSpace(watcher);
       const slot = await slots?.take();
       try {
         await this.#step(watcher.unlisted, slot);
@@ -133,7 +133,7 @@ export class Listing {
       if (refused !== undefined) watcher.end(refused);
     }
     if (watcher.ended) return undefined;
-    watcher.tell(partition, found.entries, found.through, buffers);
+    watcher.deliver(partition, found.entries, found.through, buffers);
     return found.through;
   }
 
@@ -152,7 +152,7 @@ export class Listing {
   async #waitForSpace(): Promise<void> {
     const watcher = this.#watcher;
     const { buffers, slots } = this.#ports;
-    const room = buffers.room(watcher).then(() => true);
+    const room = buffers.waitForSpace(watcher).then(() => true);
     while (!this.#isStepOver() && (await Promise.race([room, this.#pause()])) !== true) {
       if (slots?.isContended === true && watcher.sink.queuedBytes() > 0) this.#isPageDropped = true;
     }

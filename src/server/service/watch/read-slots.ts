@@ -19,7 +19,7 @@ const estimateDecay = 0.8;
 /** A read that takes this long is waiting for a lock or a lost node. It gives up its charge, so that others can run. */
 const stuckMs = 1000;
 
-export class ReadSlots {
+export class ReadBudget {
   readonly #clock: Clock;
   readonly #bytesMax: number;
   readonly #waiting: ((slot: ReadSlot) => void)[] = [];

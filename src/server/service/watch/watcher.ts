@@ -140,7 +140,12 @@ export class Watcher {
    * Delivers the changes that are new to this watcher, then advances to `through`. Returns false if it stopped early
    * because an event did not fit: every event carries a cursor, so one page of the log can become many megabytes.
    */
-  tell(partition: PartitionId, entries: readonly EntryChanges[], through: ChangePoint, buffers?: Admission): boolean {
+  deliver(
+    partition: PartitionId,
+    entries: readonly EntryChanges[],
+    through: ChangePoint,
+    buffers?: Admission,
+  ): boolean {
     for (const { index, changes } of entries) {
       const { index: delivered, done, incarnation } = this.#position(partition);
       if (index <= delivered) continue;

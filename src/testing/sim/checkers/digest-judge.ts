@@ -11,11 +11,11 @@ interface SeenDigest {
   readonly sum: string;
 }
 
-export class DigestJudge {
+export class DigestChecker {
   /** The number of digests computed. */
   count = 0;
   /** Called for each replica that is reported as different. */
-  onTold: (nodeId: NodeId, partition: PartitionId, reason: string) => void = () => undefined;
+  onReported: (nodeId: NodeId, partition: PartitionId, reason: string) => void = () => undefined;
   readonly #violated: (violation: unknown) => void;
   /** The first digest seen, by partition and index. */
   readonly #digests = new Map<string, SeenDigest>();
@@ -29,7 +29,7 @@ export class DigestJudge {
   }
 
   /** Records that a value of this replica is now permanently corrupt on disk. */
-  rotten(nodeId: NodeId, partition: PartitionId): void {
+  corrupted(nodeId: NodeId, partition: PartitionId): void {
     this.corruptions += 1;
     this.#corrupt.add(`${nodeId}/${partition}`);
   }
@@ -52,7 +52,7 @@ export class DigestJudge {
   }
 
   reported(nodeId: NodeId, partition: PartitionId, reason: string): void {
-    this.onTold(nodeId, partition, reason);
+    this.onReported(nodeId, partition, reason);
     // A healthy replica will replace this one.
     if (this.#corrupt.delete(`${nodeId}/${partition}`)) return;
     this.#violated(new Violation('digests', `${nodeId} is healthy, but is reported as corrupt: ${reason}`, partition));

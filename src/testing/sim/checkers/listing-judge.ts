@@ -6,10 +6,10 @@ import type { Change } from '../../../core/kv/changes.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
 import type { Positions } from '../../../server/service/watch/cursor.ts';
 import { Violation } from '../violation.ts';
-import { textOf, type KeyVersion, type WatchJudge } from './watch-judge.ts';
+import { textOf, type KeyVersion, type WatchChecker } from './watch-judge.ts';
 
 export class ListingChecker {
-  readonly #checker: WatchJudge;
+  readonly #checker: WatchChecker;
   readonly #isCorrupt: (key: string) => boolean;
   /** By partition, the last change that was committed before the watch began. */
   readonly #startIndexes: ReadonlyMap<PartitionId, number>;
@@ -17,7 +17,7 @@ export class ListingChecker {
   readonly #delivered = new Map<string, KeyVersion>();
 
   /** Create it before the watch is requested. Keys that a fault may have corrupted are not checked. */
-  constructor(checker: WatchJudge, partitions: readonly PartitionId[], isCorrupt: (key: string) => boolean) {
+  constructor(checker: WatchChecker, partitions: readonly PartitionId[], isCorrupt: (key: string) => boolean) {
     this.#checker = checker;
     this.#isCorrupt = isCorrupt;
     this.#startIndexes = new Map(partitions.map((partition) => [partition, checker.last(partition)]));

@@ -99,7 +99,7 @@ interface Recovered {
   readonly configuration?: StoredConfiguration | undefined;
 }
 
-export class RaftJudge {
+export class RaftChecker {
   /** Called when a new leader sends its first message. */
   onElected: (partition: PartitionId) => void = () => undefined;
   /** Called when the controller has recorded a move that leaves a group with fewer voters, on the `target` nodes. */
@@ -201,7 +201,7 @@ export class RaftJudge {
   }
 
   /** The node's disk was wiped. Its replicas never start again, but their earlier acknowledgements still count. */
-  emptied(nodeId: NodeId): void {
+  wiped(nodeId: NodeId): void {
     for (const { roster } of this.#partitions.values()) {
       for (const replica of roster.all()) if (replica.nodeId === nodeId) replica.gone = true;
     }

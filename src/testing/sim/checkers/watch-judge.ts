@@ -47,7 +47,7 @@ class Prepares {
   }
 }
 
-export class WatchJudge {
+export class WatchChecker {
   readonly #prepares = new Map<PartitionId, Prepares>();
   readonly #partitions = new Map<PartitionId, Map<number, Entry>>();
   readonly #histories = new Map<PartitionId, Map<string, KeyVersion[]>>();
@@ -120,11 +120,11 @@ export class WatchJudge {
 
 /** Tracks and checks the events that one watcher has received. */
 export class DeliveryChecker {
-  readonly #checker: WatchJudge;
+  readonly #checker: WatchChecker;
   readonly #at = new Map<PartitionId, { index: number; keys: Set<string> }>();
 
   /** `from` is the position of the first bookmark. */
-  constructor(checker: WatchJudge, from: Positions) {
+  constructor(checker: WatchChecker, from: Positions) {
     this.#checker = checker;
     for (const [partition, { index }] of from) this.#at.set(partition, { index, keys: new Set() });
   }

@@ -72,7 +72,7 @@ export const storageMutants = {
     edits: [
       {
         file: 'storage/destruction',
-        find: 'return putRecord(batch, encodeDead(scratch, partition, left));',
+        find: 'return putRecord(batch, encodeTombstone(scratch, partition, left));',
         replace: 'return 0;',
       },
     ],

@@ -131,7 +131,7 @@ export class BackupClients {
     };
     const forget = node.onEnd(() => end(`${node.nodeId} stopped`));
     node.run(() => {
-      scheduler.promisesMove();
+      scheduler.maySettlePromises();
       node.counted(readBackupAt(node, backups, { pauseMs, timeoutMs })).then(end, violated);
     });
   }

@@ -1,6 +1,6 @@
 /** Promise-based calls for simulated clients that are written as sequential code. */
 import { prefixEnd } from '../../../base/bytes.ts';
-import type { Caller, KeyOutcome } from '../../../server/service/kv-service.ts';
+import type { KeyCallbacks, KeyOutcome } from '../../../server/service/kv-service.ts';
 import type { ScanQuery } from '../../../server/service/scan/merge.ts';
 import type { Random } from '../random.ts';
 import type { Scheduler } from '../world/scheduler.ts';
@@ -10,7 +10,7 @@ import { callService, type ServiceCall, type ServiceCallOptions } from './servic
 export function sleep(scheduler: Scheduler, ms: number): Promise<void> {
   return new Promise((resolve) => {
     scheduler.after(ms, () => {
-      scheduler.promisesMove();
+      scheduler.maySettlePromises();
       resolve();
     });
   });
@@ -20,14 +20,14 @@ export function sleep(scheduler: Scheduler, ms: number): Promise<void> {
 export function call<Result>(options: ServiceCallOptions, request: ServiceCall<Result>): Promise<Result | undefined> {
   return new Promise((resolve) => {
     callService(options, request, (reply) => {
-      options.scheduler.promisesMove();
+      options.scheduler.maySettlePromises();
       resolve(reply.type === 'response' ? reply.result : undefined);
     });
   });
 }
 
 /** Adapts a single-key operation, which takes callbacks. */
-export function outcomeOf(start: (caller: Caller) => void): Promise<KeyOutcome> {
+export function outcomeOf(start: (caller: KeyCallbacks) => void): Promise<KeyOutcome> {
   return new Promise((answer, fail) => start({ answer, fail }));
 }
 

@@ -98,7 +98,7 @@ export class LockClients {
         ? () => undefined
         : scheduler.after(goneAfterMs, () =>
             node.run(() => {
-              scheduler.promisesMove();
+              scheduler.maySettlePromises();
               stop();
             }),
           );

@@ -60,7 +60,7 @@ export function callService<Result>(
     node.run(() => {
       const limits = { ...ports.limits, ...call.limits };
       const kv = new KvService({ ...ports, limits, backend: intercepted(ports, call, scheduler) }, allowAll);
-      scheduler.promisesMove();
+      scheduler.maySettlePromises();
       node.counted(call.run(kv, new RequestMemory(kv.memory))).then((result) => {
         scheduler.after(random.between(latencyMsMin, latencyMsMax), () => end({ type: 'response', result }));
       }, violated);
@@ -83,7 +83,7 @@ function intercepted(ports: ServicePorts, call: ServiceCall<unknown>, scheduler:
       scheduler.after(delayMs, () => {
         if (node.servicePorts() !== ports) return;
         node.run(() => {
-          scheduler.promisesMove();
+          scheduler.maySettlePromises();
           resolve(node.counted(send(request, options)));
         });
       });

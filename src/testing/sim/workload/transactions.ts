@@ -73,7 +73,7 @@ export async function sendTransaction(
 function sendPlainly(options: TransactionWorkloadOptions, sent: Sent): Promise<Settled> {
   return new Promise((resolve) => {
     new Attempt(options, sent, options.nodes, (settled) => {
-      options.scheduler.promisesMove();
+      options.scheduler.maySettlePromises();
       resolve(settled);
     }).sendTo(undefined, 0);
   });
@@ -104,7 +104,7 @@ export function sendOnce(
   };
   return new Promise((resolve) => {
     callService(options, call, (reply) => {
-      scheduler.promisesMove();
+      scheduler.maySettlePromises();
       const outcome = reply.type === 'response' ? reply.result : reply;
       if (outcome.type === 'done') resolve({ type: 'answered', response: outcome });
       else resolve({ type: ['lost', 'unknown', 'in_progress'].includes(outcome.type) ? 'unknown' : 'failed' });

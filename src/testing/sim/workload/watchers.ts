@@ -166,7 +166,7 @@ class SimWatcher {
   #leave(): void {
     this.#connection += 1;
     this.at = undefined;
-    this.#options.world.scheduler.promisesMove();
+    this.#options.world.scheduler.maySettlePromises();
     this.#close();
     this.#close = () => undefined;
     this.#drain();
@@ -184,7 +184,7 @@ class SimWatcher {
   #drain(): void {
     this.#stalled = false;
     this.#unreadBytes = 0;
-    this.#options.world.scheduler.promisesMove();
+    this.#options.world.scheduler.maySettlePromises();
     this.#onDrained();
     this.#onDrained = () => undefined;
   }

@@ -2,7 +2,7 @@ import { crc32 } from 'node:zlib';
 import { assert } from '../../../base/assert.ts';
 import type { Clock } from '../../../base/clock.ts';
 import {
-  inPieces,
+  inChunks,
   type DatabaseBatch,
   type DatabaseRecord,
   type DatabaseSnapshot,
@@ -78,8 +78,8 @@ export class DiskDatabase implements StateDatabase {
     };
   }
 
-  scanPieces(range: ScanRange): AsyncIterable<readonly DatabaseRecord[]> {
-    return inPieces(this.scan(range));
+  scanChunks(range: ScanRange): AsyncIterable<readonly DatabaseRecord[]> {
+    return inChunks(this.scan(range));
   }
 
   /** Dies with the handle. */
@@ -92,7 +92,7 @@ export class DiskDatabase implements StateDatabase {
     return {
       get: (key) => records.get(key.toString('latin1')),
       scan,
-      scanPieces: (range) => inPieces(scan(range)),
+      scanChunks: (range) => inChunks(scan(range)),
       close: async () => undefined,
     };
   }

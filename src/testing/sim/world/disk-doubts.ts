@@ -1,15 +1,15 @@
 /** A node's quarantined replicas. Changes are durable at once, because the real file is synced on every write. */
 import type { PartitionId } from '../../../core/ports/ids.ts';
-import type { ReplicaDoubt, ReplicaDoubts } from '../../../core/ports/storage.ts';
+import type { QuarantineRecord, QuarantineStore } from '../../../core/ports/storage.ts';
 
-export class SimDoubts implements ReplicaDoubts {
-  readonly #records = new Map<PartitionId, ReplicaDoubt>();
+export class SimQuarantineStore implements QuarantineStore {
+  readonly #records = new Map<PartitionId, QuarantineRecord>();
 
-  all(): readonly ReplicaDoubt[] {
+  all(): readonly QuarantineRecord[] {
     return [...this.#records.values()];
   }
 
-  put(record: ReplicaDoubt): void {
+  put(record: QuarantineRecord): void {
     this.#records.set(record.partition, record);
   }
 

@@ -26,7 +26,7 @@ import { kindOfKey, RecordKind, valueKey, type Area } from '../../../storage/for
 import { readDurableState } from '../../../storage/recovery.ts';
 import { DiskDatabase, diskError, type BatchOutcome } from './disk-database.ts';
 import { corruptRecords, type CorruptionKind } from './disk-damage.ts';
-import { SimDoubts } from './disk-doubts.ts';
+import { SimQuarantineStore } from './disk-doubts.ts';
 import { newIdentity, SimIdentity } from './disk-identity.ts';
 import { DiskMark } from './disk-mark.ts';
 import { DiskRecords, type Changes, type RecordsCopy } from './disk-records.ts';
@@ -108,7 +108,7 @@ export class SimDisk {
   };
   readonly #mark = new DiskMark();
   #identity = newIdentity;
-  readonly doubts = new SimDoubts();
+  readonly quarantine = new SimQuarantineStore();
   #copies: Readonly<Record<DatabaseName, RecordsCopy>> | undefined;
   #handles: readonly DiskDatabase[] = [];
   #full = false;
@@ -236,12 +236,12 @@ export class SimDisk {
   }
 
   /** Wipes a stopped node's disk. */
-  empty(): void {
+  wipe(): void {
     assert(!this.#isOpen(), 'a disk is wiped only while its node is down');
     for (const records of Object.values(this.#records)) records.empty();
     this.#mark.empty();
     this.#identity = newIdentity;
-    this.doubts.empty();
+    this.quarantine.empty();
     this.#copies = undefined;
     this.#emit({ type: 'emptied' });
   }

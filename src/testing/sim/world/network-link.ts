@@ -8,11 +8,11 @@ import { FrameInbox } from '../../../network/transport/inbox.ts';
 import { messageBytes } from '../../../network/transport/messages.ts';
 import { FrameOutbox } from '../../../network/transport/outbox.ts';
 import {
-  arrived,
+  copyOnArrival,
   decodeInPlace,
   decodePayload,
   encodePayload,
-  takeBack,
+  poison,
   type EncodedPayload,
 } from '../../../network/transport/payloads.ts';
 import { encodeRequest, requestFailure, RequestTable } from '../../../network/transport/requests.ts';
@@ -146,7 +146,7 @@ export class Link {
   }
 
   #failRequests(reason: string): void {
-    this.#network.options.scheduler.promisesMove();
+    this.#network.options.scheduler.maySettlePromises();
     this.#requests.failAll(`connection to ${this.#to} lost: ${reason}`);
   }
 
@@ -194,7 +194,7 @@ export class Link {
     this.#network.carry({ from: this.#owner.endpoint.nodeId, to: this.#to, lane, reliable: true }, () => {
       if (!peer.isOpen()) return;
       peer.endpoint.deliver(() => {
-        this.#network.options.scheduler.promisesMove();
+        this.#network.options.scheduler.maySettlePromises();
         void this.#respond(peer, { id, kind, payload: encoded, epoch, lane });
       });
     });
@@ -204,7 +204,7 @@ export class Link {
   async #respond(peer: Attachment, request: ArrivedRequest): Promise<void> {
     const { id, kind, payload, epoch, lane } = request;
     const { handlers } = peer.endpoint.binding;
-    const bytes = arrived(payload);
+    const bytes = copyOnArrival(payload);
     let settle: () => void;
     try {
       const lent = decodeInPlace(new WireReader(bytes, 0));
@@ -215,13 +215,13 @@ export class Link {
       const reason = errorMessage(error);
       settle = () => this.#requests.fail(id, reason);
     } finally {
-      if (lane === 'bulk') takeBack(bytes);
+      if (lane === 'bulk') poison(bytes);
     }
     if (!peer.isOpen()) return;
     this.#network.carry({ from: this.#to, to: this.#owner.endpoint.nodeId, lane, reliable: true }, () =>
       this.#owner.endpoint.deliver(() => {
         if (epoch !== this.#epoch) return;
-        this.#network.options.scheduler.promisesMove();
+        this.#network.options.scheduler.maySettlePromises();
         settle();
       }),
     );

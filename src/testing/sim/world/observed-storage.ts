@@ -3,12 +3,12 @@ import type { StateWrite } from '../../../core/kv/types.ts';
 import { noReplica } from '../../../core/raft/types.ts';
 import type { NodeId, PartitionId, ReplicaDescriptor } from '../../../core/ports/ids.ts';
 import type { StateDigest, StateReading, Storage } from '../../../core/ports/storage.ts';
-import type { RaftJudge, ReplicaKey } from '../checkers/raft-judge.ts';
+import type { RaftChecker, ReplicaKey } from '../checkers/raft-judge.ts';
 import { Violation } from '../violation.ts';
 import type { World } from './world.ts';
 
 /** Passes an applied directory record to the Raft checker. */
-function checkRecord(checker: RaftJudge, write: StateWrite, index: number): void {
+function checkRecord(checker: RaftChecker, write: StateWrite, index: number): void {
   if (write.type !== 'put') return;
   const decoded = decodeRecord(write.key, write.record.value);
   if (decoded?.type === 'partition') checker.listed(decoded.record.id, decoded.record.replicas);
@@ -40,7 +40,7 @@ export function replicaKeys(
 /** Wraps the storage so that the checkers see every write, and see it become durable before the replica does. */
 export function observedStorage(
   storage: Storage,
-  { judge: checker, digests, watches, violated, installing, scheduler }: World,
+  { raftChecker: checker, digests, watches, violated, installing, scheduler }: World,
   nodeId: NodeId,
   keys: ReplicaKeys,
 ): Storage {
@@ -51,10 +51,10 @@ export function observedStorage(
   };
   return {
     partitions: () => storage.partitions(),
-    foundGroup: (partition, replicaId) => {
+    createGroup: (partition, replicaId) => {
       const key = { nodeId, partition, replicaId };
       keys.set(partition, key);
-      storage.foundGroup(partition, replicaId);
+      storage.createGroup(partition, replicaId);
       checker.started(key, { ...storage.group(partition), log: storage.log(partition) });
     },
     dead: (partition) => storage.dead(partition),
@@ -70,7 +70,7 @@ export function observedStorage(
       digests.removed(nodeId, partition);
       // Like an installation, this takes several steps, between which a crash may be injected.
       installing(nodeId);
-      scheduler.promisesMove();
+      scheduler.maySettlePromises();
       await storage.destroyGroup(partition, removed);
       checker.gone(key);
     },
@@ -78,19 +78,19 @@ export function observedStorage(
     log: (partition) => storage.log(partition),
     state: (partition) => storage.state(partition),
     dueKeys: (partition, range) => {
-      scheduler.promisesMove();
+      scheduler.maySettlePromises();
       return storage.dueKeys(partition, range);
     },
     values: (partition, range) => {
-      scheduler.promisesMove();
+      scheduler.maySettlePromises();
       return storage.values(partition, range);
     },
     rememberedResults: (partition, range) => {
-      scheduler.promisesMove();
+      scheduler.maySettlePromises();
       return storage.rememberedResults(partition, range);
     },
     leaseIndex: (partition, table, range) => {
-      scheduler.promisesMove();
+      scheduler.maySettlePromises();
       return storage.leaseIndex(partition, table, range);
     },
     appendLog: (write, onDurable) => {
@@ -119,14 +119,14 @@ export function observedStorage(
     durableAppliedIndex: (partition) => storage.durableAppliedIndex(partition),
     openSnapshot: (partition) => storage.openSnapshot(partition),
     openView: (partition) => {
-      scheduler.promisesMove();
+      scheduler.maySettlePromises();
       return storage.openView(partition);
     },
-    trapState: (partition, index) => {
-      const trap = storage.trapState(partition, index);
+    openBarrier: (partition, index) => {
+      const trap = storage.openBarrier(partition, index);
       if (trap === undefined) return undefined;
       const onDigest = (digest: StateDigest): void => digests.computed(nodeId, partition, { index, digest });
-      return { ...trap, sprung: trap.sprung.then((reading) => reading && observedReading(reading, onDigest)) };
+      return { ...trap, reached: trap.reached.then((reading) => reading && observedReading(reading, onDigest)) };
     },
     beginSnapshot: (partition) => {
       checker.snapshotDropped(keyOf(partition));

@@ -37,7 +37,7 @@ export class Scheduler {
   }
 
   /** Declares that the current event may settle promises, so their callbacks must run before the next event. */
-  promisesMove(): void {
+  maySettlePromises(): void {
     this.#promisesMoved = true;
   }
 

@@ -40,7 +40,7 @@ export class SimClock implements Clock {
       this.#deliver(() => {
         if (cancelled) return;
         // The callback may resolve a promise.
-        this.#scheduler.promisesMove();
+        this.#scheduler.maySettlePromises();
         callback();
       }),
     );

@@ -52,7 +52,7 @@ export interface SimNodeOptions {
   /** It is not an initial member, so it waits to be admitted. */
   readonly joins: boolean;
   /** Whether the disk was corrupted on purpose, so that the node is right to report it. */
-  readonly damageExpected: () => boolean;
+  readonly corruptionExpected: () => boolean;
   /** The node stopped by itself because its disk failed. */
   readonly onStopped: () => void;
 }
@@ -200,7 +200,7 @@ export class SimNode {
     };
     this.#start = start;
     this.#note('starts');
-    this.#options.world.scheduler.promisesMove();
+    this.#options.world.scheduler.maySettlePromises();
     this.#open(start, joins).catch((error: unknown) => {
       if (!start.over) this.#failed(start, error);
     });
@@ -224,7 +224,7 @@ export class SimNode {
       await node.close();
       await storage.close();
     };
-    this.#options.world.scheduler.promisesMove();
+    this.#options.world.scheduler.maySettlePromises();
     closed().then(
       () => {
         if (start.over) return;
@@ -248,11 +248,11 @@ export class SimNode {
   }
 
   /** Kills the node and wipes its disk. */
-  empty(): void {
+  wipe(): void {
     this.kill();
-    this.disk.empty();
+    this.disk.wipe();
     this.#wiped = true;
-    this.#options.world.judge.emptied(this.nodeId);
+    this.#options.world.raftChecker.wiped(this.nodeId);
     this.#note('has lost all that it had stored');
   }
 
@@ -276,7 +276,7 @@ export class SimNode {
     this.#note('goes on');
     const backlog = this.#backlog;
     this.#backlog = [];
-    this.#options.world.scheduler.promisesMove();
+    this.#options.world.scheduler.maySettlePromises();
     for (const event of backlog) event();
   }
 
@@ -350,15 +350,15 @@ export class SimNode {
       startTransport,
       drawClusterId: () => random.hex(32),
       onFailure,
-      doubts: this.disk.doubts,
-      onReplicaInDoubt: (partition, reason) => {
+      doubts: this.disk.quarantine,
+      onReplicaQuarantined: (partition, reason) => {
         // A promise callback can outlive a killed process, and then reads data that is gone.
         if (ended()) return;
         this.#note(`in doubt: ${reason}`);
         const key = this.#keys.get(partition);
-        if (key !== undefined) world.judge.quarantined(key);
+        if (key !== undefined) world.raftChecker.quarantined(key);
         // On a disk that was corrupted on purpose, a failed read may be the cause, and not a digest mismatch.
-        if (!this.#options.damageExpected()) world.digests.reported(nodeId, partition, reason);
+        if (!this.#options.corruptionExpected()) world.digests.reported(nodeId, partition, reason);
       },
     });
     if (ended()) return;
@@ -376,18 +376,18 @@ export class SimNode {
   #startReplicas(storage: Storage): void {
     const { world, nodeId } = this.#options;
     this.#keys = replicaKeys(nodeId, allGroups(world.map), storage);
-    world.judge.opened(nodeId, this.#keys);
+    world.raftChecker.opened(nodeId, this.#keys);
     for (const [partition, key] of this.#keys) {
-      world.judge.started(
+      world.raftChecker.started(
         key,
         { ...storage.group(partition), log: storage.log(partition) },
-        this.#options.damageExpected(),
+        this.#options.corruptionExpected(),
       );
     }
   }
 
   #observed(transport: NodeTransport): NodeTransport {
-    const { judge: checker } = this.#options.world;
+    const { raftChecker: checker } = this.#options.world;
     const stamps = new StampChecker(this.nodeId);
     return {
       ...transport,
@@ -444,7 +444,7 @@ export class SimNode {
       ports && limits ? new KvService({ ...ports, limits: { ...ports.limits, ...limits } }, allowAll) : this.kv();
     if (kv === undefined) return undefined;
     this.#start.requests += 1;
-    this.#options.world.scheduler.promisesMove();
+    this.#options.world.scheduler.maySettlePromises();
     return kv.watch(request, context);
   }
 
@@ -480,13 +480,13 @@ export class SimNode {
     } catch (error) {
       this.#failed(start, error);
     }
-    if (start.requests > 0 || !start.settled) this.#options.world.scheduler.promisesMove();
+    if (start.requests > 0 || !start.settled) this.#options.world.scheduler.maySettlePromises();
   }
 
   /** Handles a fatal error of the node. It is expected if the disk failed or was corrupted, and a bug otherwise. */
   #failed(start: Start, error: unknown): void {
     const { world, onStopped } = this.#options;
-    if (error instanceof StorageDamage && this.#options.damageExpected()) {
+    if (error instanceof StorageDamage && this.#options.corruptionExpected()) {
       this.#end(`is in doubt: ${error.message}`);
       this.disk.kill();
       this.#state = 'in_doubt';
@@ -518,7 +518,7 @@ export class SimNode {
     this.#backlog = [];
     world.network.thaw(this.nodeId);
     world.network.detach(this.nodeId);
-    for (const key of this.#keys.values()) world.judge.crashed(key);
+    for (const key of this.#keys.values()) world.raftChecker.crashed(key);
     const listeners = this.#endListeners;
     this.#endListeners = new Set();
     for (const ended of listeners) ended();

@@ -2,12 +2,12 @@
 import type { Config } from '../../../config/config.ts';
 import type { PartitionMap } from '../../../cluster/map/partition-map.ts';
 import type { NodeId, PartitionId } from '../../../core/ports/ids.ts';
-import type { DigestJudge } from '../checkers/digest-judge.ts';
+import type { DigestChecker } from '../checkers/digest-judge.ts';
 import type { Network } from './network.ts';
-import type { RaftJudge } from '../checkers/raft-judge.ts';
+import type { RaftChecker } from '../checkers/raft-judge.ts';
 import type { Scheduler } from './scheduler.ts';
 import type { Trace } from '../trace.ts';
-import type { WatchJudge } from '../checkers/watch-judge.ts';
+import type { WatchChecker } from '../checkers/watch-judge.ts';
 
 export interface World {
   readonly seed: number;
@@ -15,14 +15,14 @@ export interface World {
   readonly map: PartitionMap;
   readonly scheduler: Scheduler;
   readonly network: Network;
-  readonly judge: RaftJudge;
+  readonly raftChecker: RaftChecker;
   readonly trace: Trace;
   /** A key of this partition. */
   readonly keyIn: (partition: PartitionId) => string;
   /** Called when a node has submitted a snapshot installation to its disk. */
   readonly installing: (nodeId: NodeId) => void;
-  readonly digests: DigestJudge;
-  readonly watches: WatchJudge;
+  readonly digests: DigestChecker;
+  readonly watches: WatchChecker;
   /** Reports a violation. The first one ends the run. */
   readonly violated: (violation: unknown) => void;
 }

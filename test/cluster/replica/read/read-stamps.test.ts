@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import type { Message } from '../../../../src/core/raft/types.ts';
 import type { NodeId } from '../../../../src/core/ports/ids.ts';
-import { heartbeat, heartbeatAnswered } from '../../../core/raft/member.ts';
+import { heartbeat, heartbeatResponse } from '../../../core/raft/member.ts';
 import { World } from '../world.ts';
 
 const [n1, n2, n3] = ['n1', 'n2', 'n3'] as NodeId[] as [NodeId, NodeId, NodeId];
@@ -56,8 +56,8 @@ describe('a leader', () => {
     (await world.elect('n2')).leadership.transfer(n1);
     const leader = await world.elect('n1');
     expect(confirmers(world, stamps)).toEqual([]);
-    leader.receive(n2, { ...heartbeatAnswered({ from: 2, term: 1 }), termStamp: 7 } as Message);
-    leader.receive(n3, { ...heartbeatAnswered({ from: 3, term: 3 }), termStamp: 7 } as Message);
+    leader.receive(n2, { ...heartbeatResponse({ from: 2, term: 1 }), termStamp: 7 } as Message);
+    leader.receive(n3, { ...heartbeatResponse({ from: 3, term: 3 }), termStamp: 7 } as Message);
     await world.settle();
     expect(confirmers(world, stamps)).toEqual([n3]);
   });

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { decodeCommand, encodeCommand } from '../../../../src/core/kv/command.ts';
 import type { Command } from '../../../../src/core/kv/commands/table.ts';
-import { joinProposals, type Proposed } from '../../../../src/cluster/replica/write/join-proposals.ts';
+import { batchProposals, type Proposed } from '../../../../src/cluster/replica/write/join-proposals.ts';
 import type { NodeId } from '../../../../src/core/ports/ids.ts';
 import { del, named, put } from '../../../core/kv/partition.ts';
 import { World } from '../world.ts';
@@ -18,7 +18,7 @@ function entries(
   proposals: readonly Proposed[],
   joinedBytesMax = limits.joinedBytesMax,
 ): readonly (readonly string[])[] {
-  return joinProposals(proposals, { ...limits, joinedBytesMax }).map(({ body }) => {
+  return batchProposals(proposals, { ...limits, joinedBytesMax }).map(({ body }) => {
     const { command } = decodeCommand(body);
     if (command.type === 'put' || command.type === 'delete') return [Buffer.from(command.key).toString()];
     if (command.type !== 'batch') return [command.type];

@@ -5,7 +5,7 @@ import {
   configurationOf,
   entriesOfTerms,
   heartbeat,
-  heartbeatAnswered,
+  heartbeatResponse,
   limits,
   noop,
   preVoteRequest,
@@ -69,7 +69,7 @@ describe('heartbeats', () => {
       member.tick();
       if (!member.settle().messages.some(({ type }) => type === 'Heartbeat')) continue;
       sentAt.push(tick);
-      for (const from of [2, 3]) if (answers(from, tick)) member.receive(heartbeatAnswered({ from, term: 1 }));
+      for (const from of [2, 3]) if (answers(from, tick)) member.receive(heartbeatResponse({ from, term: 1 }));
     }
     return sentAt;
   }

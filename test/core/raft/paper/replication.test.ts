@@ -9,7 +9,7 @@ import {
   configurationOf,
   entriesOfTerms,
   heartbeat,
-  heartbeatAnswered,
+  heartbeatResponse,
   noop,
   nothing,
   refusedAppend,
@@ -252,7 +252,7 @@ describe('a follower', () => {
   test("echoes a heartbeat's read round", () => {
     const follower = new TestMember({ term: 1 });
     expect(follower.receive(heartbeat({ term: 1, readRound: 7 })).messages).toEqual([
-      heartbeatAnswered({ from: 1, to: 2, term: 1, readRound: 7 }),
+      heartbeatResponse({ from: 1, to: 2, term: 1, readRound: 7 }),
     ]);
   });
 });

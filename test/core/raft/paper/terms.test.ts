@@ -6,7 +6,7 @@ import {
   configurationOf,
   entriesOfTerms,
   heartbeat,
-  heartbeatAnswered,
+  heartbeatResponse,
   preVoteRequest,
   TestMember,
   voted,
@@ -42,7 +42,7 @@ describe.each(roles)('a %s', (role) => {
     for (const answer of [
       voted({ term: 5, granted: false }),
       voted({ pre: true, term: 5, granted: false }),
-      heartbeatAnswered({ term: 5 }),
+      heartbeatResponse({ term: 5 }),
       appended({ term: 5, index: 0 }),
     ]) {
       const member = memberAs(role);
@@ -59,7 +59,7 @@ describe.each(roles)('a %s', (role) => {
       voted({ from: 1, to: 3, term: 4, granted: false }),
     ]);
     expect(member.receive(heartbeat({ from: 3, term: 3, leaderCommit: 9, readRound: 8 })).messages).toEqual([
-      heartbeatAnswered({ from: 1, to: 3, term: 4, readRound: 0 }),
+      heartbeatResponse({ from: 1, to: 3, term: 4, readRound: 0 }),
     ]);
     expect(member.receive(appendEntries({ from: 3, term: 3, prev: [0, 0] })).messages).toMatchObject([
       { type: 'AppendEntriesResponse', from: 1, to: 3, term: 4, success: false },
@@ -74,7 +74,7 @@ describe.each(roles)('a %s', (role) => {
     for (const answer of [
       voted({ term: 3, granted: true }),
       voted({ pre: true, term: 3, granted: true }),
-      heartbeatAnswered({ term: 3 }),
+      heartbeatResponse({ term: 3 }),
       appended({ term: 3, index: 7 }),
     ]) {
       expect(member.receive(answer).messages).toEqual([]);
@@ -89,7 +89,7 @@ describe.each(roles)('a %s', (role) => {
       heartbeat({ to: 9, term: 7 }),
       heartbeat({ from: 1, term: 7 }),
       voteRequest({ to: 9, term: 7, last: [99, 6] }),
-      heartbeatAnswered({ from: 9, term: 7 }),
+      heartbeatResponse({ from: 9, term: 7 }),
       appended({ from: 9, term: 7, index: 1 }),
     ]) {
       expect(member.receive(message).messages).toEqual([]);
@@ -100,7 +100,7 @@ describe.each(roles)('a %s', (role) => {
   test('follows a leader outside its configuration, which a missing entry may have added', () => {
     const member = memberAs(role);
     expect(member.receive(heartbeat({ from: 9, term: 7 })).messages).toEqual([
-      heartbeatAnswered({ from: 1, to: 9, term: 7 }),
+      heartbeatResponse({ from: 1, to: 9, term: 7 }),
     ]);
     expect(member.raft.status()).toMatchObject({ role: 'follower', term: 7, leader: 9 });
   });
@@ -121,7 +121,7 @@ test('a response to a request from an older term does not count in a newer one',
   leader.raft.readIndex(1);
   const before = leader.raft.status();
   leader.receive(appended({ term: 4, index: 3 }));
-  leader.receive(heartbeatAnswered({ term: 4, readRound: 9 }));
+  leader.receive(heartbeatResponse({ term: 4, readRound: 9 }));
   expect(leader.raft.status()).toEqual(before);
   expect(leader.receive(appended({ term: 5, index: 3 })).reads).toEqual([]);
 

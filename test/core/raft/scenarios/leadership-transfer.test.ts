@@ -7,7 +7,7 @@ import {
   configurationOf,
   entriesOfTerms,
   heartbeat,
-  heartbeatAnswered,
+  heartbeatResponse,
   limits,
   nothing,
   replica,
@@ -177,7 +177,7 @@ test('reads are served during a transfer', () => {
   leader.settle();
   expect(leader.raft.readIndex(1)).toBe(true);
   leader.settle();
-  expect(leader.receive(heartbeatAnswered({ term: 1, readRound: 1 })).reads).toEqual([{ context: 1, index: 1 }]);
+  expect(leader.receive(heartbeatResponse({ term: 1, readRound: 1 })).reads).toEqual([{ context: 1, index: 1 }]);
 });
 
 test('a vote request with a higher term ends it, and the leader adopts that term', () => {

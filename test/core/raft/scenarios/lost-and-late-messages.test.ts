@@ -9,7 +9,7 @@ import {
   command,
   entriesOfTerms,
   heartbeat,
-  heartbeatAnswered,
+  heartbeatResponse,
   refusedAppend,
   TestMember,
 } from '../member.ts';
@@ -133,10 +133,10 @@ describe('at a leader', () => {
     proposeAll(leader, 2);
     leader.tick();
     leader.settle();
-    const question = leader.receive(heartbeatAnswered({ term: 1 })).messages;
+    const question = leader.receive(heartbeatResponse({ term: 1 })).messages;
     expect(question).toEqual([appendEntries({ from: 1, to: 2, term: 1, prev: [3, 1], leaderCommit: 1 })]);
     // One question for each heartbeat, however many answers come.
-    expect(leader.receive(heartbeatAnswered({ term: 1 })).messages).toEqual([]);
+    expect(leader.receive(heartbeatResponse({ term: 1 })).messages).toEqual([]);
     const repair = leader.receive(refusedAppend({ term: 1, index: 3, hint: [1, 1] })).messages;
     expect(repair).toMatchObject([{ to: 2, prevLogIndex: 1, entries: [{ index: 2 }, { index: 3 }] }]);
   });
@@ -148,7 +148,7 @@ describe('at a leader', () => {
     expect(leader.settle().messages).toEqual([]);
     leader.tick();
     leader.settle();
-    const { messages } = leader.receive(heartbeatAnswered({ term: 1 }));
+    const { messages } = leader.receive(heartbeatResponse({ term: 1 }));
     expect(messages).toMatchObject([{ to: 2, prevLogIndex: 0, entries: [{ index: 1 }, { index: 2 }] }]);
   });
 

@@ -12,7 +12,7 @@ import {
   entriesOfTerms,
   foundedWith,
   heartbeat,
-  heartbeatAnswered,
+  heartbeatResponse,
   inTerm,
   limits,
   noop,
@@ -185,7 +185,7 @@ describe('a change is refused', () => {
     leader.receive(appended({ from: 4, term: 1, index: 3 }));
     leader.tick(limits.electionTicksMin);
     expect(reasonFor(leader, voters(1, 2, 4))).toBe('replica 4 has not responded recently');
-    leader.receive(heartbeatAnswered({ from: 4, term: 1 }));
+    leader.receive(heartbeatResponse({ from: 4, term: 1 }));
     expect(reasonFor(leader, voters(1, 2, 4))).toBe('appended');
   });
 
@@ -248,7 +248,7 @@ describe('a change of voters', () => {
     leader.raft.changeConfiguration(voters(1, 4, 5));
     leader.tick(limits.electionTicksMin);
     expect(leader.raft.status().role).toBe('leader');
-    for (const from of [2, 3]) leader.receive(heartbeatAnswered({ from, term: 1 }));
+    for (const from of [2, 3]) leader.receive(heartbeatResponse({ from, term: 1 }));
     leader.tick(limits.electionTicksMin);
     expect(leader.raft.status().role).toBe('follower');
   });

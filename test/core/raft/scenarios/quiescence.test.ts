@@ -9,7 +9,7 @@ import {
   configurationOf,
   entriesOfTerms,
   heartbeat,
-  heartbeatAnswered,
+  heartbeatResponse,
   limits,
   nothing,
   preVoteRequest,
@@ -100,7 +100,7 @@ test('a group never quiesces if quiesceTicks is 0', () => {
   const leader = idleLeader({ limits: {} });
   for (let tick = 0; tick < 100; tick++) {
     leader.tick();
-    for (const from of [2, 3]) leader.receive(heartbeatAnswered({ from, term: 1 }));
+    for (const from of [2, 3]) leader.receive(heartbeatResponse({ from, term: 1 }));
   }
   expect(leader.raft.quiesced).toBe(false);
 });
@@ -112,7 +112,7 @@ describe('a leader stays awake', () => {
       leader.tick();
       leader.settle();
       for (const { replicaId: from } of leader.raft.status().progress) {
-        if (!unheard.includes(from)) leader.receive(heartbeatAnswered({ from, term: 1 }));
+        if (!unheard.includes(from)) leader.receive(heartbeatResponse({ from, term: 1 }));
       }
     }
     return !leader.raft.quiesced;
@@ -170,7 +170,7 @@ describe('a leader stays awake', () => {
     const leader = idleLeader({ limits: { quiesceTicks: limits.electionTicksMin + 1 } });
     for (let tick = 0; tick < 40; tick++) {
       leader.tick();
-      leader.receive(heartbeatAnswered({ from: 2, term: 1 }));
+      leader.receive(heartbeatResponse({ from: 2, term: 1 }));
     }
     expect(leader.raft.status().role).toBe('leader');
     expect(leader.raft.quiesced).toBe(false);
@@ -204,7 +204,7 @@ describe('a follower stays awake', () => {
   test("and responds when it has entries above the leader's commit index", () => {
     const follower = new TestMember({ term: 1 });
     follower.receive(appendEntries({ term: 1, prev: [0, 0], entries: entriesOfTerms([1, 1]), leaderCommit: 1 }));
-    expect(follower.receive(quiesce).messages).toEqual([heartbeatAnswered({ from: 1, to: 2, term: 1 })]);
+    expect(follower.receive(quiesce).messages).toEqual([heartbeatResponse({ from: 1, to: 2, term: 1 })]);
     expect(follower.raft.quiesced).toBe(false);
   });
 
@@ -219,7 +219,7 @@ describe('a follower stays awake', () => {
     const follower = new TestMember({ term: 1 });
     follower.receive(appendEntries({ term: 1, prev: [0, 0], entries: entriesOfTerms([1]), leaderCommit: 1 }));
     expect(follower.raft.leaderGone(replica(2))).toBe(true);
-    expect(follower.receive(quiesce).messages).toEqual([heartbeatAnswered({ from: 1, to: 2, term: 1 })]);
+    expect(follower.receive(quiesce).messages).toEqual([heartbeatResponse({ from: 1, to: 2, term: 1 })]);
     expect(follower.raft.quiesced).toBe(false);
     expect(follower.receive(quiesce)).toEqual(nothing);
     expect(follower.raft.quiesced).toBe(true);
@@ -261,7 +261,7 @@ describe('a quiesced leader is woken', () => {
 
   test('but not by late responses', () => {
     const leader = sleepingLeader();
-    leader.receive(heartbeatAnswered({ term: 1 }));
+    leader.receive(heartbeatResponse({ term: 1 }));
     leader.receive(appended({ term: 1, index: 1 }));
     expect(leader.raft.quiesced).toBe(true);
   });
@@ -390,7 +390,7 @@ test('a quiesced leader serves a read only after a quorum has acknowledged a rou
     ...nothing,
     messages: [heartbeat({ from: 1, to: 2, term: 1, leaderCommit: 1, readRound: 1 })],
   });
-  expect(leader.receive(heartbeatAnswered({ term: 1, readRound: 1 })).reads).toEqual([{ context: 1, index: 1 }]);
+  expect(leader.receive(heartbeatResponse({ term: 1, readRound: 1 })).reads).toEqual([{ context: 1, index: 1 }]);
 });
 
 test('a quiesced leader that was deposed without knowing it serves no read', () => {

@@ -6,7 +6,7 @@ import {
   bytesOf,
   configurationOf,
   heartbeat,
-  heartbeatAnswered,
+  heartbeatResponse,
   nothing,
   replica,
   TestMember,
@@ -29,11 +29,11 @@ test('reads of one turn share a round that goes to a bare majority, and its firs
   const leader = settledLeader();
   expect([leader.raft.readIndex(1), leader.raft.readIndex(2)]).toEqual([true, true]);
   expect(leader.settle()).toEqual({ ...nothing, messages: round(1, [2]) });
-  expect(leader.receive(heartbeatAnswered({ from: 2, term: 1, readRound: 1 })).reads).toEqual([
+  expect(leader.receive(heartbeatResponse({ from: 2, term: 1, readRound: 1 })).reads).toEqual([
     { context: 1, index: 1 },
     { context: 2, index: 1 },
   ]);
-  expect(leader.receive(heartbeatAnswered({ from: 2, term: 1, readRound: 1 })).reads).toEqual([]);
+  expect(leader.receive(heartbeatResponse({ from: 2, term: 1, readRound: 1 })).reads).toEqual([]);
 });
 
 test('a follower that misses a round is skipped while another one responds', () => {
@@ -46,13 +46,13 @@ test('a follower that misses a round is skipped while another one responds', () 
   // The next heartbeat asks all.
   leader.tick();
   expect(leader.settle().messages).toEqual(round(2));
-  expect(leader.receive(heartbeatAnswered({ from: 3, term: 1, readRound: 2 })).reads).toEqual([
+  expect(leader.receive(heartbeatResponse({ from: 3, term: 1, readRound: 2 })).reads).toEqual([
     { context: 1, index: 1 },
   ]);
   expect(read(2)).toEqual(round(3, [3]));
-  leader.receive(heartbeatAnswered({ from: 3, term: 1, readRound: 3 }));
+  leader.receive(heartbeatResponse({ from: 3, term: 1, readRound: 3 }));
   // It is back, and has answered a heartbeat as the other has.
-  leader.receive(heartbeatAnswered({ from: 2, term: 1, readRound: 3 }));
+  leader.receive(heartbeatResponse({ from: 2, term: 1, readRound: 3 }));
   expect(read(3)).toEqual(round(4, [2]));
 });
 
@@ -63,7 +63,7 @@ test('repeating the pending reads asks all voters, and later rounds go to the on
   leader.settle();
   expect(leader.raft.repeatReads()).toBe(true);
   expect(leader.settle().messages).toEqual(round(2));
-  expect(leader.receive(heartbeatAnswered({ from: 3, term: 1, readRound: 2 })).reads).toEqual([
+  expect(leader.receive(heartbeatResponse({ from: 3, term: 1, readRound: 2 })).reads).toEqual([
     { context: 1, index: 1 },
   ]);
   leader.raft.readIndex(2);
@@ -90,12 +90,12 @@ test('a read that arrives during a round joins the next one, which starts as soo
   leader.settle();
   leader.raft.readIndex(2);
   expect(leader.settle().messages).toEqual([]);
-  const first = leader.receive(heartbeatAnswered({ term: 1, readRound: 1 }));
+  const first = leader.receive(heartbeatResponse({ term: 1, readRound: 1 }));
   expect(first.reads).toEqual([{ context: 1, index: 1 }]);
   expect(first.messages).toEqual(round(2, [2]));
   // The late answer to the first round says nothing about the second.
-  expect(leader.receive(heartbeatAnswered({ from: 3, term: 1, readRound: 1 })).reads).toEqual([]);
-  expect(leader.receive(heartbeatAnswered({ from: 3, term: 1, readRound: 2 })).reads).toEqual([
+  expect(leader.receive(heartbeatResponse({ from: 3, term: 1, readRound: 1 })).reads).toEqual([]);
+  expect(leader.receive(heartbeatResponse({ from: 3, term: 1, readRound: 2 })).reads).toEqual([
     { context: 2, index: 1 },
   ]);
 });
@@ -109,8 +109,8 @@ test('a read gets the commit index from when it arrived, not from when it was co
   expect(leader.raft.status().commitIndex).toBe(2);
   leader.raft.readIndex(2);
   leader.settle();
-  expect(leader.receive(heartbeatAnswered({ term: 1, readRound: 1 })).reads).toEqual([{ context: 1, index: 1 }]);
-  expect(leader.receive(heartbeatAnswered({ term: 1, readRound: 2 })).reads).toEqual([{ context: 2, index: 2 }]);
+  expect(leader.receive(heartbeatResponse({ term: 1, readRound: 1 })).reads).toEqual([{ context: 1, index: 1 }]);
+  expect(leader.receive(heartbeatResponse({ term: 1, readRound: 2 })).reads).toEqual([{ context: 2, index: 2 }]);
 });
 
 test('after a lost round the next heartbeat starts another for all pending reads, and either response counts', () => {
@@ -122,8 +122,8 @@ test('after a lost round the next heartbeat starts another for all pending reads
   expect(leader.settle().messages).toEqual(round(2));
   leader.tick();
   expect(leader.settle().messages).toEqual(round(3));
-  expect(leader.receive(heartbeatAnswered({ term: 1, readRound: 1 })).reads).toEqual([{ context: 1, index: 1 }]);
-  expect(leader.receive(heartbeatAnswered({ term: 1, readRound: 3 })).reads).toEqual([{ context: 2, index: 1 }]);
+  expect(leader.receive(heartbeatResponse({ term: 1, readRound: 1 })).reads).toEqual([{ context: 1, index: 1 }]);
+  expect(leader.receive(heartbeatResponse({ term: 1, readRound: 3 })).reads).toEqual([{ context: 2, index: 1 }]);
   // With nothing left to confirm, heartbeats carry no round.
   leader.tick();
   expect(leader.settle().messages).toEqual(round(0));
@@ -136,9 +136,9 @@ test('duplicate responses from one follower are not a majority', () => {
   leader.raft.readIndex(1);
   leader.settle();
   for (let count = 0; count < 5; count++) {
-    expect(leader.receive(heartbeatAnswered({ from: 2, term: 1, readRound: 1 })).reads).toEqual([]);
+    expect(leader.receive(heartbeatResponse({ from: 2, term: 1, readRound: 1 })).reads).toEqual([]);
   }
-  expect(leader.receive(heartbeatAnswered({ from: 5, term: 1, readRound: 1 })).reads).toHaveLength(1);
+  expect(leader.receive(heartbeatResponse({ from: 5, term: 1, readRound: 1 })).reads).toHaveLength(1);
 });
 
 test('a learner confirms nothing and is not asked', () => {
@@ -147,7 +147,7 @@ test('a learner confirms nothing and is not asked', () => {
   leader.receive(appended({ from: 2, term: 1, index: 1 }));
   leader.raft.readIndex(1);
   expect(leader.settle().messages.map((message) => message.to)).toEqual([2]);
-  expect(leader.receive(heartbeatAnswered({ from: 4, term: 1, readRound: 1 })).reads).toEqual([]);
+  expect(leader.receive(heartbeatResponse({ from: 4, term: 1, readRound: 1 })).reads).toEqual([]);
 });
 
 test('in a joint configuration a round needs both majorities', () => {
@@ -157,9 +157,9 @@ test('in a joint configuration a round needs both majorities', () => {
   leader.raft.changeConfiguration({ type: 'changeVoters', voters: [1, 2, 3].map(replica) });
   leader.raft.readIndex(1);
   leader.settle();
-  expect(leader.receive(heartbeatAnswered({ from: 2, term: 1, readRound: 1 })).reads).toEqual([]);
-  expect(leader.receive(heartbeatAnswered({ from: 3, term: 1, readRound: 1 })).reads).toEqual([]);
-  expect(leader.receive(heartbeatAnswered({ from: 4, term: 1, readRound: 1 })).reads).toHaveLength(1);
+  expect(leader.receive(heartbeatResponse({ from: 2, term: 1, readRound: 1 })).reads).toEqual([]);
+  expect(leader.receive(heartbeatResponse({ from: 3, term: 1, readRound: 1 })).reads).toEqual([]);
+  expect(leader.receive(heartbeatResponse({ from: 4, term: 1, readRound: 1 })).reads).toHaveLength(1);
 });
 
 test('a new leader lets reads wait until the no-op of its term is committed', () => {
@@ -168,12 +168,12 @@ test('a new leader lets reads wait until the no-op of its term is committed', ()
   expect(leader.raft.readIndex(1)).toBe(true);
   leader.tick();
   expect(leader.settle().messages).toEqual([2, 3].map((to) => heartbeat({ from: 1, to, term: 1 })));
-  expect(leader.receive(heartbeatAnswered({ term: 1 })).reads).toEqual([]);
+  expect(leader.receive(heartbeatResponse({ term: 1 })).reads).toEqual([]);
 
   const committed = leader.receive(appended({ term: 1, index: 1 }));
   expect(committed.reads).toEqual([]);
   expect(committed.messages).toContainEqual(heartbeat({ from: 1, to: 2, term: 1, leaderCommit: 1, readRound: 1 }));
-  expect(leader.receive(heartbeatAnswered({ term: 1, readRound: 1 })).reads).toEqual([{ context: 1, index: 1 }]);
+  expect(leader.receive(heartbeatResponse({ term: 1, readRound: 1 })).reads).toEqual([{ context: 1, index: 1 }]);
 });
 
 test('a single voter confirms its reads at once, but not before its no-op', () => {
@@ -231,7 +231,7 @@ test("responses to a leader's round from an earlier term confirm nothing in a la
   // A heartbeat of its term 1 finds a follower that has voted for it in term 2.
   const follower = new TestMember({ id: 2, term: 2, votedFor: 1 });
   const { messages } = follower.receive(heartbeat({ from: 1, to: 2, term: 1, readRound: 1 }));
-  expect(messages).toEqual([heartbeatAnswered({ from: 2, to: 1, term: 2, readRound: 0 })]);
+  expect(messages).toEqual([heartbeatResponse({ from: 2, to: 1, term: 2, readRound: 0 })]);
   expect(leader.receive(messages[0] as Message).reads).toEqual([]);
-  expect(leader.receive(heartbeatAnswered({ term: 2, readRound: 1 })).reads).toEqual([{ context: 1, index: 1 }]);
+  expect(leader.receive(heartbeatResponse({ term: 2, readRound: 1 })).reads).toEqual([{ context: 1, index: 1 }]);
 });

@@ -6,7 +6,7 @@ import {
   command,
   entriesOfTerms,
   heartbeat,
-  heartbeatAnswered,
+  heartbeatResponse,
   limits,
   refusedAppend,
   TestMember,
@@ -93,7 +93,7 @@ describe('a response', () => {
     member.raft.step(appendEntries({ term: 1, prev: [0, 0], entries: entriesOfTerms([1]) }));
     member.raft.step(heartbeat({ from: 3, term: 2 }));
     expect(member.settle().messages).toEqual([]);
-    expect(member.completeWrite()).toEqual([heartbeatAnswered({ from: 1, to: 3, term: 2 })]);
+    expect(member.completeWrite()).toEqual([heartbeatResponse({ from: 1, to: 3, term: 2 })]);
   });
 
   test.each([
@@ -102,7 +102,7 @@ describe('a response', () => {
       appendEntries({ term: 2, prev: [5, 1] }),
       refusedAppend({ from: 1, to: 2, term: 2, index: 5, hint: [0, 0] }),
     ],
-    ['a heartbeat', heartbeat({ term: 2, readRound: 4 }), heartbeatAnswered({ from: 1, to: 2, term: 2, readRound: 4 })],
+    ['a heartbeat', heartbeat({ term: 2, readRound: 4 }), heartbeatResponse({ from: 1, to: 2, term: 2, readRound: 4 })],
   ])('to %s of a new term waits until that term is durable', (_name, message, answer) => {
     const member = slowMember();
     expect(member.receive(message).messages).toEqual([]);

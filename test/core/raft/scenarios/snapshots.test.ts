@@ -11,7 +11,7 @@ import {
   entriesOfTerms,
   foundedWith,
   heartbeat,
-  heartbeatAnswered,
+  heartbeatResponse,
   inTerm,
   MemoryDisk,
   noop,
@@ -500,12 +500,12 @@ describe('compaction', () => {
   }
 
   test('turns a window that waits for lost responses into a snapshot at the next heartbeat', () => {
-    expect(leaderWithFullWindow().receive(heartbeatAnswered({ term: 1 })).snapshotsDue).toEqual([2]);
+    expect(leaderWithFullWindow().receive(heartbeatResponse({ term: 1 })).snapshotsDue).toEqual([2]);
   });
 
   test('requests no snapshot once the leader has stepped down', () => {
     const leader = leaderWithFullWindow();
-    leader.raft.step(heartbeatAnswered({ term: 1 }));
+    leader.raft.step(heartbeatResponse({ term: 1 }));
     leader.raft.step(heartbeat({ from: 3, term: 3 }));
     expect(leader.settle().snapshotsDue).toEqual([]);
   });

@@ -11,7 +11,7 @@ it.each([
   ['/v1/leases', 11, 'overloaded'],
 ])('an overloaded node answers POST %s, with %i requests in flight, with %s', (url, requests, code) => {
   const limits = { requestsMax: 10, pipelinedRequestsMax: 128 } as Config['limits'];
-  const exchange = { request: { method: 'POST', url }, connection: { unanswered: 0 } } as Exchange;
+  const exchange = { request: { method: 'POST', url }, connection: { pendingRequests: 0 } } as Exchange;
   const load = { draining: false, overload: refusal('overloaded', 'Busy.'), requests };
   expect(checkAdmission(limits, exchange, load)?.code).toBe(code);
 });

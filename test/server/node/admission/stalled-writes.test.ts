@@ -52,7 +52,7 @@ describe('while the disk stalls', () => {
     stall(300);
     come(1000);
     for (let batch = 0; batch < 5; batch += 1) turn();
-    expect(admission.underWay).toBe(slot);
+    expect(admission.inFlight).toBe(slot);
   });
 
   test('no write waits longer than `stallWaitMs`, and one with an earlier deadline does not wait', () => {
@@ -90,7 +90,7 @@ describe('while the disk stalls', () => {
     come(1, { timeoutMs: 100 });
     expect(fates.at(-1)).toBeUndefined();
     for (let batch = 0; batch < 3; batch += 1) {
-      answer(admission.underWay);
+      answer(admission.inFlight);
       turn();
     }
     expect(new Set(fates)).toEqual(new Set(['started']));
@@ -145,7 +145,7 @@ describe('a slow disk', () => {
     const refused = fates.filter((fate) =>
       fate?.includes("writes are waiting for this node's disk, which takes 0.78 ms"),
     );
-    expect(admission.underWay + stalled.size).toBe(153);
+    expect(admission.inFlight + stalled.size).toBe(153);
     expect(refused.length).toBeGreaterThan(0);
     expect(fates.slice(-refused.length)).toEqual(refused);
     expect(startedCount() + stalled.size + refused.length).toBe(500);
@@ -198,7 +198,7 @@ function stall(ms: number): () => void {
 
 /** All that is under way is durable after `ms`, and answered. */
 function flush(ms: number): void {
-  const writes = admission.underWay;
+  const writes = admission.inFlight;
   stall(ms)();
   answer(writes);
   take(Math.max(0, writes - stalled.size));

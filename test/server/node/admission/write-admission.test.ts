@@ -13,8 +13,8 @@ beforeEach(() => {
 
 test('nothing is refused before the disk is measured', () => {
   take(10_000);
-  expect(admission.underWay).toBe(10_000);
-  expect(admission.underWayMax).toBe(Infinity);
+  expect(admission.inFlight).toBe(10_000);
+  expect(admission.inFlightMax).toBe(Infinity);
   expect(admission.waitMs).toBe(0);
 });
 
@@ -23,7 +23,7 @@ describe('while writes queue', () => {
     take(100);
     // 100 writes in 100 ms: 1 ms for each.
     for (let batch = 0; batch < 3; batch += 1) flush({ ms: 100, writes: 100 });
-    expect(admission.underWayMax).toBe(150);
+    expect(admission.inFlightMax).toBe(150);
     expect(admission.waitMs).toBe(100);
     take(50);
     expect(admission.begin()).toBe("150 writes are waiting for this node's disk, which takes 1.0 ms per write");
@@ -34,16 +34,16 @@ describe('while writes queue', () => {
   test('flushes that complete few writes count together', () => {
     take(100);
     for (let batch = 0; batch < 39; batch += 1) flush({ ms: 20, writes: 5 });
-    expect(admission.underWayMax).toBe(Infinity);
+    expect(admission.inFlightMax).toBe(Infinity);
     for (let batch = 0; batch < 2; batch += 1) flush({ ms: 20, writes: 5 });
     // 20 ms for 5 writes each time.
-    expect(admission.underWayMax).toBe(37);
+    expect(admission.inFlightMax).toBe(37);
   });
 
   test('never fewer than `writesUnderWayMin`', () => {
     take(100);
     for (let batch = 0; batch < 4; batch += 1) flush({ ms: 10000, writes: 100 });
-    expect(admission.underWayMax).toBe(20);
+    expect(admission.inFlightMax).toBe(20);
     expect(admission.waitMs).toBe(20 * 100);
   });
 
@@ -51,25 +51,25 @@ describe('while writes queue', () => {
     take(100);
     for (let batch = 0; batch < 5; batch += 1) flush({ ms: 100, writes: 100 });
     flush({ ms: 6000, writes: 100 });
-    expect(admission.underWayMax).toBe(150);
+    expect(admission.inFlightMax).toBe(150);
     for (let batch = 0; batch < 4; batch += 1) flush({ ms: 1000, writes: 100 });
-    expect(admission.underWayMax).toBe(20);
+    expect(admission.inFlightMax).toBe(20);
   });
 
   test('one stall among the very first flushes has no effect either', () => {
     take(100);
     flush({ ms: 100, writes: 100 });
     flush({ ms: 6000, writes: 100 });
-    expect(admission.underWayMax).toBe(Infinity);
+    expect(admission.inFlightMax).toBe(Infinity);
     flush({ ms: 100, writes: 100 });
-    expect(admission.underWayMax).toBe(150);
+    expect(admission.inFlightMax).toBe(150);
   });
 
   test('a disk that is fast again is recognized as quickly', () => {
     take(100);
     for (let batch = 0; batch < 9; batch += 1) flush({ ms: 1000, writes: 100 });
     for (let batch = 0; batch < 5; batch += 1) flush({ ms: 10, writes: 100 });
-    expect(admission.underWayMax).toBe(1500);
+    expect(admission.inFlightMax).toBe(1500);
   });
 
   test('a busy event loop is not taken for a slow disk', () => {
@@ -82,7 +82,7 @@ describe('while writes queue', () => {
       durable();
       answer(50);
     }
-    expect(admission.underWayMax).toBe(Infinity);
+    expect(admission.inFlightMax).toBe(Infinity);
   });
 });
 
@@ -90,35 +90,35 @@ describe('a long flush', () => {
   test('lowers the limit by itself while it is in flight', () => {
     take(100);
     const durable = longFlush(100);
-    expect(admission.underWayMax).toBe(150);
+    expect(admission.inFlightMax).toBe(150);
     lastOn(1000);
-    expect(admission.underWayMax).toBe(128);
+    expect(admission.inFlightMax).toBe(128);
     take(28);
     expect(admission.begin()).toMatch(/^128 writes are waiting/);
     durable();
-    expect(admission.underWayMax).toBe(Infinity);
+    expect(admission.inFlightMax).toBe(Infinity);
     expect(admission.begin()).toBeUndefined();
   });
 
   test('does not indicate a slow disk while few writes wait', () => {
     take(2);
     longFlush(100);
-    expect(admission.underWayMax).toBe(128);
+    expect(admission.inFlightMax).toBe(128);
   });
 
   test('makes the latest sample count, even if that was the first slow one', () => {
     take(100);
     for (let batch = 0; batch < 9; batch += 1) flush({ ms: 10, writes: 100 });
     flush({ ms: 400, writes: 100 });
-    expect(admission.underWayMax).toBe(1500);
+    expect(admission.inFlightMax).toBe(1500);
     longFlush(51);
-    expect(admission.underWayMax).toBe(Math.floor(150 / (400 / 100)));
+    expect(admission.inFlightMax).toBe(Math.floor(150 / (400 / 100)));
   });
 
   test('has no effect before it is long', () => {
     take(100);
     longFlush(50);
-    expect(admission.underWayMax).toBe(Infinity);
+    expect(admission.inFlightMax).toBe(Infinity);
   });
 
   test('is not inferred from a busy event loop', () => {
@@ -127,14 +127,14 @@ describe('a long flush', () => {
     admission.flushBegun();
     at += 1000;
     admission.turn();
-    expect(admission.underWayMax).toBe(Infinity);
+    expect(admission.inFlightMax).toBe(Infinity);
   });
 });
 
 test('a disk is not considered slow from only a few writes', () => {
   take(10);
   for (let batch = 0; batch < 20; batch += 1) flush({ ms: 50, writes: 1 });
-  expect(admission.underWayMax).toBe(Infinity);
+  expect(admission.inFlightMax).toBe(Infinity);
 });
 
 test('a partial sample of an earlier queue does not carry over to the next', () => {
@@ -144,7 +144,7 @@ test('a partial sample of an earlier queue does not carry over to the next', () 
   flush({ ms: 1000, writes: 0 });
   take(95);
   for (let batch = 0; batch < 3; batch += 1) flush({ ms: 100, writes: 100 });
-  expect(admission.underWayMax).toBe(150);
+  expect(admission.inFlightMax).toBe(150);
 });
 
 function take(writes: number): void {

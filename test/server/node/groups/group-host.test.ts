@@ -11,7 +11,7 @@ import { EntryKind, type LogIndex, type Message, type ReplicaId, type Term } fro
 import type { NodeId, PartitionId } from '../../../../src/core/ports/ids.ts';
 import { StorageDamage } from '../../../../src/storage/damage.ts';
 import { openMemoryStorage, type MemoryStorage } from '../../../../src/storage/memory-storage.ts';
-import { SimDoubts } from '../../../../src/testing/sim/world/disk-doubts.ts';
+import { SimQuarantineStore } from '../../../../src/testing/sim/world/disk-doubts.ts';
 import { partitionRecord } from '../../../cluster/metadata/samples.ts';
 import { VirtualClock } from '../../../cluster/virtual-clock.ts';
 import { appendEntries, heartbeat, noop } from '../../../core/raft/member.ts';
@@ -87,7 +87,7 @@ class World {
       },
       disks: { low: new Map(), refusal: () => undefined },
       admission: new WriteAdmission({ limits: defaults.limits, now: () => 0 }),
-      doubts: new SimDoubts(),
+      doubts: new SimQuarantineStore(),
       metadata: { applied: () => undefined, replaced: () => undefined, dropped: () => undefined },
     });
     world.host.start();
@@ -169,7 +169,7 @@ test('a quiesced replica checks its membership once the map no longer places it 
   world.host.lifecycle.checkUnplaced();
   await world.clock.advance(10_000);
   expect(asked()).toBe(0);
-  world.map.take({ nodes: [], partitions: [{ record: partitionRecord(p, 2, ['n2', 'n3']), revision: 1 }] });
+  world.map.merge({ nodes: [], partitions: [{ record: partitionRecord(p, 2, ['n2', 'n3']), revision: 1 }] });
   world.host.lifecycle.checkUnplaced();
   await world.clock.advance(10_000);
   // Whoever is asked answers that it was removed.
@@ -178,7 +178,7 @@ test('a quiesced replica checks its membership once the map no longer places it 
 
 test('a replica whose known voters were all removed learns of its removal from the members in the map', async () => {
   const world = await World.start();
-  world.map.take({
+  world.map.merge({
     nodes: [],
     partitions: [
       {
@@ -343,7 +343,7 @@ test('a halted node acknowledges nothing, not even the log write in flight', asy
   const world = await World.start(await openMemoryStorage({ automatic: false }));
   const write = async (): Promise<void> => {
     await rest();
-    while (world.storage.batchUnderWay('log')) {
+    while (world.storage.hasBatchInFlight('log')) {
       await world.storage.completeBatch('log');
       await rest();
     }

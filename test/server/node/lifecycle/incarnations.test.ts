@@ -1,7 +1,7 @@
 /** A node records the incarnations of its peers, so that a stale copy of a disk cannot replace the current one. */
 import { beforeEach, expect, test } from 'vitest';
 import { givenUpNonce, incarnationOf } from '../../../../src/cluster/map/records.ts';
-import { laterStart, seenAnswer, verifyIncarnation } from '../../../../src/server/node/lifecycle/incarnations.ts';
+import { laterStart, seenResponse, verifyIncarnation } from '../../../../src/server/node/lifecycle/incarnations.ts';
 import type { IdentityStore, PeerIncarnation } from '../../../../src/core/ports/identity.ts';
 import type { NodeId } from '../../../../src/core/ports/ids.ts';
 import type { Hello } from '../../../../src/core/ports/transport.ts';
@@ -99,7 +99,7 @@ test('all starts of a node that was declared lost are refused with the reason, u
   const givenUp = { incarnation: incarnationOf(1), nonce: givenUpNonce };
   const store = storeKnowing(givenUp);
   expect(verify(store, hello(7, 'a'))).toMatch('was declared lost');
-  expect(laterStart({ incarnation: 7, nonce: 'a' }, 'n1' as NodeId, seenAnswer(store, peer))).toBe(
+  expect(laterStart({ incarnation: 7, nonce: 'a' }, 'n1' as NodeId, seenResponse(store, peer))).toBe(
     'n1 declared this node lost in a forced recovery',
   );
   expect(verify(store, hello(1, 'b', null)), 'with nothing it may ask to be let in').toBeUndefined();

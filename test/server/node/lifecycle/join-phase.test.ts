@@ -92,7 +92,7 @@ describe('once admitted', () => {
       expect([world.durable, answered]).toEqual([[], undefined]);
       await world.storage.completeBatch('log');
       await settle();
-      while (world.storage.batchUnderWay('state')) {
+      while (world.storage.hasBatchInFlight('state')) {
         await world.storage.completeBatch('state');
         await settle();
       }
@@ -108,9 +108,9 @@ describe('once admitted', () => {
     const world = await JoinWorld.start();
     await world.admit();
     const storage = await world.storage.crash({ automatic: true });
-    for (const id of [1, 5]) expect(() => storage.foundGroup(p1, id as ReplicaId)).toThrow('dead here');
-    expect(() => storage.foundGroup(p1, 6 as ReplicaId)).not.toThrow();
-    expect(() => storage.foundGroup(p2, 4 as ReplicaId)).not.toThrow();
+    for (const id of [1, 5]) expect(() => storage.createGroup(p1, id as ReplicaId)).toThrow('dead here');
+    expect(() => storage.createGroup(p1, 6 as ReplicaId)).not.toThrow();
+    expect(() => storage.createGroup(p2, 4 as ReplicaId)).not.toThrow();
   });
 
   test('it does not rewrite the tombstones of an admission that a crash interrupted', async () => {

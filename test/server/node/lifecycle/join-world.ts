@@ -1,5 +1,5 @@
 /** A joining node, with a disk and a clock that tests can inspect. */
-import { canonicalFounding } from '../../../../src/cluster/bootstrap/founding.ts';
+import { encodeBootstrapList } from '../../../../src/cluster/bootstrap/founding.ts';
 import { encodeAdmission, type Admission } from '../../../../src/cluster/metadata/join-messages.ts';
 import { silentLogger } from '../../../../src/base/logger.ts';
 import type { NodeTransport, TransportBinding } from '../../../../src/server/node/composition.ts';
@@ -16,7 +16,7 @@ import { settle, VirtualClock } from '../../../cluster/virtual-clock.ts';
 const n4 = 'n4' as NodeId;
 export const [p1, p2] = [1, 2] as PartitionId[] as [PartitionId, PartitionId];
 export const clusterId = 'c'.repeat(32);
-export const founding = canonicalFounding(bootstrap(3));
+export const founding = encodeBootstrapList(bootstrap(3));
 
 /** Committed without n4; all ids up to `replicaIdMax` were given out. */
 export function without(replicaIdMax: number): Configuration {

@@ -1,11 +1,11 @@
 /** A restarting node first asks its peers whether they have seen a later start than its disk knows. */
 import { describe, expect, test } from 'vitest';
 import { hostAndPort } from '../../../../src/base/addresses.ts';
-import { canonicalFounding } from '../../../../src/cluster/bootstrap/founding.ts';
+import { encodeBootstrapList } from '../../../../src/cluster/bootstrap/founding.ts';
 import { encodeMapChange } from '../../../../src/cluster/map/records.ts';
 import { silentLogger } from '../../../../src/base/logger.ts';
 import type { TransportBinding } from '../../../../src/server/node/composition.ts';
-import { findOldCopy, otherMembers } from '../../../../src/server/node/lifecycle/old-copy.ts';
+import { findStaleCopy, otherMembers } from '../../../../src/server/node/lifecycle/old-copy.ts';
 import type { NodeId } from '../../../../src/core/ports/ids.ts';
 import { newIdentity, SimIdentity } from '../../../../src/testing/sim/world/disk-identity.ts';
 import { bootstrap } from '../../../cluster/bootstrap/founders.ts';
@@ -16,7 +16,7 @@ import { settle, VirtualClock } from '../../../cluster/virtual-clock.ts';
 const [n1, n2, n3] = ['n1', 'n2', 'n3'] as NodeId[] as [NodeId, NodeId, NodeId];
 const oldCopyWaitMs = 1000;
 const own = { incarnation: 5, nonce: 'mine' };
-const formation = { phase: 'formed', clusterId: 'c'.repeat(32), founding: canonicalFounding(bootstrap(3)) } as const;
+const formation = { phase: 'formed', clusterId: 'c'.repeat(32), founding: encodeBootstrapList(bootstrap(3)) } as const;
 
 function identityOf(stored: Partial<typeof newIdentity> = {}): SimIdentity {
   return new SimIdentity({
@@ -41,7 +41,7 @@ class World {
 
   async start(answers: readonly (readonly [NodeId, Answer])[]): Promise<this> {
     for (const [peer, answer] of answers) this.answers.set(peer, answer);
-    void findOldCopy({
+    void findStaleCopy({
       identity: this.identity,
       members: otherMembers(this.identity).map(({ nodeId, peer }) => ({ nodeId, ...hostAndPort(peer) })),
       startTransport: (binding) => {
@@ -98,11 +98,11 @@ describe('a current directory', () => {
   });
 
   test('needs no check in a cluster of one', async () => {
-    const alone = identityOf({ formation: { ...formation, founding: canonicalFounding(bootstrap(1)) } });
+    const alone = identityOf({ formation: { ...formation, founding: encodeBootstrapList(bootstrap(1)) } });
     expect(otherMembers(alone)).toEqual([]);
     const startTransport = (): Promise<never> => Promise.reject(new Error('it listens'));
     const options = { clock: new VirtualClock(), limits: { oldCopyWaitMs }, logger: silentLogger };
-    expect(await findOldCopy({ ...options, identity: alone, members: [], startTransport })).toBeUndefined();
+    expect(await findStaleCopy({ ...options, identity: alone, members: [], startTransport })).toBeUndefined();
   });
 });
 

@@ -73,23 +73,23 @@ describe('a node that is being rebuilt', () => {
 
   function world(note = damaged): { map: LiveMap; rebuilding: Rebuilding; told: string[] } {
     const map = new LiveMap(buildPartitionMap(founders));
-    map.take(ofNodes([nodeRecord('n1', { standing: 'joining' }), 2]));
+    map.merge(ofNodes([nodeRecord('n1', { standing: 'joining' }), 2]));
     const [one] = map.partitions;
-    map.take(ofPartitions([partitionRecord(one?.id ?? 1, 2, ['n2', 'n3']), 3]));
+    map.merge(ofPartitions([partitionRecord(one?.id ?? 1, 2, ['n2', 'n3']), 3]));
     const told: string[] = [];
     const logger = { info: (...said: unknown[]) => void told.push(String(said.at(-1))) };
     const onWhole = (): void => void told.push('forgotten');
-    const rebuilding = new Rebuilding({ map, nodeId: n1, note, logger, onWhole });
+    const rebuilding = new Rebuilding({ map, nodeId: n1, note, logger, onRebuilt: onWhole });
     return { map, rebuilding, told };
   }
 
   test('is not ready, and says why, until it is admitted and no partition lacks a replica', () => {
     const { map, rebuilding, told } = world();
     expect(rebuilding.reason()).toBe('rebuilding (a table is corrupt): waiting to be added to the cluster');
-    map.take(ofNodes([nodeRecord('n1'), 4]));
+    map.merge(ofNodes([nodeRecord('n1'), 4]));
     expect(rebuilding.reason()).toMatch(/: partitions 1 lack a replica$/);
     expect(told).toEqual([]);
-    map.take(ofPartitions([partitionRecord(1, 3, ['n1', 'n2', 'n3']), 5]));
+    map.merge(ofPartitions([partitionRecord(1, 3, ['n1', 'n2', 'n3']), 5]));
     expect(rebuilding.reason()).toBeUndefined();
     expect(told).toEqual([
       'forgotten',
@@ -99,18 +99,18 @@ describe('a node that is being rebuilt', () => {
 
   test('is not ready after joining with an empty directory either, because its replicas are not replaced yet', () => {
     const { map, rebuilding, told } = world(empty);
-    map.take(ofNodes([nodeRecord('n1'), 4]));
+    map.merge(ofNodes([nodeRecord('n1'), 4]));
     expect(rebuilding.reason()).toBe('rebuilding (the data directory was empty): partitions 1 lack a replica');
-    map.take(ofPartitions([partitionRecord(1, 3, ['n1', 'n2', 'n3']), 5]));
+    map.merge(ofPartitions([partitionRecord(1, 3, ['n1', 'n2', 'n3']), 5]));
     expect(rebuilding.reason()).toBeUndefined();
     expect(told).toEqual(['forgotten', 'rebuild complete']);
   });
 
   test('stays ready during later moves', () => {
     const { map, rebuilding, told } = world();
-    map.take(ofNodes([nodeRecord('n1'), 4]));
-    map.take(ofPartitions([partitionRecord(1, 3, ['n1', 'n2', 'n3']), 5]));
-    map.take(ofPartitions([partitionRecord(1, 4, ['n1', 'n2']), 6]));
+    map.merge(ofNodes([nodeRecord('n1'), 4]));
+    map.merge(ofPartitions([partitionRecord(1, 3, ['n1', 'n2', 'n3']), 5]));
+    map.merge(ofPartitions([partitionRecord(1, 4, ['n1', 'n2']), 6]));
     expect(rebuilding.reason()).toBeUndefined();
     expect(told).toHaveLength(2);
   });

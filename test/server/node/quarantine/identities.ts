@@ -1,5 +1,5 @@
 /** The identity and configuration of n1, one of three initial members. */
-import { canonicalFounding } from '../../../../src/cluster/bootstrap/founding.ts';
+import { encodeBootstrapList } from '../../../../src/cluster/bootstrap/founding.ts';
 import type { NodeId } from '../../../../src/core/ports/ids.ts';
 import { newIdentity, SimIdentity } from '../../../../src/testing/sim/world/disk-identity.ts';
 import { bootstrap } from '../../../cluster/bootstrap/founders.ts';
@@ -9,7 +9,7 @@ export const founders = bootstrap(3);
 export const config = { nodeId: 'n1', bootstrap: founders, join: undefined };
 
 export function identityOf(replicationFactor = 3): SimIdentity {
-  const founding = canonicalFounding({ ...founders, replicationFactor });
+  const founding = encodeBootstrapList({ ...founders, replicationFactor });
   return new SimIdentity({
     self: { nodeId: n1, clusterName: 'demo', nonce: 'mine' },
     stored: { ...newIdentity, formation: { phase: 'formed', clusterId: 'c'.repeat(32), founding } },

@@ -22,7 +22,7 @@ const idOn = (nodes: Nodes, name: string): number | undefined => nodes.node(name
 const isWhole = (nodes: Nodes, name: string): boolean => nodes.node(name).admin()?.readiness().ready === true;
 
 async function put(nodes: Nodes, at: string, value: string): Promise<string> {
-  nodes.world.scheduler.promisesMove();
+  nodes.world.scheduler.maySettlePromises();
   const key = Buffer.from('key');
   const operation = { type: 'put', key, value: Buffer.from(value), contentType: '', ttlMs: 0 } as const;
   const body = encodeCommand({ ...operation, conditions: unconditional });
@@ -94,7 +94,7 @@ test('a scan that meets a corrupt record ends only that replica while another no
   nodes.node('n2').kill();
   await nodes.run(50);
   turnBit(nodes, 'n1');
-  nodes.world.scheduler.promisesMove();
+  nodes.world.scheduler.maySettlePromises();
   const range = { from: Buffer.from('key'), reverse: false, limit: 100, bytesMax: 1e6, keysOnly: false };
   const options = { route: 'forward', deadlineAt: nodes.now() + 1500, hops: 0 } as const;
   const scanned = nodes

@@ -90,14 +90,14 @@ class Cluster {
   #reader(partition: PartitionId): DatabaseReader {
     const { counts } = this;
     const records = this.#stored.get(partition) ?? [];
-    async function* scanPieces({ from, to, reverse, limit = Infinity }: ScanRange): AsyncGenerator<DatabaseRecord[]> {
+    async function* scanChunks({ from, to, reverse, limit = Infinity }: ScanRange): AsyncGenerator<DatabaseRecord[]> {
       const within = records.filter(([key]) => key.compare(from) >= 0 && key.compare(to) <= 0);
       for (const record of (reverse === true ? within.reverse() : within).slice(0, limit)) {
         counts.records += 1;
         yield [await Promise.resolve(record)];
       }
     }
-    return { scanPieces } as unknown as DatabaseReader;
+    return { scanChunks } as unknown as DatabaseReader;
   }
 }
 

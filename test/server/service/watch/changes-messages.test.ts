@@ -3,10 +3,10 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import {
   decodeChanges,
-  decodeQuestion,
+  decodeChangesRequest,
   encodeChanges,
-  encodeQuestion,
-  type ChangesAnswer,
+  encodeChangesRequest,
+  type ChangesResponse,
 } from '../../../../src/server/service/watch/changes-messages.ts';
 import { revisionOf } from '../../../../src/core/kv/revision.ts';
 import type { PartitionId } from '../../../../src/core/ports/ids.ts';
@@ -17,7 +17,7 @@ const partition = 7 as PartitionId;
 const question = { partition, after: { incarnation: 2, index: 40 }, bytesMax: 65_536, waitMs: 5000 };
 const version = { incarnation: 2, revision: revisionOf(2, 41) };
 const key = Buffer.from([0xff, 0x00]);
-const answer: ChangesAnswer = {
+const answer: ChangesResponse = {
   type: 'changes',
   entries: [
     {
@@ -37,26 +37,26 @@ const answer: ChangesAnswer = {
 };
 
 test('a request survives a round trip, without extra fields', () => {
-  expect(decodeQuestion({ ...encodeQuestion(question), more: 1 })).toEqual(question);
+  expect(decodeChangesRequest({ ...encodeChangesRequest(question), more: 1 })).toEqual(question);
 });
 
 test.each<[string, unknown]>([
   ['nothing', null],
-  ['a list', [encodeQuestion(question)]],
+  ['a list', [encodeChangesRequest(question)]],
   ['bytes', Buffer.from('question')],
-  ['no partition', { ...encodeQuestion(question), partition: undefined }],
-  ['a partition beyond 32 bits', { ...encodeQuestion(question), partition: 2 ** 32 }],
-  ['an incarnation that is a text', { ...encodeQuestion(question), incarnation: '2' }],
-  ['an index below 0', { ...encodeQuestion(question), index: -1 }],
-  ['an index beyond 2^53', { ...encodeQuestion(question), index: 2 ** 53 }],
-  ['no bound on bytes', { ...encodeQuestion(question), bytesMax: Infinity }],
-  ['half a millisecond', { ...encodeQuestion(question), waitMs: 0.5 }],
+  ['no partition', { ...encodeChangesRequest(question), partition: undefined }],
+  ['a partition beyond 32 bits', { ...encodeChangesRequest(question), partition: 2 ** 32 }],
+  ['an incarnation that is a text', { ...encodeChangesRequest(question), incarnation: '2' }],
+  ['an index below 0', { ...encodeChangesRequest(question), index: -1 }],
+  ['an index beyond 2^53', { ...encodeChangesRequest(question), index: 2 ** 53 }],
+  ['no bound on bytes', { ...encodeChangesRequest(question), bytesMax: Infinity }],
+  ['half a millisecond', { ...encodeChangesRequest(question), waitMs: 0.5 }],
 ])('%s is not a valid request', (_what, payload) => {
-  expect(decodeQuestion(payload)).toBeUndefined();
+  expect(decodeChangesRequest(payload)).toBeUndefined();
 });
 
 test('responses survive a round trip, also over the wire', () => {
-  const answers: ChangesAnswer[] = [
+  const answers: ChangesResponse[] = [
     answer,
     { ...answer, entries: [] },
     { type: 'too_old', detail: 'the log begins at 60' },
@@ -149,7 +149,7 @@ test('decoding never throws', () => {
   );
   fc.assert(
     fc.property(payload, (some) => {
-      decodeQuestion(some);
+      decodeChangesRequest(some);
       const decoded = decodeChanges(some);
       // What is taken makes sense: it can be told on.
       if (decoded !== undefined) expect(decodeChanges(encodeChanges(decoded))).toEqual(decoded);

@@ -2,15 +2,15 @@
 import { expect, test } from 'vitest';
 import type { NodeId, PartitionId } from '../../../../src/core/ports/ids.ts';
 import type { StateDigest } from '../../../../src/core/ports/storage.ts';
-import { DigestJudge } from '../../../../src/testing/sim/checkers/digest-judge.ts';
+import { DigestChecker } from '../../../../src/testing/sim/checkers/digest-judge.ts';
 import { simulate } from '../../../../src/testing/sim/simulation.ts';
 
 const [n1, n2, n3] = ['n1', 'n2', 'n3'] as NodeId[] as [NodeId, NodeId, NodeId];
 const p1 = 1 as PartitionId;
 
-function checked(tell: (checker: DigestJudge) => void): string[] {
+function checked(tell: (checker: DigestChecker) => void): string[] {
   const violations: string[] = [];
-  const checker = new DigestJudge((violation) => violations.push(String(violation)));
+  const checker = new DigestChecker((violation) => violations.push(String(violation)));
   tell(checker);
   const unfound = checker.undetected();
   return unfound === undefined ? violations : [...violations, `unfound ${unfound}`];
@@ -34,7 +34,7 @@ test('a different digest is a violation unless the disk was corrupted', () => {
     'Violation: the digest at index 5 is 61 on n1, but 62 on n2',
   ]);
   const damaged = checked((checker) => {
-    checker.rotten(n2, p1);
+    checker.corrupted(n2, p1);
     checker.computed(n1, p1, at(5, 'a'));
     checker.computed(n2, p1, at(5, 'b', '1 key, and 2 are counted'));
   });
@@ -52,7 +52,7 @@ test('only a corrupt replica may be reported as different, and it must be', () =
     'Violation: n1 is healthy, but is reported as corrupt: you differ',
   ]);
   const found = checked((checker) => {
-    checker.rotten(n2, p1);
+    checker.corrupted(n2, p1);
     checker.reported(n2, p1, 'you differ');
   });
   expect(found).toEqual([]);
@@ -60,7 +60,7 @@ test('only a corrupt replica may be reported as different, and it must be', () =
 
 test('a replica that is removed for another reason no longer has undetected corruption', () => {
   const left = checked((checker) => {
-    checker.rotten(n2, p1);
+    checker.corrupted(n2, p1);
     checker.removed(n2, p1);
   });
   expect(left).toEqual([]);

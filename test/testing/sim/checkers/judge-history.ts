@@ -15,7 +15,7 @@ import {
 import type { NodeId, PartitionId } from '../../../../src/core/ports/ids.ts';
 import type { ObservedWrite } from '../../../../src/testing/sim/checkers/judge/replica-record.ts';
 import type { StoredConfiguration } from '../../../../src/testing/sim/checkers/judge/snapshot-rules.ts';
-import { RaftJudge, type ReplicaKey } from '../../../../src/testing/sim/checkers/raft-judge.ts';
+import { RaftChecker, type ReplicaKey } from '../../../../src/testing/sim/checkers/raft-judge.ts';
 
 export const partition = 1 as PartitionId;
 
@@ -51,13 +51,13 @@ interface ToldDisk extends ToldWrite {
 }
 
 export class RaftScript {
-  readonly checker: RaftJudge;
+  readonly checker: RaftChecker;
   /** The nodes of replicas that are not on their default node. */
   readonly #nodes = new Map<number, NodeId>();
 
   constructor(replicas = 3, wholeVotersMin = 0) {
     const members = Array.from({ length: replicas }, (_, i) => keyOf(i + 1));
-    this.checker = new RaftJudge(() => members, wholeVotersMin);
+    this.checker = new RaftChecker(() => members, wholeVotersMin);
     for (const { replicaId } of members) this.restart(replicaId, {});
   }
 

@@ -10,7 +10,7 @@ function checked(act: () => void): { readonly rule: string; readonly message: st
   } catch (error) {
     if (!(error instanceof Violation)) throw error;
     expect(error.partition).toBe(partition);
-    return { rule: error.judge, message: error.message };
+    return { rule: error.rule, message: error.message };
   }
   throw new Error('nothing was found wrong');
 }

@@ -1,6 +1,6 @@
 /** Real replicas on memory storage, driven at random and observed by the Raft checker. */
 import type { NodeId } from '../../../../src/core/ports/ids.ts';
-import { RaftJudge, type ReplicaKey } from '../../../../src/testing/sim/checkers/raft-judge.ts';
+import { RaftChecker, type ReplicaKey } from '../../../../src/testing/sim/checkers/raft-judge.ts';
 import { type MemoryStorage, openMemoryStorage } from '../../../../src/storage/memory-storage.ts';
 import { type Sent, World } from '../../../cluster/replica/world.ts';
 import { partition } from './judge-history.ts';
@@ -18,7 +18,7 @@ export interface WalkOptions {
 }
 
 export class CheckedReplicas {
-  readonly checker: RaftJudge;
+  readonly checker: RaftChecker;
   readonly #world = new World(['n1', 'n2', 'n3']);
   readonly #random: () => number;
   readonly #fault: DiskFault;
@@ -35,7 +35,7 @@ export class CheckedReplicas {
   private constructor({ seed, fault = 'none' }: WalkOptions) {
     this.#random = generator(seed);
     this.#fault = fault;
-    this.checker = new RaftJudge(() => this.#world.members);
+    this.checker = new RaftChecker(() => this.#world.members);
     this.#world.onSent = ({ from, message }) => this.checker.sent(this.#keyOf(from), message);
   }
 
@@ -81,7 +81,7 @@ export class CheckedReplicas {
   }
 
   async #complete(nodeId: NodeId, database: 'log' | 'state'): Promise<void> {
-    if (this.#disk(nodeId).batchUnderWay(database)) await this.#disk(nodeId).completeBatch(database);
+    if (this.#disk(nodeId).hasBatchInFlight(database)) await this.#disk(nodeId).completeBatch(database);
   }
 
   #tick(nodeId: NodeId): void {

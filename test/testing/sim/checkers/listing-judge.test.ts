@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import type { Change } from '../../../../src/core/kv/changes.ts';
 import type { PartitionId } from '../../../../src/core/ports/ids.ts';
 import { ListingChecker } from '../../../../src/testing/sim/checkers/listing-judge.ts';
-import { WatchJudge } from '../../../../src/testing/sim/checkers/watch-judge.ts';
+import { WatchChecker } from '../../../../src/testing/sim/checkers/watch-judge.ts';
 
 const partition = 1 as PartitionId;
 const key = Buffer.from('k');
@@ -13,7 +13,7 @@ function putAt(revision: number): Extract<Change, { type: 'put' }> {
 
 /** Entries 1 to 3 each put the key, and the watch begins after the first. */
 function list(revisions: readonly number[], syncedAt: number): void {
-  const checker = new WatchJudge();
+  const checker = new WatchChecker();
   const apply = (index: number): void =>
     checker.applied(partition, index, [
       { type: 'put', key, record: { ...putAt(index), expiresAt: 0 }, expiresBefore: 0 },

@@ -28,7 +28,7 @@ function grown(): RaftScript {
 
 function empties(history: RaftScript, replica: number): void {
   history.crash(replica);
-  history.checker.emptied(`n${replica}` as NodeId);
+  history.checker.wiped(`n${replica}` as NodeId);
 }
 
 function bears(history: RaftScript, replica: number): boolean {

@@ -38,7 +38,7 @@ async function rulesBroken(fault: DiskFault): Promise<readonly string[]> {
       await CheckedReplicas.walk({ seed, steps: 4000, fault });
     } catch (error) {
       if (!(error instanceof Violation)) throw error;
-      rules.push(error.judge);
+      rules.push(error.rule);
     }
   }
   return rules;

@@ -69,7 +69,7 @@ export class DiskDriver {
       random: new Random(seed, 'disk').next,
       after: (delayMs, run) =>
         this.scheduler.after(delayMs, () => {
-          this.scheduler.promisesMove();
+          this.scheduler.maySettlePromises();
           run();
         }),
       faults: () => this.faults,

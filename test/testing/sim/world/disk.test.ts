@@ -456,7 +456,7 @@ function withWrite(handles: DiskHandles, write: (batch: DatabaseBatch) => Promis
   const wrap = (database: StateDatabase): StateDatabase => ({
     get: (at) => database.get(at),
     scan: (range) => database.scan(range),
-    scanPieces: (range) => database.scanPieces(range),
+    scanChunks: (range) => database.scanChunks(range),
     snapshot: () => database.snapshot(),
     approximateBytes: (from, to) => database.approximateBytes(from, to),
     close: () => database.close(),

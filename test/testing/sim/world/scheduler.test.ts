@@ -35,7 +35,7 @@ test('promise callbacks run before the next event, however long the chain', asyn
   const scheduler = new Scheduler();
   const ran: string[] = [];
   scheduler.after(1, () => {
-    scheduler.promisesMove();
+    scheduler.maySettlePromises();
     void (async () => {
       for (let step = 0; step < 1000; step += 1) await Promise.resolve();
       ran.push('chain');

@@ -77,7 +77,7 @@ class RottenValues implements FaultHooks {
                 this.#once(
                   () => node.disk.rot(partition.id, key, () => (vanishes ? undefined : older)),
                   () => {
-                    world.digests.rotten(node.nodeId, partition.id);
+                    world.digests.corrupted(node.nodeId, partition.id);
                   },
                 );
               });
@@ -114,7 +114,7 @@ class RottenValues implements FaultHooks {
     if (kv === undefined) return Promise.resolve(false);
     return new Promise((resolve, reject) => {
       const forget = node.onEnd(() => {
-        this.#context.world.scheduler.promisesMove();
+        this.#context.world.scheduler.maySettlePromises();
         resolve(false);
       });
       node.run(() => {

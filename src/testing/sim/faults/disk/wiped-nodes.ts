@@ -47,7 +47,8 @@ class WipedNodes implements FaultHooks {
   onShrinking(staying: readonly SimNode[]): void {
     const { world, swarm, random, nodes, disturbedWithin } = this.#context;
     const node = random.pick(staying);
-    if (swarm.emptyEveryMs === 0 || !random.chance(shrinkShare) || !world.judge.toleratesLossOf(node.nodeId)) return;
+    if (swarm.emptyEveryMs === 0 || !random.chance(shrinkShare) || !world.raftChecker.toleratesLossOf(node.nodeId))
+      return;
     const others = nodes.filter((other) => other !== node && other.state() === 'up');
     for (const other of others) other.kill();
     world.scheduler.after(random.magnitude(50, 500), () => others.forEach((other) => other.start()));
@@ -55,17 +56,17 @@ class WipedNodes implements FaultHooks {
     const { starts } = node;
     // Another fault can hide the live replicas from the controller, which then has none to prefer.
     const graceMs = 2 * world.config.transport.reconnectDelayMsMax;
-    world.judge.lossKnown(node.nodeId, () => node.starts === starts && !disturbedWithin(graceMs));
+    world.raftChecker.lossKnown(node.nodeId, () => node.starts === starts && !disturbedWithin(graceMs));
   }
 
   #attempt(): void {
     const { world, random, nodes } = this.#context;
     const node = random.pick(nodes);
-    if (node.starts > 0 && world.judge.toleratesLossOf(node.nodeId)) this.#wipe(node, random.magnitude(50, 5000));
+    if (node.starts > 0 && world.raftChecker.toleratesLossOf(node.nodeId)) this.#wipe(node, random.magnitude(50, 5000));
   }
 
   #wipe(node: SimNode, downMs: number): void {
-    node.empty();
+    node.wipe();
     this.#wiped += 1;
     this.#context.world.scheduler.after(downMs, () => node.start());
     if (this.#absent.has(node)) return;
