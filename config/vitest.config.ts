@@ -18,7 +18,7 @@ const long = [
   /^release\/(install|rolling-upgrade.*)$/,
   /^(lint$|seeded-)/,
   /^cli\/(installed|launcher)$/,
-  /^testing\/sim\/(simulation|checkers\/raft-judge-walk|world\/disk)$/,
+  /^testing\/sim\/(simulation|checkers\/raft-checker-walk|world\/disk)$/,
   /^storage\/(damage|damage-campaign|leveldb-log-damage|power-cut)$/,
   /^(server\/node\/move-kills|core\/raft\/random-faults|server\/recovery\/unquarantine|cluster\/placement\/planner-scale)$/,
 ];

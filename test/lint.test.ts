@@ -174,7 +174,7 @@ describe('sockets', () => {
 
   for (const [path, code] of [
     ['network/sockets/listen.ts', uses('node:net')],
-    ['client/http/http-exchange.ts', uses('node:http')],
+    ['client/http/exchange.ts', uses('node:http')],
     ['cli/session/default-server.ts', uses('node:net')],
     ['cli/cluster/join.ts', uses('../../network/sockets/dial.ts')],
     ['network/transport/connection.ts', usesType('node:net')],

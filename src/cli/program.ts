@@ -2,19 +2,19 @@
 import { Command, CommanderError, InvalidArgumentError, Option } from 'commander';
 import { redactTokens } from '../base/tokens.ts';
 import type { AdvertiseOrigins, Config } from '../config/config.ts';
-import { addAuthCommands } from './auth/auth-commands.ts';
+import { addAuthCommands } from './auth/commands.ts';
 import { addBackupCommand } from './backup/backup-command.ts';
-import { addClientCommands, commandFirst } from './keys/client-commands.ts';
-import { addClusterCommands } from './cluster/cluster-commands.ts';
+import { addClientCommands, commandFirst } from './keys/commands.ts';
+import { addClusterCommands } from './cluster/commands.ts';
 import { addHelp } from './help.ts';
-import { addInitCommands } from './init/init.ts';
-import { addLeaseCommands } from './leases/lease-commands.ts';
+import { addInitCommands } from './init/commands.ts';
+import { addLeaseCommands } from './leases/commands.ts';
 import { addRestoreCommand } from './backup/restore-command.ts';
-import { addRecover } from './recover/recover.ts';
+import { addRecover } from './recover/commands.ts';
 import { loadConfiguration, type ConfigurationResult, type Flag } from '../config/configuration.ts';
 import { reportProblems, usageExitCode } from './terminal/report.ts';
 import { addToolCommands } from './tool-commands.ts';
-import { addImportExportCommands } from './import-export/transfer-commands.ts';
+import { addImportExportCommands } from './import-export/commands.ts';
 import { version } from './version.ts';
 
 /** The arguments for starting a node. */

@@ -1,8 +1,8 @@
 /** `txn`, `locate`, `doctor` and `completion`. */
 import { Argument, type Command } from 'commander';
-import { clientCommand } from './keys/client-commands.ts';
-import type { ClientFlags } from './session/client-session.ts';
-import type { DoctorFlags } from './doctor/doctor-run.ts';
+import { clientCommand } from './keys/commands.ts';
+import type { ClientFlags } from './session/session.ts';
+import type { DoctorFlags } from './doctor/run.ts';
 
 export function addToolCommands(program: Command): void {
   clientCommand(program, 'txn')
@@ -23,7 +23,7 @@ export function addToolCommands(program: Command): void {
     .description('check the health of the cluster and suggest fixes; exits with code 1 if a check fails')
     .option('--strict', 'also exit with code 1 for a warning or a skipped check')
     .action(async (flags: DoctorFlags) => {
-      const { runDoctor } = await import('./doctor/doctor-run.ts');
+      const { runDoctor } = await import('./doctor/run.ts');
       await runDoctor(flags);
     });
   program

@@ -34,7 +34,7 @@ export type { Lock } from './leases/lock.ts';
 export type * from './leases/options.ts';
 export type { Mirror } from './watch/mirror.ts';
 export type * from './options.ts';
-export type * from './watch/watch-options.ts';
+export type * from './watch/options.ts';
 export type { Store } from './store.ts';
 export type { TlsOptions } from './http/tls.ts';
 

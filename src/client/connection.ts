@@ -11,7 +11,7 @@ import { leaseLimits } from './leases/limits.ts';
 import { clientLimits } from './limits.ts';
 import { Operations, type WriteSettings } from './keys/operations.ts';
 import type { BatchOptions, CallOptions } from './options.ts';
-import { Watches } from './watch/watch.ts';
+import { Watches } from './watch/watches.ts';
 
 export interface StoreOptions extends CallerOptions {
   /** Undefined selects the default. */

@@ -66,7 +66,7 @@ import type {
   WatchEvent,
   WatchOptions,
   WatchSynced,
-} from './watch/watch-options.ts';
+} from './watch/options.ts';
 
 type AnyScanOptions = ScanOptions & { readonly keysOnly?: boolean };
 

@@ -30,18 +30,18 @@ import { Group } from './group.ts';
 import { EntriesInBatch } from './log/group-log.ts';
 import type { SharedState } from './state/group-state.ts';
 import { HeaderCache } from './state/header-cache.ts';
-import { HeaderCacheWarmer } from './state/header-reading.ts';
+import { HeaderCacheWarmer } from './state/header-cache-warmer.ts';
 import type { HighWaterMark, Mark } from './high-water.ts';
 import type { HashSecret } from './state/keyed-hash.ts';
 import { indexKeyBytes, nodePartition } from './format/keys.ts';
 import { emptyGroup, recoverGroups, type StoredGroup } from './recovery.ts';
 import { recordOverheadBytes } from './format/records.ts';
-import type { OfflineStorage, GroupRecovery } from './reincarnation.ts';
+import type { OfflineStorage, GroupRecovery } from './forced-recovery.ts';
 import type { StagingWrite } from './snapshot/staging-area.ts';
-import { StateHeaders, type StoredStateHeaders } from './state/state-heads.ts';
+import { StateHeaders, type StoredStateHeaders } from './state/state-headers.ts';
 import { StateQueue } from './state/state-queue.ts';
 import { OpenSnapshots } from './snapshot/open-snapshots.ts';
-import { StateBarriers } from './state/state-traps.ts';
+import { StateBarriers } from './state/state-barriers.ts';
 import { ValueCache } from './state/value-cache.ts';
 
 export interface GroupCommitOptions {

@@ -14,7 +14,7 @@ import {
   type TombstoneRecord,
 } from './format/records.ts';
 import { emptyGroup, type StoredGroup } from './recovery.ts';
-import { forcedRecoveryWrite, type GroupRecovery } from './reincarnation.ts';
+import { forcedRecoveryWrite, type GroupRecovery } from './forced-recovery.ts';
 import { putRecord } from './format/sealing.ts';
 import { StagingArea, type StagingQueue } from './snapshot/staging-area.ts';
 

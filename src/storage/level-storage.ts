@@ -19,12 +19,12 @@ import type { Database, DatabaseName, Databases, LogStoreName } from './database
 import { openGroupCommit } from './group-commit.ts';
 import { openHighWaterFile } from './high-water.ts';
 import { openLevelStore, type LevelStoreOptions } from './leveldb/level-store.ts';
-import { CompactionCycle } from './leveldb/merge-cycle.ts';
-import { watchCompactionThread } from './leveldb/merge-thread.ts';
+import { CompactionCycle } from './leveldb/compaction-cycle.ts';
+import { watchCompactionThread } from './leveldb/compaction-thread.ts';
 import { tableDescriptors } from './leveldb/table-descriptors.ts';
 import { TableTrust } from './leveldb/table-trust.ts';
 import { openLogStore } from './log/log-store.ts';
-import type { OfflineStorage } from './reincarnation.ts';
+import type { OfflineStorage } from './forced-recovery.ts';
 import { cachedKeysMax } from './state/header-cache.ts';
 import { recordSyncPoints } from './sync-points.ts';
 

@@ -16,7 +16,7 @@ import {
 } from './database.ts';
 import { type GroupCommitOptions, openGroupCommit } from './group-commit.ts';
 import type { HighWaterMark, Mark } from './high-water.ts';
-import type { OfflineStorage } from './reincarnation.ts';
+import type { OfflineStorage } from './forced-recovery.ts';
 
 export interface MemoryStorageOptions {
   /** If true, each batch becomes durable in a later microtask. Otherwise it waits for `completeBatch`. */

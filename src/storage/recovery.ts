@@ -9,9 +9,9 @@ import type { Database, DatabaseReader, Databases } from './database.ts';
 import { allOrNone } from './all-or-none.ts';
 import { noDeadReplicas } from './destruction.ts';
 import type { ChainPosition } from './log/group-log.ts';
-import { recoverChangeRecords } from './state/kept-changes.ts';
+import { recoverChangeRecords } from './state/change-records.ts';
 import { groupKey, nodePartition, partitionOfKey, RecordKind, type Area } from './format/keys.ts';
-import { upgradeStateHeaders } from './state/heads-upgrade.ts';
+import { upgradeStateHeaders } from './state/state-headers-upgrade.ts';
 import { tailCheckLimits, recoverLogEnd, storedLogBytes, type TailCheckLimits } from './log/log-recovery.ts';
 import {
   decodeTombstone,
@@ -21,7 +21,7 @@ import {
   type TombstoneRecord,
   type LogStart,
 } from './format/records.ts';
-import { readStateHeader, readStateHeaders, type StoredStateHeaders } from './state/state-heads.ts';
+import { readStateHeader, readStateHeaders, type StoredStateHeaders } from './state/state-headers.ts';
 import {
   decodeConfigurationRecord,
   decodeStateMarker,

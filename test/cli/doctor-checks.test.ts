@@ -1,6 +1,6 @@
 /** What `flotilla doctor` concludes from what it observes. `tools.test.ts` runs it against real nodes. */
 import { expect, it } from 'vitest';
-import { diagnose } from '../../src/cli/doctor/doctor-run.ts';
+import { diagnose } from '../../src/cli/doctor/run.ts';
 import type { Observation, Probe } from '../../src/cli/doctor/observe.ts';
 import type { NodeStats, NodeStatus, ReplicaStatus, UpgradeStatus } from '../../src/client/connect.ts';
 import { FlotillaError } from '../../src/client/flotilla-error.ts';

@@ -2,7 +2,7 @@
 import type { RequestListener } from 'node:http';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { Store } from '../../src/client/connect.ts';
-import { expectProblem } from '../server/http/expect-answer.ts';
+import { expectProblem } from '../server/http/expect-response.ts';
 import { send } from '../server/http/http-client.ts';
 import { startFront, type Front } from '../server/http/start-front.ts';
 import { addressOf, nodeOf, otherId, ourId, relayTo, served } from './reused-address.ts';

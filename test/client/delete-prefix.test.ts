@@ -7,7 +7,7 @@ import { problem } from '../../src/api/errors.ts';
 import { connect, type Store } from '../../src/client/connect.ts';
 import { decodeCommand } from '../../src/core/kv/command.ts';
 import type { PartitionId } from '../../src/core/ports/ids.ts';
-import { expectJson, expectProblem } from '../server/http/expect-answer.ts';
+import { expectJson, expectProblem } from '../server/http/expect-response.ts';
 import { send } from '../server/http/http-client.ts';
 import { localOrigin, onePartition } from '../server/http/fake-node.ts';
 import { startFront } from '../server/http/start-front.ts';

@@ -1,7 +1,7 @@
 /** Bad input gets the response from the error table. It never crashes the node, returns HTML or changes data. */
 import { expect, it } from 'vitest';
 import type { ErrorCode } from '../../src/api/errors.ts';
-import { expectProblem } from '../server/http/expect-answer.ts';
+import { expectProblem } from '../server/http/expect-response.ts';
 import { RawConnection } from '../server/http/http-client.ts';
 import { ask, freshPath } from './keys.ts';
 import type { Way } from './suite.ts';

@@ -1,7 +1,7 @@
 /** The routes that report on a node and its cluster. */
 import { createHash } from 'node:crypto';
 import { expect, it } from 'vitest';
-import { expectJson, expectProblem } from '../server/http/expect-answer.ts';
+import { expectJson, expectProblem } from '../server/http/expect-response.ts';
 import type { Call } from '../server/http/http-client.ts';
 import { ask, freshPath } from './keys.ts';
 import type { Way } from './suite.ts';

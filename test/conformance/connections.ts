@@ -1,7 +1,7 @@
 /** Connections survive errors, responses come in order, and a partly sent request is never applied. */
 import { Agent } from 'node:http';
 import { expect, it } from 'vitest';
-import { expectJson, expectProblem } from '../server/http/expect-answer.ts';
+import { expectJson, expectProblem } from '../server/http/expect-response.ts';
 import { RawConnection } from '../server/http/http-client.ts';
 import { ask, freshPath } from './keys.ts';
 import type { Way } from './suite.ts';

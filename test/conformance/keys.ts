@@ -1,7 +1,7 @@
 /** Single-key routes: a get returns exactly what was put, for any key and any bytes. */
 import { randomBytes } from 'node:crypto';
 import { expect, it } from 'vitest';
-import { expectJson, expectProblem } from '../server/http/expect-answer.ts';
+import { expectJson, expectProblem } from '../server/http/expect-response.ts';
 import { send, type Answer, type Call } from '../server/http/http-client.ts';
 import type { Way } from './suite.ts';
 

@@ -32,7 +32,7 @@ function unprivileged(code: string): string {
     import { defaults } from ${built('config/config')};
     import { openIdentity } from ${built('storage/directory/identity')};
     import { openLevelStorage } from ${built('storage/level-storage')};
-    import { quarantineDirectory } from ${built('storage/directory/set-aside')};
+    import { quarantineDirectory } from ${built('storage/directory/quarantine-directory')};
     const directory = ${JSON.stringify(data)};
     if (process.getuid() === 0) { process.setgroups([]); process.setgid(65534); process.setuid(65534); }
     try { ${code} console.log('ok'); } catch (error) { console.log(String(error)); }`;

@@ -4,7 +4,7 @@ import path from 'node:path';
 import { afterEach, expect, test } from 'vitest';
 import { connect } from '../../src/client/connect.ts';
 import { isOwn } from '../../src/storage/directory/layout.ts';
-import { quarantinedDirectories } from '../../src/storage/directory/set-aside.ts';
+import { quarantinedDirectories } from '../../src/storage/directory/quarantine-directory.ts';
 import { startCluster, type ClusterOptions, type TestCluster, type TestNode } from '../../src/testing/cluster.ts';
 import { run } from '../cli/program.ts';
 

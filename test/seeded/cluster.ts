@@ -2,7 +2,7 @@
 import { expect } from 'vitest';
 import { nextStep } from '../../src/cluster/metadata/move.ts';
 import { encodeMapChange } from '../../src/cluster/map/records.ts';
-import { rebuildSources } from '../../src/server/node/quarantine/doubt.ts';
+import { rebuildSources } from '../../src/server/node/quarantine/quarantined-directory.ts';
 import type { ReplicaId } from '../../src/core/raft/types.ts';
 import { openMemoryStorage } from '../../src/storage/memory-storage.ts';
 import { AnnouncementWorld, n2 } from '../cluster/addresses/world.ts';
@@ -13,7 +13,7 @@ import { names, withFactor } from '../cluster/metadata/samples.ts';
 import { config, identityOf } from '../server/node/quarantine/identities.ts';
 import { JoinWorld, p1 as joined } from '../server/node/lifecycle/join-world.ts';
 import { append, bytes, hardState, logWrite, p1 } from '../storage/building.ts';
-import { staleRead, startDamageable, turnBit } from '../server/node/damaged-replicas.ts';
+import { staleRead, startDamageable, turnBit } from '../server/node/corrupt-replicas.ts';
 import { Nodes, p1 as hosted } from '../server/node/world.ts';
 import type { Story } from './story.ts';
 

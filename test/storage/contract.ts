@@ -5,7 +5,7 @@ import type { LogIndex, ReplicaId } from '../../src/core/raft/types.ts';
 import type { PartitionId } from '../../src/core/ports/ids.ts';
 import type { Storage } from '../../src/core/ports/storage.ts';
 import { digestContract } from './digest-contract.ts';
-import { keptContract } from './kept-contract.ts';
+import { keptContract } from './change-records-contract.ts';
 import { recordFamilyContract } from './record-family-contract.ts';
 import { snapshotContract } from './snapshot-contract.ts';
 import {

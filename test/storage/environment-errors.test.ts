@@ -6,8 +6,8 @@ import { freeBytesOf } from '../../src/storage/directory/disk-space.ts';
 import { ownerOf } from '../../src/storage/directory/identity.ts';
 import { checkAccess } from '../../src/storage/directory/layout.ts';
 import { openFailure } from '../../src/storage/leveldb/level-errors.ts';
-import { openQuarantineStore } from '../../src/storage/directory/replica-doubts.ts';
-import { readQuarantineMarker, rebuildNote } from '../../src/storage/directory/set-aside.ts';
+import { openQuarantineStore } from '../../src/storage/directory/quarantine-store.ts';
+import { readQuarantineMarker, rebuildNote } from '../../src/storage/directory/quarantine-directory.ts';
 import { open, temporaryDirectory } from './directories.ts';
 
 let directory: string;

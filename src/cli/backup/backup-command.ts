@@ -3,7 +3,7 @@ import { InvalidArgumentError, Option, type Command } from 'commander';
 import { backupLimits } from '../../api/limits.ts';
 import { parseTtl } from '../../api/ttl.ts';
 import type { BackupFlags } from './backup-run.ts';
-import { clientCommand } from '../keys/client-commands.ts';
+import { clientCommand } from '../keys/commands.ts';
 
 export function addBackupCommand(program: Command): void {
   const verify = new Option('--verify', 'check an existing file instead, without contacting a cluster');

@@ -5,12 +5,12 @@ import { getSystemErrorMap } from 'node:util';
 import { BackupError } from '../../api/backup/backup-error.ts';
 import { readBackup, type BackupSummary } from '../../api/backup/reader.ts';
 import { FlotillaError, type Store } from '../../client/connect.ts';
-import { definedOnly } from '../keys/client-run.ts';
-import { exitCodes, line, print, printNotice, withStore, type ClientFlags } from '../session/client-session.ts';
+import { definedOnly } from '../keys/run.ts';
+import { exitCodes, line, print, printNotice, withStore, type ClientFlags } from '../session/session.ts';
 import { isStream, writeAtomically, writeStream, type Write } from '../terminal/output-file.ts';
 import { formatBytes, formatCount, Progress } from '../terminal/progress.ts';
 import { usageExitCode } from '../terminal/report.ts';
-import { escapeField } from '../terminal/terminal-text.ts';
+import { escapeField } from '../terminal/escape.ts';
 
 export interface BackupFlags extends ClientFlags {
   readonly credentials?: boolean;

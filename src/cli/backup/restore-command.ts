@@ -1,7 +1,7 @@
 /** The `restore` command. */
 import { InvalidArgumentError, Option, type Command } from 'commander';
 import { generationMax } from '../../api/limits.ts';
-import { clientCommand } from '../keys/client-commands.ts';
+import { clientCommand } from '../keys/commands.ts';
 import type { RestoreFlags } from './restore-run.ts';
 
 export function addRestoreCommand(program: Command): void {

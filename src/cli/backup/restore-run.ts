@@ -4,10 +4,10 @@ import { stat } from 'node:fs/promises';
 import type { Readable } from 'node:stream';
 import type { Restored, Store } from '../../client/connect.ts';
 import { counted, fail, misused, readWithProgress } from './backup-run.ts';
-import { definedOnly } from '../keys/client-run.ts';
-import { printLines, printNotice, withStore, type ClientFlags } from '../session/client-session.ts';
+import { definedOnly } from '../keys/run.ts';
+import { printLines, printNotice, withStore, type ClientFlags } from '../session/session.ts';
 import { formatBytes, Progress } from '../terminal/progress.ts';
-import { escapeField } from '../terminal/terminal-text.ts';
+import { escapeField } from '../terminal/escape.ts';
 
 export interface RestoreFlags extends ClientFlags {
   readonly credentials?: boolean;

@@ -3,8 +3,8 @@ import { X509Certificate } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { canonicalSerial, isSerial } from '../../base/serial-numbers.ts';
 import { invalidArgument } from '../../client/flotilla-error.ts';
-import { printLines, withStore, type ClientFlags } from '../session/client-session.ts';
-import { explainOldNode, type ChangeFlags } from './cluster-run.ts';
+import { printLines, withStore, type ClientFlags } from '../session/session.ts';
+import { explainOldNode, type ChangeFlags } from './run.ts';
 import { readCaFile } from '../session/credential-files.ts';
 import { table } from '../terminal/table.ts';
 

@@ -1,9 +1,9 @@
 /** Runs `flotilla replicas`. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { ReplicationStatus, Store } from '../../client/connect.ts';
-import { exitCodes, printLines, printNotice, withStore } from '../session/client-session.ts';
-import { replicationLine, singleCopyWarning } from './client-status.ts';
-import { explainOldNode, oldNodeAdvice, printPlan, type ChangeFlags } from './cluster-run.ts';
+import { exitCodes, printLines, printNotice, withStore } from '../session/session.ts';
+import { replicationLine, singleCopyWarning } from './status-lines.ts';
+import { explainOldNode, oldNodeAdvice, printPlan, type ChangeFlags } from './run.ts';
 import { usageExitCode } from '../terminal/report.ts';
 
 export interface ReplicasFlags extends ChangeFlags {

@@ -1,7 +1,7 @@
 /** The text output of `flotilla upgrade`. */
 import type { UpgradeStatus } from '../../client/connect.ts';
 import { table } from '../terminal/table.ts';
-import { escapeField } from '../terminal/terminal-text.ts';
+import { escapeField } from '../terminal/escape.ts';
 
 export function upgradeLines(status: UpgradeStatus): string[] {
   const { activeLevel, supportedLevel, features, nodes, blockers } = status;

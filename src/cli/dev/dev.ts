@@ -16,8 +16,8 @@ import { readConfigFile } from '../../config/file.ts';
 import { configKeys } from '../../config/schema.ts';
 import { describeProblem, type Setting } from '../../config/draft.ts';
 import { loadConfiguration, type Flag } from '../../config/configuration.ts';
-import { leadersAt, readySummary } from './dev-block.ts';
-import { isRemoved, watchNodes } from './dev-watch.ts';
+import { leadersAt, readySummary } from './ready-summary.ts';
+import { isRemoved, watchNodes } from './monitor.ts';
 import { reportProblems, shortPath } from '../terminal/report.ts';
 import { onStopRequest } from '../terminal/stop-signals.ts';
 

@@ -1,6 +1,6 @@
 /** The checks on the cluster as a whole. Except for versions, they work with every release and any token. */
 import { FlotillaError, type NodeStatus, type PartitionStatus } from '../../client/connect.ts';
-import { missingNodes } from '../cluster/client-status.ts';
+import { missingNodes } from '../cluster/status-lines.ts';
 import { countOf } from '../terminal/report.ts';
 import { fail, orOk, skip, warn, type Check, type Finding } from './finding.ts';
 import type { Probe } from './observe.ts';

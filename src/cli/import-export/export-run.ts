@@ -3,7 +3,7 @@ import { getSystemErrorMap } from 'node:util';
 import type { Store } from '../../client/connect.ts';
 import { ExportWriter } from '../../client/import-export/export-format.ts';
 import { exportRecords } from '../../client/import-export/exporter.ts';
-import { exitCodes, print, printLines, printNotice, withStore, type ClientFlags } from '../session/client-session.ts';
+import { exitCodes, print, printLines, printNotice, withStore, type ClientFlags } from '../session/session.ts';
 import { isStream, writeAtomically, writeStream, type Write } from '../terminal/output-file.ts';
 import { Progress } from '../terminal/progress.ts';
 import { countOf } from '../terminal/report.ts';

@@ -10,7 +10,7 @@ import {
 } from '../../client/import-export/importer.ts';
 import { InputError } from '../../client/import-export/input-error.ts';
 import { InputFile } from '../../client/import-export/input-file.ts';
-import { printLines, printNotice, withStore, type ClientFlags } from '../session/client-session.ts';
+import { printLines, printNotice, withStore, type ClientFlags } from '../session/session.ts';
 import { formatCount, Progress } from '../terminal/progress.ts';
 import { countOf, usageExitCode } from '../terminal/report.ts';
 

@@ -1,5 +1,5 @@
 /** `flotilla locate`. */
-import { line, print, withStore, type ClientFlags } from '../session/client-session.ts';
+import { line, print, withStore, type ClientFlags } from '../session/session.ts';
 import { table } from '../terminal/table.ts';
 
 export async function runLocate(keys: readonly string[], flags: ClientFlags): Promise<void> {

@@ -5,9 +5,9 @@ import { decodeStream } from '../../base/text-encoding.ts';
 import type { Key, Transaction, TxnResult } from '../../client/connect.ts';
 import { invalidArgument } from '../../client/flotilla-error.ts';
 import { isRecord } from '../../client/arguments/option-checker.ts';
-import { bytesInJson, keyInJson } from './client-run.ts';
-import { exitCodes, printLines, withStore, type ClientFlags } from '../session/client-session.ts';
-import { escapeField } from '../terminal/terminal-text.ts';
+import { bytesInJson, keyInJson } from './run.ts';
+import { exitCodes, printLines, withStore, type ClientFlags } from '../session/session.ts';
+import { escapeField } from '../terminal/escape.ts';
 
 type Result = TxnResult['results'][number];
 

@@ -7,7 +7,7 @@ import { once } from 'node:events';
 import { constants } from 'node:os';
 import { performance } from 'node:perf_hooks';
 import { setTimeout as delay } from 'node:timers/promises';
-import { printNotice } from '../session/client-session.ts';
+import { printNotice } from '../session/session.ts';
 
 export interface GuardedCommand {
   readonly command: readonly string[];

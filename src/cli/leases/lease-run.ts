@@ -1,10 +1,10 @@
 /** Runs the `flotilla lease` commands. */
 import type { LeaseInfo } from '../../client/connect.ts';
-import { definedOnly, keyInJson } from '../keys/client-run.ts';
-import { exitCodes, printLines, printNotice, withStore, type ClientFlags } from '../session/client-session.ts';
+import { definedOnly, keyInJson } from '../keys/run.ts';
+import { exitCodes, printLines, printNotice, withStore, type ClientFlags } from '../session/session.ts';
 import { Interruption } from '../terminal/interruption.ts';
 import { table } from '../terminal/table.ts';
-import { escapeField } from '../terminal/terminal-text.ts';
+import { escapeField } from '../terminal/escape.ts';
 
 export interface GrantFlags extends ClientFlags {
   readonly ttl?: string;

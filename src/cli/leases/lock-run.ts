@@ -3,12 +3,12 @@ import { hostname } from 'node:os';
 import { parseTtl } from '../../api/ttl.ts';
 import type { Lock, LockHolder } from '../../client/connect.ts';
 import { leaseLimits } from '../../client/leases/limits.ts';
-import { definedOnly } from '../keys/client-run.ts';
-import { exitCodes, printLines, printNotice, withStore, type ClientFlags } from '../session/client-session.ts';
+import { definedOnly } from '../keys/run.ts';
+import { exitCodes, printLines, printNotice, withStore, type ClientFlags } from '../session/session.ts';
 import { runGuarded } from './guarded-command.ts';
 import { Interruption } from '../terminal/interruption.ts';
 import { table } from '../terminal/table.ts';
-import { escapeField } from '../terminal/terminal-text.ts';
+import { escapeField } from '../terminal/escape.ts';
 
 /** Times are in ms. */
 export interface LockFlags extends ClientFlags {

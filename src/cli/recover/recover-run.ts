@@ -6,7 +6,7 @@ import { decide, type Decision } from '../../server/recovery/decide.ts';
 import { decodeSurvey, encodeSurvey } from '../../server/recovery/survey-file.ts';
 import type { Survey } from '../../server/recovery/survey.ts';
 import { openSurvivor, type Survivor } from '../../server/recovery/survivor.ts';
-import { decisionLines, doneLines, surveyLines, tokenLines, transactionLines } from './recover-lines.ts';
+import { decisionLines, doneLines, surveyLines, tokenLines, transactionLines } from './lines.ts';
 import { shortPath, usageExitCode } from '../terminal/report.ts';
 
 export interface RecoverFlags {

@@ -1,4 +1,4 @@
-import { escapeField } from './terminal-text.ts';
+import { escapeField } from './escape.ts';
 
 /** Escapes the cells and aligns them in columns. The first row is the heading. */
 export function table(cells: readonly (readonly string[])[]): string[] {

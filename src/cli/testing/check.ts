@@ -6,7 +6,7 @@ import { describeViolation } from '../../testing/history/describe.ts';
 import { readHistory } from '../../testing/history/jsonl.ts';
 import { shortPath, usageExitCode } from '../terminal/report.ts';
 import { decodeStream } from '../../base/text-encoding.ts';
-import { escapeField } from '../terminal/terminal-text.ts';
+import { escapeField } from '../terminal/escape.ts';
 
 export interface CheckOptions {
   /** `-` for standard input. */

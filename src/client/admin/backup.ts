@@ -2,13 +2,13 @@
 import { performance } from 'node:perf_hooks';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { abortedRefusal, onAbort } from '../calls/abort.ts';
-import { closedRefusal, finalRefusal, classifyResponse, tlsRefusal, type Refusal } from '../calls/answers.ts';
+import { closedRefusal, finalRefusal, classifyResponse, tlsRefusal, type Refusal } from '../calls/responses.ts';
 import type { CallLimits } from '../calls/caller.ts';
 import { FlotillaError } from '../flotilla-error.ts';
 import { clientLimits } from '../limits.ts';
 import type { BackupOptions } from '../options.ts';
 import type { LineStream } from '../http/stream-exchange.ts';
-import type { WatchParts } from '../watch/watch-lines.ts';
+import type { WatchParts } from '../watch/resumable-stream.ts';
 
 /** All backups of a store. */
 export class Backups {

@@ -1,7 +1,7 @@
 /** Cluster administration calls. */
 import type { Documented } from '../../api/schemas.ts';
 import { isReplicationFactor } from '../../base/replication.ts';
-import { jsonOf } from '../calls/answers.ts';
+import { jsonOf } from '../calls/responses.ts';
 import { optionCheckers, partCheckers } from '../arguments/arguments.ts';
 import type { Call, Caller, CallLimits } from '../calls/caller.ts';
 import type { CertificateStatus, RevokeCertificateOptions } from './certificate-options.ts';

@@ -1,6 +1,6 @@
 /** Restores a backup, or aborts a restore. */
 import type { Documented } from '../../api/schemas.ts';
-import { jsonOf } from '../calls/answers.ts';
+import { jsonOf } from '../calls/responses.ts';
 import type { Caller, CallLimits } from '../calls/caller.ts';
 import { invalidArgument } from '../flotilla-error.ts';
 import type { BackupSource, Restored, RestoreOptions } from '../options.ts';

@@ -11,7 +11,7 @@ import { clientLimits } from '../limits.ts';
 import { OptionChecker, isRecord, type Hints, type Rule, type Rules } from './option-checker.ts';
 import { hints } from './option-hints.ts';
 import type * as Options from '../options.ts';
-import type { InitialWatchOptions, MirrorOptions, WatchCursorOptions } from '../watch/watch-options.ts';
+import type { InitialWatchOptions, MirrorOptions, WatchCursorOptions } from '../watch/options.ts';
 
 function rule(expected: string, accepts: Rule['accepts'], ...aliases: string[]): Rule {
   return { accepts, problem: `must be ${expected}`, aliases };

@@ -6,7 +6,7 @@
  * holding others back after a few milliseconds, so one that waits for a stalled partition delays only that lane.
  */
 import { performance } from 'node:perf_hooks';
-import type { Refusal } from '../calls/answers.ts';
+import type { Refusal } from '../calls/responses.ts';
 import { clientLimits } from '../limits.ts';
 import type { Caller, CallLimits } from '../calls/caller.ts';
 import type { Sender, WriteSettings } from '../calls/sender.ts';

@@ -2,7 +2,7 @@
 import { randomUUID } from 'node:crypto';
 import { performance } from 'node:perf_hooks';
 import { abortedRefusal, onAbort } from '../calls/abort.ts';
-import type { Refusal } from '../calls/answers.ts';
+import type { Refusal } from '../calls/responses.ts';
 import { operationInJson } from '../keys/batch.ts';
 import type { CallLimits } from '../calls/caller.ts';
 import type { KeyOperation } from '../keys/key-operation.ts';

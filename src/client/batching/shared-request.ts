@@ -7,7 +7,7 @@ import type { Problem } from '../../api/errors.ts';
 import { positionKey } from '../../api/session-keys.ts';
 import { resultOf, type JsonResult } from '../keys/batch.ts';
 import type { Caller } from '../calls/caller.ts';
-import { refusalOf } from '../calls/answers.ts';
+import { refusalOf } from '../calls/responses.ts';
 import { clientLimits } from '../limits.ts';
 import { isDecided, labelledError, type RetryPolicy } from '../calls/outcome.ts';
 import type { Sessions, Ticket } from '../calls/sessions.ts';

@@ -1,5 +1,5 @@
 /** Cancellation of calls through an `AbortSignal`. */
-import type { Refusal } from './answers.ts';
+import type { Refusal } from './responses.ts';
 
 const handlers = new WeakMap<AbortSignal, Set<() => void>>();
 

@@ -1,8 +1,8 @@
 /** The description of a call for `Caller`, and its state across attempts. */
 import { performance } from 'node:perf_hooks';
 import type { Problem } from '../../api/errors.ts';
-import type { Refusal } from './answers.ts';
-import type { NodeResponse } from '../http/http-exchange.ts';
+import type { Refusal } from './responses.ts';
+import type { NodeResponse } from '../http/exchange.ts';
 import type { RetryPolicy } from './outcome.ts';
 import type { Target } from '../routing/routing.ts';
 

@@ -18,7 +18,7 @@ import {
   tlsRefusal,
   type Refusal,
   type Verdict,
-} from './answers.ts';
+} from './responses.ts';
 import {
   leftMsOf,
   type Call,
@@ -32,14 +32,14 @@ import { attemptMsOf, attemptTimes, hasOneAttempt, waitHeaders } from './attempt
 import { ClusterPin } from '../routing/cluster-pin.ts';
 import type { FlotillaError } from '../flotilla-error.ts';
 import type { Flow } from '../flow-control/flows.ts';
-import { HttpExchanger, type NodeResponse, type HttpFailure } from '../http/http-exchange.ts';
+import { HttpExchanger, type NodeResponse, type HttpFailure } from '../http/exchange.ts';
 import { clientLimits } from '../limits.ts';
 import { Nodes } from '../routing/nodes.ts';
 import { changesState, labelledError } from './outcome.ts';
 import { Routing, type Target } from '../routing/routing.ts';
 import { createAgents } from '../http/tls.ts';
 import { TokenGuard, type TokenOptions } from '../http/token-guard.ts';
-import { AdmissionControl } from '../flow-control/turns.ts';
+import { AdmissionControl } from '../flow-control/admission-control.ts';
 import { waitLimitsOf } from '../flow-control/wait-queue.ts';
 
 export type { Call, CallLimits, CallPolicy, CallResult };

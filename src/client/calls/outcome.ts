@@ -6,7 +6,7 @@
  * log decides it: the log returns the first recorded result to every attempt with the same idempotency key.
  */
 import { asSentence } from '../../api/errors.ts';
-import type { Refusal } from './answers.ts';
+import type { Refusal } from './responses.ts';
 import { FlotillaError } from '../flotilla-error.ts';
 
 /** How a call that changes state may be retried. A read sets none of these. */

@@ -6,7 +6,7 @@
  * large requests go one at a time. Kinds have separate flows, so that small calls do not wait behind large ones.
  */
 import { performance } from 'node:perf_hooks';
-import type { Refusal } from '../calls/answers.ts';
+import type { Refusal } from '../calls/responses.ts';
 import type { Call } from '../calls/call.ts';
 import { Latency } from './latency.ts';
 import { clientLimits } from '../limits.ts';

@@ -10,7 +10,7 @@ import { performance } from 'node:perf_hooks';
 import { quoteKey } from '../../base/quote-key.ts';
 import { keyHash } from '../../base/key-hash.ts';
 import { abortedRefusal } from '../calls/abort.ts';
-import type { Refusal } from '../calls/answers.ts';
+import type { Refusal } from '../calls/responses.ts';
 import { labelledError } from '../calls/outcome.ts';
 import type { WriteSettings } from '../calls/sender.ts';
 import type { PreparedTransaction } from '../transactions/txn.ts';

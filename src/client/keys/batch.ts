@@ -2,10 +2,10 @@
 import type { Problem } from '../../api/errors.ts';
 import { parseSessionKey } from '../../api/session-keys.ts';
 import { abortedRefusal } from '../calls/abort.ts';
-import { closedRefusal, jsonOf, parseJson, refusalOf } from '../calls/answers.ts';
+import { closedRefusal, jsonOf, parseJson, refusalOf } from '../calls/responses.ts';
 import type { Caller, CallPolicy } from '../calls/caller.ts';
 import { FlotillaError, invalidArgument } from '../flotilla-error.ts';
-import type { NodeResponse } from '../http/http-exchange.ts';
+import type { NodeResponse } from '../http/exchange.ts';
 import type { KeyOperation } from './key-operation.ts';
 import type { BatchResult } from '../options.ts';
 import { isDecided, labelledError, type RetryPolicy } from '../calls/outcome.ts';

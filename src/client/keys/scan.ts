@@ -1,6 +1,6 @@
 /** Fetches the pages of a scan, each when the consumer has finished the previous one. */
 import { abortedRefusal } from '../calls/abort.ts';
-import { jsonOf } from '../calls/answers.ts';
+import { jsonOf } from '../calls/responses.ts';
 import type { Caller, CallLimits } from '../calls/caller.ts';
 import { FlotillaError, invalidArgument } from '../flotilla-error.ts';
 import { clientLimits } from '../limits.ts';

@@ -1,9 +1,9 @@
 /** Sends one operation in a request of its own, with redirects and retries. */
-import { dateHeader, jsonOf, numberHeader } from '../calls/answers.ts';
+import { dateHeader, jsonOf, numberHeader } from '../calls/responses.ts';
 import { isFromBatch, runOperation } from './batch.ts';
 import type { Call, Caller, CallPolicy } from '../calls/caller.ts';
 import { FlotillaError, invalidArgument } from '../flotilla-error.ts';
-import type { NodeResponse } from '../http/http-exchange.ts';
+import type { NodeResponse } from '../http/exchange.ts';
 import type { KeyOperation } from './key-operation.ts';
 import type { BatchResult, Entry, GetOptions } from '../options.ts';
 import { bytesOf, keyBytes, keyPath, readQuery, ttlText } from '../calls/request-parts.ts';

@@ -4,7 +4,7 @@
  */
 import { performance } from 'node:perf_hooks';
 import { abortedRefusal, onAbort } from '../calls/abort.ts';
-import { jsonOf } from '../calls/answers.ts';
+import { jsonOf } from '../calls/responses.ts';
 import type { CallLimits } from '../calls/caller.ts';
 import type { Connection } from '../connection.ts';
 import { FlotillaError } from '../flotilla-error.ts';

@@ -1,11 +1,11 @@
 /** Leader election: a lock whose holder publishes a value. */
 import { abortedRefusal, onAbort } from '../calls/abort.ts';
-import { closedRefusal } from '../calls/answers.ts';
+import { closedRefusal } from '../calls/responses.ts';
 import { optionCheckers } from '../arguments/arguments.ts';
 import { FlotillaError, invalidArgument } from '../flotilla-error.ts';
 import type { Mirror } from '../watch/mirror.ts';
 import type { CallOptions } from '../options.ts';
-import type { MirrorEntry, MirrorOptions } from '../watch/watch-options.ts';
+import type { MirrorEntry, MirrorOptions } from '../watch/options.ts';
 import type { Lock } from './lock.ts';
 import type { LockHolder, LockInfo, LockOptions, WaitOptions } from './options.ts';
 

@@ -2,7 +2,7 @@
 import { isUtf8 } from 'node:buffer';
 import { performance } from 'node:perf_hooks';
 import type { Problem } from '../../api/errors.ts';
-import { closedRefusal, jsonOf } from '../calls/answers.ts';
+import { closedRefusal, jsonOf } from '../calls/responses.ts';
 import type { Call, Caller, CallLimits } from '../calls/caller.ts';
 import { FlotillaError } from '../flotilla-error.ts';
 import { leaseLimits } from './limits.ts';

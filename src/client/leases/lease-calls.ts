@@ -1,5 +1,5 @@
 /** Calls on leases by id. */
-import { jsonOf } from '../calls/answers.ts';
+import { jsonOf } from '../calls/responses.ts';
 import { isLeaseId, optionCheckers } from '../arguments/arguments.ts';
 import type { Connection } from '../connection.ts';
 import { invalidArgument } from '../flotilla-error.ts';

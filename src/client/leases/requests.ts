@@ -1,5 +1,5 @@
 /** JSON requests to the lease and lock routes. */
-import { jsonOf } from '../calls/answers.ts';
+import { jsonOf } from '../calls/responses.ts';
 import type { Call, Caller, CallLimits } from '../calls/caller.ts';
 import { FlotillaError } from '../flotilla-error.ts';
 import { clientLimits } from '../limits.ts';

@@ -1,7 +1,7 @@
 /** Asks addresses which cluster they belong to. */
 import { errorTable } from '../../api/errors.ts';
 import { prefixOf } from './addresses.ts';
-import { failureOf, type NodeResponse, type HttpExchanger, type HttpFailure } from '../http/http-exchange.ts';
+import { failureOf, type NodeResponse, type HttpExchanger, type HttpFailure } from '../http/exchange.ts';
 import { clientLimits } from '../limits.ts';
 
 export type Identity =

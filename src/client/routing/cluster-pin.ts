@@ -22,8 +22,8 @@ import {
   type HttpExchanger,
   type HttpFailure,
   type HttpRequest,
-} from '../http/http-exchange.ts';
-import { waitForAddress } from './name-wait.ts';
+} from '../http/exchange.ts';
+import { waitForAddress } from './dns-wait.ts';
 import type { Nodes } from './nodes.ts';
 import { openLines, type LineStream } from '../http/stream-exchange.ts';
 import type { TokenGuard } from '../http/token-guard.ts';

@@ -1,6 +1,6 @@
 /** Fetches the member list and the partition map in the background. A failure costs only redirects. */
 import type { ClusterPin } from './cluster-pin.ts';
-import type { NodeResponse, HttpExchanger } from '../http/http-exchange.ts';
+import type { NodeResponse, HttpExchanger } from '../http/exchange.ts';
 import type { Leaders } from './leaders.ts';
 import { clientLimits } from '../limits.ts';
 import type { Nodes } from './nodes.ts';

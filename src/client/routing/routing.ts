@@ -7,10 +7,10 @@
  */
 import type { IncomingHttpHeaders } from 'node:http';
 import { performance } from 'node:perf_hooks';
-import { numberHeader } from '../calls/answers.ts';
+import { numberHeader } from '../calls/responses.ts';
 import type { ClusterPin } from './cluster-pin.ts';
 import { foreignReason } from '../calls/foreign-response.ts';
-import type { HttpExchanger } from '../http/http-exchange.ts';
+import type { HttpExchanger } from '../http/exchange.ts';
 import { Leaders } from './leaders.ts';
 import { clientLimits } from '../limits.ts';
 import { MapLoader } from './map-loader.ts';

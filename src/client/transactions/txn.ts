@@ -1,5 +1,5 @@
 /** Transactions: comparisons and two lists of operations, applied atomically. */
-import { jsonOf } from '../calls/answers.ts';
+import { jsonOf } from '../calls/responses.ts';
 import { partCheckers } from '../arguments/arguments.ts';
 import { operationInJson, resultOf, type JsonResult } from '../keys/batch.ts';
 import type { Caller, CallPolicy } from '../calls/caller.ts';

@@ -3,12 +3,12 @@ import { EventEmitter } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { inspect } from 'node:util';
 import { abortedRefusal, onAbort } from '../calls/abort.ts';
-import { closedRefusal } from '../calls/answers.ts';
+import { closedRefusal } from '../calls/responses.ts';
 import { FlotillaError, invalidArgument } from '../flotilla-error.ts';
 import { clientLimits } from '../limits.ts';
 import type { Key } from '../options.ts';
 import { bytesOf } from '../calls/request-parts.ts';
-import type { MirrorChange, MirrorEntry, MirrorEvents, WatchChange, WatchEvent } from './watch-options.ts';
+import type { MirrorChange, MirrorEntry, MirrorEvents, WatchChange, WatchEvent } from './options.ts';
 
 export interface MirrorSource {
   /** Starts a watch with `initial` and `bookmarks`. */

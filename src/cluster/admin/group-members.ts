@@ -14,7 +14,7 @@ import type {
   ReplicaId,
 } from '../../core/raft/types.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
-import { isUnanswered, type LeaderCalls, type LeaderCall, type Unanswered } from '../routing/leader-questions.ts';
+import { isUnanswered, type LeaderCalls, type LeaderCall, type Unanswered } from '../routing/leader-calls.ts';
 import { isCount, isFields, type Fields } from '../../base/shapes.ts';
 import { isBytes, isNodeId } from '../../network/rpc/shapes.ts';
 import type { LocalReplicas } from '../routing/local-replicas.ts';

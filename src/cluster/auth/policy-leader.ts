@@ -22,7 +22,7 @@ import { memberNodes, type PartitionMap } from '../map/partition-map.ts';
 import { metadataPartition, policyKey, type Revised } from '../map/records.ts';
 import type { MetadataState } from '../metadata/state.ts';
 import type { MetadataWriter } from '../metadata/writer.ts';
-import type { LeaderCall } from '../routing/leader-questions.ts';
+import type { LeaderCall } from '../routing/leader-calls.ts';
 import type { LocalReplicas } from '../routing/local-replicas.ts';
 import type { AuthMembers } from './members.ts';
 import {

@@ -35,7 +35,7 @@ import {
   type PrepareRequest,
 } from './formation-messages.ts';
 import { initialLevel, decideBootstrapStep, refusal, type BootstrapDecision } from './formation-rules.ts';
-import { bootstrapListDifference } from './founding.ts';
+import { bootstrapListDifference } from './bootstrap-list.ts';
 import { tryCall, type Rpc } from '../../network/rpc/rpc.ts';
 import type { RpcRegistry } from '../../network/rpc/server.ts';
 import { baseLevel } from '../../base/feature-levels.ts';

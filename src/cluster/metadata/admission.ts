@@ -17,7 +17,7 @@ import type { IdentityStore } from '../../core/ports/identity.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
 import type { Transport } from '../../core/ports/transport.ts';
 import type { GroupMembers } from '../admin/group-members.ts';
-import { isUnanswered } from '../routing/leader-questions.ts';
+import { isUnanswered } from '../routing/leader-calls.ts';
 import type { LiveMap } from '../map/live-map.ts';
 import type { NodeAddition } from '../admin/change-types.ts';
 import { joinAdmitRpc, joinStateRpc, type JoinState, type Tombstone } from './join-messages.ts';

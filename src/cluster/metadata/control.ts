@@ -2,7 +2,7 @@
 import { isReplicationFactor } from '../../base/replication.ts';
 import { isSerial } from '../../base/serial-numbers.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
-import { isUnanswered, type LeaderCalls, type LeaderCall } from '../routing/leader-questions.ts';
+import { isUnanswered, type LeaderCalls, type LeaderCall } from '../routing/leader-calls.ts';
 import { isCount, isFields, type Fields } from '../../base/shapes.ts';
 import { isNodeId, isPartitionId } from '../../network/rpc/shapes.ts';
 import type {
@@ -24,7 +24,7 @@ import {
   encodeLeaveResponse,
   type EncodedLeaveResponse,
   type LeaveRequest,
-} from './leaving-out.ts';
+} from './replica-removal.ts';
 import { metadataPartition } from '../map/records.ts';
 import type { RpcRegistry } from '../../network/rpc/server.ts';
 

@@ -26,7 +26,7 @@ import type {
 import type { LocalReplicas } from '../routing/local-replicas.ts';
 import { Admission, type AdmissionPorts } from './admission.ts';
 import { LeaderBalancer } from './leader-balancer.ts';
-import { removeFromGroup, type LeaveResponse, type LeaveRequest } from './leaving-out.ts';
+import { removeFromGroup, type LeaveResponse, type LeaveRequest } from './replica-removal.ts';
 import { Moves, type MovesPorts } from './moves.ts';
 import {
   allPartitions,

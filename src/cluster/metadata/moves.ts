@@ -11,7 +11,7 @@ import type { PlacementConfig, RaftConfig } from '../../config/config.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { GroupMembers, GroupView } from '../admin/group-members.ts';
-import { isUnanswered } from '../routing/leader-questions.ts';
+import { isUnanswered } from '../routing/leader-calls.ts';
 import type { LeaderTransfers } from '../admin/leader-transfer.ts';
 import type { PartitionMap } from '../map/partition-map.ts';
 import type { MoveStep, OperationStatus } from '../admin/change-types.ts';

@@ -4,7 +4,7 @@
  */
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { GroupMembers } from '../admin/group-members.ts';
-import { isUnanswered } from '../routing/leader-questions.ts';
+import { isUnanswered } from '../routing/leader-calls.ts';
 import type { MetadataState } from './state.ts';
 
 /**

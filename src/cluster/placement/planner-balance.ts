@@ -3,7 +3,7 @@ import { balanceLoads } from './planner-chains.ts';
 import { firstBy } from './planner-choice.ts';
 import type { Draft, DraftPartition, NodeIndex } from './planner-draft.ts';
 import { Links } from './planner-links.ts';
-import { maybeSeparate } from './planner-mending.ts';
+import { maybeSeparate } from './planner-separation.ts';
 
 /** Terminates because each round but the last reduces label sharing, and balancing loads never increases it. */
 export function balance(draft: Draft): void {

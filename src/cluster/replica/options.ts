@@ -7,7 +7,7 @@ import type { LogIndex, Message, RaftLimits, ReplicaId, RoleName, Term } from '.
 import type { KeyBounds } from '../../core/kv/key-bounds.ts';
 import type { ChangePoint } from './change-log.ts';
 import type { CompactionLimits } from './compaction.ts';
-import type { ProposalBatchLimits } from './write/join-proposals.ts';
+import type { ProposalBatchLimits } from './write/batch-proposals.ts';
 import type { SweepLimits } from './expiry/sweeper.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { LeaderHint, NodeId, PartitionId, ReplicaDescriptor } from '../../core/ports/ids.ts';

@@ -16,7 +16,7 @@ import { bestHint, guessLeader, type LeaderSources } from './best-leader.ts';
 import { Deadlines } from './deadlines.ts';
 import { forwardRpc, type ForwardedRequest } from './forwarding.ts';
 import { keyHash } from '../../base/key-hash.ts';
-import { beginRouting, giveUp, type RoutingState } from './journey.ts';
+import { beginRouting, giveUp, type RoutingState } from './routing-state.ts';
 import {
   afterFailure,
   congested,
@@ -30,7 +30,7 @@ import {
 import { LeaderWatch } from './leader-watch.ts';
 import { StaleReads } from './stale-reads.ts';
 import type { PartitionMap } from '../map/partition-map.ts';
-import { DeferredResponses } from './turns-answers.ts';
+import { DeferredResponses } from './deferred-responses.ts';
 import type { PartitionDescriptor } from '../map/descriptors.ts';
 import type { LocalOutcome, RoutedReplicas } from './local-replicas.ts';
 import type { OutcomeCallbacks, KvOutcome, KvRequest, LeaderRequest, RequestOptions } from './requests.ts';

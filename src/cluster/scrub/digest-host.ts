@@ -7,7 +7,7 @@ import type { Storage } from '../../core/ports/storage.ts';
 import type { Transport } from '../../core/ports/transport.ts';
 import type { Replica } from '../replica/replica.ts';
 import { DigestRounds } from './digest-rounds.ts';
-import { DigestJobs } from './digest-takings.ts';
+import { DigestJobs } from './digest-jobs.ts';
 import { stepDown } from './step-down.ts';
 import type { RpcRegistry } from '../../network/rpc/server.ts';
 

@@ -19,7 +19,7 @@ import {
   type DigestId,
   type DigestResultResponse,
 } from './digest-messages.ts';
-import type { DigestJobStatus } from './digest-taking.ts';
+import type { DigestJobStatus } from './digest-job.ts';
 import { isMajority, verdictOf, type ReplicaDigest, type Verdict } from './digest-verdict.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';

@@ -11,7 +11,7 @@ import { DigestRound, type LedGroup, type OwnDigestJob, type RoundOutcome } from
 import type { Clock } from '../../base/clock.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { Replica } from '../replica/replica.ts';
-import { reasonOf } from './digest-takings.ts';
+import { reasonOf } from './digest-jobs.ts';
 import { tryCall, type Caller } from '../../network/rpc/rpc.ts';
 
 export interface DigestRoundsOptions {

@@ -4,7 +4,7 @@ import type { Logger } from '../../base/logger.ts';
 import type { SnapshotReadings } from '../../core/ports/meters.ts';
 import { encodeConfiguration } from '../../core/raft/configuration.ts';
 import type { LogIndex } from '../../core/raft/types.ts';
-import { bootstrapConfiguration } from '../replica/founding.ts';
+import { bootstrapConfiguration } from '../replica/initial-configuration.ts';
 import type { SnapshotDue } from '../replica/options.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';

@@ -6,7 +6,7 @@ import { redactTokens } from '../../base/tokens.ts';
 import { maybeRefuseCaller } from './server/authorization.ts';
 import type { Exchange } from './server/exchange.ts';
 import { failure, refusalFailure } from './failure.ts';
-import type { HttpContext } from './front-context.ts';
+import type { HttpContext } from './http-context.ts';
 import { base64KeyPrefix, handleKey, keyPrefix, methodNotAllowed } from './routes/handlers.ts';
 import { RequestMemory } from '../service/memory-budget.ts';
 import { releaseWhenSent } from './response-memory.ts';

@@ -7,7 +7,7 @@ import { withScheme } from '../../base/url-scheme.ts';
 import type { ClusterStatus } from '../../cluster/admin/status-types.ts';
 import { isTls } from '../../network/sockets/listen.ts';
 import { isRefusal, type Refusal } from '../service/refusal.ts';
-import type { HttpContext } from './front-context.ts';
+import type { HttpContext } from './http-context.ts';
 import type { Exchange } from './server/exchange.ts';
 
 export function memberUrl({ config }: HttpContext, exchange: Exchange, url: string): string {

@@ -4,7 +4,7 @@ import { cursorLengthMax } from '../service/watch/cursor.ts';
 import type { RequestHead } from './server/carrier.ts';
 import type { Exchange } from './server/exchange.ts';
 import type { Failure } from './failure.ts';
-import type { HttpContext } from './front-context.ts';
+import type { HttpContext } from './http-context.ts';
 
 export const eventStream = 'text/event-stream';
 export const ndjson = 'application/x-ndjson';

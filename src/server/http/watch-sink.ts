@@ -6,7 +6,7 @@ import type { Change } from '../../core/kv/changes.ts';
 import { bytesFlushed } from '../../network/sockets/write-progress.ts';
 import type { WatchEnd, WatchSink } from '../service/watch/watcher.ts';
 import { asText } from './parse/utf8.ts';
-import type { ResponseStream } from './server/answer-stream.ts';
+import type { ResponseStream } from './server/response-stream.ts';
 import type { Exchange } from './server/exchange.ts';
 
 /** An event with data is `head`, the data in JSON, and `tail`. */

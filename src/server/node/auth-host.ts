@@ -9,7 +9,7 @@ import type { NodeLevels } from '../../cluster/features/node-levels.ts';
 import { metadataPartition } from '../../cluster/map/records.ts';
 import type { MetadataState } from '../../cluster/metadata/state.ts';
 import { MetadataWriter } from '../../cluster/metadata/writer.ts';
-import { isUnanswered, type LeaderCalls, type LeaderCallsPorts } from '../../cluster/routing/leader-questions.ts';
+import { isUnanswered, type LeaderCalls, type LeaderCallsPorts } from '../../cluster/routing/leader-calls.ts';
 import { featureRefusal, type Feature } from '../../base/feature-levels.ts';
 import { isLoopback } from '../../base/loopback.ts';
 import { tokenIdOf } from '../../base/tokens.ts';

@@ -3,7 +3,7 @@ import type { Config } from '../../config/config.ts';
 import type { Logger } from '../../base/logger.ts';
 import { GroupMembers, type LocalGroups } from '../../cluster/admin/group-members.ts';
 import type { LeaderSources } from '../../cluster/routing/best-leader.ts';
-import { LeaderCalls } from '../../cluster/routing/leader-questions.ts';
+import { LeaderCalls } from '../../cluster/routing/leader-calls.ts';
 import type { LeaderTransfers } from '../../cluster/admin/leader-transfer.ts';
 import type { LiveMap } from '../../cluster/map/live-map.ts';
 import { MapExchange } from '../../cluster/map/map-exchange.ts';

@@ -21,7 +21,7 @@ import { isLiveCopy, openIdentity, type Listeners, type OpenIdentity } from '../
 import { openKnownTokens } from '../../storage/directory/known-tokens.ts';
 import { expectDatabases } from '../../storage/directory/layout.ts';
 import { openLevelStorage } from '../../storage/level-storage.ts';
-import { openQuarantineStore } from '../../storage/directory/replica-doubts.ts';
+import { openQuarantineStore } from '../../storage/directory/quarantine-store.ts';
 import {
   forgetRebuild,
   readQuarantineMarker,
@@ -30,14 +30,19 @@ import {
   rebuildNote,
   quarantineDirectory,
   type QuarantineMarker,
-} from '../../storage/directory/set-aside.ts';
+} from '../../storage/directory/quarantine-directory.ts';
 import type { PeerTls } from '../../network/transport/peer-tls.ts';
 import { systemClock } from './clock.ts';
 import type { NodeParts, NodeTransport, TransportBinding } from './composition.ts';
-import { addressesOfOthers, DirectoryInDoubt, irreplaceable, rebuildSources } from './quarantine/doubt.ts';
+import {
+  addressesOfOthers,
+  DirectoryInDoubt,
+  irreplaceable,
+  rebuildSources,
+} from './quarantine/quarantined-directory.ts';
 import { advertisedAddresses, withListeners, type Advertised } from './lifecycle/advertised.ts';
 import { isRemoved } from './lifecycle/exclusions.ts';
-import { canRebuild, findStaleCopy } from './lifecycle/old-copy.ts';
+import { canRebuild, findStaleCopy } from './lifecycle/stale-copy.ts';
 import { logRecoveries } from './lifecycle/recoveries.ts';
 import { planJoin, reviewQuarantined, unquarantineCommand, warnIfOnlyInitialMember } from './lifecycle/rejoin.ts';
 import { WriteAdmission } from './admission/write-admission.ts';

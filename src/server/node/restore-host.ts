@@ -11,7 +11,7 @@ import {
   type LeaderCallArgs,
   type LeaderCallsPorts,
   type LeaderCall,
-} from '../../cluster/routing/leader-questions.ts';
+} from '../../cluster/routing/leader-calls.ts';
 import { CommandFormatError, decodeCommand, encodeCommand } from '../../core/kv/command.ts';
 import type { RestoreCommand, RestoreResult } from '../../core/kv/commands/restore.ts';
 import { decodeResult, encodeResult } from '../../core/kv/result-codec.ts';

@@ -5,7 +5,7 @@ import type { MapChange } from '../../cluster/map/records.ts';
 import { memberNodes } from '../../cluster/map/partition-map.ts';
 import { compareText } from '../../cluster/placement/ring.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
-import { recoveredMetadataOf, type RecoveredMetadata } from './directory.ts';
+import { recoveredMetadataOf, type RecoveredMetadata } from './recovered-metadata.ts';
 import { mapOfBootstrap, type Survey } from './survey.ts';
 import { verdictOf, type RecoveredReplica, type Verdict } from './verdicts.ts';
 

@@ -1,5 +1,5 @@
 /** A survey lists the replicas and the cluster map in a stopped node's directory. It is the input of a recovery. */
-import { parseBootstrapList } from '../../cluster/bootstrap/founding.ts';
+import { parseBootstrapList } from '../../cluster/bootstrap/bootstrap-list.ts';
 import { LiveMap } from '../../cluster/map/live-map.ts';
 import { decodeMapChange, givenUpNonce, metadataPartition, stayOf, type MapChange } from '../../cluster/map/records.ts';
 import { MetadataState } from '../../cluster/metadata/state.ts';
@@ -9,7 +9,7 @@ import { formatTransactionId, type TransactionRecord } from '../../core/kv/inten
 import { decodeConfiguration } from '../../core/raft/configuration.ts';
 import { Configurations, isConfiguration, hasRemoved } from '../../core/raft/membership.ts';
 import type { Configuration, LogIndex, ReplicaId, Term } from '../../core/raft/types.ts';
-import { configurationOf } from '../../cluster/replica/founding.ts';
+import { configurationOf } from '../../cluster/replica/initial-configuration.ts';
 import type { IdentityStore, PeerIncarnation } from '../../core/ports/identity.ts';
 import type { NodeId, PartitionId, ReplicaDescriptor } from '../../core/ports/ids.ts';
 import type { QuarantineStore, Storage } from '../../core/ports/storage.ts';

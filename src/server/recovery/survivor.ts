@@ -17,9 +17,9 @@ import {
   type AuditedPartition,
   type RecoveryBegun,
 } from '../../storage/directory/recovery-audit.ts';
-import type { OfflineStorage, GroupRecovery } from '../../storage/reincarnation.ts';
-import { openQuarantineStore } from '../../storage/directory/replica-doubts.ts';
-import { readQuarantineMarker } from '../../storage/directory/set-aside.ts';
+import type { OfflineStorage, GroupRecovery } from '../../storage/forced-recovery.ts';
+import { openQuarantineStore } from '../../storage/directory/quarantine-store.ts';
+import { readQuarantineMarker } from '../../storage/directory/quarantine-directory.ts';
 import type { Decision } from './decide.ts';
 import { surveyOf, type Survey, type SurveyedReplica } from './survey.ts';
 import { votersOf, type RecoveredReplica, type Verdict } from './verdicts.ts';
@@ -137,7 +137,7 @@ class StoppedNode implements Survivor {
 
   finish({ lost, decision }: RecoveryBegun): string {
     // Fence the lost nodes. One that returns with its old data learns that it is stale before it takes part in any
-    // group (`server/node/lifecycle/old-copy.ts`).
+    // group (`server/node/lifecycle/stale-copy.ts`).
     for (const { nodeId, stay } of lost) {
       const incarnation = incarnationOf(stay + 1);
       const seen = this.#identity.peer(nodeId as NodeId);

@@ -16,7 +16,11 @@ import { exists, prepareDirectory, syncDirectory } from '../../storage/directory
 import { lockDirectory } from '../../storage/directory/directory-lock.ts';
 import { isLiveCopy, openIdentity, ownerOf, type Owner } from '../../storage/directory/identity.ts';
 import { databaseFiles, dataEntries, isDatabase, journalName, supersededName } from '../../storage/directory/layout.ts';
-import { readQuarantineMarker, quarantinedDirectories, quarantineWithin } from '../../storage/directory/set-aside.ts';
+import {
+  readQuarantineMarker,
+  quarantinedDirectories,
+  quarantineWithin,
+} from '../../storage/directory/quarantine-directory.ts';
 import { copyDurably, makeVerifiedCopy, type Repair } from './verified-copy.ts';
 
 export interface UnquarantineOptions {

@@ -7,7 +7,7 @@ import { prepareDirectory, syncDirectory } from '../../storage/directory/data-di
 import { openIdentity, type Owner } from '../../storage/directory/identity.ts';
 import { anchorName, databaseFiles, dataEntries, expectDatabases } from '../../storage/directory/layout.ts';
 import { openLevelStorage } from '../../storage/level-storage.ts';
-import { openQuarantineStore } from '../../storage/directory/replica-doubts.ts';
+import { openQuarantineStore } from '../../storage/directory/quarantine-store.ts';
 import { maybeRewriteCurrent, resetState } from '../../storage/state/state-repair.ts';
 
 export type Repair = 'none' | 'current_rewritten' | 'state_reset';

@@ -14,7 +14,7 @@ import type { Clock } from '../../base/clock.ts';
 import type { DatabaseBatch, DatabaseRecord, DatabaseSnapshot, ScanRange, StateDatabase } from '../database.ts';
 import { afterAllKeys, keyPrefixBytes } from '../format/keys.ts';
 import type { LevelDatabase } from './level-database.ts';
-import { level0CompactionTrigger } from './merge-cycle.ts';
+import { level0CompactionTrigger } from './compaction-cycle.ts';
 import { middleOf } from './space-reclaimer.ts';
 
 export interface TombstoneCompactorOptions {

@@ -39,8 +39,8 @@ import { rowWriteBytes, type RowWrite } from '../system-tables/system-table.ts';
 import { rowWriteOf } from '../system-tables/table-list.ts';
 import { loadTransactions } from '../system-tables/transactions.ts';
 import { GroupValues, isValueWrite, valueWriteBytes, type StagedValues, type ValueCaches } from './group-values.ts';
-import { ChangeRecordStore } from './kept-changes.ts';
-import type { StateHeaders } from './state-heads.ts';
+import { ChangeRecordStore } from './change-records.ts';
+import type { StateHeaders } from './state-headers.ts';
 import type { StagedState } from './state-view.ts';
 
 /** What an applied entry stores besides its writes. */

@@ -4,8 +4,8 @@ import type { PartitionId } from '../../core/ports/ids.ts';
 import { CommitQueue, type CommitQueueOptions, type Queued } from '../commit-queue.ts';
 import type { GroupState, StagedChange } from './group-state.ts';
 import type { StagingWrite } from '../snapshot/staging-area.ts';
-import type { StateHeaders } from './state-heads.ts';
-import type { StateBarriers } from './state-traps.ts';
+import type { StateHeaders } from './state-headers.ts';
+import type { StateBarriers } from './state-barriers.ts';
 
 interface QueuedChange extends Queued {
   readonly type: 'applied';

@@ -8,7 +8,7 @@ import { nothingCounted, type AreaCounts } from '../format/record-family.ts';
 import type { SnapshotReaderOptions } from '../snapshot/open-snapshots.ts';
 import { readDurableState } from '../recovery.ts';
 import { StateScan } from './state-scan.ts';
-import { StateHasher, digestVersion } from './state-sum.ts';
+import { StateHasher, digestVersion } from './state-hasher.ts';
 
 /** Computes the digest of one partition's durable state in one pass over a snapshot, holding only the read-ahead. */
 export class DurableReading implements StateReading {

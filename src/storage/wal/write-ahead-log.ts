@@ -16,7 +16,7 @@ import { readFailure, StorageDamage } from '../damage.ts';
 import { prepareDirectory } from '../directory/data-directory.ts';
 import type { Database, DatabaseBatch, DatabaseRecord, ScanRange } from '../database.ts';
 import { releaseAlignedMemory, acquireAlignedMemory } from './aligned-memory.ts';
-import { LiveRecords } from './alive-records.ts';
+import { LiveRecords } from './live-records.ts';
 import { frameHeaderBytes, sealFrame, wholeBlocks } from './frames.ts';
 import { BatchMemory, RecordBatch } from './record-batch.ts';
 import { RecordIndex, type Records } from './record-index.ts';

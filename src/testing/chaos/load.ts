@@ -1,9 +1,9 @@
-/** Sends writes and reads through any running node (`ways.ts`), and records them for `versions.ts` to check. */
+/** Sends writes and reads through any running node (`paths.ts`), and records them for `versions.ts` to check. */
 import { performance } from 'node:perf_hooks';
 import type { TestCluster, TestNode } from '../cluster.ts';
 import { HttpClient, type Response } from '../http.ts';
 import type { History, Read, Write, WriteOutcome } from './versions.ts';
-import { Paths, type Route } from './ways.ts';
+import { Paths, type Route } from './paths.ts';
 
 export interface LoadOptions {
   readonly cluster: TestCluster;

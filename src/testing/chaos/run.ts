@@ -13,7 +13,7 @@ import { Rig, type RigOptions } from './rig.ts';
 import { noTotals, sum, type KindTotal, type Totals } from './totals.ts';
 import { TransactionLoad } from './transactions.ts';
 import { operationsOf } from './versions.ts';
-import { pathCount } from './ways.ts';
+import { pathCount } from './paths.ts';
 
 export interface RunOptions extends RigOptions {
   readonly seed: number;

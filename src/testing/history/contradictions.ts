@@ -1,6 +1,6 @@
 /** Finds violations on one key that hold in every order, and therefore need no search. */
-import { wrongExpiry } from './due-times.ts';
-import { isRefused, Kind, type Completed, type Puts } from './known.ts';
+import { wrongExpiry } from './expiry.ts';
+import { isRefused, Kind, type Completed, type Puts } from './completed.ts';
 import type { Operation } from './types.ts';
 
 export interface Contradiction {

@@ -30,8 +30,8 @@
  * 8. A value may expire once the log time in a response has reached its expiry time. It does so only directly before a
  *    completed operation that finds the key absent, because it can always expire later, as in rule 2.
  */
-import { UsageCounts, VisitedSet } from './memory.ts';
-import { Before, Kind, type Completed } from './known.ts';
+import { UsageCounts, VisitedSet } from './visited.ts';
+import { Before, Kind, type Completed } from './completed.ts';
 import { deletesPool, none, unreadPutsPool, type Pool, type Register } from './register.ts';
 import type { Operation } from './types.ts';
 

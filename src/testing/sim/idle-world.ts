@@ -3,7 +3,7 @@
  * partitions. It runs on virtual time without faults. It has no checkers and keeps no history, so that a hundred nodes
  * with thousands of partitions fit in one process.
  */
-import { encodeBootstrapList } from '../../cluster/bootstrap/founding.ts';
+import { encodeBootstrapList } from '../../cluster/bootstrap/bootstrap-list.ts';
 import {
   encodeRecord,
   keyOfRecord,
@@ -20,7 +20,7 @@ import { composeNode, type ComposedNode } from '../../server/node/composition.ts
 import { WriteAdmission } from '../../server/node/admission/write-admission.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
 import { openMemoryStorage } from '../../storage/memory-storage.ts';
-import { SimQuarantineStore } from './world/disk-doubts.ts';
+import { SimQuarantineStore } from './world/disk-quarantine.ts';
 import { newIdentity, SimIdentity } from './world/disk-identity.ts';
 import { raftKind, totalOf, TrafficMeter, type Load } from './idle-traffic.ts';
 import { Network } from './world/network.ts';

@@ -13,7 +13,7 @@ import {
 } from '../../../src/cluster/admin/status.ts';
 import type { ReplicaStatus } from '../../../src/cluster/admin/status-types.ts';
 import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
-import { bootstrap } from '../bootstrap/founders.ts';
+import { bootstrap } from '../bootstrap/initial-members.ts';
 
 const map = buildPartitionMap({ ...bootstrap(3), partitions: 2 });
 const id = (name: string): NodeId => name as NodeId;

@@ -1,10 +1,10 @@
 /** Bootstrap agrees on one cluster id despite any crashes, and wiped members stay out. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { encodeBootstrapList } from '../../../src/cluster/bootstrap/founding.ts';
+import { encodeBootstrapList } from '../../../src/cluster/bootstrap/bootstrap-list.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
-import { bootstrap } from './founders.ts';
-import { FoundingWorld, type CrashPoint } from './founding-world.ts';
+import { bootstrap } from './initial-members.ts';
+import { FoundingWorld, type CrashPoint } from './formation-world.ts';
 import { serveNow } from '../../network/rpc/serve.ts';
 
 const names = ['n1', 'n2', 'n3'] as const;

@@ -5,7 +5,7 @@ import { LiveMap } from '../../../src/cluster/map/live-map.ts';
 import type { MapChange } from '../../../src/cluster/map/records.ts';
 import { buildPartitionMap } from '../../../src/cluster/map/partition-map.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
-import { bootstrap } from '../bootstrap/founders.ts';
+import { bootstrap } from '../bootstrap/initial-members.ts';
 import { id, nodeRecord, ofNodes, ofPartitions, partitionRecord, withFactor } from '../metadata/samples.ts';
 
 const founding = buildPartitionMap(bootstrap(3));

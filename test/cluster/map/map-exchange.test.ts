@@ -4,7 +4,7 @@ import { LiveMap } from '../../../src/cluster/map/live-map.ts';
 import { MapExchange } from '../../../src/cluster/map/map-exchange.ts';
 import { buildPartitionMap } from '../../../src/cluster/map/partition-map.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
-import { bootstrap } from '../bootstrap/founders.ts';
+import { bootstrap } from '../bootstrap/initial-members.ts';
 import { nodeRecord, ofNodes, ofPartitions, partitionRecord } from '../metadata/samples.ts';
 import { failure, overTheWire } from '../routing/router-world.ts';
 import { VirtualClock } from '../virtual-clock.ts';

@@ -5,7 +5,7 @@ import type { BootstrapConfig } from '../../../src/config/config.ts';
 import { balanceLeaders } from '../../../src/cluster/placement/placement.ts';
 import { buildPartitionMap, type PartitionMap } from '../../../src/cluster/map/partition-map.ts';
 import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
-import { bootstrap } from '../bootstrap/founders.ts';
+import { bootstrap } from '../bootstrap/initial-members.ts';
 
 function counts(map: PartitionMap, of: 'replicas' | 'leaders'): readonly number[] {
   return map.nodes.map(

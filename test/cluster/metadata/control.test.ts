@@ -1,7 +1,7 @@
 /** Calls to the controller from any node, and their outcomes when no leader responds. */
 import { describe, expect, test } from 'vitest';
 import { LeaderHints } from '../../../src/cluster/routing/hints.ts';
-import { LeaderCalls } from '../../../src/cluster/routing/leader-questions.ts';
+import { LeaderCalls } from '../../../src/cluster/routing/leader-calls.ts';
 import { Control } from '../../../src/cluster/metadata/control.ts';
 import type { Controller } from '../../../src/cluster/metadata/controller.ts';
 import type {

@@ -4,7 +4,7 @@
  */
 import { GroupMembers } from '../../../src/cluster/admin/group-members.ts';
 import { LeaderHints } from '../../../src/cluster/routing/hints.ts';
-import { LeaderCalls } from '../../../src/cluster/routing/leader-questions.ts';
+import { LeaderCalls } from '../../../src/cluster/routing/leader-calls.ts';
 import type { LeaderTransfers } from '../../../src/cluster/admin/leader-transfer.ts';
 import { LiveMap } from '../../../src/cluster/map/live-map.ts';
 import { decodeAdmission, type Admission, type JoinState } from '../../../src/cluster/metadata/join-messages.ts';
@@ -21,7 +21,7 @@ import { silentLogger } from '../../../src/base/logger.ts';
 import type { Term } from '../../../src/core/raft/types.ts';
 import type { LeaderHint, NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
 import { Partition } from '../../core/kv/partition.ts';
-import { bootstrap } from '../bootstrap/founders.ts';
+import { bootstrap } from '../bootstrap/initial-members.ts';
 import { failure, hint, limits, overTheWire } from '../routing/router-world.ts';
 import { VirtualClock } from '../virtual-clock.ts';
 import { FakeGroup, promotionLagMax } from './move-world.ts';

@@ -5,7 +5,7 @@ import { buildPartitionMap } from '../../../src/cluster/map/partition-map.ts';
 import { planMoves } from '../../../src/cluster/placement/planner.ts';
 import { buildRing, replicasFor } from '../../../src/cluster/placement/ring.ts';
 import type { PartitionId } from '../../../src/core/ports/ids.ts';
-import { bootstrap } from '../bootstrap/founders.ts';
+import { bootstrap } from '../bootstrap/initial-members.ts';
 import { after, loads, node, nodes, partitions, request, settled, standing } from './planner-world.ts';
 
 test('a fourth node joins three with twelve partitions: it gets three replicas from each, and nothing else moves', () => {

@@ -9,7 +9,7 @@ import type { Message, ReplicaId } from '../../../src/core/raft/types.ts';
 import type { Clock } from '../../../src/base/clock.ts';
 import type { LeaderHint, NodeId, PartitionId, ReplicaDescriptor } from '../../../src/core/ports/ids.ts';
 import type { ReplicaOutcome, TermStampService, SnapshotDue } from '../../../src/cluster/replica/options.ts';
-import { bootstrapConfiguration } from '../../../src/cluster/replica/founding.ts';
+import { bootstrapConfiguration } from '../../../src/cluster/replica/initial-configuration.ts';
 import { Replica } from '../../../src/cluster/replica/replica.ts';
 import { SnapshotReceiver } from '../../../src/cluster/snapshot/snapshot-receiver.ts';
 import { SnapshotSender } from '../../../src/cluster/snapshot/snapshot-sender.ts';

@@ -10,7 +10,7 @@ import { encodeCommand } from '../../../src/core/kv/command.ts';
 import type { Term } from '../../../src/core/raft/types.ts';
 import type { LeaderHint, NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
 import type { RequestFailure } from '../../../src/core/ports/transport.ts';
-import { bootstrap } from '../bootstrap/founders.ts';
+import { bootstrap } from '../bootstrap/initial-members.ts';
 import { VirtualClock } from '../virtual-clock.ts';
 import { serve } from '../../network/rpc/serve.ts';
 

@@ -8,7 +8,7 @@ import {
   type OwnDigestJob,
   type RoundOutcome,
 } from '../../../src/cluster/scrub/digest-round.ts';
-import type { DigestJobStatus } from '../../../src/cluster/scrub/digest-taking.ts';
+import type { DigestJobStatus } from '../../../src/cluster/scrub/digest-job.ts';
 import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
 import type { StateDigest } from '../../../src/core/ports/storage.ts';
 import { VirtualClock } from '../virtual-clock.ts';

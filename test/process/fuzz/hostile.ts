@@ -6,7 +6,7 @@ import assert from 'node:assert/strict';
 import fc from 'fast-check';
 import { problemContentType } from '../../../src/api/errors.ts';
 import type { SchemaName } from '../../../src/api/schemas.ts';
-import { expectJson } from '../../server/http/expect-answer.ts';
+import { expectJson } from '../../server/http/expect-response.ts';
 import type { Answer, Call } from '../../server/http/http-client.ts';
 import type { Move } from './stream.ts';
 

@@ -1,6 +1,6 @@
 /** A stream of sequential requests, on keys that no other stream uses. */
 import assert from 'node:assert/strict';
-import { expectJson, expectProblem } from '../../server/http/expect-answer.ts';
+import { expectJson, expectProblem } from '../../server/http/expect-response.ts';
 import type { Answer, Call } from '../../server/http/http-client.ts';
 import type { SchemaName } from '../../../src/api/schemas.ts';
 import type { ErrorCode } from '../../../src/api/errors.ts';

@@ -7,7 +7,7 @@ import { silentLogger } from '../../../src/base/logger.ts';
 import { newToken } from '../../../src/base/tokens.ts';
 import { formatScanCursor } from '../../../src/server/service/scan/cursor.ts';
 import { prefixEnd } from '../../../src/base/bytes.ts';
-import { expectJson, expectProblem } from './expect-answer.ts';
+import { expectJson, expectProblem } from './expect-response.ts';
 import { send, type Answer, type Call } from './http-client.ts';
 import { startFront, type Front } from './start-front.ts';
 

@@ -11,7 +11,7 @@ import { connect } from '../../../src/client/connect.ts';
 import { defaults, type Config } from '../../../src/config/config.ts';
 import { refusal } from '../../../src/server/service/refusal.ts';
 import { record } from '../../api/backup/support.ts';
-import { expectProblem } from './expect-answer.ts';
+import { expectProblem } from './expect-response.ts';
 import { send } from './http-client.ts';
 import { startFront } from './start-front.ts';
 

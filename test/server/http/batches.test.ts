@@ -1,6 +1,6 @@
 /** `POST /v1/batches`, and sessions over HTTP. */
 import { describe, expect, test } from 'vitest';
-import { expectJson, expectProblem } from './expect-answer.ts';
+import { expectJson, expectProblem } from './expect-response.ts';
 import type { Answer } from './http-client.ts';
 import { get, put, resultsOf, startServer } from './json-requests.ts';
 

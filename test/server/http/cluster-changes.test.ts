@@ -4,7 +4,7 @@ import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import type { ErrorCode } from '../../../src/api/errors.ts';
 import type { ClusterChangeOutcome, PlanSummary } from '../../../src/cluster/admin/change-types.ts';
 import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
-import { expectJson, expectProblem } from './expect-answer.ts';
+import { expectJson, expectProblem } from './expect-response.ts';
 import { freezeClock } from './freeze-clock.ts';
 import { RawConnection, send, type Answer } from './http-client.ts';
 import { startFront, type Front } from './start-front.ts';

@@ -1,6 +1,6 @@
 /** `increment` and `touch` in batches and transactions. */
 import { expect, test } from 'vitest';
-import { expectJson, expectProblem } from './expect-answer.ts';
+import { expectJson, expectProblem } from './expect-response.ts';
 import { get, put, resultsOf, startServer } from './json-requests.ts';
 
 const increment = (key: string, more = {}) => ({ op: 'increment', key, ...more });

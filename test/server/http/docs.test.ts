@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { canTry, forViewer, type ViewedDocument } from '../../../src/console/api-viewer/document.ts';
 import { openApiDocument } from '../../../src/api/openapi/document.ts';
-import { expectProblem } from './expect-answer.ts';
+import { expectProblem } from './expect-response.ts';
 import { send } from './http-client.ts';
 import { startFront, type Front } from './start-front.ts';
 

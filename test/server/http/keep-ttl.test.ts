@@ -1,6 +1,6 @@
 /** `keep_ttl` on PUT, and `keepTtl` in batches and transactions. */
 import { expect, test } from 'vitest';
-import { expectJson, expectProblem } from './expect-answer.ts';
+import { expectJson, expectProblem } from './expect-response.ts';
 import { get, put, resultsOf, startServer } from './json-requests.ts';
 
 test('every kind of put can keep the expiry time', async () => {

@@ -1,7 +1,7 @@
 /** Many large values at once are refused early, and do not hold up other requests. */
 import { expect, it, onTestFinished } from 'vitest';
 import { congested } from '../../../src/cluster/routing/leader-search.ts';
-import { expectProblem } from './expect-answer.ts';
+import { expectProblem } from './expect-response.ts';
 import { RawConnection } from './http-client.ts';
 import { get, put, startServer } from './json-requests.ts';
 import { onePartition, otherOrigin } from './fake-node.ts';

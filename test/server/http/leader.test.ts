@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import type { ErrorCode } from '../../../src/api/errors.ts';
 import type { TransferOutcome } from '../../../src/cluster/admin/transfer-types.ts';
-import { expectJson, expectProblem } from './expect-answer.ts';
+import { expectJson, expectProblem } from './expect-response.ts';
 import { freezeClock } from './freeze-clock.ts';
 import { RawConnection, send, type Answer } from './http-client.ts';
 import { onePartition } from './fake-node.ts';

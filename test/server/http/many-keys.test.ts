@@ -1,6 +1,6 @@
 /** Batches and transactions, as a client sees them. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { expectJson, expectProblem } from './expect-answer.ts';
+import { expectJson, expectProblem } from './expect-response.ts';
 import { send, type Answer } from './http-client.ts';
 import { localOrigin } from './fake-node.ts';
 import { startFront, type Front } from './start-front.ts';

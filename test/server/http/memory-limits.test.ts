@@ -1,6 +1,6 @@
 /** The memory that requests hold is bounded for the whole node. */
 import { expect, it, onTestFinished } from 'vitest';
-import { expectProblem } from './expect-answer.ts';
+import { expectProblem } from './expect-response.ts';
 import { RawConnection } from './http-client.ts';
 import { get, put, startServer } from './json-requests.ts';
 import { onePartition } from './fake-node.ts';

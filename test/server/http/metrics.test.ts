@@ -5,7 +5,7 @@ import type { KvOutcome } from '../../../src/cluster/routing/requests.ts';
 import type { NodeReadings } from '../../../src/server/metrics/ports.ts';
 import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
 import { parseExposition, seriesCount, valueOf, type Family } from '../metrics/exposition.ts';
-import { expectProblem } from './expect-answer.ts';
+import { expectProblem } from './expect-response.ts';
 import { RawConnection, send } from './http-client.ts';
 import { startFront, type Front } from './start-front.ts';
 

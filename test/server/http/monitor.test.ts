@@ -1,6 +1,6 @@
 /** The query of `/v1/cluster/events`, and which requests the statistics count. */
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { expectProblem } from './expect-answer.ts';
+import { expectProblem } from './expect-response.ts';
 import { send } from './http-client.ts';
 import { startFront, type Front } from './start-front.ts';
 

@@ -5,7 +5,7 @@ import { openApiDocument } from '../../../src/api/openapi/document.ts';
 import { requestSchemas, schemas } from '../../../src/api/schemas.ts';
 import { routes } from '../../../src/server/http/application.ts';
 import { base64KeyPrefix, keyMethods, keyPrefix } from '../../../src/server/http/routes/handlers.ts';
-import { expectJson, expectProblem } from './expect-answer.ts';
+import { expectJson, expectProblem } from './expect-response.ts';
 import { send } from './http-client.ts';
 import { startFront, type Front } from './start-front.ts';
 

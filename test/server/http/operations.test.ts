@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import type { OperationStatus } from '../../../src/cluster/admin/change-types.ts';
 import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
-import { expectJson, expectProblem } from './expect-answer.ts';
+import { expectJson, expectProblem } from './expect-response.ts';
 import { freezeClock } from './freeze-clock.ts';
 import { send, type Answer } from './http-client.ts';
 import { FakeNode } from './fake-node.ts';

@@ -4,7 +4,7 @@ import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import type { KvOutcome } from '../../../src/cluster/routing/requests.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
 import { decodeCommand } from '../../../src/core/kv/command.ts';
-import { expectJson, expectProblem } from './expect-answer.ts';
+import { expectJson, expectProblem } from './expect-response.ts';
 import { freezeClock } from './freeze-clock.ts';
 import { RawConnection, send } from './http-client.ts';
 import { onePartition, oneTerm, otherOrigin } from './fake-node.ts';

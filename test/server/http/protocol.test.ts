@@ -1,7 +1,7 @@
 /** Half-closed connections, and headers that RFC 9110 and RFC 9112 prescribe a response for. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { hideUserBuffers } from '../../network/sockets/private-fields.ts';
-import { expectProblem } from './expect-answer.ts';
+import { expectProblem } from './expect-response.ts';
 import { RawConnection } from './http-client.ts';
 import { startFront, type Front } from './start-front.ts';
 

@@ -1,7 +1,7 @@
 /** The request rate of a role, on a clock that only the test moves. */
 import { afterEach, describe, expect, it } from 'vitest';
 import type { CreatedTokenBody } from '../../../src/api/auth-schemas.ts';
-import { expectJson, expectProblem } from './expect-answer.ts';
+import { expectJson, expectProblem } from './expect-response.ts';
 import { send, type Answer } from './http-client.ts';
 import { startFront, type Front } from './start-front.ts';
 

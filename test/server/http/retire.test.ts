@@ -1,6 +1,6 @@
 /** A stopping node sends its clients elsewhere without cutting off a request that is in transit. */
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
-import { expectProblem } from './expect-answer.ts';
+import { expectProblem } from './expect-response.ts';
 import { RawConnection, send } from './http-client.ts';
 import { startFront, type Front } from './start-front.ts';
 

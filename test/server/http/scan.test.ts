@@ -1,6 +1,6 @@
 /** Scans and prefix deletes, as a client sees them. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { expectJson, expectProblem } from './expect-answer.ts';
+import { expectJson, expectProblem } from './expect-response.ts';
 import { send, type Answer } from './http-client.ts';
 import { onePartition } from './fake-node.ts';
 import { startFront, type Front } from './start-front.ts';

@@ -1,6 +1,6 @@
 /** The simple routes, as REST clients of small stores use them. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { expectJson, expectProblem } from './expect-answer.ts';
+import { expectJson, expectProblem } from './expect-response.ts';
 import { send, type Call } from './http-client.ts';
 import { startFront, type Front } from './start-front.ts';
 

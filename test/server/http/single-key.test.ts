@@ -1,6 +1,6 @@
 /** Conditions, TTLs and retries of single-key requests, as a client sees them. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { expectJson, expectProblem } from './expect-answer.ts';
+import { expectJson, expectProblem } from './expect-response.ts';
 import { send, type Answer } from './http-client.ts';
 import { startFront, type Front } from './start-front.ts';
 

@@ -1,6 +1,6 @@
 /** Stale reads as a client sees them: explicit, bounded, or as a fallback when no leader responds. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { expectProblem } from './expect-answer.ts';
+import { expectProblem } from './expect-response.ts';
 import { freezeClock } from './freeze-clock.ts';
 import { send, type Answer } from './http-client.ts';
 import { localOrigin, onePartition, otherOrigin } from './fake-node.ts';

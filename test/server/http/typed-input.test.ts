@@ -1,6 +1,6 @@
 /** Requests as people type them: each works, or the error names the cause. */
 import { expect, it } from 'vitest';
-import { expectProblem } from './expect-answer.ts';
+import { expectProblem } from './expect-response.ts';
 import { put, startServer } from './json-requests.ts';
 
 it.each([undefined, 'application/x-www-form-urlencoded', 'text/plain;charset=UTF-8', 'application/vnd.api+json'])(

@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { ErrorCode } from '../../../src/api/errors.ts';
 import { writeU64 } from '../../../src/base/bytes.ts';
-import { expectProblem } from './expect-answer.ts';
+import { expectProblem } from './expect-response.ts';
 import { send } from './http-client.ts';
 import { startFront, type Front } from './start-front.ts';
 

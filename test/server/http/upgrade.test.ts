@@ -3,7 +3,7 @@ import { featureLevels } from '../../../src/base/feature-levels.ts';
 import type { FinalizeOutcome } from '../../../src/cluster/features/upgrade.ts';
 import { upgradeStatus } from '../../../src/cluster/features/upgrade-status.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
-import { expectJson, expectProblem } from './expect-answer.ts';
+import { expectJson, expectProblem } from './expect-response.ts';
 import { send } from './http-client.ts';
 import { startFront, type Front } from './start-front.ts';
 

@@ -3,7 +3,7 @@ import { afterEach, describe, expect, it } from 'vitest';
 import type { LimitsConfig } from '../../../src/config/config.ts';
 import type { WatchSink } from '../../../src/server/service/watch/watcher.ts';
 import type { Change } from '../../../src/core/kv/changes.ts';
-import { expectProblem } from './expect-answer.ts';
+import { expectProblem } from './expect-response.ts';
 import { RawConnection, send } from './http-client.ts';
 import { onePartition } from './fake-node.ts';
 import { startFront, type Front } from './start-front.ts';

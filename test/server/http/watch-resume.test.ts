@@ -3,7 +3,7 @@ import { afterEach, describe, expect, it, vi } from 'vitest';
 import { formatCursor, nameOf } from '../../../src/server/service/watch/cursor.ts';
 import type { WatchOutcome } from '../../../src/server/service/watch/hub.ts';
 import type { PartitionId } from '../../../src/core/ports/ids.ts';
-import { expectProblem } from './expect-answer.ts';
+import { expectProblem } from './expect-response.ts';
 import { send } from './http-client.ts';
 import { FakeNode, onePartition } from './fake-node.ts';
 import { startFront, type Front } from './start-front.ts';

@@ -5,7 +5,7 @@ import type { WatchOutcome } from '../../../src/server/service/watch/hub.ts';
 import type { WatchSink } from '../../../src/server/service/watch/watcher.ts';
 import type { Change } from '../../../src/core/kv/changes.ts';
 import type { PartitionId } from '../../../src/core/ports/ids.ts';
-import { expectJson, expectProblem } from './expect-answer.ts';
+import { expectJson, expectProblem } from './expect-response.ts';
 import { freezeClock } from './freeze-clock.ts';
 import { send } from './http-client.ts';
 import { onePartition } from './fake-node.ts';

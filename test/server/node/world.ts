@@ -5,14 +5,14 @@ import type { TransferOutcome } from '../../../src/cluster/admin/transfer-types.
 import type { KvOutcome } from '../../../src/cluster/routing/requests.ts';
 import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
 import type { Replica } from '../../../src/cluster/replica/replica.ts';
-import { DigestChecker } from '../../../src/testing/sim/checkers/digest-judge.ts';
+import { DigestChecker } from '../../../src/testing/sim/checkers/digest-checker.ts';
 import { SimDisk } from '../../../src/testing/sim/world/disk.ts';
 import { Network } from '../../../src/testing/sim/world/network.ts';
 import { Random } from '../../../src/testing/sim/random.ts';
-import { RaftChecker } from '../../../src/testing/sim/checkers/raft-judge.ts';
+import { RaftChecker } from '../../../src/testing/sim/checkers/raft-checker.ts';
 import { Scheduler } from '../../../src/testing/sim/world/scheduler.ts';
 import { SimNode } from '../../../src/testing/sim/world/sim-node.ts';
-import { WatchChecker } from '../../../src/testing/sim/checkers/watch-judge.ts';
+import { WatchChecker } from '../../../src/testing/sim/checkers/watch-checker.ts';
 import { Trace } from '../../../src/testing/sim/trace.ts';
 import type { World } from '../../../src/testing/sim/world/world.ts';
 import { goodDisk, quality, slowDisk } from './quality.ts';

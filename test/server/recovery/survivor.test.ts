@@ -8,12 +8,12 @@ import { encodeConfiguration } from '../../../src/core/raft/configuration.ts';
 import { EntryKind, type Entry, type LogIndex, type ReplicaId, type Term } from '../../../src/core/raft/types.ts';
 import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
 import { decide, type Decision } from '../../../src/server/recovery/decide.ts';
-import { transactionLines } from '../../../src/cli/recover/recover-lines.ts';
+import { transactionLines } from '../../../src/cli/recover/lines.ts';
 import { decodeSurvey, encodeSurvey } from '../../../src/server/recovery/survey-file.ts';
 import { openSurvivor, type Survivor } from '../../../src/server/recovery/survivor.ts';
 import type { LogStoreName } from '../../../src/storage/database.ts';
 import { openIdentity, type OpenIdentity } from '../../../src/storage/directory/identity.ts';
-import { openQuarantineStore } from '../../../src/storage/directory/replica-doubts.ts';
+import { openQuarantineStore } from '../../../src/storage/directory/quarantine-store.ts';
 import { openLevelStorage } from '../../../src/storage/level-storage.ts';
 import {
   appendAudit,
@@ -21,7 +21,7 @@ import {
   readAudit,
   unfinishedRecovery,
 } from '../../../src/storage/directory/recovery-audit.ts';
-import { writeQuarantineMarker } from '../../../src/storage/directory/set-aside.ts';
+import { writeQuarantineMarker } from '../../../src/storage/directory/quarantine-directory.ts';
 import { append, entries, hardState, logWrite, put, settled, stateOf } from '../../storage/building.ts';
 import { logStoreIn, temporaryDirectory } from '../../storage/directories.ts';
 import { founded, founding, members, names } from './surveys.ts';

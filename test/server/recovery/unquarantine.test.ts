@@ -11,7 +11,7 @@ import {
   quarantinedDirectories,
   quarantineDirectory,
   type QuarantineMarker,
-} from '../../../src/storage/directory/set-aside.ts';
+} from '../../../src/storage/directory/quarantine-directory.ts';
 import { append, logWrite, p1, read } from '../../storage/building.ts';
 import {
   judge,

@@ -9,7 +9,7 @@ import { unquarantine } from '../../../src/server/recovery/unquarantine.ts';
 import type { LogStoreName } from '../../../src/storage/database.ts';
 import { readChecked, writeChecked } from '../../../src/storage/directory/checked-file.ts';
 import { openIdentity, storedLogStore } from '../../../src/storage/directory/identity.ts';
-import { quarantineDirectory } from '../../../src/storage/directory/set-aside.ts';
+import { quarantineDirectory } from '../../../src/storage/directory/quarantine-directory.ts';
 import { openLevelStorage, type LevelStorage } from '../../../src/storage/level-storage.ts';
 import { append, bodies, entries, entry, hardState, logWrite, machineState, p1, read, settled } from '../building.ts';
 import { logStoreIn, logStores, open, temporaryDirectory } from '../directories.ts';

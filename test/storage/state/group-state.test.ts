@@ -5,7 +5,7 @@ import type { DatabaseBatch, StateDatabase } from '../../../src/storage/database
 import { GroupState } from '../../../src/storage/state/group-state.ts';
 import { HeaderCache } from '../../../src/storage/state/header-cache.ts';
 import { emptyGroup } from '../../../src/storage/recovery.ts';
-import { StateHeaders } from '../../../src/storage/state/state-heads.ts';
+import { StateHeaders } from '../../../src/storage/state/state-headers.ts';
 import { ValueCache } from '../../../src/storage/state/value-cache.ts';
 import { decodeValue } from '../../../src/storage/format/value-record.ts';
 import { machineState, p1, put } from '../building.ts';

@@ -19,8 +19,8 @@ import type { ReplicaLeadership } from '../leadership.ts';
 import type { MemberHosts } from '../member-hosts.ts';
 import type { ReplicaLimits, ReplicaOutcome } from '../options.ts';
 import { PendingProposals, type Waiting } from '../pending.ts';
-import { type ProposalBatchLimits, batchProposals, type Proposed } from './join-proposals.ts';
-import type { IdempotentRequests, WriteRefusal } from './named-requests.ts';
+import { type ProposalBatchLimits, batchProposals, type Proposed } from './batch-proposals.ts';
+import type { IdempotentRequests, WriteRefusal } from './idempotent-requests.ts';
 import type { OwnerQuotas } from './owner-quotas.ts';
 
 export interface ProposalsOptions {

@@ -11,7 +11,7 @@ import type { RequestMemory } from '../../service/memory-budget.ts';
 import { isRefusal, type Refusal } from '../../service/refusal.ts';
 import { checked, type CheckedBody } from '../checked-body.ts';
 import { failure, refusalFailure, type Failure } from '../failure.ts';
-import type { HttpContext } from '../front-context.ts';
+import type { HttpContext } from '../http-context.ts';
 import { parseJson, readJsonBytes } from '../parse/json-body.ts';
 import { parseQuery, parseSwitch, parseTimeout } from '../parse/key-options.ts';
 import { percentDecode, splitTarget } from '../parse/target.ts';

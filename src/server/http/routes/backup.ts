@@ -8,7 +8,7 @@ import { isTls } from '../../../network/sockets/listen.ts';
 import type { RunningBackup } from '../../service/backup/running-backup.ts';
 import { isRefusal } from '../../service/refusal.ts';
 import { failure, refusalFailure, type Failure } from '../failure.ts';
-import type { HttpContext } from '../front-context.ts';
+import type { HttpContext } from '../http-context.ts';
 import { parseQuery, parseSwitch, parseTimeout } from '../parse/key-options.ts';
 import { splitTarget } from '../parse/target.ts';
 import { isCrossSite } from '../server/cross-site.ts';

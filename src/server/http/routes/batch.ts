@@ -7,7 +7,7 @@ import { checked } from '../checked-body.ts';
 import type { Exchange } from '../server/exchange.ts';
 import { countBatched } from '../batch-metrics.ts';
 import { failure, refusalFailure, type Failure } from '../failure.ts';
-import type { HttpContext } from '../front-context.ts';
+import type { HttpContext } from '../http-context.ts';
 import { readJson } from '../parse/json-body.ts';
 import { failedInJson, parseOperation, resultInJson, type JsonResult } from '../parse/json-operations.ts';
 import { parseRequestOptions } from '../parse/key-options.ts';

@@ -5,7 +5,7 @@ import { readJson } from '../parse/json-body.ts';
 import { changeCluster, parseChangeCall } from './change.ts';
 import { maybeRefuseQuery } from './no-query.ts';
 import { reading, type Route } from './route.ts';
-import { sendStatus } from './status-answer.ts';
+import { sendStatus } from './send-status.ts';
 
 export const certificateRoutes: readonly Route[] = [
   {

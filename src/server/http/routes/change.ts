@@ -8,7 +8,7 @@ import { readBody } from '../parse/body.ts';
 import type { Exchange } from '../server/exchange.ts';
 import { isRefusal } from '../../service/refusal.ts';
 import { failure, refusalFailure, type Failure } from '../failure.ts';
-import type { HttpContext } from '../front-context.ts';
+import type { HttpContext } from '../http-context.ts';
 import { parseQuery, parseSwitch, parseTimeout } from '../parse/key-options.ts';
 import type { RequestMemory } from '../../service/memory-budget.ts';
 import { unavailable, unknownOutcome } from '../outcome-failure.ts';

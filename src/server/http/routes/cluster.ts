@@ -16,7 +16,7 @@ import { operationsRoute } from './operations.ts';
 import { rebalanceRoute } from './rebalance.ts';
 import { replicasRoute } from './replicas.ts';
 import { reading, type Route } from './route.ts';
-import { sendStatus } from './status-answer.ts';
+import { sendStatus } from './send-status.ts';
 import { upgradeRoutes } from './upgrade.ts';
 
 export const clusterRoutes: readonly Route[] = [

@@ -3,7 +3,7 @@ import { isRefusal } from '../../service/refusal.ts';
 import { clusterStatusFor } from '../member-urls.ts';
 import { maybeRefuseQuery } from './no-query.ts';
 import { reading, type Route } from './route.ts';
-import { sendStatus } from './status-answer.ts';
+import { sendStatus } from './send-status.ts';
 
 export const dashboardRoute: Route = {
   path: '/dashboard',

@@ -5,7 +5,7 @@
 import { maybeRefuseCaller } from '../server/authorization.ts';
 import type { Exchange } from '../server/exchange.ts';
 import { failure, type Failure } from '../failure.ts';
-import type { HttpContext } from '../front-context.ts';
+import type { HttpContext } from '../http-context.ts';
 import { failed, type KeyCall } from './key-call.ts';
 import { parseKeyOptions } from '../parse/key-options.ts';
 import { parseBase64UrlKey, parsePathKey } from '../parse/key.ts';

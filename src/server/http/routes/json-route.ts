@@ -5,7 +5,7 @@ import type { RequestMemory } from '../../service/memory-budget.ts';
 import type { Refusal } from '../../service/refusal.ts';
 import type { CheckedBody } from '../checked-body.ts';
 import { failure, refusalFailure, type Failure } from '../failure.ts';
-import type { HttpContext } from '../front-context.ts';
+import type { HttpContext } from '../http-context.ts';
 import { parseClientTimeout, parseQuery, plainContext } from '../parse/key-options.ts';
 import { splitTarget } from '../parse/target.ts';
 import type { Exchange } from '../server/exchange.ts';

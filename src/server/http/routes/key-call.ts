@@ -6,7 +6,7 @@ import type { Version } from '../../../core/kv/types.ts';
 import type { KeyCallbacks, KeyOutcome } from '../../service/kv-service.ts';
 import type { Exchange } from '../server/exchange.ts';
 import { failure, type Failure } from '../failure.ts';
-import type { HttpContext } from '../front-context.ts';
+import type { HttpContext } from '../http-context.ts';
 import type { KeyOptions } from '../parse/key-options.ts';
 import { memberUrl } from '../member-urls.ts';
 import { outcomeFailure } from '../outcome-failure.ts';

@@ -7,7 +7,7 @@ import type { ScanEvent } from '../../service/scan/delivery.ts';
 import type { ScanItem } from '../../service/scan/merge.ts';
 import { checked } from '../checked-body.ts';
 import { refusalFailure } from '../failure.ts';
-import type { HttpContext } from '../front-context.ts';
+import type { HttpContext } from '../http-context.ts';
 import { outcomeFailure } from '../outcome-failure.ts';
 import { failsOnStall, plainContext } from '../parse/key-options.ts';
 import { parseScan, type ScanCall } from '../parse/scan-query.ts';

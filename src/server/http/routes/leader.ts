@@ -6,7 +6,7 @@ import { checked } from '../checked-body.ts';
 import type { Exchange } from '../server/exchange.ts';
 import { isRefusal } from '../../service/refusal.ts';
 import { failure, refusalFailure, type Failure } from '../failure.ts';
-import type { HttpContext } from '../front-context.ts';
+import type { HttpContext } from '../http-context.ts';
 import { readJson } from '../parse/json-body.ts';
 import { parseTimeout } from '../parse/key-options.ts';
 import type { RequestMemory } from '../../service/memory-budget.ts';

@@ -8,7 +8,7 @@ import { parseQuery } from '../parse/key-options.ts';
 import { splitTarget } from '../parse/target.ts';
 import { maybeRefuseQuery } from './no-query.ts';
 import { reading, type Route } from './route.ts';
-import { sendStatus } from './status-answer.ts';
+import { sendStatus } from './send-status.ts';
 
 export const monitorRoutes: readonly Route[] = [
   {

@@ -4,7 +4,7 @@ import type { NodeAddition } from '../../../cluster/admin/change-types.ts';
 import type { NodeId } from '../../../core/ports/ids.ts';
 import type { Exchange } from '../server/exchange.ts';
 import { failure } from '../failure.ts';
-import type { HttpContext } from '../front-context.ts';
+import type { HttpContext } from '../http-context.ts';
 import { readJson } from '../parse/json-body.ts';
 import type { RequestMemory } from '../../service/memory-budget.ts';
 import { percentDecode } from '../parse/target.ts';

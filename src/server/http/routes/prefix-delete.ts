@@ -2,7 +2,7 @@
 import { asSentence } from '../../../api/errors.ts';
 import { checked } from '../checked-body.ts';
 import { failure, refusalFailure, type Failure } from '../failure.ts';
-import type { HttpContext } from '../front-context.ts';
+import type { HttpContext } from '../http-context.ts';
 import { outcomeFailure } from '../outcome-failure.ts';
 import { parseClientTimeout, parseQuery, plainContext } from '../parse/key-options.ts';
 import { parseBytes } from '../parse/scan-query.ts';

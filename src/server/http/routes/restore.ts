@@ -6,7 +6,7 @@ import type { RequestMemory } from '../../service/memory-budget.ts';
 import { isRefusal, refusal, type Refusal } from '../../service/refusal.ts';
 import { checked } from '../checked-body.ts';
 import { failure, refusalFailure, type Failure } from '../failure.ts';
-import type { HttpContext } from '../front-context.ts';
+import type { HttpContext } from '../http-context.ts';
 import { checkDeclaredBody, readBody } from '../parse/body.ts';
 import { parseQuery, parseSwitch } from '../parse/key-options.ts';
 import { splitTarget } from '../parse/target.ts';

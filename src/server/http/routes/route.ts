@@ -1,7 +1,7 @@
 /** The declaration of a route. Single-key requests use `handlers.ts` instead. */
 import type { Operation } from '../../metrics/ports.ts';
 import type { Exchange } from '../server/exchange.ts';
-import type { HttpContext } from '../front-context.ts';
+import type { HttpContext } from '../http-context.ts';
 import type { Permission } from '../../service/access.ts';
 import type { RequestMemory } from '../../service/memory-budget.ts';
 

@@ -16,7 +16,7 @@ import { checked } from '../checked-body.ts';
 import { parseConditions } from '../parse/conditions.ts';
 import type { Exchange } from '../server/exchange.ts';
 import { failure, refusalFailure, type Failure } from '../failure.ts';
-import type { HttpContext } from '../front-context.ts';
+import type { HttpContext } from '../http-context.ts';
 import { parseJson, readJsonBytes } from '../parse/json-body.ts';
 import { memberText } from '../parse/json-member.ts';
 import { parseJsonKey, parseJsonValue, valueInJson } from '../parse/json-operations.ts';

@@ -7,7 +7,7 @@ import type { Comparison, TransactionCommand } from '../../../core/kv/commands/t
 import { checked } from '../checked-body.ts';
 import type { Exchange } from '../server/exchange.ts';
 import { failure, refusalFailure, type Failure } from '../failure.ts';
-import type { HttpContext } from '../front-context.ts';
+import type { HttpContext } from '../http-context.ts';
 import { readJson } from '../parse/json-body.ts';
 import {
   parseJsonKey,

@@ -10,7 +10,7 @@ import { readBody } from '../parse/body.ts';
 import { parseTimeout } from '../parse/key-options.ts';
 import { maybeRefuseQuery } from './no-query.ts';
 import { reading, type Route } from './route.ts';
-import { sendStatus } from './status-answer.ts';
+import { sendStatus } from './send-status.ts';
 
 export const upgradeRoutes: readonly Route[] = [
   {

@@ -6,7 +6,7 @@ import type { Refusal } from '../../service/refusal.ts';
 import { checked } from '../checked-body.ts';
 import type { Exchange } from '../server/exchange.ts';
 import { failure, refusalFailure, type Failure } from '../failure.ts';
-import type { HttpContext } from '../front-context.ts';
+import type { HttpContext } from '../http-context.ts';
 import { outcomeFailure } from '../outcome-failure.ts';
 import { plainContext } from '../parse/key-options.ts';
 import { splitTarget } from '../parse/target.ts';

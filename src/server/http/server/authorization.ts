@@ -1,7 +1,7 @@
 /** Reads the bearer token (RFC 6750) of a request, and applies the rule of its route. */
 import { principalOf, type Permission, type Principal } from '../../service/access.ts';
 import { refusalFailure } from '../failure.ts';
-import type { HttpContext } from '../front-context.ts';
+import type { HttpContext } from '../http-context.ts';
 import { refuse } from '../watch-resume.ts';
 import type { Exchange } from './exchange.ts';
 

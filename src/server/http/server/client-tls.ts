@@ -2,7 +2,7 @@
 import type { Socket } from 'node:net';
 import { assert } from '../../../base/assert.ts';
 import { TlsAcceptor } from '../../../network/sockets/tls-acceptor.ts';
-import type { HttpContext } from '../front-context.ts';
+import type { HttpContext } from '../http-context.ts';
 import { rawProblem, type ProblemHost } from './broken-request.ts';
 
 /** The request is never parsed. It is not redirected either: a client that followed would keep sending plaintext. */

@@ -7,7 +7,7 @@ import { assert } from '../../../base/assert.ts';
 import type { Operation } from '../../metrics/ports.ts';
 import type { Principal } from '../../service/access.ts';
 import { checked, type CheckedBody } from '../checked-body.ts';
-import { ResponseStream } from './answer-stream.ts';
+import { ResponseStream } from './response-stream.ts';
 import type { DirectCarrier, NodeCarrier, RequestHead, Responder } from './carrier.ts';
 import type { Connection } from './connection.ts';
 import type { Failure } from '../failure.ts';

@@ -3,7 +3,7 @@
  * They pass the same checks (`gate.ts`) and reach the same handlers.
  */
 import type { Exchange } from './exchange.ts';
-import type { HttpContext } from '../front-context.ts';
+import type { HttpContext } from '../http-context.ts';
 import { handleKey, keyPrefix } from '../routes/handlers.ts';
 
 /** Serves the exchange if it is a single-key request in the usual form, and returns whether it was. */

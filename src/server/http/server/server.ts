@@ -23,10 +23,10 @@ import { DirectConnection } from './direct-connection.ts';
 import { Exchange, type ExchangeHost } from './exchange.ts';
 import { failure } from '../failure.ts';
 import { maybeHandleFast } from './fast-path.ts';
-import type { HttpContext } from '../front-context.ts';
+import type { HttpContext } from '../http-context.ts';
 import { checkAdmission, checkCluster, checkRequest } from './gate.ts';
 import { RequestIds } from './request-ids.ts';
-import { RequestObserver } from './request-watch.ts';
+import { RequestObserver } from './request-observer.ts';
 import { cursorAllowanceBytes, refuse } from '../watch-resume.ts';
 
 export interface HttpServer {

@@ -5,7 +5,7 @@ import { assert } from '../../../base/assert.ts';
 import type { Logger } from '../../../base/logger.ts';
 import { removalAdvice } from '../../../base/removal-notice.ts';
 import { createHttpServer, interceptConnections, listen } from '../../../network/sockets/listen.ts';
-import type { HttpContext } from '../front-context.ts';
+import type { HttpContext } from '../http-context.ts';
 import { createClientAcceptor } from './client-tls.ts';
 import { RequestIds } from './request-ids.ts';
 import { eventSourceCursor, eventStream, retryEvent } from '../watch-resume.ts';

@@ -19,7 +19,7 @@ import { StalledWrites } from '../admission/stalled-writes.ts';
 import type { WriteAdmission } from '../admission/write-admission.ts';
 import { handOver } from '../lifecycle/hand-over.ts';
 import { QuarantinePolicy } from '../quarantine/policy.ts';
-import { QuarantinedReplicas, type QuarantinedReplicasOptions } from '../quarantine/replicas-in-doubt.ts';
+import { QuarantinedReplicas, type QuarantinedReplicasOptions } from '../quarantine/quarantined-replicas.ts';
 import { DriveLoop } from './drive-loop.ts';
 import { HostedReplicas } from './hosted-replicas.ts';
 import { LedGroups } from './local-groups.ts';

@@ -8,7 +8,7 @@ import type { NodeId, PartitionId } from '../../../core/ports/ids.ts';
 import type { Storage } from '../../../core/ports/storage.ts';
 import type { Transport } from '../../../core/ports/transport.ts';
 import type { Replica } from '../../../cluster/replica/replica.ts';
-import { inactiveStatus } from './silent-status.ts';
+import { inactiveStatus } from './inactive-status.ts';
 
 export interface RemovedReplicasOptions {
   readonly storage: Pick<Storage, 'dead' | 'destroyGroup'>;

@@ -16,7 +16,7 @@ import type { ReplicaId } from '../../../core/raft/types.ts';
 import type { Replica } from '../../../cluster/replica/replica.ts';
 import type { DigestHost } from '../../../cluster/scrub/digest-host.ts';
 import type { SnapshotHost } from '../../../cluster/snapshot/snapshot-host.ts';
-import type { QuarantinedReplicas } from '../quarantine/replicas-in-doubt.ts';
+import type { QuarantinedReplicas } from '../quarantine/quarantined-replicas.ts';
 import type { HostedReplicas } from './hosted-replicas.ts';
 import { GroupReadiness } from './readiness.ts';
 import type { RemovedReplicas } from './removed-replicas.ts';

@@ -60,7 +60,7 @@ export interface SeenResponse {
   readonly copied?: true;
 }
 
-/** Asked by a node that checks whether its data directory is stale (`old-copy.ts`). */
+/** Asked by a node that checks whether its data directory is stale (`stale-copy.ts`). */
 export const memberSeenRpc: Rpc<{ readonly clusterId: string | null }, SeenResponse> = {
   name: 'member.seen',
   decodeRequest(payload) {

@@ -7,7 +7,7 @@
  */
 import type { Config } from '../../../config/config.ts';
 import type { Logger } from '../../../base/logger.ts';
-import { parseBootstrapList } from '../../../cluster/bootstrap/founding.ts';
+import { parseBootstrapList } from '../../../cluster/bootstrap/bootstrap-list.ts';
 import {
   joinAdmitRpc,
   joinStateRpc,

@@ -11,9 +11,9 @@ import type { IdentityStore } from '../../../core/ports/identity.ts';
 import { writeChecked } from '../../../storage/directory/checked-file.ts';
 import { ownerOf } from '../../../storage/directory/identity.ts';
 import { supersededName } from '../../../storage/directory/layout.ts';
-import { quarantinedDirectories, rebuildNote } from '../../../storage/directory/set-aside.ts';
-import { addressesOfOthers } from '../quarantine/doubt.ts';
-import { otherMembers } from './old-copy.ts';
+import { quarantinedDirectories, rebuildNote } from '../../../storage/directory/quarantine-directory.ts';
+import { addressesOfOthers } from '../quarantine/quarantined-directory.ts';
+import { otherMembers } from './stale-copy.ts';
 
 export interface JoinPlan {
   readonly addresses: readonly string[];

@@ -1,6 +1,6 @@
 /**
- * Decides whether corruption costs one replica or the whole node. `replicas-in-doubt.ts` replaces a quarantined
- * replica, and `doubt.ts` handles a quarantined data directory.
+ * Decides whether corruption costs one replica or the whole node. `quarantined-replicas.ts` replaces a quarantined
+ * replica, and `quarantined-directory.ts` handles a quarantined data directory.
  */
 import type { Logger } from '../../../base/logger.ts';
 import type { LiveMap } from '../../../cluster/map/live-map.ts';
@@ -10,7 +10,7 @@ import type { PartitionId } from '../../../core/ports/ids.ts';
 import type { Replica } from '../../../cluster/replica/replica.ts';
 import { StorageDamage } from '../../../storage/damage.ts';
 import type { PeerLiveness } from '../groups/peer-liveness.ts';
-import type { QuarantinedReplicas } from './replicas-in-doubt.ts';
+import type { QuarantinedReplicas } from './quarantined-replicas.ts';
 
 export interface QuarantinePolicyOptions {
   readonly map: LiveMap;

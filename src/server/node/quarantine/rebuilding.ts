@@ -5,7 +5,7 @@ import { lackingReplicas } from '../../../cluster/map/partition-map.ts';
 import type { Logger } from '../../../base/logger.ts';
 import type { NodeIdentity } from '../../../core/ports/identity.ts';
 import type { NodeId } from '../../../core/ports/ids.ts';
-import type { RebuildNote } from '../../../storage/directory/set-aside.ts';
+import type { RebuildNote } from '../../../storage/directory/quarantine-directory.ts';
 
 export interface RebuildingOptions {
   readonly map: LiveMap;

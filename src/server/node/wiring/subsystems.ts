@@ -25,7 +25,7 @@ import { WatchHub } from '../../service/watch/hub.ts';
 import { DiskWatch } from '../admission/disk-watch.ts';
 import type { NodeParts, NodeTransport } from '../composition.ts';
 import { GroupHost } from '../groups/group-host.ts';
-import { CompactionSpacing } from '../merge-spacing.ts';
+import { CompactionSpacing } from '../compaction-spacing.ts';
 import { MetadataHost } from '../metadata-host.ts';
 import { Dialer, memberTransport } from './peers.ts';
 

@@ -7,7 +7,7 @@ import type { PartitionId } from '../../../core/ports/ids.ts';
 import type { ChangePoint } from '../../../cluster/replica/change-log.ts';
 import { bytesOfChange } from './buffers.ts';
 import type { ChangeSource, Polled } from './change-source.ts';
-import { ReadBudget } from './read-slots.ts';
+import { ReadBudget } from './read-budget.ts';
 
 const partitionBytesMax = 4 * 1024 * 1024;
 /** A large page is kept briefly, because watchers tend to catch up together but not in step. */

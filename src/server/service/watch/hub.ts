@@ -20,7 +20,7 @@ import { Feed } from './feed.ts';
 import type { ReadListingPage } from './listing-page.ts';
 import { Listing } from './listing.ts';
 import { mayLackWrites, type AskPoint } from './positions.ts';
-import { ReadBudget } from './read-slots.ts';
+import { ReadBudget } from './read-budget.ts';
 import { SharedPoints } from './shared-points.ts';
 import { Watcher, type WatchSink } from './watcher.ts';
 

@@ -25,7 +25,7 @@ import type { ChangePoint } from '../../../cluster/replica/change-log.ts';
 import type { WatchBuffers } from './buffers.ts';
 import type { CatchUpReads } from './catch-up-reads.ts';
 import type { ListingPage, ReadListingPage } from './listing-page.ts';
-import type { ReadSlot, ReadBudget } from './read-slots.ts';
+import type { ReadSlot, ReadBudget } from './read-budget.ts';
 import type { Watcher } from './watcher.ts';
 
 export interface ListingPorts {

@@ -5,7 +5,7 @@
  * The node decides by its stored map, so the rule applies once that map lists the group's only voter.
  */
 import { storedMap } from '../../../cluster/map/stored-map.ts';
-import { rebuildSources } from '../../../server/node/quarantine/doubt.ts';
+import { rebuildSources } from '../../../server/node/quarantine/quarantined-directory.ts';
 import { Violation } from '../violation.ts';
 import type { SimNode } from '../world/sim-node.ts';
 import type { World } from '../world/world.ts';

@@ -3,7 +3,7 @@ import { clusterChanges } from './cluster/cluster-changes.ts';
 import { factorChanges } from './cluster/factor-changes.ts';
 import { memberChanges } from './cluster/member-changes.ts';
 import { transfer } from './cluster/transfer.ts';
-import { corruption } from './disk/damage.ts';
+import { corruption } from './disk/corruption.ts';
 import { diskError } from './disk/disk-error.ts';
 import { diskStall } from './disk/disk-stall.ts';
 import { fullDisk } from './disk/full-disk.ts';

@@ -66,7 +66,9 @@ export const clusterMutants = {
   },
   'doubt-by-target': {
     description: 'A node trusts the target replication factor, and quarantines the only copy of a partition.',
-    edits: [{ file: 'server/node/quarantine/doubt', find: '|| onlyCopiesOn(', replace: '&& onlyCopiesOn(' }],
+    edits: [
+      { file: 'server/node/quarantine/quarantined-directory', find: '|| onlyCopiesOn(', replace: '&& onlyCopiesOn(' },
+    ],
   },
   'address-from-old-start': {
     description:
@@ -80,7 +82,7 @@ export const clusterMutants = {
       'lost data.',
     edits: [
       {
-        file: 'server/node/quarantine/replicas-in-doubt',
+        file: 'server/node/quarantine/quarantined-replicas',
         find: 'const { doubts, isDead } = this.#options;',
         replace: '$& for (const { partition } of this.#silent()) doubts.forget(partition);',
       },

@@ -81,7 +81,9 @@ export const storageMutants = {
     description:
       'The state digest includes where records are stored, so a state installed from a snapshot differs from one ' +
       'built locally.',
-    edits: [{ file: 'storage/state/state-sum', find: 'const name = withinArea(key);', replace: 'const name = key;' }],
+    edits: [
+      { file: 'storage/state/state-hasher', find: 'const name = withinArea(key);', replace: 'const name = key;' },
+    ],
   },
   'dedup-not-in-snapshot': {
     description: 'A snapshot omits the idempotency records.',

@@ -35,7 +35,7 @@ export const transactionMutants = {
   'read-past-lock': {
     description: 'A read returns the old value of a locked key, although its transaction may have committed.',
     edits: [
-      { file: 'cluster/replica/read/read-answers', find: 'state.transactions().isLocked(key)', replace: 'false' },
+      { file: 'cluster/replica/read/read-responder', find: 'state.transactions().isLocked(key)', replace: 'false' },
     ],
   },
   'cut-ignores-commits': {

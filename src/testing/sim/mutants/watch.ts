@@ -66,7 +66,7 @@ export const watchMutants = {
       'A watch starts only after every transaction in its partition has ended, so a stalled one blocks unrelated watches and locks.',
     edits: [
       {
-        file: 'cluster/replica/read/read-answers',
+        file: 'cluster/replica/read/read-responder',
         find: 'if (reportsLocks === true && table.hasLocks)',
         replace: 'if (false)',
       },

@@ -5,7 +5,7 @@ import type { KvService } from '../../../server/service/kv-service.ts';
 import { linearizable } from '../../../server/service/stale-reads.ts';
 import type { TransactionOutcome } from '../../../server/service/transactions/transactions.ts';
 import { clientContext } from './context.ts';
-import type { ClientResponse } from './answers.ts';
+import type { ClientResponse } from './responses.ts';
 import type { Random } from '../random.ts';
 import type { ClientRequest } from './requests.ts';
 import type { Scheduler } from '../world/scheduler.ts';

@@ -3,9 +3,9 @@
  * the response had been lost.
  */
 import { mayApply, type BatchResult } from '../../../server/service/batch/run.ts';
-import { outputOf, type PartOutcome } from './answers.ts';
+import { outputOf, type PartOutcome } from './responses.ts';
 import { graceMs, retriesMax, retryPauseMs, type AttemptOptions } from './attempt.ts';
-import { BatchChecker } from '../checkers/batch-judge.ts';
+import { BatchChecker } from '../checkers/batch-checker.ts';
 import type { ClientBatch } from './requests.ts';
 import type { SimNode } from '../world/sim-node.ts';
 import { clientContext } from './context.ts';

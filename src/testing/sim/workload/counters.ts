@@ -9,7 +9,7 @@ import type { TouchOperation } from '../../../core/kv/commands/touch.ts';
 import { unconditional, type OperationResult } from '../../../core/kv/types.ts';
 import type { Trace } from '../trace.ts';
 import { Violation } from '../violation.ts';
-import type { ClientResponse } from './answers.ts';
+import type { ClientResponse } from './responses.ts';
 import { Attempt, type AttemptOptions, type Settled } from './attempt.ts';
 import type { ClientRequest } from './requests.ts';
 import { expiringIssueTimeMax } from './sessions.ts';

@@ -7,7 +7,7 @@ import type { TransactionCommand } from '../../../core/kv/commands/transaction.t
 import type { LeaseId } from '../../../core/kv/leases.ts';
 import { unconditional, type ValueRecord } from '../../../core/kv/types.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
-import { GroupChecker, type FoundKey, type GroupPut } from '../checkers/group-judge.ts';
+import { GroupChecker, type FoundKey, type GroupPut } from '../checkers/group-checker.ts';
 import { Violation } from '../violation.ts';
 import { call, pickReady, prefixQuery, sleep } from './client.ts';
 import { clientContext } from './context.ts';

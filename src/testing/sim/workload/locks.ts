@@ -8,7 +8,7 @@ import { formatLeaseId, type LeaseId } from '../../../server/service/leases/leas
 import type { Grant } from '../../../server/service/locks/acquisition.ts';
 import type { AcquireRequest } from '../../../server/service/locks/locks.ts';
 import { isRefusal } from '../../../server/service/refusal.ts';
-import { LockChecker } from '../checkers/lock-judge.ts';
+import { LockChecker } from '../checkers/lock-checker.ts';
 import type { Trace } from '../trace.ts';
 import type { SimNode } from '../world/sim-node.ts';
 import { call, sleep } from './client.ts';

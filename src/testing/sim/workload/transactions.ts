@@ -14,7 +14,7 @@ import {
 import type { TransactionOutcome } from '../../../server/service/transactions/transactions.ts';
 import type { Trace } from '../trace.ts';
 import { Violation } from '../violation.ts';
-import type { ClientResponse } from './answers.ts';
+import type { ClientResponse } from './responses.ts';
 import { Attempt, type AttemptOptions, type Settled } from './attempt.ts';
 import { pickReady, sleep } from './client.ts';
 import { clientContext } from './context.ts';

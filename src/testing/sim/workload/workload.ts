@@ -5,10 +5,10 @@
 import { keyHash } from '../../../base/key-hash.ts';
 import type { PartitionMap } from '../../../cluster/map/partition-map.ts';
 import type { Operation } from '../../history/types.ts';
-import { remember, outcomesOf, outcomesWithoutResponse, type ClientResponse, type PartOutcome } from './answers.ts';
+import { remember, outcomesOf, outcomesWithoutResponse, type ClientResponse, type PartOutcome } from './responses.ts';
 import { Attempt, type Settled } from './attempt.ts';
 import { BatchClient } from './batch-client.ts';
-import type { LogClockChecker } from '../checkers/log-clock-judge.ts';
+import type { LogClockChecker } from '../checkers/log-clock-checker.ts';
 import type { Random } from '../random.ts';
 import { Requests, type ClientRequest, type ClientBatch } from './requests.ts';
 import { Counters } from './counters.ts';
@@ -16,10 +16,10 @@ import { PrefixDeletes } from './prefix-deletes.ts';
 import { Scans } from './scans.ts';
 import type { Scheduler } from '../world/scheduler.ts';
 import type { SimNode } from '../world/sim-node.ts';
-import { drawFocus, focusesAround, type Focus } from './spell.ts';
+import { drawFocus, focusesAround, type Focus } from './focus.ts';
 import type { Swarm } from '../swarm.ts';
 import type { Trace } from '../trace.ts';
-import type { TransactionChecker } from '../checkers/transaction-judge.ts';
+import type { TransactionChecker } from '../checkers/transaction-checker.ts';
 import { Violation } from '../violation.ts';
 
 export interface WorkloadOptions {

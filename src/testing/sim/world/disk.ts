@@ -25,13 +25,13 @@ import type { HighWaterMark } from '../../../storage/high-water.ts';
 import { kindOfKey, RecordKind, valueKey, type Area } from '../../../storage/format/keys.ts';
 import { readDurableState } from '../../../storage/recovery.ts';
 import { DiskDatabase, diskError, type BatchOutcome } from './disk-database.ts';
-import { corruptRecords, type CorruptionKind } from './disk-damage.ts';
-import { SimQuarantineStore } from './disk-doubts.ts';
+import { corruptRecords, type CorruptionKind } from './disk-corruption.ts';
+import { SimQuarantineStore } from './disk-quarantine.ts';
 import { newIdentity, SimIdentity } from './disk-identity.ts';
 import { DiskMark } from './disk-mark.ts';
 import { DiskRecords, type Changes, type RecordsCopy } from './disk-records.ts';
 
-export { corruptionKinds, type CorruptionKind } from './disk-damage.ts';
+export { corruptionKinds, type CorruptionKind } from './disk-corruption.ts';
 
 /** Chances are between 0 and 1. If all are 0, the disk is healthy. */
 export interface DiskFaults {

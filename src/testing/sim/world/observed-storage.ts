@@ -3,7 +3,7 @@ import type { StateWrite } from '../../../core/kv/types.ts';
 import { noReplica } from '../../../core/raft/types.ts';
 import type { NodeId, PartitionId, ReplicaDescriptor } from '../../../core/ports/ids.ts';
 import type { StateDigest, StateReading, Storage } from '../../../core/ports/storage.ts';
-import type { RaftChecker, ReplicaKey } from '../checkers/raft-judge.ts';
+import type { RaftChecker, ReplicaKey } from '../checkers/raft-checker.ts';
 import { Violation } from '../violation.ts';
 import type { World } from './world.ts';
 

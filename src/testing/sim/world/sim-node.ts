@@ -33,7 +33,7 @@ import type { SimDisk } from './disk.ts';
 import { observedStorage, replicaKeys, type ReplicaKeys } from './observed-storage.ts';
 import type { Random } from '../random.ts';
 import { SimClock, type ClockSetting } from './sim-clock.ts';
-import { StampChecker } from '../checkers/stamp-judge.ts';
+import { StampChecker } from '../checkers/stamp-checker.ts';
 import type { World } from './world.ts';
 import { supportedLevel } from '../../../base/feature-levels.ts';
 

@@ -2,12 +2,12 @@
 import type { Config } from '../../../config/config.ts';
 import type { PartitionMap } from '../../../cluster/map/partition-map.ts';
 import type { NodeId, PartitionId } from '../../../core/ports/ids.ts';
-import type { DigestChecker } from '../checkers/digest-judge.ts';
+import type { DigestChecker } from '../checkers/digest-checker.ts';
 import type { Network } from './network.ts';
-import type { RaftChecker } from '../checkers/raft-judge.ts';
+import type { RaftChecker } from '../checkers/raft-checker.ts';
 import type { Scheduler } from './scheduler.ts';
 import type { Trace } from '../trace.ts';
-import type { WatchChecker } from '../checkers/watch-judge.ts';
+import type { WatchChecker } from '../checkers/watch-checker.ts';
 
 export interface World {
   readonly seed: number;

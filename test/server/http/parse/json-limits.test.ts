@@ -2,7 +2,7 @@
 import fc from 'fast-check';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { measureJson } from '../../../../src/server/http/parse/json-limits.ts';
-import { expectProblem } from '../expect-answer.ts';
+import { expectProblem } from '../expect-response.ts';
 import { put, startServer } from '../json-requests.ts';
 
 const deep = '['.repeat(50_000) + ']'.repeat(50_000);

@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { routes } from '../../../../src/server/http/application.ts';
 import { isCrossSite } from '../../../../src/server/http/server/cross-site.ts';
-import { expectProblem } from '../expect-answer.ts';
+import { expectProblem } from '../expect-response.ts';
 import { send } from '../http-client.ts';
 import { startFront, type Front } from '../start-front.ts';
 

@@ -4,7 +4,7 @@ import { afterEach, describe, expect, it } from 'vitest';
 import type { LimitsConfig } from '../../../../src/config/config.ts';
 import { ListenError, startHttp } from '../../../../src/server/http/server/server.ts';
 import { silentLogger } from '../../../../src/base/logger.ts';
-import { expectJson, expectProblem } from '../expect-answer.ts';
+import { expectJson, expectProblem } from '../expect-response.ts';
 import { RawConnection, send } from '../http-client.ts';
 import { FakeNode } from '../fake-node.ts';
 import { frontConfig, startFront, type Front } from '../start-front.ts';

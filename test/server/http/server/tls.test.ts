@@ -12,7 +12,7 @@ import { createCa } from '../../../../src/network/pki/certificates.ts';
 import type { NodeId } from '../../../../src/core/ports/ids.ts';
 import { freePorts } from '../../../../src/testing/ports.ts';
 import { issue, openCertificates, writePem } from '../../../network/sockets/pki.ts';
-import { expectProblem } from '../expect-answer.ts';
+import { expectProblem } from '../expect-response.ts';
 import { onePartition, oneTerm } from '../fake-node.ts';
 import { RawConnection, send, type Answer } from '../http-client.ts';
 import { frontConfig, startFront } from '../start-front.ts';

@@ -11,7 +11,7 @@ import { EntryKind, type LogIndex, type Message, type ReplicaId, type Term } fro
 import type { NodeId, PartitionId } from '../../../../src/core/ports/ids.ts';
 import { StorageDamage } from '../../../../src/storage/damage.ts';
 import { openMemoryStorage, type MemoryStorage } from '../../../../src/storage/memory-storage.ts';
-import { SimQuarantineStore } from '../../../../src/testing/sim/world/disk-doubts.ts';
+import { SimQuarantineStore } from '../../../../src/testing/sim/world/disk-quarantine.ts';
 import { partitionRecord } from '../../../cluster/metadata/samples.ts';
 import { VirtualClock } from '../../../cluster/virtual-clock.ts';
 import { appendEntries, heartbeat, noop } from '../../../core/raft/member.ts';

@@ -1,5 +1,5 @@
 /** A joining node, with a disk and a clock that tests can inspect. */
-import { encodeBootstrapList } from '../../../../src/cluster/bootstrap/founding.ts';
+import { encodeBootstrapList } from '../../../../src/cluster/bootstrap/bootstrap-list.ts';
 import { encodeAdmission, type Admission } from '../../../../src/cluster/metadata/join-messages.ts';
 import { silentLogger } from '../../../../src/base/logger.ts';
 import type { NodeTransport, TransportBinding } from '../../../../src/server/node/composition.ts';
@@ -8,7 +8,7 @@ import type { Configuration, ReplicaId } from '../../../../src/core/raft/types.t
 import type { NodeId, PartitionId } from '../../../../src/core/ports/ids.ts';
 import { newIdentity, SimIdentity, type IdentityContent } from '../../../../src/testing/sim/world/disk-identity.ts';
 import { openMemoryStorage, type MemoryStorage } from '../../../../src/storage/memory-storage.ts';
-import { bootstrap } from '../../../cluster/bootstrap/founders.ts';
+import { bootstrap } from '../../../cluster/bootstrap/initial-members.ts';
 import { nodeRecord, ofNodes } from '../../../cluster/metadata/samples.ts';
 import { overTheWire } from '../../../cluster/routing/router-world.ts';
 import { settle, VirtualClock } from '../../../cluster/virtual-clock.ts';

@@ -2,8 +2,8 @@
 import { describe, expect, it, test } from 'vitest';
 import type { NodeId, ReplicaDescriptor } from '../../../../src/core/ports/ids.ts';
 import { simulate } from '../../../../src/testing/sim/simulation.ts';
-import { RaftScript, keyOf, partition, type Told } from './judge-history.ts';
-import { expectViolation } from './judge-verdict.ts';
+import { RaftScript, keyOf, partition, type Told } from './raft-script.ts';
+import { expectViolation } from './expect-violation.ts';
 
 const first: readonly Told[] = [
   [1, 1],

@@ -1,0 +1,89 @@
+/** The commands for roles, tokens and authentication. */
+import { InvalidArgumentError, Option, type Command } from 'commander';
+import type { EnableFlags, RevokeFlags, RoleFlags, RotateFlags, TokenFlags } from './run.ts';
+import { clientCommand } from '../keys/commands.ts';
+import type { ClientFlags } from '../session/session.ts';
+
+const load = (): Promise<typeof import('./run.ts')> => import('./run.ts');
+
+export function addAuthCommands(program: Command): void {
+  addRoleCommands(program.command('role').description('manage roles, which grant access to key prefixes'));
+  addTokenCommands(program.command('token').description('create, list, rotate and revoke tokens'));
+  addStateCommands(program.command('auth').description('inspect and enable authentication'));
+}
+
+function addRoleCommands(role: Command): void {
+  clientCommand(role, 'put')
+    .alias('set')
+    .description('create a role, or replace all its grants and its rate')
+    .argument('<name>')
+    .addOption(repeatable('--read <prefix>', 'allow reading keys with this prefix, or "" for all keys'))
+    .addOption(repeatable('--write <prefix>', 'allow writing keys with this prefix, or "" for all keys'))
+    .option('--rate <number>', 'limit each token to this many operations per second on each node', parseRate)
+    .action(async (name: string, flags: RoleFlags) => (await load()).runRolePut(name, flags));
+  clientCommand(role, 'get')
+    .description('show the grants of a role')
+    .argument('<name>')
+    .action(async (name: string, flags: ClientFlags) => (await load()).runRoleGet(name, flags));
+  clientCommand(role, 'ls')
+    .alias('list')
+    .description('list the roles')
+    .action(async (flags: ClientFlags) => (await load()).runRoleList(flags));
+  clientCommand(role, 'del')
+    .aliases(['delete', 'rm'])
+    .description('delete a role')
+    .argument('<name>')
+    .action(async (name: string, flags: ClientFlags) => (await load()).runRoleDelete(name, flags));
+}
+
+function addTokenCommands(token: Command): void {
+  clientCommand(token, 'create')
+    .description('create a token and print it; it cannot be shown again')
+    .argument('<name>', 'describes the holder in listings and the audit log')
+    .addOption(repeatable('--role <name>', 'admin, monitor, join, backup or a role of your own').makeOptionMandatory())
+    .option('--ttl <time>', 'time to live: 1h30m, 30d, or seconds (default: no expiry)')
+    .action(async (name: string, flags: TokenFlags) => (await load()).runTokenCreate(name, flags));
+  clientCommand(token, 'get')
+    .description('show the name, roles and expiry of a token')
+    .argument('<id>')
+    .action(async (id: string, flags: ClientFlags) => (await load()).runTokenGet(id, flags));
+  clientCommand(token, 'ls')
+    .alias('list')
+    .description('list the tokens, without their secrets')
+    .action(async (flags: ClientFlags) => (await load()).runTokenList(flags));
+  clientCommand(token, 'rotate')
+    .description('print a new secret for a token, which keeps its id and leases')
+    .argument('<id>', 'as shown by "flotilla token ls"')
+    .option('--overlap <time>', 'how much longer the earlier secrets work, or 0 (default: 1h)')
+    .option('--ttl <time>', "the new secret's time to live (default: as for the last one)")
+    .action(async (id: string, flags: RotateFlags) => (await load()).runTokenRotate(id, flags));
+  clientCommand(token, 'revoke')
+    .aliases(['del', 'delete', 'rm'])
+    .description('revoke a token')
+    .argument('<id>', 'as shown by "flotilla token ls"')
+    .option('--force', 'revoke it even if it is the last admin token')
+    .action(async (id: string, flags: RevokeFlags) => (await load()).runTokenRevoke(id, flags));
+}
+
+function addStateCommands(auth: Command): void {
+  clientCommand(auth, 'status')
+    .description('show which nodes require tokens, and what blocks enabling')
+    .action(async (flags: ClientFlags) => (await load()).runAuthStatus(flags));
+  clientCommand(auth, 'enable')
+    .description('require tokens on every node; this cannot be undone')
+    .option('--insecure', 'enable it although a node accepts plaintext')
+    .action(async (flags: EnableFlags) => (await load()).runAuthEnable(flags));
+  clientCommand(auth, 'whoami')
+    .description('show the name, roles and grants of the token in use')
+    .action(async (flags: ClientFlags) => (await load()).runWhoami(flags));
+}
+
+function repeatable(flags: string, description: string): Option {
+  const append = (text: string, previous: readonly string[] = []): readonly string[] => [...previous, text];
+  return new Option(flags, `${description}; repeatable`).argParser(append);
+}
+
+function parseRate(text: string): number {
+  if (/^[1-9]\d{0,8}$/.test(text)) return Number(text);
+  throw new InvalidArgumentError('Expected a whole number of operations per second. Omit --rate for no limit.');
+}

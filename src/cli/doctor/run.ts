@@ -1,0 +1,73 @@
+/** `flotilla doctor`. */
+import { FlotillaError } from '../../client/connect.ts';
+import { trustedCas } from '../../client/http/tls.ts';
+import { credentialsOf } from '../session/credentials.ts';
+import { exitCodes, line, print, printLines, withStore, type ClientFlags } from '../session/session.ts';
+import { escapeField } from '../terminal/escape.ts';
+import { capacity } from './capacity-check.ts';
+import { reachability, redundancy, versions } from './cluster-checks.ts';
+import { fail, type Finding } from './finding.ts';
+import { hosts } from './host-check.ts';
+import { certificates, clocks, descriptors, disk, fsync } from './node-checks.ts';
+import { observe, type Observation } from './observe.ts';
+import { tokens } from './token-check.ts';
+import { observeDirectories, withTrust } from './trust-checks.ts';
+
+export interface DoctorFlags extends ClientFlags {
+  readonly strict?: boolean;
+}
+
+type NamedFinding = Finding & { readonly check: string };
+
+const checks = {
+  reachability,
+  redundancy,
+  hosts,
+  versions,
+  certificates: withTrust(certificates),
+  tokens,
+  disk,
+  capacity,
+  fsync,
+  descriptors,
+  clocks,
+};
+
+export function diagnose(observed: Observation): NamedFinding[] {
+  return Object.entries(checks).flatMap(([check, run]) => run(observed).map((finding) => ({ check, ...finding })));
+}
+
+export async function runDoctor(flags: DoctorFlags): Promise<void> {
+  await withStore(flags, async (store) => {
+    const { tls } = await credentialsOf(flags, process.env);
+    const observed = await observe(store, { ca: tls && trustedCas(tls), timeoutMs: flags.timeout }).catch(
+      async (error: unknown) => {
+        // `withStore` explains the error and sets the exit code. A script still expects JSON.
+        if (error instanceof FlotillaError && flags.json === true) await print(line(noStatus(error)));
+        throw error;
+      },
+    );
+    const findings = diagnose({ ...observed, directories: observeDirectories(flags.ca ?? process.env['FLOTILLA_CA']) });
+    const count = (level: Finding['level']): number => findings.filter((finding) => finding.level === level).length;
+    const level = (['fail', 'warn', 'skip'] as const).find((one) => count(one) > 0) ?? 'ok';
+    if (level === 'fail' || (level !== 'ok' && flags.strict === true)) process.exitCode = exitCodes.other;
+    const summary =
+      level === 'ok'
+        ? 'No problems found.'
+        : `Failed: ${count('fail')}. Warnings: ${count('warn')}. Skipped: ${count('skip')}.`;
+    await printLines(flags, { level, findings }, [...findings.flatMap(findingLines), summary]);
+  });
+}
+
+function noStatus({ detail }: FlotillaError): object {
+  const finding = fail(detail, 'Check that the nodes are running, and check --server, --ca and the token.');
+  return { level: 'fail', findings: [{ check: 'reachability', ...finding }] };
+}
+
+function findingLines(finding: NamedFinding, at: number, all: readonly NamedFinding[]): string[] {
+  const { level, check, message } = finding;
+  const head = `${(level === 'ok' || level === 'skip' ? level : level.toUpperCase()).padEnd(6)}${check.padEnd(14)}`;
+  const isRepeated = level === 'skip' && all.findIndex((other) => other.message === message) < at;
+  if (finding.level === 'ok' || isRepeated) return [head + escapeField(message)];
+  return [head + escapeField(message), ' '.repeat(head.length) + escapeField(finding.advice)];
+}

@@ -1,0 +1,29 @@
+/** The commands that copy keys out of and into a live cluster. */
+import { Option, type Command } from 'commander';
+import { argumentOrPrefix, clientCommand, prefixCommand, type PrefixOption } from '../keys/commands.ts';
+import type { ExportFlags } from './export-run.ts';
+import type { ImportFlags } from './import-run.ts';
+
+export function addImportExportCommands(program: Command): void {
+  prefixCommand(program, 'export')
+    .description('print keys with their values, content types and TTLs as JSON Lines')
+    .option('-o, --output <file>', 'write to this file, which appears only when it is complete')
+    .action(async (argument: string | undefined, flags: ExportFlags & PrefixOption) => {
+      const prefix = argumentOrPrefix(program, argument, flags);
+      const { runExport } = await import('./export-run.ts');
+      await runExport(prefix ?? '', flags);
+    });
+  const formats = ['flotilla', 'etcd', 'consul'];
+  clientCommand(program, 'import')
+    .description('load keys from an export of Flotilla, etcd or Consul')
+    .argument('<file>', 'the file, or - for standard input')
+    .option('--dry-run', 'check the file and count the changes, but write nothing')
+    .option('--if-absent', 'skip keys that already exist')
+    .option('--skip-leased', 'skip keys that had a lease in etcd')
+    .option('--allow-partial', 'accept a file that lacks some of the keys it declares')
+    .addOption(new Option('--format <name>', 'format of the file (default: detected)').choices(formats))
+    .action(async (file: string, flags: ImportFlags) => {
+      const { runImport } = await import('./import-run.ts');
+      await runImport(file, flags);
+    });
+}

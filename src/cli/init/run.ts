@@ -1,0 +1,185 @@
+/** Runs `flotilla init` and `flotilla cert`, and prints what to do next. No secret is printed. */
+import { join, resolve } from 'node:path';
+import { redactTokens } from '../../base/tokens.ts';
+import { nodeDays } from '../../network/pki/certificates.ts';
+import {
+  addNodes,
+  clusterFiles,
+  createCluster,
+  forgetNodes,
+  renewNodes,
+  type Issued,
+} from '../../network/pki/cluster-directory.ts';
+import { nodeFiles, sharedDiskReserves, urlOf } from '../../network/pki/node-config.ts';
+import { hostLabel, onHostOf, parseHost, parseNodes, repeatPerHost } from '../../network/pki/node-list.ts';
+import { SetupError } from '../../network/pki/setup-error.ts';
+import { commandName, shellQuote } from '../installation.ts';
+import { usageExitCode } from '../terminal/report.ts';
+import { escapeField } from '../terminal/escape.ts';
+
+export interface InitOptions {
+  readonly nodes: readonly string[];
+  readonly out: string;
+  readonly clusterName: string;
+  readonly nodesPerHost?: number;
+  readonly partitions?: number;
+  readonly replicationFactor?: string;
+  readonly altNames?: readonly string[];
+  readonly days?: number;
+}
+
+export interface CertOptions {
+  readonly dir: string;
+  readonly days?: number;
+}
+
+export interface IssueOptions extends CertOptions {
+  readonly nodesPerHost?: number;
+}
+
+/** The limit of `bootstrap.nodes`. */
+const initialMembersMax = 256;
+/** With several partitions per node, every node leads some, and the cluster can grow. */
+const defaultPartitions = { perNode: 4, min: 12 } as const;
+
+const caChanged = [
+  'Warning: the CA has changed, and the previous files of some nodes do not fit the new ones. Such nodes cannot connect',
+  'until all have the new files. To replace the CA without an outage, see docs/security.md#replace-the-ca.',
+];
+
+export function runInit(options: InitOptions): Promise<void> {
+  return report(async () => {
+    const { out: directory, clusterName, nodesPerHost = 1, altNames = [], days = nodeDays } = options;
+    const count = options.nodes.length * nodesPerHost;
+    if (count < 1 || count > initialMembersMax) {
+      throw new SetupError(
+        `--nodes takes 1 to ${initialMembersMax} nodes in all, like n1=10.0.0.1,n2=10.0.0.2,n3=10.0.0.3.`,
+      );
+    }
+    const partitions = options.partitions ?? Math.max(defaultPartitions.min, defaultPartitions.perNode * count);
+    const replicationFactor = Number(options.replicationFactor ?? (count < 3 ? 1 : 3));
+    if (replicationFactor > count) {
+      throw new SetupError(`--replication-factor ${replicationFactor} needs at least as many nodes, not ${count}.`);
+    }
+    const nodes = parseNodes(repeatPerHost(options.nodes, nodesPerHost));
+    const inventory = { clusterName, altNames: altNames.map(parseHost), nodes };
+    const issued = await createCluster({ directory, days }, inventory, { partitions, replicationFactor });
+    return [
+      `Created cluster ${clusterName} in ${directory} (partitions: ${partitions}, replicas of each: ${replicationFactor}).`,
+      ...(replicationFactor === 1 ? ['Data is not replicated until you add nodes and run: flotilla replicas 3'] : []),
+      ...tooFewHosts(issued, replicationFactor),
+      `Keep ${clusterFiles.caKey} and ${clusterFiles.adminToken} secret, and back them up. The nodes need neither.`,
+      expiry(issued, directory),
+      '',
+      ...startLines(issued, directory),
+      '',
+      ...clientLines(issued, directory),
+    ];
+  });
+}
+
+export function runIssue(entries: readonly string[], options: IssueOptions): Promise<void> {
+  return report(async () => {
+    const { dir: directory, days = nodeDays, nodesPerHost = 1 } = options;
+    if (entries.length === 0) throw new SetupError('name the node to add, like n4=10.0.0.4.');
+    const issued = await addNodes({ directory, days }, repeatPerHost(entries, nodesPerHost));
+    return [
+      `Created ${names(issued)} in ${directory}. A node joins the cluster when it starts.`,
+      ...outdatedReserves(issued),
+      expiry(issued, directory),
+      '',
+      ...startLines(issued, directory),
+    ];
+  });
+}
+
+export function runRenew(nodeIds: readonly string[], { dir: directory, days = nodeDays }: CertOptions): Promise<void> {
+  return report(async () => {
+    const issued = await renewNodes({ directory, days }, nodeIds);
+    return [
+      `Renewed ${names(issued)} in ${directory}.`,
+      expiry(issued, directory),
+      `Copy each node's ${nodeFiles.cert}, ${nodeFiles.key} and ${nodeFiles.ca} to its machine. A running node loads them by itself.`,
+      ...(issued.fitsPrevious ? [] : caChanged),
+    ];
+  });
+}
+
+export function runForget(nodeIds: readonly string[], { dir: directory }: CertOptions): Promise<void> {
+  return report(() => {
+    if (nodeIds.length === 0) throw new SetupError('name the node to forget, like n4.');
+    forgetNodes(directory, nodeIds);
+    return [
+      `Dropped ${nodeIds.join(', ')} from ${join(directory, clusterFiles.inventory)}. The cluster itself is not changed.`,
+      `Delete what is left in ${nodeIds.map((nodeId) => join(directory, nodeId)).join(', ')}: it includes a private key.`,
+    ];
+  });
+}
+
+/** On one or two hosts, one of them holds a majority of each partition, whatever the replication factor. */
+function tooFewHosts({ nodes }: Issued, replicationFactor: number): string[] {
+  const hosts = new Set(nodes.map(hostLabel)).size;
+  if (replicationFactor === 1 || hosts >= 3) return [];
+  return [`The nodes are on ${hosts === 1 ? 'one host' : 'two hosts'}. Surviving the loss of a host takes three.`];
+}
+
+/** The configuration of an existing node is on its machine, where this command cannot change it. */
+function outdatedReserves({ nodes, inventory }: Issued): string[] {
+  const lines = nodes.flatMap((node) => {
+    const onHost = onHostOf(node, inventory.nodes);
+    const earlier = onHost.filter((other) => !nodes.includes(other));
+    if (earlier.length === 0) return [];
+    const storage = JSON.stringify(sharedDiskReserves(onHost.length));
+    return `${node.host} also runs ${names({ nodes: earlier })}. If the nodes share a volume, set there: "storage": ${storage}`;
+  });
+  return [...new Set(lines)];
+}
+
+function startLines({ nodes }: Issued, directory: string): string[] {
+  return [
+    "Copy each node's directory to its machine, and start the node there. It keeps its data in that directory.",
+    '',
+    ...nodes.map(({ nodeId }) => `  ${commandName()} start --config ${pathWord(directory, nodeId, nodeFiles.config)}`),
+  ];
+}
+
+function clientLines({ nodes }: Issued, directory: string): string[] {
+  const servers = shellQuote(nodes.map(urlOf).join(','));
+  // The variables must keep working in another working directory.
+  const ca = pathWord(resolve(directory), clusterFiles.ca);
+  const token = pathWord(resolve(directory), clusterFiles.adminToken);
+  return [
+    'When all nodes are running:',
+    '',
+    `  export FLOTILLA_SERVER=${servers}`,
+    `  export FLOTILLA_CA=${ca}`,
+    `  export FLOTILLA_TOKEN_FILE=${token}`,
+    `  ${commandName()} status`,
+    `  ${commandName()} put hello world`,
+  ];
+}
+
+function expiry({ expires }: Issued, directory: string): string {
+  const renew = `${commandName()} cert renew --dir ${shellQuote(directory)}`;
+  return `The certificates expire on ${expires.toISOString().slice(0, 10)}. Before then, run: ${renew}`;
+}
+
+function names({ nodes }: Pick<Issued, 'nodes'>): string {
+  return nodes.map(({ nodeId }) => nodeId).join(', ');
+}
+
+function pathWord(...parts: readonly string[]): string {
+  return shellQuote(join(...parts));
+}
+
+/** Prints the lines that `work` returns, or its error in one line. */
+async function report(work: () => readonly string[] | Promise<readonly string[]>): Promise<void> {
+  try {
+    process.stdout.write(`${(await work()).map(escapeField).join('\n')}\n`);
+  } catch (error) {
+    const isUsage = error instanceof SetupError;
+    if (!isUsage && !(error instanceof Error && 'syscall' in error)) throw error;
+    process.stderr.write(`flotilla: ${escapeField(redactTokens(error.message))}\n`);
+    process.exitCode = isUsage ? usageExitCode : 1;
+  }
+}

@@ -1,0 +1,239 @@
+/** The commands that contact a running cluster. The client is loaded on demand, because a node does not need it. */
+import { InvalidArgumentError, Option, type Command } from 'commander';
+import type { IncrementFlags, PutFlags, ScanFlags } from './run.ts';
+import type { ClientFlags } from '../session/session.ts';
+import type { WatchFlags } from './watch-run.ts';
+
+export interface PrefixOption {
+  /** True if `--prefix` has no value, as in etcdctl's `del user/ --prefix`. */
+  readonly prefix?: string | true;
+}
+
+export function addClientCommands(program: Command): void {
+  addPut(program);
+  addGet(program);
+  addDel(program);
+  addIncrement(program);
+  addTouch(program);
+  addScan(program);
+  addWatch(program);
+  addCursor(program);
+  addStatus(program);
+}
+
+function addPut(program: Command): void {
+  clientCommand(program, 'put')
+    .alias('set')
+    .description('store a value')
+    .argument('<key>')
+    .argument('<value>', 'the value, or - to read it from standard input')
+    .option('--ttl <time>', 'time to live: 1500ms, 60s, 1h30m, 1d, or seconds')
+    .addOption(new Option('--keep-ttl', 'keep the expiry time of an existing key').conflicts('ttl'))
+    .option('--lease <id>', 'delete the key when this lease ends')
+    .option('--if-match <etag>', 'write only if the key has this ETag; * if it exists', quotedETags)
+    .option('--if-none-match <etag>', '* to write only if the key does not exist', quotedETags)
+    .option('--content-type <type>', 'media type of the value (default: application/octet-stream)')
+    .action(async (key: string, value: string, flags: PutFlags) => {
+      const { runPut } = await import('./run.ts');
+      await runPut(key, value, flags);
+    });
+}
+
+function addGet(program: Command): void {
+  clientCommand(program, 'get')
+    .description('print the value of a key')
+    .argument('<key>')
+    .option('--stale', 'read from any replica, even without a leader; prints the staleness to stderr')
+    .action(async (key: string, flags: ClientFlags & { readonly stale?: boolean }) => {
+      const { runGet } = await import('./run.ts');
+      await runGet(key, flags);
+    });
+}
+
+function addDel(program: Command): void {
+  clientCommand(program, 'del')
+    .aliases(['delete', 'rm'])
+    .description('delete a key, or all keys with a prefix')
+    .argument('[key]')
+    .addOption(new Option('--prefix [prefix]', 'delete all keys with this prefix').conflicts('ifMatch'))
+    .option('--if-match <etag>', 'delete only if the key has this ETag', quotedETags)
+    .action(async (key: string | undefined, flags: ClientFlags & PrefixOption & { readonly ifMatch?: string }) => {
+      const target = argumentOrPrefix(program, key, flags);
+      if (target === undefined) program.error("flotilla: missing required argument 'key'");
+      const { runDel, runDelPrefix } = await import('./run.ts');
+      await (flags.prefix === undefined ? runDel : runDelPrefix)(target, flags);
+    });
+}
+
+function addIncrement(program: Command): void {
+  clientCommand(program, 'increment')
+    .alias('incr')
+    .description('add to a counter and print its new value')
+    .argument('<key>')
+    .argument('[by]', 'the amount, which may be negative (default: 1)', amount)
+    .option('--by <amount>', 'the same as the argument', amount)
+    .option('--ttl <time>', 'time to live if this creates the counter: 1500ms, 60s, 1h30m, 1d, or seconds')
+    .action(async (key: string, by: bigint | undefined, flags: IncrementFlags) => {
+      if (by !== undefined && flags.by !== undefined)
+        program.error('flotilla: use either an argument or --by, not both');
+      const { runIncrement } = await import('./run.ts');
+      await runIncrement(key, by === undefined ? flags : { ...flags, by });
+    });
+}
+
+function addTouch(program: Command): void {
+  clientCommand(program, 'touch')
+    .description('give a key a new time to live, keeping its value and ETag')
+    .argument('<key>')
+    .argument('[ttl]', 'time to live from now: 1500ms, 60s, 1h30m, 1d, or seconds')
+    .option('--ttl <time>', 'the same as the argument')
+    .action(async (key: string, argument: string | undefined, flags: ClientFlags & { readonly ttl?: string }) => {
+      const ttl = argument ?? flags.ttl;
+      if (ttl === undefined || (argument !== undefined && flags.ttl !== undefined)) {
+        program.error('flotilla: give one time to live, as in "flotilla touch KEY 60s"');
+      }
+      const { runTouch } = await import('./run.ts');
+      await runTouch(key, ttl, flags);
+    });
+}
+
+function addScan(program: Command): void {
+  prefixCommand(program, 'scan')
+    .aliases(['ls', 'list'])
+    .description('list keys in order, one per line')
+    .option('--values', 'print a tab and the value after each key')
+    .option('--keys-only', 'omit the values from --json output')
+    .option('-d, --delimiter <text>', 'list folders in place of their keys, as in --delimiter /')
+    .option('--limit <count>', 'maximum number of keys', countNumber)
+    .option('--reverse', 'list in descending order')
+    .action(async (argument: string | undefined, flags: ScanFlags & PrefixOption) => {
+      if (flags.values === true && flags.keysOnly === true) {
+        program.error('flotilla: use either --values or --keys-only, not both');
+      }
+      const { runScan } = await import('./run.ts');
+      await runScan(argumentOrPrefix(program, argument, flags), flags);
+    });
+}
+
+function addWatch(program: Command): void {
+  prefixCommand(program, 'watch')
+    .description('print changes until Ctrl-C, then print the cursor to resume from to stderr')
+    .option('--key <key>', 'only this key')
+    .option('--initial', 'first print the current entries as puts, then "synced"')
+    .option('--from <cursor>', 'start at a cursor from "flotilla cursor" or an earlier watch of the same keys')
+    .action(async (argument: string | undefined, flags: WatchFlags & PrefixOption) => {
+      const { runWatch } = await import('./watch-run.ts');
+      await runWatch(watchedPrefix(program, argument, flags), flags);
+    });
+}
+
+function addCursor(program: Command): void {
+  prefixCommand(program, 'cursor')
+    .description('print a cursor for "watch --from"; take it before reading keys to miss no change')
+    .option('--key <key>', 'only this key')
+    .action(async (argument: string | undefined, flags: WatchFlags & PrefixOption) => {
+      const { runCursor } = await import('./watch-run.ts');
+      await runCursor(watchedPrefix(program, argument, flags), flags);
+    });
+}
+
+function addStatus(program: Command): void {
+  clientCommand(program, 'status')
+    .description('show the nodes and how many partitions each leads')
+    .action(async (flags: ClientFlags) => {
+      const { runStatus } = await import('./run.ts');
+      await runStatus(flags);
+    });
+}
+
+/** Adds a subcommand with the options that all client commands share. */
+export function clientCommand(program: Command, name: string): Command {
+  const server = new Option('--server <address>', 'host:port or URL of any node, or a comma-separated list')
+    .default('127.0.0.1:7001', '127.0.0.1:7001, or another node of its dev cluster')
+    .env('FLOTILLA_SERVER');
+  const timeout = new Option('--timeout <time>', 'request timeout, such as 500ms or 5s; a bare number is seconds')
+    .default(5000, '5s')
+    .argParser(milliseconds);
+  return program
+    .command(name)
+    .addOption(server)
+    .addOption(timeout)
+    .option('--ca <file>', 'connect with TLS and trust the CAs in this file (env: FLOTILLA_CA)')
+    .option('--token-file <file>', 'file with the token (env: FLOTILLA_TOKEN_FILE, or the token in FLOTILLA_TOKEN)')
+    .option('--allow-token-over-http', 'send the token without TLS to addresses other than loopback')
+    .option('--json', 'print JSON')
+    .hook('preAction', (command) => {
+      command.setOptionValue('serverIsDefault', command.getOptionValueSource('server') === 'default');
+    });
+}
+
+/** Rewrites `--server X get k` as `get --server X k`, for each option that `clientCommand` adds. */
+export function commandFirst(program: Command, words: readonly string[]): readonly string[] {
+  const rest = [...words];
+  const names: string[] = [];
+  const options: string[] = [];
+  for (let command: Command | undefined = program; command !== undefined && command.commands.length > 0;) {
+    const [word] = rest;
+    if (word === undefined) return names;
+    if (/^--(server|timeout|ca|token-file)$/.test(word)) options.push(...rest.splice(0, 2));
+    else if (/^--((json|allow-token-over-http)$|(server|timeout|ca|token-file)=)/.test(word))
+      options.push(...rest.splice(0, 1));
+    else {
+      names.push(...rest.splice(0, 1));
+      command = command.commands.find((one) => one.name() === word || one.aliases().includes(word));
+    }
+  }
+  return [...names, ...options, ...rest];
+}
+
+export function prefixCommand(program: Command, name: string): Command {
+  return clientCommand(program, name)
+    .argument('[prefix]', 'only keys with this prefix')
+    .option('--prefix [prefix]', 'the same as the argument');
+}
+
+export function argumentOrPrefix(
+  program: Command,
+  argument: string | undefined,
+  { prefix }: PrefixOption,
+): string | undefined {
+  if (prefix === true && argument === undefined) program.error('flotilla: --prefix needs a value');
+  if (typeof prefix !== 'string') return argument;
+  if (argument !== undefined) program.error('flotilla: use either an argument or a --prefix value, not both');
+  return prefix;
+}
+
+function watchedPrefix(
+  program: Command,
+  argument: string | undefined,
+  flags: WatchFlags & PrefixOption,
+): string | undefined {
+  const prefix = argumentOrPrefix(program, argument, flags);
+  if (prefix !== undefined && flags.key !== undefined)
+    program.error('flotilla: use either a prefix or --key, not both');
+  return prefix;
+}
+
+/** Restores the quotes that a shell removes from `--if-match "1-2"`. */
+function quotedETags(text: string): string {
+  return /^[\d\s,-]+$/.test(text) ? text.replaceAll(/\d+-\d+/g, '"$&"') : text;
+}
+
+const unitMs: Readonly<Record<string, number>> = { ms: 1, s: 1000, sec: 1000, m: 60_000, min: 60_000 };
+
+function milliseconds(text: string): number {
+  const [, number, unit = 's'] = /^(\d{1,6}(?:\.\d{1,3})?) ?([a-z]+)?$/.exec(text.toLowerCase()) ?? [];
+  const ms = Number(number) * (unitMs[unit] ?? NaN);
+  if (ms >= 1 && ms <= 60_000) return ms;
+  throw new InvalidArgumentError('Expected 1ms to 60s, such as 500ms or 5s. A bare number is seconds.');
+}
+
+function amount(text: string): bigint {
+  if (!/^[+-]?[0-9]+$/.test(text)) throw new InvalidArgumentError('Expected an integer, such as 5 or -1.');
+  return BigInt(text);
+}
+
+function countNumber(text: string): number {
+  if (!/^[0-9]{1,9}$/.test(text) || Number(text) === 0) throw new InvalidArgumentError('Expected a number above 0.');
+  return Number(text);
+}

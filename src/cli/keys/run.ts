@@ -1,0 +1,149 @@
+/** Runs the client commands. Results go to stdout; a failure is one line on stderr and an exit code. */
+import { isUtf8 } from 'node:buffer';
+import type { Entry, Key, ScanEntry, ScanFolder, ScanKey } from '../../client/connect.ts';
+import { exitCodes, line, print, printNotice, withStore, type ClientFlags } from '../session/session.ts';
+import { statusLines } from '../cluster/status-lines.ts';
+import { escapeField } from '../terminal/escape.ts';
+
+export interface PutFlags extends ClientFlags {
+  readonly ttl?: string;
+  readonly keepTtl?: boolean;
+  readonly lease?: string;
+  readonly ifMatch?: string;
+  readonly ifNoneMatch?: string;
+  readonly contentType?: string;
+}
+
+export interface IncrementFlags extends ClientFlags {
+  readonly by?: bigint;
+  readonly ttl?: string;
+}
+
+export interface ScanFlags extends ClientFlags {
+  readonly values?: boolean;
+  readonly keysOnly?: boolean;
+  readonly delimiter?: string;
+  readonly limit?: number;
+  readonly reverse?: boolean;
+}
+
+export async function runPut(key: string, value: string, flags: PutFlags): Promise<void> {
+  await withStore(flags, async (store) => {
+    const { ttl, keepTtl, lease, ifMatch, ifNoneMatch, contentType } = flags;
+    const options = definedOnly({ ttl, keepTtl, lease, ifMatch, ifNoneMatch, contentType });
+    const bytes = value === '-' ? await readAll(process.stdin) : Buffer.from(value);
+    const { revision, etag, created, expiresAt } = await store.set(key, bytes, options);
+    if (flags.json === true) return print(line({ key, revision, etag, created, expiresAt }));
+    const what = created ? 'created' : 'replaced';
+    return print(`${what}, ETag ${etag}${expiresAt === undefined ? '' : `, expires ${expiresAt.toISOString()}`}\n`);
+  });
+}
+
+export async function runGet(key: string, flags: ClientFlags & { readonly stale?: boolean }): Promise<void> {
+  await withStore(flags, async (store) => {
+    const entry = await store.get(key, flags.stale === true ? { consistency: 'stale' } : {});
+    if (entry === undefined) return notFound(key);
+    if (entry.stalenessMs !== undefined && flags.json !== true) {
+      printNotice(`as of ${entry.stalenessMs} ms ago`);
+    }
+    if (flags.json === true) return print(line({ ...keyInJson(key), ...entryInJson(entry) }));
+    await print(entry.value);
+    // The newline keeps the prompt on its own line. A pipe or file gets only the value.
+    return process.stdout.isTTY ? print('\n') : true;
+  });
+}
+
+export async function runDel(key: string, flags: ClientFlags & { readonly ifMatch?: string }): Promise<void> {
+  await withStore(flags, async (store) => {
+    const { deleted, revision } = await store.delete(key, definedOnly({ ifMatch: flags.ifMatch }));
+    if (!deleted) return notFound(key);
+    return print(flags.json === true ? line({ key, revision, deleted }) : 'deleted\n');
+  });
+}
+
+export async function runDelPrefix(prefix: string, flags: ClientFlags): Promise<void> {
+  await withStore(flags, async (store) => {
+    const { deleted } = await store.deletePrefix(prefix);
+    if (flags.json === true) return print(line({ prefix, deleted }));
+    return print(`deleted ${deleted} ${deleted === 1 ? 'key' : 'keys'}\n`);
+  });
+}
+
+export async function runIncrement(key: string, flags: IncrementFlags): Promise<void> {
+  await withStore(flags, async (store) => {
+    const result = await store.increment(key, definedOnly({ by: flags.by, ttl: flags.ttl }));
+    return print(flags.json === true ? line({ key, ...result }) : `${result.value}\n`);
+  });
+}
+
+export async function runTouch(key: string, ttl: string, flags: ClientFlags): Promise<void> {
+  await withStore(flags, async (store) => {
+    const { revision, etag, expiresAt } = await store.touch(key, ttl);
+    if (expiresAt === undefined) return notFound(key);
+    return print(
+      flags.json === true ? line({ key, revision, etag, expiresAt }) : `expires ${expiresAt.toISOString()}\n`,
+    );
+  });
+}
+
+export async function runScan(prefix: string | undefined, flags: ScanFlags): Promise<void> {
+  await withStore(flags, async (store) => {
+    const { delimiter, limit, reverse } = flags;
+    const wanted = flags.keysOnly !== true && (flags.values === true || flags.json === true);
+    const options = definedOnly({ prefix: prefix === '' ? undefined : prefix, delimiter, limit, reverse });
+    for await (const entry of store.scan({ ...options, keysOnly: !wanted })) {
+      if (!(await print(scanLine(entry, flags)))) return;
+    }
+  });
+}
+
+export async function runStatus(flags: ClientFlags): Promise<void> {
+  await withStore(flags, async (store) => {
+    const status = await store.status();
+    return print(flags.json === true ? line(status) : `${statusLines(status).join('\n')}\n`);
+  });
+}
+
+function notFound(key: string): void {
+  printNotice(`nothing is stored under ${JSON.stringify(key)}`);
+  process.exitCode = exitCodes.notFound;
+}
+
+function scanLine(entry: ScanKey | ScanEntry | ScanFolder, { json, values }: ScanFlags): string | Uint8Array {
+  if (json === true) {
+    if ('folder' in entry) return line(bytesInJson('prefix', Buffer.from(entry.key)));
+    const { revision, etag, expiresAt } = entry;
+    const value = 'value' in entry ? bytesInJson('value', entry.value) : {};
+    return line({ ...keyInJson(entry.key), ...value, revision, etag, expiresAt });
+  }
+  const field = (data: Key): Buffer => Buffer.from(process.stdout.isTTY ? escapeField(data) : data);
+  const value = values === true && 'value' in entry ? [Buffer.from('\t'), field(entry.value)] : [];
+  return Buffer.concat([field(entry.key), ...value, Buffer.from('\n')]);
+}
+
+function entryInJson({ value, revision, etag, contentType, expiresAt, stalenessMs }: Entry): object {
+  return { ...bytesInJson('value', value), revision, etag, contentType, expiresAt, stalenessMs };
+}
+
+export function keyInJson(key: Key): object {
+  return typeof key === 'string' ? { key } : bytesInJson('key', key);
+}
+
+/** As in the HTTP API: bytes that are not UTF-8 go into `<name>Base64`. */
+export function bytesInJson(name: string, bytes: Uint8Array): object {
+  const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+  return isUtf8(buffer) ? { [name]: buffer.toString() } : { [`${name}Base64`]: buffer.toString('base64') };
+}
+
+async function readAll(stream: AsyncIterable<unknown>): Promise<Buffer> {
+  const chunks: Buffer[] = [];
+  for await (const chunk of stream) chunks.push(chunk as Buffer);
+  return Buffer.concat(chunks);
+}
+
+type Defined<T> = { [Name in keyof T]?: Exclude<T[Name], undefined> };
+
+/** Omits the properties whose value is undefined. */
+export function definedOnly<T extends object>(options: T): Defined<T> {
+  return Object.fromEntries(Object.entries(options).filter(([, value]) => value !== undefined)) as Defined<T>;
+}

@@ -1,0 +1,121 @@
+/** Formats the plan, the result and the data loss of a forced recovery for the terminal. */
+import type { Decision } from '../../server/recovery/decide.ts';
+import type { Survey, SurveyedReplica } from '../../server/recovery/survey.ts';
+import { votersOf, type SurvivingReplica, type Verdict } from '../../server/recovery/verdicts.ts';
+import { shownBytes } from '../cluster/lines.ts';
+import { table } from '../terminal/table.ts';
+import { escapeField } from '../terminal/escape.ts';
+
+const headings = ['partition', 'voters', 'left', 'log ends at', 'committed to', 'keys', 'bytes'];
+
+/** Lists the replicas of one node. */
+export function surveyLines({ replicas }: Survey): string[] {
+  const rows = replicas.map((replica) => [
+    String(replica.partition),
+    votersOf(replica).join(' '),
+    ...replicaCells(replica),
+  ]);
+  return table([headings.filter((heading) => heading !== 'left'), ...rows]);
+}
+
+export function decisionLines({ verdicts, lost }: Decision): string[] {
+  const rows = verdicts.map((verdict) => {
+    const best = bestOf(verdict);
+    const left = verdict.held.map(({ nodeId }) => nodeId).join(' ');
+    const cells = best === undefined ? ['', left, '', '', '', ''] : [votersOf(best.replica).join(' '), left];
+    const more = best === undefined ? [] : replicaCells(best.replica);
+    return [String(verdict.partition), ...cells, ...more, outcome(verdict)];
+  });
+  return [
+    ...table([[...headings, 'action'], ...rows]),
+    '',
+    ...summaryLines(
+      verdicts,
+      lost.map(({ nodeId }) => nodeId),
+    ),
+  ];
+}
+
+function bestOf(verdict: Verdict): SurvivingReplica | undefined {
+  return verdict.type === 'anew' ? verdict.from : verdict.held[0];
+}
+
+function replicaCells({ lastIndex, lastTerm, appliedIndex, keys, bytes }: SurveyedReplica): string[] {
+  return [`${lastIndex} (term ${lastTerm})`, String(appliedIndex), String(keys), shownBytes(bytes)];
+}
+
+function outcome(verdict: Verdict): string {
+  switch (verdict.type) {
+    case 'alive':
+      return 'none: the survivors have a majority';
+    case 'stuck':
+      return 'none: it has no majority, but none of its voters is named as lost';
+    case 'anew':
+      return `recover on ${verdict.beginning.nodeId}, as incarnation ${verdict.beginning.incarnation}`;
+    case 'empty':
+      return `NO REPLICA LEFT: recreate empty on ${verdict.beginning.nodeId}, as incarnation ${verdict.beginning.incarnation}`;
+  }
+}
+
+function summaryLines(verdicts: readonly Verdict[], lost: readonly string[]): string[] {
+  const recovered = verdicts.filter(({ type }) => type === 'anew').length;
+  const empty = verdicts.filter(({ type }) => type === 'empty').length;
+  if (recovered + empty === 0) return ['No partition has lost its majority to these nodes: there is nothing to do.'];
+  const uncertain = verdicts.flatMap((verdict) =>
+    verdict.type === 'anew' ? verdict.from.replica.lastIndex - verdict.from.replica.appliedIndex : [],
+  );
+  const entries = uncertain.reduce((sum, count) => sum + count, 0);
+  const caveat = 'They may include writes that returned an error.';
+  return [
+    `${recovered + empty} of ${verdicts.length} partitions have lost their majority.`,
+    ...(empty === 0 ? [] : [`${empty} of them have no surviving replica: their data is lost.`]),
+    'Lost: any writes acknowledged after the end of these logs. Their number cannot be determined.',
+    entries === 0
+      ? 'Kept: everything in these logs, and all of it is known to be committed.'
+      : `Kept: everything in these logs; ${entries} entries at their ends are not known to be committed. ${caveat}`,
+    `Removed from the cluster: ${lost.join(', ')}. Never start them from their old directories where they cannot reach a survivor.`,
+  ];
+}
+
+/** A recovery that loses one step of a transaction across partitions tears it. */
+export function transactionLines({ verdicts }: Decision): string[] {
+  if (!verdicts.some(({ partition, type }) => partition !== 0 && (type === 'anew' || type === 'empty'))) return [];
+  const warning = 'Recent transactions across partitions MAY BE LEFT HALF APPLIED, including acknowledged ones.';
+  const rows = verdicts.flatMap((verdict) =>
+    (bestOf(verdict)?.replica.transactions ?? []).map(({ id, committed, keys }) => [
+      id,
+      String(verdict.partition),
+      committed ? 'committed' : 'prepared',
+      keys.map((key) => escapeField(Buffer.from(key, 'base64'))).join(' '),
+    ]),
+  );
+  if (rows.length === 0) return [warning];
+  return [
+    `${warning} These were unfinished, and resolve once the nodes run. Check their keys afterwards:`,
+    ...table([['transaction', 'partition', 'state', 'locked keys'], ...rows.sort()]),
+  ];
+}
+
+/** Warns of the effect on tokens of recovering the metadata group, which is partition 0. */
+export function tokenLines({ verdicts }: Decision): string[] {
+  const { type } = verdicts.find(({ partition }) => partition === 0) ?? {};
+  if (type !== 'anew' && type !== 'empty') return [];
+  const loss =
+    type === 'anew'
+      ? 'Recent changes to tokens and roles may be lost, so REVOKED TOKENS MAY BE VALID AGAIN.'
+      : 'All tokens and roles are lost. The bootstrap tokens in the settings of the nodes are stored again, EVEN IF ' +
+        'THEY WERE REVOKED: replace their hashes before starting any node.';
+  return [`Tokens stay required. ${loss} Afterwards, review "flotilla token ls" and "flotilla role ls".`];
+}
+
+export function doneLines(decision: Decision, self: string, audit: string): string[] {
+  const own = decision.beginnings.filter(({ nodeId }) => nodeId === self);
+  const others = [...new Set(decision.beginnings.map(({ nodeId }) => nodeId))].filter((nodeId) => nodeId !== self);
+  const partitions = own.length === 1 ? '1 partition has' : `${own.length} partitions have`;
+  return [
+    `${partitions} been recovered on ${self}. Decision ${decision.name}, recorded in ${audit}.`,
+    others.length === 0
+      ? 'Start the surviving nodes, then add new ones.'
+      : `Do the same on ${others.join(', ')}, with the same plans: it must be decision ${decision.name} there too. Then start all of them, and add new ones.`,
+  ];
+}

@@ -1,0 +1,125 @@
+/** Shared by all commands that contact a cluster: the connection, output, error messages and exit codes. */
+import { asSentence } from '../../api/errors.ts';
+import { redactTokens } from '../../base/tokens.ts';
+import { connect, FlotillaError, type Store } from '../../client/connect.ts';
+import { credentialsOf, followTokenFile, type CredentialFlags } from './credentials.ts';
+import { chooseServer, otherDevServers } from './default-server.ts';
+import { usageExitCode } from '../terminal/report.ts';
+import { escapeField, escapeLines } from '../terminal/escape.ts';
+
+export interface ClientFlags extends CredentialFlags {
+  readonly server: string;
+  /** Neither `--server` nor FLOTILLA_SERVER was given. */
+  readonly serverIsDefault?: boolean;
+  /** In ms. */
+  readonly timeout: number;
+  readonly json?: boolean;
+}
+
+export const exitCodes = { other: 1, notFound: 3, conflict: 4, unavailable: 5, denied: 6, lost: 75 } as const;
+
+/** Fails at once, without waiting for the timeout, if no node is reachable. */
+export async function withStore(flags: ClientFlags, work: (store: Store) => Promise<unknown>): Promise<void> {
+  const { server, serverIsDefault, timeout } = flags;
+  let store: Store | undefined;
+  const stopFollowing = followTokenFile(flags, process.env, (token) => store?.auth.useToken(token));
+  try {
+    const credentials = await credentialsOf(flags, process.env);
+    const address = serverIsDefault === true ? await chooseServer(server, otherDevServers(server), timeout) : server;
+    store = connect(address, { ...credentials, timeoutMs: timeout, failFast: true });
+    await work(store);
+  } catch (error) {
+    if (!(error instanceof FlotillaError)) throw error;
+    refuse(error);
+  } finally {
+    stopFollowing();
+    await store?.close();
+  }
+}
+
+const hints: Partial<Record<FlotillaError['code'], string>> = {
+  unreachable: ' Set the address with --server or FLOTILLA_SERVER.',
+  unauthenticated: ' Pass a valid token with --token-file or FLOTILLA_TOKEN.',
+};
+
+/** Advice for programs, and its counterpart on the command line. */
+const rewordings = [
+  ['GET /v1/watch/cursor', 'flotilla cursor'],
+  ['GET /v1/auth/self', '"flotilla auth whoami"'],
+  [' Send it as "Authorization: Bearer flt_…".', ''],
+  ['use insecure', 'pass --insecure'],
+  ['set allowTokenOverHttp', 'pass --allow-token-over-http'],
+  ['as tls.ca or --ca', 'with --ca or FLOTILLA_CA'],
+] as const;
+
+function refuse(error: FlotillaError): void {
+  const { code, detail, idempotencyKey } = error;
+  const message =
+    idempotencyKey === undefined
+      ? detail
+      : detail.replace(/: repeat it with the idempotencyKey.*$/, '; read it to find out.');
+  const reworded = rewordings.reduce((text, [from, to]) => text.replaceAll(from, to), message);
+  const hint = hints[code];
+  printNotice((hint === undefined ? reworded : asSentence(reworded) + hint).replaceAll(/\s+/g, ' '));
+  process.exitCode = exitCodeOf(error);
+}
+
+function exitCodeOf({ code, status = 0 }: FlotillaError): number {
+  switch (code) {
+    case 'key_not_found':
+    case 'not_found':
+    case 'lease_not_found':
+      return exitCodes.notFound;
+    case 'precondition_failed':
+    case 'not_an_integer':
+    case 'integer_overflow':
+    case 'change_refused':
+    case 'feature_not_enabled':
+    case 'lock_held':
+      return exitCodes.conflict;
+    case 'lease_lost':
+    case 'lock_lost':
+      return exitCodes.lost;
+    case 'invalid_argument':
+    case 'invalid_request':
+    case 'invalid_key':
+    case 'invalid_ttl':
+      return usageExitCode;
+    case 'unauthenticated':
+    case 'forbidden':
+      return exitCodes.denied;
+    case 'unreachable':
+    case 'deadline_exceeded':
+    case 'not_leader':
+    case 'overloaded':
+    case 'disk_full':
+    case 'request_in_progress':
+      return exitCodes.unavailable;
+    default:
+      return status === 503 || status === 504 ? exitCodes.unavailable : exitCodes.other;
+  }
+}
+
+export function printNotice(message: string): void {
+  process.stderr.write(`flotilla: ${escapeField(redactTokens(message))}\n`);
+}
+
+/**
+ * Writes to stdout: escaped on a terminal, byte for byte to a pipe or file. Resolves to false if the reader has gone,
+ * as with `| head`.
+ */
+export function print(data: string | Uint8Array): Promise<boolean> {
+  const chunk = process.stdout.isTTY ? escapeLines(data) : data;
+  return new Promise((resolve) => {
+    process.stdout.write(chunk, (error) => resolve(error === undefined || error === null));
+  });
+}
+
+/** Prints `value` with `--json`, and otherwise `lines`. */
+export function printLines({ json }: ClientFlags, value: object, lines: readonly string[]): Promise<boolean> {
+  return print(json === true ? line(value) : `${lines.join('\n')}\n`);
+}
+
+export function line(value: object): string {
+  return `${JSON.stringify(value)}\n`;
+}

@@ -1,0 +1,293 @@
+/**
+ * Sends one request to one node over a pooled connection. It uses `node:http`, because loading `undici` takes 220 ms of
+ * CPU time, which every command would pay.
+ */
+import {
+  request as httpRequest,
+  type Agent,
+  type ClientRequest,
+  type IncomingHttpHeaders,
+  type IncomingMessage,
+} from 'node:http';
+import { performance } from 'node:perf_hooks';
+import type { TLSSocket } from 'node:tls';
+import { hostNames } from '../../base/host-names.ts';
+import { portOf, prefixOf } from '../routing/addresses.ts';
+import { ConnectionLimiter } from '../flow-control/connection-limiter.ts';
+import { clientLimits } from '../limits.ts';
+import { PooledConnections } from './pooled-connections.ts';
+import { handshakeFailure, type Agents } from './tls.ts';
+import { Upload } from './upload.ts';
+
+export interface HttpRequest {
+  readonly method: string;
+  /** A URL without a trailing slash. It may have a path prefix. */
+  readonly node: string;
+  /** The path and query, sent without normalization. */
+  readonly path: string;
+  readonly headers: Readonly<Record<string, string>>;
+  readonly body: Uint8Array | undefined;
+  /** Sent in place of `body`. It needs the header `Expect: 100-continue`. */
+  readonly upload?: AsyncIterable<Uint8Array> | undefined;
+  readonly timeoutMs: number;
+  /** On a pooled connection, the response must begin within this time. The default is `timeoutMs`. */
+  readonly silenceMs?: number | undefined;
+  readonly connectTimeoutMs: number;
+  /** The sender has taken no connection from `ConnectionLimiter`, so none is given back. */
+  readonly unqueued?: true | undefined;
+  /** Receives each line of a successful response as it arrives, instead of the response's body. */
+  readonly onLine?: ((line: string) => void) | undefined;
+}
+
+export interface NodeResponse {
+  readonly type: 'answer';
+  readonly status: number;
+  /** Names in lower case. */
+  readonly headers: IncomingHttpHeaders;
+  readonly body: Buffer;
+}
+
+export interface HttpFailure {
+  readonly type: 'failure';
+  /** A human-readable reason, such as `connection refused`. */
+  readonly reason: string;
+  /** No part of the request was sent, so it certainly had no effect. */
+  readonly neverSent: boolean;
+  /** The cluster check stopped the request, or its upload had not started, so it had no effect. */
+  readonly noEffect?: boolean;
+  readonly timedOut: boolean;
+  /** The TLS handshake failed in a way that a retry does not fix, such as an untrusted certificate. */
+  readonly tlsFailed?: boolean;
+  /** A reused connection broke. The node may have just closed it as idle, so this says little about the node. */
+  readonly onReusedConnection: boolean;
+  /** The request timed out on a reused connection, before any response. */
+  readonly wasSilent?: boolean;
+  readonly cause: Error;
+}
+
+/** Owns the connections: a pool for each node. */
+export class HttpExchanger {
+  /** A sender takes a connection here first. A request that queued in the agent would use up its timeout there. */
+  readonly connections: ConnectionLimiter;
+  /** For streams, which have connections of their own. */
+  readonly streamAgent: Agent;
+  readonly pooled: PooledConnections;
+  readonly #agents: Agents;
+  readonly #open = new Set<ClientRequest>();
+  #closed = false;
+
+  constructor(connectionsPerNode: number, agents: Agents) {
+    this.#agents = agents;
+    this.streamAgent = agents.streams;
+    this.pooled = new PooledConnections([agents.calls, agents.keys]);
+    this.connections = new ConnectionLimiter(connectionsPerNode);
+  }
+
+  get isClosed(): boolean {
+    return this.#closed;
+  }
+
+  /** Sends on a connection that the caller has taken from `connections`, and gives it back. Never rejects. */
+  send(request: HttpRequest): Promise<NodeResponse | HttpFailure> {
+    return this.#exchange(request, request.unqueued !== true);
+  }
+
+  /** Sends without taking a connection: the calls that wait for the response may hold all of them. Never rejects. */
+  probe(request: HttpRequest): Promise<NodeResponse | HttpFailure> {
+    return this.#exchange(request, false);
+  }
+
+  #exchange(request: HttpRequest, givesBack: boolean): Promise<NodeResponse | HttpFailure> {
+    if (this.#closed) return Promise.resolve({ ...failureOf('the store was closed'), neverSent: true });
+    return new Promise((resolve) => {
+      const { body } = request;
+      const outgoing = beginRequest(
+        request,
+        request.path.startsWith('/v1/kv/') ? this.#agents.keys : this.#agents.calls,
+      );
+      const sentAtMs = performance.now();
+      // A request that bypasses the queue may be a long poll, whose silence means nothing.
+      const suspect = request.unqueued === true ? undefined : () => this.pooled.discardIdle(sentAtMs, request.node);
+      const attempt = new Attempt(outgoing, request, suspect);
+      const failed = (error: Error): HttpFailure => {
+        const failure = attempt.failure(error);
+        if (failure.wasSilent === true) this.pooled.discardIdle(sentAtMs);
+        if (failure.wasSilent === true || failure.onReusedConnection) this.pooled.discardIdle(Infinity, request.node);
+        return failure;
+      };
+      this.#open.add(outgoing);
+      if (!outgoing.reusedSocket) outgoing.once('socket', (socket) => this.pooled.opened(request.node, socket));
+      outgoing.on('close', () => {
+        this.#open.delete(outgoing);
+        if (givesBack) this.connections.giveBack(request.node);
+      });
+      outgoing.on('response', (incoming) => {
+        this.pooled.used(incoming.socket);
+        const chunks: Buffer[] = [];
+        if (request.onLine !== undefined && isExpectedStream(request, incoming)) readLines(incoming, request.onLine);
+        else incoming.on('data', (chunk: Buffer) => chunks.push(chunk));
+        incoming.on('error', (error) => resolve(failed(error)));
+        incoming.on('end', () => {
+          attempt.end();
+          const { statusCode = 0, headers: responseHeaders } = incoming;
+          resolve({ type: 'answer', status: statusCode, headers: responseHeaders, body: Buffer.concat(chunks) });
+        });
+      });
+      const upload = request.upload && new Upload(outgoing, request.upload, () => attempt.end());
+      outgoing.on('error', (error) => resolve({ ...failed(error), noEffect: upload?.started === false }));
+      if (upload === undefined) outgoing.end(body);
+    });
+  }
+
+  /** Fails the requests in flight and those that wait for a connection. */
+  close(): void {
+    this.#closed = true;
+    this.connections.close();
+    for (const outgoing of this.#open) outgoing.destroy(new Error('the store was closed'));
+    this.#agents.calls.destroy();
+    this.#agents.keys.destroy();
+  }
+}
+
+/** Lines take effect before `ClusterPin` sees the response, so its check of the sender is repeated here. */
+function isExpectedStream({ headers: sent }: HttpRequest, { statusCode, headers }: IncomingMessage): boolean {
+  return statusCode === 200 && 'flotilla-node' in headers && headers['flotilla-cluster'] === sent['Flotilla-Cluster'];
+}
+
+function readLines(incoming: IncomingMessage, onLine: (line: string) => void): void {
+  let partial = '';
+  incoming.setEncoding('utf8').on('data', (chunk: string) => {
+    const lines = chunk.split('\n');
+    lines[0] = partial + (lines[0] ?? '');
+    partial = lines.pop() ?? '';
+    for (const line of lines) onLine(line);
+  });
+}
+
+/** A failure that the client found by itself, without a socket error. */
+export function failureOf(reason: string): HttpFailure {
+  const cause = new Error(reason);
+  return { type: 'failure', reason, neverSent: false, timedOut: false, onReusedConnection: false, cause };
+}
+
+/** Nothing is sent until the request is ended. The agent provides TLS, and must match the scheme of the node's URL. */
+export function beginRequest(request: HttpRequest, agent: Agent): ClientRequest {
+  const { method, node, path, headers, body } = request;
+  const url = new URL(node);
+  const host = url.hostname.replace(/^\[|\]$/g, '');
+  const length = body === undefined || body.length === 0 ? {} : { 'Content-Length': String(body.length) };
+  return httpRequest({
+    ...{ method, protocol: url.protocol, host, port: portOf(url), path: prefixOf(url) + path, agent },
+    headers: { ...headers, ...length },
+  });
+}
+
+/** Tracks the progress of a request and enforces its timeouts. */
+export class Attempt {
+  readonly #outgoing: ClientRequest;
+  readonly #timers: NodeJS.Timeout[] = [];
+  #ended = false;
+  #sent = false;
+  #responded = false;
+  /** The socket, from its connection until the end of its TLS handshake. */
+  #handshaking: TLSSocket | undefined;
+  #timedOut: string | undefined;
+  /** The IP address, if the request opened a connection. */
+  #connectedTo: string | undefined;
+
+  /** `onSuspect` is called if a pooled connection stays silent for a while. */
+  constructor(outgoing: ClientRequest, request: HttpRequest, onSuspect?: () => void) {
+    const { timeoutMs, silenceMs = timeoutMs, connectTimeoutMs } = request;
+    this.#outgoing = outgoing;
+    const limit = (ms: number, reason: string, isMet: () => boolean): NodeJS.Timeout => {
+      const stop = (): void => {
+        if (isMet()) return;
+        this.#timedOut = reason;
+        outgoing.destroy(new Error(reason));
+      };
+      // Responses that have arrived are read first: this process may be the one that was slow.
+      const timer = setTimeout(() => setImmediate(stop), ms);
+      this.#timers.push(timer);
+      return timer;
+    };
+    const hasResponse = (): boolean => this.#responded || this.#ended;
+    outgoing.once('response', () => (this.#responded = true));
+    outgoing.on('socket', (socket) => {
+      // The timeout starts only now, because no call of a burst is sent until the application has made the last one.
+      limit(timeoutMs, `no response within ${Math.round(timeoutMs)} ms`, () => this.#ended);
+      if (outgoing.reusedSocket) {
+        const { suspectSilenceMs } = clientLimits;
+        const suspect = (): void => {
+          if (hasResponse()) return;
+          onSuspect?.();
+          const reason = `no response within ${Math.round(silenceMs)} ms`;
+          if (silenceMs < timeoutMs) limit(Math.max(1, silenceMs - suspectSilenceMs), reason, hasResponse);
+        };
+        this.#timers.push(setTimeout(() => setImmediate(suspect), suspectSilenceMs));
+      }
+      if (!socket.connecting) {
+        this.#sent = true;
+        return;
+      }
+      const connectMs = connectTimeoutMs + hostNames.extraConnectMs(outgoing.host);
+      const connecting = limit(
+        connectMs,
+        `no connection within ${connectMs} ms`,
+        () => !socket.connecting || this.#ended,
+      );
+      socket.once('connect', () => {
+        this.#connectedTo = socket.remoteAddress;
+        clearTimeout(connecting);
+        if ('encrypted' in socket) this.#handshaking = socket as TLSSocket;
+        else this.#sent = true;
+      });
+      // Node.js holds the request back until it has verified the certificate.
+      socket.once('secureConnect', () => {
+        this.#handshaking = undefined;
+        this.#sent = true;
+      });
+    });
+  }
+
+  end(): void {
+    this.#ended = true;
+    for (const timer of this.#timers) clearTimeout(timer);
+  }
+
+  failure(error: Error): HttpFailure {
+    this.end();
+    const timedOut = this.#timedOut !== undefined;
+    const tlsReason = this.#handshaking && handshakeFailure(error, Boolean(this.#handshaking.authorizationError));
+    const { host } = this.#outgoing;
+    const reason = this.#timedOut ?? tlsReason ?? reasonOf(error);
+    if (!this.#responded) hostNames.demote(host, this.#connectedTo);
+    return {
+      type: 'failure',
+      reason: this.#sent ? reason : hostNames.explain(host, reason),
+      tlsFailed: tlsReason !== undefined,
+      neverSent: !this.#sent,
+      timedOut,
+      onReusedConnection: this.#outgoing.reusedSocket && !timedOut,
+      wasSilent: this.#outgoing.reusedSocket && timedOut && !this.#responded,
+      cause: error,
+    };
+  }
+}
+
+const reasons: Readonly<Record<string, string>> = {
+  ECONNREFUSED: 'connection refused',
+  ECONNRESET: 'connection lost',
+  EPIPE: 'connection lost',
+  EHOSTUNREACH: 'no route to host',
+  ENETUNREACH: 'network unreachable',
+  ETIMEDOUT: 'connection timed out',
+};
+
+/** A human-readable reason for a socket error. */
+export function reasonOf(error: Error): string {
+  // A name with several addresses fails with one error for each.
+  const errors: readonly unknown[] = error instanceof AggregateError ? error.errors : [error];
+  const { code, message } = (errors[0] ?? error) as NodeJS.ErrnoException;
+  if (code?.startsWith('HPE_') === true) return 'invalid HTTP response';
+  return reasons[code ?? ''] ?? (message === '' ? (code ?? 'the connection failed') : message);
+}

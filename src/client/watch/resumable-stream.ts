@@ -1,0 +1,280 @@
+/**
+ * The lines of a watch, as one sequence without gaps or duplicates. If a node fails, ends or refuses the stream, or
+ * stops responding, the watch resumes on another node after the last cursor.
+ *
+ * Until a node first accepts it, the watch has a deadline, because the address may be wrong. After that it has none.
+ */
+import { performance } from 'node:perf_hooks';
+import type { Problem } from '../../api/errors.ts';
+import { isListingCursor } from '../../base/watch-cursor.ts';
+import {
+  finalRefusal,
+  classifyResponse,
+  moreInformative,
+  refusalOf,
+  tlsRefusal,
+  type Refusal,
+} from '../calls/responses.ts';
+import type { ClusterPin } from '../routing/cluster-pin.ts';
+import { FlotillaError } from '../flotilla-error.ts';
+import type { HttpFailure } from '../http/exchange.ts';
+import { clientLimits } from '../limits.ts';
+import type { Nodes } from '../routing/nodes.ts';
+import type { LineStream } from '../http/stream-exchange.ts';
+import type { ReleaseStart, WatchStarts } from './start-limiter.ts';
+
+/** One line of the response, in wire format. */
+export interface WatchLine {
+  readonly event: string;
+  /** Absent if the watch cannot resume from this line. */
+  readonly cursor?: string;
+  readonly data?: unknown;
+}
+
+export interface WatchParts {
+  readonly nodes: Nodes;
+  readonly pin: ClusterPin;
+  readonly failFast: boolean;
+  /** Refreshes the member list from `node`, which has just responded. */
+  readonly learnNodes: (node: string) => void;
+}
+
+export interface WatchRequest {
+  /** Includes the query. */
+  readonly path: string;
+  /** The cursor to resume after. Undefined starts now. */
+  readonly from: string | undefined;
+  /** Without `from`, lists the current entries first. */
+  readonly initial: boolean;
+  /** The time within which a node must first accept the watch. */
+  readonly timeoutMs: number;
+  /** As in `CallLimits`. */
+  readonly defaultTimeout: boolean;
+  /** Called when a node first accepts the watch, with what is left of `timeoutMs`. */
+  readonly onBegun?: ((leftMs: number) => void) | undefined;
+}
+
+export class ResumableStream {
+  readonly #parts: WatchParts;
+  readonly #request: WatchRequest;
+  readonly #signal: AbortSignal;
+  readonly #starts: WatchStarts;
+  #deadlineAtMs: number;
+  /** The last cursor that was yielded. */
+  #cursor: string | undefined;
+  #begun = false;
+  /** Attempts since a stream last delivered more than its opening line. */
+  #attempts = 0;
+  readonly #refusedBy = new Set<string>();
+  #last: Refusal | undefined;
+
+  /** Aborting `signal` closes the connection and ends the iteration. */
+  constructor(parts: WatchParts, starts: WatchStarts, request: WatchRequest, signal: AbortSignal) {
+    this.#parts = parts;
+    this.#starts = starts;
+    this.#request = request;
+    this.#signal = signal;
+    this.#cursor = request.from;
+    this.#deadlineAtMs = performance.now() + request.timeoutMs;
+  }
+
+  /** Yields every line except `end`. Throws a FlotillaError for a failure that is not retried. */
+  async *all(): AsyncGenerator<WatchLine, void, undefined> {
+    while (!this.#stopped()) {
+      const release = await this.#takeSlot();
+      if (release === undefined && this.#stopped()) return;
+      if (release === undefined) throw this.#giveUp();
+      const node = this.#parts.nodes.next(this.#refusedBy);
+      const leftMs = this.#begun ? this.#request.timeoutMs : Math.max(1, this.#deadlineAtMs - performance.now());
+      const { tokenVersion } = this.#parts.pin;
+      let retryAfterMs = 0;
+      try {
+        const response = await this.#open(node, leftMs);
+        if (response.type === 'stream') yield* this.#readStream(node, response, () => release(true));
+        else if (response.type === 'failure') this.#failed(node, response, leftMs);
+        else retryAfterMs = response.retryAfterMs;
+      } catch (error) {
+        // The stream has outlived the secret that opened it, and resumes with the store's new one.
+        const isRefused = error instanceof FlotillaError && error.code === 'unauthenticated';
+        if (!isRefused || tokenVersion === this.#parts.pin.tokenVersion) throw error;
+      } finally {
+        release(false);
+      }
+      if (this.#stopped()) return;
+      this.#refusedBy.add(node);
+      await this.#backOff(retryAfterMs);
+    }
+  }
+
+  /** Undefined if the watch is stopped, or its deadline passes first. */
+  async #takeSlot(): Promise<ReleaseStart | undefined> {
+    const { path, defaultTimeout } = this.#request;
+    const queuedAtMs = performance.now();
+    // The default timeout does not count the time in the queue up to the last successful start of another watch.
+    const deadlineAtMs = (): number =>
+      this.#deadlineAtMs + (defaultTimeout ? Math.max(0, this.#starts.succeededAtMs - queuedAtMs) : 0);
+    const leftMs = (): number => (this.#begun ? Infinity : deadlineAtMs() - performance.now());
+    const release = await this.#starts.take({ target: path, signal: this.#signal, leftMs });
+    this.#deadlineAtMs = deadlineAtMs();
+    return release;
+  }
+
+  async #open(
+    node: string,
+    leftMs: number,
+  ): Promise<LineStream | HttpFailure | { readonly type: 'refused'; retryAfterMs: number }> {
+    const { nodes, learnNodes } = this.#parts;
+    const { attemptShare, nodeTimeoutShare: answerReturnShare, connectTimeoutMs } = clientLimits;
+    const { timeoutMs: whole } = this.#request;
+    // After `synced` the parameter is omitted, so that an older node can take over.
+    const path = this.#request.path + (this.#isListing() ? '&initial=true' : '');
+    const timeoutMs = nodes.count === 1 ? leftMs : Math.min(leftMs, whole * attemptShare);
+    const headers: Record<string, string> = {
+      Accept: 'application/x-ndjson',
+      'Flotilla-Timeout-Ms': String(Math.max(1, Math.floor(timeoutMs * answerReturnShare))),
+    };
+    // The cursor of a cluster with many partitions fits in a header, but may be too long for a URL.
+    if (this.#cursor !== undefined) headers['Last-Event-ID'] = this.#cursor;
+    const request = { method: 'GET', node, path, headers, body: undefined, timeoutMs, connectTimeoutMs };
+    const response = await this.#parts.pin.openLines(request, this.#signal);
+    if (response.type === 'failure') return response;
+    const head =
+      response.type === 'answer' ? response : { ...response, type: 'answer' as const, body: Buffer.alloc(0) };
+    const verdict = classifyResponse(head, node);
+    if (response.headers['flotilla-node'] !== undefined) nodes.responded(node);
+    if (response.type === 'stream' && verdict.type === 'result') {
+      learnNodes(node);
+      if (!this.#begun) this.#request.onBegun?.(this.#deadlineAtMs - performance.now());
+      this.#begun = true;
+      return response;
+    }
+    if (verdict.type === 'result') throw new FlotillaError(invalidStream(node, response.status));
+    if (this.#isListing() && rejectsInitial(verdict.refusal)) {
+      // During a rolling upgrade, another node may support it.
+      learnNodes(node);
+      this.#last = cannotList(node);
+      return { type: 'refused', retryAfterMs: 0 };
+    }
+    if (verdict.type === 'refused' && !verdict.again) throw new FlotillaError(verdict.refusal);
+    const { refusal } = verdict;
+    this.#last = moreInformative(this.#last, refusal);
+    if (refusal.code === 'shutting_down') nodes.coolDownFor(node, refusal.retryAfterMs ?? 0);
+    return { type: 'refused', retryAfterMs: refusal.retryAfterMs ?? 0 };
+  }
+
+  /** Yields one stream's lines. `onStarted` waits for a listing's first page, which is most of the node's work. */
+  async *#readStream(
+    node: string,
+    { lines, broken }: LineStream,
+    onStarted: () => void,
+  ): AsyncGenerator<WatchLine, void, undefined> {
+    let count = 0;
+    const lists = this.#isListing();
+    if (!lists) onStarted();
+    for await (const text of lines) {
+      if (this.#stopped()) return;
+      const line = parse(text, node);
+      if (line.event === 'end') return this.#ended(node, line.data as Problem);
+      // Safety: if `initial` was lost on the way, the listing must not be skipped silently.
+      const skipsListing = this.#isListing() && line.event !== 'synced' && !isListingCursor(line.cursor ?? '');
+      if (skipsListing && line.cursor !== undefined) throw new FlotillaError(invalidStream(node, 200));
+      count += 1;
+      if (lists && count === 2) onStarted();
+      // Only progress resets the backoff, so that streams that end at once are not reopened in a tight loop.
+      if (count > 1) this.#attempts = 0;
+      if (count > 1) this.#refusedBy.clear();
+      if (line.cursor !== undefined) this.#cursor = line.cursor;
+      yield line;
+    }
+    const reason = broken();
+    if (reason !== undefined && !this.#stopped()) this.#parts.nodes.failed(node, reason);
+  }
+
+  #ended(node: string, problem: Problem): void {
+    if (!problem.retryable) throw new FlotillaError(refusalOf(problem));
+    if (problem.code === 'shutting_down') this.#parts.nodes.coolDownFor(node, clientLimits.coolDownMsMin);
+  }
+
+  /** `leftMs` is the time that the watch had left to start when the attempt began. */
+  #failed(node: string, { reason, timedOut, neverSent, tlsFailed, cause }: HttpFailure, leftMs: number): void {
+    if (this.#stopped()) return;
+    // A timeout after a shortened attempt does not count against the node, and the earlier failure says more.
+    const cutShort = timedOut && leftMs < this.#request.timeoutMs * clientLimits.attemptShare;
+    if (cutShort && this.#last !== undefined) return;
+    const { nodes } = this.#parts;
+    nodes.failed(node, reason, tlsFailed);
+    // A running watch outlasts an expired certificate, as it does any other outage.
+    if (!this.#begun && nodes.blockedByTls()) throw new FlotillaError(tlsRefusal(nodes.describe(), cause));
+    const code = timedOut && !neverSent ? 'deadline_exceeded' : 'unreachable';
+    this.#last = moreInformative(this.#last, { code, detail: '', outcome: 'not_applied', retryable: true, cause });
+  }
+
+  /** Always waits, because many watches may have lost their node. `retryAfterMs` applies if no other node is left. */
+  async #backOff(retryAfterMs: number): Promise<void> {
+    const { nodes, failFast } = this.#parts;
+    const hasUntried = nodes.hasAvailable(this.#refusedBy);
+    if (!hasUntried) this.#refusedBy.clear();
+    this.#attempts += 1;
+    const { backOffMsMin, watchBackOffMsMax } = clientLimits;
+    const longest = Math.min(watchBackOffMsMax, backOffMsMin * 2 ** this.#attempts);
+    const waitMs = Math.max(hasUntried ? 0 : retryAfterMs, longest * (0.5 + Math.random() / 2));
+    if (!this.#begun) {
+      const late = performance.now() + waitMs >= this.#deadlineAtMs;
+      if (late || (failFast && nodes.allFailed())) throw this.#giveUp();
+    }
+    await this.#sleep(waitMs);
+  }
+
+  #isListing(): boolean {
+    return this.#cursor === undefined ? this.#request.initial : isListingCursor(this.#cursor);
+  }
+
+  #stopped(): boolean {
+    return this.#signal.aborted;
+  }
+
+  #giveUp(): FlotillaError {
+    const { timeoutMs } = this.#request;
+    return new FlotillaError(finalRefusal(this.#last, { tried: this.#parts.nodes.describe(), timeoutMs }));
+  }
+
+  #sleep(ms: number): Promise<void> {
+    const signal = this.#signal;
+    return new Promise((resolve) => {
+      const wake = (): void => {
+        clearTimeout(timer);
+        signal.removeEventListener('abort', wake);
+        resolve();
+      };
+      const timer = setTimeout(wake, ms);
+      signal.addEventListener('abort', wake);
+    });
+  }
+}
+
+function parse(text: string, node: string): WatchLine {
+  try {
+    const line = JSON.parse(text) as WatchLine | null;
+    if (typeof line?.event === 'string') return line;
+  } catch {
+    // Reported below.
+  }
+  throw new FlotillaError(invalidStream(node, 200));
+}
+
+/** An older node names the query parameter that it does not know. */
+function rejectsInitial({ code, detail }: Refusal): boolean {
+  return code === 'invalid_request' && detail.includes('query parameter "initial"');
+}
+
+function cannotList(node: string): Refusal {
+  const detail =
+    `${node} runs an older version that cannot list entries in a watch, and no newer node responded. ` +
+    'Upgrade the nodes, or take a cursor, scan, then watch from the cursor.';
+  return { code: 'feature_not_enabled', detail, outcome: 'not_applied', retryable: false, status: 400 };
+}
+
+function invalidStream(node: string, status: number): Refusal {
+  const detail = `${node} returned an invalid watch stream. Check whether a proxy is modifying responses.`;
+  return { code: 'unexpected_answer', detail, outcome: 'not_applied', retryable: false, status };
+}

@@ -1,0 +1,131 @@
+/** Turns the lines of a watch stream into events, at the consumer's pace. */
+import { isListingCursor } from '../../base/watch-cursor.ts';
+import { abortedRefusal, onAbort } from '../calls/abort.ts';
+import { closedRefusal } from '../calls/responses.ts';
+import type { CallLimits } from '../calls/caller.ts';
+import { FlotillaError, invalidArgument } from '../flotilla-error.ts';
+import { bytesOf, jsonBytes, keyBytes } from '../calls/request-parts.ts';
+import { keyOf, valueOf } from '../keys/values.ts';
+import { ResumableStream, type WatchLine, type WatchParts, type WatchRequest } from './resumable-stream.ts';
+import type { InitialWatchOptions, WatchCursorOptions, WatchEvent } from './options.ts';
+import { WatchStarts } from './start-limiter.ts';
+
+type Options = Partial<InitialWatchOptions>;
+type Limits = CallLimits & Pick<WatchRequest, 'onBegun'>;
+
+/** The data of a change, in wire format. */
+interface JsonChange {
+  readonly key?: string;
+  readonly keyBase64?: string;
+  readonly value?: string;
+  readonly valueBase64?: string;
+  readonly contentType?: string;
+  readonly revision: number;
+  readonly etag: string;
+  readonly partition: number;
+}
+
+/** All watches of a store. */
+export class Watches {
+  readonly #parts: WatchParts;
+  readonly #open = new Set<AbortController>();
+  readonly #starts = new WatchStarts();
+  #closed = false;
+
+  constructor(parts: WatchParts) {
+    this.#parts = parts;
+  }
+
+  /** The watch starts at the first iteration. */
+  begin(options: Options, limits: Limits): AsyncIterableIterator<WatchEvent> {
+    const stop = new AbortController();
+    const events = this.#events(options, limits, stop);
+    return {
+      [Symbol.asyncIterator]() {
+        return this;
+      },
+      next: () => events.next(),
+      return: () => {
+        // A generator's own `return` would wait for a pending `next`.
+        stop.abort();
+        return events.return(undefined);
+      },
+    };
+  }
+
+  /** The first event of a watch is a bookmark. Unlike `/v1/watch/cursor`, this also works on older nodes. */
+  async cursor(options: WatchCursorOptions, limits: CallLimits): Promise<string> {
+    const { signal } = options;
+    let timer: NodeJS.Timeout | undefined;
+    // The watch's own deadline does not cover a node that accepts it and then sends nothing.
+    const onBegun = (leftMs: number): void => {
+      timer = setTimeout(() => void events.return?.(), Math.max(1, leftMs));
+    };
+    const events = this.begin({ ...options, initial: false, bookmarks: true }, { ...limits, onBegun });
+    try {
+      for await (const { cursor } of events) return cursor;
+    } finally {
+      clearTimeout(timer);
+    }
+    if (signal?.aborted === true) throw new FlotillaError(abortedRefusal(signal));
+    const detail = `No node returned a cursor within ${limits.timeoutMs} ms.`;
+    throw new FlotillaError({ code: 'deadline_exceeded', detail, outcome: 'not_applied', retryable: true });
+  }
+
+  /** Ends every watch with the error `closed`. */
+  close(): void {
+    this.#closed = true;
+    for (const stop of this.#open) stop.abort();
+  }
+
+  async *#events(options: Options, limits: Limits, stop: AbortController): AsyncGenerator<WatchEvent, void, undefined> {
+    const { signal, bookmarks = false, initial = false } = options;
+    const skipped = [bookmarks ? '' : 'bookmark', initial ? '' : 'synced'];
+    const request = requestOf(options, limits);
+    const abort = (): void => stop.abort();
+    if (this.#closed || signal?.aborted === true) abort();
+    const stopListening = signal && onAbort(signal, abort);
+    this.#open.add(stop);
+    try {
+      for await (const line of new ResumableStream(this.#parts, this.#starts, request, stop.signal).all()) {
+        const event = eventOf(line);
+        if (event !== undefined && !skipped.includes(event.type)) yield event;
+        if (stop.signal.aborted) break;
+      }
+    } finally {
+      stop.abort();
+      this.#open.delete(stop);
+      stopListening?.();
+    }
+    if (this.#closed && signal?.aborted !== true) throw new FlotillaError(closedRefusal);
+  }
+}
+
+function requestOf({ prefix, key, from, initial = false }: Options, limits: Limits): WatchRequest {
+  if (prefix !== undefined && key !== undefined) {
+    throw invalidArgument('Pass either key or prefix, not both. Omit both to watch all keys.');
+  }
+  if (from !== undefined && !/^[\x21-\x7e]+$/.test(from)) {
+    throw invalidArgument('from must be an unmodified cursor from watchCursor, an event or a bookmark.');
+  }
+  if (initial && from !== undefined && !isListingCursor(from)) {
+    throw invalidArgument(
+      'This cursor resumes changes only, so it cannot be combined with initial. ' +
+        'Omit from to list the current entries, or omit initial to resume.',
+    );
+  }
+  const what =
+    key !== undefined ? jsonBytes('key', keyBytes(key)) : jsonBytes('prefix', bytesOf(prefix ?? '', 'prefix'));
+  const { timeoutMs, defaultTimeout = false, onBegun } = limits;
+  const path = `/v1/watch?${new URLSearchParams(what).toString()}`;
+  return { path, from, initial, timeoutMs, defaultTimeout, onBegun };
+}
+
+/** Returns undefined for an event type that this version does not know. */
+function eventOf({ event: type, cursor = '', data }: WatchLine): WatchEvent | undefined {
+  if (type === 'bookmark' || type === 'synced') return { type, cursor };
+  if (type !== 'put' && type !== 'delete' && type !== 'expire') return undefined;
+  const { revision, etag, partition, contentType = 'application/octet-stream', ...change } = data as JsonChange;
+  const fields = { ...keyOf(change), revision, etag, partition, cursor };
+  return type === 'put' ? { type, ...fields, ...valueOf(change), contentType } : { type, ...fields };
+}

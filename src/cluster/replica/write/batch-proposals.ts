@@ -1,0 +1,76 @@
+/**
+ * Batches the writes that reach a partition in one event loop turn into few entries. Regardless of its size, an entry
+ * costs each replica a log record and its deletion, a checksum, part of a message and a state machine step.
+ *
+ * Safety: the writes are applied one by one, in order of arrival, and each has its own result. An entry has a single
+ * revision, so it never holds two writes of one key: they would get the same ETag.
+ */
+import { batchCommands, batchableKey } from '../../../core/kv/write-batching.ts';
+import type { ReplicaOutcome } from '../options.ts';
+
+export interface Proposed {
+  readonly body: Buffer;
+  /** Monotonic ms. */
+  readonly deadlineAt: number;
+  readonly answer: (outcome: ReplicaOutcome) => void;
+  /** The number of requests that wait for its outcome. */
+  readonly requests: number;
+}
+
+export interface ProposalBatchLimits {
+  /** The size of an entry that holds several writes. */
+  readonly joinedBytesMax: number;
+  /** Writes whose deadlines differ by more than this do not share an entry. */
+  readonly tickMs: number;
+}
+
+/** A write above 1/16 of `joinedBytesMax` is not copied into a batch: its own entry costs little by comparison. */
+const joinedSharesMin = 16;
+
+export function batchProposals(
+  proposals: readonly Proposed[],
+  { joinedBytesMax, tickMs }: ProposalBatchLimits,
+): readonly Proposed[] {
+  if (proposals.length < 2) return proposals;
+  const entries: Proposed[] = [];
+  const keys = new Set<string>();
+  let group: Proposed[] = [];
+  let bytes = 0;
+  const close = (): void => {
+    const [first] = group;
+    if (first !== undefined) entries.push(group.length === 1 ? first : joinGroup(group));
+    group = [];
+    keys.clear();
+    bytes = 0;
+  };
+  for (const proposal of proposals) {
+    const { body, deadlineAt } = proposal;
+    const key = body.length > joinedBytesMax / joinedSharesMin ? undefined : batchableKey(body);
+    const isApart = Math.abs(deadlineAt - (group[0]?.deadlineAt ?? deadlineAt)) > tickMs;
+    if (key === undefined || isApart || keys.has(key) || bytes + body.length > joinedBytesMax) close();
+    if (key === undefined) {
+      entries.push(proposal);
+      continue;
+    }
+    group.push(proposal);
+    keys.add(key);
+    bytes += body.length;
+  }
+  close();
+  return entries;
+}
+
+function joinGroup(group: readonly Proposed[]): Proposed {
+  return {
+    body: batchCommands(group.map(({ body }) => body)),
+    deadlineAt: Math.max(...group.map(({ deadlineAt }) => deadlineAt)),
+    requests: group.length,
+    answer: (outcome) => {
+      const results = outcome.type === 'result' && outcome.result.type === 'batch' ? outcome.result.results : undefined;
+      for (const [position, { answer }] of group.entries()) {
+        const result = results?.[position];
+        answer(result === undefined || outcome.type !== 'result' ? outcome : { ...outcome, result });
+      }
+    },
+  };
+}

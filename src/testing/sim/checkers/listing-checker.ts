@@ -1,0 +1,70 @@
+/**
+ * Checks the initial listing of one watch, across its resumes. After a key's first event, each of its changes arrives
+ * once. At `synced`, the events add up to each partition's state at the cursor, which is not from before the watch.
+ */
+import type { Change } from '../../../core/kv/changes.ts';
+import type { PartitionId } from '../../../core/ports/ids.ts';
+import type { Positions } from '../../../server/service/watch/cursor.ts';
+import { Violation } from '../violation.ts';
+import { textOf, type KeyVersion, type WatchChecker } from './watch-checker.ts';
+
+export class ListingChecker {
+  readonly #checker: WatchChecker;
+  readonly #isCorrupt: (key: string) => boolean;
+  /** By partition, the last change that was committed before the watch began. */
+  readonly #startIndexes: ReadonlyMap<PartitionId, number>;
+  /** The latest version that was delivered of each key. */
+  readonly #delivered = new Map<string, KeyVersion>();
+
+  /** Create it before the watch is requested. Keys that a fault may have corrupted are not checked. */
+  constructor(checker: WatchChecker, partitions: readonly PartitionId[], isCorrupt: (key: string) => boolean) {
+    this.#checker = checker;
+    this.#isCorrupt = isCorrupt;
+    this.#startIndexes = new Map(partitions.map((partition) => [partition, checker.last(partition)]));
+  }
+
+  /** Throws a Violation. */
+  event(partition: PartitionId, change: Change): void {
+    const key = textOf(change.key);
+    if (this.#isCorrupt(key)) return;
+    const versions = this.#checker.histories(partition).get(key) ?? [];
+    const previous = this.#delivered.get(key);
+    const expected =
+      previous === undefined
+        ? versions.find(({ revision, value }) => revision === change.revision && value !== undefined)
+        : versions[versions.indexOf(previous) + 1];
+    // A put over an expired key may be preceded by the expiry.
+    if (change.type === 'expire' && previous?.value !== undefined && expected?.value !== undefined) return;
+    const value = change.type === 'put' ? textOf(change.value) : undefined;
+    if (expected?.revision !== change.revision || expected.value !== value) {
+      const event = `${change.type} of ${JSON.stringify(key)} at revision ${change.revision}`;
+      throw violation(`delivers a ${event} after ${describe(previous)}, instead of ${describe(expected)}`, partition);
+    }
+    this.#delivered.set(key, expected);
+  }
+
+  /** Throws a Violation. */
+  synced(positions: Positions): void {
+    for (const [partition, startIndex] of this.#startIndexes) {
+      const index = positions.get(partition)?.index ?? 0;
+      if (index < startIndex) throw violation(`ends at entry ${index}, but began after entry ${startIndex}`, partition);
+      for (const [key, versions] of this.#checker.histories(partition)) {
+        const stored = versions.findLast((version) => version.index <= index);
+        const delivered = this.#delivered.get(key);
+        const isUnlisted = delivered === undefined && stored?.value === undefined;
+        if (delivered === stored || isUnlisted || this.#isCorrupt(key)) continue;
+        const difference = `${describe(delivered)} for ${JSON.stringify(key)}, instead of ${describe(stored)}`;
+        throw violation(`ends at entry ${index} with ${difference}`, partition);
+      }
+    }
+  }
+}
+
+function describe(version: KeyVersion | undefined): string {
+  if (version === undefined) return 'nothing';
+  return `the ${version.value === undefined ? 'removal' : 'put'} at revision ${version.revision}`;
+}
+
+function violation(what: string, partition: PartitionId): Violation {
+  return new Violation('watches', `an initial listing ${what}`, partition);
+}

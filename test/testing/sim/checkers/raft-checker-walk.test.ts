@@ -1,0 +1,45 @@
+/** Three real replicas, driven at random, pass the checker unless their disks misbehave. */
+import { describe, expect, it } from 'vitest';
+import { partition } from './raft-script.ts';
+import { type DiskFault, CheckedReplicas } from './checked-replicas.ts';
+import { Violation } from '../../../../src/testing/sim/violation.ts';
+
+const seeds = Array.from({ length: 12 }, (_, i) => i + 1);
+
+// CPU-bound: usually ten seconds, and more than thirty on a slow, shared machine.
+describe('real replicas', { timeout: 180_000 }, () => {
+  it('break no rule', async () => {
+    let [elections, committed, crashes] = [0, 0, 0];
+    for (const seed of seeds) {
+      const replicas = await CheckedReplicas.walk({ seed, steps: 4000 });
+      elections += replicas.checker.counts.elections;
+      committed += replicas.checker.committed(partition);
+      crashes += replicas.crashes;
+    }
+    expect(elections).toBeGreaterThan(2 * seeds.length);
+    expect(committed).toBeGreaterThan(20 * seeds.length);
+    expect(crashes).toBeGreaterThan(5 * seeds.length);
+  });
+
+  it('are caught when their disk reports writes as durable too early', async () => {
+    expect(await rulesBroken('announces_early')).toContain('spoke too early');
+  });
+
+  it('are caught when their disk rolls back', async () => {
+    expect(await rulesBroken('forgets')).toContain('durable log');
+  });
+});
+
+/** Summed over all seeds. */
+async function rulesBroken(fault: DiskFault): Promise<readonly string[]> {
+  const rules: string[] = [];
+  for (const seed of seeds) {
+    try {
+      await CheckedReplicas.walk({ seed, steps: 4000, fault });
+    } catch (error) {
+      if (!(error instanceof Violation)) throw error;
+      rules.push(error.rule);
+    }
+  }
+  return rules;
+}
