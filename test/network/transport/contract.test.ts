@@ -1,7 +1,7 @@
 import { createCa } from '../../../src/network/pki/certificates.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
 import type { Transport } from '../../../src/core/ports/transport.ts';
-import { MemoryNetwork, type MemoryTransport } from '../../../src/network/transport/memory-transport.ts';
+import { MemoryNetwork, type MemoryTransport } from './memory-transport.ts';
 import type { PeerTls } from '../../../src/network/transport/peer-tls.ts';
 import type { TcpTransport } from '../../../src/network/transport/tcp-transport.ts';
 import { issue, openCertificates, writePem } from '../sockets/pki.ts';

@@ -1,7 +1,7 @@
 /** The in-memory network with a controlled clock. contract.ts has the tests that all transports share. */
 import { beforeEach, describe, expect, it } from 'vitest';
 import type { Clock } from '../../../src/base/clock.ts';
-import { MemoryNetwork, type MemoryTransport } from '../../../src/network/transport/memory-transport.ts';
+import { MemoryNetwork, type MemoryTransport } from './memory-transport.ts';
 import { failureOf } from './contract.ts';
 import { append, group, heartbeat, nodeA, nodeB, nodeC, Witness } from './world.ts';
 

@@ -3,11 +3,11 @@
  * Delivery follows the given clock, which may be virtual. Everything is encoded and decoded as on TCP, so nodes share
  * no memory, and values that cannot be encoded fail here too.
  */
-import type { Clock } from '../../base/clock.ts';
-import type { NodeId } from '../../core/ports/ids.ts';
-import type { Transport, TransportHandlers } from '../../core/ports/transport.ts';
+import type { Clock } from '../../../src/base/clock.ts';
+import type { NodeId } from '../../../src/core/ports/ids.ts';
+import type { Transport, TransportHandlers } from '../../../src/core/ports/transport.ts';
 import { Link, openLink, type LinkEnds, type LinkHandlers, type LinkRule } from './memory-link.ts';
-import { requestFailure } from './requests.ts';
+import { requestFailure } from '../../../src/network/transport/requests.ts';
 
 export interface MemoryTransport extends Transport {
   /** Simulates a dead process. Peers see it go down, their redials are refused, and its traffic in flight is lost. */

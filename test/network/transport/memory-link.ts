@@ -1,16 +1,23 @@
 /** One direction between two nodes of the in-memory network: its rule, its connection and its traffic in flight. */
-import { asBuffer } from '../../base/bytes.ts';
-import type { Clock } from '../../base/clock.ts';
-import { errorMessage } from '../../base/errors.ts';
-import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
-import type { Lane, PeerMessage, TransportHandlers } from '../../core/ports/transport.ts';
-import { decodeFrame } from './frames.ts';
-import { FrameInbox } from './inbox.ts';
-import { messageBytes } from './messages.ts';
-import { FrameOutbox } from './outbox.ts';
-import { copyOnArrival, decodeInPlace, decodePayload, encodePayload, poison, type EncodedPayload } from './payloads.ts';
-import { encodeRequest, requestFailure, RequestTable } from './requests.ts';
-import { WireReader } from './wire.ts';
+import { asBuffer } from '../../../src/base/bytes.ts';
+import type { Clock } from '../../../src/base/clock.ts';
+import { errorMessage } from '../../../src/base/errors.ts';
+import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
+import type { Lane, PeerMessage, TransportHandlers } from '../../../src/core/ports/transport.ts';
+import { decodeFrame } from '../../../src/network/transport/frames.ts';
+import { FrameInbox } from '../../../src/network/transport/inbox.ts';
+import { messageBytes } from '../../../src/network/transport/messages.ts';
+import { FrameOutbox } from '../../../src/network/transport/outbox.ts';
+import {
+  copyOnArrival,
+  decodeInPlace,
+  decodePayload,
+  encodePayload,
+  poison,
+  type EncodedPayload,
+} from '../../../src/network/transport/payloads.ts';
+import { encodeRequest, requestFailure, RequestTable } from '../../../src/network/transport/requests.ts';
+import { WireReader } from '../../../src/network/transport/wire.ts';
 
 const pageBytes = 4096;
 
