@@ -12,7 +12,6 @@
  */
 import fs from 'node:fs';
 import path from 'node:path';
-import { databaseNames } from './database.ts';
 import { endOfFragments } from './leveldb/level-format.ts';
 import { endOfFrames } from './wal/frames.ts';
 import { parseSegmentName } from './wal/segment.ts';
@@ -20,7 +19,7 @@ import { parseSegmentName } from './wal/segment.ts';
 /** Lengths in bytes by file name, within the database's directory. */
 export type SyncPoints = Readonly<Record<string, number>>;
 
-const syncPointsFile = (databaseDirectory: string): string => `${databaseDirectory}.syncpoints`;
+export const syncPointsFile = (databaseDirectory: string): string => `${databaseDirectory}.syncpoints`;
 
 /** Replaces the file atomically, so a killed process leaves either the old or the new content. */
 export function recordSyncPoints(databaseDirectory: string): void {
@@ -33,26 +32,8 @@ export function recordSyncPoints(databaseDirectory: string): void {
   fs.renameSync(`${file}.new`, file);
 }
 
-/** Simulates a power failure on a stopped node's files. Returns the bytes removed. */
-export function cutToSyncPoints(directory: string): number {
-  return databaseNames.reduce((cut, name) => cut + cutDatabase(path.join(directory, name)), 0);
-}
-
-function cutDatabase(databaseDirectory: string): number {
-  const points = JSON.parse(fs.readFileSync(syncPointsFile(databaseDirectory), 'utf8')) as SyncPoints;
-  let cut = 0;
-  for (const name of fs.readdirSync(databaseDirectory)) {
-    if (!isAppendedTo(name)) continue;
-    const file = path.join(databaseDirectory, name);
-    const synced = Math.min(points[name] ?? 0, fileBytes(file));
-    cut += fileBytes(file) - synced;
-    fs.truncateSync(file, synced);
-  }
-  return cut;
-}
-
 /** A write-ahead log segment or a LevelDB log file. */
-function isAppendedTo(name: string): boolean {
+export function isAppendedTo(name: string): boolean {
   return name.endsWith('.log') || name.endsWith('.wal');
 }
 
@@ -65,9 +46,4 @@ function writtenBytes(file: string): number {
     if (error instanceof Error && 'code' in error && error.code === 'ENOENT') return 0;
     throw error;
   }
-}
-
-/** LevelDB may delete an old log file at any time. */
-function fileBytes(file: string): number {
-  return fs.statSync(file, { throwIfNoEntry: false })?.size ?? 0;
 }

@@ -3,13 +3,14 @@ import fs from 'node:fs';
 import path from 'node:path';
 import fc from 'fast-check';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test, vi } from 'vitest';
-import { defaults, type StorageConfig } from '../../src/config/config.ts';
+import type { StorageConfig } from '../../src/config/config.ts';
 import { StorageDamage } from '../../src/storage/damage.ts';
 import type { DatabaseReader, ScanRange } from '../../src/storage/database.ts';
 import { openLevelDatabase, type LevelDatabase } from '../../src/storage/leveldb/level-database.ts';
 import { FieldReader } from '../../src/storage/leveldb/level-format.ts';
 import { liveTables } from '../../src/storage/leveldb/manifest.ts';
 import { footerBytes, parseFooter } from '../../src/storage/leveldb/table-format.ts';
+import { testConfig } from './config.ts';
 import { flipBits, rotIntoDeletion } from './bit-rot.ts';
 import { present } from './building.ts';
 import { readLiveFiles, temporaryDirectory, writeFiles } from './directories.ts';
@@ -43,7 +44,7 @@ afterEach(async () => {
 async function open(overrides: Partial<StorageConfig> = {}): Promise<void> {
   database = await openLevelDatabase({
     directory,
-    config: { ...defaults.storage, blockBytes: 1024, ...overrides },
+    config: { ...testConfig, blockBytes: 1024, ...overrides },
     mayCreate: true,
     after: () => () => undefined,
     onFailure: (error) => failures.push(error),

@@ -4,7 +4,6 @@
  */
 import fs from 'node:fs';
 import { beforeAll, describe, expect, test } from 'vitest';
-import { defaults } from '../../src/config/config.ts';
 import type { NodeId, PartitionId } from '../../src/core/ports/ids.ts';
 import type { Storage } from '../../src/core/ports/storage.ts';
 import { Random } from '../../src/testing/sim/random.ts';
@@ -26,6 +25,7 @@ import {
   settled,
   value,
 } from './building.ts';
+import { testConfig } from './config.ts';
 import { logStores, readFiles, temporaryDirectory, writeFiles, type Files } from './directories.ts';
 
 const damages = Number(process.env['DAMAGES'] ?? 60);
@@ -40,7 +40,7 @@ const keysOfEach = 20;
 const bytesOfValue = 700;
 /** Small, so that tables of several levels and segments of several ages come to be. */
 const config = {
-  ...defaults.storage,
+  ...testConfig,
   stateFlushDelayMs: 0,
   writeBufferBytes: 64 * 1024,
   tableBytesMax: 64 * 1024,

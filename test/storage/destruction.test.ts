@@ -3,7 +3,6 @@
  * permanently tombstoned, and the next start finishes the deletion. A later replica sees none of its data.
  */
 import { describe, expect, test } from 'vitest';
-import { defaults } from '../../src/config/config.ts';
 import type { ReplicaId } from '../../src/core/raft/types.ts';
 import type { RemovedReplica } from '../../src/core/ports/storage.ts';
 import type { DatabaseName } from '../../src/storage/database.ts';
@@ -29,8 +28,9 @@ import {
   transferFrom,
   value,
 } from './building.ts';
+import { testConfig } from './config.ts';
 
-const config = { ...defaults.storage, stateFlushDelayMs: 0 };
+const config = { ...testConfig, stateFlushDelayMs: 0 };
 const manual = { automatic: false, after: atOnce };
 const automatic = { automatic: true };
 const keys = Array.from({ length: 300 }, (_, number) => `key ${number}`);

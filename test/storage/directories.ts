@@ -3,7 +3,7 @@ import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { expect } from 'vitest';
-import { defaults, type StorageConfig } from '../../src/config/config.ts';
+import type { StorageConfig } from '../../src/config/config.ts';
 import type { Storage } from '../../src/core/ports/storage.ts';
 import type { LogStoreName } from '../../src/storage/database.ts';
 import { openLevelStorage, type LevelStorage } from '../../src/storage/level-storage.ts';
@@ -22,6 +22,7 @@ import {
   settled,
   value,
 } from './building.ts';
+import { testConfig } from './config.ts';
 
 export type Files = ReadonlyMap<string, Buffer>;
 
@@ -45,7 +46,7 @@ export function open(
   overrides: Partial<StorageConfig> = {},
   onFailure: (error: unknown) => void = rethrow,
 ): Promise<LevelStorage> {
-  return openLevelStorage({ directory, config: { ...defaults.storage, ...overrides }, incarnation: 1, onFailure });
+  return openLevelStorage({ directory, config: { ...testConfig, ...overrides }, incarnation: 1, onFailure });
 }
 
 function rethrow(error: unknown): never {
@@ -161,9 +162,6 @@ function acknowledged(stateRounds: readonly [number, number]): unknown {
   };
 }
 
-/** Hundreds of directories are opened: making room for millions of keys took half of the time. */
-const smallCaches = { headerCacheBytes: 1 << 20, valueCacheBytes: 1 << 16 };
-
 const nothingApplied = { appliedIndex: 0, appliedTerm: 0, logTime: 0, keys: 0, bytes: 0 };
 
 /**
@@ -175,7 +173,7 @@ export async function judge(files: Files, logStore: LogStoreName = 'wal'): Promi
   let storage: Storage | undefined;
   try {
     writeFiles(directory, files);
-    storage = await open(directory, { ...smallCaches, logStore });
+    storage = await open(directory, { logStore });
     const [one, two] = [p1, p2].map((partition) => storage?.group(partition).machineState.appliedIndex ?? 0);
     const stateRounds = [Math.ceil((one ?? 0) / 2), two ?? 0] as const;
     expect(contentOf(storage)).toEqual(acknowledged(stateRounds));

@@ -4,7 +4,6 @@
  */
 import fs from 'node:fs';
 import { expect, test } from 'vitest';
-import { defaults } from '../../src/config/config.ts';
 import { EntryKind, type Entry, type LogIndex, type ReplicaId, type Term } from '../../src/core/raft/types.ts';
 import type { Storage } from '../../src/core/ports/storage.ts';
 import { openLevelStorage } from '../../src/storage/level-storage.ts';
@@ -25,12 +24,13 @@ import {
   stateOf,
   value,
 } from './building.ts';
+import { testConfig } from './config.ts';
 import { temporaryDirectory } from './directories.ts';
 
 const p3 = 3 as typeof p1;
 const p4 = 4 as typeof p1;
 /** So small that an ordinary write of two groups takes two batches. */
-const config = { ...defaults.storage, stateFlushDelayMs: 0, batchBytesMax: 100 };
+const config = { ...testConfig, stateFlushDelayMs: 0, batchBytesMax: 100 };
 
 /** Group 1 has applied three of five entries and knows of another configuration; 2 is a newcomer; of 3 only a tombstone is left; 4 was never written to. */
 async function founded(storage: Storage): Promise<void> {

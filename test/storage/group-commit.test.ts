@@ -1,6 +1,5 @@
 /** Batching, failures and crashes, with the test controlling when each batch becomes durable. */
 import { describe, expect, test } from 'vitest';
-import { defaults } from '../../src/config/config.ts';
 import { openMemoryStorage, type MemoryStorage } from '../../src/storage/memory-storage.ts';
 import {
   bodies,
@@ -16,6 +15,7 @@ import {
   read,
   value,
 } from './building.ts';
+import { testConfig } from './config.ts';
 
 const nothing = (): void => undefined;
 
@@ -37,7 +37,7 @@ function manualClock() {
 }
 
 /** With one entry in the log, and its write under way. */
-async function storageAtWork(config = defaults.storage) {
+async function storageAtWork(config = testConfig) {
   const clock = manualClock();
   const storage = await openMemoryStorage({ automatic: false, after: clock.after, config });
   storage.appendLog(logWrite(p1, { hardState: hardState(1), entries: entries(1, 1, 1) }), nothing);
@@ -177,7 +177,7 @@ describe('staged state', () => {
   });
 
   test('is flushed at once when it is large', async () => {
-    const { clock, storage } = await storageAtWork({ ...defaults.storage, batchBytesMax: 10_000 });
+    const { clock, storage } = await storageAtWork({ ...testConfig, batchBytesMax: 10_000 });
     await storage.completeBatch('log');
     storage.stageState(p1, [put('a', 'x'.repeat(6000))], machineState(1));
     storage.flush();
@@ -229,7 +229,7 @@ describe('staged state', () => {
   });
 
   test('is never durable ahead of the entries that it covers, wherever batches are cut', async () => {
-    const { clock, storage } = await storageAtWork({ ...defaults.storage, batchBytesMax: 3000 });
+    const { clock, storage } = await storageAtWork({ ...testConfig, batchBytesMax: 3000 });
     for (let index = 2; index <= 30; index += 1) {
       const body = Buffer.alloc(200 + ((index * 977) % 1500), index);
       const one = { ...entry(index, 1), body };

@@ -3,10 +3,10 @@
  * replica can continue. The test controls when each batch becomes durable.
  */
 import { describe, expect, test, vi } from 'vitest';
-import { defaults } from '../../src/config/config.ts';
 import type { DatabaseName } from '../../src/storage/database.ts';
 import { groupKey, indexKey, nodePartition, RecordKind, valueKey, type Area } from '../../src/storage/format/keys.ts';
 import { openMemoryStorage, type MemoryStorage } from '../../src/storage/memory-storage.ts';
+import { testConfig } from './config.ts';
 import { importWithBug } from '../seeded/story.ts';
 import {
   append,
@@ -29,7 +29,7 @@ import {
   type Transfer,
 } from './building.ts';
 
-const config = { ...defaults.storage, stateFlushDelayMs: 0 };
+const config = { ...testConfig, stateFlushDelayMs: 0 };
 /** Nothing of a manual storage becomes durable before it is told to; what gathers goes at once. */
 const manual = { automatic: false, after: atOnce };
 const automatic = { automatic: true };

@@ -2,10 +2,10 @@ import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { expect } from 'vitest';
-import { defaults } from '../../src/config/config.ts';
 import type { Storage } from '../../src/core/ports/storage.ts';
 import type { LogStoreName } from '../../src/storage/database.ts';
 import { openLevelStorage } from '../../src/storage/level-storage.ts';
+import { testConfig } from './config.ts';
 import { storageContract, type StorageHarness } from './contract.ts';
 import { logStoreIn, logStores } from './directories.ts';
 
@@ -15,7 +15,7 @@ function harnessOf(logStore: LogStoreName): StorageHarness {
   const root = fs.mkdtempSync(path.join(os.tmpdir(), 'flotilla-contract-'));
   const opened: Storage[] = [];
   let directory = '';
-  let config = defaults.storage;
+  let config = testConfig;
   let incarnation = 0;
   const openAgain = async (): Promise<Storage> => {
     incarnation += 1;
@@ -34,7 +34,7 @@ function harnessOf(logStore: LogStoreName): StorageHarness {
   return {
     open: (overrides) => {
       directory = path.join(root, String(opened.length));
-      config = { ...defaults.storage, ...overrides, logStore };
+      config = { ...testConfig, ...overrides, logStore };
       return openAgain();
     },
     reopen: async () => {

@@ -1,10 +1,10 @@
 /** An open LevelDB with more tables than a process maps. */
 import fs from 'node:fs';
-import { defaults } from '../../src/config/config.ts';
 import { afterAllKeys } from '../../src/storage/format/keys.ts';
 import { openLevelDatabase, type LevelDatabase } from '../../src/storage/leveldb/level-database.ts';
 import { liveTables } from '../../src/storage/leveldb/manifest.ts';
 import { tableDescriptors } from '../../src/storage/leveldb/table-descriptors.ts';
+import { testConfig } from './config.ts';
 import { temporaryDirectory } from './directories.ts';
 
 export interface ManyTables {
@@ -22,7 +22,7 @@ export async function openManyTables(): Promise<ManyTables> {
   const directory = fs.realpathSync(temporaryDirectory());
   const database = await openLevelDatabase({
     directory,
-    config: { ...defaults.storage, sync: false },
+    config: { ...testConfig, sync: false },
     mayCreate: true,
     // Verification holds no descriptors, so that all of them are LevelDB's.
     descriptors: { ...tableDescriptors(1, 8192), heldMax: 0 },

@@ -1,5 +1,5 @@
-import { defaults } from '../../src/config/config.ts';
 import { openMemoryStorage, type MemoryStorage } from '../../src/storage/memory-storage.ts';
+import { testConfig } from './config.ts';
 import { storageContract } from './contract.ts';
 
 storageContract('memory', () => {
@@ -7,7 +7,7 @@ storageContract('memory', () => {
   let incarnation = 1;
   return {
     open: async (config) =>
-      (storage = await openMemoryStorage({ automatic: true, config: { ...defaults.storage, ...config }, incarnation })),
+      (storage = await openMemoryStorage({ automatic: true, config: { ...testConfig, ...config }, incarnation })),
     reopen: async () => {
       await storage.close();
       incarnation += 1;

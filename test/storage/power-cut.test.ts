@@ -6,9 +6,9 @@ import type { StorageConfig } from '../../src/config/config.ts';
 import type { ReplicaId } from '../../src/core/raft/types.ts';
 import type { Storage } from '../../src/core/ports/storage.ts';
 import type { LogStoreName } from '../../src/storage/database.ts';
-import { cutToSyncPoints } from '../../src/storage/sync-points.ts';
 import { append, entries, entry, hardState, logWrite, p1, put, settled, stateOf, value } from './building.ts';
 import { logStores, open, readLiveFiles, temporaryDirectory, writeFiles, type Files } from './directories.ts';
+import { cutToSyncPoints } from './power-cut.ts';
 
 let directory: string;
 beforeEach(() => {

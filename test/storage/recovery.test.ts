@@ -1,6 +1,5 @@
 /** If single records are lost or changed, opening or reading reports which. */
 import { beforeEach, describe, expect, test } from 'vitest';
-import { defaults } from '../../src/config/config.ts';
 import type { LogIndex } from '../../src/core/raft/types.ts';
 import { groupKey, indexKey, nodePartition, RecordKind, valueKey } from '../../src/storage/format/keys.ts';
 import type { DatabaseName } from '../../src/storage/database.ts';
@@ -19,6 +18,7 @@ import {
   settled,
   value,
 } from './building.ts';
+import { testConfig } from './config.ts';
 
 const matching = (pattern: RegExp): unknown => expect.stringMatching(pattern);
 let storage: MemoryStorage;
@@ -31,7 +31,7 @@ const sequences = (of: MemoryStorage): number[] =>
     .map((key) => Number(Buffer.from(key, 'latin1').readBigUInt64BE(5)))
     .sort((one, other) => one - other);
 
-const options: MemoryStorageOptions = { automatic: true, config: { ...defaults.storage, stateFlushDelayMs: 0 } };
+const options: MemoryStorageOptions = { automatic: true, config: { ...testConfig, stateFlushDelayMs: 0 } };
 
 /** Six batches of the log, three of the state: ten entries, the last two of term 2 in place of others, applied up to 8. */
 beforeEach(async () => {
@@ -117,7 +117,7 @@ describe('the batch sequence', () => {
   });
 
   test('old records are deleted once their batches have left the log files, but the last 1,000 stay', async () => {
-    const config = { ...defaults.storage, writeBufferBytes: 1000, batchBytesMax: 1000 };
+    const config = { ...testConfig, writeBufferBytes: 1000, batchBytesMax: 1000 };
     const kept = await openMemoryStorage({ automatic: true, config });
     for (let round = 1; round <= 1500; round += 1) await append(kept, logWrite(p1, { hardState: hardState(round) }));
     expect(sequences(kept)).toEqual(Array.from({ length: 1001 }, (_, offset) => 500 + offset));
@@ -128,7 +128,7 @@ describe('the batch sequence', () => {
   });
 
   test('large write buffers keep more of them', async () => {
-    const config = { ...defaults.storage, writeBufferBytes: 20_000, batchBytesMax: 1000 };
+    const config = { ...testConfig, writeBufferBytes: 20_000, batchBytesMax: 1000 };
     const kept = await openMemoryStorage({ automatic: true, config });
     // A hard state is 26 bytes: 1500 are not yet 4 x 20,000 bytes.
     for (let round = 1; round <= 1500; round += 1) await append(kept, logWrite(p1, { hardState: hardState(round) }));

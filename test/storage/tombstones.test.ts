@@ -1,6 +1,5 @@
 /** LevelDB keeps deleted records for a while. Opening and sweeping must not have to step over them. */
 import { beforeEach, expect, test } from 'vitest';
-import { defaults } from '../../src/config/config.ts';
 import type { ReplicaId } from '../../src/core/raft/types.ts';
 import type { Storage } from '../../src/core/ports/storage.ts';
 import { openGroupCommit } from '../../src/storage/group-commit.ts';
@@ -25,6 +24,7 @@ import {
   transferFrom,
 } from './building.ts';
 import { openMemoryStorage } from '../../src/storage/memory-storage.ts';
+import { testConfig } from './config.ts';
 import { TombstoneDatabase } from './tombstone-database.ts';
 
 let databases: { log: TombstoneDatabase; state: TombstoneDatabase };
@@ -41,7 +41,7 @@ async function open(): Promise<Storage> {
       },
       close: () => undefined,
     },
-    config: { ...defaults.storage, stateFlushDelayMs: 0 },
+    config: { ...testConfig, stateFlushDelayMs: 0 },
     incarnation: 1,
     after: (_delayMs, callback) => {
       const waiting = setImmediate(callback);

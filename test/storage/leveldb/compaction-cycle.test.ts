@@ -2,11 +2,11 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
-import { defaults } from '../../../src/config/config.ts';
 import type { PartitionId } from '../../../src/core/ports/ids.ts';
 import { indexKey, nodePartition, RecordKind, valueKey } from '../../../src/storage/format/keys.ts';
 import { openLevelDatabase, type LevelDatabase } from '../../../src/storage/leveldb/level-database.ts';
 import { CompactionCycle } from '../../../src/storage/leveldb/compaction-cycle.ts';
+import { testConfig } from '../config.ts';
 import { temporaryDirectory } from '../directories.ts';
 import { LevelModel } from '../level-model.ts';
 
@@ -101,7 +101,7 @@ describe('LevelDB', () => {
 
   beforeEach(async () => {
     root = temporaryDirectory();
-    const config = { ...defaults.storage, writeBufferBytes: 64 * 1024, sync: false };
+    const config = { ...testConfig, writeBufferBytes: 64 * 1024, sync: false };
     const onFailure = (error: unknown): void => expect.unreachable(String(error));
     const after = (): (() => void) => () => undefined;
     const directory = path.join(root, 'state');

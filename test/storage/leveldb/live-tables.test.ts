@@ -3,12 +3,12 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
-import { defaults } from '../../../src/config/config.ts';
 import { StorageDamage } from '../../../src/storage/damage.ts';
 import { openLevelDatabase, type LevelDatabase } from '../../../src/storage/leveldb/level-database.ts';
 import { LiveTables } from '../../../src/storage/leveldb/live-tables.ts';
 import { liveTables } from '../../../src/storage/leveldb/manifest.ts';
 import { present } from '../building.ts';
+import { testConfig } from '../config.ts';
 import { temporaryDirectory } from '../directories.ts';
 
 const pageBytes = 4096;
@@ -30,7 +30,7 @@ afterEach(async () => {
 
 async function open(tableCheckMs: number): Promise<void> {
   found = [];
-  const config = { ...defaults.storage, writeBufferBytes: 1024 * 1024, tableBytesMax: 1024 * 1024, tableCheckMs };
+  const config = { ...testConfig, writeBufferBytes: 1024 * 1024, tableBytesMax: 1024 * 1024, tableCheckMs };
   database = await openLevelDatabase({
     directory,
     config,

@@ -1,17 +1,17 @@
 /** Ranges in which scans meet many tombstones are compacted, at a pace that leaves the disk to writes. */
 import fs from 'node:fs';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
-import { defaults } from '../../../src/config/config.ts';
 import type { StateDatabase } from '../../../src/storage/database.ts';
 import { valueKey } from '../../../src/storage/format/keys.ts';
 import { openLevelStore } from '../../../src/storage/leveldb/level-store.ts';
 import { TombstoneCompactor } from '../../../src/storage/leveldb/tombstone-compactor.ts';
+import { testConfig } from '../config.ts';
 import { VirtualClock } from '../../cluster/virtual-clock.ts';
 import { bytes, p1 } from '../building.ts';
 import { temporaryDirectory } from '../directories.ts';
 
 const key = (name: string): Buffer => valueKey(p1, 0, bytes(name));
-const config = { ...defaults.storage, sync: false, compression: false };
+const config = { ...testConfig, sync: false, compression: false };
 
 function optionsOf(clock: VirtualClock) {
   const onFailure = (error: unknown): never => {

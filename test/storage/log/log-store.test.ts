@@ -3,7 +3,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import type { Logger } from '../../../src/base/logger.ts';
-import { defaults, type StorageConfig } from '../../../src/config/config.ts';
+import type { StorageConfig } from '../../../src/config/config.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
 import { unquarantine } from '../../../src/server/recovery/unquarantine.ts';
 import type { LogStoreName } from '../../../src/storage/database.ts';
@@ -12,11 +12,12 @@ import { openIdentity, storedLogStore } from '../../../src/storage/directory/ide
 import { quarantineDirectory } from '../../../src/storage/directory/quarantine-directory.ts';
 import { openLevelStorage, type LevelStorage } from '../../../src/storage/level-storage.ts';
 import { append, bodies, entries, entry, hardState, logWrite, machineState, p1, read, settled } from '../building.ts';
+import { testConfig } from '../config.ts';
 import { logStoreIn, logStores, open, temporaryDirectory } from '../directories.ts';
 import { crashesAfter } from '../failing-fs.ts';
 
 const MiB = 1024 * 1024;
-const small = { headerCacheBytes: MiB, valueCacheBytes: 0, stateFlushDelayMs: 0 };
+const small = { valueCacheBytes: 0, stateFlushDelayMs: 0 };
 
 let root: string;
 let directory: string;
@@ -39,7 +40,7 @@ async function run(
   try {
     const storage = await openLevelStorage({
       directory,
-      config: { ...defaults.storage, ...small, ...overrides, logStore },
+      config: { ...testConfig, ...small, ...overrides, logStore },
       incarnation: identity.identity().incarnation,
       onFailure: (error) => void failures.push(error),
       logger: logger as unknown as Logger,

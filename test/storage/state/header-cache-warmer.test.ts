@@ -1,6 +1,5 @@
 /** The header cache is warmed after a start, during writes, and then returns current headers without a read. */
 import { expect, test } from 'vitest';
-import { defaults } from '../../../src/config/config.ts';
 import { valueKey } from '../../../src/storage/format/keys.ts';
 import { openMemoryStorage, type MemoryStorage } from '../../../src/storage/memory-storage.ts';
 import {
@@ -19,9 +18,10 @@ import {
   stage,
   transferFrom,
 } from '../building.ts';
+import { testConfig } from '../config.ts';
 
 const pauseMs = 7;
-const config = { ...defaults.storage, stateFlushDelayMs: 0, headerReadPauseMs: pauseMs };
+const config = { ...testConfig, stateFlushDelayMs: 0, headerReadPauseMs: pauseMs };
 const names = Array.from({ length: 10 }, (_, number) => `key ${number}`);
 
 /** Time that passes when told, for the reading alone. */

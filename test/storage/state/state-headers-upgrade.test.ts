@@ -1,7 +1,6 @@
 /** Upgrading from format 3, in which each group's machine state had its own record. */
 import { beforeEach, expect, test } from 'vitest';
 import { Scratch } from '../../../src/base/bytes.ts';
-import { defaults } from '../../../src/config/config.ts';
 import type { LogIndex } from '../../../src/core/raft/types.ts';
 import { groupKey, indexKey, nodePartition, RecordKind } from '../../../src/storage/format/keys.ts';
 import { openMemoryStorage, type MemoryStorage } from '../../../src/storage/memory-storage.ts';
@@ -19,6 +18,7 @@ import {
   settled,
   value,
 } from '../building.ts';
+import { testConfig } from '../config.ts';
 
 const headsKey = indexKey(nodePartition, RecordKind.heads, 0).toString('latin1');
 const oldKeys = [p1, p2].map((partition) => groupKey(partition, RecordKind.machineState).toString('latin1'));
@@ -26,7 +26,7 @@ const configuration = { index: 1 as LogIndex, body: Buffer.from('members') };
 let storage: MemoryStorage;
 
 beforeEach(async () => {
-  storage = await openMemoryStorage({ automatic: true, config: { ...defaults.storage, stateFlushDelayMs: 0 } });
+  storage = await openMemoryStorage({ automatic: true, config: { ...testConfig, stateFlushDelayMs: 0 } });
   for (const partition of [p1, p2]) {
     await append(storage, logWrite(partition, { hardState: hardState(1), entries: entries(1, 4, 1) }));
   }

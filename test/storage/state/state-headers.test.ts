@@ -1,14 +1,14 @@
 /** Groups share a header record, but corruption in it affects only the group that reads it. */
 import { expect, test } from 'vitest';
-import { defaults } from '../../../src/config/config.ts';
 import { indexKey, nodePartition, RecordKind } from '../../../src/storage/format/keys.ts';
 import { openMemoryStorage } from '../../../src/storage/memory-storage.ts';
 import { append, entries, hardState, logWrite, machineState, p1, p2, present, put, settled } from '../building.ts';
+import { testConfig } from '../config.ts';
 
 const headsKey = indexKey(nodePartition, RecordKind.heads, 0).toString('latin1');
 
 test("a corrupt record is attributed to the group that reads it, and repaired by any group's next write", async () => {
-  const storage = await openMemoryStorage({ automatic: true, config: { ...defaults.storage, stateFlushDelayMs: 0 } });
+  const storage = await openMemoryStorage({ automatic: true, config: { ...testConfig, stateFlushDelayMs: 0 } });
   for (const partition of [p1, p2]) {
     await append(storage, logWrite(partition, { hardState: hardState(1), entries: entries(1, 4, 1) }));
     storage.stageState(partition, [put('a', 'one')], machineState(3));

@@ -2,7 +2,6 @@
 import fs from 'node:fs';
 import { expect, onTestFinished, test } from 'vitest';
 import { Scratch } from '../../../src/base/bytes.ts';
-import { defaults } from '../../../src/config/config.ts';
 import { areaEnd, areaKey } from '../../../src/storage/format/keys.ts';
 import { nothingCounted } from '../../../src/storage/format/record-family.ts';
 import { openLevelDatabase } from '../../../src/storage/leveldb/level-database.ts';
@@ -17,6 +16,7 @@ import {
   type SystemTable,
 } from '../../../src/storage/system-tables/system-table.ts';
 import { bytes, p1, present } from '../building.ts';
+import { testConfig } from '../config.ts';
 import { temporaryDirectory } from '../directories.ts';
 
 const deadlines: SystemTable<number> = {
@@ -32,7 +32,7 @@ async function openTables() {
   const directory = temporaryDirectory();
   const database = await openLevelDatabase({
     directory,
-    config: defaults.storage,
+    config: testConfig,
     mayCreate: true,
     after: () => () => undefined,
     onFailure: (error) => expect.unreachable(String(error)),

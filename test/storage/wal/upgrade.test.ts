@@ -2,9 +2,9 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { defaults } from '../../../src/config/config.ts';
 import { openLevelDatabase } from '../../../src/storage/leveldb/level-database.ts';
 import { openWriteAheadLog } from '../../../src/storage/wal/write-ahead-log.ts';
+import { testConfig } from '../config.ts';
 import {
   contentOf,
   open,
@@ -30,10 +30,10 @@ afterEach(() => fs.rmSync(directory, { recursive: true }));
 
 /** The same records in a LevelDB, as they were up to format 2. */
 async function turnBack(logDirectory: string): Promise<void> {
-  const log = await openWriteAheadLog({ directory: logDirectory, config: defaults.storage, mayCreate: false });
+  const log = await openWriteAheadLog({ directory: logDirectory, config: testConfig, mayCreate: false });
   const level = await openLevelDatabase({
     directory: `${logDirectory}.level`,
-    config: defaults.storage,
+    config: testConfig,
     mayCreate: true,
     after: () => () => undefined,
     onFailure: (error) => {
