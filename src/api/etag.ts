@@ -4,8 +4,8 @@ import type { Version } from '../core/kv/types.ts';
  * A key's ETag, including its quotes: a strong validator made of the partition's generation and the revision of the
  * write that stored the value.
  */
-export function formatETag(incarnation: number, revision: number): string {
-  return `"${incarnation}-${revision}"`;
+export function formatETag(generation: number, revision: number): string {
+  return `"${generation}-${revision}"`;
 }
 
 /** Matches no stored value. It stands for a well-formed ETag that Flotilla did not issue. */

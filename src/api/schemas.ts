@@ -223,7 +223,7 @@ const idempotencyKey = {
   description: '1 to 128 visible ASCII characters, without spaces',
 } as const;
 const batchOperations = operationList(conditionFields);
-/** An operation that failed alone would leave the others applied. The route checks the exception. */
+/** No conditions: one failed operation would leave the others applied. The route enforces the exception below. */
 const transactionOperations = operationList(
   {},
   'Operations in a transaction cannot have their own conditions, except an increment or touch that is alone in its ' +

@@ -17,7 +17,6 @@ import { addToolCommands } from './tool-commands.ts';
 import { addImportExportCommands } from './import-export/commands.ts';
 import { version } from './version.ts';
 
-/** The arguments for starting a node. */
 export interface NodeStart {
   readonly config: Config;
   readonly advertiseOrigins: AdvertiseOrigins;
@@ -105,7 +104,7 @@ function addDev(program: Command): void {
     .command('dev')
     .description('run a development cluster on this machine')
     .addOption(new Option('--nodes <count>', 'number of nodes').choices(['1', '3', '5', '7']).default('3'))
-    .option('--port <port>', 'first of the consecutive HTTP ports; peer ports are 100 higher', wholeNumber, 7001)
+    .option('--port <port>', 'first of the consecutive HTTP ports; peer ports are 100 higher', portNumber, 7001)
     .option('--data <directory>', 'directory for data and logs (default: data)')
     .option('--ephemeral', 'keep data in a temporary directory and remove it on exit')
     .addOption(setOption())
@@ -284,7 +283,7 @@ function countNumber(text: string): number {
   return Number(text);
 }
 
-function wholeNumber(text: string): number {
+function portNumber(text: string): number {
   if (!/^[0-9]{1,5}$/.test(text)) throw new InvalidArgumentError('Expected a port number.');
   return Number(text);
 }

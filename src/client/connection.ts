@@ -69,7 +69,7 @@ export class Connection {
     return this.#closing;
   }
 
-  /** Without leases, everything is closed before this returns. */
+  /** Closes everything synchronously if there are no leases to revoke. */
   async #close(): Promise<void> {
     const ids = new Set([...this.keeper.close(), ...this.spareLeases.close()]);
     this.watches.close();

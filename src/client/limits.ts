@@ -26,11 +26,11 @@ export const clientLimits = {
   connectionsPerNodeDefault: 64,
   /** The fraction of those connections that one kind of call may use for partitions without a known leader. */
   leaderlessConnectionShare: 0.25,
-  /** The window of one kind of call to one node. */
+  /** The window of one kind of call to one node. It returns to the minimum after `flowIdleMs` of idleness. */
   flowBytesMin: 256 * 1024,
   flowBytesMax: 4 * 1024 * 1024,
   flowIdleMs: 1000,
-  /** A pooled connection that is silent for this long makes the idle ones suspect. They are closed. */
+  /** If a pooled connection has no response for this long, the idle ones to its node may be dead and are closed. */
   suspectSilenceMs: 500,
   /** A pooled connection counts as dead after an attempt's timeout without a response, but no sooner than this. */
   pooledSilenceMsMin: 1000,
@@ -38,14 +38,14 @@ export const clientLimits = {
   trustedIdleMs: 1000,
   /** If only one node is known, a larger batch gets one attempt with all its time. */
   shortBatchBytesMax: 4096,
-  /** Calls blocked by a stalled transaction poll at the first interval overall, and at least the second per key. */
+  /** While stalled transactions block calls: the store's polling interval, and the longest interval for one key. */
   stallPollMs: 50,
   stallPollMsMax: 1000,
   /** The minimum interval between requests for the partition map, however many responses contradict it. */
   mapIntervalMs: 1000,
   mapTimeoutMs: 2000,
   probeTimeoutMs: 2000,
-  /** A short-lived program, such as a command, never pays for the requests that sessions and batching need. */
+  /** A store opens a session after this many operations, so a short-lived program avoids the setup requests. */
   operationsBeforeSession: 16,
   sessionTimeoutMs: 2000,
   /** The wait before requesting a session id again: after a transient failure, and after a refusal. */

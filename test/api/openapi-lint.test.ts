@@ -6,7 +6,8 @@ import { openApiDocument } from '../../src/api/openapi/document.ts';
 const { security, ...document } = openApiDocument();
 
 async function complaintsOf(source: object): Promise<string[]> {
-  // It does not see that alternatives are told apart by what stands deeper in them, nor that ajv, for which the discriminator is meant, takes them inline.
+  // The linter does not see that nested fields distinguish the alternatives, nor that Ajv, which the discriminator
+  // is meant for, accepts inline alternatives.
   const rules = { 'no-illogical-composition-keywords': 'off' } as const;
   const config = await createConfig({ extends: ['recommended-strict'], rules });
   const problems = await lintFromString({ source: JSON.stringify(source), absoluteRef: 'openapi.json', config });

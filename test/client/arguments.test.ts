@@ -65,6 +65,7 @@ const calls: Record<Exclude<keyof typeof optionCheckers, Untested>, (options: ne
   getLease: (options) => store.leases.get('id', options),
   listLeases: (options) => store.leases.list(options),
   revokeLease: (options) => store.leases.revoke('id', options),
+  revokeAllLeases: (options) => store.leases.revokeAll('5d41402abc4b2a76', options),
   lock: (options) => store.lock('l', options),
   tryLock: (options) => store.tryLock('l', options),
   getLock: (options) => store.locks.get('l', options),
@@ -97,6 +98,7 @@ const calls: Record<Exclude<keyof typeof optionCheckers, Untested>, (options: ne
   getToken: (options) => store.auth.getToken('t', options),
   listTokens: (options) => store.auth.listTokens(options),
   revokeToken: (options) => store.auth.revokeToken('t', options),
+  rotateToken: (options) => store.auth.rotateToken('t', options),
   whoami: (options) => store.auth.whoami(options),
   enable: (options) => store.auth.enable(options),
 };
@@ -105,6 +107,7 @@ const shownAs: Readonly<Record<string, string>> = {
   getLease: 'leases.get',
   listLeases: 'leases.list',
   revokeLease: 'revoke',
+  revokeAllLeases: 'leases.revokeAll',
   getLock: 'locks.get',
   listLocks: 'locks.list',
 };

@@ -1,4 +1,4 @@
-/** A reverse proxy that serves one node under `/flotilla/`, and has nginx's habits. */
+/** A reverse proxy that serves one node under `/flotilla/`, and behaves like nginx. */
 import { once } from 'node:events';
 import { createServer, request, type IncomingMessage } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -15,7 +15,7 @@ export interface PrefixProxy {
 
 const prefix = '/flotilla';
 
-/** It stops when the test ends. */
+/** The proxy stops when the test ends. */
 export async function startPrefixProxy(upstream: string): Promise<PrefixProxy> {
   const server = createServer((incoming, response) => {
     const { url = '', method, headers } = incoming;

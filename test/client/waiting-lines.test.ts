@@ -63,7 +63,7 @@ it('the waiters of a stuck lock leave connections for other calls, and can be ab
   expect(await waiting).toMatchObject(Array(200).fill({ reason: { code: 'aborted' } }));
 });
 
-/** Each waiter learns its place before the next one starts. The last one rests. */
+/** Each waiter learns its place before the next one starts. The last one keeps no request open. */
 async function lineWith(last: Parameters<ReturnType<typeof storeOf>['lock']>[1]) {
   const world = await start();
   const { store, respond, untilOpen, counts } = world;

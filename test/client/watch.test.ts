@@ -149,7 +149,7 @@ describe('a watch resumes on another node', () => {
     vi.advanceTimersByTime(60_000);
     expect((await events.next()).value).toMatchObject({ cursor: 'c2' });
     const third = events.next();
-    // The timer for the silence is set before the next turn. Counting timers would also find those of map requests.
+    // The idle timer is set before the next event loop turn. Counting timers would also find those of map requests.
     await setImmediate();
     vi.advanceTimersByTime(14_999);
     for (let turn = 0; turn < 20; turn += 1) await setImmediate();
@@ -168,7 +168,7 @@ describe('a watch resumes on another node', () => {
     );
     await take(storeOf(node.url).watch(), 1);
     const times = node.watches().map(({ atMs }) => atMs);
-    // Half of 40, 80, … 640 ms at least.
+    // Each backoff is at least half of 40, 80, … 640 ms.
     expect(times.slice(1).map((at, i) => at - times[i]! > 20 * 2 ** i - 2)).toEqual(Array(5).fill(true));
   });
 });

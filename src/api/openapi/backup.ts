@@ -1,4 +1,3 @@
-/** The route that takes a backup. */
 import type { RouteDescription } from './types.ts';
 
 export const backupRouteDescription: RouteDescription = {

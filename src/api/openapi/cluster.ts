@@ -124,14 +124,12 @@ export const nodeRouteDescriptions: readonly RouteDescription[] = [
   { path: '/', operations: { get: htmlPage('page', 'View the console') } },
 ];
 
-/** A self-contained HTML page. */
 function htmlPage(operationId: string, summary: string): OperationDescription {
   const description = 'An HTML page that loads nothing from other hosts.';
-  const answers = [{ status: 200, description, content: { type: 'html' } }] as const;
-  return { operationId, tag: 'node', access: 'public', summary, parameters: ['requestId'], responses: answers };
+  const responses = [{ status: 200, description, content: { type: 'html' } }] as const;
+  return { operationId, tag: 'node', access: 'public', summary, parameters: ['requestId'], responses };
 }
 
-/** A GET that responds with JSON of one schema. */
 function jsonGet(
   operationId: string,
   schema: SchemaName,

@@ -112,7 +112,7 @@ function operation(one: OperationDescription, { isHead } = { isHead: false }): J
     ...(body === undefined ? {} : { requestBody: requestBody(body) }),
     responses: {
       ...problemResponses(one, isHead),
-      ...Object.fromEntries(one.responses.map((answer) => [answer.status, response(answer, isHead)])),
+      ...Object.fromEntries(one.responses.map((each) => [each.status, response(each, isHead)])),
     },
   };
 }

@@ -1,4 +1,3 @@
-/** The routes for leases. */
 import type { ErrorCode } from '../errors.ts';
 import { json, type RouteDescription } from './types.ts';
 

@@ -1,4 +1,3 @@
-/** The route that restores a backup. */
 import type { RouteDescription } from './types.ts';
 
 const problems = [

@@ -1,4 +1,3 @@
-/** The simple routes. */
 import { origin, readProblems, writeProblems } from './keys.ts';
 import type { HeaderName, ParameterName } from './parameters.ts';
 import type { BodyDescription, OperationDescription, RouteDescription } from './types.ts';

@@ -1,4 +1,3 @@
-/** The routes for watching changes. */
 import { readProblems } from './keys.ts';
 import type { RouteDescription } from './types.ts';
 

@@ -1,4 +1,3 @@
-/** The `backup` command. */
 import { InvalidArgumentError, Option, type Command } from 'commander';
 import { backupLimits } from '../../api/limits.ts';
 import { parseTtl } from '../../api/ttl.ts';

@@ -8,8 +8,8 @@ import { FlotillaError, type Store } from '../../client/connect.ts';
 import { definedOnly } from '../keys/run.ts';
 import { exitCodes, line, print, printNotice, withStore, type ClientFlags } from '../session/session.ts';
 import { isStream, writeAtomically, writeStream, type Write } from '../terminal/output-file.ts';
-import { formatBytes, formatCount, Progress } from '../terminal/progress.ts';
-import { usageExitCode } from '../terminal/report.ts';
+import { formatBytes, Progress } from '../terminal/progress.ts';
+import { countOf, usageExitCode } from '../terminal/report.ts';
 import { escapeField } from '../terminal/escape.ts';
 
 export interface BackupFlags extends ClientFlags {
@@ -26,7 +26,7 @@ export async function runBackup(file: string, flags: BackupFlags): Promise<void>
   if (file === '' || file.endsWith('/')) return misused('Name a file, such as backups/flotilla.ndjson.gz.');
   if (isStdout && process.stdout.isTTY) return misused('A backup is binary. Redirect it, or name a file.');
   await withStore(flags, async (store) => {
-    // What was sent to a pipe cannot be taken back.
+    // Bytes written to a pipe cannot be retracted, so no retry is possible after the first write.
     const isPipe = isStdout || (await isStream(file));
     let written = false;
     const fill = (write: Write): Promise<BackupSummary> =>
@@ -64,7 +64,7 @@ export async function runVerify(file: string, flags: ClientFlags): Promise<void>
   }
 }
 
-/** False if that cannot be learned, which must not fail a backup that is complete. */
+/** False on any error, which must not fail a completed backup. */
 function requiresTokens({ auth }: Store): Promise<boolean> {
   return auth.whoami({ timeoutMs: 2000 }).then(
     ({ required }) => required,
@@ -125,17 +125,13 @@ function report(summary: BackupSummary, { json }: ClientFlags, { file, verb }: {
     return line({ file, id, clusterId, createdAt, generation, keys, bytes, leasedKeys, credentials, sha256 });
   }
   const lines = [
-    `${verb} ${counted(keys, 'key')} (${formatBytes(bytes)}) of cluster ${clusterId} as of ${createdAt}`,
-    ...(leasedKeys === 0 ? [] : [`omitted ${counted(leasedKeys, 'key')} attached to leases`]),
+    `${verb} ${countOf(keys, 'key')} (${formatBytes(bytes)}) of cluster ${clusterId} as of ${createdAt}`,
+    ...(leasedKeys === 0 ? [] : [`omitted ${countOf(leasedKeys, 'key')} attached to leases`]),
     ...(credentials
-      ? [`includes ${counted(credentials.roles, 'role')} and ${counted(credentials.tokens, 'token')}`]
+      ? [`includes ${countOf(credentials.roles, 'role')} and ${countOf(credentials.tokens, 'token')}`]
       : []),
   ];
   return lines.map((text) => `${escapeField(text)}\n`).join('');
-}
-
-export function counted(count: number, noun: string): string {
-  return `${formatCount(count)} ${noun}${count === 1 ? '' : 's'}`;
 }
 
 /** Reports a bad backup or a failure of the file system. Throws any other error. */

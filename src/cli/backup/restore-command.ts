@@ -1,4 +1,3 @@
-/** The `restore` command. */
 import { InvalidArgumentError, Option, type Command } from 'commander';
 import { generationMax } from '../../api/limits.ts';
 import { clientCommand } from '../keys/commands.ts';

@@ -1,12 +1,12 @@
-/** Runs `flotilla restore`. */
 import { createReadStream } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import type { Readable } from 'node:stream';
 import type { Restored, Store } from '../../client/connect.ts';
-import { counted, fail, misused, readWithProgress } from './backup-run.ts';
+import { fail, misused, readWithProgress } from './backup-run.ts';
 import { definedOnly } from '../keys/run.ts';
 import { printLines, printNotice, withStore, type ClientFlags } from '../session/session.ts';
 import { formatBytes, Progress } from '../terminal/progress.ts';
+import { countOf } from '../terminal/report.ts';
 import { escapeField } from '../terminal/escape.ts';
 
 export interface RestoreFlags extends ClientFlags {
@@ -68,9 +68,9 @@ function reportLines(
   const source = `of cluster ${clusterId} as of ${createdAt.toISOString()}`;
   if (flags.credentialsOnly === true) return [`restored the roles and tokens ${source}`];
   return [
-    `restored ${counted(keys, 'key')} (${formatBytes(bytes)}) ${source}`,
+    `restored ${countOf(keys, 'key')} (${formatBytes(bytes)}) ${source}`,
     `revisions continue in generation ${generation}`,
-    ...(leasedKeys === 0 ? [] : [`the backup omits ${counted(leasedKeys, 'key')} attached to leases`]),
+    ...(leasedKeys === 0 ? [] : [`the backup omits ${countOf(leasedKeys, 'key')} attached to leases`]),
     ...(credentials === 'restored' ? ['restored the roles and tokens'] : []),
     ...(credentials === 'skipped' ? ["skipped the backup's roles and tokens, which need --credentials"] : []),
   ];

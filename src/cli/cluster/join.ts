@@ -104,7 +104,7 @@ function tokenRefused(cause: FlotillaError, { auth }: JoinConfig): Error {
 }
 
 function curlCommand(node: NewNode, { auth }: JoinConfig): string {
-  // A label may contain a quote, which would end the shell's.
+  // A label may contain a quote, which would end the shell's quoted string.
   const body = JSON.stringify(node).replaceAll("'", '\\u0027');
   const token = auth.required ? ' -H "Authorization: Bearer $FLOTILLA_TOKEN"' : '';
   return `curl -X POST <any member>/v1/cluster/nodes${token} -H 'Content-Type: application/json' -d '${body}'`;

@@ -1,4 +1,3 @@
-/** Runs `flotilla replicas`. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { ReplicationStatus, Store } from '../../client/connect.ts';
 import { exitCodes, printLines, printNotice, withStore } from '../session/session.ts';

@@ -24,7 +24,7 @@ const thresholds = {
 
 interface NodeRule<Figure> {
   readonly figure: (node: NodeStats) => Figure | undefined;
-  /** The summary shows the node with the highest. */
+  /** If no node has a problem, the summary shows the one with the highest value. */
   readonly badness: (figure: Figure) => number;
   readonly describe: (figure: Figure) => string;
   readonly check: (figure: Figure, message: string) => Finding | undefined;

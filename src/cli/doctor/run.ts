@@ -1,4 +1,3 @@
-/** `flotilla doctor`. */
 import { FlotillaError } from '../../client/connect.ts';
 import { trustedCas } from '../../client/http/tls.ts';
 import { credentialsOf } from '../session/credentials.ts';

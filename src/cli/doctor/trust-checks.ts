@@ -17,7 +17,7 @@ export function observeDirectories(caFile: string | undefined): Holders {
   return caFile === undefined || caFile === '' ? new Map() : nodeDirectoryTrust(dirname(caFile));
 }
 
-/** Adds these findings to those of `check`, which then is not `ok`. */
+/** Adds the trust problems to the findings of `check`. If there are any, its `ok` findings are dropped. */
 export function withTrust(check: Check): Check {
   return (observed) => {
     const [problems, others] = [trustProblems(observed), check(observed)];

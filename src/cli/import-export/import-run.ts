@@ -1,4 +1,3 @@
-/** `flotilla import`. */
 import { FlotillaError, type Store } from '../../client/connect.ts';
 import { ClusterCheck } from '../../client/import-export/cluster-check.ts';
 import {

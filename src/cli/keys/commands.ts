@@ -1,4 +1,4 @@
-/** The commands that contact a running cluster. The client is loaded on demand, because a node does not need it. */
+/** The key commands, and the flags that all client commands share. Nodes need no client, so it is loaded on demand. */
 import { InvalidArgumentError, Option, type Command } from 'commander';
 import type { IncrementFlags, PutFlags, ScanFlags } from './run.ts';
 import type { ClientFlags } from '../session/session.ts';

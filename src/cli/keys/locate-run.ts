@@ -1,4 +1,3 @@
-/** `flotilla locate`. */
 import { line, print, withStore, type ClientFlags } from '../session/session.ts';
 import { table } from '../terminal/table.ts';
 

@@ -143,7 +143,6 @@ async function readAll(stream: AsyncIterable<unknown>): Promise<Buffer> {
 
 type Defined<T> = { [Name in keyof T]?: Exclude<T[Name], undefined> };
 
-/** Omits the properties whose value is undefined. */
 export function definedOnly<T extends object>(options: T): Defined<T> {
   return Object.fromEntries(Object.entries(options).filter(([, value]) => value !== undefined)) as Defined<T>;
 }

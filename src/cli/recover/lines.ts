@@ -8,7 +8,6 @@ import { escapeField } from '../terminal/escape.ts';
 
 const headings = ['partition', 'voters', 'left', 'log ends at', 'committed to', 'keys', 'bytes'];
 
-/** Lists the replicas of one node. */
 export function surveyLines({ replicas }: Survey): string[] {
   const rows = replicas.map((replica) => [
     String(replica.partition),
@@ -77,7 +76,7 @@ function summaryLines(verdicts: readonly Verdict[], lost: readonly string[]): st
   ];
 }
 
-/** A recovery that loses one step of a transaction across partitions tears it. */
+/** A recovery that loses one step of a cross-partition transaction leaves it partly applied. */
 export function transactionLines({ verdicts }: Decision): string[] {
   if (!verdicts.some(({ partition, type }) => partition !== 0 && (type === 'anew' || type === 'empty'))) return [];
   const warning = 'Recent transactions across partitions MAY BE LEFT HALF APPLIED, including acknowledged ones.';

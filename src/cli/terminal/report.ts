@@ -1,7 +1,6 @@
 /** Helpers for the command line's messages. */
 import { relative, resolve } from 'node:path';
 
-/** The exit code for usage and configuration errors. */
 export const usageExitCode = 2;
 
 /** Prints one line per problem, and sets the exit code. */

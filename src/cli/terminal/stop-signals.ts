@@ -16,16 +16,17 @@ export interface StopHandlers {
 }
 
 export function onStopRequest(handlers: StopHandlers): void {
-  let askedAtMs: number | undefined;
+  let requestedAtMs: number | undefined;
   const stop = (reason: string): void => {
-    if (askedAtMs !== undefined) return;
-    askedAtMs = performance.now();
+    if (requestedAtMs !== undefined) return;
+    requestedAtMs = performance.now();
     handlers.stop(reason);
   };
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
     process.on(signal, () => {
-      if (askedAtMs === undefined) stop(signal);
-      else if (performance.now() - askedAtMs > sameKeystrokeMs) handlers.stopAtOnce(128 + constants.signals[signal]);
+      if (requestedAtMs === undefined) stop(signal);
+      else if (performance.now() - requestedAtMs > sameKeystrokeMs)
+        handlers.stopAtOnce(128 + constants.signals[signal]);
     });
   }
   if (!process.connected) return;

@@ -20,7 +20,6 @@ export interface ChaosFlags {
 /** Each run has one cluster and one history, and a longer history takes more memory to check. */
 const runSecondsMax = 300;
 
-/** Parses the value of `--faults`. */
 export function parseFaultKinds(
   text: string | undefined,
 ): { readonly kinds: readonly FaultKind[] } | { readonly problem: string } {

@@ -39,7 +39,6 @@ export interface SimFlags {
 /** The flags as typed, before the names of bugs and faults are validated. */
 export type RawSimFlags = Omit<SimFlags, 'bug' | 'faults'> & { readonly bug?: string; readonly faults?: string };
 
-/** Validates the names of the bug and the faults. */
 export function parseSimFlags({
   bug,
   faults,
@@ -160,9 +159,9 @@ async function catchMutant(bug: SeededBug, options: Pick<CampaignOptions, 'first
       return false;
     }
     rejectCrash(failure);
-    const { rule: judge, message } = failure.violation;
+    const { rule, message } = failure.violation;
     const seed = `seed ${failure.seed} (attempt ${runs + idle})`;
-    say(`caught  ${name} ${judge.padEnd(20)} ${seed}, ${time}: ${message.split('\n', 1)[0]}`);
+    say(`caught  ${name} ${rule.padEnd(20)} ${seed}, ${time}: ${message.split('\n', 1)[0]}`);
     return true;
   } catch (error) {
     if (!isBrokenMutant(error)) throw error;
@@ -171,8 +170,8 @@ async function catchMutant(bug: SeededBug, options: Pick<CampaignOptions, 'first
   }
 }
 
-function rejectCrash({ seed, violation: { rule: judge, message } }: Failure): void {
-  if (isCrash(judge)) throw new BrokenMutantError(`seed ${seed} crashed with ${judge}: ${message}`);
+function rejectCrash({ seed, violation: { rule, message } }: Failure): void {
+  if (isCrash(rule)) throw new BrokenMutantError(`seed ${seed} crashed with ${rule}: ${message}`);
 }
 
 /** An error from a worker thread keeps its name but loses its class. */

@@ -1,4 +1,3 @@
-/** Calls that manage roles, tokens and authentication. */
 import { isUtf8 } from 'node:buffer';
 import type { GrantsBody } from '../../api/auth-schemas.ts';
 import type { Documented, ResponseBody } from '../../api/schemas.ts';

@@ -10,7 +10,6 @@ import type { BackupOptions } from '../options.ts';
 import type { LineStream } from '../http/stream-exchange.ts';
 import type { WatchParts } from '../watch/resumable-stream.ts';
 
-/** All backups of a store. */
 export class Backups {
   readonly #parts: WatchParts;
   readonly #open = new Set<AbortController>();
@@ -49,7 +48,7 @@ export class Backups {
 
   async #begin(path: string, timeoutMs: number, signal: AbortSignal): Promise<{ node: string; stream: LineStream }> {
     const { nodes, pin, failFast, learnNodes } = this.#parts;
-    const { attemptShare, nodeTimeoutShare: answerReturnShare, connectTimeoutMs, backOffMsMax } = clientLimits;
+    const { attemptShare, nodeTimeoutShare, connectTimeoutMs, backOffMsMax } = clientLimits;
     const deadlineAtMs = performance.now() + timeoutMs;
     const tried = new Set<string>();
     let last: Refusal | undefined;
@@ -58,26 +57,26 @@ export class Backups {
       const node = nodes.next(tried);
       const leftMs = Math.max(1, deadlineAtMs - performance.now());
       const attemptMs = nodes.count === 1 ? leftMs : Math.min(leftMs, timeoutMs * attemptShare);
-      const headers = { 'Flotilla-Timeout-Ms': String(Math.max(1, Math.floor(attemptMs * answerReturnShare))) };
+      const headers = { 'Flotilla-Timeout-Ms': String(Math.max(1, Math.floor(attemptMs * nodeTimeoutShare))) };
       const request = { method: 'GET', node, path, headers, body: undefined, timeoutMs: attemptMs, connectTimeoutMs };
-      const answer = await pin.openLines(request, signal);
+      const response = await pin.openLines(request, signal);
       signal.throwIfAborted();
-      if (answer.type === 'failure') {
-        const { reason, tlsFailed, timedOut, neverSent, cause } = answer;
+      if (response.type === 'failure') {
+        const { reason, tlsFailed, timedOut, neverSent, cause } = response;
         nodes.failed(node, reason, tlsFailed);
         if (nodes.blockedByTls()) throw new FlotillaError(tlsRefusal(nodes.describe(), cause));
         const code = timedOut && !neverSent ? 'deadline_exceeded' : 'unreachable';
         // An error response is more informative than another node's connection failure.
         if (last?.status === undefined) last = { code, detail: '', outcome: 'not_applied', retryable: true, cause };
       } else {
-        const verdict = classifyResponse({ body: Buffer.alloc(0), ...answer, type: 'answer' }, node);
-        if (answer.headers['flotilla-node'] !== undefined) nodes.responded(node);
+        const verdict = classifyResponse({ body: Buffer.alloc(0), ...response, type: 'answer' }, node);
+        if (response.headers['flotilla-node'] !== undefined) nodes.responded(node);
         if (verdict.type === 'result') {
-          if (answer.type !== 'stream') throw new FlotillaError(noBackup(node));
+          if (response.type !== 'stream') throw new FlotillaError(noBackup(node));
           learnNodes(node);
-          return { node, stream: answer };
+          return { node, stream: response };
         }
-        if (answer.type === 'stream') answer.close();
+        if (response.type === 'stream') response.close();
         last = verdict.refusal.code === 'route_not_found' ? tooOld(node) : verdict.refusal;
         if (verdict.type === 'refused' && !verdict.again) throw new FlotillaError(last);
       }

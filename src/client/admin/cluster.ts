@@ -1,4 +1,3 @@
-/** Cluster administration calls. */
 import type { Documented } from '../../api/schemas.ts';
 import { isReplicationFactor } from '../../base/replication.ts';
 import { jsonOf } from '../calls/responses.ts';
@@ -77,8 +76,8 @@ export class ClusterCalls {
       newRoute: true,
       ...this.#limitsOf(options),
     } as const;
-    const answer = await this.#caller.call(call);
-    const { nodes, revoked } = jsonOf(answer, 'not_applied') as Documented<'certificates', CertificateStatus>;
+    const response = await this.#caller.call(call);
+    const { nodes, revoked } = jsonOf(response, 'not_applied') as Documented<'certificates', CertificateStatus>;
     return { nodes, revoked: revoked.map((one) => ({ ...one, revokedAt: new Date(one.revokedAt) })) };
   }
 
@@ -107,8 +106,8 @@ export class ClusterCalls {
     checkNodeId(nodeId);
     const path = `/v1/cluster/partitions/${partition}/leader`;
     const call = { method: 'POST', path, ...jsonBody({ nodeId }), ...this.#limitsOf(options) } as const;
-    const answer = await this.#caller.call({ ...call, repeatable: true });
-    const { leader, term } = jsonOf(answer, 'unknown') as Documented<'leader', LeaderMoved, 'id'>;
+    const response = await this.#caller.call({ ...call, repeatable: true });
+    const { leader, term } = jsonOf(response, 'unknown') as Documented<'leader', LeaderMoved, 'id'>;
     return { leader, term };
   }
 
@@ -116,8 +115,8 @@ export class ClusterCalls {
   async locate(key: string, options: CallOptions = {}): Promise<KeyLocation> {
     optionCheckers.locate.check(options);
     const path = `/v1/locate/${keyBytes(key).toString('hex').replaceAll(/../g, '%$&')}`;
-    const answer = await this.#caller.call({ method: 'GET', path, ...this.#limitsOf(options) });
-    const { hash, partition, leader, replicas } = jsonOf(answer, 'not_applied') as LocateBody;
+    const response = await this.#caller.call({ method: 'GET', path, ...this.#limitsOf(options) });
+    const { hash, partition, leader, replicas } = jsonOf(response, 'not_applied') as LocateBody;
     return { hash, partition, leader, replicas };
   }
 
@@ -125,8 +124,8 @@ export class ClusterCalls {
   async operations(options: CallOptions = {}): Promise<Operation[]> {
     optionCheckers.operations.check(options);
     const limits = this.#limitsOf(options);
-    const answer = await this.#caller.call({ method: 'GET', path: '/v1/cluster/operations', ...limits });
-    const { operations } = jsonOf(answer, 'not_applied') as Documented<'operations', { operations: Operation[] }>;
+    const response = await this.#caller.call({ method: 'GET', path: '/v1/cluster/operations', ...limits });
+    const { operations } = jsonOf(response, 'not_applied') as Documented<'operations', { operations: Operation[] }>;
     return operations.map((one) => ({ ...one, since: new Date(one.since), blockedBy: one.blockedBy }));
   }
 
@@ -176,8 +175,8 @@ export class ClusterCalls {
       options.dryRun === true
         ? { ...call, ...limits, path: `${call.path}?dry_run=true` }
         : { ...call, ...limits, once: true };
-    const answer = await this.#caller.call(request);
-    return (jsonOf(answer, request.once === true ? 'unknown' : 'not_applied') as Documented<'plan', { plan: Plan }>)
+    const response = await this.#caller.call(request);
+    return (jsonOf(response, request.once === true ? 'unknown' : 'not_applied') as Documented<'plan', { plan: Plan }>)
       .plan;
   }
 }
@@ -187,7 +186,7 @@ export async function clusterStatus(caller: Caller, limits: CallLimits): Promise
     jsonOf(await caller.call({ method: 'GET', path, ...limits }), 'not_applied');
   const [cluster, partitions] = await Promise.all([read('/v1/cluster'), read('/v1/cluster/partitions')]);
   const { clusterId, name, nodes } = cluster as ClusterBody;
-  // A node of an older version omits it.
+  // Older nodes omit this field.
   const { replication } = cluster as Partial<ClusterBody>;
   return {
     clusterId,

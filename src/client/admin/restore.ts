@@ -1,4 +1,3 @@
-/** Restores a backup, or aborts a restore. */
 import type { Documented } from '../../api/schemas.ts';
 import { jsonOf } from '../calls/responses.ts';
 import type { Caller, CallLimits } from '../calls/caller.ts';
@@ -35,7 +34,7 @@ export async function restore(
     }
   }
   try {
-    const answer = await caller.call({
+    const response = await caller.call({
       method: 'POST',
       path: query.size === 0 ? '/v1/restore' : `/v1/restore?${query.toString()}`,
       headers: { 'Content-Type': 'application/octet-stream', Expect: '100-continue' },
@@ -43,7 +42,7 @@ export async function restore(
       ...{ ...limits, once: true, newRoute: true },
       advice: (code) => (code === 'restore_failed' ? '' : 'The restore may be unfinished. Run it again, or abort it.'),
     });
-    const restored = jsonOf(answer, 'unknown') as Documented<'restored', Restored>;
+    const restored = jsonOf(response, 'unknown') as Documented<'restored', Restored>;
     return { ...restored, createdAt: new Date(restored.createdAt) };
   } catch (error) {
     throw sourceErrors.length > 0 ? sourceErrors[0] : error;
@@ -52,8 +51,8 @@ export async function restore(
 
 export async function abortRestore(caller: Caller, limits: CallLimits): Promise<boolean> {
   const call = { method: 'DELETE', path: '/v1/restore', ...limits, once: true, newRoute: true } as const;
-  const answer = await caller.call({ ...call, advice: () => 'The abort may be unfinished. It is safe to repeat.' });
-  return (jsonOf(answer, 'unknown') as Documented<'restoreAborted', { aborted: boolean }>).aborted;
+  const response = await caller.call({ ...call, advice: () => 'The abort may be unfinished. It is safe to repeat.' });
+  return (jsonOf(response, 'unknown') as Documented<'restoreAborted', { aborted: boolean }>).aborted;
 }
 
 function chunksOf(source: unknown): AsyncIterable<unknown> | Iterable<unknown> {

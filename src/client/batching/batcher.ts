@@ -1,6 +1,6 @@
 /**
  * Lets concurrent calls to one leader share a request. Calls wait in a lane per partition until the end of the current
- * event loop turn. A call with no others to share with is sent by itself.
+ * event loop turn. A lone call is sent in a request of its own.
  *
  * Batches grow with the load, because calls are collected while a request to their node is in flight. A request stops
  * holding others back after a few milliseconds, so one that waits for a stalled partition delays only that lane.
@@ -24,6 +24,7 @@ interface Load {
   bytes: number;
 }
 
+/** Three classes of operation, times the 33 results of `Math.clz32` for a timeout. See `#laneOf`. */
 const kinds = 3 * 33;
 
 export class Batcher {
@@ -35,7 +36,7 @@ export class Batcher {
   readonly #ready = new Set<Lane>();
   /** The number of recent requests in flight, by kind of lane and node. */
   readonly #recent = new Map<string, number>();
-  /** The requests for the partition map and the session id. */
+  /** Pending while the session id and the partition map are being fetched. */
   #discovery: Promise<unknown> | undefined;
   #burst: Burst = { endedAtMs: -Infinity };
   #isScheduled = false;
@@ -166,15 +167,15 @@ export class Batcher {
       void this.#sendAlone(lane, call);
     }
     lane.window = Math.min(lane.window, callsInFlightMax(routing.leaders.partitionCount));
-    let room = lane.window - lane.callsInFlight;
-    if (lane.requestsInFlight >= lane.requestsMax || room <= 0 || lane.waiting.peek() === undefined) return 'done';
+    let capacity = lane.window - lane.callsInFlight;
+    if (lane.requestsInFlight >= lane.requestsMax || capacity <= 0 || lane.waiting.peek() === undefined) return 'done';
     const { node } = routing.choose(lane.partition);
     const gate = `${lane.kind} ${node}`;
     if ((this.#recent.get(gate) ?? 0) >= recentRequestsMax) return 'blocked';
     const load = loads.get(gate) ?? { node, shares: new Map<Lane, Pending[]>(), calls: 0, operations: 0, bytes: 0 };
     const share: Pending[] = [];
     const nowMs = performance.now();
-    while (room > 0 && load.bytes < sharedBytesMax) {
+    while (capacity > 0 && load.bytes < sharedBytesMax) {
       const call = lane.waiting.peek();
       if (call === undefined || load.operations + call.size > sharedCallsMax) break;
       lane.waiting.shift();
@@ -185,7 +186,7 @@ export class Batcher {
       // A transaction commits in each of its partitions.
       const partitions = operation.op === 'txn' ? routing.leaders.spreadOf(operation.keys) : 1;
       call.weight = Math.max(partitions, Math.ceil(bytes / laneCallBytes));
-      room -= call.weight;
+      capacity -= call.weight;
       share.push(call);
       load.calls += 1;
       load.operations += call.size;
@@ -195,7 +196,7 @@ export class Batcher {
       load.shares.set(lane, share);
       loads.set(gate, load);
     }
-    return room > 0 && lane.waiting.peek() !== undefined ? 'more' : 'done';
+    return capacity > 0 && lane.waiting.peek() !== undefined ? 'more' : 'done';
   }
 
   /** Detaches the reads that were queued before values turned out to be too large for shared requests. */

@@ -4,8 +4,9 @@
  */
 import { performance } from 'node:perf_hooks';
 import type { Problem } from '../../api/errors.ts';
+import type { ResponseBody } from '../../api/schemas.ts';
 import { positionKey } from '../../api/session-keys.ts';
-import { resultOf, type JsonResult } from '../keys/batch.ts';
+import { resultOf } from '../keys/batch.ts';
 import type { Caller } from '../calls/caller.ts';
 import { refusalOf } from '../calls/responses.ts';
 import { clientLimits } from '../limits.ts';
@@ -22,13 +23,7 @@ interface Batch {
   ticket: Ticket | undefined;
 }
 
-interface Line {
-  readonly batch: number;
-  readonly servedBy?: readonly string[];
-  readonly succeeded?: boolean;
-  readonly results?: readonly JsonResult[];
-  readonly error?: Problem;
-}
+type Line = ResponseBody<'batchesLine'>;
 
 export interface SharedRequestParts {
   readonly caller: Caller;

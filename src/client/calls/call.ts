@@ -69,7 +69,6 @@ export interface SingleAttempt {
   readonly onLine: (line: string) => void;
 }
 
-/** The state of a call in progress. */
 export interface CallState {
   readonly call: Call;
   deadlineAtMs: number;

@@ -47,7 +47,7 @@ export type { Call, CallLimits, CallPolicy, CallResult };
 /** The next step: `follow` resends at once to the current target, and `reroute` waits and then chooses a node again. */
 type Next = { readonly type: 'follow' } | { readonly type: 'reroute'; readonly waitMs: number };
 
-/** Another node would only pass the request on to the same leader. */
+/** After these errors, trying another node is pointless: it would forward the request to the same leader. */
 const refusedByLeader: ReadonlySet<string> = new Set([
   'overloaded',
   'disk_full',
@@ -128,7 +128,7 @@ export class Caller {
       if (this.#closed) throw this.#error(state, closedRefusal);
       if (signal?.aborted === true) throw this.#error(state, abortedRefusal(signal));
       if (leftMsOf(state) <= 0) throw this.#giveUp(state);
-      const flow = unqueued === true ? undefined : (this.#maybeTakeTurn(state) ?? (await this.#takeTurn(state)));
+      const flow = unqueued === true ? undefined : (this.#maybeAdmit(state) ?? (await this.#admit(state)));
       const { node } = state.target;
       const [sentAtMs, leftMs] = [performance.now(), leftMsOf(state)];
       const tokenVersion = this.guard.version;
@@ -238,20 +238,20 @@ export class Caller {
 
   async #waitForKey(state: CallState): Promise<void> {
     state.isStalled = false;
-    // A wait that ends without a turn has used up the call's time, which the timer may see a little early.
+    // A wait that is not woken has used up the call's time, although its timer may fire slightly early.
     if (!(await this.#admission.waitForKey(state))) state.deadlineAtMs = -Infinity;
     state.refusedBy.clear();
     state.target = this.#choose(state);
   }
 
-  #maybeTakeTurn(state: CallState): Flow | undefined {
+  #maybeAdmit(state: CallState): Flow | undefined {
     const flow = this.#admission.flowOf(state);
     if (state.last !== undefined && this.#admission.isTooLate(flow, state)) throw this.#giveUp(state);
     return this.#admission.maybeTake(flow, state) ? flow : undefined;
   }
 
   /** Throws if the call cannot be sent in time. Nothing was sent, so the node is not marked as failed. */
-  async #takeTurn(state: CallState): Promise<Flow> {
+  async #admit(state: CallState): Promise<Flow> {
     const { signal } = state.call;
     for (;;) {
       const flow = this.#admission.flowOf(state);

@@ -43,7 +43,6 @@ export const closedRefusal: Refusal = {
   retryable: false,
 };
 
-/** The call timed out while waiting for a free connection to `node`. */
 export function noFreeConnection(
   node: string,
   limits: { readonly perNode: number; readonly timeoutMs: number },
@@ -55,7 +54,6 @@ export function noFreeConnection(
   return { code: 'deadline_exceeded', detail, outcome: 'not_applied', retryable: true };
 }
 
-/** A call could not be sent in time, because of the calls ahead of it. */
 export function queuedTooLong(node: string, timeoutMs: number): Refusal {
   const detail =
     `The call could not finish within ${timeoutMs} ms, so it was not sent: it was queued behind earlier calls to ` +
@@ -63,7 +61,7 @@ export function queuedTooLong(node: string, timeoutMs: number): Refusal {
   return { code: 'deadline_exceeded', detail, outcome: 'not_applied', retryable: true };
 }
 
-/** These describe one node, or something that is not a node, and say nothing about the partition. */
+/** These errors describe one node or a proxy, and say nothing about the partition. */
 const localCodes: ReadonlySet<string> = new Set(['shutting_down', 'not_leader', 'unexpected_answer']);
 
 /** Returns the failure that better explains why a call failed. A tie goes to the later one. */
@@ -133,7 +131,7 @@ function problemOf({ headers, body }: NodeResponse): Problem | undefined {
   return typeof value?.code === 'string' && typeof value.detail === 'string' ? (value as Problem) : undefined;
 }
 
-/** A proxy that reached no node may do so later. Unless it refused the size, a node may have applied the request. */
+/** Gateway errors are retried. Unless the proxy refused the request's size, a node may have applied it. */
 function classifyForeign({ status }: NodeResponse, node: string): Verdict {
   const detail = `${node} ${foreignReason(status)}.${isProxyStatus(status) ? '' : ' Check the address.'}`;
   const outcome = exceedsProxyLimit(status) ? 'not_applied' : 'unknown';

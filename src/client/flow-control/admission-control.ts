@@ -110,7 +110,7 @@ export class AdmissionControl {
   }
 }
 
-/** With the default timeout, the wait does not count up to the last moment at which the queue made progress. */
+/** With the default timeout, the deadline is extended by the time waited until the queue last made progress. */
 function waitLimitsOf(state: CallState, servedAtMs: () => number): WaitLimits {
   const { signal, defaultTimeout } = state.call;
   const [deadlineAtMs, beganAtMs] = [state.deadlineAtMs, performance.now()];

@@ -21,7 +21,7 @@ export class ConnectionLimiter {
     return this.#poolOf(node).taken < this.perNode;
   }
 
-  /** Returns whether one was free. The caller must give it back. */
+  /** Takes a connection if one is free, and returns whether it did. The caller must give it back. */
   maybeTake(node: string): boolean {
     const pool = this.#poolOf(node);
     if (pool.taken === this.perNode) return false;

@@ -88,7 +88,7 @@ export class Flow {
   #requests = 0;
   /** The cost of the requests in flight, without their responses. */
   #requestCost = 0;
-  /** A moving average. */
+  /** A moving average of the response sizes. */
   #responseBytes: number | undefined;
 
   constructor(kind: Kind, requestsMax: number) {
@@ -102,12 +102,12 @@ export class Flow {
     if (this.#requests === 0 && performance.now() - this.servedAtMs > clientLimits.flowIdleMs) {
       this.#window = clientLimits.flowBytesMin;
     }
-    if (!this.#hasRoom()) return false;
+    if (!this.#hasCapacity()) return false;
     this.#add(call);
     return true;
   }
 
-  /** Waits until `maybeEnter` would succeed, and resolves to false if that takes too long. */
+  /** Waits for capacity and enters the flow. Resolves to false, without entering, on a timeout, abort or close. */
   wait(call: Call, hasWaited: boolean, waitLimits: WaitLimits): Promise<boolean> {
     return this.#queues[hasWaited ? 1 : 0].wait(call, waitLimits);
   }
@@ -115,7 +115,7 @@ export class Flow {
   leave(call: Call): void {
     this.#requests -= 1;
     this.#requestCost -= this.#costOf(call);
-    while (this.#hasRoom()) {
+    while (this.#hasCapacity()) {
       this.#turn = 1 - this.#turn;
       const next = this.#queues[this.#turn]?.wakeNext() ?? this.#queues[1 - this.#turn]?.wakeNext();
       if (next === undefined) return;
@@ -154,7 +154,7 @@ export class Flow {
     this.#requestCost += this.#costOf(call);
   }
 
-  #hasRoom(): boolean {
+  #hasCapacity(): boolean {
     return this.#requests < this.#requestsMax && !this.#isWindowFull();
   }
 

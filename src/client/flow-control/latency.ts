@@ -15,7 +15,7 @@ export class Latency {
     this.#averageMs += (ms - this.#averageMs) / Math.min(this.#samples, 8);
   }
 
-  /** The time that a write should have left when it leaves a queue. One that has not waited always has that much. */
+  /** The time that a queued write must have left to be sent. A write that has not waited always has enough. */
   neededMs(timeoutMs: number): number {
     const expectedMs = this.#samples < samplesMin ? 0 : margin * this.#averageMs;
     return Math.min(timeoutMs / 2, Math.max(attemptMsMin(timeoutMs), expectedMs));

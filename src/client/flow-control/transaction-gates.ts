@@ -53,7 +53,7 @@ export class TransactionGates {
     return this.#send(gates, settings, send);
   }
 
-  /** Identifies the keys' set of partitions. Undefined for one partition, or without a map, for equal hashes. */
+  /** Names the keys' set of partitions. Undefined if they share a partition or, before the map is loaded, a hash. */
   #spanOf(keys: readonly Buffer[]): string | undefined {
     if (keys.length < 2) return undefined;
     const partitions = new Set(keys.map((key) => this.#partitionOf(key)));

@@ -106,7 +106,7 @@ export class HttpExchanger {
         request.path.startsWith('/v1/kv/') ? this.#agents.keys : this.#agents.calls,
       );
       const sentAtMs = performance.now();
-      // A request that bypasses the queue may be a long poll, whose silence means nothing.
+      // A request that bypasses the queue may be a long poll, so a late response is no sign of a dead connection.
       const suspect = request.unqueued === true ? undefined : () => this.pooled.discardIdle(sentAtMs, request.node);
       const attempt = new Attempt(outgoing, request, suspect);
       const failed = (error: Error): HttpFailure => {
@@ -195,7 +195,7 @@ export class Attempt {
   /** The IP address, if the request opened a connection. */
   #connectedTo: string | undefined;
 
-  /** `onSuspect` is called if a pooled connection stays silent for a while. */
+  /** `onSuspect` is called if a pooled connection has no response within `suspectSilenceMs`. */
   constructor(outgoing: ClientRequest, request: HttpRequest, onSuspect?: () => void) {
     const { timeoutMs, silenceMs = timeoutMs, connectTimeoutMs } = request;
     this.#outgoing = outgoing;
@@ -283,7 +283,6 @@ const reasons: Readonly<Record<string, string>> = {
   ETIMEDOUT: 'connection timed out',
 };
 
-/** A human-readable reason for a socket error. */
 export function reasonOf(error: Error): string {
   // A name with several addresses fails with one error for each.
   const errors: readonly unknown[] = error instanceof AggregateError ? error.errors : [error];

@@ -50,7 +50,7 @@ function decodeFlotilla(fields: Fields): DecodedRecord {
   };
 }
 
-/** etcd omits empty and zero fields. Its ids have 64 bits and lose digits here, but only zero or not matters. */
+/** etcd omits empty and zero fields. Its ids have 64 bits and lose digits here, but only a test for zero is needed. */
 function decodeEtcd(fields: Fields): DecodedRecord {
   checkNames(fields, ['key', 'value', 'lease'], ['create_revision', 'mod_revision', 'version']);
   const key = checkedKey(base64Of(fields, 'key'));

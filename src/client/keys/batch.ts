@@ -1,5 +1,6 @@
 /** Operations sent as JSON: a batch of them, or a single one that has no route of its own. */
 import type { Problem } from '../../api/errors.ts';
+import type { Documented } from '../../api/schemas.ts';
 import { parseSessionKey } from '../../api/session-keys.ts';
 import { abortedRefusal } from '../calls/abort.ts';
 import { closedRefusal, jsonOf, parseJson, refusalOf } from '../calls/responses.ts';
@@ -12,6 +13,7 @@ import { isDecided, labelledError, type RetryPolicy } from '../calls/outcome.ts'
 import { emptyKey, keyBytes, textOrBytes, ttlText } from '../calls/request-parts.ts';
 import { valueOf } from './values.ts';
 
+/** The fields that the client reads. Exported signatures cannot use the schema's type, which is not published. */
 export interface JsonResult {
   readonly status: number;
   readonly revision?: number;
@@ -23,6 +25,8 @@ export interface JsonResult {
   readonly expiresAt?: string;
   readonly error?: Problem;
 }
+
+type BatchBody = Documented<'batch', { results: JsonResult[] }, `results.${'key' | 'keyBase64' | 'deleted'}`>;
 
 const headers = { 'Content-Type': 'application/json' };
 
@@ -39,7 +43,7 @@ export async function runBatch(
   let results: readonly JsonResult[] = [];
   const problemIn = (response: NodeResponse): Problem | undefined => {
     if (response.headers['flotilla-node'] === undefined) return undefined;
-    const latest = (parseJson(response.body) as { readonly results?: readonly JsonResult[] } | undefined)?.results;
+    const latest = (parseJson(response.body) as Partial<BatchBody> | undefined)?.results;
     results = latest?.map((result, i) => combined(results[i], result)) ?? results;
     return latest?.find(({ error }) => error?.stalled === true)?.error;
   };
@@ -79,8 +83,8 @@ export async function runOperation(
     ? { path: '/v1/batch', body: Buffer.from(JSON.stringify({ ops })), problemIn: undecidedProblem }
     : { path: '/v1/txn', body: Buffer.from(JSON.stringify({ then: ops })) };
   const response = await caller.call({ method: 'POST', key: keyBytes(operation.key), headers, ...route, ...writing });
-  const { results } = jsonOf(response, 'unknown') as { readonly results: readonly [JsonResult] };
-  const result = resultOf(operation, results[0], writing, response.resent === true);
+  const { results } = jsonOf(response, 'unknown') as BatchBody;
+  const result = resultOf(operation, results[0] as JsonResult, writing, response.resent === true);
   if (result.type === 'failed') throw result.error;
   return result;
 }
@@ -90,11 +94,11 @@ export function isFromBatch({ idempotencyKey }: RetryPolicy): boolean {
 }
 
 function undecidedProblem(response: NodeResponse): Problem | undefined {
-  const error = (jsonOf(response, 'unknown') as { readonly results?: readonly JsonResult[] }).results?.[0]?.error;
+  const error = (jsonOf(response, 'unknown') as Partial<BatchBody>).results?.[0]?.error;
   return error === undefined || isDecided(error.code) ? undefined : error;
 }
 
-/** `JSON.stringify` omits undefined fields. They are listed because a spread costs more than everything else here. */
+/** `JSON.stringify` omits undefined fields. All are listed, because spreading would dominate the cost. */
 export function operationInJson(operation: KeyOperation): object {
   const { op } = operation;
   const key = textOrBytes(operation.key, 'key');

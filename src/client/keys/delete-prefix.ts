@@ -1,6 +1,7 @@
 /** Completes a prefix delete of any size as a series of requests, each within the timeout. */
 import { performance } from 'node:perf_hooks';
 import { setTimeout as sleep } from 'node:timers/promises';
+import type { ResponseBody } from '../../api/schemas.ts';
 import { jsonOf } from '../calls/responses.ts';
 import type { Caller, CallLimits } from '../calls/caller.ts';
 import { FlotillaError, invalidArgument } from '../flotilla-error.ts';
@@ -8,12 +9,6 @@ import type { DeletePrefixResult, Key } from '../options.ts';
 import { bytesOf, jsonBytes } from '../calls/request-parts.ts';
 
 const retryDelayMs = 100;
-
-interface Progress {
-  readonly deleted: number;
-  /** Absent once the delete is complete. */
-  readonly cursor?: string;
-}
 
 /**
  * Safety: a request whose response is lost is not resent (`once`). A frozen node could still run it after this call had
@@ -34,7 +29,7 @@ export async function deletePrefix(caller: Caller, prefix: Key, limits: CallLimi
         ...limits,
         once: true,
       });
-      const progress = jsonOf(response, 'unknown') as Progress;
+      const progress = jsonOf(response, 'unknown') as ResponseBody<'prefixDelete'>;
       deleted += progress.deleted;
       if (progress.cursor === undefined) return { deleted };
       query.set('cursor', progress.cursor);

@@ -58,7 +58,7 @@ export class KeySpace {
   strip<Item extends object>(items: AsyncIterable<Item>): AsyncIterable<Item> {
     if (this === KeySpace.root) return items;
     const source = items[Symbol.asyncIterator]();
-    // Not a generator, whose `return` would wait for a pending `next`. On a quiet watch that never ends.
+    // Not a generator, whose `return` would wait for a pending `next`. On an idle watch it would wait forever.
     const stripped: AsyncIterableIterator<Item> = {
       [Symbol.asyncIterator]: () => stripped,
       next: async () => {

@@ -1,4 +1,5 @@
 /** Fetches the pages of a scan, each when the consumer has finished the previous one. */
+import type { ResponseBody } from '../../api/schemas.ts';
 import { abortedRefusal } from '../calls/abort.ts';
 import { jsonOf } from '../calls/responses.ts';
 import type { Caller, CallLimits } from '../calls/caller.ts';
@@ -8,26 +9,8 @@ import type { Key, ScanEntry, ScanFolder, ScanKey, ScanOptions } from '../option
 import { bytesOf, jsonBytes } from '../calls/request-parts.ts';
 import { keyOf, valueOf } from './values.ts';
 
-interface JsonItem {
-  readonly key?: string;
-  readonly keyBase64?: string;
-  readonly value?: string;
-  readonly valueBase64?: string;
-  readonly revision: number;
-  readonly etag: string;
-  readonly expiresAt?: string;
-  readonly contentType?: string;
-  readonly ttlMs?: number;
-  readonly leased?: true;
-}
-
-interface JsonPage {
-  readonly items: readonly JsonItem[];
-  readonly prefixes?: readonly { readonly prefix?: string; readonly prefixBase64?: string }[];
-  /** The start of the next page. Absent on the last page. */
-  readonly cursor?: string;
-}
-
+type JsonPage = ResponseBody<'scan'>;
+type JsonItem = JsonPage['items'][number];
 type Options = ScanOptions & { readonly keysOnly?: boolean; readonly delimiter?: Key };
 type Item = ScanKey | ScanEntry | ScanFolder;
 

@@ -1,4 +1,5 @@
 /** Sends one operation in a request of its own, with redirects and retries. */
+import type { ResponseBody } from '../../api/schemas.ts';
 import { dateHeader, jsonOf, numberHeader } from '../calls/responses.ts';
 import { isFromBatch, runOperation } from './batch.ts';
 import type { Call, Caller, CallPolicy } from '../calls/caller.ts';
@@ -22,7 +23,7 @@ export async function sendSingle(caller: Caller, operation: KeyOperation, policy
     const headers = headersOf(conditions);
     const response = await unlessAbsent(caller, { method: 'DELETE', path, key, headers, ...policy });
     if (response === undefined) return { type: 'delete', deleted: false, revision: undefined };
-    const { revision } = jsonOf(response, 'unknown') as { readonly revision: number };
+    const { revision } = jsonOf(response, 'unknown') as ResponseBody<'deleteResult'>;
     return { type: 'delete', deleted: true, revision };
   }
   const headers = headersOf({ ...conditions, 'Content-Type': operation.contentType });
@@ -31,7 +32,7 @@ export async function sendSingle(caller: Caller, operation: KeyOperation, policy
   if (operation.lease !== undefined) query += `${query === '' ? '?' : '&'}lease=${encodeURIComponent(operation.lease)}`;
   const body = bytesOf(operation.value, 'value');
   const response = await caller.call({ method: 'PUT', path: path + query, key, headers, body, ...policy });
-  const { revision, created, expiresAt } = jsonOf(response, 'unknown') as PutResponse;
+  const { revision, created, expiresAt } = jsonOf(response, 'unknown') as ResponseBody<'putResult'>;
   const expiry = expiresAt === undefined ? undefined : new Date(expiresAt);
   return { type: 'put', revision, etag: response.headers.etag ?? '', created, expiresAt: expiry };
 }
@@ -46,12 +47,6 @@ export async function readKey(
   // A stale read needs no leader: any node serves it, or asks a node that has a replica.
   const response = await unlessAbsent(caller, options.consistency === 'stale' ? call : { ...call, key });
   return response === undefined ? undefined : entryOf(response);
-}
-
-interface PutResponse {
-  readonly revision: number;
-  readonly created: boolean;
-  readonly expiresAt?: string;
 }
 
 async function unlessAbsent(caller: Caller, call: Call): Promise<NodeResponse | undefined> {

@@ -3,6 +3,7 @@
  * removes the contender whatever the outcome of its requests.
  */
 import { performance } from 'node:perf_hooks';
+import type { ResponseBody } from '../../api/schemas.ts';
 import { abortedRefusal, onAbort } from '../calls/abort.ts';
 import { jsonOf } from '../calls/responses.ts';
 import type { CallLimits } from '../calls/caller.ts';
@@ -176,14 +177,13 @@ export class Contender {
       // Waiters must not use up the connections that the holder needs to finish.
       const response = await caller.call(waits ? { ...call, waitMs, unqueued: true } : call);
       if (response.resent === true) this.#hasStrayRequest = true;
-      const { token, key } = jsonOf(response, 'unknown') as Grant;
+      const { token, key } = jsonOf(response, 'unknown') as ResponseBody<'lockGrant'>;
       return { token, key };
     } finally {
       waitingLines.openRequests -= Number(waits);
     }
   }
 
-  /** Adds the lock's name to the loss of the lease. */
   #leaseError(): FlotillaError | undefined {
     const reason = this.lease.check();
     if (reason?.code !== 'lease_lost') return reason;

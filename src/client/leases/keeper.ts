@@ -1,20 +1,16 @@
 /** Grants, renews and revokes the leases of a store. All of them share one timer and batched keepalives. */
 import { isUtf8 } from 'node:buffer';
 import { performance } from 'node:perf_hooks';
-import type { Problem } from '../../api/errors.ts';
+import type { ResponseBody } from '../../api/schemas.ts';
 import { closedRefusal, jsonOf } from '../calls/responses.ts';
 import type { Call, Caller, CallLimits } from '../calls/caller.ts';
 import { FlotillaError } from '../flotilla-error.ts';
 import { leaseLimits } from './limits.ts';
 import { ttlText } from '../calls/request-parts.ts';
 import { LeaseState } from './lease-state.ts';
-import type { LeaseTerm } from './options.ts';
 import { change, hasCode } from './requests.ts';
 
-interface KeepAliveResult {
-  readonly status: number;
-  readonly code?: Problem['code'];
-}
+type KeepAliveResult = ResponseBody<'leaseRenewals'>['results'][number];
 
 export class LeaseKeeper {
   readonly #caller: Caller;
@@ -88,7 +84,7 @@ export class LeaseKeeper {
   async #start(call: Call): Promise<LeaseState> {
     let sentAtMs = -Infinity;
     const response = await this.#caller.call({ ...call, onAttempt: () => (sentAtMs = performance.now()) });
-    return new LeaseState(jsonOf(response, 'unknown') as LeaseTerm, sentAtMs);
+    return new LeaseState(jsonOf(response, 'unknown') as ResponseBody<'leaseGrant'>, sentAtMs);
   }
 
   #wakeBy(atMs: number): void {
@@ -145,7 +141,7 @@ export class LeaseKeeper {
           for (const lease of leases) lease.attemptedOn = node;
         },
       });
-      const { results } = jsonOf(response, 'unknown') as { readonly results: readonly KeepAliveResult[] };
+      const { results } = jsonOf(response, 'unknown') as ResponseBody<'leaseRenewals'>;
       leases.forEach((lease, i) => this.#settle(lease, results[i], sentAtMs));
     } catch (error) {
       if (error instanceof FlotillaError) for (const lease of leases) lease.obstacle = error;

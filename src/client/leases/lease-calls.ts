@@ -1,4 +1,5 @@
 /** Calls on leases by id. */
+import type { ResponseBody } from '../../api/schemas.ts';
 import { jsonOf } from '../calls/responses.ts';
 import { isLeaseId, optionCheckers } from '../arguments/arguments.ts';
 import type { Connection } from '../connection.ts';
@@ -13,9 +14,7 @@ import { Lease } from './lease.ts';
 import type { GetLeaseOptions, LeaseInfo, LeaseOptions, LeaseTerm } from './options.ts';
 import { change, hasCode, list, read } from './requests.ts';
 
-interface LeaseBody extends Omit<LeaseInfo, 'keys'> {
-  readonly keys?: readonly Parameters<typeof keyOf>[0][];
-}
+type ListedLease = ResponseBody<'leases'>['leases'][number];
 
 /** One request revokes thousands of leases and deletes their keys. */
 const revokeAllTimeoutMsMin = 30_000;
@@ -56,7 +55,7 @@ export class LeaseCalls {
     optionCheckers.getLease.check(options);
     const path = leasePath(checkedId(id)) + (options.keys === true ? '?keys=true' : '');
     try {
-      const body = await read<LeaseBody>(this.#connection.caller, path, this.#connection.limits(options));
+      const body = await read<ResponseBody<'lease'>>(this.#connection.caller, path, this.#connection.limits(options));
       const keys = body.keys?.flatMap((key) => this.#keys.nameOf(keyOf(key).key) ?? []);
       return { ...infoOf(body), ...(keys && { keys, moreKeys: body.moreKeys === true }) };
     } catch (error) {
@@ -68,7 +67,7 @@ export class LeaseCalls {
   /** Lists the leases of this store's token, or all leases for an administrator. `timeoutMs` applies to each page. */
   async list(options: CallOptions = {}): Promise<LeaseInfo[]> {
     optionCheckers.listLeases.check(options);
-    return (await list<LeaseBody>(this.#connection.caller, 'leases', this.#connection.limits(options))).map(infoOf);
+    return (await list<ListedLease>(this.#connection.caller, 'leases', this.#connection.limits(options))).map(infoOf);
   }
 
   /** Ends a lease and deletes its keys. `revoked` is false if it had ended already. */
@@ -92,10 +91,7 @@ export class LeaseCalls {
     const query = new URLSearchParams({ owner });
     for (let revoked = 0; ;) {
       const call = { ...change('DELETE', `/v1/leases?${query.toString()}`), ...limits, timeoutMs };
-      const page = jsonOf(await this.#connection.caller.call(call), 'unknown') as {
-        revoked: number;
-        cursor?: string;
-      };
+      const page = jsonOf(await this.#connection.caller.call(call), 'unknown') as ResponseBody<'revokedLeases'>;
       revoked += page.revoked;
       if (page.cursor === undefined) return { revoked };
       query.set('cursor', page.cursor);
@@ -109,7 +105,7 @@ export function grantLease(connection: Connection, keys: KeySpace, options: Leas
   return connection.keeper.grant(options.ttl, near, connection.limits(options));
 }
 
-function infoOf({ id, ttlMs, remainingMs, owner }: LeaseBody): LeaseInfo {
+function infoOf({ id, ttlMs, remainingMs, owner }: ListedLease): LeaseInfo {
   return { id, ttlMs, remainingMs, owner };
 }
 

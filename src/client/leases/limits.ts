@@ -24,7 +24,7 @@ export const leaseLimits = {
   activeWaiters: 8,
   /**
    * A waiting request has a connection of its own. With this many open, a contender first joins the queue in a request
-   * that does not wait. The limit is higher for one that joins a line with a spare lease, which hand-offs pace already.
+   * that does not wait. A contender with a spare lease gets the higher limit, because hand-offs already pace those.
    */
   openRequestsMax: 32,
   openRequestsWithSpareMax: 512,

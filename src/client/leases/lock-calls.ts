@@ -1,5 +1,6 @@
 /** Taking and inspecting locks. */
 import { performance } from 'node:perf_hooks';
+import type { ResponseBody } from '../../api/schemas.ts';
 import { optionCheckers } from '../arguments/arguments.ts';
 import type { Connection } from '../connection.ts';
 import { FlotillaError } from '../flotilla-error.ts';
@@ -9,12 +10,11 @@ import { Contender } from './contender.ts';
 import { leaseLimits } from './limits.ts';
 import { lockNameOf } from './lock-names.ts';
 import { Lock } from './lock.ts';
-import type { ListLocksOptions, LockHolder, LockInfo, LockOptions, LockWork, TryLockOptions } from './options.ts';
+import type { ListLocksOptions, LockInfo, LockOptions, LockWork, TryLockOptions } from './options.ts';
 import { hasCode, list, read } from './requests.ts';
 
-interface LockBody extends Omit<LockInfo, 'holder'> {
-  readonly holder: LockHolder | null;
-}
+type LockBody = ResponseBody<'lock'>;
+type ListedLock = ResponseBody<'locks'>['locks'][number];
 
 /** Available as `store.locks`. */
 export class LockCalls {
@@ -39,7 +39,7 @@ export class LockCalls {
     optionCheckers.listLocks.check(options);
     const { prefix } = this.#keys.target({ prefix: options.prefix ?? '' });
     const query = new URLSearchParams(prefix === '' ? {} : { prefix });
-    const locks = await list<LockBody>(this.#connection.caller, 'locks', this.#connection.limits(options), query);
+    const locks = await list<ListedLock>(this.#connection.caller, 'locks', this.#connection.limits(options), query);
     return locks.flatMap((lock) => {
       const name = this.#keys.nameOf(lock.name);
       return typeof name === 'string' ? infoOf(name, lock) : [];
@@ -102,7 +102,6 @@ export async function takeLock(
   }
 }
 
-/** Runs `work` and releases the lock. */
 export async function whileHolding<Result>(lock: Lock, work: LockWork<Result>): Promise<Result> {
   try {
     const result = await work(lock);

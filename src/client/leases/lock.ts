@@ -1,4 +1,3 @@
-/** A held lock. */
 import { optionCheckers, partCheckers } from '../arguments/arguments.ts';
 import type { Connection } from '../connection.ts';
 import { FlotillaError, invalidArgument } from '../flotilla-error.ts';

@@ -1,4 +1,5 @@
 /** JSON requests to the lease and lock routes. */
+import type { ResponseBody } from '../../api/schemas.ts';
 import { jsonOf } from '../calls/responses.ts';
 import type { Call, Caller, CallLimits } from '../calls/caller.ts';
 import { FlotillaError } from '../flotilla-error.ts';
@@ -27,7 +28,11 @@ export async function list<Item>(
   query.set('limit', String(clientLimits.keysPageSizeDefault));
   for (;;) {
     const path = `/v1/${what}?${query.toString()}`;
-    const page = await read<Record<typeof what, Item[]> & { readonly cursor?: string }>(caller, path, limits);
+    const page = await read<Record<typeof what, Item[]> & Pick<ResponseBody<typeof what>, 'cursor'>>(
+      caller,
+      path,
+      limits,
+    );
     items.push(...page[what]);
     if (page.cursor === undefined) return items;
     query.set('cursor', page.cursor);

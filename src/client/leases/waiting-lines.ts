@@ -1,6 +1,6 @@
 /**
  * The contenders of one store, by lock. A contender cannot get the lock before the store's earlier ones have left the
- * queue, so only the first few keep a request open. The others rest, at no cost beyond the renewal of their leases.
+ * queue, so only the first few keep a request open. The others wait locally (`rest`), and only renew their leases.
  *
  * Nothing here affects who gets the lock, because a resting contender keeps its key in the cluster's queue.
  */

@@ -1,4 +1,4 @@
-/** Waits for the first address of a node's host name, for as long as that is the best use of a call's time. */
+/** Waits for a node's host name to resolve, but gives up early if another node already has an address. */
 import { performance } from 'node:perf_hooks';
 import { hostNames } from '../../base/host-names.ts';
 import { hostOf } from './addresses.ts';

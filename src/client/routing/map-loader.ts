@@ -1,6 +1,7 @@
 /** Fetches the member list and the partition map in the background. A failure costs only redirects. */
+import { parseJson } from '../calls/responses.ts';
 import type { ClusterPin } from './cluster-pin.ts';
-import type { NodeResponse, HttpExchanger } from '../http/exchange.ts';
+import type { HttpExchanger } from '../http/exchange.ts';
 import type { Leaders } from './leaders.ts';
 import { clientLimits } from '../limits.ts';
 import type { Nodes } from './nodes.ts';
@@ -63,14 +64,6 @@ export class MapLoader {
     const { exchanger, pin } = this.#parts;
     if (!(await exchanger.connections.take(node, waitLimitsOf(timeoutMs)))) return undefined;
     const response = await pin.send(request);
-    return response.type === 'answer' && response.status === 200 ? parse(response) : undefined;
-  }
-}
-
-function parse({ body }: NodeResponse): unknown {
-  try {
-    return JSON.parse(body.toString()) as unknown;
-  } catch {
-    return undefined;
+    return response.type === 'answer' && response.status === 200 ? parseJson(response.body) : undefined;
   }
 }

@@ -151,7 +151,7 @@ export class ConflictRetries {
     return { ...this.#options.limits, timeoutMs };
   }
 
-  /** Full jitter. The unit is what the loss cost: the write for a store that takes turns, and otherwise the attempt. */
+  /** Exponential, with full jitter. The base is the duration of the write if holding a turn, else of the attempt. */
   #backOff(writeAtMs: number): Promise<void> {
     const nowMs = performance.now();
     const spanMs =

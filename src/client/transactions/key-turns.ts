@@ -81,7 +81,7 @@ export class KeyTurns {
     if (ticket.state !== 'ended') this.#end([ticket]);
   }
 
-  /** Ends a turn. For a key that it only read, all first attempts may run, or readers would keep the queue alive. */
+  /** Ends a turn. On keys that it only read, releases all first attempts, or readers would keep the queue alive. */
   finish(ticket: Ticket, { tookMs, written, succeeded }: FinishedAttempt): void {
     if (ticket.state !== 'holding') return this.leave(ticket);
     for (const queue of ticket.queues) {

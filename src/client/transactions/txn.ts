@@ -1,4 +1,5 @@
 /** Transactions: comparisons and two lists of operations, applied atomically. */
+import type { ResponseBody } from '../../api/schemas.ts';
 import { jsonOf } from '../calls/responses.ts';
 import { partCheckers } from '../arguments/arguments.ts';
 import { operationInJson, resultOf, type JsonResult } from '../keys/batch.ts';
@@ -22,6 +23,7 @@ export interface PreparedTransaction {
   readonly writes: boolean;
 }
 
+/** Like `JsonResult`, it keeps the schema's type out of exported signatures. */
 export interface TxnResponse {
   readonly succeeded: boolean;
   readonly results: readonly JsonResult[];
@@ -77,7 +79,7 @@ export async function sendTransaction(
   const key = homeKey(caller, prepared);
   const call = { method: 'POST', path: '/v1/txn', headers, body: prepared.body, ...policy } as const;
   const response = await caller.call(key === undefined ? call : { ...call, key });
-  const json = jsonOf(response, prepared.writes ? 'unknown' : 'not_applied') as TxnResponse;
+  const json = jsonOf(response, prepared.writes ? 'unknown' : 'not_applied') as ResponseBody<'transaction'>;
   return transactionResultOf(prepared, json, policy, response.resent === true);
 }
 

@@ -48,7 +48,7 @@ export interface WatchRequest {
   readonly initial: boolean;
   /** The time within which a node must first accept the watch. */
   readonly timeoutMs: number;
-  /** As in `CallLimits`. */
+  /** See `CallLimits.defaultTimeout`. */
   readonly defaultTimeout: boolean;
   /** Called when a node first accepts the watch, with what is left of `timeoutMs`. */
   readonly onBegun?: ((leftMs: number) => void) | undefined;
@@ -124,14 +124,13 @@ export class ResumableStream {
     leftMs: number,
   ): Promise<LineStream | HttpFailure | { readonly type: 'refused'; retryAfterMs: number }> {
     const { nodes, learnNodes } = this.#parts;
-    const { attemptShare, nodeTimeoutShare: answerReturnShare, connectTimeoutMs } = clientLimits;
-    const { timeoutMs: whole } = this.#request;
+    const { attemptShare, nodeTimeoutShare, connectTimeoutMs } = clientLimits;
     // After `synced` the parameter is omitted, so that an older node can take over.
     const path = this.#request.path + (this.#isListing() ? '&initial=true' : '');
-    const timeoutMs = nodes.count === 1 ? leftMs : Math.min(leftMs, whole * attemptShare);
+    const timeoutMs = nodes.count === 1 ? leftMs : Math.min(leftMs, this.#request.timeoutMs * attemptShare);
     const headers: Record<string, string> = {
       Accept: 'application/x-ndjson',
-      'Flotilla-Timeout-Ms': String(Math.max(1, Math.floor(timeoutMs * answerReturnShare))),
+      'Flotilla-Timeout-Ms': String(Math.max(1, Math.floor(timeoutMs * nodeTimeoutShare))),
     };
     // The cursor of a cluster with many partitions fits in a header, but may be too long for a URL.
     if (this.#cursor !== undefined) headers['Last-Event-ID'] = this.#cursor;
@@ -162,7 +161,7 @@ export class ResumableStream {
     return { type: 'refused', retryAfterMs: refusal.retryAfterMs ?? 0 };
   }
 
-  /** Yields one stream's lines. `onStarted` waits for a listing's first page, which is most of the node's work. */
+  /** Yields one stream's lines. In a listing, calls `onStarted` after the first page: most of the node's work. */
   async *#readStream(
     node: string,
     { lines, broken }: LineStream,

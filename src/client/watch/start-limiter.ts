@@ -43,7 +43,7 @@ export class WatchStarts {
 
   /** Resolves with undefined if the request is aborted or runs out of time first. */
   take({ target, signal, leftMs }: StartRequest): Promise<ReleaseStart | undefined> {
-    if (this.#hasRoomFor(target)) return Promise.resolve(this.#occupy(target));
+    if (this.#hasSlotFor(target)) return Promise.resolve(this.#occupy(target));
     return new Promise((resolve) => {
       const queue = this.#waiting.get(target) ?? new Set();
       let timer: NodeJS.Timeout | undefined;
@@ -69,7 +69,7 @@ export class WatchStarts {
     });
   }
 
-  #hasRoomFor(target: string): boolean {
+  #hasSlotFor(target: string): boolean {
     if (this.#slots.size >= this.#limit) return false;
     return [...this.#slots].filter((slot) => slot.target === target).length < this.#limit / 2;
   }
@@ -100,7 +100,7 @@ export class WatchStarts {
   #startQueued(): void {
     for (const [target, queue] of this.#waiting) {
       if (this.#slots.size >= this.#limit) return;
-      if (!this.#hasRoomFor(target)) continue;
+      if (!this.#hasSlotFor(target)) continue;
       this.#waiting.delete(target);
       this.#waiting.set(target, queue);
       const [start] = queue;

@@ -25,7 +25,6 @@ interface JsonChange {
   readonly partition: number;
 }
 
-/** All watches of a store. */
 export class Watches {
   readonly #parts: WatchParts;
   readonly #open = new Set<AbortController>();
