@@ -1,4 +1,4 @@
-/** JavaScript can throw any value. These functions accept whatever a `catch` clause received. */
+/** Helpers for a caught value, which need not be an Error. */
 
 export function errorMessage(error: unknown): string {
   return error instanceof Error ? error.message : String(error);

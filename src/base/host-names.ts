@@ -9,7 +9,7 @@ import { isIP, type LookupFunction } from 'node:net';
 import { performance } from 'node:perf_hooks';
 import { lookUpLocally, type LookUp } from './system-lookup.ts';
 
-/** A result, or a failure, serves all connections that are opened within this time. */
+/** How long a result, or a failure, is cached. */
 const freshMs = 1000;
 const failureFreshMs = 200;
 /** How long a lookup may delay a connection for which an earlier address is known. */
@@ -25,7 +25,7 @@ interface Name {
   addresses: readonly string[];
   resolvedAtMs: number;
   /** No lookup starts before this time. */
-  dueAtMs: number;
+  nextLookupAtMs: number;
   /** Addresses that accepted a connection which then failed, the latest last. */
   demoted: readonly string[];
   /** The error code of the last lookup, if it failed. */
@@ -94,11 +94,11 @@ export class HostNames {
     if (isIP(host) !== 0) return;
     const name = this.#nameOf(host);
     const nowMs = this.#nowMs();
-    if (nowMs < name.dueAtMs) return;
-    name.dueAtMs = nowMs + abandonMs;
+    if (nowMs < name.nextLookupAtMs) return;
+    name.nextLookupAtMs = nowMs + abandonMs;
     const end = (update: Partial<Name>, keepMs: number): void => {
       if (name.pending === pending)
-        Object.assign(name, update, { pending: undefined, dueAtMs: this.#nowMs() + keepMs });
+        Object.assign(name, update, { pending: undefined, nextLookupAtMs: this.#nowMs() + keepMs });
       // An abandoned lookup's late result is better than none, but must not replace a newer one.
       else if (name.resolvedAtMs <= nowMs && update.addresses !== undefined) Object.assign(name, update);
     };
@@ -172,7 +172,7 @@ export class HostNames {
     const name = {
       addresses: [],
       resolvedAtMs: -Infinity,
-      dueAtMs: -Infinity,
+      nextLookupAtMs: -Infinity,
       demoted: [],
       failure: undefined,
       pending: undefined,
@@ -182,5 +182,5 @@ export class HostNames {
   }
 }
 
-/** Shared by the whole process, as the threads that run its lookups are. */
+/** One per process, like the thread pool that runs its lookups. */
 export const hostNames = new HostNames(lookUpLocally);

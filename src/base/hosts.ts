@@ -7,7 +7,7 @@ export interface HostedNode {
   readonly labels: Readonly<Record<string, string>>;
 }
 
-/** By node id: its `host` label, else that of a node at the same peer address, else that address. */
+/** Each node's host: its `host` label, else the label of a node at the same peer address, else that address. */
 export function hostsOf(nodes: readonly HostedNode[]): ReadonlyMap<string, string> {
   const labelled = new Map(
     nodes.flatMap(({ peer, labels: { host } }) => (host === undefined ? [] : [[addressOf(peer), host] as const])),

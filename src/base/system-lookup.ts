@@ -59,10 +59,10 @@ function lookUpDirectly(host: string): Promise<readonly string[]> {
   });
 }
 
-/** As `net.connect` sets them. */
+/** The same hints that `net.connect` uses. */
 const hints = process.platform === 'win32' ? 0 : dns.ADDRCONFIG;
 
-/** It ends by SIGKILL, because any other exit would wait for its lookups. */
+/** The child kills itself with SIGKILL, because any other exit would wait for its lookups. */
 const childProgram = `
   process.title = 'flotilla-dns';
   const end = () => process.kill(process.pid, 'SIGKILL');

@@ -14,7 +14,6 @@ import type { Entry, HardState, ReplicaId } from '../core/raft/types.ts';
 import type { PartitionId } from '../core/ports/ids.ts';
 import type { LogWrite, Storage } from '../core/ports/storage.ts';
 
-/** The forced recovery of one group. */
 export interface GroupRecovery {
   readonly partition: PartitionId;
   /** Higher than every id that the group has ever issued. */

@@ -56,7 +56,7 @@ export interface GroupCommitOptions {
    * writes join the next batch. If omitted, the next batch starts immediately.
    */
   readonly afterTurn?: ((callback: () => void) => void) | undefined;
-  /** Keys the in-memory hash of client keys. Random in production; the fixed default keeps tests deterministic. */
+  /** The secret of the header cache's hash. Random in production; the fixed default keeps tests deterministic. */
   readonly hashSecret?: HashSecret;
   /** Called once, if a batch cannot be made durable. The node must stop, because its memory is ahead of its disk. */
   readonly onFailure: (error: unknown) => void;
@@ -77,7 +77,7 @@ type QueuedLogWrite =
 interface RecoveredStorage {
   readonly logSequence: RecoveredSequence;
   readonly stateSequence: RecoveredSequence;
-  readonly heads: StoredStateHeaders;
+  readonly stateHeaders: StoredStateHeaders;
   readonly groups: readonly StoredGroup[];
 }
 
@@ -102,7 +102,7 @@ export class GroupCommit implements OfflineStorage {
   readonly #state: StateQueue;
   readonly #shared: SharedState;
   readonly #inBatch = new EntriesInBatch();
-  readonly #headerReading: HeaderCacheWarmer;
+  readonly #cacheWarmer: HeaderCacheWarmer;
   readonly #groups = new IntMap<Group>();
   readonly #snapshots: OpenSnapshots;
   readonly #barriers: StateBarriers;
@@ -123,7 +123,7 @@ export class GroupCommit implements OfflineStorage {
     this.#shared = {
       headers: new HeaderCache(config.headerCacheBytes, options.hashSecret ?? [1, 2]),
       values: new ValueCache(config.valueCacheBytes),
-      heads: new StateHeaders(recovered.heads),
+      stateHeaders: new StateHeaders(recovered.stateHeaders),
     };
     const { batchBytesMax } = config;
     const onFailure = (error: unknown): void => this.#fail(error);
@@ -149,7 +149,7 @@ export class GroupCommit implements OfflineStorage {
       database: databases.state,
       sequence: new BatchSequence({ config, incarnation, recovered: recovered.stateSequence }),
       config,
-      heads: this.#shared.heads,
+      stateHeaders: this.#shared.stateHeaders,
       after: options.after,
       barriers: this.#barriers,
       onDue: () => this.flush(),
@@ -161,7 +161,7 @@ export class GroupCommit implements OfflineStorage {
       onFailure,
       onBatch: meter && ((batch) => meter.batchBegun('state', batch)),
     });
-    this.#headerReading = new HeaderCacheWarmer({
+    this.#cacheWarmer = new HeaderCacheWarmer({
       pauseMs: config.headerReadPauseMs,
       after: options.after,
       onFailure,
@@ -171,7 +171,7 @@ export class GroupCommit implements OfflineStorage {
       this.#groups.set(stored.partition, group);
       if (stored.tombstone === undefined) {
         group.staging.recover(stored);
-        if (group.state.hasHeader) this.#headerReading.add(group.state);
+        if (group.state.hasHeader) this.#cacheWarmer.add(group.state);
       } else
         this.#untilDestroyed(group, group.resumeDestroy(stored.tombstone, this.#pushDestruction)).catch(
           () => undefined,
@@ -267,7 +267,7 @@ export class GroupCommit implements OfflineStorage {
     if (write.install === undefined) return;
     this.#barriers.release(write.partition);
     group.staging.install(write.install);
-    this.#headerReading.add(group.state);
+    this.#cacheWarmer.add(group.state);
   }
 
   stageState(
@@ -346,7 +346,7 @@ export class GroupCommit implements OfflineStorage {
       this.#closing = resolve;
     });
     this.#barriers.failed(closed());
-    const headersRead = this.#headerReading.stop();
+    const warmerStopped = this.#cacheWarmer.stop();
     this.flush();
     this.#resolveIfIdle();
     await idle;
@@ -354,7 +354,7 @@ export class GroupCommit implements OfflineStorage {
     await Promise.allSettled(this.#destructions);
     for (const group of this.#groups.values()) await group.staging.settled();
     await this.#snapshots.close();
-    await Promise.all([headersRead, ...this.#reads]);
+    await Promise.all([warmerStopped, ...this.#reads]);
     await Promise.all([this.#options.databases.log.close(), this.#options.databases.state.close()]);
     this.#options.highWater.close();
   }
@@ -475,7 +475,7 @@ export class GroupCommit implements OfflineStorage {
       recovered,
       shared: this.#shared,
       inBatch: this.#inBatch,
-      initialized: initialized,
+      initialized,
       queue: { push: (write) => this.#stage(write) },
       onBackgroundFailure: (error) => {
         if (!this.#closing) this.#fail(error);
@@ -489,7 +489,6 @@ function bytesOf({ entries }: LogWrite): number {
   return entries.reduce((bytes, { body }) => bytes + recordOverheadBytes + body.length, 2 * recordOverheadBytes);
 }
 
-/** Whether the log database holds a log for the group. */
 function hasLog({ replicaId, dead }: StoredGroup): boolean {
   return dead.through === noReplica || replicaId !== undefined;
 }

@@ -40,7 +40,7 @@ export class Group {
   #dead: DeadReplicas;
 
   constructor(options: GroupOptions) {
-    const { databases, recovered, shared, initialized: founded, onBackgroundFailure } = options;
+    const { databases, recovered, shared, initialized, onBackgroundFailure } = options;
     this.recovered = recovered;
     this.log = new GroupLog({ database: databases.log, inBatch: options.inBatch, ...recovered });
     this.state = new GroupState(databases.state, recovered, shared);
@@ -51,7 +51,7 @@ export class Group {
       queue: options.queue,
       onBackgroundFailure,
     });
-    this.#initialized = founded;
+    this.#initialized = initialized;
     this.#dead = recovered.dead;
   }
 

@@ -1,6 +1,6 @@
 /** Loads and verifies each group's stored records at startup, before any request is served. */
 import { emptyMachineState } from '../core/kv/machine.ts';
-import type { LogIndex, ReplicaId, Term } from '../core/raft/types.ts';
+import type { LogIndex, Term } from '../core/raft/types.ts';
 import type { PartitionId } from '../core/ports/ids.ts';
 import type { DeadReplicas, RecoveredGroup, StoredConfiguration } from '../core/ports/storage.ts';
 import { noReplica } from '../core/raft/types.ts';
@@ -37,7 +37,6 @@ export interface StoredGroup extends RecoveredGroup {
   readonly last: ChainPosition;
   /** The area that holds the values of `machineState`. */
   readonly area: Area;
-  /** Whether the state database has a header for the group. */
   readonly hasStateHeader: boolean;
   readonly durableAppliedIndex: LogIndex;
   /**
@@ -54,7 +53,6 @@ export interface StoredGroup extends RecoveredGroup {
   readonly tombstone: TombstoneRecord | undefined;
 }
 
-/** A group that has never been written to. */
 export function emptyGroup(partition: PartitionId): StoredGroup {
   return {
     partition,
@@ -79,42 +77,48 @@ export function emptyGroup(partition: PartitionId): StoredGroup {
 export interface RecoveredGroups {
   /** The groups that have at least one record. */
   readonly groups: readonly StoredGroup[];
-  readonly heads: StoredStateHeaders;
+  readonly stateHeaders: StoredStateHeaders;
 }
 
 /** Throws a StorageDamage that names the first missing or corrupt record. */
 export async function recoverGroups(databases: Databases): Promise<RecoveredGroups> {
   const partitions = await storedPartitions(databases.log);
-  const heads = await recoverHeads(databases.state, partitions);
+  const stateHeaders = await recoverStateHeaders(databases.state, partitions);
   const checked = tailCheckLimits(partitions.length);
   const groups: StoredGroup[] = [];
   for (let at = 0; at < partitions.length; at += recoveredAtOnce) {
     const some = partitions.slice(at, at + recoveredAtOnce);
-    groups.push(...(await allOrNone(some.map((partition) => recoverGroup({ databases, heads, checked }, partition)))));
+    groups.push(
+      ...(await allOrNone(some.map((partition) => recoverGroup({ databases, stateHeaders, checked }, partition)))),
+    );
   }
-  return { groups, heads };
+  return { groups, stateHeaders };
 }
 
 interface RecoveryContext {
   readonly databases: Databases;
-  readonly heads: StoredStateHeaders;
+  readonly stateHeaders: StoredStateHeaders;
   readonly checked: TailCheckLimits;
 }
 
 /** A group's first state batch includes its header, so state records without a header indicate data loss. */
-async function recoverHeads(state: Database, partitionsWithLog: readonly PartitionId[]): Promise<StoredStateHeaders> {
+async function recoverStateHeaders(
+  state: Database,
+  partitionsWithLog: readonly PartitionId[],
+): Promise<StoredStateHeaders> {
   const partitions = await storedPartitions(state);
   const stored = await readStateHeaders(state);
-  const heads = stored.size > 0 ? stored : await upgradeStateHeaders(state, partitions);
+  const stateHeaders = stored.size > 0 ? stored : await upgradeStateHeaders(state, partitions);
   const withLog = new Set(partitionsWithLog);
-  for (const partition of new Set([...partitions, ...heads.keys()])) {
+  for (const partition of new Set([...partitions, ...stateHeaders.keys()])) {
     if (!withLog.has(partition)) {
       throw new StorageDamage(`partition ${partition}: found state but no log`, partition);
     }
-    if (!heads.has(partition)) throw new StorageDamage(`partition ${partition}: machine state is missing`, partition);
+    if (!stateHeaders.has(partition))
+      throw new StorageDamage(`partition ${partition}: machine state is missing`, partition);
     required(state, partition, RecordKind.machineState, decodeStateMarker, 'machine state');
   }
-  return heads;
+  return stateHeaders;
 }
 
 /** Overlaps verifying one group with reading the next ones. */
@@ -141,12 +145,6 @@ async function firstPartition(database: Database, from: Buffer, to: Buffer): Pro
   return undefined;
 }
 
-function readReplica(log: Database, partition: PartitionId): ReplicaId | undefined {
-  const key = groupKey(partition, RecordKind.replica);
-  const value = log.get(key);
-  return value === undefined ? undefined : decodeReplica(key, value);
-}
-
 /** With a tombstone, a log is valid only for a higher replica id, and only if no old entries are left to delete. */
 async function recoverGroup(context: RecoveryContext, partition: PartitionId): Promise<StoredGroup> {
   const { log } = context.databases;
@@ -157,7 +155,7 @@ async function recoverGroup(context: RecoveryContext, partition: PartitionId): P
   );
   if (!hasLog) return recoverRemovedReplica(context, partition, tombstone);
   const { through, configuration, firstIndex, lastIndex } = tombstone;
-  const replicaId = readReplica(log, partition);
+  const replicaId = optional(log, partition, RecordKind.replica, decodeReplica);
   if (replicaId === undefined || replicaId <= through || firstIndex <= lastIndex) {
     const whose = replicaId === undefined ? 'the initial replica' : `replica ${replicaId}`;
     throw new StorageDamage(
@@ -169,13 +167,13 @@ async function recoverGroup(context: RecoveryContext, partition: PartitionId): P
 }
 
 async function recoverRemovedReplica(
-  { databases: { state }, heads }: RecoveryContext,
+  { databases: { state }, stateHeaders }: RecoveryContext,
   partition: PartitionId,
   tombstone: TombstoneRecord,
 ): Promise<StoredGroup> {
   const { through, configuration, firstIndex, lastIndex } = tombstone;
-  const stateFounded = heads.has(partition);
-  const { machineState, area } = durableStateOf(state, partition, heads.get(partition));
+  const hasStateHeader = stateHeaders.has(partition);
+  const { machineState, area } = durableStateOf(state, partition, stateHeaders.get(partition));
   const unswept = optional(state, partition, RecordKind.unswept, decodeUnswept);
   const remains = firstIndex <= lastIndex || machineState.appliedIndex > 0 || unswept !== undefined;
   return {
@@ -184,7 +182,7 @@ async function recoverRemovedReplica(
     tombstone: remains ? tombstone : undefined,
     machineState,
     area,
-    hasStateHeader: stateFounded,
+    hasStateHeader,
     unswept,
     // The log start record is gone, so search from index 1.
     changeRecordIndexes:
@@ -193,14 +191,14 @@ async function recoverRemovedReplica(
 }
 
 async function recoverLiveReplica(
-  { databases: { log, state }, heads, checked }: RecoveryContext,
+  { databases: { log, state }, stateHeaders, checked }: RecoveryContext,
   partition: PartitionId,
   dead: DeadReplicas,
 ): Promise<StoredGroup> {
   const hardState = required(log, partition, RecordKind.hardState, decodeHardState, 'hard state');
   const start = required(log, partition, RecordKind.logStart, decodeLogStart, 'log start');
-  const stateFounded = heads.has(partition);
-  const durable = durableStateOf(state, partition, heads.get(partition));
+  const hasStateHeader = stateHeaders.has(partition);
+  const durable = durableStateOf(state, partition, stateHeaders.get(partition));
   const rollForward = pendingInstall(state, partition, start, durable);
   const { machineState, area, configuration } = rollForward ?? durable;
   const last = await recoverLogEnd(log, partition, { start, applied: machineState, checked });
@@ -211,7 +209,7 @@ async function recoverLiveReplica(
   }
   return {
     partition,
-    replicaId: readReplica(log, partition),
+    replicaId: optional(log, partition, RecordKind.replica, decodeReplica),
     hardState,
     machineState,
     configuration,
@@ -219,7 +217,7 @@ async function recoverLiveReplica(
     start,
     last,
     area,
-    hasStateHeader: stateFounded,
+    hasStateHeader,
     durableAppliedIndex: durable.machineState.appliedIndex as LogIndex,
     rollForward,
     unswept: optional(state, partition, RecordKind.unswept, decodeUnswept),
@@ -254,10 +252,10 @@ export function readDurableState(state: Pick<DatabaseReader, 'get'>, partition: 
 function durableStateOf(
   state: Pick<DatabaseReader, 'get'>,
   partition: PartitionId,
-  head: StateHeader | undefined,
+  header: StateHeader | undefined,
 ): StagedSnapshot {
-  if (head === undefined) return { machineState: emptyMachineState, area: 0, configuration: undefined };
-  const { machineState, area, configurationIndex } = head;
+  if (header === undefined) return { machineState: emptyMachineState, area: 0, configuration: undefined };
+  const { machineState, area, configurationIndex } = header;
   let configuration: StoredConfiguration | undefined;
   if (configurationIndex !== undefined) {
     const what = 'configuration';

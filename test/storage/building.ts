@@ -9,7 +9,7 @@ import type { LogWrite, StateSnapshot, Storage, StoredConfiguration } from '../.
 export const p1 = 1 as PartitionId;
 export const p2 = 2 as PartitionId;
 
-/** Ends the test where something that must be there is not. */
+/** Fails the test if the value is undefined. */
 export function present<T>(found: T | undefined): T {
   assert(found !== undefined, 'something that must be there is not');
   return found;
@@ -74,7 +74,7 @@ export function machineState(appliedIndex: number, appliedTerm = 1): MachineStat
   };
 }
 
-/** Hands a write over and waits until it is durable. */
+/** Submits a write and waits until it is durable. */
 export function append(storage: Storage, write: LogWrite): Promise<void> {
   return new Promise((resolve) => {
     storage.appendLog(write, resolve);
@@ -82,7 +82,7 @@ export function append(storage: Storage, write: LogWrite): Promise<void> {
   });
 }
 
-/** Resolves once all that was handed over is durable, staged state too. */
+/** Resolves once all submitted writes, including staged state, are durable. */
 export async function settled(storage: Storage): Promise<void> {
   while (storage.pendingBytes() > 0) {
     storage.flush();
@@ -123,7 +123,7 @@ export function configurationOf(index: number, body = `members of ${index}`): St
   return { index: index as LogIndex, body: bytes(body) };
 }
 
-/** One chunk after the other, each of about `bytesMax`, and all put together in the same memory. */
+/** Reads all chunks, each of about `bytesMax`, reusing one buffer. */
 export async function chunksOf(snapshot: StateSnapshot, bytesMax = 1 << 20): Promise<Buffer[]> {
   const chunks: Buffer[] = [];
   const memory = new Scratch();
@@ -142,7 +142,7 @@ export interface Transfer {
   readonly configuration: StoredConfiguration | undefined;
 }
 
-/** All that goes from one node to another. */
+/** Everything that a snapshot transfer sends. */
 export async function transferFrom(storage: Storage, partition: PartitionId, bytesMax = 1 << 20): Promise<Transfer> {
   const snapshot = storage.openSnapshot(partition);
   try {
@@ -158,7 +158,7 @@ export async function stage(storage: Storage, partition: PartitionId, transfer: 
   for (const chunk of transfer.chunks) {
     const lent = Buffer.from(chunk);
     await storage.stageSnapshotChunk(partition, lent);
-    // Whose it is puts the next one there.
+    // The caller may reuse the buffer.
     lent.fill(0xdb);
   }
   await storage.completeSnapshot(partition, transfer.machineState, transfer.configuration);
@@ -173,7 +173,7 @@ export function installOf(partition: PartitionId, { machineState: state }: Trans
   });
 }
 
-/** What a group holds under these keys. */
+/** A group's values for these keys. */
 export function valuesOf(storage: Storage, partition: PartitionId, keys: readonly string[]): (string | undefined)[] {
   return keys.map((key) => value(storage, partition, key));
 }

@@ -20,7 +20,7 @@ export function keptContract(name: string, makeHarness: () => StorageHarness): v
       const found = storage.keptChanges(p1, index as LogIndex);
       return found === undefined ? undefined : Buffer.from(found).toString();
     };
-    /** Entries 1 to 10, of which 3, 4 and 9 have something. */
+    /** Entries 1 to 10, of which 3, 4 and 9 have change records. */
     async function ten(): Promise<void> {
       await append(storage, logWrite(p1, { hardState: hardState(1), entries: entries(1, 10, 1) }));
       for (let index = 1; index <= 10; index += 1) {

@@ -30,7 +30,7 @@ import {
 export interface StorageHarness {
   /** An empty storage. */
   open(config?: Partial<StorageConfig>): Promise<Storage>;
-  /** Closes and opens again what `open` opened. */
+  /** Closes and reopens the storage from `open`. */
   reopen(): Promise<Storage>;
   cleanUp(): Promise<void>;
 }

@@ -31,14 +31,14 @@ import { logStores, readFiles, temporaryDirectory, writeFiles, type Files } from
 const damages = Number(process.env['DAMAGES'] ?? 60);
 const seed = Number(process.env['DAMAGE_SEED'] ?? Math.floor(Math.random() * 2 ** 31));
 
-/** Of 1,500 damages, 448 were found; the others hit what nothing is read from any more, or never was. */
+/** Of 1,500 corruptions, 448 were detected. The others hit bytes that are never read. */
 const shareFound = 0.3;
 
 const partitions = [1, 2, 3, 4, 5] as PartitionId[];
 const rounds = 60;
 const keysOfEach = 20;
 const bytesOfValue = 700;
-/** Small, so that tables of several levels and segments of several ages come to be. */
+/** Small enough to produce tables on several levels, and several segments. */
 const config = {
   ...testConfig,
   stateFlushDelayMs: 0,
@@ -50,7 +50,7 @@ const who = { nodeId: 'n1' as NodeId, clusterName: 'demo' };
 const peer = { incarnation: 3, nonce: 'b'.repeat(32) };
 const formation = { phase: 'formed', clusterId: 'c'.repeat(32), founding: '{"founders":"n1 n2 n3"}' } as const;
 
-/** As the directory was after some rounds, the last one included. */
+/** Copies of the directory after some rounds, including the last. */
 const versions: Files[] = [];
 
 interface Opened {
@@ -85,7 +85,7 @@ function rethrow(error: unknown): never {
 const keyOf = (round: number): string => `key ${round % keysOfEach}`;
 const valueOf = (partition: number, round: number): string => `${partition} ${round} `.repeat(bytesOfValue / 6);
 
-/** Entry n of each log is of round n; it is what round n's value was made by. */
+/** Entry n of each log is written in round n, and produces that round's value. */
 async function writeVersions(logStore: LogStoreName): Promise<void> {
   versions.length = 0;
   const directory = temporaryDirectory();
@@ -119,10 +119,10 @@ async function writeVersions(logStore: LogStoreName): Promise<void> {
   expect(tables.length).toBeGreaterThanOrEqual(2);
 }
 
-/** Throws what no promise allows. */
+/** Throws if a guarantee is violated. */
 function verify({ identity, storage }: Opened): void {
   expect(identity.identity()).toMatchObject({ ...who, formation });
-  // An identity of one start before, with data that are none older, is for the peers to find: they have met that start.
+  // An identity from the previous start with current data can only be detected by peers that saw the later start.
   expect([3, 4]).toContain(identity.identity().incarnation);
   expect(identity.peer('n2' as NodeId)).toEqual(peer);
   expect(storage.partitions()).toEqual(partitions);
@@ -132,7 +132,7 @@ function verify({ identity, storage }: Opened): void {
     const log = Array.from({ length: rounds }, (_, index) => entry(index + 1, index + 1));
     expect(read(storage, partition, 1, rounds + 1)).toEqual(bodies(log));
     for (let key = 0; key < keysOfEach; key += 1) {
-      // Older than it was is right: the log has the rest.
+      // An older state is valid, because the log has the rest.
       const newest = Array.from({ length: appliedIndex }, (_, index) => index + 1).findLast(
         (round) => round % keysOfEach === key,
       );
@@ -143,7 +143,7 @@ function verify({ identity, storage }: Opened): void {
   }
 }
 
-/** `found`: it was said what is wrong. Anything but these two fails. */
+/** `found`: the corruption was reported. Any other outcome fails the test. */
 async function judge(files: Files): Promise<'right' | 'found'> {
   const directory = temporaryDirectory();
   let opened: Opened | undefined;
@@ -154,7 +154,7 @@ async function judge(files: Files): Promise<'right' | 'found'> {
     return 'right';
   } catch (error) {
     if (error instanceof Error && error.name === 'StorageDamage') return 'found';
-    // It names a newer format, say: nothing is touched, and nothing taken part in.
+    // For example, it names a newer format. The node changes nothing and does not join the cluster.
     if (error instanceof DataDirectoryError) return 'found';
     throw error;
   } finally {
@@ -221,7 +221,8 @@ describe.each(logStores)('with the log in %s', (logStore) => {
       process.stdout.write(
         `${logStore}: ${verdicts.found} of ${damages} damages were found, ${verdicts.right} did no harm (seed ${seed})\n`,
       );
-      // Damages that did nothing would prove nothing. Five standard deviations below the mean: chance alone fails one run in millions.
+      // Harmless corruptions would prove nothing. The bound is five standard deviations below the mean, so chance alone
+      // fails one run in millions.
       const mean = damages * shareFound;
       expect(verdicts.found).toBeGreaterThan(mean - 5 * Math.sqrt(mean * (1 - shareFound)));
     },

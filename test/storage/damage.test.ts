@@ -39,14 +39,14 @@ function positions(name: string, step: number): number[] {
   return Array.from({ length: Math.ceil(present(files.get(name)).length / step) }, (_, count) => count * step);
 }
 
-/** Those of the log that hold batches, one for each start. */
+/** The log segments that hold batches, one for each start. */
 function segments(): string[] {
   const names = [...files.keys()].filter((name) => name.endsWith('.wal')).toSorted();
   expect(names).toHaveLength(2);
   return names;
 }
 
-/** Every eleventh byte of its batches, and one behind each. */
+/** Every eleventh byte of the segment's batches, and one byte after each batch. */
 function placesIn(name: string): { readonly batches: number[]; readonly gaps: number[] } {
   const content = present(files.get(name));
   const { salt } = present(parseSegmentName(path.basename(name)));
@@ -60,7 +60,7 @@ function placesIn(name: string): { readonly batches: number[]; readonly gaps: nu
   return { batches, gaps };
 }
 
-/** Judges many directories, some at a time: each waits for LevelDB's threads, mostly. */
+/** Checks many directories, several at a time, because each mostly waits for LevelDB's threads. */
 async function judgeEach(positions: readonly number[], damaged: (position: number) => Files): Promise<string[]> {
   const verdicts: string[] = [];
   for (let first = 0; first < positions.length; first += judgedAtOnce) {
@@ -111,7 +111,7 @@ describe('a flipped bit', () => {
 });
 
 describe('a bad sector', () => {
-  /** What is said where reads of such files fail as the disk can't give back what they hold. */
+  /** The outcome when reads of the matching files fail with EIO. */
   async function judgeUnreadable(ending: RegExp): Promise<string> {
     const open = fs.promises.open.bind(fs.promises);
     const opening = vi.spyOn(fs.promises, 'open').mockImplementation(async (file, ...how) => {

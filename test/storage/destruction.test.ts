@@ -49,7 +49,7 @@ function removed(replicaId: number): RemovedReplica {
   return { replicaId: replicaId as ReplicaId, configuration: bytes(`left out ${replicaId}`) };
 }
 
-/** 1,500 entries, 300 keys, and beside them a snapshot whose transfer broke off; another group that nothing happens to. */
+/** 1,500 entries, 300 keys and a partly staged snapshot, plus another group that must stay untouched. */
 async function livingGroup(): Promise<MemoryStorage> {
   const storage = await openMemoryStorage({ automatic: true, config });
   await append(storage, logWrite(p2, { hardState: hardState(1), entries: entries(1, 3, 1) }));
@@ -68,7 +68,7 @@ async function livingGroup(): Promise<MemoryStorage> {
   return living;
 }
 
-/** Batches of the state become durable until `work` is done. */
+/** Completes state batches until `work` is done. */
 async function completing(storage: MemoryStorage, work: Promise<void>): Promise<void> {
   const progress = { done: false };
   void work.then(() => {
@@ -77,7 +77,7 @@ async function completing(storage: MemoryStorage, work: Promise<void>): Promise<
   for (; !progress.done; await rest()) if (storage.hasBatchInFlight('state')) await storage.completeBatch('state');
 }
 
-/** Kinds of record that are stored of the partition, each once. */
+/** The distinct kinds of the partition's stored records. */
 function kindsOf(storage: MemoryStorage, name: DatabaseName): number[] {
   const found = [...storage.records[name].keys()].map((key) => Buffer.from(key, 'latin1'));
   const kinds = found.filter((key) => key.readUInt32BE(0) === p1).map((key) => key.readUInt8(4));
@@ -89,7 +89,7 @@ interface Moment {
   readonly disk: MemoryStorage;
 }
 
-/** After each batch, and before the first, a picture of the disk; `gone` says whether the destruction was through. */
+/** Copies the disk before the first batch and after each one. `gone`: the deletion has finished. */
 async function destroyStepByStep(
   storage: MemoryStorage,
 ): Promise<{ readonly moments: Moment[]; readonly gone: boolean }> {
@@ -108,7 +108,7 @@ async function destroyStepByStep(
   }
 }
 
-/** Lets a storage whose batches are durable by themselves come to rest. */
+/** Waits until a storage that completes batches automatically is idle. */
 async function untilGone(storage: MemoryStorage): Promise<void> {
   while (storage.dead(p1).remains) await rest();
 }
@@ -121,7 +121,7 @@ describe('a crash while a replica is destroyed', () => {
       ({ disk }) => `${disk.dead(p1).through} ${disk.log(p1).lastIndex()} ${disk.partitions().join()}`,
     );
     expect(told).toEqual(told.map((_, at) => (at === 0 ? '0 1500 1,2' : '1 0 1,2')));
-    // The tombstone, two steps of entries; then the staging area, the turn, and the 300 keys in two steps.
+    // The tombstone and two steps of entries, then the staging area, the area switch, and 300 keys in two steps.
     const batches = moments.map(({ batch }) => batch).join(' ');
     expect(batches).toBe('none log log log state state state state state');
     expect(moments.map(({ disk }) => disk.dead(p1).remains)).toEqual(
@@ -132,7 +132,7 @@ describe('a crash while a replica is destroyed', () => {
   test('is resumed at the next start from any point, even repeatedly, and a later replica sees no old data', async () => {
     const { moments } = await destroyStepByStep(await livingGroup());
     for (const { disk } of moments.slice(1)) {
-      // Once more cut off, after the first batch of the next start.
+      // Crashes again, after the first batch of the next start.
       const interrupted = await disk.crash(manual);
       for (const name of ['log', 'state'] as const)
         if (interrupted.hasBatchInFlight(name)) await interrupted.completeBatch(name);
@@ -201,7 +201,7 @@ test('after several deletions the tombstone has the highest id, and no id up to 
   await storage.destroyGroup(p1, removed(4));
   expect(kindsOf(storage, 'log')).toEqual([RecordKind.dead]);
   storage.createGroup(p1, 6 as ReplicaId);
-  // It never came to store anything of its own.
+  // This replica never wrote anything.
   await storage.destroyGroup(p1, removed(6));
   const reopened = await storage.crash();
   expect(reopened.dead(p1)).toMatchObject({ through: 6, remains: false });

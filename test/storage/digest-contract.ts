@@ -26,7 +26,7 @@ import type { StorageHarness } from './contract.ts';
 
 const last = 30;
 
-/** One entry's: all kinds of record, some of which give way to others later. */
+/** One entry's writes. They cover all kinds of record, and later entries replace some. */
 function writesOf(index: number): StateWrite[] {
   const key = bytes(`k${index % 7}`);
   const before = index > 7 && (index - 7) % 2 === 0 ? 10_000 + index - 7 : 0;
@@ -44,7 +44,7 @@ function writesOf(index: number): StateWrite[] {
   ];
 }
 
-/** As it counts what `writesOf` leaves. */
+/** The machine state that results from `writesOf`. */
 function machineStateOf(index: number): MachineState {
   const newest = Array.from({ length: Math.min(index, 7) }, (_, back) => index - back);
   return {
@@ -177,7 +177,7 @@ export function digestContract(name: string, makeHarness: () => StorageHarness):
 
     test('a state installed from a snapshot into either area has the digest of the original', async () => {
       const target = await harness.open({ stateFlushDelayMs: 5 });
-      // Each install turns to the other area.
+      // Each install switches to the other area.
       for (const [from, through] of [
         [1, 12],
         [13, 20],

@@ -36,7 +36,7 @@ export function logStoreIn(directory: string): LogStoreName {
   return isWal ? 'wal' : 'leveldb';
 }
 
-/** In memory where there is such a file system: hundreds of directories are opened, and none needs to survive. */
+/** Uses a memory file system if there is one: tests open hundreds of directories, and none needs to survive. */
 export function temporaryDirectory(): string {
   return fs.mkdtempSync(path.join(fs.existsSync('/dev/shm') ? '/dev/shm' : os.tmpdir(), 'flotilla-storage-'));
 }
@@ -53,7 +53,7 @@ function rethrow(error: unknown): never {
   throw error;
 }
 
-/** All but lock files: closing a second handle on one would drop the lock, by the rules of fcntl. */
+/** Omits lock files, because closing a second descriptor on one would release its fcntl lock. */
 export function readFiles(directory: string): Files {
   const files = new Map<string, Buffer>();
   for (const name of fs.readdirSync(directory, { recursive: true }) as string[]) {
@@ -64,8 +64,8 @@ export function readFiles(directory: string): Files {
 }
 
 /**
- * The files of a node that runs, as one moment: LevelDB's own thread may write out a table meanwhile, so it is read again until
- * names and manifest stayed the same from beginning to end.
+ * A consistent copy of a running node's files. LevelDB's thread may write a table meanwhile, so this retries until two
+ * reads see the same names and manifest.
  */
 export function readLiveFiles(directory: string): Files {
   const fingerprint = (files: Files): string =>
@@ -91,7 +91,10 @@ export function writeFiles(directory: string, files: Files): void {
 
 const rounds = 12;
 
-/** Two groups, with a truncated tail, overwritten and deleted keys; of each database the first half is in a table file, the second in a log file. */
+/**
+ * Two groups with a truncated tail, and overwritten and deleted keys. Each database has its first half in a table file
+ * and its second in a log file.
+ */
 export async function smallDatabase(logStore: LogStoreName = 'wal'): Promise<Files> {
   const directory = temporaryDirectory();
   const eager = { stateFlushDelayMs: 0, logStore };
@@ -124,7 +127,7 @@ export async function smallDatabase(logStore: LogStoreName = 'wal'): Promise<Fil
   return files;
 }
 
-/** Everything that `smallDatabase` was acknowledged. */
+/** Reads back everything that `smallDatabase` wrote. */
 export function contentOf(storage: Storage): unknown {
   return {
     hardStates: [p1, p2].map((partition) => storage.group(partition).hardState),
@@ -138,7 +141,7 @@ export function contentOf(storage: Storage): unknown {
   };
 }
 
-/** With the state of an earlier round, from 0, for each of the two groups. */
+/** The expected content if each group's state is that of the given round, counted from 0. */
 function acknowledged(stateRounds: readonly [number, number]): unknown {
   const [one, two] = stateRounds;
   const logs = [
@@ -165,8 +168,8 @@ function acknowledged(stateRounds: readonly [number, number]): unknown {
 const nothingApplied = { appliedIndex: 0, appliedTerm: 0, logTime: 0, keys: 0, bytes: 0 };
 
 /**
- * Opens these files and reads everything: 'right'; 'older state' when the log is complete and each group's state is
- * what it was a while before, which the log makes good; or the message of the damage found. Anything else fails the test.
+ * Opens these files and reads everything. Returns 'right', the message of the corruption found, or 'older state' if the
+ * log is complete and a group's state lags, which reapplying the log repairs. Anything else fails the test.
  */
 export async function judge(files: Files, logStore: LogStoreName = 'wal'): Promise<string> {
   const directory = temporaryDirectory();

@@ -32,7 +32,10 @@ const p4 = 4 as typeof p1;
 /** So small that an ordinary write of two groups takes two batches. */
 const config = { ...testConfig, stateFlushDelayMs: 0, batchBytesMax: 100 };
 
-/** Group 1 has applied three of five entries and knows of another configuration; 2 is a newcomer; of 3 only a tombstone is left; 4 was never written to. */
+/**
+ * Group 1 has applied three of five entries and has a later configuration. Group 2 was added recently, 3 has only a
+ * tombstone, and 4 was never written.
+ */
 async function founded(storage: Storage): Promise<void> {
   await append(storage, logWrite(p1, { hardState: hardState(3, 2), entries: entries(1, 5, 3) }));
   storage.stageState(p1, [put('a', 'one')], stateOf({ a: 'one' }, 3, 3), configurationOf(2));

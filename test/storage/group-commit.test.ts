@@ -19,7 +19,7 @@ import { testConfig } from './config.ts';
 
 const nothing = (): void => undefined;
 
-/** A clock whose waits end when told. */
+/** A clock whose timers the test fires. */
 function manualClock() {
   const waiting = new Set<() => void>();
   return {
@@ -36,7 +36,7 @@ function manualClock() {
   };
 }
 
-/** With one entry in the log, and its write under way. */
+/** With one log entry, whose write is in flight. */
 async function storageAtWork(config = testConfig) {
   const clock = manualClock();
   const storage = await openMemoryStorage({ automatic: false, after: clock.after, config });
@@ -50,7 +50,7 @@ const underWay = (storage: MemoryStorage): string[] =>
 
 describe('log writes', () => {
   test('one batch is in flight at a time, and later writes of all groups share the next', async () => {
-    const storage = await openMemoryStorage({ automatic: false });
+    const storage = await openMemoryStorage({ automatic: false, config: testConfig });
     const durable: string[] = [];
     const write = (name: string, partition: typeof p1, from: number): void => {
       storage.appendLog(logWrite(partition, { hardState: hardState(1), entries: entries(from, from, 1) }), () =>
@@ -69,7 +69,7 @@ describe('log writes', () => {
   });
 
   test('nothing is written before the end of the turn', async () => {
-    const storage = await openMemoryStorage({ automatic: false });
+    const storage = await openMemoryStorage({ automatic: false, config: testConfig });
     storage.appendLog(logWrite(p1, { hardState: hardState(1) }), nothing);
     expect(underWay(storage)).toEqual([]);
     storage.flush();
@@ -77,7 +77,7 @@ describe('log writes', () => {
   });
 
   test('writes queued by durability callbacks share the next batch', async () => {
-    const storage = await openMemoryStorage({ automatic: false });
+    const storage = await openMemoryStorage({ automatic: false, config: testConfig });
     const durable: string[] = [];
     for (const partition of [p1, p2]) {
       storage.appendLog(logWrite(partition, { hardState: hardState(1) }), () => {
@@ -93,10 +93,14 @@ describe('log writes', () => {
 });
 
 describe('after a log batch, the notified replicas run first', () => {
-  /** With one entry durable, whose owner was told, and another that waits. */
+  /** With one write reported as durable, and another waiting. */
   async function storageBetweenBatches() {
     const turns: (() => void)[] = [];
-    const storage = await openMemoryStorage({ automatic: false, afterTurn: (callback) => turns.push(callback) });
+    const storage = await openMemoryStorage({
+      automatic: false,
+      afterTurn: (callback) => turns.push(callback),
+      config: testConfig,
+    });
     const durable: string[] = [];
     const write = (name: string, partition: typeof p1): void =>
       storage.appendLog(logWrite(partition, { hardState: hardState(1) }), () => durable.push(name));
@@ -277,7 +281,11 @@ describe('a failed batch', () => {
   test('is reported once; nothing after it is acknowledged, written or retried', async () => {
     const failures: unknown[] = [];
     const durable: string[] = [];
-    const storage = await openMemoryStorage({ automatic: false, onFailure: (error) => failures.push(error) });
+    const storage = await openMemoryStorage({
+      automatic: false,
+      onFailure: (error) => failures.push(error),
+      config: testConfig,
+    });
     storage.appendLog(logWrite(p1, { hardState: hardState(1) }), () => durable.push('lost'));
     storage.flush();
     storage.appendLog(logWrite(p2, { hardState: hardState(1) }), () => durable.push('queued'));
@@ -298,6 +306,7 @@ describe('a failed batch', () => {
     const durable: string[] = [];
     const clock = manualClock();
     const storage = await openMemoryStorage({
+      config: testConfig,
       automatic: false,
       after: clock.after,
       onFailure: (error) => failures.push(error),

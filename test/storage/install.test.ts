@@ -30,14 +30,14 @@ import {
 } from './building.ts';
 
 const config = { ...testConfig, stateFlushDelayMs: 0 };
-/** Nothing of a manual storage becomes durable before it is told to; what gathers goes at once. */
+/** Batches become durable only when the test completes them, and staged state is flushed without delay. */
 const manual = { automatic: false, after: atOnce };
 const automatic = { automatic: true };
 const keys = ['a', 'b', 'c', 'x', 'y'];
 const oldValues = { a: 'old', b: 'old', x: 'old' };
 const newValues = { a: 'new', c: 'new', y: 'new' };
 
-/** Entries 1 to 12 and the state at 10, with a configuration: the snapshot's side. */
+/** The snapshot's source: entries 1 to 12, and the state at 10 with a configuration. */
 async function transferOf(values: Readonly<Record<string, string>>): Promise<Transfer> {
   const source = await openMemoryStorage({ automatic: true, config });
   await append(source, logWrite(p1, { hardState: hardState(2), entries: entries(1, 12, 2) }));
@@ -47,7 +47,7 @@ async function transferOf(values: Readonly<Record<string, string>>): Promise<Tra
   return transferFrom(source, p1, 50);
 }
 
-/** Entries 1 to `last` of term 1, applied up to 6: what an install is to replace. */
+/** The install's target: entries 1 to `last` of term 1, applied up to 6. */
 async function targetWith(last: number, open = openMemoryStorage): Promise<MemoryStorage> {
   const target = await open({ automatic: true, config });
   await append(target, logWrite(p1, { hardState: hardState(1), entries: entries(1, last, 1) }));
@@ -62,12 +62,12 @@ function atOnce(_delayMs: number, callback: () => void): () => void {
   return () => clearImmediate(waiting);
 }
 
-/** Lets what the storage does by itself come to its next batch. */
+/** Lets the storage's background work reach its next batch. */
 async function rest(): Promise<void> {
   for (let turn = 0; turn < 3; turn += 1) await new Promise((resolve) => setImmediate(resolve));
 }
 
-/** Batches of one database become durable until `work` is done. */
+/** Completes the batches of one database until `work` is done. */
 async function completing(storage: MemoryStorage, name: DatabaseName, work: Promise<void>): Promise<void> {
   const progress = { done: false };
   void work.then(() => {
@@ -79,7 +79,7 @@ async function completing(storage: MemoryStorage, name: DatabaseName, work: Prom
   }
 }
 
-/** All that can be told of a group, as one text. */
+/** A group's whole observable state, as text. */
 function tell(storage: MemoryStorage): string {
   const { machineState, configuration, hardState: hard } = storage.group(p1);
   const log = storage.log(p1);
@@ -94,7 +94,7 @@ interface Moment {
   readonly disk: MemoryStorage;
 }
 
-/** Stages and installs; after each batch, and before the first, a picture of the disk, on which nothing moves yet. */
+/** Stages and installs a snapshot. Takes an idle copy of the disk before the first batch and after each one. */
 async function installStepByStep(target: MemoryStorage, transfer: Transfer): Promise<Moment[]> {
   const moments: Moment[] = [];
   let acknowledged = false;
@@ -110,7 +110,7 @@ async function installStepByStep(target: MemoryStorage, transfer: Transfer): Pro
   });
   for (let idle = false; !idle;) {
     await rest();
-    // The state's first, where both could be: the order that hurts.
+    // If both are in flight, the state batch completes first, which is the dangerous order.
     const next = (['state', 'log'] as const).find((name: DatabaseName) => target.hasBatchInFlight(name));
     idle = next === undefined;
     if (next === undefined) continue;
@@ -135,7 +135,7 @@ describe.each([
     const turn = told.indexOf(after);
     expect(told).toEqual(told.map((_, position) => (position < turn ? before : after)));
     expect(moments.findIndex(({ acknowledged }) => acknowledged)).toBe(turn);
-    // Staged in several batches; the log's is the one that counts, and behind it at least the flip and the sweep.
+    // Staging takes several batches. The log batch commits, and at least the area switch and the sweep follow.
     expect(moments[turn]?.batch).toBe('log');
     expect(turn).toBeGreaterThan(4);
     expect(moments.slice(turn + 1).map(({ batch }) => batch)).toEqual(['state', 'state']);
@@ -180,7 +180,7 @@ describe('a state that was staged before an install', () => {
     const target = await targetWith(8);
     const transfer = await transferOf(newValues);
     await completing(target, 'state', stage(target, p1, transfer));
-    // The state staged behind this write waits for it, and so is still to be written when the snapshot takes its place.
+    // The state staged after this write waits for it, so it is still queued when the snapshot replaces it.
     target.appendLog(logWrite(p1, { hardState: hardState(2, 2) }), () => undefined);
     target.stageState(p1, [put('z', 'late'), put('a', 'late')], stateOf({}, 7));
     target.appendLog(installOf(p1, transfer, entries(11, 12, 2)), () => undefined);
@@ -256,7 +256,7 @@ test('a completed snapshot is invalidated before any of its records is deleted',
 });
 
 describe('a disk', () => {
-  /** Where the log is behind the snapshot already and the state is not. */
+  /** The disk after the log has installed the snapshot and before the state has. */
   async function betweenTheTwo(): Promise<MemoryStorage> {
     const moments = await installStepByStep(await targetWith(8), await transferOf(newValues));
     return present(moments.findLast(({ batch }) => batch === 'log')).disk;
@@ -309,7 +309,7 @@ describe('a disk', () => {
     storage.stageState(p1, [], stateOf(oldValues, 8));
     await settled(storage);
     await append(storage, logWrite(p1, { compact: 8 }));
-    const machineState = indexKey(nodePartition, RecordKind.heads, 0).toString('latin1');
+    const machineState = indexKey(nodePartition, RecordKind.stateHeaders, 0).toString('latin1');
     storage.records.state.set(machineState, present(older.records.state.get(machineState)));
     await expect(storage.crash()).rejects.toThrow('partition 1: applied up to 6, but the log holds 9 to 8');
   });
@@ -321,7 +321,7 @@ describe('a disk', () => {
     await append(other, logWrite(p1, { hardState: hardState(9), entries: entries(1, 6, 2) }));
     other.stageState(p1, [], stateOf({}, 6, 2), configurationOf(2));
     await settled(other);
-    const machineState = indexKey(nodePartition, RecordKind.heads, 0).toString('latin1');
+    const machineState = indexKey(nodePartition, RecordKind.stateHeaders, 0).toString('latin1');
     storage.records.state.set(machineState, present(other.records.state.get(machineState)));
     await expect(storage.crash()).rejects.toThrow('log entry 6 has term 1, but the applied entry had term 2');
   });

@@ -5,10 +5,10 @@ export class LevelModel {
   readonly #mergeBatches: number;
   #bytes = 0;
   #waiting = 0;
-  /** Tables that are being merged, and for how many batches more. */
+  /** The tables being compacted, and the batches left until that ends. */
   #merging = { tables: 0, batches: 0 };
 
-  /** `mergeBatches`: how many batches are written while it merges; 0: it is over before the next look. */
+  /** `mergeBatches`: the batches written during a compaction. With 0, it ends before the next poll. */
   constructor(options: { readonly memtableBytes: number; readonly mergeBatches: number }) {
     this.#memtableBytes = options.memtableBytes;
     this.#mergeBatches = options.mergeBatches;

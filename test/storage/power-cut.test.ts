@@ -22,7 +22,7 @@ interface Moment {
   readonly logStore: LogStoreName;
 }
 
-/** Writes through several log files, and takes pictures of the disk while a batch is under way. */
+/** Writes across several log files, and copies the disk while a batch is in flight. */
 async function moments(logStore: LogStoreName, config: Partial<StorageConfig>): Promise<Moment[]> {
   const live = path.join(directory, 'live');
   const small = { writeBufferBytes: 64 * 1024, logSegmentBytes: 64 * 1024 };
@@ -54,7 +54,7 @@ async function moments(logStore: LogStoreName, config: Partial<StorageConfig>): 
   return taken;
 }
 
-/** What a node finds after the cut; undefined when it refuses to start. */
+/** What a node recovers after the power failure, or undefined if it refuses to start. */
 async function lastIndexAfterCut(moment: Moment, options: { readonly withMark: boolean }): Promise<number | undefined> {
   const copy = fs.mkdtempSync(path.join(directory, 'copy-'));
   writeFiles(copy, moment.files);
@@ -121,7 +121,7 @@ describe.each(logStores)('with the log in %s', (logStore) => {
       last = progress.gone;
       const files = readLiveFiles(live);
       const bytes = [...files.values()].reduce((sum, { length }) => sum + length, 0);
-      // One picture of each batch: written, and not fsynced yet.
+      // One copy for each batch, taken after its write and before its fsync.
       if (last || !sizes.has(bytes)) taken.push({ acknowledged: last, files });
       sizes.add(bytes);
     }

@@ -33,7 +33,7 @@ const sequences = (of: MemoryStorage): number[] =>
 
 const options: MemoryStorageOptions = { automatic: true, config: { ...testConfig, stateFlushDelayMs: 0 } };
 
-/** Six batches of the log, three of the state: ten entries, the last two of term 2 in place of others, applied up to 8. */
+/** Six log batches and three state batches: ten entries, applied up to 8. The last two, of term 2, replaced others. */
 beforeEach(async () => {
   storage = await openMemoryStorage(options);
   await append(storage, logWrite(p1, { hardState: hardState(1), entries: entries(1, 4, 1) }));
@@ -54,7 +54,7 @@ function drop(database: DatabaseName, ...keys: string[]): void {
   for (const key of keys) expect(storage.records[database].delete(key)).toBe(true);
 }
 
-/** Puts in place of the log's record under `key` the one that another disk holds. */
+/** Replaces the log's record under `key` with the one from another disk. */
 function putFrom(key: string, older: MemoryStorage): void {
   const record = present(older.records.log.get(key));
   expect(record.equals(present(storage.records.log.get(key)))).toBe(false);
@@ -62,7 +62,7 @@ function putFrom(key: string, older: MemoryStorage): void {
 }
 
 async function storageAtTerm1(): Promise<MemoryStorage> {
-  const older = await openMemoryStorage({ automatic: true });
+  const older = await openMemoryStorage({ automatic: true, config: testConfig });
   await append(older, logWrite(p1, { hardState: hardState(1), entries: entries(1, 4, 1) }));
   await append(older, logWrite(p1, { entries: entries(5, 10, 1) }));
   return older;
@@ -86,7 +86,7 @@ describe('the batch sequence', () => {
   });
 
   test('a batch replaced by one from another history', async () => {
-    const other = await openMemoryStorage({ automatic: true });
+    const other = await openMemoryStorage({ automatic: true, config: testConfig });
     for (let round = 1; round <= 4; round += 1) await append(other, logWrite(p1, { hardState: hardState(7) }));
     putFrom(sequenceKey(4), other);
     await expect(storage.crash()).rejects.toThrow('log batch 5 does not follow the stored batch 4');
@@ -140,7 +140,7 @@ describe('a group', () => {
   test.each([
     ['hard state', 'log', groupKey(p1, RecordKind.hardState)],
     ['log start', 'log', groupKey(p1, RecordKind.logStart)],
-    ['machine state', 'state', indexKey(nodePartition, RecordKind.heads, 0)],
+    ['machine state', 'state', indexKey(nodePartition, RecordKind.stateHeaders, 0)],
   ] as const)('without its %s', async (what, database, key) => {
     drop(database, name(key));
     await expect(storage.crash()).rejects.toMatchObject({ partition: p1, message: `partition 1: ${what} is missing` });

@@ -29,7 +29,7 @@ import {
 import type { StorageHarness } from './contract.ts';
 
 const nothing = (): void => undefined;
-/** For reads of which only what is said of them counts. */
+/** Shared by the reads whose records are not inspected. */
 const memory = new Scratch();
 const term = (storage: Storage, index: number) => storage.log(p1).term(index as LogIndex);
 
@@ -150,7 +150,7 @@ export function snapshotContract(name: string, makeHarness: () => StorageHarness
     });
     afterEach(() => harness.cleanUp());
 
-    /** Of `count` keys, applied up to 8 in term 1. */
+    /** A snapshot of `count` keys, applied up to 8 in term 1. */
     async function transferOf(count: number, bytesMax = 1 << 20): Promise<Transfer> {
       const values = Object.fromEntries(Array.from({ length: count }, (_, key) => [`k${key}`, `v${key}`.repeat(9)]));
       const writes = Object.entries(values).map(([key, text]) => put(key, text));

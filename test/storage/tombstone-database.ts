@@ -8,8 +8,8 @@ import {
 } from '../../src/storage/database.ts';
 
 /**
- * A database that never forgets a deleted key, as LevelDB does until it merges its tables, and counts how many of them its
- * iterators step over: every one between where an iterator is and the next record that is there, in or out of its range.
+ * A database that keeps every tombstone, as LevelDB does until a compaction. It counts the tombstones that its
+ * iterators skip: all those up to the next live record, whether or not they are in the range.
  */
 export class TombstoneDatabase implements Database {
   /** Undefined for a deleted key. */
@@ -39,7 +39,7 @@ export class TombstoneDatabase implements Database {
     const above = keys.findIndex((key) => key > to);
     const end = above < 0 ? keys.length : above;
     const backwards = range.reverse === true;
-    // Seeking backwards, LevelDB first looks forwards from the range's last key; it need not look far when that one is there.
+    // A reverse seek in LevelDB first looks forwards from the range's last key, and stops at once if that key exists.
     if (backwards) this.#live(keys, keys[end - 1] === to ? end - 1 : end, 1);
     const step = backwards ? -1 : 1;
     let at = backwards ? end : keys.findIndex((key) => key >= from) - 1;

@@ -60,7 +60,7 @@ async function reopen(): Promise<number> {
   return databases.log.steppedOver + databases.state.steppedOver - before;
 }
 
-/** 3,000 entries applied, 1,000 keys; and a group behind it whose records come next. */
+/** 3,000 applied entries and 1,000 keys, followed by the records of another group. */
 beforeEach(async () => {
   databases = { log: new TombstoneDatabase(), state: new TombstoneDatabase() };
   mark = undefined;
@@ -86,7 +86,7 @@ const wholeLog = {
 
 /** A snapshot of entry `index`, with three keys. */
 async function transferOf(index: number): ReturnType<typeof transferFrom> {
-  const source = await openMemoryStorage({ automatic: true });
+  const source = await openMemoryStorage({ automatic: true, config: testConfig });
   await append(source, logWrite(p1, { hardState: hardState(2), entries: entries(1, index, 2) }));
   source.stageState(
     p1,
@@ -101,7 +101,7 @@ test('a compacted log is opened without stepping over what was deleted', async (
   await append(storage, logWrite(p1, { compact: 2990 }));
   expect(await reopen()).toBe(0);
   expect(read(storage, p1, 2991, 9999)).toEqual(bodies(entries(2991, 3000, 1)));
-  // So it would be otherwise.
+  // A plain scan would skip all of them.
   expect(await walkedBy(databases.log, wholeLog)).toBe(2990);
   expect(await walkedBy(databases.log, { ...wholeLog, reverse: true })).toBe(2990);
 });
@@ -139,7 +139,7 @@ test('neither a sweep, even across restarts, nor the next transfer steps over sw
   expect(await reopen()).toBe(0);
   while (databases.state.get(valueKey(p1, 0, bytes('key 999'))) !== undefined) await new Promise(setImmediate);
   await settled(storage);
-  // The record of the staged snapshot lies behind the area, and that of a configuration.
+  // The tombstones of the staged snapshot and of a configuration follow the area.
   expect(databases.state.steppedOver - before).toBeLessThan(5);
   const area = { from: valueKey(p1, 0, bytes('')), to: areaEnd(p1, 0) };
   expect(await walkedBy(databases.state, area)).toBeGreaterThanOrEqual(1000);

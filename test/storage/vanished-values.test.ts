@@ -18,11 +18,12 @@ import {
   value,
 } from './building.ts';
 import { open, temporaryDirectory } from './directories.ts';
+import { testConfig } from './config.ts';
 
 const stored = valueKey(p1, 0, Buffer.from('key')).toString('latin1');
 
 async function written(): Promise<{ storage: MemoryStorage; older: Buffer }> {
-  const storage = await openMemoryStorage({ automatic: true });
+  const storage = await openMemoryStorage({ automatic: true, config: testConfig });
   await append(storage, logWrite(p1, { hardState: hardState(1), entries: entries(1, 3, 1) }));
   storage.stageState(p1, [put('key', 'older', 1)], machineState(1));
   await settled(storage);
@@ -53,7 +54,7 @@ test('an older version is reported instead of returned', async () => {
   );
 });
 
-/** In files; what is cut off reads as zeros, and LevelDB takes that for tables without records. With `headerCacheBytes` 0 nothing is known in memory. */
+/** The truncated part reads as zeros, which LevelDB takes for a table without records. The header cache is off. */
 test('a table truncated under an open storage yields no false absence and no older version', async () => {
   const directory = temporaryDirectory();
   const names = Array.from({ length: 200 }, (_, number) => `key ${number}`);
@@ -68,7 +69,7 @@ test('a table truncated under an open storage yields no false absence and no old
     await settled(storage);
     await storage.close();
   }
-  // What was in LevelDB's log is in a table once it is opened again.
+  // Reopening flushes LevelDB's log to a table.
   const told: unknown[] = [];
   const storage = await open(directory, { headerCacheBytes: 0 }, (error) => told.push(error));
   const inState = path.join(directory, 'state');

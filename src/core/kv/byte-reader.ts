@@ -1,7 +1,7 @@
 /** A sequential, bounds-checked reader for encoded commands. */
 import { readU16, readU32, readU64, viewOf } from '../../base/bytes.ts';
 
-/** The bytes are not a known command. Entries are checksummed, so a newer build wrote them. The replica stops. */
+/** An unknown encoding. Entries are checksummed, so a newer build must have written it. The replica stops. */
 export class CommandFormatError extends Error {
   override readonly name = 'CommandFormatError';
 }
@@ -32,7 +32,6 @@ export class ByteReader {
     return this.#bytes[this.#move(1)] as number;
   }
 
-  /** One byte, 0 or 1. */
   flag(): boolean {
     const byte = this.u8();
     if (byte > 1) throw new CommandFormatError(`invalid flag ${byte}: expected 0 or 1`);
@@ -81,7 +80,6 @@ export class ByteReader {
     return new ByteReader(this.#bytes, at, at + length);
   }
 
-  /** A view of the remaining bytes. */
   rest(): Buffer {
     return this.bytes(this.#end - this.#at);
   }

@@ -47,7 +47,6 @@ export type Change =
       readonly incarnation: number;
     };
 
-/** One change in a change record. */
 type RecordedChange =
   | (ImpliedChange & { readonly type: Change['type'] })
   | { readonly type: 'computed'; readonly key: Uint8Array; readonly value: Uint8Array; readonly contentType: string };

@@ -63,7 +63,6 @@ export function stampCommand(body: Buffer, stamp: CommandStamp): void {
   writeU32(body, stamp.incarnation, 16);
 }
 
-/** The log time in an encoded command. */
 export function stampedTime(body: Uint8Array): number {
   return readU64(asBuffer(body), 4);
 }
@@ -83,7 +82,6 @@ export function decodeCommand(body: Buffer): DecodedCommand {
   return { stamp, dedup, command: anyCommand.read(reader) };
 }
 
-/** Whether an encoded command renews leases. */
 export function isLeaseRenewal(body: Buffer): boolean {
   return body[1] === 0 && isRenewal(body, commandHeaderBytes);
 }

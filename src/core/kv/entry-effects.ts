@@ -24,7 +24,7 @@ import {
 /** A key that the entry has accessed. */
 interface Touched {
   readonly key: Uint8Array;
-  /** Before the entry. */
+  /** The key's header before the entry. */
   readonly original: RecordHeader | undefined;
   /** It had expired when the entry first accessed it, and counts as absent. */
   readonly expired: boolean;
@@ -59,7 +59,7 @@ export class EntryEffects {
   #ownSessions: Set<SessionRecord> | undefined;
   #sessionHorizon: number | undefined;
   #leases: LeaseEffects | undefined;
-  #remembered = 0;
+  #recordsAdded = 0;
   #rewrittenBytes = 0;
 
   constructor(
@@ -123,7 +123,7 @@ export class EntryEffects {
     return expired && original?.revision === version.revision && original.incarnation === version.incarnation;
   }
 
-  /** As before this entry. */
+  /** The table as it was before this entry. */
   get transactions(): ReadonlyTransactionTable {
     return this.#reader.transactions();
   }
@@ -167,7 +167,7 @@ export class EntryEffects {
     const record = create(before);
     (this.#ownSessions ??= new Set()).add(record);
     this.#changeName(name, record, { type: 'remember', name, remembered: record, previousAt: before?.at });
-    if (before === undefined) this.#remembered += 1;
+    if (before === undefined) this.#recordsAdded += 1;
     return record;
   }
 
@@ -183,13 +183,13 @@ export class EntryEffects {
 
   remember(name: RequestName, remembered: RememberedResult): void {
     this.#changeName(name, remembered, { type: 'remember', name, remembered });
-    this.#remembered += 1;
+    this.#recordsAdded += 1;
   }
 
   forget(name: RequestName, at: number): boolean {
     if (this.remembered(name, at)?.at !== at) return false;
     this.#changeName(name, undefined, { type: 'forget', name, at });
-    this.#remembered -= 1;
+    this.#recordsAdded -= 1;
     return true;
   }
 
@@ -250,7 +250,7 @@ export class EntryEffects {
     if (this.#tableWrites !== undefined) writes = [...writes, ...this.#tableWrites];
     if (this.#leases !== undefined) writes = [...writes, ...this.#leases.writes()];
     const { index, term } = entry;
-    const remembered = state.remembered + this.#remembered;
+    const remembered = state.remembered + this.#recordsAdded;
     const after = { appliedIndex: index, appliedTerm: term, logTime: this.logTime, keys, bytes, expiring, remembered };
     return { writes, events, state: after };
   }

@@ -17,7 +17,6 @@ import { isRestoring } from './restore-record.ts';
 import { revisionOf } from './revision.ts';
 import type { CommandResult, Dedup, MachineState, StateEvent, StateReader, StateWrite } from './types.ts';
 
-/** A partition before its first entry. */
 export const emptyMachineState: MachineState = {
   appliedIndex: 0,
   appliedTerm: 0,
@@ -33,7 +32,6 @@ export interface RangeIdentity {
   readonly epoch: number;
 }
 
-/** A committed command as the log holds it. */
 export interface AppliedEntry {
   readonly index: number;
   readonly term: number;
@@ -92,11 +90,11 @@ export function applyCommand(
   }
   // The range may have changed since the command was routed.
   const newEpoch = stamp.rangeEpoch === range.epoch ? undefined : range.epoch;
-  const named = dedup === undefined ? undefined : runNamed(effects, command, newEpoch, dedup);
-  const result = named === undefined ? run(effects, command, newEpoch) : named.result;
+  const deduplicated = dedup === undefined ? undefined : runDeduplicated(effects, command, newEpoch, dedup);
+  const result = deduplicated === undefined ? run(effects, command, newEpoch) : deduplicated.result;
   const { writes, events, state: after } = effects.outcome(state, entry);
   const kept = changesToKeep(command, events, effects.preparedVersion);
-  return { result, replayed: named?.replayed ?? false, kept, writes, events, state: after };
+  return { result, replayed: deduplicated?.replayed ?? false, kept, writes, events, state: after };
 }
 
 /** Safety: locks are checked here and not when proposing, because a prepare may be just ahead in the log. */
@@ -112,7 +110,7 @@ function runInRestore(effects: EntryEffects, command: Command): CommandResult {
 }
 
 /** Separate from `applyCommand`, where the closure would cost an allocation for every entry. */
-function runNamed(
+function runDeduplicated(
   effects: EntryEffects,
   command: Command,
   newEpoch: number | undefined,

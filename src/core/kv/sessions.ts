@@ -24,7 +24,7 @@ const suffixBytes = 4 + 2;
 
 /**
  * A record is dated one to two of these periods ahead of its last use. Its time index then changes only once a period,
- * and the horizon stays behind every id that a client used within the retention time, since clients use an id for at
+ * and the horizon stays below every id that a client used within the retention time, since clients use an id for at
  * most one period.
  */
 export const sessionUseMsMax = 60_000;

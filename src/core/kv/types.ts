@@ -5,7 +5,6 @@ import type { Decision, TransactionRecord } from './intents.ts';
 import type { ReadonlyTransactionTable } from './transaction-table.ts';
 import type { Attachment, LeaseId, LeaseRecord } from './leases.ts';
 
-/** A key's value as stored. */
 export interface ValueRecord {
   /** 0 to valueBytesMax bytes. */
   readonly value: Uint8Array;
@@ -79,7 +78,6 @@ export interface RememberedAt {
 export interface KeyRange {
   readonly from: Uint8Array;
   readonly to: Uint8Array | undefined;
-  /** Reads in descending order. */
   readonly reverse: boolean;
   /** The maximum number of keys, at least 1. */
   readonly limit: number;
@@ -217,7 +215,6 @@ export const rejectionReasons = [
 
 export type RejectionReason = (typeof rejectionReasons)[number];
 
-/** The result of one operation. */
 export type OperationResult =
   | {
       readonly type: 'put';

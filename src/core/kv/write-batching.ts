@@ -18,16 +18,16 @@ export function batchableKey(body: Buffer): string | undefined {
 /** Encodes an unstamped batch of the commands, in order, with a result for each. All must have a `batchableKey`. */
 export function batchCommands(bodies: readonly Buffer[]): Buffer {
   const bytes = bodies.reduce((sum, body) => sum + itemHeadBytes + body.length - commandHeaderBytes, 0);
-  const joined = Buffer.allocUnsafe(commandHeaderBytes + 2 + bytes);
-  joined.fill(0, 0, commandHeaderBytes);
-  joined[0] = commandVersion;
-  joined[commandHeaderBytes] = batchCode;
-  joined[commandHeaderBytes + 1] = 0;
+  const batch = Buffer.allocUnsafe(commandHeaderBytes + 2 + bytes);
+  batch.fill(0, 0, commandHeaderBytes);
+  batch[0] = commandVersion;
+  batch[commandHeaderBytes] = batchCode;
+  batch[commandHeaderBytes + 1] = 0;
   let at = commandHeaderBytes + 2;
   for (const body of bodies) {
-    joined[at] = 0;
-    at = joined.writeUInt32BE(body.length - commandHeaderBytes, at + 1);
-    at += body.copy(joined, at, commandHeaderBytes);
+    batch[at] = 0;
+    at = batch.writeUInt32BE(body.length - commandHeaderBytes, at + 1);
+    at += body.copy(batch, at, commandHeaderBytes);
   }
-  return joined;
+  return batch;
 }

@@ -1,4 +1,3 @@
-/** Identifiers of nodes, partitions and replicas. */
 import type { LogIndex, ReplicaId, Term } from '../raft/types.ts';
 
 declare const brand: unique symbol;

@@ -13,7 +13,6 @@ import type {
 import type { Entry, HardState, LogIndex, LogReader, ReplicaId, SnapshotPoint } from '../raft/types.ts';
 import type { PartitionId } from './ids.ts';
 
-/** Measures the disk that holds the node's data. */
 export interface DiskSpace {
   /**
    * Calls back once with the free bytes, or with undefined if the system does not report them. A callback lets an
@@ -74,7 +73,7 @@ export interface RemovedReplica {
 export interface QuarantineRecord {
   readonly partition: PartitionId;
   readonly replicaId: ReplicaId;
-  /** A human-readable description of the finding. */
+  /** Human-readable. */
   readonly reason: string;
   /** The group has removed the replica, and its data is deleted. The group may still need a replacement. */
   readonly isGone: boolean;
@@ -84,7 +83,7 @@ export interface QuarantineRecord {
 export interface QuarantineStore {
   all(): readonly QuarantineRecord[];
   /** Replaces the partition's previous record. */
-  put(doubt: QuarantineRecord): void;
+  put(record: QuarantineRecord): void;
   forget(partition: PartitionId): void;
 }
 
@@ -125,7 +124,6 @@ export interface SnapshotChunk {
   readonly records: Buffer;
   /** The chunk's last key, after which the next read continues. Undefined if the chunk is empty. */
   readonly last: Uint8Array | undefined;
-  /** This is the last chunk. */
   readonly done: boolean;
 }
 
@@ -147,7 +145,6 @@ export interface StateReading {
 
 export interface ReadPart {
   readonly bytes: number;
-  /** This is the last part. */
   readonly done: boolean;
 }
 

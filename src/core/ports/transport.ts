@@ -70,7 +70,6 @@ export interface Exclusions {
   ofCertificate(serial: string): string | undefined;
 }
 
-/** The reason why a `Transport.request` got no response. */
 export interface RequestFailure {
   readonly type: 'request_failure';
   /** If false, no byte was sent, so the request had no effect. If true, the peer may have executed it. */

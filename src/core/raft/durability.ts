@@ -116,7 +116,7 @@ export class Durability {
     return this.#waitedTicks;
   }
 
-  /** True if there is state to persist or a held message. */
+  /** True if there is state to persist, or a held message to attach to a write. */
   isDue(lastIndex: LogIndex, hardState: HardState): boolean {
     if (this.#install !== undefined || this.#compactThrough !== undefined) return true;
     return lastIndex > this.#handedOutIndex || this.#held.length > 0 || !sameHardState(this.#handedOut, hardState);

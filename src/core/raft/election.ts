@@ -93,8 +93,8 @@ export function tickElection(member: Member): void {
  * unchanged. Liveness needs no knowledge of which peers are reachable or stopping: if no other voter can win, because
  * they all lag or are stopping too, this member eventually campaigns. A sole voter does not wait.
  */
-export function defersCampaign({ isShuttingDown: standsBack, membership }: Member): boolean {
-  return standsBack && membership.voterPeers.length > 0;
+export function defersCampaign({ isShuttingDown, membership }: Member): boolean {
+  return isShuttingDown && membership.voterPeers.length > 0;
 }
 
 function ticksUntilCampaign(member: Member): number {

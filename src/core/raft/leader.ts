@@ -122,9 +122,9 @@ function isHeartbeatDue({ limits, log }: Member, role: Leader): boolean {
   let allAccepted = true;
   let allResponded = true;
   for (const progress of role.progress) {
-    const { acceptedEntries: tookEntries, repairDue, matchIndex } = progress;
-    allAccepted &&= tookEntries;
-    allResponded &&= !repairDue && (tookEntries || matchIndex >= role.heartbeatIndex);
+    const { acceptedEntries, repairDue, matchIndex } = progress;
+    allAccepted &&= acceptedEntries;
+    allResponded &&= !repairDue && (acceptedEntries || matchIndex >= role.heartbeatIndex);
     progress.acceptedEntries = false;
   }
   if (!allResponded) role.suppressHeartbeats = false;

@@ -154,7 +154,6 @@ export function sendWhenDurable(member: Member, message: Message, logIndex: LogI
   else durability.hold(message);
 }
 
-/** Raises the commit index to `index`. Never lowers it. */
 export function commitTo(member: Member, index: LogIndex): void {
   if (index <= member.commitIndex) return;
   assert(index <= member.log.lastIndex, () => `commit index ${index} beyond the log's end ${member.log.lastIndex}`);
@@ -257,7 +256,6 @@ export function becomeLeader(member: Member): Leader {
   return role;
 }
 
-/** Appends an entry of the current term to the leader's own log. */
 export function appendOwn(member: Member, kind: EntryKind, body: Uint8Array): Entry {
   const index = (member.log.lastIndex + 1) as LogIndex;
   const entry: Entry = { index, term: member.hardState.currentTerm, kind, body };

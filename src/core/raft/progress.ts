@@ -62,7 +62,6 @@ export class Progress {
     return this.#state === 'probe' && !this.#probeSent;
   }
 
-  /** Records a response in this term. */
   recordResponse(): void {
     this.recentlyActive = true;
     this.respondedSinceWake = true;
@@ -149,7 +148,6 @@ export class Progress {
     this.#inflight.clear();
   }
 
-  /** Starts a new check-quorum interval. */
   startQuorumInterval(): void {
     this.#activeBefore = this.recentlyActive;
     this.recentlyActive = false;

@@ -14,7 +14,6 @@ export function quorumValue(configuration: Configuration, reached: (replica: Rep
   return Math.min(incoming, majorityValue(configuration.votersOutgoing, reached));
 }
 
-/** True when the replicas for which `holds` is true make a quorum. */
 export function isQuorum(configuration: Configuration, holds: (replica: ReplicaId) => boolean): boolean {
   return quorumValue(configuration, (replica) => (holds(replica) ? 1 : 0)) === 1;
 }

@@ -215,7 +215,6 @@ export class Raft implements RaftCore {
     return this.#member.membership.configuration.incarnation;
   }
 
-  /** The newest configuration that this member knows to be committed. */
   get committedConfiguration(): ConfigurationAt {
     return this.#member.configurations.newestCommitted;
   }

@@ -13,7 +13,6 @@ import { type ChangeResult, type Configuration, type ConfigurationChange, noRepl
 type Planned = { readonly type: 'planned'; readonly configuration: Configuration };
 type Refused = Extract<ChangeResult, { readonly type: 'refused' }>;
 
-/** The configuration that results from `change`, or the reason why it is refused. */
 export function planChange(member: Member, role: Leader, change: ConfigurationChange): Planned | Refused {
   const { index, configuration } = member.configurations.newest;
   if (role.transfer !== undefined) return refused('a leadership transfer is in progress');
@@ -84,7 +83,6 @@ export function leaveJoint(configuration: Configuration): Configuration {
   return pruneHosts({ ...configuration, votersOutgoing: [] });
 }
 
-/** The members of `before` that are not in `after`. */
 export function removedMembers(before: Configuration, after: Configuration): readonly ReplicaId[] {
   const stay = new Set(membersOf(after));
   return membersOf(before).filter((id) => !stay.has(id) && id !== noReplica);

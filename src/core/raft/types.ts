@@ -218,9 +218,9 @@ export interface SnapshotPoint {
 
 /** Reads the durable log synchronously and verifies it. Corruption throws, which stops the node. */
 export interface LogReader {
-  /** The first index still stored; 1 until logs are compacted. */
+  /** 1 until the log is compacted. */
   firstIndex(): LogIndex;
-  /** 0 when the log is empty. */
+  /** Below `firstIndex` when the log is empty. */
   lastIndex(): LogIndex;
   /** Term at `index`, `firstIndex - 1` included; undefined outside. */
   term(index: LogIndex): Term | undefined;
@@ -253,7 +253,7 @@ export interface RaftLimits {
   readonly logCacheBytesMax: number;
 }
 
-/** One atomic write, in this order: truncate, append, hard state. Writes must complete in FIFO order. */
+/** One atomic write, in order: install, truncate, append, hard state, compact. Writes complete in FIFO order. */
 export interface Persist {
   /** Numbers this replica's writes, from 1. */
   readonly sequence: number;

@@ -26,7 +26,7 @@ import { baseLevel, supportedLevel } from '../../base/feature-levels.ts';
  */
 const formatVersions: Readonly<Record<LogStoreName, number>> = { wal: 4, leveldb: 5 };
 const formatVersionMax = Math.max(...Object.values(formatVersions));
-/** Older formats from this one on are upgraded at open (`../wal/upgrade.ts`, `../state/heads-upgrade.ts`). */
+/** Older formats from this one on are upgraded at open (`../wal/upgrade.ts`, `../state/state-headers-upgrade.ts`). */
 const formatVersionMin = 2;
 
 /** The stored form. Peers are a list because a node may be named `__proto__`. */

@@ -29,7 +29,6 @@ import {
 /** `old copy`: stale, or possibly so. `damaged`: corrupt. `replaced`: moved by `flotilla unquarantine --replace`. */
 export type QuarantineKind = 'old copy' | 'damaged' | 'replaced';
 
-/** Why a directory is quarantined. */
 export interface QuarantineMarker {
   readonly kind: QuarantineKind;
   readonly reason: string;
@@ -65,9 +64,9 @@ const suffixes: Readonly<Record<QuarantineKind, string>> = {
 };
 
 /** Durably bars the directory from use, even if it passes the start-up checks. The first finding is kept. */
-export function writeQuarantineMarker(directory: string, doubt: QuarantineMarker): void {
+export function writeQuarantineMarker(directory: string, marker: QuarantineMarker): void {
   const file = path.join(directory, markerName);
-  if (!exists(file)) writeChecked(file, doubt);
+  if (!exists(file)) writeChecked(file, marker);
 }
 
 /** A corrupt marker still counts. */

@@ -8,7 +8,6 @@ import { syncDirectory } from './data-directory.ts';
 
 const fileName = 'recovery-audit.jsonl';
 
-/** A partition that was recovered on this node. */
 export interface AuditedPartition {
   readonly partition: number;
   /** Undefined if no replica survived and the partition restarted empty. */

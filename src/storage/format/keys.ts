@@ -14,7 +14,7 @@ export const RecordKind = {
   dead: 0,
   hardState: 1,
   logStart: 2,
-  /** A marker that sorts first in the group's state. The machine state itself is in a `heads` record. */
+  /** A marker that sorts first in the group's state. The machine state itself is in a `stateHeaders` record. */
   machineState: 3,
   logEntry: 4,
   area0: 5,
@@ -25,8 +25,8 @@ export const RecordKind = {
   area1: 10,
   replica: 12,
   keptChanges: 13,
-  /** Belongs to the node. See `../state/state-heads.ts`. */
-  heads: 14,
+  /** Belongs to the node. See `../state/state-headers.ts`. */
+  stateHeaders: 14,
 } as const;
 export type RecordKind = (typeof RecordKind)[keyof typeof RecordKind];
 
@@ -70,7 +70,6 @@ export function indexKey(partition: PartitionId, kind: RecordKind, index: number
   return key;
 }
 
-/** An area of one group. */
 export interface Place {
   readonly partition: PartitionId;
   readonly area: Area;

@@ -15,7 +15,6 @@ import {
   type EncodedRecord,
 } from './sealing.ts';
 
-/** A group's state header. */
 export interface StateHeader {
   readonly machineState: MachineState;
   /** The live area. */
@@ -36,17 +35,16 @@ export interface StagedSnapshot {
 }
 
 const stateFields = 7;
-const headFields = stateFields + 3;
+const headerFields = stateFields + 3;
 /** Each row starts with the partition number. */
-const headsRowFields = 1 + headFields;
-const headMarkVersion = 2;
-const headMarkBytes = 1 + checksumBytes;
+const headerRowFields = 1 + headerFields;
+const markerVersion = 2;
+const markerBytes = 1 + checksumBytes;
 
-export const headerRowBytes = 8 * headsRowFields;
+export const headerRowBytes = 8 * headerRowFields;
 
-/** Writes one partition's row of a header record. */
-export function writeHeaderRow(rows: Buffer, at: number, partition: PartitionId, head: StateHeader): void {
-  const { machineState, area, configurationIndex } = head;
+export function writeHeaderRow(rows: Buffer, at: number, partition: PartitionId, header: StateHeader): void {
+  const { machineState, area, configurationIndex } = header;
   // Avoids the array of `fieldsOf`, because this runs ten times a second for every active group.
   writeU64(rows, partition, at);
   writeU64(rows, machineState.appliedIndex, at + 8);
@@ -63,22 +61,22 @@ export function writeHeaderRow(rows: Buffer, at: number, partition: PartitionId,
 
 /** Encodes the node's header record `number` from consecutive rows written by `writeHeaderRow`. */
 export function encodeStateHeaders(scratch: Scratch, number: number, rows: Buffer): EncodedRecord {
-  return encodeNumbers(scratch, nodePartition, RecordKind.heads, [], { index: number, body: rows });
+  return encodeNumbers(scratch, nodePartition, RecordKind.stateHeaders, [], { index: number, body: rows });
 }
 
 export function decodeStateHeaders(key: Buffer, value: Buffer): ReadonlyMap<PartitionId, StateHeader> {
   const what = (): string => 'machine states';
-  const count = Math.max(0, Math.floor((value.length - checksumBytes) / 8 / headsRowFields));
-  const fields = decodeNumbers(key, value, count * headsRowFields, what);
-  const heads = new Map<PartitionId, StateHeader>();
-  for (let at = 0; at < fields.length; at += headsRowFields) {
+  const count = Math.max(0, Math.floor((value.length - checksumBytes) / 8 / headerRowFields));
+  const fields = decodeNumbers(key, value, count * headerRowFields, what);
+  const stateHeaders = new Map<PartitionId, StateHeader>();
+  for (let at = 0; at < fields.length; at += headerRowFields) {
     const partition = fields[at] as PartitionId;
-    heads.set(
+    stateHeaders.set(
       partition,
-      headOf(fields.slice(at + 1, at + headsRowFields), (found) => checkedFlag(key, what, found)),
+      headerOf(fields.slice(at + 1, at + headerRowFields), (found) => checkedFlag(key, what, found)),
     );
   }
-  return heads;
+  return stateHeaders;
 }
 
 /**
@@ -86,23 +84,23 @@ export function decodeStateHeaders(key: Buffer, value: Buffer): ReadonlyMap<Part
  * so a seek to the group's first record skips no LevelDB tombstones.
  */
 export function encodeStateMarker(scratch: Scratch, partition: PartitionId): EncodedRecord {
-  return encodeNumbers(scratch, partition, RecordKind.machineState, [], { recordVersion: headMarkVersion });
+  return encodeNumbers(scratch, partition, RecordKind.machineState, [], { recordVersion: markerVersion });
 }
 
 /** The marker has no content, so this only verifies it. */
 export function decodeStateMarker(key: Buffer, value: Buffer): true {
-  decodeNumbers(key, value, 0, () => 'machine state', headMarkVersion);
+  decodeNumbers(key, value, 0, () => 'machine state', markerVersion);
   return true;
 }
 
 /** Up to format 3, the header itself was stored under the marker's key. Returns undefined for a marker. */
 export function decodeOldStateHeader(key: Buffer, value: Buffer): StateHeader | undefined {
-  if (value.length === headMarkBytes) return undefined;
+  if (value.length === markerBytes) return undefined;
   const what = (): string => 'machine state';
-  return headOf(decodeNumbers(key, value, headFields, what), (found) => checkedFlag(key, what, found));
+  return headerOf(decodeNumbers(key, value, headerFields, what), (found) => checkedFlag(key, what, found));
 }
 
-function headOf(fields: readonly number[], checked: (found: number | undefined) => Area): StateHeader {
+function headerOf(fields: readonly number[], checked: (found: number | undefined) => Area): StateHeader {
   const [area, configured, index] = fields.slice(stateFields);
   return {
     machineState: machineStateOf(fields),

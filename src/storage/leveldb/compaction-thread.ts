@@ -33,14 +33,14 @@ export async function watchCompactionThread(after: Clock['after']): Promise<Comp
   await fs.promises.access(threadsDirectory);
   const before = new Set(threads());
   let cancel: () => void = () => undefined;
-  const giveWay = (niceness: number): void => {
+  const lowerWhenStarted = (niceness: number): void => {
     const started = threads().filter((thread) => !before.has(thread));
     // With several new threads the id is ambiguous. Leaving the priority unchanged costs only latency.
     if (started.length === 1) threadId = Number(started[0]);
     if (threadId !== undefined) lowerPriority(threadId, niceness);
-    else if (started.length === 0) cancel = after(pollMs, () => giveWay(niceness));
+    else if (started.length === 0) cancel = after(pollMs, () => lowerWhenStarted(niceness));
   };
-  return { lowerPriority: giveWay, stop: () => cancel() };
+  return { lowerPriority: lowerWhenStarted, stop: () => cancel() };
 }
 
 /** Empty if the directory cannot be opened right now. */

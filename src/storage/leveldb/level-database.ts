@@ -20,7 +20,6 @@ import { LiveTables } from './live-tables.ts';
 import { tableDescriptors, type TableDescriptors } from './table-descriptors.ts';
 import { TableLinks } from './table-links.ts';
 
-/** The state database, plus operations specific to LevelDB. */
 export interface LevelDatabase extends StateDatabase {
   getUnverified(key: Buffer): Buffer | undefined;
   /**
@@ -34,7 +33,6 @@ export interface LevelDatabase extends StateDatabase {
   compactLevel0(): Promise<void>;
   /** Deletes compacted tables that an iterator had kept. LevelDB itself does so only at its next compaction. */
   deleteObsolete(): Promise<void>;
-  /** The number of level-0 tables. */
   level0Tables(): number;
   tableCount(): number;
 }
@@ -210,7 +208,7 @@ function lookUp({ level, tables }: Opened, key: Buffer, options: { snapshot?: Sn
   }
 }
 
-/** LevelDB reports an I/O error when a corrupt index points past the end of its table. Verification tells. */
+/** A corrupt index that points past the end of its table causes an I/O error. Only verification can tell. */
 function mayBeCorruption(error: unknown): boolean {
   // The I/O errors of `getSync` have no code.
   return error instanceof Error && error.message.startsWith('IO error:');

@@ -1,4 +1,4 @@
-/** Opens one of a node's LevelDB databases with the checks and upkeep that each of them needs. */
+/** Opens one of a node's LevelDB databases, with table verification and background compaction. */
 import fs from 'node:fs';
 import path from 'node:path';
 import { readFailure } from '../damage.ts';

@@ -38,7 +38,7 @@ export interface LiveTablesOptions {
   readonly after: Clock['after'];
   /** Called once, with a StorageDamage or with the error that prevents verification. */
   readonly onFailure: (error: unknown) => void;
-  /** The most descriptors to hold. */
+  /** The maximum number of file descriptors to hold. */
   readonly heldMax: number;
 }
 
@@ -143,7 +143,7 @@ export class LiveTables {
       return work();
     } catch (error) {
       this.#failure = { error };
-      // Reports it even if the reader does not.
+      // The next turn calls `onFailure`, even if the reader ignores the error.
       this.#planTurn();
       throw error;
     }

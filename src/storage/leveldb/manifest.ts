@@ -23,7 +23,6 @@ const EditTag = {
   previousLogNumber: 9,
 } as const;
 
-/** A table that the manifest lists. */
 export interface LiveTable {
   readonly number: number;
   readonly file: string;

@@ -60,14 +60,13 @@ export class SpaceReclaimer {
     return { ...database, batch: () => this.#observeBatch(database.batch()) };
   }
 
-  /** Reclaiming runs only while the disk is low. */
   setDiskLow(isLow: boolean): void {
     this.#isLow = isLow;
     this.#cancel();
     if (isLow) this.#plan(this.#options.config.spaceCheckMs);
   }
 
-  /** Asks for a pass over all keys, which runs while the disk is low. */
+  /** Requests a pass over all keys. Like all reclaiming, it runs only while the disk is low. */
   requestFullPass(): void {
     this.#fullPassFrom ??= Buffer.alloc(keyPrefixBytes);
   }

@@ -151,12 +151,12 @@ export async function checkTableFile({ number, file }: Pick<LiveTable, 'number' 
   }
 }
 
-/** A buffer that is reused for every read. */
+/** Reused for every read. */
 export class ReadBuffer {
   #bytes = Buffer.alloc(0);
 
   of({ from, to }: Extent): Buffer {
-    // A block that holds a large value is larger.
+    // A block with a large value can exceed `chunkBytes`.
     if (this.#bytes.length < to - from)
       this.#bytes = Buffer.allocUnsafeSlow(Math.max(to - from, 2 * this.#bytes.length));
     return this.#bytes.subarray(0, to - from);

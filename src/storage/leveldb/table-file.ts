@@ -128,7 +128,7 @@ export class TableFile {
     return maybeOpen(this.table.file) ?? fs.openSync(this.#options.link ?? this.table.file, 'r');
   }
 
-  /** Returns only if there is nothing left to verify. */
+  /** Throws, unless the table is gone and there is nothing left to verify. */
   #failed(error: unknown): void {
     // A scan's verification pauses between steps. The table has since been deleted and verified in full.
     if (this.#closed) return;

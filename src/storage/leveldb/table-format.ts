@@ -51,7 +51,7 @@ export interface IndexEntry extends BlockHandle {
   readonly separator: string;
 }
 
-/** Parses an index or meta index block, given with its trailer. */
+/** Parses an index or meta index block. `block` includes the trailer. */
 export function parseIndex(block: Buffer): IndexEntry[] {
   const stored = block.subarray(0, -blockTrailerBytes);
   const content = isCompressed(block) ? uncompressSnappy(stored) : stored;

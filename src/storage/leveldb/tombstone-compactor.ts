@@ -38,7 +38,7 @@ interface SlowScan {
 const slowScanMs = 2;
 /** A prime, so that batches which alternate between two tables are sampled in both. */
 const deletesPerSample = 127;
-/** Together they stand for more deletes than a memtable holds. */
+/** This many samples represent more deletes than a memtable holds. */
 const samplesMax = 4096;
 /** A range qualifies with this much garbage, if that is also `garbageFactor` times what the scan returned. */
 const tombstonesMin = 4000;

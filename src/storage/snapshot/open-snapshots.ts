@@ -23,11 +23,11 @@ export class OpenSnapshots {
   /** Closed snapshots that a read is still using. */
   readonly #closing = new Set<Promise<void>>();
 
-  readonly #onDamage: (error: StorageDamage) => void;
+  readonly #onCorruption: (error: StorageDamage) => void;
 
-  constructor(database: StateDatabase, onDamage: (error: StorageDamage) => void) {
+  constructor(database: StateDatabase, onCorruption: (error: StorageDamage) => void) {
     this.#database = database;
-    this.#onDamage = onDamage;
+    this.#onCorruption = onCorruption;
   }
 
   open(partition: PartitionId): StateSnapshot {
@@ -56,7 +56,7 @@ export class OpenSnapshots {
       const opened = make({
         snapshot,
         partition,
-        onCorruption: this.#onDamage,
+        onCorruption: this.#onCorruption,
         onClose: (closed) => {
           this.#open.delete(opened);
           this.#trackClose(closed);

@@ -54,13 +54,13 @@ export class ChunkWriter {
   }
 
   /** Whether the record fits. The first one always does. */
-  hasRoom(name: Uint8Array, value: Uint8Array): boolean {
+  hasSpace(name: Uint8Array, value: Uint8Array): boolean {
     return this.#records === 0 || this.#bytesWith(name, value) <= this.#bytesMax;
   }
 
   /** Copies the record. `area` is the one for which its checksum was computed. */
   add(name: Buffer, value: Buffer, area: Area): void {
-    assert(this.hasRoom(name, value), 'a chunk has room for what is added to it');
+    assert(this.hasSpace(name, value), 'a chunk has room for what is added to it');
     const bytes = this.#bytesWith(name, value);
     // Only the first record can exceed the buffer, so there is nothing to copy over.
     if (bytes > this.#chunk.length) this.#chunk = this.#memory.take(bytes);

@@ -41,7 +41,6 @@ export interface StagingWrite {
   readonly encode: (batch: DatabaseBatch, scratch: Scratch) => number;
 }
 
-/** The part of the state queue that staging uses. */
 export interface StagingQueue {
   /** Resolves once `write` is durable. Rejects if the storage fails or is closing. */
   push(write: StagingWrite): Promise<void>;
@@ -102,7 +101,7 @@ export class StagingArea {
   begin(): Promise<void> {
     if (this.#destroyed) return Promise.reject(this.#notStaging());
     if (this.#phase.type === 'emptying') return this.#phase.emptied;
-    const emptied = this.#emptyArea();
+    const emptied = this.#clearArea();
     this.#phase = { type: 'emptying', emptied };
     // The failure may be transient, so the next call tries again.
     emptied.catch(() => (this.#phase = { type: 'idle' }));
@@ -215,7 +214,7 @@ export class StagingArea {
     await this.#sweep(noKey);
   }
 
-  async #emptyArea(): Promise<void> {
+  async #clearArea(): Promise<void> {
     await this.#background;
     const firstHeader = this.#state.takeFirstHeader();
     // Invalidates any completed snapshot before its records are deleted, and waits for all earlier writes.

@@ -73,7 +73,7 @@ export class DurableSnapshot implements StateSnapshot {
       if (record === undefined) return { records: chunk.finish(), last, done: true };
       const [key, value] = record;
       const name = withinArea(key);
-      if (!chunk.hasRoom(name, value)) break;
+      if (!chunk.hasSpace(name, value)) break;
       areaCounts(key, value);
       chunk.add(name, value, this.#area);
       scan.take();

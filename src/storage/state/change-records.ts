@@ -10,6 +10,7 @@ import type { Scratch } from '../../base/bytes.ts';
 import { appended, emptyList } from '../../base/lists.ts';
 import type { LogIndex } from '../../core/raft/types.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
+import { lowest } from '../binary-search.ts';
 import { StorageDamage } from '../damage.ts';
 import type { Database, DatabaseBatch } from '../database.ts';
 import { indexKey, indexOfKey, RecordKind } from '../format/keys.ts';
@@ -92,11 +93,5 @@ export class ChangeRecordStore {
 }
 
 function isWithin(ascending: readonly number[], wanted: number): boolean {
-  let [low, high] = [0, ascending.length];
-  while (low < high) {
-    const middle = (low + high) >> 1;
-    if ((ascending[middle] as number) < wanted) low = middle + 1;
-    else high = middle;
-  }
-  return ascending[low] === wanted;
+  return ascending[lowest(0, ascending.length, (at) => (ascending[at] as number) >= wanted)] === wanted;
 }

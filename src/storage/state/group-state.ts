@@ -65,7 +65,7 @@ export interface StagedChange extends StagedValues, EntryExtras {
 
 /** Shared by all groups of the node. */
 export interface SharedState extends ValueCaches {
-  readonly heads: StateHeaders;
+  readonly stateHeaders: StateHeaders;
 }
 
 /**
@@ -77,12 +77,12 @@ export class GroupState implements StateReader {
   readonly #database: StateDatabase;
   readonly #values: GroupValues;
   readonly #tables: GroupTables;
-  readonly #heads: StateHeaders;
+  readonly #stateHeaders: StateHeaders;
   /** Undefined until the first change record. Most groups have none. */
-  #kept: ChangeRecordStore | undefined;
+  #changeRecords: ChangeRecordStore | undefined;
   /** Undefined until its first use after a start or a snapshot. */
   #restoreRecord: RestoreRecord | undefined;
-  /** Likewise. Safety: every entry is checked against the locks, so none is applied before they are loaded. */
+  /** Also loaded on first use. Safety: every entry is checked against the locks, so none is applied before that. */
   #transactions: TransactionTable | undefined;
   #area: Area;
   #configurationIndex: LogIndex | undefined;
@@ -96,22 +96,22 @@ export class GroupState implements StateReader {
   readonly #firstState: MachineState;
 
   constructor(database: StateDatabase, recovered: StoredGroup, shared: SharedState) {
-    const { partition, area, machineState, hasStateHeader: stateFounded } = recovered;
+    const { partition, area, machineState, hasStateHeader } = recovered;
     this.partition = partition;
     this.#database = database;
-    const isEmpty = !stateFounded && machineState.appliedIndex === 0;
+    const isEmpty = !hasStateHeader && machineState.appliedIndex === 0;
     this.#values = new GroupValues(database, { partition, area }, shared, isEmpty);
     this.#tables = new GroupTables(database, { partition, area }, machineState);
     if (isEmpty) this.#restoreRecord = neverRestored;
     if (isEmpty) this.#transactions = new TransactionTable();
-    this.#heads = shared.heads;
+    this.#stateHeaders = shared.stateHeaders;
     if (recovered.changeRecordIndexes.length > 0)
-      this.#kept = new ChangeRecordStore(database, partition, recovered.changeRecordIndexes);
+      this.#changeRecords = new ChangeRecordStore(database, partition, recovered.changeRecordIndexes);
     this.#area = area;
     this.#configurationIndex = recovered.configuration?.index;
     this.#appliedIndex = machineState.appliedIndex;
     this.#durableAppliedIndex = recovered.durableAppliedIndex;
-    this.#hasHeader = stateFounded;
+    this.#hasHeader = hasStateHeader;
     this.#firstState = machineState;
   }
 
@@ -126,7 +126,7 @@ export class GroupState implements StateReader {
   }
 
   get keepsChanges(): boolean {
-    return this.#kept !== undefined;
+    return this.#changeRecords !== undefined;
   }
 
   get appliedIndex(): number {
@@ -137,7 +137,7 @@ export class GroupState implements StateReader {
     return this.#durableAppliedIndex;
   }
 
-  /** The newest change, until it is durable or a snapshot replaces it. */
+  /** The ordinal of the newest change, until it is durable or a snapshot replaces it. */
   get pendingOrdinal(): number | undefined {
     return this.#pendingOrdinal;
   }
@@ -206,9 +206,9 @@ export class GroupState implements StateReader {
     return table === 'records' ? this.#tables.byTime(leaseTable, range) : this.#tables.byTime(attachmentTable, range);
   }
 
-  /** The change record of an applied entry that is still in the log. See `ChangeRecordStore.get`. */
+  /** See `ChangeRecordStore.get`. */
   kept(index: LogIndex): Uint8Array | undefined {
-    return this.#kept?.get(index);
+    return this.#changeRecords?.get(index);
   }
 
   stage(
@@ -239,8 +239,8 @@ export class GroupState implements StateReader {
     this.#hasHeader = true;
     if (configuration !== undefined) this.#configurationIndex = configuration.index;
     if (kept !== undefined) {
-      this.#kept ??= new ChangeRecordStore(this.#database, this.partition, []);
-      this.#kept.stage(machineState.appliedIndex as LogIndex, kept);
+      this.#changeRecords ??= new ChangeRecordStore(this.#database, this.partition, []);
+      this.#changeRecords.stage(machineState.appliedIndex as LogIndex, kept);
     }
     return {
       ordinal,
@@ -264,23 +264,23 @@ export class GroupState implements StateReader {
     let bytes = this.#values.encode(change, batchEnd, batch, scratch);
     for (const write of change.rowWrites) bytes += encodeRowWrite(write, { partition, area }, batch, scratch);
     if (kept !== undefined) {
-      assert(this.#kept !== undefined, 'a change record is staged before it is encoded');
-      bytes += this.#kept.encode(machineState.appliedIndex as LogIndex, kept, batch, scratch);
+      assert(this.#changeRecords !== undefined, 'a change record is staged before it is encoded');
+      bytes += this.#changeRecords.encode(machineState.appliedIndex as LogIndex, kept, batch, scratch);
     }
     if (configuration !== undefined) {
       bytes += putRecord(batch, encodeConfigurationRecord(scratch, partition, configuration));
     }
     // The group's newest change does the rest if it is in the same batch.
     if (this.#newestOrdinal > change.ordinal && this.#newestOrdinal <= batchEnd) return bytes;
-    if (logStart !== undefined) this.#kept?.deleteBefore(logStart, batch);
-    this.#heads.set(partition, { machineState, area, configurationIndex });
+    if (logStart !== undefined) this.#changeRecords?.deleteBefore(logStart, batch);
+    this.#stateHeaders.set(partition, { machineState, area, configurationIndex });
     return bytes;
   }
 
   /** The database now has this change and all others up to `batchEnd`. */
   durable(change: StagedChange, batchEnd: number): void {
     this.#durableAppliedIndex = change.machineState.appliedIndex as LogIndex;
-    if (change.kept !== undefined) this.#kept?.durable(this.#durableAppliedIndex);
+    if (change.kept !== undefined) this.#changeRecords?.durable(this.#durableAppliedIndex);
     if (this.#pendingOrdinal !== undefined && this.#pendingOrdinal > batchEnd) {
       this.#values.durable(change);
       for (const write of change.rowWrites) this.#tables.durable(change.ordinal, write);
@@ -315,8 +315,8 @@ export class GroupState implements StateReader {
   ): number {
     // The log up to the snapshot is gone. An empty snapshot deletes the replica, and with it the whole log.
     const logStart = machineState.appliedIndex === 0 ? Infinity : machineState.appliedIndex + 1;
-    this.#kept?.deleteBefore(logStart as LogIndex, batch);
-    this.#heads.set(this.partition, { machineState, area, configurationIndex: configuration?.index });
+    this.#changeRecords?.deleteBefore(logStart as LogIndex, batch);
+    this.#stateHeaders.set(this.partition, { machineState, area, configurationIndex: configuration?.index });
     if (configuration !== undefined) {
       return putRecord(batch, encodeConfigurationRecord(scratch, this.partition, configuration));
     }
@@ -339,8 +339,8 @@ export class GroupState implements StateReader {
     return { machineState: this.#firstState, area: this.#area, configurationIndex: this.#configurationIndex };
   }
 
-  /** Adds the result of `found` to the batch that is being encoded. */
-  encodeFirstHeader(head: StateHeader): void {
-    this.#heads.set(this.partition, head);
+  /** Adds the result of `takeFirstHeader` to the batch that is being encoded. */
+  encodeFirstHeader(header: StateHeader): void {
+    this.#stateHeaders.set(this.partition, header);
   }
 }

@@ -24,7 +24,7 @@ export interface ValueCaches {
 
 /** The value writes of one applied entry. */
 export interface StagedValues {
-  /** Position in the storage's queue. It grows with everything handed to the storage. */
+  /** See `Queued.ordinal`. */
   readonly ordinal: number;
   /** The area that was live when the writes were staged. */
   readonly area: Area;
@@ -108,9 +108,9 @@ export class GroupValues {
       place: { partition: this.#partition, area: this.#area },
       prefix: expiryPrefix,
       decode: decodeExpiryEntry,
-      placeOf: ({ key, expiresAt }) => ({ at: expiresAt, name: key }),
+      positionOf: ({ key, expiresAt }) => ({ at: expiresAt, name: key }),
       isLive: ({ key, expiresAt }) => this.header(key)?.expiresAt === expiresAt,
-      staged: () => this.#stagedDue(),
+      staged: () => this.#stagedExpiries(),
     };
     return readTimeOrder(order, range);
   }
@@ -207,7 +207,7 @@ export class GroupValues {
     throw new StorageDamage(`partition ${this.#partition}: ${problem}`, this.#partition);
   }
 
-  *#stagedDue(): Iterable<DueKey> {
+  *#stagedExpiries(): Iterable<DueKey> {
     for (const [name, { record }] of this.#overlay ?? []) {
       if (record === undefined || record.expiresAt === 0) continue;
       const { expiresAt, revision, incarnation } = record;

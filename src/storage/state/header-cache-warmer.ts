@@ -10,7 +10,7 @@ import type { GroupState } from './group-state.ts';
 import { Pauses } from '../pauses.ts';
 
 /** Lets a starting node recover its logs and elect leaders first. */
-const beginsAfterMs = 1000;
+const startDelayMs = 1000;
 
 export interface HeaderCacheWarmerOptions {
   /** The pause between two chunks. 0 disables warming. */
@@ -48,7 +48,7 @@ export class HeaderCacheWarmer {
 
   async #readAll(): Promise<void> {
     try {
-      await this.#pauses.pause(beginsAfterMs);
+      await this.#pauses.pause(startDelayMs);
       for (const state of this.#waiting) {
         if (this.#stopped) return;
         // Removed first, so that a state that is added during its scan is scanned again.

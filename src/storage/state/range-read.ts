@@ -41,16 +41,16 @@ export async function readRange(source: RangeSource, range: ValueRange): Promise
         const order = compare(key, stored, range);
         if (order > 0) break;
         if (order === 0) isShadowed = true;
-        if (!page.add(key, record)) return page.cutOff();
+        if (!page.add(key, record)) return page.partial();
       }
-      if (!isShadowed && !page.add(stored, decodeValue(storedKey, value))) return page.cutOff();
+      if (!isShadowed && !page.add(stored, decodeValue(storedKey, value))) return page.partial();
     }
   }
   for (; next < staged.length; next += 1) {
     const [key, record] = staged[next] as StagedValue;
-    if (!page.add(key, record)) return page.cutOff();
+    if (!page.add(key, record)) return page.partial();
   }
-  return page.whole();
+  return page.complete();
 }
 
 function storedWithin(
@@ -124,7 +124,7 @@ class Page {
   skipped = 0;
   readonly #range: ValueRange;
   readonly #values: KeyValue[] = [];
-  readonly #due: DueKey[] = [];
+  readonly #expired: DueKey[] = [];
   #bytes = 0;
   #folders = 0;
   #last: Buffer | undefined;
@@ -140,14 +140,14 @@ class Page {
       this.skipped += 1;
       return true;
     }
-    const taken = isExpired(record, this.#range.dueBy) ? this.#addDue(key, record) : this.#addValue(key, record);
+    const taken = isExpired(record, this.#range.dueBy) ? this.#addExpired(key, record) : this.#addValue(key, record);
     if (taken) this.#last = key;
     return taken;
   }
 
-  #addDue(key: Buffer, { revision, incarnation, expiresAt }: ValueRecord): boolean {
-    if (this.#due.length >= this.#range.dueMax) return false;
-    this.#due.push({ key, revision, incarnation, expiresAt });
+  #addExpired(key: Buffer, { revision, incarnation, expiresAt }: ValueRecord): boolean {
+    if (this.#expired.length >= this.#range.dueMax) return false;
+    this.#expired.push({ key, revision, incarnation, expiresAt });
     return true;
   }
 
@@ -165,12 +165,12 @@ class Page {
   }
 
   /** The page is full, and the next one starts after its last key. */
-  cutOff(): ValuePage {
-    return { values: this.#values, due: this.#due, moreAfter: this.#last };
+  partial(): ValuePage {
+    return { values: this.#values, due: this.#expired, moreAfter: this.#last };
   }
 
-  whole(): ValuePage {
-    return { values: this.#values, due: this.#due, moreAfter: undefined };
+  complete(): ValuePage {
+    return { values: this.#values, due: this.#expired, moreAfter: undefined };
   }
 }
 

@@ -38,13 +38,13 @@ export class StateBarriers {
     assert(!this.#barriers.has(partition), () => `partition ${partition}: one barrier at a time`);
     const { appliedIndex, pendingOrdinal } = state;
     if (appliedIndex > index) return undefined;
-    const isHere = appliedIndex === index;
+    const isAtIndex = appliedIndex === index;
     const isDurable = state.durableAppliedIndex() === index;
     // A snapshot at this index is being installed. Barriers do not wait for installs.
-    if (isHere && !isDurable && pendingOrdinal === undefined) return undefined;
+    if (isAtIndex && !isDurable && pendingOrdinal === undefined) return undefined;
     const { promise, ...settle } = deferred();
-    const barrier: Barrier = { index, ordinal: isHere ? pendingOrdinal : undefined, ...settle };
-    if (isHere && isDurable) this.#fire(partition, barrier);
+    const barrier: Barrier = { index, ordinal: isAtIndex ? pendingOrdinal : undefined, ...settle };
+    if (isAtIndex && isDurable) this.#fire(partition, barrier);
     else this.#barriers.set(partition, barrier);
     return {
       reached: promise,

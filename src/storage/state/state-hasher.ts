@@ -24,7 +24,7 @@ import { withinArea } from '../format/keys.ts';
 import { checksumBytes } from '../format/sealing.ts';
 
 export const digestVersion = 1;
-const headBytes = 1 + 7 * 8 + 8;
+const prefixBytes = 1 + 7 * 8 + 8;
 const recordHeaderBytes = 6;
 
 export class StateHasher {
@@ -34,17 +34,17 @@ export class StateHasher {
   constructor(machineState: MachineState, configuration: StoredConfiguration | undefined) {
     const { appliedIndex, appliedTerm, logTime, keys, bytes, expiring, remembered } = machineState;
     const { index, body } = configuration ?? { index: 0, body: noBytes };
-    const head = Buffer.alloc(headBytes + 4);
-    head[0] = digestVersion;
+    const prefix = Buffer.alloc(prefixBytes + 4);
+    prefix[0] = digestVersion;
     [appliedIndex, appliedTerm, logTime, keys, bytes, expiring, remembered, index].forEach((field, at) =>
-      writeU64(head, field, 1 + 8 * at),
+      writeU64(prefix, field, 1 + 8 * at),
     );
     if (index === 0) {
-      this.#hash.update(head.subarray(0, headBytes));
+      this.#hash.update(prefix.subarray(0, prefixBytes));
       return;
     }
-    head.writeUInt32BE(body.length, headBytes);
-    this.#hash.update(head).update(body);
+    prefix.writeUInt32BE(body.length, prefixBytes);
+    this.#hash.update(prefix).update(body);
   }
 
   /** `value` is the stored record, which the caller has verified. */
@@ -56,7 +56,7 @@ export class StateHasher {
     this.#hash.update(this.#header).update(name).update(content);
   }
 
-  /** Called once. */
+  /** Call only once. */
   finish(): Buffer {
     return this.#hash.digest();
   }

@@ -19,14 +19,14 @@ export async function upgradeStateHeaders(
     const key = groupKey(partition, RecordKind.machineState);
     const value = state.get(key);
     if (value === undefined) continue;
-    const head = decodeOldStateHeader(key, value);
-    if (head !== undefined) found.set(partition, head);
+    const header = decodeOldStateHeader(key, value);
+    if (header !== undefined) found.set(partition, header);
   }
   if (found.size === 0) return found;
-  const heads = new StateHeaders(new Map());
-  for (const [partition, head] of found) heads.set(partition, head);
+  const stateHeaders = new StateHeaders(new Map());
+  for (const [partition, header] of found) stateHeaders.set(partition, header);
   const batch = state.batch();
-  heads.encode(batch, new Scratch());
+  stateHeaders.encode(batch, new Scratch());
   await batch.write();
   return found;
 }

@@ -27,7 +27,7 @@ const partitionsPerRecord = 32;
 export type StoredStateHeaders = ReadonlyMap<PartitionId, StateHeader>;
 
 /** Kept in encoded form, so that writing a record does not have to visit its groups. */
-interface HeadsRecord {
+interface HeaderRecord {
   /** In row order. */
   readonly partitions: PartitionId[];
   readonly rows: Buffer;
@@ -35,19 +35,19 @@ interface HeadsRecord {
 
 export class StateHeaders {
   /** By record number. */
-  readonly #records = new Map<number, HeadsRecord>();
+  readonly #records = new Map<number, HeaderRecord>();
   /** The numbers of the records to rewrite in the current batch. */
   readonly #changed = new Set<number>();
   /** Partitions that got their first header in the current batch, and so need a marker. */
   #unmarked: PartitionId[] = [];
 
   constructor(stored: StoredStateHeaders) {
-    for (const [partition, head] of stored) this.#write(partition, head);
+    for (const [partition, header] of stored) this.#write(partition, header);
   }
 
   /** Call while a batch is being encoded, before `encode`. */
-  set(partition: PartitionId, head: StateHeader): void {
-    if (this.#write(partition, head) === 'added') this.#unmarked.push(partition);
+  set(partition: PartitionId, header: StateHeader): void {
+    if (this.#write(partition, header) === 'added') this.#unmarked.push(partition);
     this.#changed.add(recordNumber(partition));
   }
 
@@ -67,15 +67,15 @@ export class StateHeaders {
     return bytes;
   }
 
-  #write(partition: PartitionId, head: StateHeader): 'added' | 'replaced' {
+  #write(partition: PartitionId, header: StateHeader): 'added' | 'replaced' {
     const { partitions, rows } = this.#record(recordNumber(partition));
     const known = partitions.indexOf(partition);
     const row = known < 0 ? partitions.push(partition) - 1 : known;
-    writeHeaderRow(rows, row * headerRowBytes, partition, head);
+    writeHeaderRow(rows, row * headerRowBytes, partition, header);
     return known < 0 ? 'added' : 'replaced';
   }
 
-  #record(number: number): HeadsRecord {
+  #record(number: number): HeaderRecord {
     let record = this.#records.get(number);
     if (record === undefined) {
       record = { partitions: [], rows: Buffer.alloc(partitionsPerRecord * headerRowBytes) };
@@ -90,7 +90,7 @@ export class StateHeaders {
  * because their next batch rewrites the whole record from memory.
  */
 export function readStateHeader(state: Pick<DatabaseReader, 'get'>, partition: PartitionId): StateHeader | undefined {
-  const key = indexKey(nodePartition, RecordKind.heads, recordNumber(partition));
+  const key = indexKey(nodePartition, RecordKind.stateHeaders, recordNumber(partition));
   const value = state.get(key);
   if (value === undefined) return undefined;
   try {
@@ -102,15 +102,15 @@ export function readStateHeader(state: Pick<DatabaseReader, 'get'>, partition: P
 }
 
 export async function readStateHeaders(state: DatabaseReader): Promise<StoredStateHeaders> {
-  const heads = new Map<PartitionId, StateHeader>();
+  const stateHeaders = new Map<PartitionId, StateHeader>();
   const range = {
-    from: indexKey(nodePartition, RecordKind.heads, 0),
-    to: indexKey(nodePartition, RecordKind.heads, Number.MAX_SAFE_INTEGER),
+    from: indexKey(nodePartition, RecordKind.stateHeaders, 0),
+    to: indexKey(nodePartition, RecordKind.stateHeaders, Number.MAX_SAFE_INTEGER),
   };
   for await (const [key, value] of state.scan(range)) {
-    for (const [partition, head] of decodeStateHeaders(key, value)) heads.set(partition, head);
+    for (const [partition, header] of decodeStateHeaders(key, value)) stateHeaders.set(partition, header);
   }
-  return heads;
+  return stateHeaders;
 }
 
 function recordNumber(partition: PartitionId): number {

@@ -14,12 +14,10 @@ interface QueuedChange extends Queued {
   readonly change: StagedChange;
 }
 
-/** An applied change, or a write of the staging area. */
 type QueuedStateWrite =
   | QueuedChange
   | (Queued & { readonly type: 'staging'; readonly write: StagingWrite; readonly waiting: Waiting });
 
-/** Settles the promise of a staging write. */
 interface Waiting {
   readonly resolve: () => void;
   readonly reject: (error: unknown) => void;
@@ -31,7 +29,7 @@ export interface StateQueueOptions extends Pick<
 > {
   readonly config: StorageConfig;
   /** Items set their groups' headers while they are encoded. */
-  readonly heads: Pick<StateHeaders, 'encode'>;
+  readonly stateHeaders: Pick<StateHeaders, 'encode'>;
   readonly after: Clock['after'];
   readonly barriers: Pick<StateBarriers, 'ordinalEnd' | 'durable'>;
   /** Called when the flush delay has expired. */
@@ -73,7 +71,7 @@ export class StateQueue {
             : item.state.encode(item.change, end, batch, scratch);
         this.#inBatch = byGroup(items);
         const bytes = this.#inBatch.reduce((sum, item) => sum + encode(item), 0);
-        return bytes + options.heads.encode(batch, scratch);
+        return bytes + options.stateHeaders.encode(batch, scratch);
       },
       onDurable: (items) => this.#durable(items),
       onFailure,
@@ -99,8 +97,8 @@ export class StateQueue {
   /** Starts a batch of ordinals below `ordinalEnd` if none is in flight, and one is due or `now` is set. */
   flush(ordinalEnd: number, now: boolean): void {
     if (this.#queue.waitingBytes() === 0 || this.#queue.hasBatchInFlight()) return;
-    const { config, after, barriers: traps } = this.#options;
-    const barrierEnd = traps.ordinalEnd();
+    const { config, after, barriers } = this.#options;
+    const barrierEnd = barriers.ordinalEnd();
     const isUrgent = this.#urgent > 0 || barrierEnd < Infinity || this.#queue.waitingBytes() > config.batchBytesMax / 2;
     if (!isUrgent && !this.#due && !now) {
       this.#cancelFlush ??= after(config.stateFlushDelayMs, this.#onDue);
@@ -112,7 +110,6 @@ export class StateQueue {
     this.#due = false;
   }
 
-  /** Cancels the flush timer. */
   stop(): void {
     this.#cancelFlush?.();
     this.#cancelFlush = undefined;

@@ -16,7 +16,7 @@ export class DurableReading implements StateReading {
   readonly #snapshot: DatabaseSnapshot;
   readonly #onClose: (closed: Promise<void>) => void;
   readonly #scan: StateScan;
-  readonly #sum: StateHasher;
+  readonly #hasher: StateHasher;
   #counts: AreaCounts = nothingCounted;
   #records = 0;
   #bytes = 0;
@@ -30,7 +30,7 @@ export class DurableReading implements StateReading {
     this.#onClose = onClose;
     const { machineState, area, configuration } = readDurableState(snapshot, partition);
     this.machineState = machineState;
-    this.#sum = new StateHasher(machineState, configuration);
+    this.#hasher = new StateHasher(machineState, configuration);
     const range = { from: areaKey(partition, area, noKey), to: areaEnd(partition, area) };
     this.#scan = new StateScan(snapshot.scanChunks(range));
   }
@@ -52,7 +52,7 @@ export class DurableReading implements StateReading {
     assert(this.#done, 'a state is summed up when all of it is read');
     return {
       version: digestVersion,
-      sum: this.#sum.finish(),
+      sum: this.#hasher.finish(),
       records: this.#records,
       bytes: this.#bytes,
       miscounted: this.#miscounted(),
@@ -75,7 +75,7 @@ export class DurableReading implements StateReading {
     }
     const [key, value] = record;
     this.#counts = addCounts(this.#counts, areaCounts(key, value));
-    this.#sum.add(key, value);
+    this.#hasher.add(key, value);
     this.#scan.take();
     this.#records += 1;
     this.#bytes += key.length + value.length;

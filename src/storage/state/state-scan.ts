@@ -1,6 +1,5 @@
 import type { DatabaseRecord } from '../database.ts';
 
-/** A scan in key order that can peek at the next record. */
 export class StateScan {
   /** The last key of the previous snapshot chunk, if there was one. */
   last: Buffer | undefined;

@@ -11,7 +11,7 @@ export interface TimeOrder<Item> {
   readonly place: Place;
   readonly prefix: Buffer;
   readonly decode: (key: Buffer, value: Buffer) => Item;
-  readonly placeOf: (item: Item) => TimePosition;
+  readonly positionOf: (item: Item) => TimePosition;
   /** Whether the item is in the current state. */
   readonly isLive: (item: Item) => boolean;
   /** The items that are staged and not yet durable, in any order. */
@@ -20,12 +20,12 @@ export interface TimeOrder<Item> {
 
 /** Omits no item that exists throughout the call, so a result shorter than the limit ends the range. */
 export async function readTimeOrder<Item>(order: TimeOrder<Item>, range: TimeRange): Promise<readonly Item[]> {
-  const { database, place, prefix, decode, isLive, placeOf } = order;
+  const { database, place, prefix, decode, isLive, positionOf } = order;
   const { after, through, limit } = range;
   // Captured before the scan. An item that becomes durable during it leaves the overlay, but is not in the scan.
   const staged = [...order.staged()].filter((item) => {
-    const position = placeOf(item);
-    return position.at <= through && (after === undefined || comparePlaces(position, after) > 0);
+    const position = positionOf(item);
+    return position.at <= through && (after === undefined || comparePositions(position, after) > 0);
   });
   const durable: Item[] = [];
   const from =
@@ -38,20 +38,20 @@ export async function readTimeOrder<Item>(order: TimeOrder<Item>, range: TimeRan
     if (durable.length === limit) break;
   }
   // An item may be both staged and durable.
-  const all = new Map([...durable, ...staged].filter(isLive).map((item) => [textOf(placeOf(item)), item]));
-  const sorted = [...all.values()].sort((one, other) => comparePlaces(placeOf(one), placeOf(other)));
+  const all = new Map([...durable, ...staged].filter(isLive).map((item) => [textOf(positionOf(item)), item]));
+  const sorted = [...all.values()].sort((one, other) => comparePositions(positionOf(one), positionOf(other)));
   const last = durable[limit - 1];
   if (last === undefined) return sorted.slice(0, limit);
   // The scan stopped at the limit. If some of its items were deleted meanwhile, continue it to avoid a gap.
-  const scanned = sorted.filter((item) => comparePlaces(placeOf(item), placeOf(last)) <= 0).slice(0, limit);
+  const scanned = sorted.filter((item) => comparePositions(positionOf(item), positionOf(last)) <= 0).slice(0, limit);
   if (scanned.length === limit) return scanned;
   return [
     ...scanned,
-    ...(await readTimeOrder(order, { after: placeOf(last), through, limit: limit - scanned.length })),
+    ...(await readTimeOrder(order, { after: positionOf(last), through, limit: limit - scanned.length })),
   ];
 }
 
-function comparePlaces(one: TimePosition, other: TimePosition): number {
+function comparePositions(one: TimePosition, other: TimePosition): number {
   return one.at - other.at || Buffer.compare(one.name, other.name);
 }
 

@@ -41,7 +41,7 @@ export class GroupTables {
     const recent = this.#recent.get(table, name);
     if (recent !== undefined) return recent;
     const key = namedKey(this.#place, table.prefix, name);
-    // Every row is read when it expires. The very version that the sweep names needs no block verification.
+    // Every row is read when it expires. A row with the expected time needs no block verification.
     const unverified = expectedTime === undefined ? undefined : this.#database.getUnverified?.(key);
     const found = unverified && decodeRow(table, key, unverified);
     if (found !== undefined && table.timeIndex?.timeOf(found) === expectedTime) return found;
@@ -57,7 +57,7 @@ export class GroupTables {
       place: this.#place,
       prefix: index.prefix,
       decode: (key, value) => decodeIndexEntry(table, key, value),
-      placeOf: (entry) => entry,
+      positionOf: (entry) => entry,
       isLive: ({ name, at }) => {
         const row = this.get(table, name, at);
         return row !== undefined && index.timeOf(row) === at;

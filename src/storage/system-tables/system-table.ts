@@ -50,11 +50,10 @@ export interface SystemTable<Row = unknown> {
 export interface TimeIndex<Row = unknown> {
   /** Precedes the time and the row's name in the key of an index entry. */
   readonly prefix: Buffer;
-  /** Log time in ms. */
+  /** Log time in ms, or a revision in the lease tables. */
   timeOf(row: Row): number;
 }
 
-/** A row that is put or deleted. */
 export interface RowWrite {
   readonly table: SystemTable;
   readonly name: Uint8Array;

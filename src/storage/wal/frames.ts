@@ -55,7 +55,7 @@ export function sealFrame(
 }
 
 /** The frame header at `at`, if it is valid. The frame's records may be incomplete. */
-function readHead(bytes: Buffer, at: number, salt: number): FrameHeader | undefined {
+function readHeader(bytes: Buffer, at: number, salt: number): FrameHeader | undefined {
   if (at + frameHeaderBytes > bytes.length) return undefined;
   if (readU32(bytes, at) !== crc32(viewOf(bytes, at + 4, at + frameHeaderBytes), salt)) return undefined;
   return { number: readU64(bytes, at + 12), oldestSegment: readU64(bytes, at + 20) };
@@ -63,12 +63,12 @@ function readHead(bytes: Buffer, at: number, salt: number): FrameHeader | undefi
 
 /** The frame at `at`, if it is complete and valid. */
 function readFrame(bytes: Buffer, at: number, salt: number): Frame | undefined {
-  const head = readHead(bytes, at, salt);
-  if (head === undefined) return undefined;
+  const header = readHeader(bytes, at, salt);
+  if (header === undefined) return undefined;
   const from = at + frameHeaderBytes;
   const to = from + readU32(bytes, at + 8);
   if (to > bytes.length || readU32(bytes, at + 4) !== crc32(viewOf(bytes, from, to))) return undefined;
-  return { ...head, from, to, end: wholeBlocks(to) };
+  return { ...header, from, to, end: wholeBlocks(to) };
 }
 
 /** Searches from `at` for a frame, complete or not, with a number above `number`. Returns its number. */
@@ -77,8 +77,8 @@ export function findLaterFrame(
   { at, salt, number }: { readonly at: number; readonly salt: number; readonly number: number },
 ): number | undefined {
   for (let block = at; block < bytes.length; block += blockBytes) {
-    const head = readHead(bytes, block, salt);
-    if (head !== undefined && head.number > number) return head.number;
+    const header = readHeader(bytes, block, salt);
+    if (header !== undefined && header.number > number) return header.number;
   }
   return undefined;
 }

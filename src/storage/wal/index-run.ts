@@ -1,8 +1,6 @@
 import { assert } from '../../base/assert.ts';
 
-/** The location of a record's value. */
 export interface ValueLocation {
-  /** The segment's number. */
   readonly segment: number;
   readonly at: number;
   readonly bytes: number;
@@ -79,7 +77,6 @@ export class IndexRun {
     while (this.#isHole(this.#first + this.#span - 1)) this.#span -= 1;
   }
 
-  /** Extends the span to include `index`. */
   #extendTo(index: number): void {
     if (this.#count === 0) {
       this.#first = index;

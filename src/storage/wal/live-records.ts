@@ -43,8 +43,8 @@ export class LiveRecords {
     const keyAt = begin + recordHeaderBytes;
     const valueAt = keyAt + (this.#bytes[begin] ?? 0);
     this.#at = endOfRecord(valueAt, this.#bytes.readUInt32BE(begin + 1));
-    const place = this.#index.find(this.#bytes.subarray(keyAt, valueAt));
-    if (place?.segment !== this.#segment.number || place.at !== valueAt) return;
+    const location = this.#index.find(this.#bytes.subarray(keyAt, valueAt));
+    if (location?.segment !== this.#segment.number || location.at !== valueAt) return;
     const to = batch.take(this.#at - begin);
     this.#bytes.copy(batch.bytes, to, begin, this.#at);
   }

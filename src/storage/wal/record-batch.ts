@@ -30,7 +30,6 @@ export class BatchMemory {
   }
 }
 
-/** Encodes records as they are put. */
 export class RecordBatch implements DatabaseBatch {
   readonly #memory: BatchMemory;
   readonly #write: (memory: BatchMemory) => Promise<void>;

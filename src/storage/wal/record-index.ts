@@ -49,11 +49,11 @@ export class RecordIndex {
       const keyAt = at + recordHeaderBytes;
       const valueAt = keyAt + (bytes[at] ?? 0);
       const length = readU32(bytes, at + 1);
-      const place = length === 0 ? undefined : { segment, at: valueAt, bytes: length - 1 };
-      if (valueAt - keyAt === indexKeyBytes) this.#setNumbered(bytes, keyAt, place);
-      else this.#setSingle(bytes.toString('latin1', keyAt, valueAt), place);
+      const location = length === 0 ? undefined : { segment, at: valueAt, bytes: length - 1 };
+      if (valueAt - keyAt === indexKeyBytes) this.#setNumbered(bytes, keyAt, location);
+      else this.#setSingle(bytes.toString('latin1', keyAt, valueAt), location);
       const end = endOfRecord(valueAt, length);
-      if (place !== undefined) written += end - at;
+      if (location !== undefined) written += end - at;
       at = end;
     }
     if (written > 0) this.#onLiveBytes(segment, written);
@@ -103,23 +103,23 @@ export class RecordIndex {
     return [...single, ...runs].sort((one, other) => one.key.compare(other.key));
   }
 
-  #setNumbered(bytes: Buffer, keyAt: number, place: ValueLocation | undefined): void {
+  #setNumbered(bytes: Buffer, keyAt: number, location: ValueLocation | undefined): void {
     const id = runOf(bytes, keyAt);
     const index = readU64(bytes, keyAt + keyPrefixBytes);
     let run = this.#runs.get(id);
     if (run === undefined) this.#runs.set(id, (run = new IndexRun()));
     this.#replaced(indexKeyBytes, run.find(index));
-    if (place !== undefined) run.put(index, place);
+    if (location !== undefined) run.put(index, location);
     else {
       run.delete(index);
       if (run.size === 0) this.#runs.delete(id);
     }
   }
 
-  #setSingle(key: string, place: ValueLocation | undefined): void {
+  #setSingle(key: string, location: ValueLocation | undefined): void {
     this.#replaced(key.length, this.#single.get(key));
-    if (place === undefined) this.#single.delete(key);
-    else this.#single.set(key, place);
+    if (location === undefined) this.#single.delete(key);
+    else this.#single.set(key, location);
   }
 
   #replaced(keyBytes: number, before: ValueLocation | undefined): void {

@@ -82,10 +82,10 @@ export class SyncedFile {
 
   /** Never rejects. Preallocation is only an optimization, and the next write reports any disk error. */
   async #preallocate(): Promise<void> {
-    const begunAt = performance.now();
+    const startedAt = performance.now();
     try {
       await this.#lengthen(this.#stepBytes);
-      const isQuick = performance.now() - begunAt <= preallocateMsMax;
+      const isQuick = performance.now() - startedAt <= preallocateMsMax;
       this.#stepBytes = isQuick ? Math.min(2 * this.#stepBytes, preallocateBytesMax) : 0;
     } catch {
       this.#stepBytes = 0;

@@ -28,7 +28,6 @@ export class UnusedSegments {
     else this.#remove(segment);
   }
 
-  /** A file to recycle, if there is one. */
   take(): Segment | undefined {
     return this.#kept.pop();
   }

@@ -33,14 +33,14 @@ export interface WriteAheadLogOptions {
 }
 
 /** The active segment. The next frame is written at `end`. */
-interface Head {
+interface ActiveSegment {
   readonly segment: Segment;
   readonly file: SyncedFile;
   readonly memory: Buffer;
   end: number;
 }
 
-type Prepared = Pick<Head, 'segment' | 'file'>;
+type Prepared = Pick<ActiveSegment, 'segment' | 'file'>;
 
 /** Live records of old segments are rewritten in frames of about this size, which bounds the delay for appends. */
 const rewriteFrameBytes = 256 * 1024;
@@ -70,7 +70,7 @@ export class WriteAheadLog implements Database {
   readonly #unused = new UnusedSegments((error) => void this.#refuseWrites(error));
   #newestSegment = 0;
   #lastFrame = 0;
-  #head: Head | undefined;
+  #active: ActiveSegment | undefined;
   /** The previous active segment, which is still read from memory. */
   #previous: Segment | undefined;
   #next: Promise<Prepared> | undefined;
@@ -117,8 +117,8 @@ export class WriteAheadLog implements Database {
 
   get(key: Buffer): Buffer | undefined {
     this.#updateIndex();
-    const place = this.#index.find(key);
-    return place && this.#segments.get(place.segment)?.read(place.at, place.bytes);
+    const location = this.#index.find(key);
+    return location && this.#segments.get(location.segment)?.read(location.at, location.bytes);
   }
 
   async *scan(range: ScanRange): AsyncGenerator<DatabaseRecord> {
@@ -165,9 +165,9 @@ export class WriteAheadLog implements Database {
     const prepared = await this.#next?.catch(() => undefined);
     await prepared?.file.close();
     if (prepared !== undefined) fs.rmSync(prepared.segment.path, { force: true });
-    await this.#head?.file.close();
+    await this.#active?.file.close();
     for (const segment of this.#segments.values()) segment.close();
-    for (const segment of [this.#head?.segment, this.#previous]) if (segment !== undefined) releaseMemory(segment);
+    for (const segment of [this.#active?.segment, this.#previous]) if (segment !== undefined) releaseMemory(segment);
   }
 
   /** Queues a frame. `fill` supplies its records once all earlier frames are durable. */
@@ -183,8 +183,8 @@ export class WriteAheadLog implements Database {
     const records = fill();
     const recordBytes = records.length;
     const frameBytes = wholeBlocks(frameHeaderBytes + recordBytes);
-    const head = this.#headWithSpace(frameBytes) ?? (await this.#rotate(frameBytes));
-    const { segment, file, memory, end: at } = head;
+    const active = this.#activeWithSpace(frameBytes) ?? (await this.#rotate(frameBytes));
+    const { segment, file, memory, end: at } = active;
     const from = at + frameHeaderBytes;
     writeBytes(memory, viewOf(records.bytes, 0, recordBytes), from);
     records.clear();
@@ -194,7 +194,7 @@ export class WriteAheadLog implements Database {
     const end = sealFrame(memory, { at, recordBytes, salt: segment.salt }, { number, oldestSegment });
     await file.write(memory, at, end);
     this.#lastFrame = number;
-    head.end = end;
+    active.end = end;
     this.#unindexed.push({ segment: segment.number, from, to: from + recordBytes });
     this.#unindexedBytes += recordBytes;
     if (this.#isLow || this.#unindexedBytes > unindexedBytesMax) this.#updateIndex();
@@ -208,20 +208,20 @@ export class WriteAheadLog implements Database {
    * segments. The records that it has not counted are in the active segment, which is always kept.
    */
   #updateIndex(): void {
-    const memory = this.#head?.memory;
+    const memory = this.#active?.memory;
     if (memory === undefined || this.#unindexed.length === 0) return;
     for (const records of this.#unindexed) this.#index.apply(memory, records);
     this.#unindexed = [];
     this.#unindexedBytes = 0;
   }
 
-  #headWithSpace(frameBytes: number): Head | undefined {
-    const head = this.#head;
-    return head !== undefined && head.end + frameBytes <= head.memory.length ? head : undefined;
+  #activeWithSpace(frameBytes: number): ActiveSegment | undefined {
+    const active = this.#active;
+    return active !== undefined && active.end + frameBytes <= active.memory.length ? active : undefined;
   }
 
   /** Switches to a new segment that can hold a frame of `frameBytes`. */
-  async #rotate(frameBytes: number): Promise<Head> {
+  async #rotate(frameBytes: number): Promise<ActiveSegment> {
     const { logSegmentBytes } = this.#options.config;
     const bytes = Math.max(logSegmentBytes, frameBytes);
     let next = await (this.#next ?? this.#prepare(logSegmentBytes));
@@ -231,10 +231,10 @@ export class WriteAheadLog implements Database {
       next = await this.#prepare(bytes);
     }
     this.#updateIndex();
-    const before = this.#head;
+    const before = this.#active;
     const { segment } = next;
     segment.memory = acquireAlignedMemory(bytes);
-    this.#head = { ...next, memory: segment.memory, end: 0 };
+    this.#active = { ...next, memory: segment.memory, end: 0 };
     this.#add(segment);
     this.#next = this.#prepare(logSegmentBytes);
     // The next rotation reports any error.
@@ -244,7 +244,7 @@ export class WriteAheadLog implements Database {
       if (this.#previous !== undefined) releaseMemory(this.#previous);
       this.#previous = before.segment;
     }
-    return this.#head;
+    return this.#active;
   }
 
   /** Creates or recycles the next segment's file. Its name is durable before any frame is written to it. */
@@ -295,7 +295,7 @@ export class WriteAheadLog implements Database {
   #isWasteful(): boolean {
     const { logSegmentBytes, logUnusedBytesMax } = this.#options.config;
     const bytesMax = Math.max(this.#liveBytes, this.#isLow ? logSegmentBytes : logUnusedBytesMax);
-    if (this.#closed || this.#oldestLive() === this.#head?.segment) return false;
+    if (this.#closed || this.#oldestLive() === this.#active?.segment) return false;
     return this.#fileBytes - this.#liveBytes > bytesMax;
   }
 
@@ -353,7 +353,6 @@ function releaseMemory(segment: Segment): void {
   segment.memory = undefined;
 }
 
-/** Fsyncs a file or a directory. */
 async function sync(path: string): Promise<void> {
   const handle = await fs.promises.open(path, 'r');
   try {

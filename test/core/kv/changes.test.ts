@@ -13,7 +13,7 @@ const put = (key: string, value: string, conditions = unconditional, ttlMs = 0) 
 const remove = (key: string, conditions = unconditional) => ({ type: 'delete', key: bytes(key), conditions }) as const;
 const absent: Conditions = { match: undefined, noneMatch: 'any' };
 
-/** As the watcher of the first moment heard them. */
+/** The events as they were produced at apply time. */
 function asChanges(events: readonly StateEvent[], incarnation: number, revision: number): string[] {
   return events.map((event) =>
     event.type === 'put'

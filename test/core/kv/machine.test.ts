@@ -67,7 +67,7 @@ describe('delete', () => {
       result: { type: 'not_found' },
       replayed: false,
       events: [],
-      // That it did less than it says: a version, and not one change.
+      // The change record shows that nothing happened: a version byte and no changes.
       kept: Buffer.from([1]),
       state: { ...emptyMachineState, appliedIndex: 1, appliedTerm: 2, logTime: 1000 },
     });
@@ -112,7 +112,7 @@ describe('conditions', () => {
     const anew = result(put('b', 'two'), { incarnation: 2 });
     expect(anew).toEqual({ type: 'put', revision: 2 ** 44 + 2, incarnation: 2, created: true, expiresAt: 0 });
     expect(result(del('b', match(2)), { incarnation: 2 })).toMatchObject({ type: 'condition_failed' });
-    // What was written before keeps its version.
+    // Earlier writes keep their version.
     expect(result(del('a', match(1)), { incarnation: 2 })).toEqual({ type: 'deleted', revision: 2 ** 44 + 4 });
   });
 

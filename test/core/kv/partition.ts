@@ -84,7 +84,7 @@ export class Partition {
         this.records.delete(text(write.key));
         break;
       case 'remember': {
-        // As storage has it: in bytes.
+        // Round-trips through the encoding, as storage does.
         const fields = Buffer.from(idempotencyTable.encode(write.remembered));
         this.remembered.set(text(write.name), idempotencyTable.decode(new ByteReader(fields)));
         break;

@@ -14,7 +14,7 @@ import { configurationOf, replica } from './member.ts';
 const hexOf = (bytes: Uint8Array) => Buffer.from(bytes).toString('hex');
 const bytesFrom = (...parts: readonly string[]) => Buffer.from(parts.join('').replaceAll(' ', ''), 'hex');
 
-/** A change from 1, 2, 3 to 1, 2, 4, watched by 7; 5 and 6 are gone. */
+/** A change from 1, 2, 3 to 1, 2, 4, with 7 as a learner. 5 and 6 were removed. */
 const joint: Configuration = {
   voters: [1, 2, 4].map(replica),
   votersOutgoing: [1, 2, 3].map(replica),

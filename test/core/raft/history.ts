@@ -19,7 +19,7 @@ function randomFrom(seed: number): () => number {
   };
 }
 
-/** Small enough that every bound is met often. */
+/** Small enough that every limit is reached often. */
 const tightLimits = {
   electionTicksMin: 4,
   electionTicksMax: 8,
@@ -49,7 +49,7 @@ export const noCounts = {
 export class History {
   readonly #random: () => number;
   readonly network: Network;
-  /** By read context: the highest index that was committed anywhere when it was asked for. */
+  /** By read context: the highest index committed anywhere when the read began. */
   readonly #readFloors = new Map<number, number>();
   #readsSeen = 0;
   #disksHeld = true;
@@ -97,7 +97,7 @@ export class History {
     this.#restartOne();
   }
 
-  /** Mail and disks get on, in any order. */
+  /** Delivers messages and completes writes, in any order. */
   #flow(count: number): void {
     for (let event = 0; event < count; event++) {
       const chance = this.#random();
@@ -112,7 +112,7 @@ export class History {
     this.network.settle(id);
   }
 
-  /** Any message that is under way, not just the oldest; now and then it is lost or stays under way as well. */
+  /** Delivers any in-flight message, not just the oldest. Sometimes it is lost or duplicated. */
   #deliver(): void {
     const { mail } = this.network;
     if (mail.length === 0) return;
@@ -133,7 +133,7 @@ export class History {
     this.network.settle(id);
   }
 
-  /** Whole, or never; now and then its sender thinks that it has failed when it has not. */
+  /** Delivers a snapshot completely or not at all. Sometimes the sender sees a failure although it arrived. */
   #carrySnapshot(): void {
     const { snapshots } = this.network;
     const position = Math.floor(this.#random() * snapshots.length);
@@ -145,7 +145,7 @@ export class History {
     else this.network.endSnapshot(snapshot);
   }
 
-  /** What an operator, a shell or a node does to a group. */
+  /** Actions of an operator or of the node that hosts a replica. */
   #manage(leader: number | undefined, id: number): void {
     const chance = this.#random();
     if (chance < 0.25) return this.network.compact(id, Math.floor(this.#random() * 4));
@@ -157,7 +157,7 @@ export class History {
     this.network.settle(id);
   }
 
-  /** The news may be wrong. */
+  /** The hint that the leader is dead may be false. */
   #hearOfDeath(id: number): void {
     const { raft } = this.network.member(id);
     if (raft.leaderGone(raft.status().leader) && this.#random() < 0.7) raft.campaign();
@@ -209,7 +209,7 @@ export class History {
     if (this.#random() < 0.5) this.network.settle(id);
   }
 
-  /** A long silence: everyone but the leaders is ready to vote again, and one of them asks. */
+  /** Lets leader stickiness expire on all non-leaders, and one of them campaigns. */
   #forgetLeader(): void {
     const { network } = this;
     const leaders = network.leaders();
@@ -224,7 +224,7 @@ export class History {
     network.settle(id);
   }
 
-  /** Nothing goes wrong for a while, so that the group may fall silent; then its leader is cut off in its sleep. */
+  /** Runs without faults so that the group can quiesce, then isolates its leader. */
   #beCalm(): void {
     const { network } = this;
     network.heal();
@@ -247,7 +247,7 @@ export class History {
     this.network.crash(id);
   }
 
-  /** The state machine kept any part of what was applied, but never more than the log beside it. */
+  /** The state machine restarts at a random applied index within the stored log. */
   #restartOne(): void {
     const down = this.network.idsDown;
     const id = this.#pick(down);
@@ -267,7 +267,7 @@ export class History {
     this.#readsSeen = this.network.reads.length;
   }
 
-  /** The faults end: the group must go on by itself. */
+  /** Ends the faults. The group must recover by itself. */
   recover(): void {
     const { network } = this;
     network.heal();
@@ -275,7 +275,7 @@ export class History {
     this.#disksHeld = false;
     for (const id of network.ids) network.member(id).diskHeld = false;
     for (const id of network.idsDown) network.restart(id);
-    // Nodes are connected again: their shells wake what was silent.
+    // Reconnected nodes wake their quiesced replicas.
     for (const id of network.ids) network.member(id).raft.wake();
     this.#comeToRest();
     const leader = network.leaders()[0] as number;
@@ -283,13 +283,13 @@ export class History {
     network.pass(2);
     this.#comeToRest();
     if (network.appliedTexts(leader).at(-1) !== 'the end') throw new Error('what was proposed last is not applied');
-    // Nothing left to do: silence.
+    // With no work left, the group quiesces.
     for (let tick = 0; tick < 50 && this.#awake().length > 0; tick++) network.pass(1);
     if (this.#awake().length > 0) throw new Error(`not silent: ${this.#awake().join()}`);
     network.judge.matchLogs(network.ids.map((id) => network.member(id)));
   }
 
-  /** At rest one leads, all know it, no change is under way, all have applied all, and whoever was removed has been told. */
+  /** There is one leader that all know, no pending change or unapplied entry, and removed replicas were notified. */
   #whyNotAtRest(): string | undefined {
     const { network } = this;
     const [leader, ...others] = network.leaders();
@@ -307,7 +307,7 @@ export class History {
     return (
       network.ids
         .filter((id) => hasRemoved(configuration, replica(id)) && !network.member(id).raft.status().removed)
-        // Whoever knows none of those who are still there has nobody to ask: its shell has to do away with it.
+        // A removed replica that knows no current member cannot learn of its removal. Its node must delete it.
         .filter((id) =>
           network
             .member(id)
@@ -327,7 +327,7 @@ export class History {
     if (why !== undefined) throw new Error(`not at rest: ${why}`);
   }
 
-  /** Members that don't sleep. (A learner whose addition was rolled back is none, and disturbs nobody.) */
+  /** Members that have not quiesced. A learner whose addition was rolled back does not count. */
   #awake(): readonly number[] {
     const { network } = this;
     const { configuration } = network.member(network.leaders()[0] as number).raft.status();

@@ -107,7 +107,7 @@ describe('eviction', () => {
   });
 
   test('tracks the remaining size after large and small evictions', () => {
-    // Each takes 4 bytes and 128 besides.
+    // Each takes 4 bytes plus 128 of overhead.
     const log = new RaftLog(new MemoryDisk(), 400);
     const append = (from: number, to: number): void => {
       for (let index = from; index <= to; index += 1) log.append(command({ index, term: 5 }));
@@ -149,7 +149,7 @@ describe('eviction', () => {
   });
 
   test('keeps the term before the cache in memory, also after a truncation, compaction or reset', () => {
-    // Nothing is ever written there: whoever reads it fails.
+    // Nothing is written to the stored log, so any read of it fails.
     const log = new RaftLog(new MemoryDisk(), 0);
     for (const entry of entriesOfTerms(terms)) log.append(entry);
     log.evict(at(5));

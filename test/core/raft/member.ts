@@ -46,7 +46,7 @@ export const inTerm = (term: number) => term as Term;
 export const bytesOf = (text: string): Uint8Array => new TextEncoder().encode(text);
 export const textOf = (entry: Entry): string => new TextDecoder().decode(entry.body);
 
-/** Commands with the given terms, one each, from index 1. The body names the place: `t2i5`. */
+/** One command for each of the given terms, from index 1. The body encodes term and index, as in `t2i5`. */
 export function entriesOfTerms(terms: readonly number[], from = 1): Entry[] {
   return terms.map((term, offset) => command({ index: from + offset, term }));
 }
@@ -72,11 +72,11 @@ export function configurationOf(voters: readonly number[], rest: Partial<Configu
   };
 }
 
-/** What a crash leaves: the batches whose write was completed, whole and in order. */
+/** The state that survives a crash: the completed batches, each whole and in order. */
 export class MemoryDisk implements LogReader {
   hardState: HardState;
   entriesStored: Entry[];
-  /** What the state machine holds: applied changes ride with a later write of the log, never with an earlier one. */
+  /** The durable state machine. Applied changes are stored with a later log write, never an earlier one. */
   state: MachineState;
   /** Entries below were compacted away; their last term is kept. */
   #first = 1;
@@ -98,7 +98,7 @@ export class MemoryDisk implements LogReader {
     return this.state.appliedIndex;
   }
 
-  /** `state` is what was applied before the write was handed over: it is durable with it. */
+  /** `state` was applied before the write was submitted, and becomes durable with it. */
   write(persist: Persist, state: MachineState = this.state): void {
     if (persist.install) {
       this.entriesStored = [];
@@ -117,7 +117,7 @@ export class MemoryDisk implements LogReader {
     this.compactTo(persist.compactThrough);
   }
 
-  /** The log alone, to see what writes would make of it. */
+  /** A copy for previewing the effect of pending writes on the log. */
   copyOfLog(): MemoryDisk {
     const copy = new MemoryDisk({ hardState: this.hardState, entries: this.entriesStored });
     copy.#first = this.#first;
@@ -126,7 +126,7 @@ export class MemoryDisk implements LogReader {
     return copy;
   }
 
-  /** Forgets everything up to and with `index`. A test that begins with a compacted log has it all applied. */
+  /** Compacts through `index`. A test that starts with a compacted log has applied all compacted entries. */
   compactTo(index: number): void {
     if (this.appliedIndex < index) {
       this.state = { ...this.state, entries: this.entriesStored.slice(0, index), appliedIndex: index };
@@ -162,7 +162,7 @@ export interface MemberOptions {
   readonly configuration?: Configuration;
   readonly term?: number;
   readonly votedFor?: number;
-  /** What the disk holds at the start. */
+  /** The initial content of the disk. */
   readonly entries?: readonly Entry[];
   readonly appliedIndex?: number;
   readonly limits?: Partial<RaftLimits>;
@@ -170,7 +170,7 @@ export interface MemberOptions {
   readonly disk?: MemoryDisk;
 }
 
-/** What was applied, in order from index 1. The array only grows; a snapshot brings another one. */
+/** The applied entries, from index 1. The array only grows; a snapshot replaces it. */
 export interface MachineState {
   readonly entries: readonly Entry[];
   readonly appliedIndex: number;
@@ -186,13 +186,13 @@ export function configurationAtApplied({ entries, founding }: MachineState, appl
   return entry === undefined ? founding : { index: entry.index, configuration: decodeConfiguration(entry.body) };
 }
 
-/** A snapshot on its way: what the receiver's core is told, and the state that was staged for it. */
+/** An in-flight snapshot: the request for the receiver's core, and the staged state. */
 export interface Snapshot {
   readonly request: InstallSnapshot;
   readonly state: MachineState;
 }
 
-/** Everything a member asked for since the last look, in order. */
+/** A member's output since the previous call, in order. */
 export interface Output {
   readonly messages: Message[];
   readonly committed: Entry[];
@@ -203,7 +203,7 @@ export interface Output {
   readonly configurations: ConfigurationAt[];
 }
 
-/** A turn in which nothing was asked for; tests name what differs. */
+/** A turn without output. Tests override the fields that differ. */
 export const nothing: Output = {
   messages: [],
   committed: [],
@@ -218,9 +218,9 @@ export class TestMember {
   readonly id: ReplicaId;
   readonly disk: MemoryDisk;
   readonly raft: Raft;
-  /** Handed to the disk and not yet completed. */
+  /** Submitted to the disk and not yet completed. */
   readonly writes: Persist[] = [];
-  /** For each of `writes`: what was applied before or with it. */
+  /** For each of `writes`, the state applied by then. */
   readonly #appliedWith: MachineState[] = [];
   #entries: Entry[];
   #founding: ConfigurationAt;
@@ -240,7 +240,7 @@ export class TestMember {
     if (this.disk.appliedIndex < applied) {
       this.disk.state = { ...this.disk.state, entries: this.disk.entriesStored, appliedIndex: applied };
     }
-    // What is not named was not durable after all.
+    // State beyond the given applied index is treated as lost.
     this.disk.state = { ...this.disk.state, appliedIndex: applied };
     this.#entries = this.disk.state.entries.slice(0, applied);
     this.#founding = this.disk.state.founding;
@@ -255,7 +255,7 @@ export class TestMember {
     });
   }
 
-  /** Takes one Ready; what it wants written is under way. */
+  /** Takes one Ready and starts its write. */
   takeReady(): Ready {
     const ready = this.raft.ready();
     this.applied.push(...ready.committed);
@@ -267,7 +267,7 @@ export class TestMember {
     return ready;
   }
 
-  /** Completes the oldest write; returns what may be sent after it. */
+  /** Completes the oldest write and returns the messages that it releases. */
   completeWrite(): readonly Message[] {
     const write = this.writes.shift();
     if (!write) throw new Error('no write is under way');
@@ -275,7 +275,7 @@ export class TestMember {
     return this.raft.persisted(write);
   }
 
-  /** Turns until nothing is left to do, disk included unless held. */
+  /** Processes Readys until none is left, and completes writes unless they are held. */
   settle(): Output {
     const output: Output = {
       messages: [],
@@ -306,12 +306,12 @@ export class TestMember {
     }
   }
 
-  /** All that was applied, a snapshot's part included. */
+  /** All applied entries, including those from a snapshot. */
   get state(): MachineState {
     return { entries: this.#entries, appliedIndex: this.#entries.length, founding: this.#founding };
   }
 
-  /** What is durable of the state, for a follower that needs it. */
+  /** A snapshot of the durable state. */
   snapshotFor(to: number): Snapshot {
     const { state } = this.disk;
     const { term } = this.raft.status();
@@ -322,7 +322,7 @@ export class TestMember {
     return { request: { type: 'InstallSnapshot', from: this.id, to: replica(to), term, ...point }, state };
   }
 
-  /** The whole snapshot is staged: hands it to the core. */
+  /** Passes a fully staged snapshot to the core. */
   install({ request, state }: Snapshot): InstallResult {
     const result = this.raft.installSnapshot(request);
     if (result === 'installing') {
@@ -332,7 +332,7 @@ export class TestMember {
     return result;
   }
 
-  /** Hands in a message and settles. */
+  /** Delivers a message and settles. */
   receive(message: Message): Output {
     this.raft.step(message);
     return this.settle();
@@ -342,7 +342,7 @@ export class TestMember {
     for (let tick = 0; tick < count; tick++) this.raft.tick();
   }
 
-  /** Wins an election with every voter's yes; returns what was sent as leader. */
+  /** Wins an election with all votes, and returns what it then sent as leader. */
   becomeLeader(): Output {
     this.raft.campaign();
     this.settle();
@@ -371,7 +371,7 @@ export class TestMember {
     return this.settle();
   }
 
-  /** The whole log as the next hand-out and the disk have it. */
+  /** The stored log with the pending writes applied. */
   get log(): readonly Entry[] {
     const disk = this.disk.copyOfLog();
     for (const write of this.writes) disk.write(write);
@@ -379,7 +379,7 @@ export class TestMember {
   }
 }
 
-/** An AppendEntries to replica 1 from replica 2, unless said otherwise. */
+/** An AppendEntries from replica 2 to replica 1, unless overridden. */
 export function appendEntries(fields: {
   from?: number;
   to?: number;
@@ -400,7 +400,7 @@ export function appendEntries(fields: {
   };
 }
 
-/** The answer of replica 2 to replica 1, unless said otherwise. */
+/** A response from replica 2 to replica 1, unless overridden. */
 export function appended(fields: { from?: number; to?: number; term: number; index: number }): Message {
   return {
     type: 'AppendEntriesResponse',
@@ -467,7 +467,7 @@ export function heartbeatResponse(fields: { from?: number; to?: number; term: nu
   };
 }
 
-/** `VoteRequest` or `PreVoteRequest` to replica 1 from replica 2, unless said otherwise; `last` is the asker's log end. */
+/** A vote or pre-vote request from replica 2 to replica 1, unless overridden. `last` ends the candidate's log. */
 export function voteRequest(fields: {
   from?: number;
   to?: number;

@@ -30,13 +30,13 @@ import { SafetyJudge } from './safety.ts';
 export interface NetworkOptions {
   readonly voters?: readonly number[];
   readonly configuration?: Configuration;
-  /** What each disk holds at the start, by replica. */
+  /** The initial content of each replica's disk. */
   readonly logs?: Readonly<Record<number, readonly Entry[]>>;
   readonly terms?: Readonly<Record<number, number>>;
   readonly limits?: Partial<RaftLimits>;
   /** Defaults to replicas taking turns in the order of their ids, so that the lowest times out first. */
   readonly random?: (id: number) => number;
-  /** Called with every member that starts or starts anew. */
+  /** Called for every member that starts or restarts. */
   readonly started?: (member: TestMember) => void;
 }
 
@@ -44,9 +44,9 @@ export class Network {
   readonly members = new Map<number, TestMember>();
   /** Sent and not yet delivered. */
   mail: Message[] = [];
-  /** Asked for by a leader, and neither installed nor given up. */
+  /** Requested by a leader, and neither installed nor aborted. */
   snapshots: Snapshot[] = [];
-  /** Set to keep `run` from carrying snapshots. */
+  /** Set to keep `run` from delivering snapshots. */
   snapshotsHeld = false;
   readonly judge: SafetyJudge;
   readonly reads: (ReadState & { readonly from: ReplicaId })[] = [];
@@ -95,7 +95,7 @@ export class Network {
     return this.ids.filter((id) => this.member(id).raft.status().role === 'leader');
   }
 
-  /** Takes what one member has to say and do; its messages wait in `mail`. */
+  /** Processes one member's output. Its messages wait in `mail`. */
   settle(id: number): void {
     const member = this.member(id);
     const output = member.settle();
@@ -107,7 +107,7 @@ export class Network {
     this.judge.observe(member);
   }
 
-  /** Delivers one message; drops it where the link is cut, the filter says no, or nobody is there. */
+  /** Delivers one message, unless the link is cut, the filter rejects it, or the receiver is down. */
   deliver(message: Message): void {
     if (this.#cut.has(`${message.from}>${message.to}`) || !this.#filter(message)) return;
     const member = this.members.get(message.to) ?? this.#newcomerFor(message);
@@ -116,7 +116,7 @@ export class Network {
     this.settle(message.to);
   }
 
-  /** The first word of a leader to a replica that was added founds it, with nothing. */
+  /** A leader's first message to a newly added replica creates it, empty. */
   #newcomerFor({ type, to }: Message): TestMember | undefined {
     const isOfLeader = type === 'AppendEntriesRequest' || type === 'Heartbeat';
     if (!isOfLeader || this.#disks.has(to)) return undefined;
@@ -125,7 +125,7 @@ export class Network {
     return this.member(to);
   }
 
-  /** A snapshot arrives as a whole, and its sender hears of it. Where the link is cut it is given up. */
+  /** Delivers a whole snapshot and notifies its sender. Aborts the transfer if the link is cut. */
   deliverSnapshot(snapshot: Snapshot): void {
     const { from, to, index } = snapshot.request;
     const member = this.members.get(to);
@@ -136,13 +136,13 @@ export class Network {
     this.endSnapshot(snapshot);
   }
 
-  /** The sender's shell reports that a transfer has ended, well or not. */
+  /** Reports to the sender's core that a transfer succeeded or failed. */
   endSnapshot({ request }: Snapshot): void {
     this.members.get(request.from)?.raft.snapshotEnded(request.to);
     if (this.members.has(request.from)) this.settle(request.from);
   }
 
-  /** Delivers until all is quiet. Time stands still meanwhile. */
+  /** Delivers messages until none is left, without ticking. */
   run(): void {
     for (const id of this.ids) this.settle(id);
     for (let count = 0; this.mail.length > 0 || (this.snapshots.length > 0 && !this.snapshotsHeld); count++) {
@@ -153,7 +153,7 @@ export class Network {
     }
   }
 
-  /** `count` ticks for everyone, with all mail delivered after each. */
+  /** Ticks every member `count` times, and delivers all messages after each tick. */
   pass(count = 1): void {
     for (let tick = 0; tick < count; tick++) {
       for (const id of this.ids) this.member(id).raft.tick();
@@ -175,7 +175,7 @@ export class Network {
     this.settle(id);
   }
 
-  /** Asks the one leader for a change, which has to begin. Nothing is delivered. */
+  /** Requests a change from the only leader, which must accept it. Delivers nothing. */
   change(id: number, change: ConfigurationChange): Configuration {
     const result = this.member(id).raft.changeConfiguration(change);
     if (result.type !== 'appended') throw new Error(`replica ${id} answered ${JSON.stringify(result)}`);
@@ -183,7 +183,7 @@ export class Network {
     return result.configuration;
   }
 
-  /** Forgets the log of a member as far as its durable state allows, but for the last `kept` entries. */
+  /** Compacts a member's log as far as its durable state allows, except for the last `kept` entries. */
   compact(id: number, kept = 0): void {
     const { raft } = this.member(id);
     const { lastIndex, firstIndex, appliedIndex } = raft.status();
@@ -222,7 +222,7 @@ export class Network {
     this.snapshots = this.snapshots.filter(({ request }) => request.from !== id);
   }
 
-  /** Starts from the disk. The state machine starts at `appliedIndex` and is handed the rest again. */
+  /** Restarts from the disk. The state machine starts at `appliedIndex` and reapplies the rest. */
   restart(id: number, appliedIndex = this.disk(id).firstIndex() - 1): void {
     const { random } = this.#options;
     const member = new TestMember({

@@ -73,7 +73,7 @@ describe('replicating', () => {
     for (const last of [1, 2, 3]) progress.sent(at(last), 1);
     expect(shape(progress)).toEqual(['replicate', 0, 4]);
     expect(progress.canSend()).toBe(false);
-    // The answer to the second speaks for the first, whose own answer may be lost.
+    // The second acknowledgement covers the first, which may be lost.
     expect(progress.succeeded(at(2))).toBe(true);
     expect(progress.canSend()).toBe(true);
     progress.sent(at(4), 1);

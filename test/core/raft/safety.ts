@@ -4,12 +4,12 @@ import type { TestMember } from './member.ts';
 
 export class SafetyJudge {
   readonly #leaderOfTerm = new Map<number, number>();
-  /** By index: what any member has applied. */
+  /** The entries that any member has applied, by index. */
   readonly #applied: (Entry | undefined)[] = [];
 
   #highestCommit = 0;
 
-  /** State Machine Safety: nobody ever applies another entry at the same index; each member goes in order. */
+  /** State Machine Safety: all members apply the same entry at an index, and each applies in order. */
   applied(id: number, entry: Entry): void {
     const known = this.#applied[entry.index];
     if (known && !isSameEntry(known, entry)) {
@@ -18,7 +18,7 @@ export class SafetyJudge {
     this.#applied[entry.index] = entry;
   }
 
-  /** State Machine Safety, of what came by a snapshot. */
+  /** State Machine Safety for the entries in a snapshot. */
   installed(id: number, entries: readonly Entry[]): void {
     for (const entry of entries) {
       const known = this.#applied[entry.index];
@@ -28,7 +28,7 @@ export class SafetyJudge {
     }
   }
 
-  /** Election Safety, and Leader Completeness: a leader's log holds everything that anybody has applied. */
+  /** Election Safety, and Leader Completeness: a leader's log has every entry that any member has applied. */
   observe(member: TestMember): void {
     const { role, term, commitIndex } = member.raft.status();
     this.#highestCommit = Math.max(this.#highestCommit, commitIndex);
@@ -47,7 +47,7 @@ export class SafetyJudge {
     }
   }
 
-  /** Log Matching: where two logs agree in index and term, all before agrees too. */
+  /** Log Matching: if two logs have an entry with the same index and term, all earlier entries match too. */
   matchLogs(members: readonly TestMember[]): void {
     for (const a of members) {
       for (const b of members) {
@@ -79,7 +79,7 @@ export class SafetyJudge {
     return this.#leaderOfTerm.size;
   }
 
-  /** How many entries have been applied by anybody. */
+  /** How many entries any member has applied. */
   get appliedCount(): number {
     return Math.max(0, this.#applied.length - 1);
   }

@@ -195,7 +195,7 @@ describe('identity', () => {
   });
 });
 
-/** Every file below, with its bytes. */
+/** The content of every file under the directory. */
 function everything(root: string): Record<string, string> {
   const files: Record<string, string> = {};
   for (const name of fs.readdirSync(root, { recursive: true }) as string[]) {

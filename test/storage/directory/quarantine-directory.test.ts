@@ -101,13 +101,13 @@ test('a corrupt lock database does not prevent a start, and still locks', async 
 
 describe('a directory that cannot be renamed, such as a mount point', () => {
   const renameReal = fs.renameSync;
-  /** Of the others, so many are done before the machine dies. */
+  /** How many other renames succeed before the simulated crash. */
   let renamesLeft = Infinity;
   beforeEach(() => {
     renamesLeft = Infinity;
     vi.spyOn(fs, 'renameSync').mockImplementation((from, to) => {
       if (from === data) throw new Error('EBUSY: resource busy or locked');
-      // Files that are written whole are none of these.
+      // Atomic file replacements do not count.
       if (!String(from).endsWith('.new') && (renamesLeft -= 1) < 0) throw new Error('EIO: the machine died');
       renameReal(from, to);
     });
@@ -161,7 +161,7 @@ test('a rebuild from an empty directory is noted, unless a note exists', () => {
   noteEmpty(data, 7);
   const note = { kind: 'empty', reason: 'the data directory was empty', sinceMs: 7 };
   expect(rebuildNote(data)).toEqual(note);
-  // As often as it starts while it is filled.
+  // Every start during the rebuild calls it again.
   noteEmpty(data, 8);
   expect(rebuildNote(data)).toEqual(note);
   forgetRebuild(data);

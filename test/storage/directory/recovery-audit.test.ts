@@ -54,6 +54,6 @@ test('reading succeeds with any bit flipped', () => {
     logRecoveries(directory, { warn: () => void (told += 1) });
     for (const record of readAudit(directory)) if (record.event === 'begun') isStored(record, []);
   }
-  // Most turned bits are within names and numbers.
+  // Most flipped bits are within names and numbers.
   expect(told).toBeGreaterThan(written.length);
 });

@@ -79,7 +79,7 @@ const machineState = {
   remembered: 3,
 };
 
-/** In 64-bit fields: as a record of its own up to format 3, and since then as a part of one. */
+/** As u64 fields: a record of its own up to format 3, and a row of a shared record since. */
 const goldenHead =
   '0000000000000102 0000000000000007 0000018bcfe56800 0000000000000002 001fffffffffffff' +
   '0000000000000001 0000000000000003 0000000000000001 0000000000000001 0000000000000011';
@@ -151,8 +151,8 @@ const written: Record<
     },
     decode: decodeStateHeaders,
     key: 'ffffffff 0e 0000000000000002',
-    //      version; of each: partition, applied index, applied term, log time, keys, bytes, keys with a due time, results, live area, has a
-    //      configuration, its index
+    //      version; of each: partition, applied index, applied term, log time, keys, bytes,
+    //      expiring keys, results, live area, has a configuration, its index
     value: `01 0000000001020304 ${goldenHead} 0000000000000041 ${'0000000000000000'.repeat(10)}`,
     content: new Map([
       [partition, { machineState, area: 1, configurationIndex: 17 }],
@@ -176,7 +176,7 @@ const written: Record<
       }),
     decode: decodeStagedSnapshot,
     key: '01020304 08',
-    //      version, what the machine state counts, area, configuration's index and body
+    //      version, the machine state's counters, area, configuration's index and body
     value:
       '01 0000000000000102 0000000000000007 0000018bcfe56800 0000000000000002 001fffffffffffff' +
       '0000000000000001 0000000000000003 0000000000000001 0000000000000011 6d656d62657273',
@@ -195,7 +195,7 @@ const written: Record<
     encode: () => encodeUnswept(scratch, partition, bytes('key')),
     decode: decodeUnswept,
     key: '01020304 09',
-    //      version, the key from which on it is not swept
+    //      version, the key at which the sweep resumes
     value: '01 6b6579',
     content: bytes('key'),
   },
@@ -203,7 +203,7 @@ const written: Record<
     encode: () => encodeValue(scratch, partition, 0, bytes('hello'), value),
     decode: decodeValue,
     key: '01020304 05 03 68656c6c6f',
-    //      version, flags, revision, incarnation, due at, content type, value
+    //      version, flags, revision, generation, expiry time, content type, value
     value: '01 03 0000000000000102 00000001 000001a3185c5000 000a 746578742f706c61696e 776f726c64',
     content: value,
   },
@@ -285,9 +285,9 @@ const written: Record<
         { key: bytes('h'), expiresAt: 260, revision: 258, incarnation: 1 },
       ),
     decode: decodeExpiryEntry,
-    //    due at, key
+    //    expiry time, key
     key: '01020304 05 02 0000000000000104 68',
-    //      version, revision, incarnation
+    //      version, revision, generation
     value: '01 0000000000000102 00000001',
     content: { key: bytes('h'), expiresAt: 260, revision: 258, incarnation: 1 },
   },

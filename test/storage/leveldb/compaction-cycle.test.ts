@@ -14,7 +14,7 @@ class World {
   readonly level: LevelModel;
   readonly cycle: CompactionCycle;
   batches = 0;
-  /** After how many batches each merge began. */
+  /** The batch count at which each compaction began. */
   readonly began: number[] = [];
 
   /** Ten batches fill a memtable, and forty a cycle. */
@@ -96,7 +96,7 @@ describe('LevelDB', () => {
   let database: LevelDatabase;
   let cycle: CompactionCycle;
   let written: number;
-  /** Tables that waited as each merge began. */
+  /** The number of level-0 tables when each compaction began. */
   let waiting: number[];
 
   beforeEach(async () => {
@@ -118,14 +118,14 @@ describe('LevelDB', () => {
     fs.rmSync(root, { recursive: true });
   });
 
-  /** As a batch of the state's: values of one group, machine states, and the batch's own number. */
+  /** Resembles a state batch: one group's values, the state headers and a sequence record. */
   const write = async (): Promise<void> => {
     written += 1;
     cycle.wrote(4096);
     const batch = database.batch();
     const partition = (40 + (written % 3)) as PartitionId;
     batch.put(valueKey(partition, 0, Buffer.from(`key ${written}`)), Buffer.alloc(4000, written));
-    batch.put(indexKey(nodePartition, RecordKind.heads, 1), Buffer.from(`states ${written}`));
+    batch.put(indexKey(nodePartition, RecordKind.stateHeaders, 1), Buffer.from(`states ${written}`));
     batch.put(indexKey(nodePartition, RecordKind.batchSequence, written), Buffer.from(`batch ${written}`));
     await batch.write();
   };

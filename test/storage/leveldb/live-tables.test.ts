@@ -52,7 +52,7 @@ async function write(numbers: Iterable<number>, value: Buffer): Promise<void> {
   await batch.write();
 }
 
-/** Its one table, freshly merged, and seen. */
+/** Compacts the database into one table, and lets the verifier register it. */
 async function oneTable(): Promise<string> {
   await write(Array(keys).keys(), Buffer.alloc(50, 'v'));
   await database.compactRange(first, last);
@@ -63,7 +63,7 @@ async function oneTable(): Promise<string> {
   return present(tables[0]).file;
 }
 
-/** What stands in the last page reads as zeros, the index and the footer with it. */
+/** The last page, with the index and the footer, reads as zeros. */
 function cutWithinLastPage(table: string): void {
   const { size } = fs.statSync(table);
   fs.truncateSync(table, size - (size % pageBytes) + 1);
@@ -75,7 +75,7 @@ async function all<Item>(items: AsyncIterable<Item>): Promise<Item[]> {
   return taken;
 }
 
-/** As storage reads what it knows nothing of. */
+/** A verified read, as storage uses for a key whose header is not cached. */
 function get(key: Buffer): Buffer | undefined {
   return database.get(key);
 }
@@ -204,7 +204,7 @@ test('tables compacted during verification are not confused with their replaceme
   const spy = vi.spyOn(fs, 'statSync').mockImplementation((name, options) => {
     if (merged === undefined && name === present(before[0]).file) {
       merged = database.compactRange(first, last);
-      // LevelDB merges on a thread of its own.
+      // LevelDB compacts on its own thread.
       while (before.some(({ file }) => fs.existsSync(file)));
     }
     return statSync(name, options);

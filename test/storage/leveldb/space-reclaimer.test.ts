@@ -15,11 +15,11 @@ const checkMs = 1000;
 
 class World {
   readonly clock = new VirtualClock();
-  /** What the tables between two keys take: as much for each letter that a value's key may begin with. */
+  /** The size of the tables between two keys. */
   bytesOf: (from: Buffer, to: Buffer) => number = () => 1;
   readonly merged: string[] = [];
   readonly failures: unknown[] = [];
-  /** How long a merge takes, ms. */
+  /** The duration of a compaction. */
   mergeMs = 0;
   readonly space = new SpaceReclaimer({
     database: {
@@ -92,7 +92,7 @@ describe('deleted data', () => {
 
   test('is compacted a few tables at a time, skipping empty ranges', async () => {
     const world = new World();
-    // 100 of 160 in the keys from h to i, 60 in those from s to t.
+    // 100 of the 160 bytes are in the keys that start with h, and 60 in those that start with s.
     const within = (from: Buffer, to: Buffer, letter: string): number => {
       const [low, high] = [of(letter), of(`${letter}~`)];
       return from.compare(high) < 0 && to.compare(low) > 0 ? 1 : 0;

@@ -17,7 +17,7 @@ test('Snappy: literals, copies with one and two byte distances, copies into them
   // "ab", then eight bytes from two back; "x", then nine from one back with a two-byte distance.
   expect(block('0a 04 6162 11 02')).toBe('ababababab');
   expect(block('0a 00 78 22 0100')).toBe('xxxxxxxxxx');
-  // A literal whose length stands in a byte of its own.
+  // A literal whose length is in a separate byte.
   expect(block(`46 f0 45 ${'7a'.repeat(70)}`)).toBe('z'.repeat(70));
 });
 

@@ -12,7 +12,7 @@ import { open } from '../directories.ts';
 
 let directory: string;
 
-/** Values in tables of the state's database, all checked by a start. */
+/** Writes values to the state database's tables, and verifies all of them with a start. */
 beforeEach(async () => {
   directory = fs.mkdtempSync(path.join(os.tmpdir(), 'flotilla-trust-'));
   const storage = await open(directory, { stateFlushDelayMs: 0 });
@@ -30,7 +30,7 @@ afterEach(() => {
   fs.rmSync(directory, { recursive: true, force: true });
 });
 
-/** As if the node had written to its log for an hour after all that was done to its tables. */
+/** Pretends that the node wrote to its log for an hour after the last change to its tables. */
 function livedOn(): void {
   const inAnHour = Date.now() / 1000 + 3600;
   fs.utimesSync(path.join(directory, 'HIGHWATER'), inAnHour, inAnHour);
@@ -79,7 +79,7 @@ test('tables that cannot be opened for lack of descriptors count as neither corr
   expect(await checkLater(tables, always)).toBe(false);
   opening.mockRestore();
   expect(await checkLater(tables, always)).toBe(true);
-  // Merged away meanwhile.
+  // Compacted away meanwhile.
   for (const { file } of tables) fs.rmSync(file);
   expect(await checkLater(tables, always)).toBe(true);
 });

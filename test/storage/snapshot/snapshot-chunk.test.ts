@@ -17,7 +17,7 @@ function sealedValue(key: string, of = partition): Buffer {
   return Buffer.from(encodeValue(scratch, of, 0, bytes(key), value).value);
 }
 
-/** Where a value lies within its area. */
+/** A value's key within its area. */
 function nameOf(key: string): Buffer {
   return withinArea(valueKey(partition, 0, bytes(key)));
 }
@@ -28,7 +28,7 @@ function chunkOf(keys: readonly string[], of = partition): Buffer {
   return writer.finish();
 }
 
-/** With a checksum that is right again. */
+/** Recomputes the checksum. */
 function changed(chunk: Buffer, change: (content: Buffer) => Buffer): Buffer {
   const content = change(Buffer.from(chunk.subarray(0, -4)));
   const checksum = Buffer.alloc(4);
@@ -38,7 +38,8 @@ function changed(chunk: Buffer, change: (content: Buffer) => Buffer): Buffer {
 
 test('a chunk is written as these bytes, and read back from them', () => {
   const chunk = chunkOf(['a', 'bc']);
-  //  version, partition, records | lengths, space and key, value: version, flags, revision, incarnation, value, checksum | checksum
+  // version, partition, records | lengths, space and key | value: version, flags, revision, generation, value, checksum
+  // | checksum
   expect(chunk.toString('hex')).toMatchInlineSnapshot(
     `"01010203040000000200020000001703610100000000000000010200000001776f726c64dfb132650003000000170362630100000000000000010200000001776f726c64bdd0a24b1651c570"`,
   );
@@ -62,7 +63,7 @@ test('a chunk reuses its memory, and holds the requested size or one record', ()
   const write = (bytesMax: number): Buffer => {
     const writer = new ChunkWriter(partition, { bytesMax, memory });
     for (const key of ['a', 'b', 'c', 'd', 'e', 'f']) {
-      if (writer.hasRoom(nameOf(key), record)) writer.add(nameOf(key), sealedValue(key), 0);
+      if (writer.hasSpace(nameOf(key), record)) writer.add(nameOf(key), sealedValue(key), 0);
     }
     return writer.finish();
   };
@@ -74,7 +75,7 @@ test('a chunk reuses its memory, and holds the requested size or one record', ()
   const large = { ...value, value: Buffer.alloc(5000, 7) };
   const writer = new ChunkWriter(partition, { bytesMax: 80, memory });
   writer.add(nameOf('a'), encodeValue(scratch, partition, 0, bytes('a'), large).value, 0);
-  expect(writer.hasRoom(nameOf('b'), record)).toBe(false);
+  expect(writer.hasSpace(nameOf('b'), record)).toBe(false);
   expect(decodeChunk(partition, writer.finish())).toMatchObject([{ counts: { keys: 1, bytes: 5001 } }]);
 });
 

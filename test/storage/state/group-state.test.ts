@@ -16,7 +16,11 @@ test.each([
   { batchEnd: 4, expected: ['b1', 'c2', 'a3', 'd4'] },
   { batchEnd: 2, expected: ['b1', 'a1', 'c2'] },
 ])('a batch up to change $batchEnd omits only the values that it overwrites', ({ batchEnd, expected }) => {
-  const shared = { headers: new HeaderCache(0, [1, 2]), values: new ValueCache(0), heads: new StateHeaders(new Map()) };
+  const shared = {
+    headers: new HeaderCache(0, [1, 2]),
+    values: new ValueCache(0),
+    stateHeaders: new StateHeaders(new Map()),
+  };
   const state = new GroupState({} as StateDatabase, emptyGroup(p1), shared);
   const besides = { configuration: undefined, kept: undefined, logStart: undefined };
   const staged = changes.map((writes, at) => state.stage(at + 1, writes, machineState(at + 1), besides));

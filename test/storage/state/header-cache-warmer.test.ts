@@ -24,7 +24,7 @@ const pauseMs = 7;
 const config = { ...testConfig, stateFlushDelayMs: 0, headerReadPauseMs: pauseMs };
 const names = Array.from({ length: 10 }, (_, number) => `key ${number}`);
 
-/** Time that passes when told, for the reading alone. */
+/** Manually ended pauses, for the warmer only. */
 class PausesByHand {
   #waiting: (() => void) | undefined;
 
@@ -39,7 +39,7 @@ class PausesByHand {
     };
   };
 
-  /** Until the next one; false when there is none. */
+  /** Ends the current pause and runs until the next. False if there was none. */
   async end(): Promise<boolean> {
     const callback = this.#waiting;
     this.#waiting = undefined;
@@ -49,7 +49,7 @@ class PausesByHand {
   }
 }
 
-/** Holds all names at revision 1, and was started anew. */
+/** A restarted storage that has all names at revision 1. */
 async function restarted(pauses: PausesByHand): Promise<MemoryStorage> {
   const first = await openMemoryStorage({ automatic: true, config });
   await append(first, logWrite(p1, { hardState: hardState(1), entries: entries(1, 9, 1) }));
@@ -62,7 +62,7 @@ async function restarted(pauses: PausesByHand): Promise<MemoryStorage> {
   return first.crash({ after: pauses.after });
 }
 
-/** Of all names as memory has them: the database is empty meanwhile. */
+/** The cached revisions of all names, read while the database is emptied. */
 function known(storage: MemoryStorage): (number | undefined)[] {
   const kept = new Map(storage.records.state);
   storage.records.state.clear();
@@ -75,7 +75,7 @@ test('both stored and absent keys are known', async () => {
   const pauses = new PausesByHand();
   const storage = await restarted(pauses);
   while (await pauses.end()) continue;
-  // Any read of it would find damage.
+  // Any database read would report corruption.
   const other = valueKey(p1, 0, bytes('other')).toString('latin1');
   storage.records.state.set(other, Buffer.alloc(30));
   expect(storage.state(p1).header(bytes('other'))).toBeUndefined();

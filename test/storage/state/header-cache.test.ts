@@ -88,10 +88,10 @@ const lengths = fc.constantFrom(1, 2, 3, 4, 5, 8, 40, 65_535);
 const steps = fc.array(
   fc.record({
     group: fc.constantFrom(0, 1, 2),
-    /** Few, so that they are met again. */
+    /** Few, so that they recur. */
     name: fc.integer({ min: 0, max: 100 }),
     length: fc.oneof({ weight: 5, arbitrary: fc.constant(8) }, lengths),
-    /** What is put; undefined only asks. */
+    /** The header to put, or undefined for a lookup. */
     known: fc.option(fc.constantFrom<CachedHeader>('absent', header(1), { ...header(2), expiresAt: 7 }), {
       nil: undefined,
     }),
@@ -103,11 +103,11 @@ test('under eviction and growth, a hit is the last put and an absent key was nev
   const seen = { found: 0, forgotten: 0, absent: 0 };
   const holds = fc.property(fc.constantFrom(0, 1, 2, 5, 16, 40, 1000), steps, (buckets, all) => {
     const cache = cacheOf(buckets);
-    // Of the third one keys may be in the database that were never put here.
+    // The third group may have stored keys that the cache has never seen.
     for (const isEmpty of [true, true, false]) cache.newGroup(isEmpty);
     const model = new Map<string, CachedHeader>();
     for (const { group, name, length, known } of all) {
-      // They differ in one byte, now here and now there.
+      // Keys differ in one byte, at varying positions.
       const key = Buffer.alloc(length);
       key[name % length] = name + 1;
       const inModel = `${group} ${key.toString('latin1')}`;
@@ -130,7 +130,7 @@ test('a key evicted before the table grew is not learnt, because it may have bee
   const cache = cacheOf(64);
   const group = cache.newGroup(false);
   const hash = new KeyedHash(secret);
-  // Of the first 16 buckets all these have the same two.
+  // With 16 buckets, all these keys select the same two.
   const crowded = Array.from({ length: 10_000 }, (_, number) => bytes(`key ${number}`)).filter((key) => {
     hash.compute(group, key);
     return [hash.second, hash.third].every((word) => word < 2 ** 29);
@@ -159,7 +159,7 @@ test('learning during writes never returns a stale header and never evicts', () 
     const group = cache.newGroup(false);
     const model = new Map<number, CachedHeader>();
     const key = (name: number): Buffer => bytes(`key ${name}`);
-    // Every second one was stored before; each of them is learnt in turn, between two writes.
+    // Every second key was stored earlier. The scan inserts those one at a time, between writes.
     let hadRoom = true;
     for (const [turn, { name, known }] of all.entries()) {
       cache.put(group, key(name), known);

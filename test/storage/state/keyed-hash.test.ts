@@ -8,7 +8,9 @@ function hashOf(key: Uint8Array, group = 0, secret: readonly [number, number] = 
   return [hash.first, hash.second, hash.third];
 }
 
-/** As the paper and its reference code have it: whole words, then the last one with the length, then `0xee` for a hash of two words. */
+/**
+ * Follows the paper and its reference code: whole words, a last word with the length, then `0xee` for a two-word hash.
+ */
 function reference(message: Uint8Array, [k0, k1]: readonly [number, number]): readonly number[] {
   const v = Uint32Array.of(k0, k1 ^ 0xee, 0x6c796765 ^ k0, 0x74656462 ^ k1);
   const at = (i: number): number => v[i] as number;

@@ -17,6 +17,7 @@ import {
   settled,
   stateOf,
 } from '../building.ts';
+import { testConfig } from '../config.ts';
 
 let storage: MemoryStorage;
 const all: ValueRange = {
@@ -30,9 +31,9 @@ const all: ValueRange = {
   dueMax: 100,
 };
 
-/** Durable: b, d, f. Staged: c put, d put anew, f deleted, g put. */
+/** Durable: b, d, f. Staged: c put, d overwritten, f deleted, g put. */
 beforeEach(async () => {
-  storage = await openMemoryStorage({ automatic: true });
+  storage = await openMemoryStorage({ automatic: true, config: testConfig });
   await append(storage, logWrite(p1, { hardState: hardState(1), entries: entries(1, 9, 1) }));
   await append(storage, logWrite(p2, { hardState: hardState(1), entries: entries(1, 9, 1) }));
   const before = { b: 'b1', d: 'd1', f: 'f1' };
@@ -76,7 +77,7 @@ describe('a range', () => {
     expect(await read({ limit: 2 })).toBe('b1 c2 …');
     expect(await read({ limit: 3, reverse: true })).toBe('g2 d2 c2 …');
     expect(await read({ limit: 4 })).toBe('b1 c2 d2 g2');
-    // What comes behind the last one is deleted, so there is nothing.
+    // The remaining keys are deleted, so the range ends here.
     expect(await read({ limit: 2, to: bytes('d') })).toBe('b1 c2');
     expect(await read({ limit: 1, from: bytes('d'), to: bytes('g') })).toBe('d2');
   });

@@ -20,7 +20,7 @@ import {
 } from '../building.ts';
 import { testConfig } from '../config.ts';
 
-const headsKey = indexKey(nodePartition, RecordKind.heads, 0).toString('latin1');
+const stateHeadersKey = indexKey(nodePartition, RecordKind.stateHeaders, 0).toString('latin1');
 const oldKeys = [p1, p2].map((partition) => groupKey(partition, RecordKind.machineState).toString('latin1'));
 const configuration = { index: 1 as LogIndex, body: Buffer.from('members') };
 let storage: MemoryStorage;
@@ -33,7 +33,7 @@ beforeEach(async () => {
   storage.stageState(p1, [put('a', 'one')], machineState(3), configuration);
   storage.stageState(p2, [put('a', 'two')], machineState(4));
   await settled(storage);
-  expect(storage.records.state.delete(headsKey)).toBe(true);
+  expect(storage.records.state.delete(stateHeadersKey)).toBe(true);
   putOld(0, [...Object.values({ ...machineState(3) }), 0, 1, 1]);
   putOld(1, [...Object.values({ ...machineState(4) }), 0, 0, 0]);
 });
@@ -64,6 +64,6 @@ test('a group whose old record is missing is corrupt', async () => {
 
 test('after the upgrade, lost headers are not looked for in the old records', async () => {
   storage = await storage.crash();
-  expect(storage.records.state.delete(headsKey)).toBe(true);
+  expect(storage.records.state.delete(stateHeadersKey)).toBe(true);
   await expect(storage.crash()).rejects.toThrow('partition 1: machine state is missing');
 });

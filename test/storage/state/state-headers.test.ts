@@ -5,7 +5,7 @@ import { openMemoryStorage } from '../../../src/storage/memory-storage.ts';
 import { append, entries, hardState, logWrite, machineState, p1, p2, present, put, settled } from '../building.ts';
 import { testConfig } from '../config.ts';
 
-const headsKey = indexKey(nodePartition, RecordKind.heads, 0).toString('latin1');
+const stateHeadersKey = indexKey(nodePartition, RecordKind.stateHeaders, 0).toString('latin1');
 
 test("a corrupt record is attributed to the group that reads it, and repaired by any group's next write", async () => {
   const storage = await openMemoryStorage({ automatic: true, config: { ...testConfig, stateFlushDelayMs: 0 } });
@@ -14,7 +14,7 @@ test("a corrupt record is attributed to the group that reads it, and repaired by
     storage.stageState(partition, [put('a', 'one')], machineState(3));
   }
   await settled(storage);
-  const record = present(storage.records.state.get(headsKey));
+  const record = present(storage.records.state.get(stateHeadersKey));
   record[20] = present(record[20]) ^ 1;
   for (const partition of [p1, p2]) {
     const damage = expect.objectContaining({ name: 'StorageDamage', partition }) as Error;

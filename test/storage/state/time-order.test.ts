@@ -22,7 +22,7 @@ test('rows that are deleted during the scan leave no gap before the staged ones'
       place,
       prefix,
       decode: (key) => decodeTimedKey(key, prefix, () => 'entry'),
-      placeOf: (item) => item,
+      positionOf: (item) => item,
       isLive: ({ at }) => live.has(at),
       staged: () => [{ at: 9, name }],
     },

@@ -1,4 +1,4 @@
-/** A table that is unlike the idempotency table: a longer prefix after the values, no counter, and rows that change. */
+/** Uses a table unlike the idempotency table: a longer prefix that sorts after values, no counter, and mutable rows. */
 import fs from 'node:fs';
 import { expect, onTestFinished, test } from 'vitest';
 import { Scratch } from '../../../src/base/bytes.ts';

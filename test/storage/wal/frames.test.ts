@@ -2,7 +2,7 @@ import { crc32 } from 'node:zlib';
 import { expect, test } from 'vitest';
 import { blockBytes, endOfFrames, frameHeaderBytes, framesOf, sealFrame } from '../../../src/storage/wal/frames.ts';
 
-/** With it the header of a block of zeros sums up to zero. Found by going back from there, one byte after the other. */
+/** With this salt, an all-zero header has the checksum 0. Found by running the CRC backwards, byte by byte. */
 function saltOfZeros(): number {
   const table = Array.from({ length: 256 }, (_, byte) => (crc32(Buffer.of(byte)) ^ crc32(Buffer.of(0))) >>> 0);
   let state = 0xffff_ffff;

@@ -10,7 +10,7 @@ test('a run holds what a Map would, while its ends move and it is emptied', () =
   let next = 1000;
   for (let step = 0; step < 20_000; step += 1) {
     const known = [...expected.keys()];
-    // Mostly behind the last, now and then in front of the first, over one that is there, or into a hole.
+    // Mostly after the last index; sometimes before the first, on an existing one, or in a hole.
     const index = random.chance(0.9) ? (next += random.whole(1, 2)) : (known[0] ?? next) + random.whole(-3, 4);
     const place = { segment: step, at: random.whole(0, 2 ** 20), bytes: random.whole(0, 99) };
     run.put(index, place);

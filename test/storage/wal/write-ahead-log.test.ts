@@ -18,7 +18,7 @@ let root: string;
 let directory: string;
 let log: WriteAheadLog;
 beforeEach(async () => {
-  // On the disk, if there is one: direct I/O is not to be had everywhere.
+  // Prefers a real disk, because not every file system supports direct I/O.
   root = fs.mkdtempSync(path.join(process.cwd(), 'node_modules', '.wal-test-'));
   directory = path.join(root, 'log');
   log = await open();
@@ -33,7 +33,7 @@ function open(where = directory, mayCreate = true): Promise<WriteAheadLog> {
   return openWriteAheadLog({ directory: where, config, mayCreate });
 }
 
-/** Keys as latin1, and what they are to hold. */
+/** The expected values, by key as latin1. */
 type Model = Map<string, Buffer>;
 
 const entryKey = (partition: number, index: number): Buffer =>
@@ -56,7 +56,7 @@ async function write(
   }
 }
 
-/** Everything that is there, by a scan. */
+/** Scans all records. */
 async function contentOf(from: WriteAheadLog, reverse = false): Promise<[string, string][]> {
   const records: [string, string][] = [];
   for await (const [key, value] of from.scan({ from: Buffer.alloc(0), to: Buffer.alloc(32, 0xff), reverse })) {
@@ -94,7 +94,7 @@ test('a log reflects its latest batches after appends, compactions, truncations 
       if (random.chance(0.3)) changes.push([stateKey(partition), body()]);
       for (let more = random.whole(0, 3); more > 0; more -= 1)
         changes.push([entryKey(partition, (span.last += 1)), body()]);
-      // The end is cut off and written anew; the front goes, of some logs more than of others.
+      // Truncates and rewrites the tail, and compacts the front of each log by a different amount.
       if (random.chance(0.05) && span.last - span.first > 5) {
         for (let index = span.last - 2; index <= span.last; index += 1)
           changes.push([entryKey(partition, index), undefined]);
@@ -229,7 +229,7 @@ describe('obsolete segments', () => {
   test('an empty one that a large batch skipped may remain after a crash', async () => {
     const model: Model = new Map();
     await write(model, [[stateKey(1), Buffer.from('before')]]);
-    // The crash comes before anything is used again under another name.
+    // The crash comes before any segment is recycled.
     vi.spyOn(fs.promises, 'rename').mockRejectedValue(new Error('not yet'));
     await write(model, [[entryKey(1, 1), Buffer.alloc(100 * KiB)]]);
     vi.restoreAllMocks();
@@ -238,7 +238,7 @@ describe('obsolete segments', () => {
 });
 
 describe('live records of an old segment are rewritten, and their loss is reported', () => {
-  /** Goes on writing until the log has gone through its oldest segment, which holds a record that is still needed. Resolves to whether it could. */
+  /** Writes until the log has collected its oldest segment, which has a live record. Resolves to whether it did. */
   async function writeOn(spoil: (file: string) => void): Promise<void> {
     const kept = [entryKey(2, 1), Buffer.from('kept')] as const;
     await write(new Map(), [kept]);
@@ -290,7 +290,7 @@ describe('live records of an old segment are rewritten, and their loss is report
 });
 
 describe('after a crash', () => {
-  /** Ten batches, the last of several blocks. */
+  /** Ten batches, the last of which spans several blocks. */
   async function tenBatches(): Promise<Files> {
     for (let index = 1; index <= 10; index += 1) {
       await write(new Map(), [[entryKey(1, index), Buffer.alloc(index === 10 ? 3 * blockBytes : 900, index)]]);
@@ -298,14 +298,14 @@ describe('after a crash', () => {
     return readFiles(directory);
   }
 
-  /** The last entry that is found, or what is said to be wrong. */
+  /** The last recovered entry, or the error message. */
   async function found(files: Files): Promise<number | string> {
     const copy = fs.mkdtempSync(path.join(root, 'copy-'));
     writeFiles(copy, files);
     try {
       const opened = await open(copy);
       const records = await contentOf(opened);
-      // What was found is written behind, and read again.
+      // The recovered log accepts an append and can be reopened.
       const batch = opened.batch();
       batch.put(entryKey(1, records.length + 1), Buffer.from('new'));
       await batch.write();
@@ -371,7 +371,7 @@ describe('after a crash', () => {
 
   test("a client's value is never mistaken for a batch", async () => {
     await tenBatches();
-    // A value of which a part begins with a block of the disk, and would be a later batch if it had the segment's salt.
+    // Part of this value starts on a block boundary, and would pass for a later frame if it had the segment's salt.
     const forged = Buffer.alloc(2 * blockBytes);
     const at = blockBytes - frameHeaderBytes - recordHeaderBytes - entryKey(1, 11).length;
     sealFrame(forged, { at, recordBytes: 0, salt: 0 }, { number: 99, oldestSegment: 1 });

@@ -56,7 +56,7 @@ export interface RestoreResult {
   /** The version of the step's own entry. */
   readonly incarnation: number;
   readonly revision: number;
-  /** Before the step. */
+  /** The number of keys before the step. */
   readonly keys: number;
   /** After the step. */
   readonly record: RestoreRecord;

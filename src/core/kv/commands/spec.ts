@@ -6,7 +6,6 @@ import type { CommandResult, OperationResult } from '../types.ts';
 export interface CommandSpec<Command, Result = CommandResult> {
   /** The first byte of the encoding. Part of the storage format: never changed or reused. */
   readonly code: number;
-  /** The size of the encoding. */
   bytes(command: Command): number;
   /** Writes the encoding at `at`, except for the code in its first byte, and returns its end. */
   write(body: Buffer, at: number, command: Command): number;

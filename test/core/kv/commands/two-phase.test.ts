@@ -1,4 +1,7 @@
-/** The steps of a transaction in one partition, and their encodings. `test/server/node/transactions` runs the whole protocol. */
+/**
+ * The steps of a transaction in one partition, and their encodings. `test/server/node/transactions` runs the whole
+ * protocol.
+ */
 import { expect, test } from 'vitest';
 import { changesOf } from '../../../../src/core/kv/changes.ts';
 import {

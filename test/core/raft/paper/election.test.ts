@@ -53,13 +53,13 @@ describe('heartbeats', () => {
   const everyTwoTicks = { heartbeatTicks: 2, electionTicksMin: 40, electionTicksMax: 79 };
 
   interface Followers {
-    /** Who takes entries in this tick. */
+    /** Whether the follower accepts entries in this tick. */
     readonly takes: (follower: number, tick: number) => boolean;
-    /** Whose answer to a heartbeat of this tick arrives. */
+    /** Whether the follower's response to this tick's heartbeat arrives. */
     readonly answers: (follower: number, tick: number) => boolean;
   }
 
-  /** The ticks at which any were sent. */
+  /** The ticks at which heartbeats were sent. */
   function beatsWith({ takes, answers }: Followers): number[] {
     const member = new TestMember({ limits: everyTwoTicks });
     member.becomeLeader();
@@ -189,7 +189,7 @@ test('a learner never campaigns', () => {
   const member = new TestMember({ id: 4, configuration: configurationOf([1, 2, 3], { learners: [replica(4)] }) });
   member.raft.campaign();
   expect(member.settle().messages).toEqual([]);
-  // It asks when it hears nothing, for it may have been removed without knowing; yeses mean nothing to it.
+  // It requests pre-votes after a timeout, in case it was removed without notice, but ignores the grants.
   member.tick(limits.electionTicksMin);
   expect(member.settle().messages).toEqual(
     [1, 2, 3].map((to) => preVoteRequest({ from: 4, to, term: 1, last: [0, 0] })),
@@ -283,7 +283,7 @@ test('a new leader resets matchIndex, probes from the end of its log, and append
 });
 
 describe('timeouts', () => {
-  /** Ticks from the start of a follower, or of a candidate's next try, to its question. */
+  /** Ticks until the member next requests pre-votes. */
   function ticksToCampaign(member: TestMember): number {
     for (let ticks = 1; ; ticks++) {
       member.tick();
@@ -311,7 +311,7 @@ describe('timeouts', () => {
   });
 
   test('that coincide cause one split vote, not repeated ones', () => {
-    // Three draws each: at the start, before the pre-vote, before the vote.
+    // Three random draws each: at the start, before the pre-vote and before the vote.
     const draws: Record<number, number[]> = { 1: [0, 0, 0.2], 2: [0, 0, 0.5], 3: [0.99] };
     const network = new Network({ random: (id) => draws[id]?.shift() ?? 0.99 });
     network.isolate(3);

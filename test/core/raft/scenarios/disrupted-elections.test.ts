@@ -203,7 +203,7 @@ test('five logs that diverged under many leaders converge', () => {
     terms: { 1: 5, 2: 5, 3: 5, 4: 5, 5: 5 },
   });
   network.campaign(3);
-  // 5 has the newer entry and says no; 1, 2 and 4 are enough.
+  // Replica 5 has the newer entry and rejects. 1, 2 and 4 are a majority.
   expect(network.leaders()).toEqual([3]);
   network.pass(2);
   for (const id of [1, 2, 4, 5]) expect(network.member(id).log).toEqual(network.member(3).log);

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { appendEntries, command, entriesOfTerms, limits, noop } from '../member.ts';
 import { Network } from '../network.ts';
 
-/** As in (c): S1 leads again in term 4 and has just brought its entry of term 2 to a majority, S5 has one of term 3. */
+/** As in (c): S1 leads again in term 4, and its entry of term 2 has reached a majority. S5 has one of term 3. */
 function asInC(): Network {
   const network = new Network({
     voters: [1, 2, 3, 4, 5],
@@ -17,7 +17,7 @@ function asInC(): Network {
     terms: { 1: 3, 2: 3, 3: 3, 4: 3, 5: 3 },
   });
   network.isolate(5);
-  // S1's no-op of term 4 reaches nobody yet, only what lies before it.
+  // Only the entries before S1's no-op of term 4 are delivered.
   network.filter((message) => message.type !== 'AppendEntriesRequest' || !message.entries.some((e) => e.term === 4));
   network.campaign(1);
   expect(network.leaders()).toEqual([1]);
@@ -28,7 +28,7 @@ function asInC(): Network {
   return network;
 }
 
-/** S5 slept through term 4: its first question is refused and teaches it the term, its second one counts. */
+/** S5 missed term 4. Its first request is rejected and updates its term; its second one counts. */
 function campaignFromBehind(network: Network): void {
   network.campaign(5);
   expect(network.member(5).raft.status()).toMatchObject({ role: 'follower', term: 4 });

@@ -12,7 +12,7 @@ test('three members elect the one that campaigns, and apply what it proposes', (
   expect(network.appliedTexts(1)).toEqual(['a', 'b']);
   expect(network.appliedTexts(2)).toEqual([]);
 
-  // Followers hear of the commit with the next heartbeat.
+  // Followers learn of the commit from the next heartbeat.
   network.pass(1);
   expect(network.appliedTexts(2)).toEqual(['a', 'b']);
   expect(network.appliedTexts(3)).toEqual(['a', 'b']);

@@ -21,7 +21,7 @@ import { Network, type NetworkOptions } from '../network.ts';
 
 const statusOf = (network: Network, id: number) => network.member(id).raft.status();
 
-/** The first member leads and has just been heard. */
+/** The first member leads, and its followers have just heard from it. */
 function led(options: NetworkOptions = {}): Network {
   const network = new Network(options);
   network.campaign(1);
@@ -29,7 +29,7 @@ function led(options: NetworkOptions = {}): Network {
   return network;
 }
 
-/** As a shell does that finds the leader's process gone. */
+/** Acts like a node that finds the leader's process dead. */
 function notice(network: Network, ...ids: readonly number[]): void {
   for (const id of ids) expect(network.member(id).raft.leaderGone(replica(1))).toBe(true);
 }
@@ -278,7 +278,7 @@ describe('a stalled disk', () => {
     network.member(3).diskHeld = false;
     network.pass(diskBehindTicksMax - 1);
     expect(network.leaders()).toEqual([1]);
-    // It completes that and is given more, with which another is ahead of it again.
+    // The leader completes that write and stalls on the next, so another voter is ahead of it again.
     network.mail.push(...network.member(1).completeWrite());
     network.propose(1, 'b');
     network.run();

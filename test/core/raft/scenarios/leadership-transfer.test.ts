@@ -22,7 +22,7 @@ const statusOf = (network: Network, id: number) => network.member(id).raft.statu
 const transfer = (network: Network, { from, to }: { from: number; to: number }) =>
   network.member(from).raft.transferLeadership(replica(to));
 
-/** Three members, of which the first leads and all hold everything. */
+/** Three caught-up members, led by the first. */
 function led(options: NetworkOptions = {}): Network {
   const network = new Network(options);
   network.campaign(1);
@@ -271,7 +271,7 @@ test('a target that cannot win, because another member has advanced, becomes a f
   network.propose(1, 'a');
   network.run();
   network.heal();
-  // As if the word had been under way since before the proposal.
+  // As if the message had been in flight since before the proposal.
   network.deliver(timeoutNow({ from: 1, to: 3, term: 1 }));
   network.run();
   expect(network.leaders()).not.toContain(3);
@@ -288,7 +288,7 @@ test('in a joint configuration, incoming voters can be targets and outgoing ones
   expect(transfer(network, { from: 1, to: 4 })).toEqual({ type: 'started' });
   network.pass(3);
   expect(network.leaders()).toEqual([4]);
-  // Nothing is appended while leadership is handed over, so the new leader ends the change.
+  // Nothing is appended during a transfer, so the new leader finishes the change.
   expect(statusOf(network, 4).configuration).toEqual(configurationOf([1, 2, 4], { replicaIdMax: replica(4) }));
   expect(statusOf(network, 3).removed).toBe(true);
 });

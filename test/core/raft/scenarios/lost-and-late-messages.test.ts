@@ -61,7 +61,7 @@ describe('at a follower', () => {
   });
 
   test('the commit index stops at the last entry that this very message verified', () => {
-    // The last two are of a leader that died; the new one has committed others at their places.
+    // The last two are from a dead leader. The new one has committed other entries at those indexes.
     const follower = new TestMember({ entries: entriesOfTerms([1, 1, 1]) });
     const probe = appendEntries({ term: 2, prev: [1, 1], leaderCommit: 3 });
     expect(follower.receive(probe).committed).toEqual(entriesOfTerms([1]));
@@ -78,7 +78,7 @@ describe('at a follower', () => {
     follower.receive(appendEntries({ term: 1, prev: [0, 0], entries: entries.slice(0, 3), leaderCommit: 3 }));
     const below = follower.receive(appendEntries({ term: 1, prev: [0, 0], entries: entries.slice(0, 1) }));
     expect(below.messages).toEqual([appended({ from: 1, to: 2, term: 1, index: 3 })]);
-    // One that reaches beyond brings its new part.
+    // A request that extends past the log appends only its new entries.
     const across = follower.receive(appendEntries({ term: 1, prev: [1, 1], entries: entries.slice(1) }));
     expect(across.messages).toEqual([appended({ from: 1, to: 2, term: 1, index: 4 })]);
     expect(follower.log).toEqual(entries);
@@ -135,7 +135,7 @@ describe('at a leader', () => {
     leader.settle();
     const question = leader.receive(heartbeatResponse({ term: 1 })).messages;
     expect(question).toEqual([appendEntries({ from: 1, to: 2, term: 1, prev: [3, 1], leaderCommit: 1 })]);
-    // One question for each heartbeat, however many answers come.
+    // One probe per heartbeat, however many responses arrive.
     expect(leader.receive(heartbeatResponse({ term: 1 })).messages).toEqual([]);
     const repair = leader.receive(refusedAppend({ term: 1, index: 3, hint: [1, 1] })).messages;
     expect(repair).toMatchObject([{ to: 2, prevLogIndex: 1, entries: [{ index: 2 }, { index: 3 }] }]);
@@ -157,7 +157,7 @@ describe('at a leader', () => {
     expect(proposeAll(leader, 6).map((message) => 'prevLogIndex' in message && message.prevLogIndex)).toEqual([
       1, 2, 3,
     ]);
-    // The rest travels together.
+    // The remaining entries are sent together.
     expect(leader.receive(appended({ term: 1, index: 2 })).messages).toMatchObject([
       { to: 2, prevLogIndex: 4, entries: [{ index: 5 }, { index: 6 }, { index: 7 }] },
     ]);

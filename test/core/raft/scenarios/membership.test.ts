@@ -44,7 +44,7 @@ const configurationEntry = (index: number, term: number, configuration: Configur
   body: encodeConfiguration(configuration),
 });
 
-/** The first member leads, and all hold everything. */
+/** The first member leads, and all are caught up. */
 function led(options: NetworkOptions = {}): Network {
   const network = new Network(options);
   network.campaign(1);
@@ -211,7 +211,7 @@ describe('a change of voters', () => {
     expect(leader.settle().configurations).toEqual([{ index: 2, configuration: joint }]);
     leader.receive(appended({ from: 2, term: 1, index: 2 }));
     expect(leader.raft.status()).toMatchObject({ commitIndex: 2, lastIndex: 3, configuration: after });
-    // Who is left out hears of it once it is committed, by both that stay.
+    // The removed replica is notified once both remaining voters have committed the change.
     const given = leader.receive(appended({ from: 4, term: 1, index: 3 }));
     expect(given.messages).toEqual([removedWord({ from: 1, to: 3, term: 1 })]);
     expect(leader.raft.status().commitIndex).toBe(3);
@@ -281,7 +281,7 @@ describe('a change of voters', () => {
   test.each([{ crashed: 1 }, { crashed: 2 }, { crashed: 3 }, { crashed: 4 }])(
     'ends in the old or the new configuration whenever replica $crashed crashes and restarts',
     ({ crashed }) => {
-      // As many messages and writes as are needed for all of it, and more.
+      // Covers more messages and writes than the whole change needs.
       for (let events = 0; events < 40; events++) {
         const network = led({ configuration: withLearner });
         network.change(1, voters(1, 2, 4));
@@ -344,8 +344,8 @@ describe('a leader that is removed', () => {
   });
 
   test('and alone has that entry is needed for the election that commits it (thesis 4.2.2)', () => {
-    // Replica 3 is dead. Replica 1 led, appended its own removal, and has told nobody: without it the others lack a majority
-    // of the outgoing voters, and its log is longer than theirs.
+    // Replica 3 is dead. Replica 1 led and appended its own removal, but did not replicate it. Without replica 1 the
+    // others lack a majority of the outgoing voters, and its log is longer than theirs.
     const before = configurationOf([1, 2, 3], { learners: [4, 5, 6].map(replica) });
     const change = configurationOf([4, 5, 6], { votersOutgoing: [1, 2, 3].map(replica) });
     const both = [...entriesOfTerms([1]), configurationEntry(2, 1, change)];
@@ -384,7 +384,7 @@ test('the remaining voters commit entries that a removed voter blocked', () => {
 });
 
 describe('a removed replica', () => {
-  /** Replica 3 was left out, and has not heard of it. */
+  /** Replica 3 was removed and has not been notified. */
   function leftOut(): Network {
     const network = led({ configuration: withLearner });
     network.isolate(3);

@@ -24,7 +24,7 @@ const quiesceTicks = 5;
 const statusOf = (network: Network, id: number) => network.member(id).raft.status();
 const silent = (network: Network) => network.ids.filter((id) => network.member(id).raft.quiesced);
 
-/** A group that has fallen silent under its first member. */
+/** A quiesced group led by its first member. */
 function asleep(options: NetworkOptions = {}): Network {
   const network = new Network({ limits: { quiesceTicks }, ...options });
   network.campaign(1);
@@ -34,7 +34,7 @@ function asleep(options: NetworkOptions = {}): Network {
   return network;
 }
 
-/** A leader of three in term 1 whose followers hold its no-op and have answered. */
+/** A leader of three in term 1 whose followers have acknowledged its no-op. */
 function idleLeader(options: ConstructorParameters<typeof TestMember>[0] = {}): TestMember {
   const leader = new TestMember({ limits: { quiesceTicks }, ...options });
   leader.becomeLeader();
@@ -106,7 +106,7 @@ test('a group never quiesces if quiesceTicks is 0', () => {
 });
 
 describe('a leader stays awake', () => {
-  /** Ticks enough to fall silent, with everybody answering but those who are named. */
+  /** Ticks long enough to quiesce. All followers respond except the listed ones. */
   function idle(leader: TestMember, { unheard = [] as number[] } = {}): boolean {
     for (let tick = 0; tick < 2 * quiesceTicks; tick++) {
       leader.tick();
@@ -277,7 +277,7 @@ describe('a quiesced leader is woken', () => {
   test('has a whole election timeout to hear from a quorum, then steps down', () => {
     const leader = sleepingLeader();
     leader.raft.wake();
-    // What was answered before the silence still holds for the first check.
+    // Responses from before quiescing still count for the first quorum check.
     leader.tick(2 * limits.electionTicksMin - 1);
     expect(leader.raft.status().role).toBe('leader');
     leader.tick();

@@ -43,7 +43,7 @@ test('a follower that misses a round is skipped while another one responds', () 
     return leader.settle().messages;
   };
   expect(read(1)).toEqual(round(1, [2]));
-  // The next heartbeat asks all.
+  // The next heartbeat goes to all followers.
   leader.tick();
   expect(leader.settle().messages).toEqual(round(2));
   expect(leader.receive(heartbeatResponse({ from: 3, term: 1, readRound: 2 })).reads).toEqual([
@@ -51,7 +51,7 @@ test('a follower that misses a round is skipped while another one responds', () 
   ]);
   expect(read(2)).toEqual(round(3, [3]));
   leader.receive(heartbeatResponse({ from: 3, term: 1, readRound: 3 }));
-  // It is back, and has answered a heartbeat as the other has.
+  // It is back, and both followers have acknowledged a heartbeat.
   leader.receive(heartbeatResponse({ from: 2, term: 1, readRound: 3 }));
   expect(read(3)).toEqual(round(4, [2]));
 });
@@ -93,7 +93,7 @@ test('a read that arrives during a round joins the next one, which starts as soo
   const first = leader.receive(heartbeatResponse({ term: 1, readRound: 1 }));
   expect(first.reads).toEqual([{ context: 1, index: 1 }]);
   expect(first.messages).toEqual(round(2, [2]));
-  // The late answer to the first round says nothing about the second.
+  // The late response to the first round does not confirm the second.
   expect(leader.receive(heartbeatResponse({ from: 3, term: 1, readRound: 1 })).reads).toEqual([]);
   expect(leader.receive(heartbeatResponse({ from: 3, term: 1, readRound: 2 })).reads).toEqual([
     { context: 2, index: 1 },
@@ -206,7 +206,7 @@ test('a leader that was deposed without knowing it serves no read', () => {
   const network = new Network();
   network.campaign(1);
   network.isolate(1);
-  // Time stands still at the old leader: it has no chance to notice its silence.
+  // The old leader gets no ticks, so it cannot notice that it is isolated.
   for (const id of [2, 3]) network.member(id).tick(11);
   network.run();
   expect(network.leaders()).toEqual([1, 2]);

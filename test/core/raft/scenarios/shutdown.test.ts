@@ -6,7 +6,7 @@ import { Network, type NetworkOptions } from '../network.ts';
 const { electionTicksMin, electionTicksMax } = limits;
 const statusOf = (network: Network, id: number) => network.member(id).raft.status();
 
-/** Three members, of which the first leads and all hold everything. */
+/** Three caught-up members, led by the first. */
 function led(options: NetworkOptions = {}): Network {
   const network = new Network(options);
   network.campaign(1);
@@ -14,7 +14,7 @@ function led(options: NetworkOptions = {}): Network {
   return network;
 }
 
-/** Who asks for votes from here on. */
+/** Records the members that request votes from now on. */
 function campaigners(network: Network): Set<number> {
   const asked = new Set<number>();
   network.filter(({ type, from }) => {

@@ -28,7 +28,7 @@ describe('a vote', () => {
     expect(member.receive(voteRequest({ from: 3, term: 3, last: [0, 0] })).messages).toEqual([]);
     expect(member.completeWrite()).toEqual([voted({ from: 1, to: 2, term: 3, granted: true })]);
     expect(member.completeWrite()).toEqual([voted({ from: 1, to: 3, term: 3, granted: false })]);
-    // Nothing new is said now, so nothing is waited for.
+    // The state is durable now, so the response is immediate.
     expect(member.receive(voteRequest({ from: 3, term: 3, last: [0, 0] })).messages).toEqual([
       voted({ from: 1, to: 3, term: 3, granted: false }),
     ]);
@@ -67,7 +67,7 @@ describe('a vote', () => {
     member.receive(voteRequest({ term: 3, last: [0, 0] }));
     member.receive(voteRequest({ from: 3, term: 4, last: [0, 0] }));
     member.completeWrite();
-    // Asked again between the two, it still waits.
+    // A request repeated between the two writes still waits.
     expect(member.receive(voteRequest({ from: 3, term: 4, last: [0, 0] })).messages).toEqual([]);
     const yes = voted({ from: 1, to: 3, term: 4, granted: true });
     expect([member.completeWrite(), member.completeWrite()]).toEqual([[yes], [yes]]);
@@ -78,7 +78,7 @@ describe('a vote', () => {
     network.member(1).diskHeld = true;
     network.campaign(1);
     expect(network.member(1).raft.status()).toMatchObject({ role: 'candidate', votedFor: 1 });
-    // Even a yes that arrives before does not make it a leader.
+    // Even a vote that arrives earlier does not make it leader.
     network.deliver(voted({ term: 1, granted: true }));
     expect(network.leaders()).toEqual([]);
     network.mail.push(...network.member(1).completeWrite());
@@ -137,7 +137,7 @@ test('ABA: an entry is written, replaced and put back; only its second write cou
   member.receive(appendEntries({ from: 2, term: 1, prev: [0, 0], entries: [x] }));
   member.receive(heartbeat({ from: 3, term: 2 }));
   member.receive(appendEntries({ from: 3, term: 2, prev: [0, 0], entries: [y] }));
-  // The leader of term 3 has x and never heard of y.
+  // The leader of term 3 has x but not y.
   member.receive(heartbeat({ from: 2, term: 3 }));
   member.receive(appendEntries({ from: 2, term: 3, prev: [0, 0], entries: [x] }));
   expect(member.writes.map((write) => [write.hardState?.currentTerm, write.truncateFrom, ...write.entries])).toEqual([
@@ -148,13 +148,13 @@ test('ABA: an entry is written, replaced and put back; only its second write cou
     [undefined, 1, x],
   ]);
 
-  // After each completion the leader asks again. On disk is x, then y; a crash would leave one of these.
+  // The leader retries after each completion. The disk has x, then y; a crash would leave one of them.
   const again = appendEntries({ from: 2, term: 3, prev: [1, 1] });
   for (let write = 1; write <= 3; write++) {
     expect(member.completeWrite()).toEqual([]);
     expect(member.receive(again).messages).toEqual([]);
   }
-  expect(member.completeWrite()).toEqual([]); // Its reply rode with a write that a truncation has overtaken.
+  expect(member.completeWrite()).toEqual([]); // A truncation dropped the response attached to this write.
   expect(member.receive(again).messages).toEqual([]);
   expect(member.completeWrite()).toEqual([appended({ from: 1, to: 2, term: 3, index: 1 })]);
   expect(member.receive(again).messages).toEqual([appended({ from: 1, to: 2, term: 3, index: 1 })]);

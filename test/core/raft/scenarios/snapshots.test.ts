@@ -31,7 +31,7 @@ const progressOf = (network: Network, of: number) =>
     ?.raft.status()
     .progress.find(({ replicaId }) => replicaId === of);
 
-/** Three members; the third one is cut off while the first, who leads, forgets the beginning of its log. */
+/** Three members. The third is isolated while the first, the leader, compacts its log. */
 function compacted(): Network {
   const network = new Network();
   network.campaign(1);
@@ -46,7 +46,7 @@ function compacted(): Network {
   return network;
 }
 
-/** What the shell of replica 1 hands over when replica 2 has sent it everything up to `index`. */
+/** The request that replica 1 passes to its core after receiving a snapshot at `index` from replica 2. */
 function snapshot(fields: Partial<Omit<InstallSnapshot, 'type'>> & { readonly index: InstallSnapshot['index'] }) {
   const configuration = foundedWith(configurationOf([1, 2, 3]));
   const request: InstallSnapshot = {
@@ -309,7 +309,7 @@ describe('an install', () => {
     expect(member.install(snapshot({ index: at(2), configuration }))).toBe('installing');
     expect(member.settle().configurations).toEqual([configuration]);
     expect(member.raft.configuration).toEqual(configuration);
-    // What was in force before is forgotten for good: a later one that is rolled back gives way to the snapshot's.
+    // Earlier configurations are gone: if a later one is truncated, the snapshot's applies again.
     const later = [configurationEntry(3, 5, configurationOf([1, 2]))];
     member.receive(appendEntries({ term: 5, prev: [2, 4], entries: later }));
     member.receive(appendEntries({ term: 6, prev: [2, 4], entries: [noop({ index: 3, term: 6 })] }));
@@ -338,7 +338,7 @@ describe('the disk', () => {
   test('writes that were pending when a snapshot arrived do not count when they complete', () => {
     const member = new TestMember({ term: 5 });
     member.diskHeld = true;
-    // Entries of a leader that has lost: they reach beyond the snapshot.
+    // Entries from a deposed leader, which extend past the snapshot.
     member.receive(appendEntries({ from: 3, term: 5, prev: [0, 0], entries: entriesOfTerms([2, 2, 2, 2, 2, 2]) }));
     member.receive(heartbeat({ term: 6 }));
     expect(member.install(snapshot({ index: at(4), term: inTerm(6) }))).toBe('installing');
@@ -348,7 +348,7 @@ describe('the disk', () => {
     while (member.writes.length > 0) member.completeWrite();
     expect(member.disk.entriesStored).toEqual([]);
     expect(member.disk.lastIndex()).toBe(4);
-    // An answer that speaks of the fourth entry waited for the snapshot, and a later one need not.
+    // The snapshot is durable now, so an acknowledgement of entry 4 no longer waits.
     expect(member.receive(appendEntries({ term: 6, prev: [4, 4] })).messages).toEqual([
       appended({ from: 1, to: 2, term: 6, index: 4 }),
     ]);
@@ -405,7 +405,7 @@ describe('the disk', () => {
     network.restart(3);
     expect(statusOf(network, 3).lastIndex).toBe(story.lastIndex);
     expect(network.appliedTexts(3)).toEqual(story.texts);
-    // As its shell does when the other's process is gone.
+    // Its node reports this when the peer's process dies.
     network.member(1).raft.snapshotEnded(replica(3));
     network.snapshotsHeld = false;
     network.pass(4);
@@ -418,7 +418,7 @@ describe('the disk', () => {
     member.receive(voteRequest({ term: 5, last: [6, 4] }));
     expect(member.install(snapshot({ index: at(6) }))).toBe('installing');
     member.settle();
-    // The answer to the vote was overtaken; nobody needs it any more, and the vote itself stays.
+    // The install drops the pending vote response, but the vote itself stays.
     expect(member.completeWrite()).toEqual([]);
     expect(member.completeWrite()).toEqual([appended({ from: 1, to: 2, term: 5, index: 6 })]);
     expect(member.disk.hardState).toEqual({ currentTerm: 5, votedFor: 2 });
@@ -483,7 +483,7 @@ describe('compaction', () => {
     expect(network.appliedTexts(1)).toEqual(['a', 'b', 'c']);
   });
 
-  /** Replica 2 has not answered for what filled its window, and all of that is compacted. */
+  /** Replica 2 has not acknowledged the entries that fill its window, and all of them are compacted. */
   function leaderWithFullWindow(): TestMember {
     const leader = new TestMember({ limits: { inflightMessagesMax: 1 } });
     leader.becomeLeader();
