@@ -60,7 +60,7 @@ export function connectionCases(way: Way): void {
     for (const framing of ['Content-Length: 100\r\n\r\nhalf', 'Transfer-Encoding: chunked\r\n\r\n4\r\nhalf\r\n']) {
       const connection = await RawConnection.open(way.baseUrl);
       connection.write(`PUT ${path} HTTP/1.1\r\n${forward}Expect: 100-continue\r\n${framing}`);
-      // The interim answer shows that the node has taken the request in and waits for the rest.
+      // The 100 response shows that the node has accepted the request and waits for its body.
       expect((await connection.answer())?.status).toBe(100);
       connection.socket.end();
       await connection.closed();

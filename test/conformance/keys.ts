@@ -22,7 +22,7 @@ export function base64Path(key: Uint8Array): string {
   return `/v1/kv64/${Buffer.from(key).toString('base64url')}`;
 }
 
-/** As `send`, through whichever node: answers are fetched from the leader. */
+/** Like `send`, but the node forwards the request to the leader. */
 export function ask(way: Way, call: Call): Promise<Answer> {
   return send(way.baseUrl, { ...call, headers: { 'Flotilla-Route': 'forward', ...call.headers } });
 }

@@ -13,7 +13,7 @@ export interface ServerUnderTest {
   close(): Promise<void>;
 }
 
-/** Where the cases find the server; set before the first of them runs. */
+/** The server's address. Set before the first case runs. */
 export interface Way {
   baseUrl: string;
 }

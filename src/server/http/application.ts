@@ -80,7 +80,7 @@ export function createApplication(context: HttpContext): Application {
 
   // The patterns have no groups, because Express would decode them, and a key must be decoded exactly once.
   for (const prefix of [keyPrefix, base64KeyPrefix]) {
-    application.all(startsWith(prefix), (request: Request) => handleKey(context, exchangeOf(request)));
+    application.all(new RegExp(`^${prefix}`), (request: Request) => handleKey(context, exchangeOf(request)));
   }
   // Registered first, because a route with a variable rest may match the same path.
   for (const route of routes.filter(allowsTrailingSlash)) {
@@ -111,7 +111,7 @@ function allowsTrailingSlash({ path }: Route): boolean {
   return !path.endsWith('/') && !path.includes('{') && path !== '/v1/kv' && path !== '/set';
 }
 
-/** These responses are counted only once they are built, so they are refused while the memory budget is overdrawn. */
+/** These responses are charged to the memory budget only once built, so they are refused while it is overdrawn. */
 const countedAfterwards: readonly Exchange['operation'][] = ['txn', 'cluster', 'page'];
 
 async function serveRoute(context: HttpContext, exchange: Exchange, route: Route): Promise<void> {
@@ -160,8 +160,4 @@ function handleUnserved(context: HttpContext, exchange: Exchange, error: unknown
 function isClientError(error: unknown): boolean {
   if (typeof error !== 'object' || error === null || !('status' in error)) return false;
   return typeof error.status === 'number' && error.status >= 400 && error.status < 500;
-}
-
-function startsWith(prefix: string): RegExp {
-  return new RegExp(`^${prefix}`);
 }

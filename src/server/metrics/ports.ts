@@ -33,7 +33,7 @@ export type Operation =
 
 export type BatchedOperation = 'get' | 'put' | 'delete' | 'increment' | 'touch' | 'txn';
 
-/** Derived from the response's status. `gone`: the client disconnected before its request was complete. */
+/** Derived from the response's status. `gone`: the client disconnected before the response. */
 export type RequestOutcome =
   | 'ok'
   | 'redirected'
@@ -52,7 +52,6 @@ export interface RequestMeter {
   responded(operation: Operation, outcome: RequestOutcome, ms: number): void;
   /** One operation or transaction within a `batch` or `batches` request has ended. */
   batched(operation: BatchedOperation, outcome: RequestOutcome): void;
-  /** A request got an error response. */
   refused(code: ErrorCode): void;
   /** A request took longer than `limits.slowRequestMs`. */
   slow(): void;
@@ -67,13 +66,11 @@ export interface HttpReadings {
   readonly plaintextConnections: number;
 }
 
-/** The response of `/metrics`. */
 export interface Exposition {
   readonly contentType: string;
   readonly text: string;
 }
 
-/** The HTTP server's interface to the metrics. */
 export interface HttpMetrics {
   readonly requests: RequestMeter;
   /** Sets the function that each scrape calls. */

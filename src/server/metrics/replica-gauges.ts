@@ -15,9 +15,7 @@ export class ReplicaGauges {
   readonly #replicas: Gauge<'state'>;
   readonly #each: PartitionGauges;
 
-  /**
-   * Above `partitionsMax`, all per-partition series are omitted, because a reader could not tell which were missing.
-   */
+  /** Above `partitionsMax`, all per-partition series are omitted, because a partial set would look complete. */
   constructor(registry: Registry, partitionsMax: number) {
     const registers = [registry];
     this.#partitionsMax = partitionsMax;

@@ -25,7 +25,6 @@ export class Tally<Label extends string> {
     this.#sum += value;
   }
 
-  /** The number of values in each bucket. */
   get counts(): readonly number[] {
     return this.#counts;
   }

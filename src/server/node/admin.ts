@@ -35,9 +35,7 @@ import type { UpgradeStatus } from '../../cluster/features/upgrade-status.ts';
 
 export interface NodeAdminOptions {
   readonly map: LiveMap;
-  /**
-   * What keeps the node from being ready apart from leaders: data that it has not rebuilt, or an unconfirmed policy.
-   */
+  /** Reasons for not being ready other than missing leaders: data that is not rebuilt, or an unconfirmed policy. */
   readonly missing: () => readonly string[];
   /** Problems with peer connections. They explain a node that is not ready, but do not make it so. */
   readonly connectivity: () => readonly string[];

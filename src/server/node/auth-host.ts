@@ -49,9 +49,9 @@ export class AuthHost implements AuthBackend {
       ...options,
       config: config.auth,
       confirm: async (payload, deadlineAt) => {
-        const asking = { partition: metadataPartition, payload, deadlineAt };
-        const answer = await questions.ask(this.#leader.confirmCall, asking);
-        return isUnanswered(answer) ? undefined : answer;
+        const args = { partition: metadataPartition, payload, deadlineAt };
+        const response = await questions.ask(this.#leader.confirmCall, args);
+        return isUnanswered(response) ? undefined : response;
       },
     });
     const ports = { ...options, ...knowledge, limits: config.limits };
@@ -104,10 +104,10 @@ export class AuthHost implements AuthBackend {
   }
 
   async changePolicy(payload: ChangeRequest, deadlineAt: number): Promise<PolicyChangeResponse | undefined> {
-    const asking = { partition: metadataPartition, payload, deadlineAt };
-    const answer = await this.#options.questions.ask(this.#leader.changeCall, asking);
-    if (!isUnanswered(answer)) return answer;
-    return answer.asked ? { type: 'unknown' } : undefined;
+    const args = { partition: metadataPartition, payload, deadlineAt };
+    const response = await this.#options.questions.ask(this.#leader.changeCall, args);
+    if (!isUnanswered(response)) return response;
+    return response.asked ? { type: 'unknown' } : undefined;
   }
 
   syncMembers(): Promise<MemberReports> {

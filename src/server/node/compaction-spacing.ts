@@ -22,7 +22,6 @@ export interface CompactionSpacingOptions {
   readonly nodeId: NodeId;
   readonly cycle: Pick<CompactionCycle, 'position' | 'onBegan' | 'mergeEarlyAt'>;
   readonly transport: Pick<Transport, 'request' | 'connected'>;
-  /** The nodes to notify. */
   readonly members: () => readonly NodeId[];
   readonly logger: Logger;
 }

@@ -2,7 +2,7 @@
  * Assembles a node: the transport, cluster bootstrap, and a replica of every group that the partition map assigns to
  * it. Everything below the HTTP server is connected here, both for real nodes (`node.ts`) and for simulated ones.
  *
- * The pieces are in `wiring/`. Their order matters: it fixes the order of timers and of the map's listeners.
+ * The steps are in `wiring/`. Their order matters: it fixes the order of timers and of the map's listeners.
  */
 import { assert } from '../../base/assert.ts';
 import type { Clock } from '../../base/clock.ts';
@@ -58,7 +58,6 @@ export interface NodeTransport extends Transport {
   /** Closes the connections that the binding's `exclusions` would refuse now. */
   dropExcluded?(): void;
   close(): Promise<void>;
-  /** The state of the connections to other nodes. */
   statistics?(): readonly PeerStatistics[];
 }
 
@@ -132,9 +131,7 @@ export interface ComposedNode {
   readonly servicePorts: ServicePorts;
   /** Every partition hosted here knows its leader, and tokens can be verified if they are required. */
   readonly ready: Promise<void>;
-  /** The local replica of a partition. */
   replica(partition: PartitionId): Replica | undefined;
-  /** Local readings for metrics. */
   readings(): NodeReadings;
   /** Transfers this node's leaderships where possible. The node keeps serving requests. */
   handOver(): Promise<void>;
@@ -196,7 +193,7 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
 function loadBase(parts: NodeParts): NodeBase {
   const { config, logger, clock, identity, supportedLevel } = parts;
   const { nodeId, formation } = identity.identity();
-  const founding = formation.phase === 'unformed' ? foundingOf(config) : formation.founding;
+  const founding = formation.phase === 'unformed' ? bootstrapListOf(config) : formation.founding;
   const map = new LiveMap(buildPartitionMap(bootstrapOf(founding)));
   map.merge(decodeMapChange(identity.map()) ?? { nodes: [], partitions: [] });
   const levels = new NodeLevels({ identity, supportedLevel, logger });
@@ -204,13 +201,12 @@ function loadBase(parts: NodeParts): NodeBase {
   return { parts, nodeId, founding, map, levels, events };
 }
 
-/** Registers the peer calls of every subsystem. */
 function serveSubsystems(subsystems: Subsystems): RpcServer {
-  const { parts, announcements, disks, merges, history, host, router, changes, transfers } = subsystems;
+  const { parts, announcements, disks, compactions, history, host, router, changes, transfers } = subsystems;
   const { monitor, metadata, formation, backups } = subsystems;
   const server = new RpcServer();
   backups.register(server);
-  for (const subsystem of [router, transfers, host, formation, metadata, disks, merges, changes, history]) {
+  for (const subsystem of [router, transfers, host, formation, metadata, disks, compactions, changes, history]) {
     subsystem?.register(server);
   }
   monitor.register(server);
@@ -223,8 +219,8 @@ function serveSubsystems(subsystems: Subsystems): RpcServer {
 /** Tracks the rebuild of a node that joined without data, and reports if the cluster has replaced its replicas. */
 function followRebuild({ parts, nodeId, map }: NodeBase): Rebuilding | undefined {
   const { incarnation } = parts.identity.identity();
-  const { rebuild, logger, onRebuilt: onWhole = () => undefined } = parts;
-  const rebuilding = rebuild && new Rebuilding({ map, nodeId, note: rebuild, logger, onRebuilt: onWhole });
+  const { rebuild, logger, onRebuilt = () => undefined } = parts;
+  const rebuilding = rebuild && new Rebuilding({ map, nodeId, note: rebuild, logger, onRebuilt });
   const checkSuperseded = (): void => {
     if (isSuperseded(map, { nodeId, incarnation })) parts.onSuperseded?.();
   };
@@ -252,7 +248,7 @@ function begin(result: FormationResult, { parts: { onFailure }, transport, host,
   }
 }
 
-function foundingOf({ bootstrap }: Config): string {
+function bootstrapListOf({ bootstrap }: Config): string {
   assert(bootstrap !== undefined, 'a node that has not joined a cluster has a bootstrap configuration');
   return encodeBootstrapList(bootstrap);
 }

@@ -20,6 +20,7 @@ import type { Clock } from '../../base/clock.ts';
 import type { IdentityStore } from '../../core/ports/identity.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { Transport } from '../../core/ports/transport.ts';
+import { clusterIdOf } from './lifecycle/exclusions.ts';
 import { memberSeenRpc, seenResponse } from './lifecycle/incarnations.ts';
 import { joinStateRpc } from '../../cluster/metadata/join-messages.ts';
 import type { RpcRegistry } from '../../network/rpc/server.ts';
@@ -49,7 +50,6 @@ export interface MetadataHostOptions {
   readonly onFailure: (error: unknown) => void;
   /** Makes the local replicas that the map places elsewhere check whether they were removed. */
   readonly checkUnplaced: () => void;
-  /** Whether the node is known to be low on disk space. */
   readonly isLow: (nodeId: NodeId) => boolean;
   /** The serial number of the certificate that this node presents to peers. */
   readonly ownSerial: () => string | undefined;
@@ -63,7 +63,7 @@ export class MetadataHost {
   readonly auth: AuthHost;
   readonly revocations: Revocations;
   readonly #options: MetadataHostOptions;
-  readonly #questions: LeaderCalls;
+  readonly #leaderCalls: LeaderCalls;
   readonly #members: GroupMembers;
   readonly #controller: Controller;
   readonly #exchange: MapExchange;
@@ -76,8 +76,8 @@ export class MetadataHost {
     this.#options = options;
     const { config, map, state, groups, knowledge, identity, levels, clock } = options;
     const { nodeId, replicas, transport } = knowledge;
-    this.#questions = new LeaderCalls({ ...knowledge, clock, limits: config.limits });
-    this.#members = new GroupMembers({ questions: this.#questions, replicas, groups });
+    this.#leaderCalls = new LeaderCalls({ ...knowledge, clock, limits: config.limits });
+    this.#members = new GroupMembers({ questions: this.#leaderCalls, replicas, groups });
     const levelExchange = new LevelExchange({ ...options, transport, limits: config.limits });
     this.#levelExchange = levelExchange;
     this.#exchange = new MapExchange({
@@ -108,9 +108,9 @@ export class MetadataHost {
         founding: options.founding,
       },
     });
-    this.control = new Control(this.#questions, this.#controller);
-    this.upgrade = new Upgrade({ levels, levelExchange, questions: this.#questions, controller: this.#controller });
-    this.auth = new AuthHost({ ...options, questions: this.#questions });
+    this.control = new Control(this.#leaderCalls, this.#controller);
+    this.upgrade = new Upgrade({ levels, levelExchange, questions: this.#leaderCalls, controller: this.#controller });
+    this.auth = new AuthHost({ ...options, questions: this.#leaderCalls });
     this.#savedEssentials = essentialsOf(storedMap(identity) ?? map);
     map.onChange(() => {
       if (this.#controller.leads()) this.#exchange.announce();
@@ -140,7 +140,7 @@ export class MetadataHost {
   }
 
   leaderChanged(partition: PartitionId): void {
-    this.#questions.leaderChanged(partition);
+    this.#leaderCalls.leaderChanged(partition);
     this.#controller.leaderChanged();
     if (partition !== metadataPartition || !this.#controller.leads()) return;
     this.#exchange.announce();
@@ -199,9 +199,4 @@ function essentialsOf(map: LiveMap): string {
   const members = memberNodes(map).map(({ nodeId }) => nodeId);
   const returning = map.changesSince(0).nodes.flatMap(({ record }) => (mayReturn(record) ? [record.nodeId] : []));
   return JSON.stringify([map.replicationFactor, members, returning, map.revoked.length]);
-}
-
-function clusterIdOf(identity: IdentityStore): string {
-  const { formation } = identity.identity();
-  return formation.phase === 'unformed' ? '' : formation.clusterId;
 }

@@ -63,7 +63,6 @@ export interface NodeOptions {
   readonly askToJoin: (addresses: readonly string[], own: NodeAddresses) => Promise<void>;
   /** A former member cannot start until its peers or an operator act. `reason` says what to do. */
   readonly onWaiting: (reason: string) => void;
-  /** Observes each batch that storage writes. */
   readonly meter?: StorageMeter;
   readonly figures?: NodeParts['figures'];
 }
@@ -72,7 +71,6 @@ export interface RunningNode {
   /** May differ from the `advertise` settings: see `lifecycle/advertised.ts`. */
   readonly advertised: NodeAddresses;
   readonly services: Services;
-  /** Local readings for metrics. */
   readings(): NodeReadings;
   /** Every partition hosted here knows its leader. */
   readonly ready: Promise<void>;
@@ -82,7 +80,6 @@ export interface RunningNode {
   rejoinAddresses(error: Error): readonly string[] | undefined;
   /** Resolves when the disk is nearly full. Nothing has failed yet, so the node can still shut down cleanly. */
   readonly full: Promise<Error>;
-  /** Transfers this node's leaderships where possible. The node keeps serving requests. */
   handOver(): Promise<void>;
   /** Responds to waiting requests, flushes pending writes and closes. */
   close(): Promise<void>;
@@ -91,8 +88,8 @@ export interface RunningNode {
 /**
  * Opens the data directory, listens for peers and starts the node. Resolves before the cluster is bootstrapped or has
  * leaders: see `ready`. A corrupt or stale directory is quarantined, and the node rejoins empty
- * (`quarantine/doubt.ts`). Rejects with a one-line message if the directory or a port cannot be used. Never settles for
- * a removed node.
+ * (`quarantine/quarantined-directory.ts`). Rejects with a one-line message if the directory or a port cannot be used.
+ * Never settles for a removed node.
  */
 export function startNode(options: NodeOptions): Promise<RunningNode> {
   return startOrQuarantine(options, { listeners: [] });
@@ -109,20 +106,20 @@ async function startOrQuarantine(options: NodeOptions, inherited: Inherited): Pr
     return await startOn(options, inherited);
   } catch (error) {
     if (!(error instanceof DirectoryInDoubt)) throw error;
-    const { doubt, joinAt } = error;
-    if (joinAt.length === 0) throw new Error(irreplaceable(config.dataDir, doubt), { cause: error });
+    const { doubt: marker, joinAt } = error;
+    if (joinAt.length === 0) throw new Error(irreplaceable(config.dataDir, marker), { cause: error });
     // If the move fails, the peer that proved the directory stale may be down at the next start.
-    if (doubt.kind === 'old copy') mark(config.dataDir, doubt, logger);
+    if (marker.kind === 'old copy') mark(config.dataDir, marker, logger);
     const { setAsideMax } = config.storage;
     const { movedTo } = await quarantineDirectory(config.dataDir, {
-      doubt,
+      doubt: marker,
       wallMs: systemClock.wallMs(),
       setAsideMax,
       joinAt,
     });
     logger.error(
-      { reason: doubt.reason, movedTo },
-      `quarantined the ${doubt.kind === 'damaged' ? 'corrupt' : 'stale'} data directory; rejoining the cluster`,
+      { reason: marker.reason, movedTo },
+      `quarantined the ${marker.kind === 'damaged' ? 'corrupt' : 'stale'} data directory; rejoining the cluster`,
     );
     return startOrQuarantine({ ...options, joinAt }, inherited);
   }
@@ -138,8 +135,8 @@ async function startOn(options: NodeOptions, inherited: Inherited): Promise<Runn
   const disk = diskSpaceOf(config.dataDir);
   await checkSpaceToStart(disk, { directory: config.dataDir, freeBytesStop: config.storage.diskFreeBytesStop });
   const opened: { identity?: OpenIdentity; storage?: Storage } = {};
-  const quarantineError = (doubt: QuarantineMarker): DirectoryInDoubt =>
-    new DirectoryInDoubt(doubt, rebuildSources({ config, identity: opened.identity, joinAt }));
+  const quarantineError = (marker: QuarantineMarker): DirectoryInDoubt =>
+    new DirectoryInDoubt(marker, rebuildSources({ config, identity: opened.identity, joinAt }));
   const admission = new WriteAdmission({ limits: config.limits, now: () => clock.monotonicMs() });
   try {
     const identity = await openIdentity({
@@ -223,10 +220,10 @@ async function startOn(options: NodeOptions, inherited: Inherited): Promise<Runn
     let isMarked = false;
     failure.onReport((error) => {
       node.halt();
-      const doubt = quarantineCauseOf(error);
+      const marker = quarantineCauseOf(error);
       // The only copy of the data is never quarantined.
-      if (doubt === undefined || rebuildSources({ config, identity, joinAt }).length === 0) return;
-      isMarked = mark(config.dataDir, doubt, logger);
+      if (marker === undefined || rebuildSources({ config, identity, joinAt }).length === 0) return;
+      isMarked = mark(config.dataDir, marker, logger);
     });
     return {
       advertised,
@@ -248,13 +245,13 @@ async function startOn(options: NodeOptions, inherited: Inherited): Promise<Runn
       },
     };
   } catch (error) {
-    const doubt =
+    const thrown =
       error instanceof StorageDamage
         ? quarantineError({ kind: 'damaged', reason: error.message, atStartup: true })
         : error;
     await opened.storage?.close();
     await opened.identity?.close();
-    throw doubt;
+    throw thrown;
   }
 }
 
@@ -362,9 +359,9 @@ function meterOf(admission: WriteAdmission, meter: StorageMeter | undefined): St
 }
 
 /** Writes the quarantine marker for the next start. Returns false if that fails, in which case the node must exit. */
-function mark(directory: string, doubt: QuarantineMarker, logger: Logger): boolean {
+function mark(directory: string, marker: QuarantineMarker, logger: Logger): boolean {
   try {
-    writeQuarantineMarker(directory, doubt);
+    writeQuarantineMarker(directory, marker);
     return true;
   } catch (error) {
     logger.error({ err: error }, 'cannot write the quarantine marker; check the disk before restarting this node');

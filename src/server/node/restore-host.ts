@@ -53,7 +53,7 @@ const mapRecordsPerEntry = 64;
 
 export class RestoreHost implements RestoreBackend {
   readonly #ports: RestoreHostPorts;
-  readonly #questions: LeaderCalls;
+  readonly #leaderCalls: LeaderCalls;
 
   readonly #step: LeaderCall<StepRequest, Applied | Blocked> = {
     kind: 'restore.step',
@@ -90,40 +90,40 @@ export class RestoreHost implements RestoreBackend {
 
   constructor(ports: RestoreHostPorts) {
     this.#ports = ports;
-    this.#questions = new LeaderCalls(ports);
+    this.#leaderCalls = new LeaderCalls(ports);
   }
 
   register(server: RpcRegistry): void {
-    this.#questions.register(server, this.#step);
-    this.#questions.register(server, this.#leftovers);
-    this.#questions.register(server, this.#raise);
-    this.#questions.register(server, this.#record);
+    this.#leaderCalls.register(server, this.#step);
+    this.#leaderCalls.register(server, this.#leftovers);
+    this.#leaderCalls.register(server, this.#raise);
+    this.#leaderCalls.register(server, this.#record);
   }
 
   async step(partition: PartitionId, command: RestoreCommand, deadlineAt: number): Promise<RestoreResult | Blocked> {
-    const answer = await this.#ask(this.#step, { partition, payload: { body: encodeCommand(command) }, deadlineAt });
-    return answer.type === 'blocked' ? answer : (decodeResult(asBuffer(answer.result)) as RestoreResult);
+    const response = await this.#call(this.#step, { partition, payload: { body: encodeCommand(command) }, deadlineAt });
+    return response.type === 'blocked' ? response : (decodeResult(asBuffer(response.result)) as RestoreResult);
   }
 
   leftovers(from: Uint8Array, { attempt, ...call }: AttemptCall): Promise<KeyPage | Blocked> {
-    return this.#ask(this.#leftovers, { ...call, payload: { attempt, from } });
+    return this.#call(this.#leftovers, { ...call, payload: { attempt, from } });
   }
 
   raiseGeneration(generation: number, { attempt, ...call }: AttemptCall): Promise<Done | Blocked> {
-    return this.#ask(this.#raise, { ...call, payload: { attempt, generation } });
+    return this.#call(this.#raise, { ...call, payload: { attempt, generation } });
   }
 
   recordGeneration(generation: number, deadlineAt: number): Promise<Done | Blocked> {
-    return this.#ask(this.#record, { partition: metadataPartition, payload: { generation }, deadlineAt });
+    return this.#call(this.#record, { partition: metadataPartition, payload: { generation }, deadlineAt });
   }
 
-  async #ask<Payload extends Fields, Answer extends Fields>(
-    question: LeaderCall<Payload, Answer>,
-    asking: LeaderCallArgs<Payload>,
-  ): Promise<Answer | Blocked> {
+  async #call<Payload extends Fields, Reply extends Fields>(
+    call: LeaderCall<Payload, Reply>,
+    args: LeaderCallArgs<Payload>,
+  ): Promise<Reply | Blocked> {
     if (this.#ports.isStopped()) return blocked('the node that runs the restore is shutting down', true);
-    const answer = await this.#questions.ask(question, asking);
-    return isUnanswered(answer) ? blocked('no leader responds') : answer;
+    const response = await this.#leaderCalls.ask(call, args);
+    return isUnanswered(response) ? blocked('no leader responds') : response;
   }
 
   async #propose(partition: PartitionId, body: Uint8Array, deadlineAt: number): Promise<Applied | Blocked | undefined> {
@@ -135,10 +135,10 @@ export class RestoreHost implements RestoreBackend {
   }
 
   /** Undefined makes the caller look for another leader. */
-  async #asLeader<Answer>(
+  async #asLeader<Reply>(
     partition: PartitionId,
-    serve: (replica: Replica) => Answer | Promise<Answer>,
-  ): Promise<Answer | undefined> {
+    serve: (replica: Replica) => Reply | Promise<Reply>,
+  ): Promise<Reply | undefined> {
     const replica = this.#ports.replicas.replica(partition);
     if (replica?.leads !== true) return undefined;
     try {

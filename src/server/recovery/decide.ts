@@ -102,12 +102,12 @@ function lastStay(map: LiveMap, surveys: readonly Survey[], nodeId: NodeId): num
 }
 
 function verdictsOf(map: LiveMap, surveys: readonly Survey[], lost: ReadonlySet<NodeId>): readonly Verdict[] {
-  const beginnings = new Map<NodeId, number>();
+  const recoveriesByNode = new Map<NodeId, number>();
   return [map.metadata, ...map.partitions].map((partition) => {
-    const verdict = verdictOf({ surveys, lost, partition, recoveriesByNode: beginnings });
+    const verdict = verdictOf({ surveys, lost, partition, recoveriesByNode });
     if ('beginning' in verdict) {
       const { nodeId } = verdict.beginning;
-      beginnings.set(nodeId, (beginnings.get(nodeId) ?? 0) + 1);
+      recoveriesByNode.set(nodeId, (recoveriesByNode.get(nodeId) ?? 0) + 1);
     }
     return verdict;
   });

@@ -35,8 +35,7 @@ export interface RecoveredMetadataInput {
   readonly lost: readonly LostNode[];
 }
 
-/** Records per log entry. */
-const recordsMax = 256;
+const recordsPerEntry = 256;
 
 /** Undefined if the metadata group is not being recovered, because only its own majority may write to it. */
 export function recoveredMetadataOf(input: RecoveredMetadataInput): RecoveredMetadata | undefined {
@@ -59,8 +58,8 @@ export function recoveredMetadataOf(input: RecoveredMetadataInput): RecoveredMet
   };
   const entries: Entry[] = [];
   const change = { nodes: [] as MapChange['nodes'][number][], partitions: [] as MapChange['partitions'][number][] };
-  for (let at = 0; at < records.length; at += recordsMax) {
-    const some = records.slice(at, at + recordsMax);
+  for (let at = 0; at < records.length; at += recordsPerEntry) {
+    const some = records.slice(at, at + recordsPerEntry);
     const index = (beginning.index + 1 + entries.length) as LogIndex;
     const revision = revisionOf(incarnation, index);
     for (const { type, record } of some) {

@@ -14,7 +14,6 @@ import type { IdentityStore, PeerIncarnation } from '../../core/ports/identity.t
 import type { NodeId, PartitionId, ReplicaDescriptor } from '../../core/ports/ids.ts';
 import type { QuarantineStore, Storage } from '../../core/ports/storage.ts';
 
-/** One stored replica. */
 export interface SurveyedReplica {
   readonly partition: PartitionId;
   readonly replicaId: ReplicaId;
@@ -76,7 +75,7 @@ export interface SurveyParts {
 
 /** Includes initial replicas that have never been written to. Refuses a node that is not a cluster member. */
 export async function surveyOf(parts: SurveyParts): Promise<Survey | { readonly refused: string }> {
-  const { identity, storage, quarantine: doubts } = parts;
+  const { identity, storage, quarantine } = parts;
   const { nodeId, clusterName, formation } = identity.identity();
   if (formation.phase !== 'formed')
     return {
@@ -90,7 +89,7 @@ export async function surveyOf(parts: SurveyParts): Promise<Survey | { readonly 
   const replicas = partitions.flatMap((partition) => {
     const replicaId = hostedReplica(storage, nodeId, partition);
     // A quarantined replica cannot be trusted as a source. Its node has it removed after the restart.
-    const isQuarantined = doubts
+    const isQuarantined = quarantine
       .all()
       .some((entry) => entry.partition === partition.id && entry.replicaId === replicaId);
     return replicaId === undefined || isQuarantined ? [] : [surveyReplica(storage, partition, replicaId)];

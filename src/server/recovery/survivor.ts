@@ -187,11 +187,10 @@ class StoppedNode implements Survivor {
   }
 }
 
-/** The polling interval for unfinished replica deletions. */
-const pauseMs = 20;
+const deletionPollMs = 20;
 
 function pause(): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, pauseMs));
+  return new Promise((resolve) => setTimeout(resolve, deletionPollMs));
 }
 
 export function isStored({ partitions }: RecoveryBegun, replicas: readonly SurveyedReplica[]): boolean {

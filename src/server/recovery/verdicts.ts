@@ -6,7 +6,6 @@ import type { Configuration, LogIndex, ReplicaId, Term } from '../../core/raft/t
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { Survey, SurveyedReplica } from './survey.ts';
 
-/** A surviving replica and its node. */
 export interface SurvivingReplica {
   readonly nodeId: NodeId;
   readonly replica: SurveyedReplica;
@@ -101,8 +100,8 @@ export function compareLogs(
 }
 
 /** The most up-to-date log ranks first, because it has every committed entry that any survivor has. */
-function byRank(a: SurvivingReplica, b: SurvivingReplica, { recoveriesByNode: beginnings }: VerdictInput): number {
-  const load = ({ nodeId }: SurvivingReplica): number => beginnings.get(nodeId) ?? 0;
+function byRank(a: SurvivingReplica, b: SurvivingReplica, { recoveriesByNode }: VerdictInput): number {
+  const load = ({ nodeId }: SurvivingReplica): number => recoveriesByNode.get(nodeId) ?? 0;
   return (
     compareLogs(b.replica, a.replica) ||
     Number(b.replica.votes) - Number(a.replica.votes) ||
@@ -146,8 +145,8 @@ function recoveredReplicaOf(input: VerdictInput, from: SurvivingReplica | undefi
 }
 
 /** A partition without survivors restarts on the node with the fewest recovered partitions. */
-function leastLoadedNode({ surveys, recoveriesByNode: beginnings }: VerdictInput): NodeId {
-  const load = ({ nodeId }: Survey): number => beginnings.get(nodeId) ?? 0;
+function leastLoadedNode({ surveys, recoveriesByNode }: VerdictInput): NodeId {
+  const load = ({ nodeId }: Survey): number => recoveriesByNode.get(nodeId) ?? 0;
   const [place] = surveys.toSorted((a, b) => load(a) - load(b) || compareText(a.nodeId, b.nodeId));
   return place?.nodeId as NodeId;
 }

@@ -20,7 +20,7 @@ export interface Principal {
 
 export const anonymous: Principal = { tokenHash: undefined, id: '', address: undefined };
 
-/** Other credentials count as none: a proxy in front of an open cluster may pass on its own. */
+/** Anything but a Flotilla token is ignored: a proxy in front of an open cluster may forward its own credentials. */
 export function principalOf(token: string | undefined, address?: string): Principal {
   if (token === undefined || !isToken(token)) return { ...anonymous, address };
   const hash = tokenHash(token);

@@ -29,7 +29,6 @@ export interface KvBackend {
   endWatches(): void;
 }
 
-/** The dependencies of the service's operations. */
 export interface ServicePorts {
   readonly backend: KvBackend;
   readonly clock: Clock;

@@ -82,7 +82,6 @@ export class KvService {
     read(ports, key, consistency, context).then(caller.answer, caller.fail);
   }
 
-  /** Puts or deletes one key. */
   write(operation: PutOperation | DeleteOperation, context: RequestContext, caller: KeyCallbacks): void {
     const refused =
       this.#admitOperation(context, operation) ??

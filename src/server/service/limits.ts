@@ -32,7 +32,6 @@ export function checkOperation(operation: Operation, limits: LimitsConfig): Refu
   );
 }
 
-/** Checks the length of a list of operations or comparisons. */
 export function checkCount(items: readonly unknown[]): Refusal | undefined {
   if (items.length <= operationsMax) return undefined;
   return refusal('invalid_request', `A list has ${items.length} entries; at most ${operationsMax} are allowed.`);

@@ -33,7 +33,7 @@ export const sessionExpired = refusal(
     'key to find out whether it was applied.',
 );
 
-/** For results that have no `type` of their own, or another kind of `refused`. */
+/** Also works for results that have no `type`, or that use `refused` for something else. */
 export function isRefusal(result: object | undefined): result is Refusal {
   return result !== undefined && 'code' in result && 'type' in result && result.type === 'refused';
 }

@@ -9,7 +9,7 @@ import type { Answer } from './http-client.ts';
 const ajv = new Ajv({ allErrors: true, allowUnionTypes: true, strict: true });
 const validators = new Map(Object.entries(schemas).map(([name, schema]) => [name, ajv.compile(schema)]));
 
-/** The body, once it is known to be one line of JSON that the schema allows. */
+/** Returns the body, after checking that it is one line of JSON that matches the schema. */
 export function expectJson(answer: Answer | undefined, schema: SchemaName, contentType = 'application/json'): unknown {
   assert(answer !== undefined, 'the connection was closed without an answer');
   expect(answer.headers['content-type']).toBe(contentType);

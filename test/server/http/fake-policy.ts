@@ -1,4 +1,5 @@
 /** A policy in memory, changed by the real rules, in place of the metadata group. It requires no tokens by default. */
+import { KnownTokens } from '../../../src/cluster/auth/known-tokens.ts';
 import type { MemberReports } from '../../../src/cluster/auth/members.ts';
 import { changePolicy } from '../../../src/cluster/auth/policy-changes.ts';
 import type { PolicyChangeResponse, ChangeRequest } from '../../../src/cluster/auth/policy-leader.ts';
@@ -11,6 +12,7 @@ import type { AuthBackend } from '../../../src/server/service/auth/auth-service.
 export class FakePolicy implements AuthBackend {
   required = false;
   policy: Policy = emptyPolicy;
+  readonly lastKnown = new KnownTokens(undefined);
   readonly #wallMs: () => number;
   #notify: () => void = () => undefined;
 
@@ -43,6 +45,7 @@ export class FakePolicy implements AuthBackend {
     const changed = changePolicy(this.policy, change, context);
     if (changed.type === 'refused') return Promise.resolve({ ...changed });
     this.policy = change.type === 'enable' ? { ...changed.policy, state: 'enabled' } : changed.policy;
+    this.lastKnown.replace(this.policy.tokens);
     this.required ||= change.type === 'enable';
     this.#notify();
     return Promise.resolve({ type: 'changed', created: changed.created });

@@ -38,7 +38,7 @@ export function send(baseUrl: string, call: Call): Promise<Answer> {
   });
 }
 
-/** A bare connection: what is written goes out as it is, what comes back is kept. */
+/** A raw connection: it sends bytes unchanged and records what it receives. */
 export class RawConnection {
   readonly socket: Socket;
   #received = Buffer.alloc(0);

@@ -143,7 +143,7 @@ describe('batch', () => {
     expect(front.node.seen.length).toBe(100);
 
     front.node.seen.length = 0;
-    // The first is answered only once all the others of the hundred were asked for.
+    // The first read completes only once all 100 have been requested.
     front.node.answerNext(async (_, store) => {
       await expect.poll(() => front.node.seen.length).toBeGreaterThanOrEqual(100);
       return store();

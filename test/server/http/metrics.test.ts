@@ -126,7 +126,7 @@ describe('counters', () => {
       ]);
     };
     await some('first');
-    // A scrape is a request as well, counted once it is answered.
+    // A scrape is a request too, counted after its response.
     await scrape();
     const before = await scrape();
     for (let n = 0; n < 1000; n += 1) await some(`other${n}`);

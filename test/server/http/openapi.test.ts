@@ -12,7 +12,7 @@ import { startFront, type Front } from './start-front.ts';
 let front: Front;
 beforeAll(async () => {
   front = await startFront();
-  // A watch would go on for ever.
+  // A watch would never end.
   front.node.watchOutcome = ({ begin }) => {
     begin().end({ type: 'shutting_down' });
     return { type: 'watching', close: () => undefined };
@@ -35,14 +35,14 @@ const operations = Object.entries(document.paths).flatMap(([path, item]) =>
   Object.entries(item).map(([method, operation]) => ({ path, method: method.toUpperCase(), operation })),
 );
 
-/** The methods of each route, as the application has it. */
+/** The methods of each route in the application. */
 const registered = new Map<string, readonly string[]>([
   [keyPrefix, keyMethods.split(', ')],
   [base64KeyPrefix, keyMethods.split(', ')],
   ...routes.map(({ path, methods }) => [path, methods] as const),
 ]);
 
-/** As the application names it: whole, or up to where what varies begins. */
+/** The path as the application registers it: whole, or up to its variable part. */
 function registeredPath(path: string): string {
   return registered.has(path) ? path : path.slice(0, path.lastIndexOf('/', path.indexOf('{')) + 1);
 }
@@ -118,7 +118,7 @@ it('is served as it is', async () => {
   expectProblem(await send(front.baseUrl, { path: '/openapi.json?version=2' }), 'invalid_request');
 });
 
-/** Of every JSON body that is taken or answered. What is no JSON is bytes or a page. */
+/** The schemas of all JSON request and response bodies. Other bodies are bytes or HTML. */
 function bodySchemas(): { readonly $ref: string }[] {
   const found: { readonly $ref: string }[] = [];
   const walk = (value: unknown): void => {

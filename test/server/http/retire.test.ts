@@ -8,7 +8,7 @@ const drainIdleMs = 250;
 
 let front: Front;
 let now = 1000;
-/** Passes with each look at the clock. */
+/** The time that passes with each read of the clock, in ms. */
 let passing = 0;
 beforeEach(async () => {
   passing = 0;
@@ -24,7 +24,7 @@ afterEach(async () => {
 const get = 'GET /v1/kv/a HTTP/1.1\r\nHost: x\r\n\r\n';
 const put = 'PUT /v1/kv/a HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\n\r\nx';
 
-/** A connection that was used before, as a client keeps it. */
+/** An idle keep-alive connection that has served a request. */
 async function idleConnection(): Promise<RawConnection> {
   const connection = await RawConnection.open(front.baseUrl);
   connection.write('GET /livez HTTP/1.1\r\nHost: x\r\n\r\n');
@@ -54,7 +54,7 @@ it('a closing server accepts no connections, keeps serving, and closes each conn
 
 it('no response closes its connection before the listener is closed, which could reset a reconnecting client', async () => {
   const kept = await idleConnection();
-  // No look finds a quiet moment, so the listener stays open for as long as it may.
+  // No event loop turn looks short, so the listener stays open for the maximum time.
   passing = 1;
   const closed = front.server.close(60_000);
   for (let closing = false; !closing;) {
@@ -87,7 +87,7 @@ it('a request in transit on an idle connection is served, while new connections 
   const answer = await kept.answer();
   expect(answer?.status).toBe(201);
   expect(answer?.headers.connection).toBe('close');
-  // Nobody is left to wait for.
+  // No connection is left to wait for.
   await closed;
 });
 
@@ -106,7 +106,7 @@ it('a request that races with the close of its connection gets an error, and is 
   const witness = await idleConnection();
   const closed = front.server.close(60_000);
   await untilNobodyIsLetIn();
-  // The client is busy with other things while its connection is closed, and then sends.
+  // The client does not notice that its connection was closed, and sends a request.
   kept.socket.pause();
   now += drainIdleMs;
   expectProblem(await witness.answer(), 'shutting_down');

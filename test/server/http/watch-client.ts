@@ -33,9 +33,9 @@ export class WatchClient {
     });
   }
 
-  /** Everything that has come once it ends in `ending`, or all that ever came. */
+  /** Returns everything received, once that ends in `ending` or the stream has ended. */
   async until(ending: string): Promise<string> {
-    // Of what comes in one piece or two.
+    // The ending may span two chunks.
     while (!this.#pieces.slice(-2).join('').endsWith(ending) && !this.#ended) await this.#more();
     return this.#pieces.join('');
   }

@@ -36,7 +36,7 @@ describe('a client that disconnects', () => {
     await closedWatches(1);
     sinkAt(1).bookmark('c1');
     expect(front.node.watchesClosed).toBe(1);
-    // What is still told to the one that has gone does no harm, and is not kept.
+    // Output for a disconnected watcher is dropped without an error.
     sinkAt(0).bookmark('c1');
     sinkAt(0).end({ type: 'shutting_down' });
     expect(sinkAt(0).queuedBytes()).toBe(0);
@@ -88,7 +88,7 @@ describe('other requests', () => {
     expect((await connection.answer())?.status).toBe(201);
     expect((await connection.answer())?.body.toString()).toBe('x');
     connection.destroy();
-    // Nor do they count less than nothing once they are over.
+    // Ending them must not make the count of requests in flight negative.
     for (const { sink } of front.node.watches) sink.end({ type: 'shutting_down' });
     await closedWatches(5);
     let release = (): void => {};
@@ -108,7 +108,7 @@ describe('other requests', () => {
     await opened(3);
     expect((await send(front.baseUrl, { path: '/v1/kv/a' })).status).toBe(404);
     for (const { sink } of front.node.watches) sink.end({ type: 'shutting_down' });
-    // Nothing comes behind it.
+    // A watch is the last response on its connection.
     for (const connection of connections) await connection.closed();
     expect((await send(front.baseUrl, { path: '/v1/kv/a' })).status).toBe(404);
   });
@@ -178,7 +178,7 @@ describe('a stalled reader', () => {
     const told = await client.until('id: c48\nevent: bookmark\ndata: {}\n\n');
     expect(told.match(/^event: put$/gm)).toHaveLength(48);
     expect(front.node.watchesClosed).toBe(0);
-    // And may stop again.
+    // The client may stop reading again.
     client.answer.pause();
     fill(sink);
     isDrained = false;
@@ -188,7 +188,7 @@ describe('a stalled reader', () => {
     client.leave();
     await drainedAgain;
     process.off('warning', warn);
-    // However much is told, one alone waits for the reader.
+    // However many events are queued, only one listener waits for the reader.
     expect(warnings).toEqual([]);
   });
 

@@ -27,7 +27,7 @@ const ndjson = { Accept: 'application/x-ndjson' };
 async function open(query = '', headers: Record<string, string> = {}): Promise<WatchClient> {
   const before = front.node.watches.length;
   const opened = WatchClient.open(front.baseUrl, `/v1/watch${query}`, headers);
-  // Lines come without anything before them, as headers do.
+  // Unlike an event stream, NDJSON has no preamble, so send a first line.
   if (headers['Accept'] === ndjson.Accept) {
     await expect.poll(() => front.node.watches.length).toBeGreaterThan(before);
     lastSink().bookmark('c0');
@@ -86,7 +86,7 @@ describe('the stream', () => {
         `id: c3\nevent: delete\ndata: ${removedData}\n\n`,
         `id: c4\nevent: expire\ndata: ${expiredData}\n\n`,
         'id: c5\nevent: bookmark\ndata: {}\n\n',
-        // Without an id: it is no place to go on from.
+        // It has no id, because it is not a position to resume from.
         `event: end\ndata: ${endData}\n\n`,
       ].join(''),
     );
@@ -121,7 +121,7 @@ describe('the stream', () => {
   ] as const)('ends with a problem that says why: %j', async (end, code, detail) => {
     const client = await open();
     lastSink().end(end);
-    // Nothing is told behind it, and the answer is whole.
+    // Nothing is sent after the end, and the response is complete.
     lastSink().bookmark('c9');
     lastSink().end({ type: 'shutting_down' });
     const [, told = ''] = (await client.all()).split('event: end\ndata: ');

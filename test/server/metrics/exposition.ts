@@ -19,7 +19,7 @@ const typeLine = new RegExp(`^# TYPE (${name}) (counter|gauge|histogram)$`);
 const sampleLine = new RegExp(`^(${name})(?:\\{(.+)\\})? (\\S+)$`);
 const label = /^([a-zA-Z_][a-zA-Z0-9_]*)="((?:[^"\\\n]|\\[\\"n])*)"(?:,|$)/;
 
-/** Throws at the first line that is not as it should be. */
+/** Throws at the first malformed line. */
 export function parseExposition(text: string): ReadonlyMap<string, Family> {
   if (!text.endsWith('\n')) throw new Error('the last line does not end in a newline');
   const families = new Map<string, Family & { readonly samples: Sample[] }>();
@@ -73,7 +73,7 @@ function belongs({ name: sampleName, labels }: Sample, family: Family): boolean 
   return suffix === '_bucket' ? 'le' in labels : suffix === '_sum' || suffix === '_count';
 }
 
-/** Buckets only grow, and the last one is +Inf and what `_count` says. */
+/** Buckets are cumulative, and the last one is +Inf and equals `_count`. */
 function checkHistogram({ name: family, samples }: Family): void {
   const key = ({ labels }: Sample): string =>
     JSON.stringify(Object.entries(labels).filter(([labelName]) => labelName !== 'le'));
@@ -89,7 +89,7 @@ function checkHistogram({ name: family, samples }: Family): void {
   }
 }
 
-/** One value; undefined when there is no such series. `labels` has to be all of them. */
+/** Undefined if there is no such series. `labels` must be complete. */
 export function valueOf(
   families: ReadonlyMap<string, Family>,
   sample: string,

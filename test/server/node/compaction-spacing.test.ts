@@ -51,12 +51,12 @@ class SpacedNode {
   async write(): Promise<void> {
     this.cycle.wrote(batchBytes);
     this.level.write(batchBytes);
-    // What an early merge is followed by.
+    // Lets the promises of an early compaction settle.
     for (let i = 0; i < 4; i += 1) await Promise.resolve();
   }
 }
 
-/** Nodes that take as much at a time, each after the other; `rates`: how many batches of 100 come to each. */
+/** Nodes that receive equal batches in turn. `rates`: how many of every 100 batches each node gets. */
 class World {
   readonly nodes: SpacedNode[] = [];
   readonly #rates: readonly number[];

@@ -12,7 +12,7 @@ export const scrub = {
   silenceMs: 1000,
 };
 
-/** Of three, with forty keys, all in tables. */
+/** Three nodes with 40 keys, all flushed to tables. */
 export async function startDamageable(): Promise<Nodes> {
   const nodes = await Nodes.start({ settings: { scrub } });
   await new Clients(nodes, new Random(1, 'clients')).write(40);
@@ -24,7 +24,7 @@ export async function startDamageable(): Promise<Nodes> {
   return nodes;
 }
 
-/** Whoever reads it finds that it is not as it was written. */
+/** Flips a bit in the stored record, so that the next read detects corruption. */
 export function turnBit(nodes: Nodes, name: string, key = 'key-7'): void {
   nodes.rot(name, key, (stored) => {
     const turned = Buffer.from(stored);
@@ -33,7 +33,7 @@ export function turnBit(nodes: Nodes, name: string, key = 'key-7'): void {
   });
 }
 
-/** Who answers it. */
+/** Returns the node that serves the read. */
 export async function staleRead(nodes: Nodes, at: string, key: string): Promise<string> {
   nodes.world.scheduler.maySettlePromises();
   const request = { type: 'stale', key: Buffer.from(key), stalenessMsMax: Infinity } as const;

@@ -9,7 +9,7 @@ import { p1, Nodes } from './world.ts';
 
 const { diskFreeBytesMin, diskFreeBytesStop, diskCheckMs, diskToldMs } = (await Nodes.start()).world.config.storage;
 const lowBytes = diskFreeBytesMin - 1;
-/** A look at the disk, and the word of it on its way. */
+/** One disk check, plus the delivery of its announcement. */
 const knownWithinMs = diskCheckMs + 50;
 
 async function write(nodes: Nodes, at: string, command: Command): Promise<KvOutcome> {
@@ -91,7 +91,7 @@ test('a node whose disk is nearly full reports that it must stop', async () => {
   await expect(nodes.run(knownWithinMs)).rejects.toThrow('a node needs at least 256 MiB');
 });
 
-/** Asks `at` to let a node go. */
+/** Asks `at` to remove a node. */
 async function drain(nodes: Nodes, at: string, nodeId: string): Promise<unknown> {
   const node = nodes.node(at);
   const change = { type: 'remove_node', nodeId: nodeId as NodeId } as const;

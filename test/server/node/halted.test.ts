@@ -39,7 +39,7 @@ test('it serves nothing, not even stale reads, is not ready, and closes despite 
   await nodes.lead(leader);
   const node = nodes.node(leader);
   const admin = node.admin();
-  // Forwarded to the leader, and waiting for a majority's disks as it happens.
+  // The write is forwarded to the leader, and is waiting for a majority's disks when the node halts.
   for (const name of [asker, third]) nodes.slow.add(name);
   const body = encodeCommand({
     type: 'put',
@@ -64,7 +64,7 @@ test('it serves nothing, not even stale reads, is not ready, and closes despite 
   const from = nodes.now();
   node.shutDown();
   await nodes.until(() => node.state() === 'down');
-  // What waits is not waited for, though it is told what it is: nobody knows whether it counts.
+  // The shutdown does not wait for the pending write, whose outcome is reported as unknown.
   expect(nodes.now() - from).toBeLessThan(nodes.world.config.limits.drainTimeoutMs / 2);
   const told: unknown[] = [];
   void asked.then((outcome) => told.push(outcome));

@@ -18,7 +18,7 @@ describe('a node that is shutting down', () => {
 
   test('leaves elections to the others, even if it would campaign first', async () => {
     const nodes = await Nodes.start({ nodes: 4, replicationFactor: 3 });
-    // In partition 1, with its first replica gone, the third one is the first in turn.
+    // In partition 1, once the first replica is gone, the third is the first to campaign.
     const [leader, second, first] = nodes.members as Three;
     const [outsider = ''] = nodes.others;
     await nodes.lead(leader);
@@ -82,7 +82,7 @@ interface Told {
 }
 
 describe('a leader that shuts down while its group changes its voters', () => {
-  // Replicas 1, 2, 3 were founded; 1 leads, 4 is new.
+  // Replicas 1, 2 and 3 are the initial ones. 1 leads, and 4 is new.
   test.each([
     ['one of the others is replaced', [1, 3, 4], [3, 4]],
     ['it is itself replaced', [2, 3, 4], [2, 3, 4]],
@@ -98,7 +98,7 @@ describe('a leader that shuts down while its group changes its voters', () => {
     const voters = next as ReplicaId[];
     expect(replica.changeConfiguration({ type: 'changeVoters', voters })).toMatchObject({ type: 'appended' });
     nodes.node(leader).shutDown();
-    // Nothing of the change is known elsewhere yet.
+    // No other node knows of the change yet.
     expect(replica.status()).toMatchObject({ role: 'leader', configuration: { votersOutgoing: [1, 2, 3] } });
     expect(await nodes.until(() => nodes.node(leader).state() === 'down')).toBeLessThanOrEqual(100);
     const hosts = [...nodes.members, newcomer];

@@ -22,7 +22,7 @@ import {
 import { MovingWorld, type MovingWorldOptions } from './moving-world.ts';
 
 const roles: readonly Role[] = ['mover', 'source', 'target', 'leader'];
-/** Before anyone has noticed, before and after the others have settled. */
+/** Downtimes that end before the failure is noticed, before the others have recovered, and after that. */
 const awayMs = [100, 800, 2000];
 
 interface Scenario extends Omit<MovingWorldOptions, 'seed'> {
@@ -70,7 +70,7 @@ describe('a node is drained that leads the partition', () => {
 describe('a node is drained, and one that stays leads the partition and the metadata group', () => {
   const parts = { names: ['n1', 'n2', 'n3', 'n4'], leader: 'n4', source: 'n2', target: 'n3' };
   const all = [...decision(), ...arrival(parts), ...changeOfVoters(), ...directory()];
-  // What it alone has by then is lost twice over.
+  // These moments lose an entry that only the killed node has.
   kills({ ...parts, different: 3, moments: all.filter(({ only }) => only !== undefined), roles: ['mover', 'leader'] });
 });
 
@@ -124,7 +124,7 @@ test('a drained node with a slow disk stays a member until its tombstones are du
   await comes(world, 'the new configuration is committed', whole);
   nodes.slow.add(apart.source);
   await nodes.until(() => world.replica(apart.source) === undefined);
-  // Long enough for the mover to let it go if it could, and not for the disk.
+  // Long enough for the controller to remove the node if it could, but not for the slow disk to sync.
   await nodes.run(400);
   source.cutPower();
   nodes.slow.delete(apart.source);

@@ -16,7 +16,7 @@ export interface Moment {
   readonly only?: Role;
 }
 
-/** Who loses its replica, and who gains one. */
+/** The node that loses its replica, and the one that gains one. */
 export interface Parts {
   readonly source: string;
   readonly target: string;
@@ -26,7 +26,7 @@ export type Role = 'mover' | 'source' | 'target' | 'leader';
 
 type Condition = (world: MovingWorld) => boolean;
 
-/** An entry that its leader alone has, or another member, too. */
+/** Whether only the leader has an entry, or another member too. */
 type Spread = 'appended' | 'replicated';
 
 export function decision(step: MoveStep = 'learner'): readonly Moment[] {
@@ -76,7 +76,7 @@ export function handOver({ source }: Parts): readonly Moment[] {
   ];
 }
 
-/** The joint configuration is left as soon as it is committed: by an entry that its leader appends in the same turn. */
+/** The leader leaves the joint configuration by an entry that it appends in the turn that commits it. */
 export function changeOfVoters(): readonly Moment[] {
   const isLeft: Condition = ({ group, step }) => group !== undefined && !group.committed && step === 'leave';
   const isJoint = ({ votersOutgoing }: Configuration): boolean => votersOutgoing.length > 0;
@@ -137,7 +137,7 @@ export function retirement({ source }: Parts): readonly Moment[] {
   ];
 }
 
-/** The learner that came first is not to be there any more. */
+/** The moments of abandoning a move, which removes its learner. */
 export function givingUp({ target }: Parts): readonly Moment[] {
   const isGone = ({ learners, hosts }: Configuration): boolean =>
     learners.length === 0 && ![...hosts.values()].includes(target);
@@ -148,7 +148,7 @@ export function givingUp({ target }: Parts): readonly Moment[] {
   ];
 }
 
-/** Of a node that has come back with nothing, once it was left out. */
+/** The moments of readmitting a wiped node after its removal. */
 export function admission({ source }: Parts): readonly Moment[] {
   const isLeftOut: Condition = (world) => world.move === undefined && !world.members().includes(source);
   const isDue: Condition = (world) =>
@@ -170,7 +170,7 @@ export function admission({ source }: Parts): readonly Moment[] {
   ];
 }
 
-/** Of some forty records in all. */
+/** Out of about 40 records. */
 const chunked = 15;
 
 function change(

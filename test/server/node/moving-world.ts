@@ -17,7 +17,7 @@ import { Nodes, p1 } from './world.ts';
 
 /** By their names the metadata group lives on n2, n3 and n6, and the partition on n7, n8 and n9. */
 const apart = ['n2', 'n3', 'n6', 'n7', 'n8', 'n9'];
-/** The log does not reach back to the beginning, and the state takes many chunks. */
+/** The log has been compacted, and a snapshot takes many chunks. */
 const settings = {
   raft: { logKeepEntries: 4, logKeepBytes: 1024, compactEntriesMin: 4 },
   snapshots: { chunkBytes: 1024 },

@@ -22,5 +22,5 @@ export const goodDisk: DiskFaults = {
   inFlightSurvives: 1,
 };
 
-/** Half a second for each write, and what is not written then is lost with the power. */
+/** Each write takes half a second, and a power cut loses the unsynced ones. */
 export const slowDisk: DiskFaults = { ...goodDisk, fsyncMsMin: 500, fsyncMsMax: 500, inFlightSurvives: 0 };

@@ -4,7 +4,7 @@ import { Random } from '../../../src/testing/sim/random.ts';
 import { Clients } from './clients.ts';
 import { Nodes, p1 } from './world.ts';
 
-/** The log does not reach back far, and the state takes seconds to be sent. */
+/** The log is short, and a snapshot takes seconds to send. */
 const settings = {
   raft: { logKeepEntries: 4, logKeepBytes: 1024, compactEntriesMin: 4 },
   snapshots: { chunkBytes: 1024 },

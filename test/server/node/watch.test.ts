@@ -51,7 +51,7 @@ describe('a watcher receives', () => {
     const [narrow, everything, wide] = [new Listener(nodes, target), new Listener(nodes), new Listener(nodes, target)];
     for (const listener of [narrow, everything]) expect(await listener.watch('n2')).toBe('watching');
     expect(parseCursor(target, narrow.cursor ?? '')).toMatchObject({ positions: { size: 1 } });
-    // As a node of the previous release issues it.
+    // A cursor as a node of the previous release issues it.
     const all = parseCursor({ type: 'prefix', bytes: Buffer.alloc(0) }, everything.cursor ?? '') as WatchCursor;
     wide.cursor = formatCursor(nameOf(target), all);
     narrow.close();
@@ -110,7 +110,7 @@ describe('no event is lost or duplicated', () => {
     await clients.stop();
     await nodes.run(3000);
     for (const listener of listeners) {
-      // A write whose end its client did not hear of was made twice, under two revisions; writes of different keys may share one.
+      // A write whose response was lost is applied twice, under two revisions. Different keys may share a revision.
       const each = listener.told.map((change, at) => `${change} ${listener.versions[at]}`);
       expect(new Set(each).size).toBe(each.length);
       expect(new Set(listener.told)).toEqual(new Set(acknowledged(clients)));
@@ -145,7 +145,7 @@ describe('no event is lost or duplicated', () => {
     await quick.watch('n1');
     slow.stuck = true;
     const clients = new Clients(nodes, new Random(4, 'clients'));
-    // More than it may have untaken.
+    // More than a watcher may buffer.
     for (let index = 0; index < 8; index += 1)
       await execute(nodes, put(`large-${index}`, { value: 'x'.repeat(400_000) }));
     await clients.write(50);

@@ -63,7 +63,7 @@ export class Nodes {
       node.start();
     }
     await nodes.until(() => nodes.#nodes.every((node) => node.admin()?.readiness().ready === true));
-    // By now everyone is connected to everyone.
+    // By now all nodes are connected.
     await nodes.run(connectedWithinMs);
     return nodes;
   }
@@ -91,7 +91,7 @@ export class Nodes {
       state: { ...defaults.state, ...settings.state },
       snapshots: { ...defaults.snapshots, ...settings.snapshots },
       placement: { ...defaults.placement, ...settings.placement },
-      // Only for those who want to see it: chance is drawn for it.
+      // Scrubbing is opt-in, because it draws random numbers.
       scrub: { ...defaults.scrub, everyMs: 0, ...settings.scrub },
     };
     const random = (stream: string): Random => new Random(seed, stream);
@@ -294,7 +294,7 @@ export class Nodes {
   async leaveSlowly(name: string, by: string): Promise<void> {
     this.network.block(name as NodeId, by as NodeId, new Set());
     this.node(name).shutDown();
-    // The others were told.
+    // Lets the shutdown announcement reach the other nodes.
     await this.run(5);
   }
 }

@@ -36,7 +36,7 @@ function problems(surveys: readonly Survey[], lost: readonly string[]): readonly
   return found.type === 'refused' ? found.problems : [];
 }
 
-/** Of three of its founders two are lost. */
+/** Two of the metadata group's three initial members are lost. */
 const [twoOf, third] = (() => {
   const nodes = founded.metadata.replicas.map(({ nodeId }) => nodeId);
   return [nodes.slice(0, 2), nodes[2] as string];

@@ -16,7 +16,7 @@ function valueOf(outcome: ReplicaOutcome | undefined): string | undefined {
   return outcome.record && Buffer.from(outcome.record.value).toString();
 }
 
-/** n1 led, and has an entry that nobody else has; then only its disk is left, and begins anew as replica 50. */
+/** n1 led, and has an entry that no other node has. Only its disk survives, and is recovered as replica 50. */
 async function begunAnew(): Promise<World> {
   const world = await World.start();
   await world.elect('n1');
@@ -66,7 +66,7 @@ test('an old member that requests votes is told of its removal and has no effect
   await world.elect('n1');
   world.host(n2);
   const old = world.node('n2');
-  // Its configuration knows three, and the one on n1 by an id that is dead: what it sends goes to 50, as if it had been led astray.
+  // The old replica knows n1 only by a dead id. Its message is delivered to replica 50, as if misrouted.
   world.node('n1').receive(n2, {
     type: 'VoteRequest',
     from: 2 as ReplicaId,

@@ -37,7 +37,7 @@ export function members({ voters, outgoing = {}, learners = {}, max, incarnation
   };
 }
 
-/** `end`: of its log, index and term. */
+/** `end`: the last index and term of its log. */
 export function replica(
   partition: number,
   replicaId: number,
@@ -81,7 +81,7 @@ export function survey(nodeId: string, parts: Partial<Survey> = {}): Survey {
 
 export const noRecords: MapChange = { nodes: [], partitions: [] };
 
-/** What a founder holds that nothing has happened to: all that the founding places on it. */
+/** The survey of an untouched initial member: all replicas that bootstrap places on it. */
 export function asFounded(nodeId: string, end: readonly [number, number] = [10, 2]): readonly SurveyedReplica[] {
   return [founded.metadata, ...founded.partitions].flatMap(({ id, replicas }) => {
     const own = replicas.find((one) => one.nodeId === nodeId);

@@ -28,7 +28,7 @@ import { founded, founding, members, names } from './surveys.ts';
 
 const n1 = 'n1' as NodeId;
 const lost = names.filter((nodeId) => nodeId !== n1);
-/** Those of which n1 holds a founder's replica, the metadata group perhaps among them. */
+/** The partitions with an initial replica on n1, possibly including the metadata group. */
 const held = [founded.metadata, ...founded.partitions].filter(({ replicas }) => replicas.some((r) => r.nodeId === n1));
 const [first, second] = held.filter(({ id }) => id > 0).map(({ id }) => id) as [PartitionId, PartitionId];
 const changed = members({ voters: { [ownId(second)]: 'n1', 9: 'n2', 10: 'n5' } });
@@ -57,7 +57,10 @@ function onFailure(error: unknown): never {
   throw error;
 }
 
-/** A member of a cluster of five that has met n2; its first partition has applied three of five entries, of the second the members are about to change. */
+/**
+ * A member of a five-node cluster that has met n2. Its first partition has applied three of five entries, and its
+ * second has a pending membership change.
+ */
 async function foundedNode(logStore: LogStoreName = 'wal'): Promise<void> {
   const identity = await identityOf(logStore);
   identity.saveFormation({ phase: 'formed', clusterId: 'c'.repeat(32), founding });
@@ -82,7 +85,7 @@ async function open(): Promise<Survivor> {
   return found.survivor;
 }
 
-/** What the identity has of the lost ones. */
+/** What the identity has recorded about the lost nodes. */
 async function givenUp(): Promise<unknown[]> {
   const identity = await identityOf();
   const found = lost.map((nodeId) => identity.peer(nodeId));
@@ -232,7 +235,7 @@ test('a crash before the batch changes nothing, and the next run performs the wh
   const before = survivor.survey;
   await survivor.recover(decisionOf(survivor), 'typed');
   await survivor.close();
-  // As if it had been the next run: of the first there is only the word that it begins.
+  // Simulates a first run that wrote only its `begun` audit record.
   const [begun] = readAudit(directory);
   fs.rmSync(directory, { recursive: true });
   await foundedNode();
@@ -251,7 +254,7 @@ test('after a crash that follows the batch, the next run only has to fence the l
   const survivor = await open();
   await survivor.recover(decisionOf(survivor), 'typed');
   await survivor.close();
-  // The crash: neither was the identity written, nor the last line, nor all of the one before it that is not ours.
+  // Simulates a crash before the identity and the last audit line were written.
   const counted = JSON.parse(fs.readFileSync(identityFile, 'utf8')) as object;
   fs.writeFileSync(identityFile, identityBefore);
   expect(counted).not.toEqual(JSON.parse(identityBefore.toString()));
@@ -259,7 +262,7 @@ test('after a crash that follows the batch, the next run only has to fence the l
   fs.writeFileSync(auditFile(directory), `${line}\n{"event":"do`);
   expect(unfinishedRecovery(directory)).toBeDefined();
 
-  // Counts a start, so that it is not below the one that wrote the batch.
+  // Counts a start, so that the incarnation is not below the one that wrote the batch.
   await (await identityOf()).close();
   const again = await open();
   expect(again.unfinished).toMatchObject({ event: 'begun' });

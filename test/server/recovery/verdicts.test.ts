@@ -28,7 +28,7 @@ function beginning(found: Verdict): RecoveredReplica {
   return found.beginning;
 }
 
-/** Where it begins anew, in a word, or what else becomes of it. */
+/** The verdict's type, and the node on which the partition is recovered, if any. */
 function outcome(found: Verdict): string {
   return 'beginning' in found ? `${found.type} on ${found.beginning.nodeId}` : found.type;
 }

@@ -35,7 +35,7 @@ test('one punctual turn ends the overload', () => {
   expect(lag.lastingMs).toBe(0);
 });
 
-/** The next look comes so much too late. */
+/** Makes the next sample `lateMs` late. */
 function nextLook(lateMs: number): void {
   at += 250 + lateMs;
   vi.advanceTimersByTime(250);

@@ -9,7 +9,6 @@ import { failure, type Failure } from '../failure.ts';
 import { checkJsonLimits } from './json-limits.ts';
 import type { RequestMemory } from '../../service/memory-budget.ts';
 
-/** `aborted`: the client disconnected before the body was complete. */
 export type JsonResult<T> = { readonly type: 'json'; readonly value: T } | { readonly type: 'aborted' } | Failure;
 
 /** `strictRequired` is off because an operation requires `op`, which only its `oneOf` branches define. */

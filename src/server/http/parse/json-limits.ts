@@ -36,14 +36,14 @@ export function checkJsonLimits(json: Uint8Array, storedBytesMax?: number): Fail
   return failure('value_too_large', `The value has ${nestedBytes} bytes; at most ${storedBytesMax} bytes are allowed.`);
 }
 
-const space = 0x20;
-const quote = 0x22;
-const comma = 0x2c;
-const openingBracket = 0x5b;
-const backslash = 0x5c;
-const closingBracket = 0x5d;
-const openingBrace = 0x7b;
-const closingBrace = 0x7d;
+export const space = 0x20;
+export const quote = 0x22;
+export const comma = 0x2c;
+export const openingBracket = 0x5b;
+export const backslash = 0x5c;
+export const closingBracket = 0x5d;
+export const openingBrace = 0x7b;
+export const closingBrace = 0x7d;
 
 /** One pass, constant memory. For malformed JSON the counts cover at least the part that a parser would read. */
 export function measureJson(json: Uint8Array): JsonShape {
@@ -70,7 +70,7 @@ export function measureJson(json: Uint8Array): JsonShape {
   return shape;
 }
 
-function closingQuote(json: Uint8Array, opening: number): number {
+export function closingQuote(json: Uint8Array, opening: number): number {
   let at = opening + 1;
   while (at < json.length && json[at] !== quote) at += json[at] === backslash ? 2 : 1;
   return at;

@@ -15,7 +15,6 @@ export interface ScanCall {
   readonly query: ScanQuery;
   readonly limit: number | undefined;
   readonly timeoutMs: number;
-  /** The cursor that continues the scan after `key`. */
   readonly cursorAfter: (key: Uint8Array) => string;
   /** Undefined after the last page. */
   readonly cursorAfterPage: (page: Page) => string | undefined;

@@ -59,7 +59,7 @@ async function send(backup: RunningBackup, exchange: Exchange): Promise<void> {
     ...['Content-Disposition', `attachment; filename="${fileName(backup.header)}"`],
   ]);
   exchange.detach();
-  // The client's timeout covers the cut, but not the first page.
+  // Sent now, so that the client's response timeout covers only the cut, not the first page.
   exchange.node.response.flushHeaders();
   for await (const chunk of writeBackup(backup)) {
     await stream.write(chunk);

@@ -40,12 +40,11 @@ function nodeRoute(path: string, method: string, type: 'remove_node' | 'readmit_
     if (nodeId === undefined) return exchange.problem(failure('not_found', 'There is no node with this id.'));
     await changeCluster(context, exchange, { change: { type, nodeId }, call });
   };
-  return { path, access: 'admin', operation: 'change_cluster', methods: [method], serve: serve };
+  return { path, access: 'admin', operation: 'change_cluster', methods: [method], serve };
 }
 
 const nodeIdShape = new RegExp(nodeIdPattern);
 
-/** Returns undefined if the text is not a valid node id. */
 function parseNodeId(variable: string): NodeId | undefined {
   const text = percentDecode(variable)?.toString('latin1');
   return text !== undefined && nodeIdShape.test(text) ? (text as NodeId) : undefined;

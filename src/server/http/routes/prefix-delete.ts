@@ -20,7 +20,7 @@ export async function deletePrefix({ kv, config: { limits } }: HttpContext, exch
   const prefix = parsePrefix(query.values, limits.keyBytesMax);
   if (!Buffer.isBuffer(prefix)) return exchange.problem(prefix);
 
-  // A client that has left cannot be told from one that has only half-closed.
+  // A disconnect cannot be distinguished from a half-close.
   const mayBeAbandoned = (): boolean => !exchange.connection.socket.readable;
   const request = { prefix, cursor: query.values.get('cursor'), mayBeAbandoned };
   const outcome = await kv.deletePrefix(request, plainContext(exchange, timeoutMs));
@@ -33,7 +33,7 @@ export async function deletePrefix({ kv, config: { limits } }: HttpContext, exch
   exchange.problem(partly(worst ?? failure('outcome_unknown', 'The request timed out.'), deleted));
 }
 
-/** Ignoring these headers would break what the client expects of them. */
+/** These headers are refused, because the client would rely on them. */
 function checkHeaders(headers: Exchange['request']['headers']): Failure | undefined {
   for (const name of ['idempotency-key', 'if-match', 'if-none-match']) {
     if (headers[name] === undefined) continue;

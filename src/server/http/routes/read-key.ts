@@ -21,7 +21,6 @@ import { releaseWhenSent } from '../response-memory.ts';
 
 type ReadOutcome = Extract<KvOutcome, { type: 'value' | 'stale_value' }>;
 
-/** Responds, possibly asynchronously. */
 export function readKey(call: KeyCall): void {
   const { context, key, options } = call;
   context.kv.get(key, options.consistency, options, callerOf(call, respondToRead));

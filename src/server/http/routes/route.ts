@@ -30,12 +30,6 @@ export interface Route {
 /** The methods of a route that changes nothing. */
 export const reading = ['GET', 'HEAD'] as const;
 
-/** The fixed parts of a path, before and after its variable. */
-interface PathFrame {
-  readonly before: string;
-  readonly after: string;
-}
-
 /** The pattern for Express. It has no groups, because Express would decode them and the handlers do that once. */
 export function routePattern(route: Route): string | RegExp {
   const { before, after } = frame(route.path);
@@ -49,7 +43,8 @@ export function variableOf(route: Route, path: string): string {
   return path.slice(before.length, path.length - after.length);
 }
 
-function frame(path: string): PathFrame {
+/** The fixed parts of a path, before and after its variable. */
+function frame(path: string): { readonly before: string; readonly after: string } {
   const [before = '', after = ''] = path.split('{id}');
   return { before, after };
 }

@@ -28,7 +28,6 @@ import { releaseWhenSent } from '../response-memory.ts';
 
 type WriteOutcome = Extract<KvOutcome, { type: 'done' }>;
 
-/** Responds, possibly asynchronously. */
 export function putKey(call: KeyCall): void {
   const { exchange, context, key } = call;
   const { limits } = context.config;
@@ -102,7 +101,6 @@ function respondToPut(call: KeyCall, outcome: KeyOutcome): void {
   call.exchange.json(created ? 201 : 200, body, headers);
 }
 
-/** Responds asynchronously. */
 export function deleteKey(call: KeyCall): void {
   const { context, key, options } = call;
   context.kv.write({ type: 'delete', key, conditions: options.conditions }, options, callerOf(call, respondToDelete));
@@ -120,7 +118,6 @@ export function write({ context, options }: KeyCall, operation: PutOperation | D
   return new Promise((answer, fail) => context.kv.write(operation, options, { answer, fail }));
 }
 
-/** Responds to a write that did not succeed. */
 export function refuseWrite(call: Call, outcome: KeyOutcome): void {
   if (outcome.type !== 'done') return refuse(call, outcome);
   const { result, origin } = outcome;

@@ -81,7 +81,6 @@ export class Connection {
     else this.socket.once('end', close);
   }
 
-  /** The number of running and queued requests. */
   get pendingRequests(): number {
     return this.#running + this.#waiting.length;
   }

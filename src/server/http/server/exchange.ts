@@ -26,7 +26,6 @@ export interface ExchangeHost {
   newRequestId(): string;
   /** Called before each response is sent. It may add headers. */
   beforeResponse(exchange: Exchange, status: number, headers: string[]): void;
-  /** Called for each error response. */
   refused(code: ErrorCode): void;
   finished(exchange: Exchange): void;
   /** A request stays open, but no longer counts as in flight. */
@@ -49,7 +48,6 @@ export class Exchange {
   operation: Operation = 'none';
   /** When its headers arrived, in monotonic ms, plus any time that it asked to wait. Its duration counts from here. */
   startedAt = performance.now();
-  /** The response has started. */
   responseStarted = false;
   readonly #response: Responder;
   readonly #node: NodeCarrier | undefined;

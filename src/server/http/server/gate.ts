@@ -9,7 +9,6 @@ import { cursorInUrl } from '../watch-resume.ts';
 
 export interface Load {
   readonly draining: boolean;
-  /** The verdict of the service's load shedder. */
   readonly overload: Refusal | undefined;
   /** In flight, including the new one. */
   readonly requests: number;

@@ -41,8 +41,8 @@ export class RequestObserver {
     this.#slow.close();
   }
 
-  #count({ operation, startedAt: begunAt }: Exchange, outcome: RequestOutcome): number {
-    const ms = performance.now() - begunAt;
+  #count({ operation, startedAt }: Exchange, outcome: RequestOutcome): number {
+    const ms = performance.now() - startedAt;
     this.#meter.responded(operation, outcome, ms);
     return ms;
   }

@@ -32,7 +32,6 @@ import { cursorAllowanceBytes, refuse } from '../watch-resume.ts';
 export interface HttpServer {
   /** The URL that it listens on, without a trailing slash. */
   readonly url: string;
-  /** The number of open client connections. */
   connections(): number;
   /**
    * Stops accepting, and adds `Connection: close` to further responses so that clients move to other nodes. Closes idle
@@ -85,8 +84,8 @@ const quietTurnsMax = 200;
 const refusalLogIntervalMs = 1000;
 
 /** A watch stream is always the last response on its connection. */
-function isOpenWatch({ operation, isFinished: answered, connection }: Exchange): boolean {
-  return operation === 'watch' && !answered && connection.closing;
+function isOpenWatch({ operation, isFinished, connection }: Exchange): boolean {
+  return operation === 'watch' && !isFinished && connection.closing;
 }
 
 /** Owns the listener, its connections and the count of requests in flight. */
@@ -100,10 +99,9 @@ class Listener implements ExchangeHost {
   readonly #application: Application;
   readonly #connections = new Map<Socket, Connection>();
   readonly #requestIds = new RequestIds();
-  readonly #watch: RequestObserver;
+  readonly #observer: RequestObserver;
   readonly #shedder: LoadShedder;
   readonly #acceptor: TlsAcceptor | undefined;
-  /** The number of connections accepted so far. */
   acceptedCount = 0;
   #requests = 0;
   #closesConnections = false;
@@ -122,7 +120,7 @@ class Listener implements ExchangeHost {
     this.streamStallTimeoutMs = context.config.limits.streamStallTimeoutMs;
     this.#shedder = context.kv.startLoadShedder();
     this.#application = createApplication(context);
-    this.#watch = new RequestObserver(context.metrics.requests, context.config.limits, context.logger);
+    this.#observer = new RequestObserver(context.metrics.requests, context.config.limits, context.logger);
     this.server = createHttpServer(serverOptions(context));
     this.server.maxConnections = context.config.limits.connectionsMax;
     // The total size of the headers is limited already. A limit on their number would silently drop the excess.
@@ -150,7 +148,7 @@ class Listener implements ExchangeHost {
   }
 
   beforeResponse(exchange: Exchange, status: number, headers: string[]): void {
-    this.#watch.beforeResponse(exchange, status, headers);
+    this.#observer.beforeResponse(exchange, status, headers);
   }
 
   refused(code: ErrorCode): void {
@@ -163,7 +161,7 @@ class Listener implements ExchangeHost {
 
   finished(exchange: Exchange): void {
     if (!exchange.detached) this.#requests -= 1;
-    if (!exchange.responseStarted) this.#watch.gone(exchange);
+    if (!exchange.responseStarted) this.#observer.gone(exchange);
     const { connection } = exchange;
     if (exchange.entered) connection.leave();
   }
@@ -203,7 +201,7 @@ class Listener implements ExchangeHost {
     await closed;
     clearTimeout(graceTimer);
     this.#cancelChecks();
-    this.#watch.close();
+    this.#observer.close();
     this.#shedder.close();
     // Stops Node's connection check timer, which is all that remains.
     this.server.close(() => undefined);
@@ -230,7 +228,7 @@ class Listener implements ExchangeHost {
       const poll = (): void => {
         const idle =
           (this.#acceptor?.pending ?? 0) > 0 ||
-          [...this.#connections.values()].some(({ pendingRequests: unanswered }) => unanswered === 0);
+          [...this.#connections.values()].some(({ pendingRequests }) => pendingRequests === 0);
         if (idle && performance.now() - startedAt < drainIdleMs) setTimeout(poll, drainPollMs);
         else resolve();
       };
@@ -242,9 +240,7 @@ class Listener implements ExchangeHost {
     for (const socket of this.#connections.keys()) socket.destroy();
   }
 
-  /**
-   * Node times out slow requests only on the connections that it parses, and never unread responses, which hold memory.
-   */
+  /** Node times out neither fast-path connections nor unread responses, which hold memory. */
   #checkConnections(): void {
     const now = performance.now();
     // Clients could not send while the whole machine was stalled, so a late check counts as two intervals at most.

@@ -30,7 +30,6 @@ export interface DiskWatchOptions {
   >;
   readonly clock: Clock;
   readonly transport: Pick<Transport, 'request' | 'connected'>;
-  /** The nodes to notify. */
   readonly members: () => readonly NodeId[];
   /** The local disk has become low on space, or has recovered. */
   readonly onChange: (isLow: boolean) => void;

@@ -87,7 +87,6 @@ export class StalledWrites {
       this.#dequeued(this.#queue.shift())?.refuse(admission.reason());
   }
 
-  /** Refuses all queued writes. */
   stop(): void {
     while (this.size > 0) this.#dequeued(this.#queue.shift())?.refuse('the node stopped before the write started');
   }

@@ -106,7 +106,6 @@ export class WriteAdmission {
     return undefined;
   }
 
-  /** The human-readable reason for a refusal. */
   reason(): string {
     const ms = this.#msPerWrite();
     // A queued write can time out just after a stall has ended, before the disk was ever measured.
@@ -160,7 +159,6 @@ export class WriteAdmission {
     return ms > this.#options.limits.writeWaitMs * longFlushFraction;
   }
 
-  /** The current estimate of the disk time per write. */
   #msPerWrite(): number {
     if (this.#flush === undefined) return this.#medianMs;
     const { begunAt, writes } = this.#flush;

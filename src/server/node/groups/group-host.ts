@@ -68,7 +68,6 @@ type GroupReadings = Pick<
 >;
 
 export class GroupHost {
-  /** Serves requests from the local replicas. */
   readonly replicas: HostedReplicas;
   readonly groups: LedGroups;
   readonly peers: PeerLiveness;
@@ -267,7 +266,7 @@ export class GroupHost {
     const replica = this.replicas.replica(partition);
     if (replica?.replicaId === message.to) return replica.receive(sender, message);
     if (this.#removed.isDead(partition, message.to)) {
-      return this.#removed.answer(sender, message, { partition, successor: replica });
+      return this.#removed.receive(sender, message, { partition, successor: replica });
     }
     // The message is for a replica that does not exist yet, which only a leader can change.
     const { type, from, to, term } = message;

@@ -23,7 +23,7 @@ import type { WriteAdmission } from '../admission/write-admission.ts';
 interface Write extends WriteOptions {
   readonly body: Buffer;
   readonly deadlineAt: number;
-  readonly answer: (outcome: ReplicaOutcome) => void;
+  readonly respond: (outcome: ReplicaOutcome) => void;
 }
 
 type Overloaded = Extract<KvOutcome, { type: 'overloaded' }>;
@@ -120,14 +120,14 @@ export class HostedReplicas implements RoutedReplicas, LocalLeaderships, LocalCh
     partition: PartitionId,
     request: LeaderRequest,
     deadlineAt: number,
-    answer: (outcome: LocalOutcome) => void,
+    respond: (outcome: LocalOutcome) => void,
   ): void {
     const replica = this.#replicas.get(partition);
-    if (replica === undefined) return answer({ type: 'not_leader', partition, hint: undefined });
-    const settle = (outcome: ReplicaOutcome): void => answer(this.#local(replica, outcome));
+    if (replica === undefined) return respond({ type: 'not_leader', partition, hint: undefined });
+    const settle = (outcome: ReplicaOutcome): void => respond(this.#local(replica, outcome));
     if (request.type === 'write') {
       const { body, failOnStall } = request;
-      return this.#write(replica, { body, deadlineAt, answer: settle, failOnStall, load: this.#options.admission });
+      return this.#write(replica, { body, deadlineAt, respond: settle, failOnStall, load: this.#options.admission });
     }
     if (request.type !== 'read')
       return replica.read(request, deadlineAt, settle, request.type === 'range' && request.failOnStall);
@@ -205,28 +205,27 @@ export class HostedReplicas implements RoutedReplicas, LocalLeaderships, LocalCh
 
   #write(replica: Replica, write: Write): void {
     const { admission, stalled } = this.#options;
-    const { body, deadlineAt, answer } = write;
+    const { body, deadlineAt, respond } = write;
     // Client load must not block metadata writes, expire leases or keep keys locked. A follower redirects instead
     // of reporting its load.
     if (replica.partition === metadataPartition || !replica.leads || isLeaseRenewal(body) || settlesTransaction(body)) {
-      return replica.propose(body, deadlineAt, answer);
+      return replica.propose(body, deadlineAt, respond);
     }
     if (stalled.size === 0 && admission.begin() === undefined) return this.#propose(replica, write);
-    const refuse = (detail: string): void => answer({ type: 'overloaded', detail });
+    const refuse = (detail: string): void => respond({ type: 'overloaded', detail });
     const start = (): void => {
       if (this.#replicas.get(replica.partition) === replica) return this.#propose(replica, write);
       // The replica ended while the write waited.
       admission.end();
-      answer({ type: 'not_leader' });
+      respond({ type: 'not_leader' });
     };
     stalled.add({ bytes: body.length, deadlineAt, start, refuse });
   }
 
-  /** Proposes an admitted write. */
   #propose(replica: Replica, write: Write): void {
     const settle = (outcome: ReplicaOutcome): void => {
       this.#options.admission.end();
-      write.answer(outcome);
+      write.respond(outcome);
     };
     replica.propose(write.body, write.deadlineAt, settle, write);
   }

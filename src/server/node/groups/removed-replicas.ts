@@ -88,7 +88,7 @@ export class RemovedReplicas {
    * `ReplicaRemoved` if the tombstone's configuration, or the committed one of `successor`, excludes it. No other
    * message is ever sent on behalf of a removed replica.
    */
-  answer(sender: NodeId, { type, from, to, term }: Message, { partition, successor }: Recipient): void {
+  receive(sender: NodeId, { type, from, to, term }: Message, { partition, successor }: Recipient): void {
     if (type !== 'PreVoteRequest' && type !== 'VoteRequest') return;
     const { storage, transport } = this.#options;
     const { configuration } = storage.dead(partition);

@@ -32,7 +32,6 @@ export interface ReplicaFactoryOptions {
   readonly shared: SharedOptions;
   readonly snapshots: Pick<SnapshotHost, 'due' | 'pinnedIndex'>;
   readonly history: Pick<HistoryLeases, 'pinnedIndex'> | undefined;
-  /** Observes the state of the metadata replica. */
   readonly metadata: StateObserver;
 }
 

@@ -39,13 +39,13 @@ interface StampCheck {
 
 interface Round {
   readonly number: number;
-  readonly asks: readonly StampCheck[];
+  readonly checks: readonly StampCheck[];
   ticks: number;
 }
 
 interface Peer {
   /** The checks that were added since the last request. */
-  gathered: StampCheck[];
+  unsent: StampCheck[];
   /** Oldest first. */
   rounds: Round[];
   /** A request to this peer has timed out, and no response has arrived since. */
@@ -59,13 +59,12 @@ const incarnationsMax = 2 ** 29;
 const noPartition = 0 as PartitionId;
 
 export class TermStamps implements TermStampService, Driven {
-  /** See `Driven`. */
   isWaiting = false;
   readonly #options: TermStampsOptions;
   readonly #peers = new Map<NodeId, Peer>();
   #current: number;
   #round = 0;
-  #settled: { readonly ask: StampCheck; readonly isSame: boolean }[] = [];
+  #settled: { readonly check: StampCheck; readonly isSame: boolean }[] = [];
 
   constructor(options: TermStampsOptions) {
     this.#options = options;
@@ -84,7 +83,7 @@ export class TermStamps implements TermStampService, Driven {
   ask(nodeId: NodeId, termStamp: number, settle: (isSame: boolean) => void): boolean {
     const peer = this.#peer(nodeId);
     if (peer.isLate || !this.#options.transport.connected(nodeId)) return false;
-    peer.gathered.push({ termStamp, settle });
+    peer.unsent.push({ termStamp, settle });
     this.#options.wake();
     return true;
   }
@@ -103,14 +102,14 @@ export class TermStamps implements TermStampService, Driven {
 
   /** Sends one request per peer for this turn's checks, and reports the settled ones. */
   drive(): void {
-    for (const [nodeId, peer] of this.#peers) if (peer.gathered.length > 0) this.#sendRound(nodeId, peer);
+    for (const [nodeId, peer] of this.#peers) if (peer.unsent.length > 0) this.#sendRound(nodeId, peer);
     const settled = this.#settled;
     this.#settled = [];
     let count = 0;
     try {
-      for (const { ask, isSame } of settled) {
+      for (const { check, isSame } of settled) {
         count += 1;
-        ask.settle(isSame);
+        check.settle(isSame);
       }
     } finally {
       // If a corrupt record ends one replica, the reads of the others must still be served.
@@ -145,12 +144,12 @@ export class TermStamps implements TermStampService, Driven {
     for (const peer of this.#peers.values()) this.#giveUp(peer);
     const settled = this.#settled;
     this.#settled = [];
-    for (const { ask } of settled) ask.settle(false);
+    for (const { check } of settled) check.settle(false);
   }
 
   #peer(nodeId: NodeId): Peer {
     let peer = this.#peers.get(nodeId);
-    if (peer === undefined) this.#peers.set(nodeId, (peer = { gathered: [], rounds: [], isLate: false }));
+    if (peer === undefined) this.#peers.set(nodeId, (peer = { unsent: [], rounds: [], isLate: false }));
     return peer;
   }
 
@@ -163,8 +162,8 @@ export class TermStamps implements TermStampService, Driven {
 
   #sendRound(nodeId: NodeId, peer: Peer): void {
     this.#round += 1;
-    if (peer.gathered.length > 0) peer.rounds.push({ number: this.#round, asks: peer.gathered, ticks: 0 });
-    peer.gathered = [];
+    if (peer.unsent.length > 0) peer.rounds.push({ number: this.#round, checks: peer.unsent, ticks: 0 });
+    peer.unsent = [];
     const { transport, incarnation } = this.#options;
     transport.send(nodeId, noPartition, { type: 'TermStampRequest', incarnation, round: this.#round });
   }
@@ -172,10 +171,10 @@ export class TermStamps implements TermStampService, Driven {
   #takeResponse(peer: Peer, { round, termStamp }: TermStampResponse): void {
     peer.isLate = false;
     let count = 0;
-    for (const { number, asks } of peer.rounds) {
+    for (const { number, checks } of peer.rounds) {
       if (number > round) break;
       count += 1;
-      for (const ask of asks) this.#settled.push({ ask, isSame: ask.termStamp === termStamp });
+      for (const check of checks) this.#settled.push({ check, isSame: check.termStamp === termStamp });
     }
     if (count === 0) return;
     peer.rounds.splice(0, count);
@@ -183,11 +182,11 @@ export class TermStamps implements TermStampService, Driven {
   }
 
   #giveUp(peer: Peer): void {
-    const asks = [...peer.rounds.flatMap((round) => round.asks), ...peer.gathered];
+    const checks = [...peer.rounds.flatMap((round) => round.checks), ...peer.unsent];
     peer.rounds = [];
-    peer.gathered = [];
-    if (asks.length === 0) return;
-    for (const ask of asks) this.#settled.push({ ask, isSame: false });
+    peer.unsent = [];
+    if (checks.length === 0) return;
+    for (const check of checks) this.#settled.push({ check, isSame: false });
     this.#options.wake();
   }
 }

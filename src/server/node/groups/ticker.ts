@@ -27,7 +27,6 @@ export interface TickerOptions {
 }
 
 export class Ticker implements Driven {
-  /** See `Driven`. */
   isWaiting = false;
   readonly #options: TickerOptions;
   #cancel: () => void = () => undefined;

@@ -54,7 +54,7 @@ export function takeRemovalNotice(map: LiveMap, identity: Pick<IdentityStore, 'i
   map.merge({ nodes: [{ record, revision: notice.revision }], partitions: [] });
 }
 
-function clusterIdOf(identity: Pick<IdentityStore, 'identity'>): string {
+export function clusterIdOf(identity: Pick<IdentityStore, 'identity'>): string {
   const { formation } = identity.identity();
   return formation.phase === 'unformed' ? '' : formation.clusterId;
 }

@@ -50,7 +50,7 @@ export async function awaitAdmission(options: JoinPhaseOptions): Promise<void> {
     failed = reject;
   });
   const fail = (error: unknown): void => failed?.(asError(error));
-  let inFlight: { readonly name: string; readonly answer: Promise<AdmissionResponse> } | undefined;
+  let inFlight: { readonly name: string; readonly response: Promise<AdmissionResponse> } | undefined;
   const server = new RpcServer('this node is waiting to be added to the cluster');
   server.register(joinStateRpc, () => ownState(options));
   server.register(joinAdmitRpc, (admission) => {
@@ -59,7 +59,7 @@ export async function awaitAdmission(options: JoinPhaseOptions): Promise<void> {
     if (inFlight !== undefined && inFlight.name !== name) return refused('another admission is already in progress');
     inFlight ??= {
       name,
-      answer: admit(options, admission).then(
+      response: admit(options, admission).then(
         (response) => {
           if (response.type === 'admitted') admitted?.();
           else inFlight = undefined;
@@ -71,7 +71,7 @@ export async function awaitAdmission(options: JoinPhaseOptions): Promise<void> {
         },
       ),
     };
-    return inFlight.answer;
+    return inFlight.response;
   });
   const transport = await startTransport({
     self: { nodeId, incarnation, nonce, clusterId: undefined, featureLevel: options.supportedLevel },

@@ -50,9 +50,7 @@ export function planJoin(options: {
   };
 }
 
-/**
- * The only initial member bootstraps without asking any peer, so with an empty directory it would start a new store.
- */
+/** A sole initial member bootstraps without asking any peer, so with an empty directory it would start a new store. */
 export function warnIfOnlyInitialMember(config: Config, identity: IdentityStore, logger: Logger): void {
   if (config.bootstrap?.nodes.length !== 1) return;
   const [member] = otherMembers(identity);

@@ -119,14 +119,14 @@ export async function findStaleCopy(options: StaleCopyOptions): Promise<string |
   });
   ask = async (peer) => {
     while (!over && unheard.has(peer) && transport.connected(peer)) {
-      const answer = await tryCall(transport, peer, memberSeenRpc, { clusterId }, limits.oldCopyWaitMs);
-      if (answer === undefined) {
+      const response = await tryCall(transport, peer, memberSeenRpc, { clusterId }, limits.oldCopyWaitMs);
+      if (response === undefined) {
         await sleep(clock, retryMs);
         continue;
       }
       unheard.delete(peer);
-      const later = laterStart(options.lastRun ?? { incarnation, nonce }, peer, answer);
-      isUnverified &&= answer.copied !== true;
+      const later = laterStart(options.lastRun ?? { incarnation, nonce }, peer, response);
+      isUnverified &&= response.copied !== true;
       if (later === undefined) maybeFinish();
       else finish(later);
     }

@@ -25,9 +25,9 @@ export class DirectoryInDoubt extends Error {
   /** HTTP addresses of the members that can rebuild the node. May be empty. */
   readonly joinAt: readonly string[];
 
-  constructor(doubt: QuarantineMarker, joinAt: readonly string[]) {
-    super(doubt.reason);
-    this.doubt = doubt;
+  constructor(marker: QuarantineMarker, joinAt: readonly string[]) {
+    super(marker.reason);
+    this.doubt = marker;
     this.joinAt = joinAt;
   }
 }
@@ -65,8 +65,8 @@ function mayHoldOnlyCopy({ config, identity }: Known): boolean {
 /** The URLs of the other members, from the stored map and from the configuration. */
 export function addressesOfOthers({ config, identity, joinAt }: Known): readonly string[] {
   const members = (identity && unlessCorrupt(() => otherMembers(identity))) ?? [];
-  const founders = (bootstrapOf({ config, identity })?.nodes ?? []).filter(({ nodeId }) => nodeId !== config.nodeId);
-  const named = [...(joinAt ?? []), ...(config.join ?? []), ...founders.map(({ http }) => http)];
+  const initial = (bootstrapOf({ config, identity })?.nodes ?? []).filter(({ nodeId }) => nodeId !== config.nodeId);
+  const named = [...(joinAt ?? []), ...(config.join ?? []), ...initial.map(({ http }) => http)];
   return [...new Set([...members.map(({ http }) => http), ...named])];
 }
 

@@ -30,7 +30,6 @@ export interface QuarantinedReplicasOptions {
   readonly limits: { readonly stepTimeoutMs: number; readonly idleStepMs: number };
   /** Asks the leader of the metadata group to remove the replica. */
   readonly leave: (request: LeaveRequest, deadlineAt: number) => Promise<EncodedLeaveResponse>;
-  /** Whether the replica id has been removed from this node. */
   readonly isDead: (partition: PartitionId, replicaId: ReplicaId) => boolean;
   /** Deletes a replica that a committed configuration excludes. */
   readonly destroy: (removed: RemovedReplica, gone: () => void) => void;
@@ -52,9 +51,9 @@ export class QuarantinedReplicas {
   /** Resumes the quarantines of earlier starts. */
   start(): void {
     const { doubts, isDead } = this.#options;
-    for (const doubt of this.#silent()) {
-      if (isDead(doubt.partition, doubt.replicaId)) doubts.put({ ...doubt, isGone: true });
-      else this.#requestRemoval(doubt);
+    for (const record of this.#silent()) {
+      if (isDead(record.partition, record.replicaId)) doubts.put({ ...record, isGone: true });
+      else this.#requestRemoval(record);
     }
     this.#forgetReplaced();
   }
@@ -65,7 +64,7 @@ export class QuarantinedReplicas {
 
   /** Whether the partition's replica is quarantined, so that none may be started or receive messages. */
   has(partition: PartitionId): boolean {
-    return this.#silent().some((doubt) => doubt.partition === partition);
+    return this.#silent().some((record) => record.partition === partition);
   }
 
   /** Whether another replica can be quarantined without giving up the whole directory. */
@@ -75,13 +74,13 @@ export class QuarantinedReplicas {
 
   /** The caller must then stop `replica`. Throws if the quarantine cannot be made durable. */
   add({ partition, replicaId }: Replica, reason: string): void {
-    const doubt = { partition, replicaId, reason, isGone: false };
-    this.#options.doubts.put(doubt);
+    const record = { partition, replicaId, reason, isGone: false };
+    this.#options.doubts.put(record);
     this.#options.logger.error(
       { partition, replicaId, reason },
       'quarantined a local replica; asking its group to remove and replace it',
     );
-    this.#requestRemoval(doubt);
+    this.#requestRemoval(record);
   }
 
   statuses(): ReplicaStatus[] {
@@ -95,7 +94,7 @@ export class QuarantinedReplicas {
   reason(): string | undefined {
     const doubts = this.#options.doubts.all();
     if (doubts.length === 0) return undefined;
-    return doubts.map((doubt) => this.#describe(doubt)).join('; ');
+    return doubts.map((record) => this.#describe(record)).join('; ');
   }
 
   #isStopped(): boolean {
@@ -113,33 +112,33 @@ export class QuarantinedReplicas {
     return this.#options.doubts.all().filter(({ isGone }) => !isGone);
   }
 
-  #requestRemoval(doubt: QuarantineRecord): void {
-    this.#requestRemovalOnce(doubt).catch(this.#options.onFailure);
+  #requestRemoval(record: QuarantineRecord): void {
+    this.#requestRemovalOnce(record).catch(this.#options.onFailure);
   }
 
-  async #requestRemovalOnce(doubt: QuarantineRecord): Promise<void> {
+  async #requestRemovalOnce(record: QuarantineRecord): Promise<void> {
     if (this.#isStopped()) return;
     const { nodeId, leave, clock, limits, logger } = this.#options;
-    const { partition, replicaId } = doubt;
-    const answer = await leave({ partition, nodeId, replicaId }, clock.monotonicMs() + limits.stepTimeoutMs);
+    const { partition, replicaId } = record;
+    const response = await leave({ partition, nodeId, replicaId }, clock.monotonicMs() + limits.stepTimeoutMs);
     if (this.#isStopped()) return;
-    if (answer.type === 'left_out') return this.#removed(doubt, answer.configuration);
-    if (this.#waiting.get(partition) !== answer.detail)
+    if (response.type === 'left_out') return this.#removed(record, response.configuration);
+    if (this.#waiting.get(partition) !== response.detail)
       logger.warn(
-        { partition, replicaId, detail: answer.detail },
+        { partition, replicaId, detail: response.detail },
         'a quarantined replica has not been removed from its group yet',
       );
-    this.#waiting.set(partition, answer.detail);
-    clock.after(limits.idleStepMs, () => this.#requestRemoval(doubt));
+    this.#waiting.set(partition, response.detail);
+    clock.after(limits.idleStepMs, () => this.#requestRemoval(record));
   }
 
-  #removed(doubt: QuarantineRecord, configuration: Uint8Array): void {
+  #removed(record: QuarantineRecord, configuration: Uint8Array): void {
     const { destroy, doubts } = this.#options;
-    const { partition, replicaId } = doubt;
+    const { partition, replicaId } = record;
     this.#waiting.set(partition, 'it was removed from its group, and its data is being deleted');
     destroy({ partition, replicaId, configuration }, () => {
       if (this.#stopped) return;
-      this.#save(() => doubts.put({ ...doubt, isGone: true }));
+      this.#save(() => doubts.put({ ...record, isGone: true }));
       this.#forgetReplaced();
     });
   }

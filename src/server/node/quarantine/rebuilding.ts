@@ -35,7 +35,7 @@ export class Rebuilding {
   reason(): string | undefined {
     if (this.#isComplete) return undefined;
     const { map, nodeId, note } = this.#options;
-    const lacking = this.#lacking();
+    const lacking = lackingReplicas(map);
     const detail =
       map.node(nodeId)?.standing === 'up'
         ? `partitions ${lacking.join(', ')} lack a replica`
@@ -44,16 +44,12 @@ export class Rebuilding {
   }
 
   #check(): void {
-    const { map, nodeId, note, logger, onRebuilt: onWhole } = this.#options;
-    if (this.#isComplete || map.node(nodeId)?.standing !== 'up' || this.#lacking().length > 0) return;
+    const { map, nodeId, note, logger, onRebuilt } = this.#options;
+    if (this.#isComplete || map.node(nodeId)?.standing !== 'up' || lackingReplicas(map).length > 0) return;
     this.#isComplete = true;
-    onWhole();
+    onRebuilt();
     const rest = note.movedTo === undefined ? '' : ': delete the quarantined directory once you have checked the data';
     logger.info(note, `rebuild complete${rest}`);
-  }
-
-  #lacking(): readonly number[] {
-    return lackingReplicas(this.#options.map);
   }
 }
 

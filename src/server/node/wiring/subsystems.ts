@@ -69,7 +69,7 @@ export function buildGroups(base: ConnectedBase, hooks: GroupHooks) {
     onFull: parts.onDiskFull ?? onFailure,
     logger,
   });
-  const merges =
+  const compactions =
     parts.compactionCycle &&
     new CompactionSpacing({ nodeId, cycle: parts.compactionCycle, transport, members, logger });
   const hints = new LeaderHints();
@@ -98,7 +98,7 @@ export function buildGroups(base: ConnectedBase, hooks: GroupHooks) {
     onLeasesDue: hooks.onLeasesDue,
     onTransactionOverdue: hooks.onTransactionOverdue,
   });
-  return { ...base, announcements, disks, merges, hints, records, history, quotas, host };
+  return { ...base, announcements, disks, compactions, hints, records, history, quotas, host };
 }
 
 /** The paths from a request to a partition's leader. */

@@ -27,7 +27,6 @@ const intervalMs = 1000;
 const changesPerRefusal = 10;
 
 export class AuditLog {
-  /** Lines that were suppressed since the start. */
   readonly suppressed: Record<AuditKind, number> = { change: 0, unauthenticated: 0, forbidden: 0 };
   readonly #logger: Logger;
   readonly #clock: Clock;

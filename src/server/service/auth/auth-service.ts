@@ -259,7 +259,7 @@ export class AuthService {
   async revokeToken({ id, force }: { readonly id: string; readonly force: boolean }, call: AuthCall): Promise<Changed> {
     return (
       this.#check(call, 'token.revoke') ??
-      // Anything else may be the token itself, which must not reach the log.
+      // A malformed id may be the secret itself, which must not reach the log.
       (isTokenId(id) ? undefined : noSuchToken) ??
       this.#change({ type: 'revoke_token', id, force }, call, { action: 'token.revoke', target: id })
     );

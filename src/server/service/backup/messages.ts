@@ -7,7 +7,6 @@ import { notification, type Rpc } from '../../../network/rpc/rpc.ts';
 import { fieldsOf, isCount } from '../../../base/shapes.ts';
 import { isBytes, isPartitionId } from '../../../network/rpc/shapes.ts';
 
-/** Names one attempt at a cut. */
 export interface CutId {
   readonly cut: string;
 }

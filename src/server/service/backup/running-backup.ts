@@ -1,4 +1,4 @@
-/** A backup from its cut to its end: reads the partitions one after the other, paced, and then releases the cut. */
+/** Reads the partitions of a cut one after another at a limited rate, and then releases the cut. */
 import type { BackupHeader, BackupRecord } from '../../../api/backup/format.ts';
 import type { BackupContent } from '../../../api/backup/writer.ts';
 import { ByteRate } from '../../../base/byte-rate.ts';

@@ -6,7 +6,6 @@ import { cleanUp, closeStubs } from './cleanup.ts';
 import { byPartition, LeasePartitions } from './partitions.ts';
 
 export class LeaseReaper {
-  /** Leases that this node has expired. */
   expired = 0;
   readonly #ports: ServicePorts;
 

@@ -26,7 +26,7 @@ export interface Target {
 export type Readiness = 'ready' | 'unissued' | Refusal;
 
 const knownMax = 50_000;
-/** A forced recovery can lose a stub. */
+/** The cache is cleared this often, because a forced recovery can lose a stub. */
 const knownMs = 60_000;
 
 export class Stubs {

@@ -44,7 +44,7 @@ export class Acquisition {
   waitedMs = 0;
   readonly #options: AcquisitionOptions;
   readonly #contender: Contender;
-  /** No step but the cleanup outlasts this. */
+  /** The deadline of every step except the cleanup. */
   readonly #deadlineAt: number;
   #waitUntil: number;
   #denied: Refusal | undefined;

@@ -94,7 +94,7 @@ export class Contender {
 
   /**
    * Returns the lease if this node's own state shows that the place is present and the lease is live, which saves a
-   * hand-off its round of reads. Undefined proves nothing. No other contender is ahead from `firstSince`, a revision.
+   * hand-off its round of reads. Undefined proves nothing. From revision `firstSince` on, no contender is ahead.
    *
    * Safety: this replica served a transaction or a linearizable read of this request. So its applied state was the
    * partition's latest at some moment of the request, even if the replica has been deposed since.
@@ -134,7 +134,7 @@ export class Contender {
     return isRefusal(applied) ? applied : undefined;
   }
 
-  /** An editor keeps a key's content type but detaches its lease, and such a key would hold the lock forever. */
+  /** A direct put can keep the content type but detach the lease. Such a key would hold the lock forever. */
   async #isLeased(record: ValueRecord, lease: LeaseId): Promise<boolean | Refusal> {
     if (record.contentType !== contentType) return false;
     const partition = this.#ports.backend.partitionOf(this.key);

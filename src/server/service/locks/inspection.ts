@@ -87,7 +87,7 @@ export async function listLocks(
 
 function holderOf({ key, record }: ScanItem, prefix: Buffer): Holder {
   const bytes = asBuffer(key);
-  // A longer value was written by hand.
+  // Truncated, because a direct put can store a longer value.
   const value = asBuffer(record.value).toString('utf8', 0, lockLimits.valueBytesMax);
   return { token: record.revision, lease: bytes.toString('utf8', prefix.length), key: bytes.toString(), value };
 }

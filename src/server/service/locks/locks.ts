@@ -45,7 +45,7 @@ export interface ListLocksRequest {
   readonly cursor: string | undefined;
 }
 
-/** Beyond the limit, for locks that have no request yet. The waiters of one lock must not shut out all others. */
+/** Extra capacity for locks that have no waiter yet, so that the waiters of one lock cannot shut out all others. */
 const reservedWaiters = 256;
 
 export class Locks {

@@ -48,7 +48,6 @@ export interface ScanPorts {
 export interface ScanLimits {
   /** The limit on all pages that one scan buffers. A page always has at least one value. */
   readonly scanBytesMax: number;
-  /** The most keys in one page. */
   readonly scanPieceKeysMax: number;
   /** The most pages that one scan requests concurrently. */
   readonly scanPiecesAtOnce: number;
@@ -91,8 +90,8 @@ const pageBytesMin = 16 * 1024;
 const valueFieldsBytes = 64;
 
 /**
- * Yields the items in order, as many at a time as are available, and none after a gap. `wanted` is how many the caller
- * will take, if that is known. Updates `progress`. Throws a ScanFailure.
+ * Yields the items in order, as many at a time as are available. At a gap the list may be empty. `wanted` is how many
+ * the caller will take, if that is known. Updates `progress`. Throws a ScanFailure.
  */
 export async function* scan(
   query: ScanQuery,
@@ -330,7 +329,6 @@ function startingAfter(range: KeyRange, key: Uint8Array, listed: Buffer | undefi
   return listed !== undefined && isInFolder(key, listed) ? afterFolder(range, listed) : afterKey(range, key);
 }
 
-/** The range of the keys that start with `prefix`. */
 export function prefixBounds(prefix: Uint8Array): KeyBounds {
   return { from: prefix, to: prefixEnd(prefix) };
 }

@@ -90,7 +90,7 @@ export class Coordinator {
     this.resolver = new Resolver(ports);
   }
 
-  /** Has the outcomes of a transaction in one partition. */
+  /** Returns the same kinds of outcome as a single-partition transaction. */
   async run(transaction: SpanningTransaction): Promise<KvOutcome> {
     const { backend, clock } = this.#ports;
     const { deadlineAt, failOnStall } = transaction;

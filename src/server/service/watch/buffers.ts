@@ -86,7 +86,7 @@ export class WatchBuffers {
     const bytes = bytesOfChange(change);
     const fits =
       queued <= this.#limits.bufferBytesMax &&
-      (queued + bytes <= freeBytesPerWatcher || this.#reservations.delete(watcher) || this.#hasRoom());
+      (queued + bytes <= freeBytesPerWatcher || this.#reservations.delete(watcher) || this.#hasSpace());
     if (!fits) {
       this.#wanted.set(watcher, bytes);
       return false;
@@ -105,7 +105,7 @@ export class WatchBuffers {
     const waiter = this.#waiters.get(watcher);
     if (waiter !== undefined) return waiter.promise;
     if (!this.#wanted.has(watcher)) return;
-    if (watcher.sink.queuedBytes() === 0 && this.#hasRoom()) return void this.#wanted.delete(watcher);
+    if (watcher.sink.queuedBytes() === 0 && this.#hasSpace()) return void this.#wanted.delete(watcher);
     let wake = (): void => undefined;
     const promise = new Promise<void>((resolve) => (wake = resolve));
     this.#waiters.set(watcher, { promise, wake });
@@ -113,7 +113,6 @@ export class WatchBuffers {
     return promise;
   }
 
-  /** The watcher has ended. */
   remove(watcher: Watcher): void {
     this.#reservations.delete(watcher);
     this.#waiters.get(watcher)?.wake();
@@ -122,7 +121,7 @@ export class WatchBuffers {
   }
 
   /** Measuring visits every holder, so it is repeated only after a sixteenth of the budget was admitted. */
-  #hasRoom(): boolean {
+  #hasSpace(): boolean {
     const { buffersBytesMax } = this.#limits;
     if (this.#addedBytes > buffersBytesMax / 16) this.#recount();
     return !this.#isContended && this.#usedBytes + this.#addedBytes < buffersBytesMax;

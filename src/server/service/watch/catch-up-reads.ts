@@ -53,8 +53,7 @@ export class CatchUpReads {
       this.#maybeCache(positionName(partition, after), found, bytes);
       return found;
     } finally {
-      // Local reads never yield. Holding the slot until a later turn bounds how long they delay heartbeats and
-      // requests.
+      // Local reads never yield. Holding the slot until a later turn bounds how long they block the event loop.
       this.#clock.after(0, () => slot.release());
     }
   }

@@ -35,9 +35,7 @@ export function keysOf({ type, bytes }: WatchTarget): KeyBounds {
 export type Positions = ReadonlyMap<PartitionId, WatchPosition>;
 
 export interface WatchCursor {
-  /**
-   * The `clusterTag` of the issuer. Another cluster at the same address could have logs in which the positions exist.
-   */
+  /** The issuer's `clusterTag`. The same positions could exist in the logs of another cluster at the same address. */
   readonly cluster: number;
   readonly positions: Positions;
   /** Present during the initial listing: the lowest key that is not listed yet, without the target's bytes. */

@@ -119,7 +119,7 @@ export class Feed {
     if (this.#loop === loop) onFinished();
   }
 
-  /** Safety: the position advances last. A watcher that has no room leaves the feed first, and so skips nothing. */
+  /** Safety: the position advances last. A watcher with a full buffer leaves the feed first, and so skips nothing. */
   #deliver({ entries, through }: Extract<ChangesOutcome, { type: 'changes' }>): void {
     const { partition, buffers } = this.#options;
     for (const watcher of this.#index.candidatesFor(entries)) {

@@ -152,8 +152,8 @@ export class Listing {
   async #waitForSpace(): Promise<void> {
     const watcher = this.#watcher;
     const { buffers, slots } = this.#ports;
-    const room = buffers.waitForSpace(watcher).then(() => true);
-    while (!this.#isStepOver() && (await Promise.race([room, this.#pause()])) !== true) {
+    const space = buffers.waitForSpace(watcher).then(() => true);
+    while (!this.#isStepOver() && (await Promise.race([space, this.#pause()])) !== true) {
       if (slots?.isContended === true && watcher.sink.queuedBytes() > 0) this.#isPageDropped = true;
     }
   }

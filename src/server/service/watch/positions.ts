@@ -19,7 +19,6 @@ export function mayLackWrites(outcome: KvOutcome, keys: KeyBounds): boolean {
   return outcome.type === 'point' && outcome.locked?.some((locked) => overlap(locked, keys)) === true;
 }
 
-/** Identifies a range in a map. */
 export function rangeName({ from, to }: KeyBounds): string {
   return `${Buffer.from(from).toString('hex')}-${Buffer.from(to ?? []).toString('hex')}`;
 }

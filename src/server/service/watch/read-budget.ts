@@ -14,7 +14,7 @@ export interface ReadSlot {
 }
 
 const readsMax = 64;
-/** The estimate follows a larger result at once, and smaller ones by this factor each. */
+/** The estimate rises to a larger result at once, and decays by this factor with each smaller one. */
 const estimateDecay = 0.8;
 /** A read that takes this long is waiting for a lock or a lost node. It gives up its charge, so that others can run. */
 const stuckMs = 1000;

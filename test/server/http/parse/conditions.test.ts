@@ -18,14 +18,14 @@ test.each([
   [' "1-42" , "1-43"', undefined, [version(42), version(43)], undefined],
   ['"1-42"', '*', [version(42)], 'any'],
   ['"1-42",', ',"1-42"', [version(42)], [version(42)]],
-  // Not ours, and yet ETags: they match nothing.
+  // Valid ETags that Flotilla did not issue match nothing.
   ['"xyz"', undefined, [never], undefined],
   ['"a,b", "1-2"', undefined, [never, version(2)], undefined],
   ['"01-42"', undefined, [never], undefined],
   ['"1-99999999999999999"', undefined, [never], undefined],
   ['"99999999999-1"', undefined, [never], undefined],
   ['""', undefined, [never], undefined],
-  // Weak: never equal for If-Match, the same for If-None-Match.
+  // A weak ETag never matches for If-Match. If-None-Match ignores the weakness.
   ['W/"1-42"', undefined, [never], undefined],
   [undefined, 'W/"1-42"', undefined, [version(42)]],
 ])('If-Match: %s, If-None-Match: %s', (match, noneMatch, expectedMatch, expectedNoneMatch) => {

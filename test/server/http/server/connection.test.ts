@@ -4,7 +4,7 @@ import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
 import { expect, it } from 'vitest';
 import { Connection } from '../../../../src/server/http/server/connection.ts';
 
-/** More than sockets hold. */
+/** More than the socket buffers hold. */
 const answerBytes = 32 * 1024 * 1024;
 
 it('a client has stalled when it reads nothing, but not when it reads a large response slowly', async () => {
@@ -20,7 +20,7 @@ it('a client has stalled when it reads nothing, but not when it reads a large re
 
   socket.write(Buffer.alloc(answerBytes));
   expect(aSecondLater()).toBe(0);
-  // The system goes on taking for a moment.
+  // The kernel keeps accepting bytes for a moment.
   await expect.poll(() => aSecondLater()).toBe(3000);
 
   let bytes = 0;

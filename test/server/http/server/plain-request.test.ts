@@ -74,7 +74,7 @@ describe('any input', () => {
       connection.write(Buffer.from(piece, 'latin1'));
       const answer = await connection.answer();
       if (answer === undefined) break;
-      // Problems name the request, and puts count up.
+      // Bodies are not compared: errors contain the request id, and revisions increase.
       const { code } = answer.status >= 400 ? (JSON.parse(answer.body.toString()) as { code: string }) : { code: '' };
       const { connection: word, 'content-type': type } = answer.headers;
       answers.push([answer.status, code, word, type, answer.status === 200 && answer.headers['flotilla-revision']]);

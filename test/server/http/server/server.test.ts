@@ -16,7 +16,7 @@ async function start(limits: Partial<LimitsConfig> = {}): Promise<void> {
   front = await startFront({ limits: { connectionCheckIntervalMs: 20, ...limits } });
 }
 
-/** Holds the next requests inside the store until it is opened; `arrived` waits until so many are held. */
+/** Holds the next requests in the store until it is opened. `arrived` waits until that many are held. */
 function holdNext(count: number): { open(): void; arrived(wanted: number): Promise<void> } {
   let open = (): void => {};
   const opened = new Promise<void>((resolve) => (open = resolve));
@@ -212,7 +212,7 @@ describe('pipelined requests', () => {
     const connection = await RawConnection.open(front.baseUrl);
     connection.write(`${putHead}Content-Length: 1\r\n\r\nxGET /v1/kv/slow HTTP/1.1\r\nHost: x\r\n\r\n`);
     await gate.arrived(1);
-    // Another connection's request goes all the way through meanwhile: the second one had its time, and waits.
+    // A request on another connection completes meanwhile, so the pipelined GET has had time to start.
     await send(front.baseUrl, { path: '/v1/kv/other' });
     const seen = front.node.seen.map(({ request }) => 'key' in request && Buffer.from(request.key).toString());
     expect(seen).toEqual(['slow', 'other']);
@@ -233,7 +233,7 @@ describe('pipelined requests', () => {
     gate.open();
     const answer = await connection.answer();
     expect(answer?.status).toBe(201);
-    // Either this was the last answer, or the error has one of its own.
+    // Either this response closed the connection, or an error response follows.
     if (answer?.headers.connection !== 'close') expectProblem(await connection.answer(), 'invalid_request');
     await connection.closed();
   });

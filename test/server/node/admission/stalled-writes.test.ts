@@ -5,13 +5,13 @@ import { WriteAdmission } from '../../../../src/server/node/admission/write-admi
 const limits = { writeWaitMs: 120, writesUnderWayMin: 20, stallWaitMs: 1000, stalledBytesMax: 1 << 20 };
 const deadlineMs = 5000;
 const slot = 128;
-/** As whoever is refused by the disk's pace is told. */
+/** The reason given to a write that is refused because the disk is slow. */
 const refusal = /^128 writes are waiting for this node's disk, which takes [\d.]+ ms per write$/;
 
 let at: number;
 let admission: WriteAdmission;
 let stalled: StalledWrites;
-/** What became of each write that came: nothing yet, `started`, or why it was refused. */
+/** The outcome of each write: none yet, `started`, or the reason for its refusal. */
 let fates: (string | undefined)[];
 
 beforeEach(() => {
@@ -36,7 +36,7 @@ describe('while the disk stalls', () => {
     answer(100);
     turn();
     expect(startedCount()).toBe(slot + 100);
-    // Nobody overtakes.
+    // A new write does not overtake the queue.
     come(1);
     answer(slot);
     turn();
@@ -47,7 +47,7 @@ describe('while the disk stalls', () => {
   test('no more writes are in flight than a long flush allows', () => {
     take(slot);
     stall(300)();
-    // It is over, and nobody waited.
+    // The stall has ended with an empty queue.
     expect(stalled.isOpen).toBe(false);
     stall(300);
     come(1000);
@@ -136,7 +136,7 @@ describe('a slow disk', () => {
     come(500);
     durable();
     answer(slot);
-    // 128 writes in 100 ms each time: 153 in the 120 that one may wait.
+    // At 128 writes per 100 ms, 153 fit into the allowed wait of 120 ms.
     for (let batch = 0; batch < 2; batch += 1) {
       turn();
       flush(100);
@@ -186,7 +186,7 @@ function turn(): void {
   stalled.turn();
 }
 
-/** A flush is under way for `ms`. Returns what ends it. */
+/** Keeps a flush in flight for `ms`. Returns the function that completes it. */
 function stall(ms: number): () => void {
   admission.turn();
   const durable = admission.flushBegun();
@@ -196,7 +196,7 @@ function stall(ms: number): () => void {
   return durable;
 }
 
-/** All that is under way is durable after `ms`, and answered. */
+/** Makes all writes in flight durable after `ms`, and completes them. */
 function flush(ms: number): void {
   const writes = admission.inFlight;
   stall(ms)();

@@ -77,7 +77,7 @@ describe('while writes queue', () => {
     for (let batch = 0; batch < 9; batch += 1) {
       admission.turn();
       const durable = admission.flushBegun();
-      // One long turn: it may have been durable all the while.
+      // During one long turn, the flush may have completed at any time.
       at += 500;
       durable();
       answer(50);
@@ -151,7 +151,7 @@ function take(writes: number): void {
   for (let write = 0; write < writes; write += 1) expect(admission.begin()).toBeUndefined();
 }
 
-/** Answered are `writes`, and as many come in. */
+/** Completes `writes` writes, and admits as many new ones. */
 function answer(writes: number): void {
   for (let write = 0; write < writes; write += 1) {
     admission.end();
@@ -159,7 +159,7 @@ function answer(writes: number): void {
   }
 }
 
-/** It is still under way after `ms`. */
+/** Starts a flush that is still in flight after `ms`. */
 function longFlush(ms: number): () => void {
   admission.turn();
   const durable = admission.flushBegun();
@@ -173,7 +173,7 @@ function lastOn(ms: number): void {
   admission.turn();
 }
 
-/** The event loop turns each ms. */
+/** The event loop runs one turn per ms. */
 function flush({ ms, writes }: { readonly ms: number; readonly writes: number }): void {
   admission.turn();
   admission.turn();

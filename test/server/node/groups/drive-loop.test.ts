@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { DriveLoop } from '../../../../src/server/node/groups/drive-loop.ts';
 
-/** A loop whose turn begins with a failure. What it did, in order. */
+/** Runs a loop whose turn starts with a failure, and returns its actions in order. */
 function turnThatFails({ contain }: { readonly contain: boolean }): readonly string[] {
   const did: string[] = [];
   const turns: (() => void)[] = [];

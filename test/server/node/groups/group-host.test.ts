@@ -4,6 +4,7 @@ import { defaults, type Config } from '../../../../src/config/config.ts';
 import { LiveMap } from '../../../../src/cluster/map/live-map.ts';
 import { buildPartitionMap } from '../../../../src/cluster/map/partition-map.ts';
 import { silentLogger } from '../../../../src/base/logger.ts';
+import { Quotas } from '../../../../src/base/quotas.ts';
 import { GroupHost } from '../../../../src/server/node/groups/group-host.ts';
 import { WriteAdmission } from '../../../../src/server/node/admission/write-admission.ts';
 import { encodeConfiguration } from '../../../../src/core/raft/configuration.ts';
@@ -33,7 +34,7 @@ const partition = map.partitions[0]!;
 const p = partition.id;
 const founder = partition.replicas.find(({ nodeId }) => nodeId === n1)!.replicaId;
 const leader = partition.replicas.find(({ nodeId }) => nodeId === n2)!.replicaId;
-/** Committed, without this node's founder; 5 was left out as well. */
+/** A committed configuration that has removed this node's initial replica, and replica 5. */
 const without = {
   voters: [leader, 6 as ReplicaId],
   votersOutgoing: [],
@@ -68,7 +69,7 @@ class World {
       incarnation: 1,
       storage: world.storage,
       transport: {
-        // The metadata group, which is hosted here, too, has its own to say.
+        // Ignores the messages of the metadata group, which is hosted here too.
         send: (to: NodeId, id: PartitionId, message: Message) => {
           if (id === p) world.sent.push({ to, message });
         },
@@ -80,6 +81,7 @@ class World {
       random: () => 0.5,
       schedule: (turn) => void setImmediate(turn),
       logger: silentLogger,
+      quotas: new Quotas(() => false),
       onTransactionOverdue: () => Promise.resolve(),
       onLeasesDue: () => Promise.resolve(),
       onFailure: (error) => {
@@ -172,7 +174,7 @@ test('a quiesced replica checks its membership once the map no longer places it 
   world.map.merge({ nodes: [], partitions: [{ record: partitionRecord(p, 2, ['n2', 'n3']), revision: 1 }] });
   world.host.lifecycle.checkUnplaced();
   await world.clock.advance(10_000);
-  // Whoever is asked answers that it was removed.
+  // Any member that it asks would tell it that it was removed.
   expect(asked()).toBeGreaterThan(0);
 });
 
@@ -191,7 +193,7 @@ test('a replica whose known voters were all removed learns of its removal from t
       },
     ],
   });
-  // With a leader it has nothing to ask.
+  // A replica that knows a leader does not ask.
   world.receive('Heartbeat', founder, leader);
   await world.clock.advance(0);
   const asked = (): unknown[] =>
@@ -263,7 +265,7 @@ test('a new replica waits while its predecessor is being deleted, also across a 
   const restarted = await world.restart();
   restarted.receive('Heartbeat', 7);
   expect(restarted.living()).toBeUndefined();
-  // The entries go.
+  // Completes the deletion of the log entries.
   await restarted.storage.completeBatch('log');
   await rest();
   restarted.receive('Heartbeat', 7);
@@ -326,7 +328,7 @@ test('or that its successor knows to be removed, since an empty new member knows
 
 test('a replica that meets a corrupt record in a tick ends alone, and all others get their tick', async () => {
   const world = await World.start(undefined, { ...bootstrap, partitions: 2 });
-  // While all others are whole, damage is the whole node's matter.
+  // In a healthy cluster, corruption would quarantine the whole node.
   world.connected = false;
   const [damaged, other] = [p, 2 as PartitionId].map((id) => world.host.replicas.replica(id)!);
   vi.spyOn(damaged!, 'tick').mockImplementation(() => {

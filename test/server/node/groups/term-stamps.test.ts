@@ -78,7 +78,7 @@ describe('reads of a turn', () => {
     start.ask('late', 7);
     start.answer(first, 7);
     expect(start.heard).toEqual(['early same']);
-    // The second question went out in that turn; an answer to the first that comes twice says nothing of it.
+    // The second request was sent in that turn. A duplicate response to the first does not confirm it.
     start.answer(first, 7);
     expect(start.heard).toEqual(['early same']);
   });
@@ -127,7 +127,7 @@ describe('a node that does not respond', () => {
     expect(start.heard).toEqual(['one changed']);
     expect(start.ask('more', 7)).toBe(false);
     expect(start.ask('to another', 7, n3)).toBe(true);
-    // It is asked on, without any read that would wait for it.
+    // Probes continue, although no read waits for them.
     const asked = start.sent.filter(({ to }) => to === n2).length;
     start.tick(1);
     const probes = start.sent.filter(({ to }) => to === n2).slice(asked);

@@ -10,7 +10,7 @@ const [n2, n3] = ['n2', 'n3'] as NodeId[] as [NodeId, NodeId];
 const timeoutMs = 2000;
 const attemptMs = 600;
 
-/** A replica that leads until somebody takes it over, which takes 10 ms. */
+/** A replica that leads until its leadership is transferred, which takes 10 ms. */
 class Led implements LeadingReplica {
   readonly partition: PartitionId;
   readonly leadership: LeadingReplica['leadership'] = this;

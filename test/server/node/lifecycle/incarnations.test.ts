@@ -89,7 +89,7 @@ test('starts that were never admitted are not recorded, so the admitted one may 
   const store = storeKnowing(undefined);
   expect(verify(store, hello(1, 'a', null))).toBeUndefined();
   expect(store.saved).toEqual([]);
-  // Its directory was emptied before anybody let it in: it counts from 1 again.
+  // Its directory was wiped before it was admitted, so it counts its starts from 1 again.
   expect(verify(store, hello(1, 'b', null))).toBeUndefined();
   expect(verify(store, hello(1, 'b'))).toBeUndefined();
   expect(store.saved).toEqual([{ incarnation: 1, nonce: 'b' }]);

@@ -18,7 +18,7 @@ export const [p1, p2] = [1, 2] as PartitionId[] as [PartitionId, PartitionId];
 export const clusterId = 'c'.repeat(32);
 export const founding = encodeBootstrapList(bootstrap(3));
 
-/** Committed without n4; all ids up to `replicaIdMax` were given out. */
+/** A committed configuration without n4. All ids up to `replicaIdMax` were issued. */
 export function without(replicaIdMax: number): Configuration {
   const hosts = new Map([[1 as ReplicaId, 'n1']]);
   const voters = [...hosts.keys()];

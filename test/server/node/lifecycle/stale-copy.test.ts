@@ -29,7 +29,7 @@ function identityOf(stored: Partial<typeof newIdentity> = {}): SimIdentity {
 
 type Answer = () => unknown;
 
-/** What others have seen of n1; who is not in here can't be reached. */
+/** The start of n1 that each peer has seen. Peers that are not listed are unreachable. */
 class World {
   readonly clock = new VirtualClock();
   readonly identity = identityOf();

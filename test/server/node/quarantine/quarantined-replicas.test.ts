@@ -71,7 +71,7 @@ test('the replica stays stopped across restarts, and is replaced once a majority
   await nodes.run(50);
   turnBit(nodes, 'n3', 'key-9');
   const told = nodes.until(() => inDoubt(nodes).length > 0, withinMs);
-  // Whoever reads there meets it, and is told by another one what there is.
+  // The read detects the corruption, and another node serves it.
   expect(await staleRead(nodes, 'n3', 'key-9')).toBe('n1');
   await told;
   for (let start = 0; start < 3; start += 1) {
@@ -82,7 +82,7 @@ test('the replica stays stopped across restarts, and is replaced once a majority
     expect(statusOf(nodes, 'n3').reasons).toMatch(/a majority is unavailable/);
   }
   expect(await staleRead(nodes, 'n3', 'key-1')).toBe('n1');
-  // n1 alone is no majority of three, and n3 is none.
+  // n1 alone is not a majority of three, and n3 does not vote.
   expect(nodes.leaders()).not.toContain('n3');
   nodes.node('n2').start();
   await nodes.until(() => isWhole(nodes, 'n3'), 2 * withinMs);
@@ -126,7 +126,7 @@ test('a quarantined majority stops that partition and is reported, and the metad
   const nodes = await startDamageable();
   nodes.node('n1').kill();
   await nodes.run(50);
-  // Both before anybody reads: what was read once is not read from the disk again.
+  // Corrupt both before any read, because a value that was read once is cached.
   for (const name of ['n2', 'n3']) turnBit(nodes, name);
   for (const name of ['n2', 'n3']) await staleRead(nodes, name, 'key-7');
   expect(inDoubt(nodes)).toEqual(['n2', 'n3']);

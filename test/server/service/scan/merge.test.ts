@@ -49,7 +49,7 @@ class Store implements ScanPorts {
       .sort((one, other) => Buffer.compare(one, other));
     if (reverse) within.reverse();
     const size = this.#world.sizes?.() ?? Infinity;
-    // A piece may hold nothing though it got somewhere: all that it met was due.
+    // A page may be empty and still advance, if all its keys had expired.
     const keys = within.slice(0, Math.min(limit, Math.max(size, 1)));
     const values = (size === 0 ? [] : keys).map((key) => ({ key, record: recordOf(key) }));
     const taken = size === 0 ? keys : values.map(({ key }) => key);

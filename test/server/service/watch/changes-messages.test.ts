@@ -151,7 +151,7 @@ test('decoding never throws', () => {
     fc.property(payload, (some) => {
       decodeChangesRequest(some);
       const decoded = decodeChanges(some);
-      // What is taken makes sense: it can be told on.
+      // Any message that is accepted survives a round trip.
       if (decoded !== undefined) expect(decodeChanges(encodeChanges(decoded))).toEqual(decoded);
     }),
     { numRuns: 1000 },

@@ -34,7 +34,7 @@ const positions = fc
   })
   .map((list) => positionsOf(...list));
 
-/** A cursor of `orders` with these bytes behind its name. */
+/** A cursor of `orders` with these bytes after its digest. */
 function cursorWith(...bytes: number[]): string {
   return Buffer.from([1, ...nameOf(orders), cluster, ...bytes]).toString('base64url');
 }
@@ -48,7 +48,7 @@ describe('a cursor', () => {
     );
   });
 
-  // Clients keep them across new versions: what is written here is read for ever.
+  // Clients keep cursors across upgrades, so these must stay readable.
   test('has a fixed encoding', () => {
     const places = positionsOf(
       [1, { incarnation: 1, index: 5, done: 0 }],

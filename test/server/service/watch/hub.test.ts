@@ -71,7 +71,7 @@ test('a watch without a cursor starts at the current position, and sends a curso
 test.each<[string, WatchCursor, WatchOutcome['type']]>([
   ['what it gave itself', at({}), 'watching'],
   ['an older one', at({ index: 3, done: 1 }), 'watching'],
-  // Which was here before, under the same addresses, and had gone less far.
+  // An earlier cluster at the same addresses, with a shorter log.
   ['one of another cluster', at({ index: 3 }, { cluster: cluster + 1 }), 'bad_cursor'],
   ['one of other partitions', at({}, { positions: new Map([[2 as PartitionId, { ...head, done: 0 }]]) }), 'bad_cursor'],
   ['one of no partition', at({}, { positions: new Map() }), 'bad_cursor'],

@@ -44,7 +44,7 @@ test('a caller that arrives during a request shares the next one, and does not g
   asked[0]?.answer(7);
   await settle();
   expect(asked).toHaveLength(2);
-  // It has begun: the next to come is behind it.
+  // The second request is in flight, so a new caller waits for the next one.
   const last = points.ask(one, 5050);
   asked[1]?.answer(8);
   await settle();
@@ -73,7 +73,7 @@ test('a hanging request delays the next one only briefly', async () => {
   expect(asked).toHaveLength(2);
   asked[1]?.answer(8);
   expect(await indexOf(second)).toBe(8);
-  // The first is still not answered, but it is not the newest any more.
+  // The first request still has no response, but is no longer the newest.
   void points.ask(one, 5000);
   expect(asked).toHaveLength(3);
 });

@@ -98,7 +98,7 @@ const at = (index: number, done = 0): WatchPosition => ({ incarnation, index, do
 
 test('a resumed watcher is not sent a page of every partition at once, and eventually gets every event', async () => {
   const world = new World(40);
-  // The others are further on, so that it goes through the log by itself.
+  // The others are further ahead, so this watcher reads the log by itself.
   await world.watch(undefined);
   world.told.length = 0;
   expect((await world.watch(at(8))).type).toBe('watching');

@@ -119,7 +119,7 @@ describe('a watcher', () => {
   });
 });
 
-/** Entries of two partitions, and how they were read: some entries at a time, now of one and now of the other. */
+/** Entries of two partitions, and the order in which they are read: a few at a time, interleaved. */
 const history = fc
   .array(
     fc.record({
