@@ -10,7 +10,6 @@ export const minuteMs = 60_000;
 export const hourMs = 60 * minuteMs;
 export const dayMs = 24 * hourMs;
 
-/** The options common to all types of setting. */
 type Options<Value> = Default<Value> & {
   /** Markdown for the reference. */
   readonly description: string;

@@ -39,7 +39,6 @@ export class Draft {
     return this.#problems.length > 0;
   }
 
-  /** One line for each: the key, what was expected, what was found and where. */
   problemLines(): string[] {
     // A problem in a derived value is usually a consequence of another problem.
     const own = this.#problems.filter(({ path, source }) => (source ?? this.sourceOf(path)) !== 'derived');

@@ -1,4 +1,3 @@
-/** Formats that several settings share. */
 import { hostPortPattern, httpUrlPattern, labels as labelsCheck, nodeIdPattern } from '../api/member-fields.ts';
 import type { Format } from './declaration.ts';
 

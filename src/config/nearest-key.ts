@@ -6,10 +6,10 @@ export function suggestion(name: string): string {
   const spell = name.startsWith('FLOTILLA_') ? environmentName : (path: string): string => path;
   const lastPart = (path: string): string => path.slice(path.lastIndexOf('.') + 1);
   const distance = (path: string): number => {
-    const whole = editDistance(name.toLowerCase(), spell(path).toLowerCase());
+    const fullPath = editDistance(name.toLowerCase(), spell(path).toLowerCase());
     // For a setting in the wrong section, or in none, prefer the same name elsewhere over a similar-looking one.
-    const namesake = editDistance(lastPart(name).toLowerCase(), spell(lastPart(path)).toLowerCase());
-    return Math.min(whole, 0.5 + namesake);
+    const lastPartOnly = editDistance(lastPart(name).toLowerCase(), spell(lastPart(path)).toLowerCase());
+    return Math.min(fullPath, 0.5 + lastPartOnly);
   };
   const paths = [...configKeys.keys(), ...Object.keys(configSchema.properties)];
   const nearest = paths.reduce((best, path) => (distance(path) < distance(best) ? path : best));

@@ -1,5 +1,3 @@
-/** Numbers as the console shows them. */
-
 export const formatCount = (count: number): string => count.toLocaleString('en');
 
 export function plural(count: number, noun: string, nouns = `${noun}s`): string {

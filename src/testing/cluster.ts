@@ -191,7 +191,7 @@ async function prepareNode(plan: NodePlan): Promise<ClusterNode> {
   const secure = await security?.settingsFor(nodeId);
   const dataDir = join(dataRoot, nodeId);
   const configFile = join(dataRoot, `${nodeId}.json`);
-  const whole = {
+  const nodeConfig = {
     ...config,
     ...(secure && { tls: { ...secure.tls, ...config.tls }, auth: { ...secure.auth, ...config.auth } }),
     nodeId,
@@ -199,7 +199,7 @@ async function prepareNode(plan: NodePlan): Promise<ClusterNode> {
     http: { host: '127.0.0.1', port: http },
     peer: { host: '127.0.0.1', port: peer, ...(advertise === undefined ? {} : { advertise }) },
   };
-  writeFileSync(configFile, `${JSON.stringify(whole, undefined, 2)}\n`);
+  writeFileSync(configFile, `${JSON.stringify(nodeConfig, undefined, 2)}\n`);
   const logFile = join(dataRoot, `${nodeId}.log`);
   const [url, peerAddress] = [urlOf(http, security), advertise ?? `127.0.0.1:${peer}`];
   return new ClusterNode({
@@ -288,7 +288,6 @@ class RunningCluster implements TestCluster {
   readonly #environment: (nodeId: string) => Readonly<Record<string, string>>;
   readonly #client: HttpClient;
   readonly #removeData: boolean;
-  /** The number of node ids assigned so far. */
   #idsAssigned: number;
   /** Cleans up if the process exits without `close`. It is synchronous, because nothing else runs at exit. */
   readonly #atExit = (): void => this.#cleanUp();

@@ -82,7 +82,7 @@ export class NodeProcess {
     const log = openSync(this.#options.logFile, 'a');
     const child = spawn(process.execPath, [...nodeFlags, program, 'start', '--config', this.#options.configFile], {
       stdio: ['ignore', 'pipe', log, 'ipc'],
-      env: { ...nodeEnvironment, ...environmentWithoutOurs(), ...this.#options.environment },
+      env: { ...nodeEnvironment, ...inheritedEnvironment(), ...this.#options.environment },
     });
     closeSync(log);
     const exited = new Promise<Exit>((resolve) => {
@@ -160,6 +160,6 @@ export class NodeProcess {
 }
 
 /** Drops `FLOTILLA_*` variables, which would override the configuration file of every node. */
-function environmentWithoutOurs(): NodeJS.ProcessEnv {
+function inheritedEnvironment(): NodeJS.ProcessEnv {
   return Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('FLOTILLA_')));
 }

@@ -25,12 +25,12 @@ export async function everyPartitionReads({
   const deadlineAt = performance.now() + timeoutMs;
   const partitions = await partitionCount({ client, url, timeoutMs });
   const served = new Map<number, string>();
-  let lastRefusal = 'no response yet';
+  let lastError = 'no response yet';
   // Each parallel read opens a connection. Many TLS handshakes at once would starve a cluster that is still electing.
   for (let next = 0, keysInParallel = 2; served.size < partitions;) {
     if (performance.now() > deadlineAt) {
       throw new Error(
-        `after ${timeoutMs} ms, only ${served.size} of ${partitions} partitions serve reads at ${url}; last error: ${lastRefusal}`,
+        `after ${timeoutMs} ms, only ${served.size} of ${partitions} partitions serve reads at ${url}; last error: ${lastError}`,
       );
     }
     const keys = Array.from({ length: keysInParallel }, () => `readiness-${next++}`);
@@ -40,7 +40,7 @@ export async function everyPartitionReads({
     const before = served.size;
     for (const { key, result } of results) {
       if (result.type === 'answered') served.set(result.partition, key);
-      else lastRefusal = result.detail;
+      else lastError = result.detail;
     }
     if (served.size === before) await delay(retryDelayMs);
     else keysInParallel = Math.min(keysInParallelMax, 2 * keysInParallel, partitions);

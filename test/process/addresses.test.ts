@@ -32,7 +32,7 @@ describe.each([false, true])('with TLS and tokens: %s', { timeout: 120_000 }, (s
     writeFileSync(join(cluster.dataRoot, `${node.nodeId}.json`), JSON.stringify({ ...configOf(node), ...changes }));
   }
 
-  /** Changes only the ports. The bootstrap list goes on naming the first ones. */
+  /** Changes only the ports. The bootstrap list keeps the original ones. */
   async function move(node: TestNode): Promise<void> {
     const [http, peer] = await freePorts(2);
     configure(node, { http: { port: http }, peer: { port: peer } });

@@ -14,9 +14,9 @@ import { violations } from '../../src/testing/chaos/versions.ts';
 import { startLoad } from '../../src/testing/chaos/load.ts';
 
 const settings = {
-  // A slow machine may hold an election of its own accord; here only garbage could cause one.
+  // Rules out spurious elections on a slow machine, so that only garbage could cause one.
   raft: { electionTicksMin: 100, electionTicksMax: 200 },
-  // So that connections on which too little comes end while the test looks.
+  // Incomplete connections must time out during the test.
   transport: { handshakeTimeoutMs: 500 },
   limits: { headersTimeoutMs: 500, connectionCheckIntervalMs: 100 },
 };
@@ -83,13 +83,13 @@ const httpGarbage = {
   'headers without end': Buffer.from(`GET / HTTP/1.1\r\nX: ${'x'.repeat(100 * kilobyte)}`),
 };
 
-/** All that comes back until the node closes the connection, as it must. */
+/** Returns everything received until the node closes the connection, which it must do. */
 function answerTo({ hostname, port }: URL, bytes: Buffer): Promise<Buffer> {
   return new Promise((resolve) => {
     const chunks: Buffer[] = [];
     const socket = connect({ host: hostname, port: Number(port) }, () => socket.write(bytes));
     socket.on('data', (chunk) => chunks.push(chunk));
-    // The node may hang up in the middle of it all.
+    // The node may close the connection while data is still being sent.
     socket.on('error', () => undefined);
     socket.on('close', () => resolve(Buffer.concat(chunks)));
   });

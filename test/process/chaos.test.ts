@@ -6,16 +6,16 @@ import { Rig } from '../../src/testing/chaos/rig.ts';
 import { run } from '../../src/testing/chaos/run.ts';
 import { answersBeforeFsync, programWith } from './support/patched-program.ts';
 
-/** Other faults at each run; its number is printed, for the same ones again: `flotilla chaos --seed`. */
+/** Each run draws different faults. To reproduce one, pass the printed seed to `flotilla chaos --seed`. */
 const seed = Number(process.env['CHAOS_SEED'] ?? randomInt(1_000_000));
 const options = { seed, nodes: 3, partitions: 6, perSecond: 200 } as const;
 const timeout = 180_000;
 
 test(`seed ${seed}: under any fault, acknowledged writes survive and reads are linearizable`, { timeout }, async () => {
   const said: string[] = [];
-  // A pause may last half a minute: that is for longer runs.
+  // A pause can last 30 seconds, which is too long for this run.
   const kinds = faultKinds.filter((kind) => kind !== 'pause');
-  // On a busy machine that takes longer.
+  // On a busy machine the run is extended until it reaches these.
   const atLeast = { kinds: 5, writes: 1000 };
   const { totals, broken } = await run({ ...options, seconds: 25, atLeast, kinds, say: (line) => said.push(line) });
   process.stdout.write(`${said.join('\n')}\n`);
@@ -47,7 +47,7 @@ test('the proxies know which node dials, although TLS hides the handshake', asyn
     const response = await rig.cluster.request('GET', '/v1/cluster', { node: other! });
     return (response.json() as { nodes?: { state: string }[] }).nodes?.map(({ state }) => state);
   };
-  // Only the bytes that it sends are lost, and it dials some of the connections that carry them.
+  // Only its outgoing bytes are lost, both on connections that it dialed and on those that it accepted.
   rig.cutOff(isolated!, 'out');
   await expect.poll(states, { timeout: 60_000 }).toEqual(['down', 'up', 'up']);
   rig.links.heal();
@@ -60,11 +60,11 @@ test('a power cut exposes nodes that acknowledge before their fsync completes', 
   try {
     const kinds: FaultKind[] = ['power cut'];
     const { startCluster } = program;
-    // Mostly the first cut or the second, and it ends with that.
+    // The first or second power cut usually exposes the bug and ends the run.
     const { broken } = await run({ ...options, startCluster, seconds: 60, kinds, say: () => undefined });
     found.push(...broken);
   } catch (error) {
-    // They find it themselves.
+    // The nodes detect the loss themselves.
     const { message } = error as Error;
     if (/cannot inject power cut/.test(message)) context.skip(`there is no C compiler: ${message}`);
     expect(message).toMatch(/\.damaged-.*: quarantined although no corruption was injected/);

@@ -76,8 +76,8 @@ test.each([
 ])('no call waits for advertised addresses that %s', async (_how, listener) => {
   const url = await startNodes([await listener(), await listener(), await listener()]);
 
-  // The client's clock stands still while calls run. A call that waits for a dead address therefore never times out,
-  // and the test hangs. Between rounds the clock jumps, so that the client's probes fail and become due again.
+  // The client's clock is stopped while calls run. A call that waits for a dead address therefore never times out,
+  // and the test hangs. Between rounds the clock jumps, so that the client's probes fail and are scheduled again.
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
   const realNow = performance.now.bind(performance);
   let skippedMs = 0;

@@ -51,7 +51,7 @@ test('writes under one tag never fill the idempotency table', async () => {
   }
   expect(await countKeys(store, '{tag}/')).toBe(20 * idempotencyEntriesMax);
 
-  // Other clients still have room, and the limit is in force: records of an application's own keys do reach it.
+  // Other clients still have capacity, and the limit is enforced: records of an application's own keys do reach it.
   const other = connect(cluster.nodes[0]!.url);
   onTestFinished(() => other.close());
   await other.set('{tag}/other', 'x', { idempotencyKey: 'other' });

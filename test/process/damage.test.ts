@@ -36,7 +36,7 @@ let pristine: string;
 
 beforeAll(async () => {
   cluster = await startCluster({ partitions: 3, settings: { placement: { idleStepMs: 100 } } });
-  // So many at a time that a node takes them all on, however long one flush of its disk may take.
+  // Few enough at a time that a node admits them all, however slow its disk is.
   const putsAtOnce = 100;
   for (let from = 0; from < keys.length; from += putsAtOnce) {
     const some = keys.slice(from, from + putsAtOnce);
@@ -47,7 +47,7 @@ beforeAll(async () => {
   pristine = join(cluster.dataRoot, 'pristine');
   await stopVictim();
 });
-// What a test that failed set aside is not counted against the next one.
+// Directories that a failed test left in quarantine must not affect the next one.
 afterEach(() => {
   for (const name of setAside()) rmSync(join(cluster.dataRoot, name), { recursive: true });
 });
@@ -56,7 +56,7 @@ afterAll(() => cluster.close());
 test('a bit in the middle of the log is flipped', async () => {
   restorePristine();
   const { file, batches } = newestSegment();
-  // Of its records: behind these a block is filled up with zeros that nobody reads.
+  // Hits a record, not the zero padding at the end of a block, which is never read.
   flipBit(file, Math.floor(batches / 2 / blockBytes) * blockBytes + 100);
   await startsWellOrIsRebuilt(/missing|corrupt|checksum|does not follow|batches end at|can't open/);
 });
@@ -65,7 +65,7 @@ test('the end of the log is missing', async () => {
   restorePristine();
   const { file, batches } = newestSegment();
   truncateSync(file, Math.floor(batches * 0.7));
-  // Acknowledged batches are gone: this one must be noticed.
+  // Acknowledged batches are lost, so this corruption must be detected.
   expect(await startsWellOrIsRebuilt(/batches end at \d+, but \d+ was acknowledged/)).toBe('rebuilt');
 });
 
@@ -78,7 +78,7 @@ test('the identity is corrupt', async () => {
 
 test('a table is corrupted while the node runs: it continues as a wiped node, without a restart', async () => {
   restorePristine();
-  // Its state is merged into a table as it starts.
+  // A restart flushes its state to a table.
   await victim.restart();
   await cluster.waitReady();
   await stopVictim();
@@ -94,10 +94,10 @@ test('a table is corrupted while the node runs: it continues as a wiped node, wi
   }
   const logged = victim.stderr().length;
   let abortedTimes = 0;
-  // Its own replicas are asked for what they hold.
+  // Reads from the node's own replicas.
   await vi.waitUntil(
     async () => {
-      // LevelDB's own asserts abort the process on tables so damaged: then the next start finds them.
+      // A LevelDB assertion may abort the process on such a table. The next start then detects the corruption.
       if (victim.state === 'exited') {
         expect(['SIGABRT', 'SIGBUS', 'SIGSEGV']).toContain((await victim.exited())?.signal);
         abortedTimes += 1;
@@ -143,7 +143,7 @@ async function startsWellOrIsRebuilt(reason: RegExp): Promise<'started' | 'rebui
     await isWholeAgain(logged);
   }
   await cluster.waitReady();
-  // With one of the others gone no majority is found without it, and it leads where its log is needed.
+  // With another node down, every quorum needs this one, and it leads the partitions that need its log.
   const other = cluster.nodes[0] as TestNode;
   await other.kill();
   await servesEverything([victim]);
@@ -152,7 +152,7 @@ async function startsWellOrIsRebuilt(reason: RegExp): Promise<'started' | 'rebui
   return isRebuilt ? 'rebuilt' : 'started';
 }
 
-/** It says so, and is ready only then; nobody needs what was set aside. */
+/** Waits until the node has logged its rebuild and is ready, and deletes the quarantined directory. */
 async function isWholeAgain(logged: number): Promise<void> {
   const says = (): string => victim.stderr().slice(logged);
   await vi.waitUntil(() => says().includes('rebuild complete: '), { timeout: 20_000, interval: 50 });
@@ -173,7 +173,7 @@ async function servesEverything(nodes: readonly TestNode[]): Promise<void> {
   }
 }
 
-/** Asks again while nobody leads, as every client does: on a busy machine an election outlasts the wait for its leader. */
+/** Retries while there is no leader, as clients do. On a busy machine an election can outlast the node's wait. */
 async function get(key: string, node: TestNode): Promise<string> {
   const until = performance.now() + electionMsMax;
   for (;;) {
@@ -182,7 +182,7 @@ async function get(key: string, node: TestNode): Promise<string> {
   }
 }
 
-/** Keeps a copy of what it has then: an older one would be damage of another kind, a node that forgot what it promised. */
+/** Also copies its directory. An older copy would be a different fault: a node that has lost acknowledged data. */
 async function stopVictim(): Promise<void> {
   await victim.kill('SIGTERM');
   rmSync(pristine, { recursive: true, force: true });
@@ -194,7 +194,7 @@ function restorePristine(): void {
   cpSync(pristine, victim.dataDir, { recursive: true });
 }
 
-/** Of the log the file that was written to last, and how many bytes of it are batches. */
+/** The log segment that was written last, and the number of its bytes that hold batches. */
 function newestSegment(): { readonly file: string; readonly batches: number } {
   const directory = join(victim.dataDir, 'log');
   for (const name of readdirSync(directory).toSorted().toReversed()) {

@@ -18,7 +18,7 @@ beforeEach(async () => {
 afterEach(async ({ task }) => {
   const failed = task.result?.state === 'fail';
   for (const running of [dev, joined]) {
-    // Where it stood still is not in a timeout's message.
+    // A timeout's message does not show where the command stalled.
     if (failed && running !== undefined) process.stderr.write(`${running.stdout()}\n${running.stderr()}\n`);
     running?.child.kill('SIGKILL');
     await running?.finished;
@@ -33,7 +33,7 @@ function startDev(words: readonly string[], environment: Readonly<Record<string,
   return dev;
 }
 
-/** The nodes' processes, from the block. */
+/** The nodes' process ids, from the status block. */
 function pids(block: string): number[] {
   return [...block.matchAll(/^ {2}n\d+ +(\d+) /gm)].map((match) => Number(match[1]));
 }

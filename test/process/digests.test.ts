@@ -79,11 +79,11 @@ test('only the follower that reverted to an older value is identified', async ()
     expect(await state.get(stored)).not.toEqual(older[0]);
     await state.put(stored, older[0] ?? Buffer.alloc(0));
   });
-  // As many keys and bytes as are counted: nothing but the others shows it.
+  // The key and byte counters still match, so only a comparison with other replicas reveals it.
   expect(await accused()).toMatch(/differs from that of replicas \d, \d, which agree$/);
 });
 
-/** So many at a time that a node takes them all on, however long one flush of its disk may take. */
+/** Few enough at a time that a node admits them all, however slow its disk is. */
 async function putAll(value: string): Promise<void> {
   const putsAtOnce = 100;
   for (let from = 0; from < keys.length; from += putsAtOnce) {
@@ -93,7 +93,7 @@ async function putAll(value: string): Promise<void> {
   }
 }
 
-/** The victim, too: it is no older value that takes the place of the same one. */
+/** Waits until the victim has the value too, so that the older value really differs from the one it replaces. */
 async function has(value: string): Promise<void> {
   const stale = keys.map((key) => `/v1/kv/${key}?consistency=stale`);
   await vi.waitUntil(
@@ -105,7 +105,7 @@ async function has(value: string): Promise<void> {
   );
 }
 
-/** The same process goes on, with a whole replica in the place of the one in doubt. */
+/** The process keeps running, and a healthy replica replaces the quarantined one. */
 async function isReplaced(node: TestNode): Promise<void> {
   await vi.waitUntil(() => notes(node).some(({ msg }) => msg === 'the partition has all its replicas again'), {
     timeout: foundWithinMs,
@@ -137,7 +137,7 @@ async function tamperStopped(
   await state.close();
 }
 
-/** Why the victim is, once it is: and nobody else is at any time. */
+/** Waits until the victim is reported as corrupt, and returns the reason. No other node may be reported. */
 async function accused(): Promise<string | undefined> {
   await vi.waitUntil(() => accusations(victim).length > 0, { timeout: foundWithinMs, interval: 50 });
   expect(cluster.nodes.filter((node) => node !== victim).flatMap(accusations)).toEqual([]);

@@ -12,10 +12,10 @@ import type { Problem } from '../../src/api/errors.ts';
 import { startCluster, type ClusterOptions, type Response, type TestCluster } from '../../src/testing/cluster.ts';
 
 const MiB = 1024 * 1024;
-/** Below what a node keeps free, above what it needs to run at all. */
+/** Below a node's reserve, but above the level at which it stops. */
 const lowBytes = 700 * MiB;
 const withinMs = 20_000;
-/** Of a whole story: others may need the machine as well. */
+/** For a whole test, on a machine that may be busy. */
 const timeout = 120_000;
 
 let directory: string;
@@ -48,7 +48,7 @@ const get = (cluster: TestCluster, key: string): Promise<Response> =>
 const remove = (cluster: TestCluster, key: string): Promise<Response> =>
   cluster.request('DELETE', `/v1/kv/${key}`, { redirectsMax: 2 });
 
-/** Asks again until the answer has this status. */
+/** Retries until the response has this status. */
 async function until(status: number, ask: () => Promise<Response>): Promise<Response> {
   for (const startedAt = performance.now(); ; await delay(50)) {
     const answer = await ask();
@@ -83,10 +83,10 @@ test(
       for (const key of keys) expect((await put(cluster, key)).status).toBe(201);
       const [n1, n2] = cluster.nodes;
       disks.set('n2', { freeBytes: lowBytes });
-      // All leaders have heard of it.
+      // All leaders have received the low-space report.
       for (let attempt = 0; attempt < 20; attempt += 1) await until(507, () => put(cluster, `attempt-${attempt}`));
 
-      // In every partition, whoever leads it and whichever node is asked.
+      // Applies to every partition, whichever node leads it or receives the request.
       for (const node of cluster.nodes) {
         for (const key of keys) {
           const ask = { node, body: 'not to be written', headers: { 'Flotilla-Route': 'forward' } };
@@ -139,7 +139,7 @@ test(
 );
 
 test('writes stop before the disks are full, and deletes alone let them resume', { timeout }, async () => {
-  // The same with less of everything, so that little has to be written.
+  // Scaled-down limits, so that little has to be written.
   const storage = {
     diskFreeBytesMin: 64 * MiB,
     diskFreeBytesMargin: 1 * MiB,
@@ -171,12 +171,12 @@ test('writes stop before the disks are full, and deletes alone let them resume',
     };
     await Promise.all([1, 2, 3, 4].map(fill));
     for (const answer of refused) expectRefused(answer, 'n[123]');
-    // There was room for some of it, and nobody came near the end of the disk.
+    // Some writes fit, and no node came close to filling its disk.
     expect(written.length).toBeGreaterThan(30);
     for (const { nodeId } of cluster.nodes) expect(disks.freeBytes(nodeId)).toBeGreaterThan(storage.diskFreeBytesStop);
     for (const key of written) expect((await get(cluster, key)).body.length).toBe(value.length);
 
-    // What was only in the way is cleared first; what is left to do is the users'.
+    // The nodes reclaim garbage first. Freeing more space is up to the user.
     const left = 60 * MiB;
     for (const startedAt = performance.now(); ;) {
       for (const { nodeId } of cluster.nodes) disks.set(nodeId, { freeBytes: left });
@@ -211,7 +211,7 @@ test(
       const identity = (): Buffer => readFileSync(join(n3.dataDir, 'identity.json'));
       const before = identity();
       await expect(n3.restart()).rejects.toThrow(new RegExp(`code 1 before it was ready: flotilla: ${why}`));
-      // Nothing was touched.
+      // Nothing was modified.
       expect(identity().equals(before)).toBe(true);
       disks.set('n3', { freeBytes: lowBytes });
       await n3.restart();
@@ -219,7 +219,7 @@ test(
       const throughN3 = { node: n3, headers: { 'Flotilla-Route': 'forward' } };
       expect((await cluster.request('GET', '/v1/kv/key-1', throughN3)).text()).toBe('without n3');
       expect((await cluster.request('DELETE', '/v1/kv/key-1', throughN3)).status).toBe(200);
-      // Whoever is killed can't take its word back: it is forgotten.
+      // A killed node cannot withdraw its low-space report, so the report expires.
       await n3.kill();
       await until(201, () => put(cluster, 'key-1', 'without n3'));
       disks.set('n3', {});

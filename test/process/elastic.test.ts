@@ -71,9 +71,9 @@ test(
       const identity = JSON.parse(readFileSync(join(victim.dataDir, 'identity.json'), 'utf8')) as {
         content: { incarnation: number };
       };
-      // Above all of its earlier stay, so that an old copy of its disk is told apart.
+      // Higher than any incarnation of its earlier membership, so that a stale copy of its disk is detected.
       expect(identity.content.incarnation).toBeGreaterThan(2 ** 20);
-      // It counts in each majority now: the others alone are none without it.
+      // With another node down, every quorum needs it.
       await (cluster.nodes.find((node) => node !== victim && node !== asked) as TestNode).kill();
       await writer.some();
       await writer.readAll();
@@ -141,8 +141,8 @@ async function member(cluster: TestCluster, nodeId: string, node?: TestNode): Pr
 }
 
 /**
- * Nothing moves any more, and nobody is on its way in or out, once `begun` holds: the node that is asked may not have heard yet of what was
- * decided elsewhere.
+ * Waits until `begun` holds, no replica is moving, and no node is joining or draining. `begun` is needed because the
+ * queried node may not know yet of a change that was decided elsewhere.
  */
 async function settled(
   cluster: TestCluster,
@@ -171,13 +171,13 @@ function isIn(members: readonly Member[], nodeId: string, state: string): boolea
   return members.some((member) => member.nodeId === nodeId && member.state === state);
 }
 
-/** Metadata's replicas are placed with the others and not counted here. */
+/** Excludes the metadata group's replicas, although they are placed together with the others. */
 function isEven(nodes: readonly Member[]): boolean {
   const counts = nodes.map(({ replicas }) => replicas);
   return Math.max(...counts) - Math.min(...counts) <= 2;
 }
 
-/** Puts through any node that runs, tried again until each is acknowledged. */
+/** Sends puts through any running node, and retries each until it is acknowledged. */
 class Writer {
   readonly #cluster: TestCluster;
   readonly #written = new Map<string, string>();

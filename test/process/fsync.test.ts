@@ -16,9 +16,9 @@ import { wallClock } from './support/wall-clock.ts';
 const puts = 40;
 const majority = 2;
 const commonSettings = {
-  // Applied state rides with the next write: each fsync that is seen is one that a write waited for.
+  // Applied state is flushed with the next write, so every observed fsync is one that a write waited for.
   storage: { stateFlushDelayMs: 10_000 },
-  // A traced process is slow; that is no reason to elect another leader in the middle.
+  // A traced process is slow, which must not cause an election.
   raft: { electionTicksMin: 60, electionTicksMax: 120 },
 };
 
@@ -34,7 +34,7 @@ describe.each(logStores)('with the log in %s', (logStore) => {
     const cluster = await startCluster({ partitions: 1, settings });
     try {
       expect(await putsAnsweredTooEarly(cluster)).toEqual([]);
-      // Their writes were taken for syncs.
+      // Writes to the log files were counted as syncs, which requires O_DSYNC.
       expect(cluster.nodes.flatMap(({ pid }) => unsyncedLogFiles(pid ?? 0))).toEqual([]);
     } finally {
       await cluster.close();
@@ -63,7 +63,7 @@ describe.each(logStores)('with the log in %s', (logStore) => {
   });
 });
 
-/** Writes in a row to the leader of the only partition, with strace on all three nodes. */
+/** Sends sequential writes to the leader of the only partition, with strace on all three nodes. */
 async function putsAnsweredTooEarly(cluster: TestCluster): Promise<string[]> {
   const leader = await cluster.leaderOf(1);
   if (leader === undefined) throw new Error('a cluster that is ready knows its leader');

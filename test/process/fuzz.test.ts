@@ -11,10 +11,10 @@ import { fuzz } from './fuzz/run.ts';
 const requestsInBrief = 1500;
 const requests = Number(process.env['FUZZ_REQUESTS'] ?? requestsInBrief);
 const seed = Number(process.env['FUZZ_SEED'] ?? Math.floor(Math.random() * 1_000_000_000));
-/** Slow machine, every request a write, and some to spare. */
+/** Allows for a slow machine on which every request is a write. */
 const timeoutMs = 30_000 + requests * 20;
 
-/** A busy machine may hold an election of its own accord; here it would be a 503 that is nobody's fault. */
+/** Rules out spurious elections on a busy machine, which would cause a legitimate 503. */
 const settings = { raft: { electionTicksMin: 100, electionTicksMax: 200 } };
 
 test(

@@ -9,12 +9,12 @@ import { startLoad, type Load } from '../../src/testing/chaos/load.ts';
 
 const partitions = 6;
 /**
- * In this time every connection that the load holds is used once more, and told to close. Closed idle, one could be picked
- * by a client that has not seen it yet, and no server can help that.
+ * Long enough that each of the load's connections is used once more and told to close. If one were closed while idle, a
+ * client could reuse it before noticing, which no server can prevent.
  */
 const drainIdleMs = 2000;
 const idleConnectionsMax = 8;
-/** Before and after the stop. */
+/** Required both before and after the stop. */
 const writesMin = 150;
 
 test('a node that is stopped under load transfers its leaderships, with no unknown outcome and no lost write', async () => {
@@ -68,7 +68,7 @@ interface PartitionStatus {
   readonly leader: string | null;
 }
 
-/** Of `led` those partitions that the node saw another one lead between the order to stop and its end. */
+/** The partitions in `led` for which the node saw a new leader between the stop signal and its exit. */
 function handedOver(node: TestNode, led: readonly number[]): number[] {
   const lines = node.stderr().trimEnd().split('\n');
   const notes = lines.map((line) => JSON.parse(line) as LogNote);

@@ -6,9 +6,9 @@ import { startCluster, type TestNode } from '../../src/testing/cluster.ts';
 
 const coreShareMax = 0.05;
 const residentBytesMax = 150 * 1024 * 1024;
-/** Starting leaves work behind: compilation, connections that close. */
+/** Startup leaves background work: JIT compilation and closing connections. */
 const settleMs = 1000;
-/** /proc counts in ticks of 10 ms: 5 % of this are 20 of them. */
+/** /proc counts in ticks of 10 ms, so 5% of this time is 20 ticks. */
 const measuredMs = 4000;
 
 test('an idle node uses under 5 % of a core and 150 MB', async () => {
@@ -18,7 +18,7 @@ test('an idle node uses under 5 % of a core and 150 MB', async () => {
     const startedAt = performance.now();
     const before = cluster.nodes.map(cpuMs);
     await delay(measuredMs);
-    // By the time that really passed; processor time itself does not grow because others use the machine.
+    // Divides by the measured elapsed time. Other load on the machine does not add to a process's CPU time.
     const elapsedMs = performance.now() - startedAt;
     const shares = cluster.nodes.map((node, index) => (cpuMs(node) - (before[index] ?? 0)) / elapsedMs);
     const residents = cluster.nodes.map(residentBytes);
@@ -28,7 +28,7 @@ test('an idle node uses under 5 % of a core and 150 MB', async () => {
     );
     for (const share of shares) expect(share).toBeLessThan(coreShareMax);
     for (const bytes of residents) expect(bytes).toBeLessThan(residentBytesMax);
-    // Idle, not dead.
+    // The cluster must still serve requests.
     expect((await cluster.request('PUT', '/v1/kv/still-here', { body: 'yes', redirectsMax: 1 })).status).toBe(201);
   } finally {
     await cluster.close();

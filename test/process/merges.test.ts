@@ -3,7 +3,7 @@ import fs from 'node:fs';
 import { expect, test, vi } from 'vitest';
 import { startCluster, type TestNode } from '../../src/testing/cluster.ts';
 
-/** Of each thread of the node's process (proc(5), field 19). */
+/** The niceness of each thread of the node's process (proc(5), field 19). */
 function nicenesses({ pid }: TestNode): number[] {
   const threads = `/proc/${pid}/task`;
   return fs.readdirSync(threads).map((thread) => {
@@ -21,7 +21,7 @@ test.runIf(process.platform === 'linux')(
       const node = cluster.nodes[0] as TestNode;
       const own = Math.min(...nicenesses(node));
       expect(nicenesses(node).every((niceness) => niceness === own)).toBe(true);
-      // LevelDB writes a full memtable out when the next batch comes.
+      // LevelDB flushes a full memtable when the next batch arrives.
       const oneMerges = async (): Promise<void> => {
         const { status } = await cluster.request('PUT', '/v1/kv/key', { node, body: Buffer.alloc(700_000, 1) });
         expect([200, 201]).toContain(status);
@@ -35,7 +35,7 @@ test.runIf(process.platform === 'linux')(
 );
 
 test('when nodes compact at the same time, the last one starts a compaction early', async () => {
-  // 40 puts to a merge, some three to a batch of the state.
+  // About 40 puts per compaction, and three per state batch.
   const cluster = await startCluster({
     nodes: 3,
     partitions: 1,

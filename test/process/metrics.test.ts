@@ -20,7 +20,7 @@ async function scrape(node: TestNode): Promise<ReadonlyMap<string, Family>> {
   return parseExposition(answer.text());
 }
 
-/** Of a metric without labels, over these nodes. */
+/** Sums a metric without labels over these nodes. */
 async function sum(nodes: readonly TestNode[], name: string): Promise<number> {
   const families = await Promise.all(nodes.map(scrape));
   return families.reduce((total, one) => total + (valueOf(one, name) ?? NaN), 0);
@@ -60,7 +60,7 @@ describe('a cluster of three processes', () => {
     request.on('error', () => undefined);
     await expect.poll(() => sum([node], 'flotilla_watchers')).toBe(1);
     request.destroy();
-    // The next bookmark, within five seconds, would find out as well.
+    // Otherwise the next bookmark would detect it, within five seconds.
     await expect.poll(() => sum([node], 'flotilla_watchers'), { timeout: 4000 }).toBe(0);
   });
 

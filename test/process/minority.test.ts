@@ -67,7 +67,7 @@ test('a leader that was paused while another took over serves no stale read when
     interval: 50,
   });
   expect((await put(survivor, key, 'new', 5000)).status).toBe(200);
-  // They lie in its sockets when it wakes up, believing that it leads.
+  // These requests wait in its sockets until it resumes, still believing that it leads.
   const routes = ['redirect', 'forward', 'redirect', 'forward'];
   const reads = routes.map((route) => get(leader, key, 2000, route));
   leader.resume();
@@ -109,7 +109,7 @@ async function keyIn(partition: number): Promise<string> {
   }
 }
 
-/** By what the node's own replica knows, not by asking around. */
+/** According to the node's own replica, without asking other nodes. */
 async function leaderSeenBy(node: TestNode, partition: number): Promise<TestNode | undefined> {
   const key = await keyIn(partition);
   const { leader } = (await cluster.request('GET', `/v1/locate/${key}`, { node })).json() as {

@@ -15,19 +15,19 @@ import { logStores } from '../storage/directories.ts';
 
 const KiB = 1024;
 /**
- * Three in four of these are on n2, which hosts nothing of the metadata group. More moves than there are kills: while a victim is started
- * again, and where this process stands still at the wrong moment, others go by.
+ * n2 hosts three quarters of these, and no metadata replica. There are more moves than kills, because some moves
+ * complete while a victim restarts or this process stalls.
  */
 const partitions = 16;
 const drained = 'n2';
 const settings = {
-  // The log does not reach back to the beginning: newcomers are sent the state, which takes a while.
+  // The log is compacted, so new replicas need a snapshot, which takes a while.
   raft: { logKeepEntries: 5, logKeepBytes: 64 * KiB, compactEntriesMin: 5 },
   snapshots: { chunkBytes: 16 * KiB, retryDelayMs: 50 },
-  // One move after the other, and so slow that each step is seen.
+  // One move at a time, slow enough that each step can be observed.
   placement: { movesMax: 1, stepMs: 250, moveBytesPerSecondMax: 128 * KiB },
 };
-/** Before anything moves, and while it does: all that is sent takes half a second, in each move. */
+/** The value sizes before and during the moves, chosen so that each transfer takes half a second. */
 const largeBytes = 4 * KiB;
 const smallBytes = 256;
 const valuesBefore = 240;
@@ -62,7 +62,7 @@ test.each(logStores)('%s: every move ends although processes are killed at five 
 
     const met = new Set<number>();
     for (const [step, role] of kills) {
-      // Where this process stood still before it killed, the move may have been over: then another one is waited for.
+      // If this process stalled before the kill, the move may have finished. The test then waits for another one.
       for (let wasOver = true; wasOver;) {
         const move = await moveAt(cluster, step, met);
         const victim = await nodeIn(cluster, role, move);
@@ -85,7 +85,7 @@ test.each(logStores)('%s: every move ends although processes are killed at five 
   }
 });
 
-/** One that is at this step, and was not met before. */
+/** A move at this step that was not seen before. */
 async function moveAt(cluster: TestCluster, step: string, met: ReadonlySet<number>): Promise<Move> {
   let found: Move | undefined;
   await vi.waitUntil(
@@ -99,7 +99,7 @@ async function moveAt(cluster: TestCluster, step: string, met: ReadonlySet<numbe
   return found as Move;
 }
 
-/** Undefined while nobody leads the metadata group. */
+/** Undefined while the metadata group has no leader. */
 async function movesOf(cluster: TestCluster, node?: TestNode): Promise<readonly Move[] | undefined> {
   const answer = await cluster.request('GET', '/v1/cluster/operations', node && { node }).catch(() => undefined);
   return answer?.status === 200 ? (answer.json() as { readonly operations: readonly Move[] }).operations : undefined;
@@ -119,7 +119,7 @@ function nodeOf(cluster: TestCluster, nodeId: string): TestNode {
   return node;
 }
 
-/** By what all nodes have logged until now. */
+/** According to the logs of all nodes. */
 function doneMoves(cluster: TestCluster): readonly number[] {
   const lines = cluster.nodes.flatMap((node) => node.stderr().split('\n'));
   const done = lines.filter((line) => line.includes('"replica move finished"'));
@@ -144,21 +144,21 @@ interface Replicas {
   readonly replicas: readonly { readonly nodeId: string; readonly role: string; readonly matchIndex: number }[];
 }
 
-/** Partitions whose directory names others than those that their leader has as members, all of them with a vote. */
+/** The partitions whose directory entry differs from the leader's configuration, in which all members must vote. */
 async function disagreement(cluster: TestCluster, node: TestNode): Promise<readonly number[]> {
   const differing: number[] = [];
   for (let partition = 0; partition <= partitions; partition += 1) {
     const answer = await cluster.request('GET', `/v1/cluster/partitions/${partition}`, { node });
     const { leader, replicas } = answer.json() as Replicas;
     const names = replicas.map(({ nodeId }) => nodeId).toSorted();
-    // What a leader knows of one that is no member is 0.
+    // A leader reports a match index of 0 for a non-member.
     const are = replicas.every(({ role, matchIndex }) => (role === 'leader' || role === 'follower') && matchIndex > 0);
     if (leader === null || !are || names.join() !== 'n1,n3,n4') differing.push(partition);
   }
   return differing;
 }
 
-/** Keys of what is stored of any partition, but for what stays of replicas that were destroyed. */
+/** The stored keys of all partitions, except the records that destroyed replicas leave behind. */
 async function remainsOn(node: TestNode, logStore: LogStoreName): Promise<readonly string[]> {
   const found: string[] = [];
   const kept: readonly number[] = [RecordKind.dead, RecordKind.machineState];
@@ -184,7 +184,7 @@ async function remainsOn(node: TestNode, logStore: LogStoreName): Promise<readon
   return found;
 }
 
-/** Puts of new keys through any node that runs, each tried again until it is acknowledged. */
+/** Puts new keys through any running node, and retries each until it is acknowledged. */
 class Writes {
   readonly #cluster: TestCluster;
   readonly #written = new Map<string, string>();
@@ -209,7 +209,7 @@ class Writes {
 
   async stop(): Promise<void> {
     this.#isOver = true;
-    // Some of it while all that went on.
+    // Some writes were acknowledged during the moves.
     expect(this.#written.size).toBeGreaterThan(valuesBefore);
     await this.some(1);
   }

@@ -23,7 +23,7 @@ test('a stale copy is neither served nor deleted, and no acknowledged write is l
     await victim.kill('SIGTERM');
     cpSync(victim.dataDir, copy, { recursive: true });
     await victim.restart();
-    // What it acknowledges from here on, together with one of the others alone, the copy does not hold.
+    // The copy lacks the following writes, which only this node and one other acknowledge.
     await other.kill();
     await writeSome(cluster, written);
     await victim.kill();
@@ -46,7 +46,7 @@ test('a stale copy is neither served nor deleted, and no acknowledged write is l
     expect(incarnationIn(aside)).toBeLessThan(2 ** 20);
     expect(incarnationIn(victim.dataDir)).toBeGreaterThan(2 ** 20);
 
-    // It counts in each majority again: with one of the others, it has all there is.
+    // It counts towards quorums again, and has all data together with either other node.
     await asked.kill();
     await readAll(cluster, written);
     await writeSome(cluster, written);

@@ -15,14 +15,14 @@ import { parseExposition, valueOf } from '../server/metrics/exposition.ts';
 
 /** About five hundred small writes a second. */
 const slowDisk = { syncDelayMs: 20, syncMsPerKiB: 5 };
-/** A busy machine sends less than that: then they get so much slower each time that `floodMs` have passed. */
+/** A busy machine sends fewer, so the disks get slower by this factor every `floodMs`. */
 const slowerBy = 1.5;
 const value = 'x'.repeat(256);
 const writers = 240;
 const announcers = 8;
 const readers = 16;
 const floodMs = 2000;
-/** A busy machine takes longer to refuse somebody: so long does it get at most. */
+/** The time limit for provoking refusals, which takes longer on a busy machine. */
 const floodMsMax = 15_000;
 const pauseMs = 100;
 
@@ -60,16 +60,16 @@ test('writes that would wait too long for the disk are refused, and nothing else
       problem.detail,
     );
     const [, writes, ms] = told ?? [];
-    // The first ones may have waited out what was taken for a stall.
+    // The first writes may have been refused because the disk appeared stalled.
     const seconds = told === null ? 1 : Math.max(1, Math.ceil((Number(writes) * Number(ms)) / 1000));
     if (told === null) expect(problem.detail).toMatch(/^\d+ writes are waiting for this node's disk, which stalled$/);
     expect(answer.headers['retry-after']).toBe(String(seconds));
   }
   expect(new Set(reads)).toEqual(new Set([200]));
-  // Either a body is asked for, or the write is refused without it.
+  // The node either requests the body or refuses the write without it.
   expect(bodiless).toContain(429);
   expect(bodiless.filter((status) => status !== 100 && status !== 429)).toEqual([]);
-  // Nobody was held to be dead, and it is all over at once.
+  // No node was considered dead, and the cluster recovers at once.
   expect(await termsOf(cluster)).toEqual(terms);
   expect((await put('after', value)).status).toBe(201);
   // Thousands of reads at once, each on a new connection, would be a second overload and could cause an election.
@@ -83,7 +83,7 @@ test('writes that would wait too long for the disk are refused, and nothing else
   await Promise.all(Array.from({ length: readers }, reader));
 });
 
-/** All disks stand still, until some of the writes that come meanwhile wait in line. Each has a connection of its own, so that none waits for another. */
+/** Stalls all disks until some writes are queued. Each write has its own connection, so that none waits for another. */
 test('writes that arrive during a brief disk stall wait for it to end', async () => {
   // A busy machine takes longer to send them all.
   const settings = { limits: { stallWaitMs: 4000 } };
@@ -94,7 +94,7 @@ test('writes that arrive during a brief disk stall wait for it to end', async ()
   await delay(pauseMs);
   const writes = Array.from({ length: 3 * writers }, (_, number) => put(`meanwhile-${number}`, value));
   const answered = Promise.all([first, ...writes]);
-  // Looked at below, unless what comes first fails.
+  // Awaited below, unless an earlier step fails.
   answered.catch(() => undefined);
   await vi.waitUntil(async () => (await stalledWrites()) > 0, { timeout: 3000, interval: 10 });
   for (const { nodeId } of cluster.nodes) disks.set(nodeId, {});
@@ -103,7 +103,7 @@ test('writes that arrive during a brief disk stall wait for it to end', async ()
   expect(await stalledWrites()).toBe(0);
 });
 
-/** On all nodes. */
+/** Summed over all nodes. */
 async function stalledWrites(): Promise<number> {
   const all = cluster as TestCluster;
   const answers = await Promise.all(all.nodes.map((node) => all.request('GET', '/metrics', { node })));
@@ -122,7 +122,7 @@ interface Seen {
   readonly bodiless: number[];
 }
 
-/** Whether the flood goes on: for its time, and until both kinds of refusals have been seen. */
+/** Whether the flood continues: for its minimum duration, and until both kinds of refusal have been seen. */
 function moreUntilSeen({ written, bodiless }: Seen): () => boolean {
   const start = performance.now();
   return () => {
@@ -136,7 +136,7 @@ function slow(whose: TestCluster, conditions: typeof slowDisk): void {
   for (const { nodeId } of whose.nodes) disks.set(nodeId, conditions);
 }
 
-/** Until the disks are what the writes wait for, however few this machine sends. */
+/** Slows the disks until they are the bottleneck, however few writes this machine sends. */
 async function slowDown(whose: TestCluster, more: () => boolean): Promise<void> {
   let { syncMsPerKiB } = slowDisk;
   while ((await delay(floodMs), more())) {
@@ -162,7 +162,7 @@ async function read(more: () => boolean, { reads }: Seen): Promise<void> {
   for (; more(); await delay(20)) reads.push((await get('read')).status);
 }
 
-/** They ask before they send a body, which then never comes. */
+/** These writes wait for 100 Continue, and never send their body. */
 async function announce(more: () => boolean, { bodiless }: Seen): Promise<void> {
   const { url } = await leaderOf(cluster as TestCluster, 'announced');
   const announcer = async (): Promise<void> => {

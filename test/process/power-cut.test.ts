@@ -14,7 +14,7 @@ import { startLoad, type Load } from '../../src/testing/chaos/load.ts';
 import { logStores } from '../storage/directories.ts';
 import { answersBeforeFsync, programWith } from './support/patched-program.ts';
 
-/** Writes acknowledged before the power is cut: a second or two's worth with so slow a disk. */
+/** Writes acknowledged before the power cut, which takes a second or two on the slow disk. */
 const acknowledgedMin = 600;
 
 /** A slow disk, so that writes are always waiting for a sync. */
@@ -49,7 +49,7 @@ describe.each(logStores)('with the log in %s', (logStore) => {
     const cluster = await startCluster({ partitions, environment, settings });
     try {
       const { history, kept } = await writeAndCutPower(cluster);
-      // The nodes' syncs were noted: what was written is there, on each of them.
+      // The syncs were recorded, so each node kept its written data.
       for (const bytes of kept) expect(bytes).toBeGreaterThan(acknowledgedMin * 20);
       expect(violations(history)).toEqual([]);
     } finally {
@@ -74,7 +74,7 @@ describe.each(logStores)('with the log in %s', (logStore) => {
 async function expectLoss(cluster: TestCluster): Promise<void> {
   try {
     const outcome = await writeAndCutPower(cluster).catch((error: unknown) => error);
-    // Nodes that find out that something is missing, or break an invariant over it, stop, now or later; else they serve without it.
+    // A node stops, now or later, if it detects the loss or breaks an invariant. Otherwise it serves without the data.
     const stopped = /exited with code (1|70|74) before it was ready|exited unexpectedly|is damaged/;
     if (outcome instanceof Error) expect(outcome.message).toMatch(stopped);
     else expect(violations((outcome as PowerCut).history).length).toBeGreaterThan(0);
@@ -83,7 +83,7 @@ async function expectLoss(cluster: TestCluster): Promise<void> {
   }
 }
 
-/** Rejects when a node finds that something is missing: where all do, they wait for each other to let them in anew. */
+/** Rejects when a node detects missing data. If all do, each waits for the others to readmit it. */
 async function damageFound(cluster: TestCluster, ended: Promise<unknown>): Promise<void> {
   const state = { ended: false };
   void ended.catch(() => undefined).then(() => (state.ended = true));
@@ -124,7 +124,7 @@ async function writeAndCutPower(cluster: TestCluster): Promise<PowerCut> {
   await load.stop();
   const kept = cluster.nodes.map((node) => disks.cutPower(node.dataDir).kept);
   for (const { nodeId } of cluster.nodes) disks.set(nodeId, {});
-  // All at once: one alone is not ready.
+  // Restarts them together, because a node cannot become ready alone.
   const restarts = Promise.all(cluster.nodes.map((node) => node.restart()));
   await Promise.race([restarts, damageFound(cluster, restarts)]);
   return { history: await load.readBack(), kept };

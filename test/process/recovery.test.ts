@@ -29,7 +29,7 @@ test(
       const keys = Array.from({ length: 40 }, (_, i) => `key-${i}`);
       const held = await putAll(cluster, keys, 'held');
       await vi.waitUntil(async () => lagOf(await partitions(cluster), left) === 0, patience);
-      // What the others alone acknowledge from here on is what will be lost.
+      // Writes that only the other nodes acknowledge from here on will be lost.
       await left.kill();
       const gone = await putAll(cluster, [...keys.slice(0, 10), 'late'], 'gone');
       const old = join(cluster.dataRoot, 'old');
@@ -39,7 +39,7 @@ test(
         rmSync(node.dataDir, { recursive: true });
       }
 
-      // Alone it serves nothing, and the tool does not touch it while it runs.
+      // Alone it serves nothing, and the tool refuses to modify its directory while it runs.
       const starting = left.restart().catch(() => undefined);
       await vi.waitUntil(async () => (await statusOf(cluster, left, 'key-1')) === 503, patience);
       expect(await recover(left, ['--lost', 'n2,n3'])).toMatchObject({
@@ -73,7 +73,7 @@ test(
       expect(left.stderr()).toContain('partitions on this node went through a forced recovery');
       await readAll(cluster, held);
       expect(await statusOf(cluster, left, 'late')).toBe(404);
-      // A version that was lost is none of any value, of a key that is there and of one that is made anew in its place.
+      // The ETag of a lost write matches no value, neither of an existing key nor of a recreated one.
       const [changed = '', kept = ''] = keys;
       expect(await put(cluster, changed, 'x', gone.get(changed)?.etag)).toBe(412);
       expect(await put(cluster, changed, 'x', held.get(changed)?.etag)).toBe(200);
@@ -87,7 +87,7 @@ test(
       await whole(cluster, ['n1', 'n4', 'n5']);
       expect((await partitions(cluster)).map(({ incarnation }) => incarnation)).toEqual([2, 2, 2, 2]);
 
-      // Both lost ones come back, with all that they had, and would be a majority of what was.
+      // Both lost nodes return with their data, and would be a majority of the old configuration.
       for (const node of lost) cpSync(join(old, node.nodeId), node.dataDir, { recursive: true });
       await Promise.all(lost.map((node) => node.restart()));
       for (const node of lost) {
@@ -128,7 +128,7 @@ test(
       ]);
       const decisions = results.map(({ stdout }) => /Decision (\w+),/.exec(stdout)?.[1]);
       expect(decisions[0]).toBe(decisions[1]);
-      // A plan is of one moment.
+      // A plan is valid only for the state from which it was made.
       expect(await recover(ahead, [...names, ...did])).toMatchObject({
         code: 1,
         stderr: expect.stringContaining('n2 has changed since its plan was made') as unknown,
@@ -136,7 +136,7 @@ test(
 
       await Promise.all([behind.restart(), ahead.restart()]);
       await readAll(cluster, written);
-      // What the one behind held of each has gone, and come again from the one that had more.
+      // The lagging survivor's replicas were discarded and rebuilt from the more recent one.
       await whole(cluster, ['n1', 'n2']);
       await readAll(cluster, written);
     } finally {
@@ -159,7 +159,7 @@ test(
       );
       const before = await partitions(cluster);
       const directory = (await cluster.request('GET', '/v1/cluster/partitions/0')).json() as Partition;
-      // Two whose loss leaves the metadata group a majority, and some partition none.
+      // Two nodes whose loss leaves a majority in the metadata group, but not in some partition.
       const [one, other] = pairs(cluster.nodes).find((pair) => {
         return lostOf(directory, pair) < 2 && before.some((partition) => lostOf(partition, pair) === 2);
       }) as [TestNode, TestNode];
@@ -211,7 +211,7 @@ function lagOf(all: readonly Partition[], { nodeId }: TestNode): number {
   return Math.max(...all.map(({ replicas }) => replicas.find((one) => one.nodeId === nodeId)?.lag ?? 0));
 }
 
-/** Nothing moves any more, and each partition is held by as many of these as there are to be, all of them up to date. */
+/** Waits until no replica is moving, and each partition has its full number of up-to-date replicas on these nodes. */
 async function whole(cluster: TestCluster, nodeIds: readonly string[]): Promise<void> {
   await vi.waitUntil(async () => {
     const { operations } = (await cluster.request('GET', '/v1/cluster/operations')).json() as {

@@ -1,4 +1,6 @@
-/** Three real processes: written through one node, read through the others, and nothing lost when a leader is killed. */
+/**
+ * Three real processes: written through one node, read through the others, and nothing lost when a leader is killed.
+ */
 import { existsSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { startCluster, type TestCluster, type TestNode } from '../../src/testing/cluster.ts';
@@ -65,7 +67,7 @@ describe('a cluster of three processes', () => {
 it('a cluster that is closed leaves no process and no file', async () => {
   const brief = await startCluster({ nodes: 1, partitions: 1 });
   const pids = brief.nodes.map((node) => node.pid);
-  brief.nodes[0]?.pause(); // Even a frozen one.
+  brief.nodes[0]?.pause(); // Even a paused node.
   await brief.close();
   for (const pid of pids) expect(() => process.kill(pid ?? 0, 0)).toThrow('ESRCH');
   expect(existsSync(brief.dataRoot)).toBe(false);

@@ -9,7 +9,7 @@ import { startCluster, type TestCluster, type TestNode } from '../../src/testing
 const KiB = 1024;
 const MiB = 1024 * KiB;
 const partitions = 2;
-/** While it is away; small ones while it is brought back, so that the log reaches back to its snapshot. */
+/** Large values while the follower is down, and small ones while it catches up, so that the log covers its snapshot. */
 const largeBytes = 64 * KiB;
 const smallBytes = 512;
 const valuesWhileAway = 240;
@@ -18,7 +18,7 @@ const settings = {
   snapshots: { retryDelayMs: 50 },
   storage: { writeBufferBytes: 1 * MiB, tableBytesMax: 1 * MiB, logSegmentBytes: 1 * MiB, logUnusedBytesMax: 2 * MiB },
 };
-/** Of 15 MiB and more that every log took: what is kept, and what may be unused. */
+/** Each log receives over 15 MiB. This allows for the retained entries and for unused space. */
 const logDirectoryBytesMax = 12 * MiB;
 
 test(
@@ -101,14 +101,14 @@ async function putAll(cluster: TestCluster, written: Map<string, string>, keys: 
   await Promise.all(Array.from({ length: 8 }, putNext));
 }
 
-/** One write after the other; how many there were. */
+/** Writes sequentially, and returns the number of writes. */
 async function writeUntil(cluster: TestCluster, written: Map<string, string>, stop: AbortSignal): Promise<number> {
   let count = 0;
   for (; !stop.aborted; count += 1) await put(cluster, written, `during-${count}`);
   return count;
 }
 
-/** Partitions of which a leader says that `node` has installed a snapshot. */
+/** The partitions for which a leader reports that `node` has installed a snapshot. */
 function installedPartitions(leaders: readonly TestNode[], node: TestNode): Set<number> {
   const notes = leaders
     .flatMap((leader) => leader.stderr().trimEnd().split('\n'))

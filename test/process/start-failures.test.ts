@@ -11,7 +11,7 @@ import { run, said, start, type Running } from '../cli/program.ts';
 
 let root: string;
 let ports: number[];
-/** A one-node store that runs meanwhile, and holds its ports and its directory. */
+/** A running single-node store that occupies its ports and its directory. */
 let running: Running;
 
 beforeAll(async () => {
@@ -131,16 +131,16 @@ describe('a node that was started', () => {
     const response = await fetch(`http://127.0.0.1:${ports[2]}/v1/kv/key`, { method: 'PUT', body: 'value' });
     expect(response.status).toBe(201);
     const ended = new Promise((resolve) => node.child.once('exit', resolve));
-    node.child.kill('SIGTERM'); // Logs, too.
+    node.child.kill('SIGTERM'); // This also writes to the log.
     expect(await ended).toBe(0);
   });
 
   it('finishes requests in flight on the first stop signal, and stops at once on the second', async () => {
     const node = start(['start', ...at(2, 3), ...inside('stopping'), '--set', 'limits.drainTimeoutMs=30000']);
     await node.prints(/^ready/m);
-    // A body that never comes keeps the node from finishing.
+    // A body that never arrives keeps the node from finishing its shutdown.
     const socket = connect(ports[2] ?? 0, '127.0.0.1');
-    socket.on('error', () => undefined); // The node ends before it answers.
+    socket.on('error', () => undefined); // The node exits before it responds.
     socket.write('PUT /v1/kv/key HTTP/1.1\r\nHost: node\r\nContent-Length: 5\r\nExpect: 100-continue\r\n\r\n');
     await once(socket, 'data');
     node.child.kill('SIGTERM');

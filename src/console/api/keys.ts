@@ -1,4 +1,3 @@
-/** Reads, writes and lists keys. */
 import type { ResponseBody } from '../../api/schemas.ts';
 import { bytesOf, encodeUtf8, keyFromBase64, keyFromJson, keyFromText, keyPath, type Key } from '../keys/key.ts';
 import type { Bytes } from '../keys/value.ts';

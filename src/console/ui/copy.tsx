@@ -1,7 +1,6 @@
 import { useRef, useState } from 'preact/hooks';
 import { Button, Scroll } from './parts.tsx';
 
-/** Shows text with a button that copies it. */
 export function Copyable({ label, text }: { readonly label: string; readonly text: string }) {
   const shown = useRef<HTMLPreElement>(null);
   const [copied, setCopied] = useState<{ readonly text: string; readonly message: string }>();

@@ -1,4 +1,3 @@
-/** The small components that all views share. */
 import type { ComponentChildren, Ref } from 'preact';
 import { useId } from 'preact/hooks';
 import { ApiError } from '../api/http.ts';
@@ -191,13 +190,13 @@ export function Scroll({ label, children, class: name = '' }: Parent & { label: 
 type Column = string | readonly [title: string, className: string];
 
 export function Table({ label, columns, children }: Parent & { label: string; columns: readonly (Column | false)[] }) {
-  const heads = columns.filter((column) => column !== false).map((one) => (typeof one === 'string' ? [one] : one));
+  const headers = columns.filter((column) => column !== false).map((one) => (typeof one === 'string' ? [one] : one));
   return (
     <Scroll label={label}>
       <table>
         <thead>
           <tr>
-            {heads.map(([title, name]) => (
+            {headers.map(([title, name]) => (
               <th key={title} scope="col" class={name}>
                 {title === 'Actions' ? <span class="visually-hidden">{title}</span> : title}
               </th>

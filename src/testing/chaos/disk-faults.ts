@@ -1,4 +1,3 @@
-/** Disk faults and power cuts. */
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Response, TestNode } from '../cluster.ts';
 import type { FaultyDisks } from './disk.ts';
@@ -73,7 +72,7 @@ export const diskFaults = {
       lastsMs: 50,
       begin: async () => {
         disksOf(rig).set(victim.nodeId, { failing: true });
-        await stopped(victim);
+        await awaitExit(victim);
         await rig.closeProxies([victim]);
       },
       end: async () => {
@@ -125,7 +124,7 @@ async function refusesOnlyWrites(rig: Rig): Promise<void> {
 }
 
 /** Waits for the node to exit by itself. Throws if it keeps running on a failing disk. */
-async function stopped(node: TestNode): Promise<void> {
+async function awaitExit(node: TestNode): Promise<void> {
   let timer: NodeJS.Timeout | undefined;
   const late = new Promise<never>((_, reject) => {
     const why = `${node.nodeId} is still running ${stopsWithinMs} ms after its fsyncs began to fail`;

@@ -49,7 +49,6 @@ const loopBlockedAt = 24;
 const syncPerKiBAt = 28;
 const controlBytes = 32;
 
-/** The disks of all nodes of a cluster. */
 export class FaultyDisks {
   readonly #directory: string;
 
@@ -70,7 +69,6 @@ export class FaultyDisks {
     return disks;
   }
 
-  /** The environment variables that the node's process needs. */
   environment(nodeId: string): Readonly<Record<string, string>> {
     this.set(nodeId, {});
     return {

@@ -8,7 +8,6 @@ import type { Rig } from './rig.ts';
 import { trafficFaults } from './traffic-faults.ts';
 
 export interface Fault {
-  /** Describes the target and the parameters. */
   readonly description: string;
   /** The time between `begin` and `end`. */
   readonly lastsMs: number;

@@ -17,8 +17,7 @@ import type { TestNode } from '../cluster.ts';
 import type { FaultMaker } from './faults.ts';
 import type { Rig } from './rig.ts';
 
-/** How far a file is rolled back. */
-const olderByMs = 300;
+const rollBackMs = 300;
 
 export const fileFaults = {
   'damaged file': async (rig, random) => {
@@ -35,19 +34,19 @@ export const fileFaults = {
         const old = `${victim.dataDir}.before`;
         let file = '';
         if (isRollBack) {
-          file = unlessGone(() => {
+          file = retryIfDeleted(() => {
             const chosen = random.pick(filesOf(victim));
             copyFileSync(chosen, old);
             return chosen;
           });
-          await delay(olderByMs);
+          await delay(rollBackMs);
         }
         await rig.kill([victim], random.chance(0.5) ? 'SIGKILL' : 'SIGTERM');
         if (isRollBack) {
           // The file may have been deleted meanwhile, in which case an obsolete file reappears.
           copyFileSync(old, file);
           rmSync(old);
-          description = `${victim.nodeId}: ${nameIn(victim, file)} rolled back by ${olderByMs} ms`;
+          description = `${victim.nodeId}: ${nameIn(victim, file)} rolled back by ${rollBackMs} ms`;
         } else description = `${victim.nodeId}: ${corrupt(victim, random.pick(filesOf(victim)), random)}`;
       },
       end: async () => {
@@ -66,7 +65,7 @@ export const fileFaults = {
       lastsMs: random.magnitude(300, 2000),
       begin: async () => {
         rig.expectCorruption();
-        description = `${victim.nodeId}: ${unlessGone(() => corrupt(victim, random.pick(filesOf(victim)), random))}`;
+        description = `${victim.nodeId}: ${retryIfDeleted(() => corrupt(victim, random.pick(filesOf(victim)), random))}`;
       },
       end: async () => {
         // The corruption may have killed it, for example by truncating a table that it had mapped.
@@ -120,7 +119,7 @@ export const fileFaults = {
 } satisfies Record<string, FaultMaker>;
 
 /** Retries if the chosen file has vanished, because LevelDB deletes files all the time. */
-function unlessGone<T>(attempt: () => T): T {
+function retryIfDeleted<T>(attempt: () => T): T {
   for (;;) {
     try {
       return attempt();

@@ -46,7 +46,6 @@ export class Links {
     this.#changed();
   }
 
-  /** Returns a function that unsubscribes. */
   onChange(listener: () => void): () => void {
     this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);

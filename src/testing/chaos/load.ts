@@ -12,7 +12,6 @@ export interface LoadOptions {
   /** The pace of a closed loop: a write starts only if a writer is idle. A very high rate removes all pauses. */
   readonly writesPerSecond: number;
   readonly readsPerSecond: number;
-  /** Default 400. */
   readonly readsInFlightMax?: number;
   /**
    * The longest request timeout. Each request uses 50 to 100% of it, so that deadlines fall in every phase of an
@@ -119,13 +118,13 @@ export class Load {
     const now = (performance.now() - this.#startedAt) / 1000;
     const before = Math.max(this.#begunUntil, this.#isSecure ? now - secureOverdueSecondsMax : 0);
     this.#begunUntil = now;
-    const due = (perSecond: number): number =>
+    const scheduled = (perSecond: number): number =>
       Math.floor(this.#begunUntil * perSecond) - Math.floor(before * perSecond);
     // Writes that find no idle writer are dropped, because catching up later would cause a burst.
-    const writers = this.#idle.splice(0, due(this.#options.writesPerSecond));
+    const writers = this.#idle.splice(0, scheduled(this.#options.writesPerSecond));
     for (const writer of writers) this.#track(this.#writeOnce(writer));
     const { readsPerSecond, readsInFlightMax = defaultReadsInFlightMax } = this.#options;
-    const reads = Math.min(due(readsPerSecond), readsInFlightMax - this.#readsInFlight);
+    const reads = Math.min(scheduled(readsPerSecond), readsInFlightMax - this.#readsInFlight);
     for (let begun = 0; begun < reads; begun += 1) this.#track(this.#readOnce());
     if (this.#awaited === undefined || this.#writesInFlight < this.#awaited.writes) return;
     this.#awaited.reached();

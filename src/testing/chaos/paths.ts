@@ -14,7 +14,6 @@ export interface Path {
 
 const routes: readonly Route[] = ['redirect', 'forward'];
 
-/** The number of distinct paths to a partition. */
 export function pathCount(nodes: number): number {
   return nodes * routes.length;
 }

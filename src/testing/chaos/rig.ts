@@ -165,7 +165,6 @@ export class Rig {
     }
   }
 
-  /** Waits until a running node reports that it is ready. */
   async ready(node: TestNode): Promise<void> {
     const endsAt = performance.now() + this.#restartMsMax;
     let last = 'no response';
@@ -177,7 +176,6 @@ export class Rig {
     throw new Error(`${node.nodeId} has not recovered ${this.#restartMsMax} ms after starting: ${last}`);
   }
 
-  /** The data directories that this node has quarantined. */
   quarantinedDirectories({ dataDir }: TestNode): readonly string[] {
     const root = dirname(dataDir);
     const prefixes = ['damaged', 'old'].map((kind) => `${basename(dataDir)}.${kind}-`);

@@ -23,7 +23,6 @@ export interface RunOptions extends RigOptions {
   readonly kinds: readonly FaultKind[];
   /** The run continues beyond `seconds` until it has this many kinds of fault and this many writes. */
   readonly atLeast?: { readonly kinds: number; readonly writes: number };
-  /** Receives progress messages. */
   readonly say: (line: string) => void;
 }
 
@@ -41,7 +40,6 @@ const recoversWithinMs = 30_000;
 /** Limits the check of one history to a few hundred MB of memory and about a minute. */
 const stepsMax = 10_000_000;
 
-/** The kinds that can be tried on this machine. */
 function possibleKinds(rig: Rig): readonly FaultKind[] {
   return typeof rig.disks === 'string' ? faultKinds.filter((kind) => !needsDisks.has(kind)) : faultKinds;
 }
@@ -158,9 +156,9 @@ async function inject(
   const gaps = longestGaps(load.writes, partitions, { from, ends, to });
   const describeGap = ({ ms, partition, from: since }: Gap): string =>
     `${Math.round(ms)} ms (partition ${partition}, starting at ${Math.round(since - from)} ms)`;
-  const [lasted, whole] = [ends - from, to - from].map((ms) => (ms / 1000).toFixed(1));
+  const [lasted, total] = [ends - from, to - from].map((ms) => (ms / 1000).toFixed(1));
   say(`${kind} (${fault.description}) for ${lasted} s: longest write gap ${describeGap(gaps.during)}`);
-  say(`  after the fault: ${describeGap(gaps.after)}; recovered after ${whole} s`);
+  say(`  after the fault: ${describeGap(gaps.after)}; recovered after ${total} s`);
   for (const node of rig.nodes) {
     if (node.state !== 'running') throw new Error(`${node.nodeId} is ${node.state} but should be running`);
   }

@@ -1,4 +1,3 @@
-/** Formats the totals as a table. */
 import type { KindTotal, Totals } from './totals.ts';
 
 /** `failed` covers a run that was aborted before its history was checked, which the totals do not count. */

@@ -64,10 +64,10 @@ function traffic(send: (url: string, client: HttpClient, turn: number) => Promis
       lastsMs: random.magnitude(500, 3000),
       begin: async () => {
         let turn = 0;
-        const send1 = async (): Promise<void> => {
+        const sendUntilOver = async (): Promise<void> => {
           while (!over) await send(node.url, client, (turn += 1)).catch(() => delay(20));
         };
-        sending = Promise.all(Array.from({ length: senders }, send1));
+        sending = Promise.all(Array.from({ length: senders }, sendUntilOver));
       },
       end: async () => {
         over = true;

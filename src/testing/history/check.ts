@@ -99,24 +99,24 @@ function violation(key: string, operations: readonly Operation[], failure: Impos
   const completed = operations
     .filter(({ outcome }) => outcome === 'ok')
     .toSorted((one, other) => returned(one) - returned(other));
-  let bad = { answers: completed.length, failure };
+  let bad = { responses: completed.length, failure };
   let good: { readonly responses: number; readonly order: readonly Operation[] } = { responses: 0, order: [] };
   const likely = completed.findLastIndex((operation) => returned(operation) <= failure.at) + 1;
   const hints = [likely, likely - 1];
-  while (good.responses + 1 < bad.answers) {
+  while (good.responses + 1 < bad.responses) {
     const hint = hints.pop();
-    const responses = hint ?? (good.responses + bad.answers) >> 1;
-    if (responses <= good.responses || responses >= bad.answers) continue;
+    const responses = hint ?? (good.responses + bad.responses) >> 1;
+    if (responses <= good.responses || responses >= bad.responses) continue;
     const originals = prefix(operations, completed, responses);
     const outcome = attempt([...originals.keys()], budget);
-    if (outcome.type === 'impossible') bad = { answers: responses, failure: outcome };
+    if (outcome.type === 'impossible') bad = { responses, failure: outcome };
     else if (outcome.type === 'undecided') good = { ...good, responses };
     else good = { responses, order: outcome.order.map((operation) => originals.get(operation) ?? operation) };
   }
-  const culprits = completed.slice(bad.answers - 1, bad.answers);
+  const culprits = completed.slice(bad.responses - 1, bad.responses);
   const unplaced = [...new Set([...culprits, ...bad.failure.operations])];
   const shown = new Set([...good.order, ...unplaced]);
-  const pending = [...prefix(operations, completed, bad.answers).values()].filter(
+  const pending = [...prefix(operations, completed, bad.responses).values()].filter(
     (operation) => operation.op !== 'get' && operation.outcome !== 'failed' && !shown.has(operation),
   );
   return { type: 'violation', key, reason: bad.failure.reason, unplaced, linearized: good.order, pending };

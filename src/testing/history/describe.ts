@@ -1,4 +1,3 @@
-/** Formats operations and violations as text. */
 import { revisionOf } from './register.ts';
 import type { Violation } from './check.ts';
 import type { Operation } from './types.ts';

@@ -53,14 +53,14 @@ interface Choice {
   readonly value: number;
   readonly rank: number;
   readonly bound: number;
-  readonly amounts: number;
+  readonly usageId: number;
   readonly placed: number;
   /** The start of its moves in the stack of untried moves. */
   readonly movesFrom: number;
 }
 
 export class Search {
-  readonly #known: readonly Completed[];
+  readonly #completed: readonly Completed[];
   readonly #pools: readonly Pool[];
   readonly #poolOfValue: Int32Array;
   readonly #rankIsOfPut: readonly boolean[];
@@ -79,7 +79,7 @@ export class Search {
   /** The highest rank so far. */
   #bound = none;
   /** The id of the usage counts of all pools except the first two, which are compared through `#used`. */
-  #amounts = 0;
+  #usageId = 0;
 
   /** The order so far. Each element is the index of a completed operation, or `~pool`. */
   readonly #placed: number[] = [];
@@ -94,7 +94,7 @@ export class Search {
   #reached = -Infinity;
 
   readonly #visited = new VisitedSet();
-  readonly #allAmounts = new UsageCounts();
+  readonly #usageCounts = new UsageCounts();
   /** Moves yet to try, two numbers each. */
   readonly #moves: number[] = [];
   /** The moves of the current configuration, while they are collected. */
@@ -103,7 +103,7 @@ export class Search {
   readonly #through: number[] = [];
 
   constructor({ completed, pools, values, rankIsOfPut, expiryByValue }: Register) {
-    this.#known = completed;
+    this.#completed = completed;
     this.#pools = pools;
     this.#rankIsOfPut = rankIsOfPut;
     this.#expiryByValue = expiryByValue;
@@ -168,16 +168,16 @@ export class Search {
   }
 
   #at(index: number): Completed {
-    return this.#known[index] as Completed;
+    return this.#completed[index] as Completed;
   }
 
   #isComplete(): boolean {
-    return this.#last === this.#known.length - 1 && this.#holes.length === 0;
+    return this.#last === this.#completed.length - 1 && this.#holes.length === 0;
   }
 
   #isNew(): boolean {
     return this.#visited.add(
-      [this.#last, this.#value, this.#rank, this.#amounts, ...this.#holes],
+      [this.#last, this.#value, this.#rank, this.#usageId, ...this.#holes],
       [this.#used[deletesPool] ?? 0, this.#used[unreadPutsPool] ?? 0],
     );
   }
@@ -201,7 +201,7 @@ export class Search {
       return true;
     }
     const horizon = this.#horizon();
-    for (let index = this.#last + 1; index < this.#known.length; index += 1) {
+    for (let index = this.#last + 1; index < this.#completed.length; index += 1) {
       const operation = this.#at(index);
       if (operation.call > horizon) return false;
       if (!this.#isExplainedRead(operation)) continue;
@@ -224,7 +224,7 @@ export class Search {
       value: this.#value,
       rank: this.#rank,
       bound: this.#bound,
-      amounts: this.#amounts,
+      usageId: this.#usageId,
       placed: this.#placed.length,
       movesFrom: this.#moves.length,
     };
@@ -232,7 +232,7 @@ export class Search {
     return choice;
   }
 
-  #backtrack({ placed, last, holes, value, rank, bound, amounts }: Choice): void {
+  #backtrack({ placed, last, holes, value, rank, bound, usageId }: Choice): void {
     if (this.#placed.length === placed) return;
     while (this.#placed.length > placed) {
       const undone = this.#placed.pop() ?? 0;
@@ -244,7 +244,7 @@ export class Search {
     this.#value = value;
     this.#rank = rank;
     this.#bound = bound;
-    this.#amounts = amounts;
+    this.#usageId = usageId;
   }
 
   /** Tries moves that need no unknown write first, then puts before deletes, then earlier calls first. */
@@ -254,7 +254,7 @@ export class Search {
     this.#reached = Math.max(this.#reached, horizon);
     const candidates: number[] = [];
     for (const hole of this.#holes) this.#addCandidate(candidates, hole);
-    for (let index = this.#last + 1; index < this.#known.length; index += 1) {
+    for (let index = this.#last + 1; index < this.#completed.length; index += 1) {
       if (this.#at(index).call > horizon) break;
       this.#addCandidate(candidates, index);
     }
@@ -362,7 +362,7 @@ export class Search {
     this.#rank = none;
     if (pool === deletesPool) this.#value = none;
     else this.#value = pool === unreadPutsPool ? unreadValue : (this.#pools[pool]?.value ?? none);
-    if (pool > unreadPutsPool) this.#amounts = this.#allAmounts.add(this.#amounts, pool);
+    if (pool > unreadPutsPool) this.#usageId = this.#usageCounts.add(this.#usageId, pool);
   }
 
   #place(index: number): void {

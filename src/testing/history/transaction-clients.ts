@@ -104,7 +104,6 @@ export class TransactionClients {
     this.#imbalance ??= `the accounts total ${total} instead of 0 in ${source}: ${balances}`;
   }
 
-  /** Empty if there are none. */
   anomalies(): string[] {
     return [...(findAnomaly(this.history)?.lines ?? []), ...(this.#imbalance === undefined ? [] : [this.#imbalance])];
   }
@@ -149,7 +148,7 @@ export class TransactionClients {
   }
 
   async #getLists(process: string, keys: readonly string[]): Promise<StoreEntry[] | undefined> {
-    return whole(await Promise.all(keys.map((key) => this.#readLists(process, { type: 'get', key }))));
+    return allEntries(await Promise.all(keys.map((key) => this.#readLists(process, { type: 'get', key }))));
   }
 
   async #readLists(process: string, request: StoreRequest): Promise<readonly StoreEntry[] | undefined> {
@@ -206,7 +205,7 @@ export class TransactionClients {
 
   async #getAll(keys: readonly string[]): Promise<StoreEntry[] | undefined> {
     const replies = await Promise.all(keys.map((key) => this.#send({ type: 'get', key })));
-    return whole(replies.map(entriesOf));
+    return allEntries(replies.map(entriesOf));
   }
 
   async #send(request: StoreRequest): Promise<StoreReply> {
@@ -246,7 +245,7 @@ function entriesOf(reply: StoreReply): readonly StoreEntry[] | undefined {
 }
 
 /** Undefined if any read failed. */
-function whole(reads: readonly (readonly StoreEntry[] | undefined)[]): StoreEntry[] | undefined {
+function allEntries(reads: readonly (readonly StoreEntry[] | undefined)[]): StoreEntry[] | undefined {
   return reads.includes(undefined) ? undefined : reads.flatMap((entries) => entries ?? []);
 }
 

@@ -8,21 +8,21 @@
 export class VisitedSet {
   /** For each slot the start of an entry in `#entries`, plus one; 0 for none. Its length is a power of two. */
   #slots = new Int32Array(1 << 8);
-  /** Consecutive entries, each with its hash, the length of `numbers`, the two amounts and the numbers. */
+  /** Consecutive entries, each with its hash, the length of `numbers`, the two counts and the numbers. */
   #entries = new Int32Array(1 << 12);
   #end = 0;
   #count = 0;
 
   /** Stores the configuration and returns true, unless an earlier one covers it. */
-  add(numbers: readonly number[], amounts: readonly [number, number]): boolean {
+  add(numbers: readonly number[], counts: readonly [number, number]): boolean {
     const hash = hashOf(numbers);
     const mask = this.#slots.length - 1;
     let slot = hash & mask;
     for (let start = this.#slots[slot] ?? 0; start !== 0; start = this.#slots[slot] ?? 0) {
-      if (this.#covers(start - 1, hash, numbers, amounts)) return false;
+      if (this.#covers(start - 1, hash, numbers, counts)) return false;
       slot = (slot + 1) & mask;
     }
-    this.#slots[slot] = this.#append(hash, numbers, amounts) + 1;
+    this.#slots[slot] = this.#append(hash, numbers, counts) + 1;
     this.#count += 1;
     if (this.#count * 2 > this.#slots.length) this.#grow();
     return true;
@@ -43,7 +43,7 @@ export class VisitedSet {
     return true;
   }
 
-  #append(hash: number, numbers: readonly number[], amounts: readonly [number, number]): number {
+  #append(hash: number, numbers: readonly number[], counts: readonly [number, number]): number {
     const start = this.#end;
     this.#end += 4 + numbers.length;
     if (this.#end > this.#entries.length) {
@@ -53,7 +53,7 @@ export class VisitedSet {
     }
     this.#entries[start] = hash;
     this.#entries[start + 1] = numbers.length;
-    this.#entries.set(amounts, start + 2);
+    this.#entries.set(counts, start + 2);
     this.#entries.set(numbers, start + 4);
     return start;
   }
@@ -84,7 +84,7 @@ function hashOf(numbers: readonly number[]): number {
  * down. Pools are used roughly in ascending order, so most changes are near the head.
  */
 export class UsageCounts {
-  readonly #cells: { readonly pool: number; readonly amount: number; readonly rest: number }[] = [];
+  readonly #cells: { readonly pool: number; readonly count: number; readonly rest: number }[] = [];
   readonly #ids = new Map<string, number>();
 
   /** Returns the id of `before` with one more use of `pool`. Id 0 means that no pool was used. */
@@ -97,19 +97,19 @@ export class UsageCounts {
       at = cell.rest;
       cell = this.#cells[at - 1];
     }
-    let list = cell?.pool === pool ? this.#list(pool, cell.amount + 1, cell.rest) : this.#list(pool, 1, at);
+    let list = cell?.pool === pool ? this.#list(pool, cell.count + 1, cell.rest) : this.#list(pool, 1, at);
     for (const id of passed.reverse()) {
-      const { pool, amount } = this.#cells[id - 1] ?? { pool: 0, amount: 0 };
-      list = this.#list(pool, amount, list);
+      const { pool, count } = this.#cells[id - 1] ?? { pool: 0, count: 0 };
+      list = this.#list(pool, count, list);
     }
     return list;
   }
 
-  #list(pool: number, amount: number, rest: number): number {
-    const name = `${pool} ${amount} ${rest}`;
+  #list(pool: number, count: number, rest: number): number {
+    const name = `${pool} ${count} ${rest}`;
     const known = this.#ids.get(name);
     if (known !== undefined) return known;
-    const id = this.#cells.push({ pool, amount, rest });
+    const id = this.#cells.push({ pool, count, rest });
     this.#ids.set(name, id);
     return id;
   }

@@ -92,8 +92,8 @@ export function buildWorld({ seed, swarm: overrides = {}, print }: SimulationOpt
   };
   const nodes = buildNodes(world, swarm, () => injector);
   const onCutOff = (leader: SimNode): void => {
-    workload.turnTo(leader);
-    backups.turnTo(leader);
+    workload.focusOn(leader);
+    backups.focusOn(leader);
   };
   const injector: FaultInjector = new FaultInjector({ world, swarm, nodes, onCutOff });
   world.raftChecker.onElected = (partition) => injector.elected(partition);

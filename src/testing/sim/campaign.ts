@@ -21,7 +21,6 @@ export interface CampaignOptions {
   readonly onFinished?: (campaign: Campaign, finished: Finished) => void;
 }
 
-/** The results of a campaign so far. */
 export interface Campaign {
   readonly runs: number;
   /** Runs in which too little happened to prove anything. They are not counted in `runs`. */
@@ -82,14 +81,14 @@ export function runCampaign(options: CampaignOptions): Promise<Campaign> {
       started += 1;
       running += 1;
       worker.postMessage(task);
-      const isStuck = (): void => {
+      const onStuck = (): void => {
         tally.fail({
           seed: task.seed,
           violation: { rule: 'end', message: `has not ended after ${runMsMax / 1000} s` },
         });
         end(() => resolve(tally));
       };
-      watchdogs.set(worker, setTimeout(isStuck, runMsMax));
+      watchdogs.set(worker, setTimeout(onStuck, runMsMax));
       return true;
     };
     for (const worker of workers) {

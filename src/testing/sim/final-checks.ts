@@ -38,11 +38,11 @@ export const epilogues: typeof finalChecks = [checkSessionExpires, checkProgress
 const pollMs = 100;
 /** A removed replica that missed its removal has to ask for it, and then deletes its data in steps. */
 const deletedWithinMs = 30_000;
-/** A TTL, the grace period, and cleanups that time out. Shorter than the interval at which stubs check their lease. */
+/** Covers a TTL, the grace period and cleanups that time out, but not the periodic check of stubs against leases. */
 const leasesEndWithinMs = 20_000;
-/** Each abandoned contender keeps its place for its TTL and the grace period, and a try can time out. */
+/** Each abandoned contender keeps its place for its TTL and the grace period, and an attempt can time out. */
 const lockFreedWithinMs = 60_000;
-/** A client's last retries, the doubled timeout of its last attempt, and steps of the resolver that time out. */
+/** Covers a client's last retries, the doubled timeout of its last attempt, and resolver steps that time out. */
 const resolvedWithinMs = 60_000;
 /** A request of several steps starts again if one of them meets a lost or late message. */
 const progressWithinMs = 60_000;

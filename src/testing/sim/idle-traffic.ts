@@ -26,7 +26,6 @@ export class TrafficMeter {
     return this.#sent.get(nodeId) ?? new Map<string, Load>();
   }
 
-  /** Counts the node's responses. */
   countResponses(nodeId: NodeId, binding: TransportBinding): TransportBinding {
     const { handlers } = binding;
     return {
@@ -42,7 +41,6 @@ export class TrafficMeter {
     };
   }
 
-  /** Counts the node's messages and requests. */
   countSent(nodeId: NodeId, transport: NodeTransport): NodeTransport {
     return {
       ...transport,

@@ -80,7 +80,7 @@ class IdleWorld {
   readonly #bootstrap: BootstrapConfig;
   readonly #map: PartitionMap;
   readonly #nodes = new Map<NodeId, ComposedNode>();
-  #broken: unknown;
+  #failure: unknown;
 
   constructor(nodes: number, partitions: number) {
     this.#bootstrap = {
@@ -179,7 +179,7 @@ class IdleWorld {
   async #compose(nodeId: NodeId, number: number): Promise<ComposedNode> {
     const random = new Random(seed, `node ${nodeId}`);
     const clock = new SimClock(this.#scheduler, { rate: 1, wallOffsetMs: 0 }, (event) => event());
-    const onFailure = (error: unknown): void => void (this.#broken ??= error);
+    const onFailure = (error: unknown): void => void (this.#failure ??= error);
     const founding = encodeBootstrapList(this.#bootstrap);
     const identity = new SimIdentity({
       self: { nodeId, clusterName: defaults.clusterName, nonce: random.hex(32) },
@@ -225,8 +225,8 @@ class IdleWorld {
   }
 
   async #run(ms: number): Promise<void> {
-    await this.#scheduler.runUntil(this.#scheduler.now() + ms, () => this.#broken !== undefined);
-    if (this.#broken !== undefined) throw this.#broken instanceof Error ? this.#broken : new Error('a node failed');
+    await this.#scheduler.runUntil(this.#scheduler.now() + ms, () => this.#failure !== undefined);
+    if (this.#failure !== undefined) throw this.#failure instanceof Error ? this.#failure : new Error('a node failed');
   }
 
   async #until(condition: () => boolean): Promise<void> {

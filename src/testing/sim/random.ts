@@ -1,6 +1,4 @@
-/** Seeded random numbers. The same seed gives the same sequence on every machine. */
-
-/** sfc32 (Chris Doty-Humphrey, PractRand), seeded through splitmix32. */
+/** sfc32 (Chris Doty-Humphrey, PractRand), seeded through splitmix32. A seed gives the same sequence everywhere. */
 export class Random {
   #a: number;
   #b: number;

@@ -1,4 +1,3 @@
-/** The result of one simulation. */
 import type { Operation } from '../history/types.ts';
 import type { Simulation } from './build-world.ts';
 import type { FaultKind } from './faults/faults.ts';
@@ -44,7 +43,7 @@ export const counterLabels = {
   silences: 'groups quiesced',
   digests: 'state digests',
   rotten: 'corrupted values',
-  changesTold: 'watch events',
+  watchEvents: 'watch events',
   listings: 'initial listings',
   leases: 'leases granted',
   backups: 'backups',
@@ -69,7 +68,7 @@ export function buildReport(
   epilogueMs: number,
 ): SimulationReport {
   const { world, swarm, nodes, injector, workload, watchers } = simulation;
-  const { seed, scheduler, network, trace, raftChecker: checker, digests } = world;
+  const { seed, scheduler, network, trace, raftChecker, digests } = world;
   const count = (outcome: Operation['outcome']): number =>
     workload.operations.filter((operation) => operation.outcome === outcome).length;
   return {
@@ -84,14 +83,14 @@ export function buildReport(
     calm,
     unknown: count('unknown'),
     failed: count('failed'),
-    elections: checker.counts.elections,
+    elections: raftChecker.counts.elections,
     happened: sumCounters([
-      checker.counts,
+      raftChecker.counts,
       injector.counters(),
       {
         digests: digests.count,
         rotten: digests.corruptions,
-        changesTold: watchers.events,
+        watchEvents: watchers.events,
         listings: watchers.listings,
         leases: simulation.leases.granted,
         backups: simulation.backups.count,
@@ -100,7 +99,7 @@ export function buildReport(
         expiredSessions: simulation.sessions.expired,
       },
     ]),
-    entries: checker.counts.committed,
+    entries: raftChecker.counts.committed,
     starts: nodes.reduce((sum, node) => sum + node.starts, 0),
     inDoubt: nodes.filter((node) => node.state() === 'in_doubt').length,
     faults: injector.counts,

@@ -1,4 +1,3 @@
-/** The configuration of the simulated nodes. */
 import { defaults, type Config } from '../../config/config.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
 import type { Swarm } from './swarm.ts';

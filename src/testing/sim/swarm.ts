@@ -164,9 +164,9 @@ export function drawSwarm(random: Random, overrides: Partial<Swarm> = {}): Swarm
   };
   return {
     ...swarm,
-    // Only a leader of all partitions can finish a cut while it is isolated.
+    // Always with one partition: only a node that leads all partitions could finish a backup cut while isolated.
     backedUp: overrides.backedUp ?? (swarm.backedUp || swarm.partitions === 1),
-    // Only a small and otherwise idle cluster gets through those minutes quickly.
+    // A session takes minutes to expire, which only a small and otherwise idle cluster simulates quickly.
     outlivesSession:
       overrides.outlivesSession ??
       (swarm.outlivesSession && swarm.partitions <= 4 && !swarm.watched && swarm.scrubEveryMs === 0),
@@ -249,7 +249,7 @@ function drawData(random: Random): DataShares {
   };
 }
 
-/** About half of the kinds, and at least four. */
+/** At least four kinds, and at most three quarters of them. */
 function drawFaults(random: Random): readonly FaultKind[] {
   const count = random.whole(4, Math.ceil(faultKinds.length * 0.75));
   const drawn = new Set(random.shuffle(faultKinds).slice(0, count));

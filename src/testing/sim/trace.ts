@@ -13,7 +13,6 @@ export class Trace {
     this.#print = print;
   }
 
-  /** Adds numbers to the hash. */
   mix(...values: readonly number[]): void {
     for (const value of values) {
       this.#high = Math.imul(this.#high ^ (value | 0), 0x01000193);

@@ -4,7 +4,6 @@ import type { PartitionId } from '../../core/ports/ids.ts';
 /** A broken guarantee or invariant. It is always a bug, in the store or in the simulator. */
 export class Violation extends Error {
   override readonly name = 'Violation';
-  /** The short name of the broken rule. */
   readonly rule: string;
   readonly partition: PartitionId | undefined;
 

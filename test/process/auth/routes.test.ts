@@ -14,7 +14,7 @@ type Sample = readonly [need: Need, request?: (key: string) => readonly [target:
 const key64 = (key: string): string => Buffer.from(key).toString('base64url');
 const read = (key: string): object => ({ op: 'get', key });
 
-/** Written apart from the route table, so that changing a rule there takes a second decision here. */
+/** Independent of the route table, so that a changed rule must be confirmed here. */
 const samples: Readonly<Record<string, Sample>> = {
   'GET /': ['public'],
   'GET /livez': ['public'],
@@ -215,7 +215,7 @@ describe.each(ways)('with the fast path $fastPath, $way', ({ index, way }) => {
           role === 'admin' ||
           role === need ||
           (role === 'contend' && route.path.startsWith('/v1/locks'));
-        // An open watch has no end to wait for. /v1/watch/cursor starts one by the same call.
+        // An open watch never ends. /v1/watch/cursor starts one through the same call.
         if (isAllowed && route.path === '/v1/watch') continue;
         const status = statusOf(await send(route, tokens.get(role) ?? null));
         const label = `${route.method} ${route.path}, role ${role}`;

@@ -10,7 +10,7 @@ import { expectJson } from '../../server/http/expect-response.ts';
 import type { Answer, Call } from '../../server/http/http-client.ts';
 import type { Move } from './stream.ts';
 
-/** The store's share: an answer in its own shape. `schema`: of a success; none where it is a value's bytes. */
+/** Checks the response's format. `schema` is that of a success, and undefined if the body is a raw value. */
 function expectOwnShape(answer: Answer, schema: SchemaName | undefined, method: string | undefined): void {
   if (method === 'HEAD' || answer.status === 304) return assert.equal(answer.body.length, 0);
   if (answer.status === 303) return;
@@ -24,7 +24,7 @@ function hostile(request: Call, schema: SchemaName | undefined): Move {
 
 const scrap = fc.nat({ max: 50 }).map((n) => `/v1/kv/fuzz%2Fscrap%2F${n}`);
 
-/** What Node's client agrees to send: printable, tab, and the upper half of Latin-1. */
+/** The characters that Node's client will send: printable ASCII, tab, and the upper half of Latin-1. */
 const headerText = fc
   .array(fc.oneof(fc.integer({ min: 0x20, max: 0x7e }), fc.integer({ min: 0x80, max: 0xff }), fc.constant(9)), {
     maxLength: 40,
@@ -78,7 +78,7 @@ const headerName = fc.constantFrom(
     'constructor',
   ],
 );
-/** A deadline that is short and well formed is honoured, by a 503 or 504: that is no fault. */
+/** A short, valid deadline may legitimately cause a 503 or 504. */
 const headers = fc
   .array(fc.tuple(headerName, fc.oneof(headerText, telling)), { maxLength: 4 })
   .map((pairs) => Object.fromEntries(pairs.map(([name, text]) => [name, /^ *\d+ *$/.test(text) ? `${text}x` : text])));
@@ -97,7 +97,7 @@ const printable = fc
   .array(fc.oneof(fc.integer({ min: 0x21, max: 0x7e }), fc.constantFrom(0x25, 0x2f, 0x3f, 0x2e)), { maxLength: 30 })
   .map((codes) => String.fromCharCode(...codes));
 
-/** Reads only: who knows whose keys they meet. */
+/** Reads only, because they may hit the keys of any stream. */
 const withPath: fc.Arbitrary<Move> = fc
   .record({
     method: fc.constantFrom('GET', 'HEAD'),
@@ -122,7 +122,7 @@ const withQuery: fc.Arbitrary<Move> = fc
 
 type Json = null | boolean | number | string | Json[] | { [name: string]: Json };
 
-/** A sound body with one thing in it changed for any other. */
+/** Valid bodies, in which one field is then replaced by an arbitrary value. */
 const templates: readonly (readonly [string, SchemaName, Json])[] = [
   [
     '/v1/batch',
@@ -151,7 +151,7 @@ const templates: readonly (readonly [string, SchemaName, Json])[] = [
   ['/set', 'simpleSet', { key: 'fuzz/scrap/3', value: 'a', ttl: '1h' }],
 ];
 
-/** Strings with every code unit there is, halves of pairs among them. */
+/** Strings of arbitrary code units, including lone surrogates. */
 const anyString = fc.array(fc.nat({ max: 0xffff }), { maxLength: 20 }).map((units) => String.fromCharCode(...units));
 const numbers = fc.constantFrom(
   0,
@@ -183,7 +183,7 @@ const withBody: fc.Arbitrary<Move> = fc
     return hostile({ ...call, body: Buffer.from(body) }, schema);
   });
 
-/** Every path into a value, its own included. */
+/** Every path into a value, including the empty one. */
 function placesIn(json: Json): string[][] {
   if (typeof json !== 'object' || json === null) return [[]];
   return [[], ...Object.entries(json).flatMap(([name, one]) => placesIn(one).map((rest) => [name, ...rest]))];
@@ -211,7 +211,7 @@ function changed(json: Json, [first, ...rest]: readonly string[], change: Change
   return Object.fromEntries(fields.map(([name, one]) => [name, name === first ? changed(one, rest, change) : one]));
 }
 
-/** Every key that the bodies above may have written is read again, whatever type was stored with it. */
+/** Reads back every key that the bodies above may have written, whatever its content type. */
 const readBack: fc.Arbitrary<Move> = fc
   .constantFrom('fuzz%2Fscrap%2F1', 'fuzz%2Fscrap%2F2', 'fuzz%2Fscrap%2F3', 'fuzz%2F%7Bscrap%7D%2F1')
   .map((key) => hostile({ path: `/v1/kv/${key}?route=forward` }, undefined));

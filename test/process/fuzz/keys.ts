@@ -21,7 +21,7 @@ const texts = [
   ],
   ...['x'.repeat(1024), '🚢'.repeat(256), '%'.repeat(1024), ' '.repeat(1024), '/'.repeat(1024)],
 ];
-/** Half of a character pair in what would be UTF-8, an overlong slash, bytes that no text has. */
+/** Invalid UTF-8: an encoded surrogate, an overlong slash, and bytes that never occur in it. */
 const bytes = [
   [0xed, 0xa0, 0x80],
   [0xed, 0xbf, 0xbf, 0x61],
@@ -42,9 +42,9 @@ const anyKey: fc.Arbitrary<Buffer> = fc.oneof(
 /** The keys of one stream, which no other stream touches. */
 export interface KeyPool {
   readonly lasting: readonly Buffer[];
-  /** In one partition: they share a tag. */
+  /** They share a hash tag, and so a partition. */
   readonly tagged: readonly Buffer[];
-  /** Only these are given short lives. */
+  /** Only these get short TTLs. */
   readonly mortal: readonly Buffer[];
 }
 
@@ -67,7 +67,7 @@ export function keyPools(seed: number, streams: number): KeyPool[] {
   });
 }
 
-/** How a key is to be written, where there is a choice. */
+/** How a key is encoded, where there is a choice. */
 export type Spelling = 'usual' | 'escaped' | 'plain slashes' | 'base64';
 export const spelling: fc.Arbitrary<Spelling> = fc.constantFrom('usual', 'escaped', 'plain slashes', 'base64');
 

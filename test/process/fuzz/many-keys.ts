@@ -30,7 +30,7 @@ const operation: fc.Arbitrary<OperationChoice> = fc.record({
 
 type Result = Record<string, unknown>;
 
-/** An operation on its key, once both are known. */
+/** An operation and its resolved key. */
 interface Chosen {
   readonly key: Buffer;
   readonly choice: OperationChoice;
@@ -51,7 +51,7 @@ function operationInJson(stream: Stream, { key, choice, condition: chosen }: Cho
   };
 }
 
-/** One result against what is stored by then; notes what it has changed. */
+/** Checks one result against the model, and updates the model. */
 function judgeResult({ model }: Stream, { key, choice, condition: chosen }: Chosen, result: Result): void {
   const current = model.get(key);
   const status = expectedStatus(choice.kind, chosen, current);
@@ -99,7 +99,7 @@ function post(path: string, body: object, name: string | undefined): Call {
 const batch: fc.Arbitrary<Move> = fc
   .record({ choices: fc.array(operation, { maxLength: 10 }), named: fc.boolean() })
   .map((drawn): Move => (stream) => {
-    // What is read is read anew at each repeat.
+    // A retry executes its reads again.
     const choices = drawn.choices.filter(({ kind }) => !drawn.named || kind !== 'get');
     const written = new Set<string>();
     const chosen = choices.map((choice): Chosen => {
@@ -130,7 +130,7 @@ interface ComparisonChoice {
   readonly kind: ComparisonKind;
   readonly at: number;
   readonly spelling: Spelling;
-  /** Drawn so that it holds, as far as the key is there. */
+  /** Drawn so that it holds, provided that the key exists. */
   readonly right: boolean;
 }
 
@@ -141,7 +141,7 @@ const comparison: fc.Arbitrary<ComparisonChoice> = fc.record({
   right: fc.nat({ max: 3 }).map((n) => n > 0),
 });
 
-/** What is compared, and whether it holds. */
+/** A comparison, and whether it holds. */
 function comparisonInJson(
   stream: Stream,
   choice: ComparisonChoice,
@@ -178,7 +178,7 @@ const transaction: fc.Arbitrary<Move> = fc
     const [then, otherwise] = [chosenOf(drawn.then), chosenOf(drawn.otherwise)];
     const fields = (chosen: Chosen[]): Result[] => chosen.map((one) => operationInJson(stream, one));
     const body = { compare: compared.map((one) => one.fields), then: fields(then), else: fields(otherwise) };
-    // One without any key is nothing that could be repeated.
+    // A transaction without keys has no result to replay.
     const named = drawn.named && drawn.compare.length + then.length + otherwise.length > 0;
     const call = post('/v1/txn', body, named ? stream.newName() : undefined);
     const request = drawn.forwarded ? { ...call, headers: { ...call.headers, 'Flotilla-Route': 'forward' } } : call;

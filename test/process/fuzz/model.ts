@@ -3,19 +3,19 @@
 export interface Stored {
   readonly value: Buffer;
   readonly contentType: string;
-  /** Undefined where the answer to the write did not say it. */
+  /** Undefined if the write's response did not report it. */
   readonly etag: string | undefined;
   readonly revision: number;
   readonly expires: boolean;
 }
 
-/** As a header and as a field of JSON alike. */
+/** The same in headers and in JSON fields. */
 export interface Conditions {
   readonly ifMatch?: string;
   readonly ifNoneMatch?: string;
 }
 
-/** What a condition is drawn as; which ETag that is, is known when it is sent. */
+/** The kind of a drawn condition. Its ETag is chosen when the request is sent. */
 export type ConditionChoice =
   | 'none'
   | 'create'
@@ -63,7 +63,7 @@ export function conditionsOf(choice: ConditionChoice, current: Stored | undefine
   }
 }
 
-/** Whether they hold: told from what was drawn, not from the text, so that this is no second parser. */
+/** Whether the conditions hold. It uses the drawn choice instead of the text, to avoid a second parser. */
 export function holds(choice: ConditionChoice, current: Stored | undefined): boolean {
   const present = current !== undefined;
   switch (choice) {
@@ -81,7 +81,7 @@ export function holds(choice: ConditionChoice, current: Stored | undefined): boo
   }
 }
 
-/** The status of a write or read that comes to `success` where nothing is in its way. */
+/** The expected status of a request that returns `success` unless a condition prevents it. */
 export function expectedStatus(
   kind: 'get' | 'put' | 'delete',
   choice: ConditionChoice,

@@ -61,7 +61,7 @@ const badHeaders: readonly (readonly [string, string, ErrorCode])[] = [
   ['X-Large', 'x'.repeat(17 * 1024), 'headers_too_large'],
 ];
 
-/** The one thing that is wrong with a write. */
+/** The single defect of a write. */
 interface Wrong {
   readonly query: string;
   readonly headers: Record<string, string>;
@@ -120,14 +120,14 @@ const badJson: readonly (readonly [string, string, ...ErrorCode[]])[] = [
     'invalid_request',
   ],
   ['/v1/batch', JSON.stringify({ ops: [{ op: 'put', key: 'a', value: large }] }), 'value_too_large'],
-  // No bytes are what half of a character pair stands for: nothing could be stored and given back.
+  // A lone surrogate has no UTF-8 encoding, so it could not be stored and returned.
   ['/v1/batch', '{"ops":[{"op":"put","key":"a\\ud800","value":""}]}', 'invalid_key'],
   ['/v1/batch', '{"ops":[{"op":"put","key":"a","value":"\\udc00\\ud800"}]}', 'invalid_request'],
   ['/v1/txn', '{"compare":[{"key":"\\ud800","exists":false}]}', 'invalid_key'],
   ['/v1/txn', '{"compare":[{"key":"a","value":"\\ud800"}]}', 'invalid_request'],
   ['/set', '{"key":"\\udfff","value":"x"}', 'invalid_key'],
   ['/set', '{"key":"a","value":"\\ud83d"}', 'invalid_request'],
-  // What no header can carry cannot be given back.
+  // A content type that is not valid in a header could not be returned.
   ['/v1/batch', '{"ops":[{"op":"put","key":"a","value":"","contentType":"text/plain\\r\\nX: y"}]}', 'invalid_request'],
   ['/v1/batch', '{"ops":[{"op":"put","key":"a","value":"","contentType":"text/\\u0000"}]}', 'invalid_request'],
   ['/v1/txn', '{"then":[{"op":"put","key":"a","value":"","contentType":"🚢"}]}', 'invalid_request'],

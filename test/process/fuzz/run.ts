@@ -23,7 +23,7 @@ export interface FuzzOptions {
 }
 
 export interface FuzzReport {
-  /** How many answers had each status; of a redirect it is the leader's answer that counts. */
+  /** The number of responses with each status. For a redirect, the leader's response counts. */
   readonly statuses: ReadonlyMap<number, number>;
   readonly redirects: number;
 }
@@ -31,7 +31,7 @@ export interface FuzzReport {
 const streamCount = 12;
 const redirectsMax = 5;
 const answerTimeoutMs = 30_000;
-/** Values that are drawn at once are in memory at once. */
+/** All values of one block are in memory together. */
 const drawnAtOnce = 50;
 
 export async function fuzz({ nodes, requests, seed }: FuzzOptions): Promise<FuzzReport> {
@@ -43,7 +43,7 @@ export async function fuzz({ nodes, requests, seed }: FuzzOptions): Promise<Fuzz
   const runStream = async (stream: Stream, number: number): Promise<void> => {
     let block: Move[] = [];
     for (let sent = 0; sent < perStream && !failed.signal.aborted; sent += 1) {
-      // The same seed draws the same moves, a block at a time.
+      // The same seed draws the same requests, a block at a time.
       if (sent % drawnAtOnce === 0)
         block = fc.sample(move, { seed: seed + number * 1_000_003 + sent, numRuns: drawnAtOnce });
       const plan = (block[sent % drawnAtOnce] as Move)(stream);
@@ -119,7 +119,7 @@ async function ask(node: string, request: Call, agent: Agent): Promise<Answer> {
   }
 }
 
-/** Where it is to be asked again: the same target at one of the nodes. */
+/** The location of a redirect, which must be the same target on one of the nodes. */
 function leaderOf(answer: Answer, request: Call, nodes: readonly string[]): string {
   expectRefusal(answer, ['not_leader'], request.method === 'HEAD');
   const { location, 'flotilla-leader': leader } = answer.headers;
@@ -128,7 +128,7 @@ function leaderOf(answer: Answer, request: Call, nodes: readonly string[]): stri
   return node;
 }
 
-/** What holds of every answer. */
+/** The checks that apply to every response. */
 function expectSound({ status, headers, body }: Answer, request: Call): void {
   assert(status >= 200 && status < 500, `status ${status}: ${body.toString('utf8', 0, 500)}`);
   assert(headers['flotilla-node'] !== undefined, 'every answer says which node gave it');
@@ -139,7 +139,7 @@ function expectSound({ status, headers, body }: Answer, request: Call): void {
 
 const shownBytesMax = 2000;
 
-/** All that is needed to see it again: `FUZZ_SEED`, and the very request. */
+/** What is needed to reproduce a failure: `FUZZ_SEED` and the exact request. */
 function described(
   failure: unknown,
   { plan, node, answer, where }: { plan: Plan; node: string; answer: Answer | undefined; where: string },

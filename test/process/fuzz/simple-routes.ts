@@ -9,7 +9,7 @@ import { index, keyAt } from './single-key.ts';
 import { expectBody, expectBytes, expectKey, expectRefusal, type Move, type Stream } from './stream.ts';
 import { longTtl, textValue } from './values.ts';
 
-/** Outside a JSON body these routes know keys as text only. */
+/** Outside a JSON body these routes accept only text keys. */
 function textKeyAt(stream: Stream, at: number): Buffer {
   for (let i = at; ; i += 1) {
     const key = keyAt(stream, i);
@@ -24,9 +24,9 @@ interface Setting {
   readonly form: SetForm;
   readonly key: Buffer;
   readonly spelling: Spelling;
-  /** In a body any JSON. */
+  /** The value in a body: any JSON. */
   readonly json: unknown;
-  /** In a path or query. */
+  /** The value in a path or query. */
   readonly text: string;
   readonly ttl: string | undefined;
 }
@@ -65,7 +65,7 @@ const set: fc.Arbitrary<Move> = fc
     const value = inBody ? drawn.json : drawn.text;
     const ttl = drawn.form === 'path' ? undefined : drawn.ttl;
     const isText = typeof value === 'string';
-    // A zero loses its sign as it is written down.
+    // Serializing -0 gives 0.
     const text = isText ? value : JSON.stringify(JSON.parse(JSON.stringify(value)));
     return {
       request: settingCall({ ...drawn, key, ttl }),

@@ -29,7 +29,7 @@ interface Journey {
 }
 const journey: fc.Arbitrary<Journey> = fc.record({ forwarded, timeout });
 
-/** How the request is to find its leader, in every form there is. */
+/** Every way to specify how a request is routed to its leader. */
 function sent(call: Call, how: Journey): Call {
   const headers = {
     ...(how.timeout === undefined ? {} : { 'Flotilla-Timeout-Ms': how.timeout }),
@@ -41,7 +41,7 @@ function sent(call: Call, how: Journey): Call {
   return { ...call, headers, path: how.forwarded === 'query' ? `${call.path}${mark}route=forward` : call.path };
 }
 
-/** All keys but those that pass. */
+/** Picks a key that does not expire. */
 export function keyAt(stream: Stream, at: number): Buffer {
   return pick([...stream.pool.lasting, ...stream.pool.tagged], at);
 }
@@ -132,7 +132,7 @@ const read: fc.Arbitrary<Move> = fc
     };
   });
 
-/** Its ETag. */
+/** Returns the ETag. */
 function expectVersion({ headers }: Answer, current: Stored): string {
   const { etag } = headers;
   assert(etag !== undefined);
@@ -167,7 +167,7 @@ const remove: fc.Arbitrary<Move> = fc
 
 const live: Move = () => ({ request: { path: '/livez' }, judge: (answer) => void expectBody(answer, 200, 'livez') });
 
-/** The last write that had a name, once more: the same answer, and nothing is done. */
+/** Retries the last write that had an idempotency key. It must get the same response and change nothing. */
 const repeat: fc.Arbitrary<Move> = fc.constant((stream) => {
   const { named } = stream;
   if (named === undefined) return live(stream);
@@ -182,7 +182,7 @@ const repeat: fc.Arbitrary<Move> = fc.constant((stream) => {
   };
 });
 
-/** The time of day of a due time moves with the wall clock; each request has an id of its own. */
+/** Omits the expiry time, which follows the wall clock, and the request id. */
 function withoutTimes({ body }: Answer): string {
   const known: unknown = JSON.parse(body.toString());
   return JSON.stringify(known, (name, one: unknown) =>
@@ -190,13 +190,13 @@ function withoutTimes({ body }: Answer): string {
   );
 }
 
-/** The name of the last write for another one. */
+/** Reuses the last write's idempotency key for a different request. */
 const reuse: fc.Arbitrary<Move> = fc.constant((stream) => {
   const { named } = stream;
   if (named?.request.method !== 'PUT') return live(stream);
   const { 'Content-Length': _length, ...headers } = named.request.headers as Record<string, string>;
   const body = Buffer.concat([named.request.body as Buffer, Buffer.from('!')]);
-  // One byte more than the largest value is another refusal.
+  // The extra byte may make the value too large, which is a different error.
   const codes = ['idempotency_key_reused', ...(body.length > 1024 * 1024 ? ['value_too_large' as const] : [])] as const;
   return { request: { ...named.request, headers, body }, judge: (answer) => expectRefusal(answer, codes) };
 });
@@ -216,7 +216,7 @@ const mortalPut: fc.Arbitrary<Move> = fc
     };
   });
 
-/** Never gone early; present, it is what was stored. */
+/** A key must not expire early, and must have the stored value while it is present. */
 const mortalRead: fc.Arbitrary<Move> = fc.record({ at: index, spelling, journey }).map((drawn): Move => (stream) => {
   const key = pick(stream.pool.mortal, drawn.at);
   const stored = stream.mortals.get(key.toString('hex'));

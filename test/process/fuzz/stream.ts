@@ -9,26 +9,25 @@ import type { KeyPool } from './keys.ts';
 
 export interface Plan {
   readonly request: Call;
-  /** Throws when the answer is not what must be answered; otherwise notes what it has changed. */
+  /** Throws if the response is wrong, and otherwise updates the model. */
   judge(answer: Answer): void;
-  /** No answer to it is a redirect. */
   readonly neverRedirected?: true;
 }
 
-/** What is drawn; what exactly is sent depends on what is stored by then. */
+/** A drawn step. The exact request depends on the model's state when it runs. */
 export type Move = (stream: Stream) => Plan;
 
-/** A write under an idempotency key, and what it came to. */
+/** A write with an idempotency key, and its result. */
 export interface NamedWrite {
   readonly request: Call;
   readonly answer: Answer;
-  /** In batches it is each operation that is repeated. */
+  /** Whether results are replayed per operation, as in a batch. */
   readonly each: boolean;
 }
 
 export interface MortalValue {
   readonly value: Buffer;
-  /** Not before it may the value be gone; on this process's clock. */
+  /** The value must not expire before this time, on this process's clock. */
   readonly dueAt: number;
 }
 
@@ -57,13 +56,13 @@ export function pick<T>(from: readonly T[], index: number): T {
   return one;
 }
 
-/** The body, of an answer with this status and schema. */
+/** Checks the status and schema, and returns the body. */
 export function expectBody(answer: Answer, status: number, schema: SchemaName): Record<string, unknown> {
   assert.equal(answer.status, status, answer.body.toString('utf8', 0, 500));
   return expectJson(answer, schema) as Record<string, unknown>;
 }
 
-/** A problem with one of `codes`; without a body where HEAD was asked. */
+/** Expects a problem with one of `codes`. The response to a HEAD has no body. */
 export function expectRefusal(answer: Answer, codes: readonly ErrorCode[], ofHead = false): void {
   if (ofHead) {
     assert.equal(answer.body.length, 0);
@@ -75,7 +74,7 @@ export function expectRefusal(answer: Answer, codes: readonly ErrorCode[], ofHea
   expectProblem(answer, told);
 }
 
-/** The very bytes of the key, from wherever JSON has them. */
+/** The key's exact bytes, from whichever JSON field holds them. */
 export function expectKey(body: Record<string, unknown>, key: Buffer): void {
   const text = body['key'];
   const bytes = typeof text === 'string' ? Buffer.from(text) : Buffer.from(body['keyBase64'] as string, 'base64');

@@ -11,12 +11,12 @@ export const value: fc.Arbitrary<Buffer> = fc.oneof(
   { weight: 1, arbitrary: large(2 * kibibyte, 64 * kibibyte) },
 );
 
-/** Rare: a hundred of them are a hundred megabytes on each of three disks. */
+/** Rare, because a hundred of them take 100 MB on each of three disks. */
 export const largestValue: fc.Arbitrary<Buffer> = large(kibibyte * kibibyte, kibibyte * kibibyte);
 
 export const textValue: fc.Arbitrary<string> = fc.string({ unit: 'binary', maxLength: 100 });
 
-/** As sent, and as given back. */
+/** As sent, and as returned. */
 export interface TypeChoice {
   readonly sent: string | undefined;
   readonly stored: string;
@@ -81,7 +81,7 @@ function large(from: number, to: number): fc.Arbitrary<Buffer> {
     .record({ length: fc.integer({ min: from, max: to }), seed: fc.uint8Array({ minLength: 16, maxLength: 16 }) })
     .map(({ length, seed }) => {
       const bytes = Buffer.alloc(length);
-      // Not the same few bytes over and over, and cheap to draw.
+      // Not repetitive, and cheap to generate.
       let state = Buffer.from(seed).readUInt32LE(0) | 1;
       for (let i = 0; i < length; i += 1) {
         state = (Math.imul(state, 1664525) + 1013904223) | 0;

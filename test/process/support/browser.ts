@@ -5,7 +5,7 @@ import { chromium, type Browser } from 'playwright-core';
 const places = ['/usr/bin/chromium', '/usr/bin/chromium-browser', '/usr/bin/google-chrome'];
 const executable = process.env['CHROMIUM'] ?? places.find((path) => existsSync(path));
 
-/** Why there is none; undefined when there is one. */
+/** Why no browser is available, or undefined if one is. */
 export function browserMissing(): string | undefined {
   return executable === undefined
     ? `no Chromium is installed (looked for ${places.join(', ')} and $CHROMIUM)`
@@ -13,6 +13,6 @@ export function browserMissing(): string | undefined {
 }
 
 export function openBrowser(): Promise<Browser> {
-  // Its sandbox needs rights that a container has not; it sees nothing but our own page.
+  // The sandbox needs privileges that a container lacks. The browser loads only our own pages.
   return chromium.launch({ executablePath: executable ?? '', args: ['--no-sandbox', '--disable-gpu'] });
 }

@@ -13,12 +13,12 @@ const root = fileURLToPath(new URL('../../..', import.meta.url));
 export interface Fault {
   /** Within `dist`. */
   readonly file: string;
-  /** Stands in the file exactly once. */
+  /** Must occur exactly once in the file. */
   readonly original: string;
   readonly broken: string;
 }
 
-/** What waits for a batch goes on as soon as the batch is handed to LevelDB. */
+/** Reports a batch as durable as soon as it is passed to LevelDB. */
 export const answersBeforeFsync: Fault = {
   file: 'storage/commit-queue.js',
   original: 'void batch.write().then(() => {',
@@ -30,7 +30,7 @@ export interface PatchedProgram {
   remove(): void;
 }
 
-/** Throws when the fault no longer fits the program: then it must be put in anew, or it would show nothing. */
+/** Throws if the patch no longer applies. It must then be updated, or the test would prove nothing. */
 export async function programWith(fault: Fault): Promise<PatchedProgram> {
   const directory = mkdtempSync(join(tmpdir(), 'flotilla-fault-'));
   for (const part of ['dist', 'package.json']) cpSync(join(root, part), join(directory, part), { recursive: true });
@@ -39,7 +39,7 @@ export async function programWith(fault: Fault): Promise<PatchedProgram> {
   const parts = readFileSync(file, 'utf8').split(fault.original);
   if (parts.length !== 2) throw new Error(`"${fault.original}" stands ${parts.length - 1} times in dist/${fault.file}`);
   writeFileSync(file, parts.join(fault.broken));
-  // What was bundled before has the code without the fault.
+  // The existing bundle has the unpatched code.
   rmSync(join(directory, 'dist', 'flotilla.js'));
   const testing = pathToFileURL(join(directory, 'dist/testing/cluster.js')).href;
   const module = (await import(/* @vite-ignore */ testing)) as { readonly startCluster: typeof startCluster };

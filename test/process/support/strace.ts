@@ -4,11 +4,11 @@ import { constants, readdirSync, readFileSync, readlinkSync } from 'node:fs';
 import { parseSyncCalls, type SyncCall } from './sync-calls.ts';
 
 export interface SyncWatch {
-  /** Lets the process go on unwatched; returns all calls that have returned. */
+  /** Detaches from the process, and returns all completed calls. */
   stop(): Promise<readonly SyncCall[]>;
 }
 
-/** Why fsyncs can't be watched on this machine; undefined when they can. */
+/** Why fsyncs cannot be traced on this machine, or undefined if they can. */
 export function straceMissing(): string | undefined {
   const tried = spawnSync('strace', ['-qq', '-o', '/dev/null', '-e', 'trace=fsync', 'true'], {
     encoding: 'utf8',
@@ -22,15 +22,15 @@ export function straceMissing(): string | undefined {
 const addedDelayUs = 40_000;
 
 /**
- * Makes each fsync and each positional write take a little longer. Resolves once every call is seen of every thread but the main one:
- * no answer waits for a sync there, and held up in its writes of HIGHWATER, it would give an answer that is too early in time after all.
- * Rejects when strace can't attach.
+ * Delays each fsync and positional write slightly. Resolves once all threads except the main one are traced, and
+ * rejects if strace cannot attach. No response waits for a sync on the main thread, and delaying its HIGHWATER writes
+ * would make a premature response appear to be on time.
  */
 export async function watchSyncs(pid: number, file: string): Promise<SyncWatch> {
   const calls = 'fdatasync,fsync,pwrite64';
   const slower = `inject=${calls}:delay_enter=${addedDelayUs}`;
   const threads = readdirSync(`/proc/${pid}/task`).filter((thread) => thread !== String(pid));
-  // With the paths of descriptors, and without what is written.
+  // Prints the paths of descriptors, but not the written data.
   const form = ['-y', '-s', '0', '-ttt', '-T', '-o', file];
   const words = [...form, '-e', `trace=${calls}`, '-e', slower, ...threads.flatMap((thread) => ['-p', thread])];
   const strace = spawn('strace', words, { stdio: ['ignore', 'ignore', 'pipe'] });
@@ -54,7 +54,7 @@ export async function watchSyncs(pid: number, file: string): Promise<SyncWatch> 
   };
 }
 
-/** Files of the Raft log that the process may write to without O_DSYNC: a write to them that has returned is no sync. */
+/** The Raft log files that the process has open for writing without O_DSYNC. A write to them is not a sync. */
 export function unsyncedLogFiles(pid: number): string[] {
   return readdirSync(`/proc/${pid}/fd`).flatMap((descriptor) => {
     try {

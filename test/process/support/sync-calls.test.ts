@@ -29,7 +29,7 @@ test('two fsyncs of one node are no majority', () => {
 
 const start = 1_700_000_000_000;
 
-/** With times from `start` on, as floating point has them. */
+/** Makes the times relative to `start`. */
 function parsed(lines: readonly string[]): SyncCall[] {
   return parseSyncCalls(lines.join('\n')).map(({ startedAt, endedAt, result }) => ({
     startedAt: Number((startedAt - start).toFixed(3)),

@@ -1,10 +1,10 @@
 /** Parses fsyncs from strace output, and checks that a majority had fsynced before each response. */
 
-/** One fsync or fdatasync, or a write that is its own. Times are ms of the wall clock. */
+/** One fsync, fdatasync or synchronous write. Times are wall clock milliseconds. */
 export interface SyncCall {
   readonly startedAt: number;
   readonly endedAt: number;
-  /** 0: what was written before is on the disk. */
+  /** 0 means that earlier writes are durable. */
   readonly result: number;
 }
 
@@ -14,8 +14,8 @@ export interface Interval {
 }
 
 /**
- * One sentence for each request that was answered before at least `majority` nodes had begun an fsync after it was sent,
- * and had seen it return 0. An fsync begun before the request can't cover it. `nodes` has the calls of each.
+ * Describes each request that got its response before `majority` nodes had completed an fsync that began after it was
+ * sent. An earlier fsync cannot cover it. `nodes` has the calls of each node.
  */
 export function answeredTooEarly(
   requests: readonly Interval[],
@@ -34,13 +34,13 @@ export function answeredTooEarly(
 const unfinished = /^(?<thread>\d+) .*(?= <unfinished \.\.\.>$)/;
 const resumed = /^(?<thread>\d+) +[\d.]+ <\.\.\. \w+ resumed>(?<rest>.*)$/;
 const sync = /^\d+ +(?<at>[\d.]+) f(?:data)?sync\(.*\) += (?<result>-?\d+).* <(?<took>[\d.]+)>$/;
-/** To a file of the Raft log. It returns the bytes written. */
+/** A write to a Raft log file. Its result is the number of bytes written. */
 const logWrite =
   /^\d+ +(?<at>[\d.]+) pwrite64\(\d+<(?<file>[^>]*\.wal)>, .*\) += (?<written>-?\d+).* <(?<took>[\d.]+)>$/;
 
 /**
- * Reads the output of `strace -y -ttt -T -e trace=fdatasync,fsync,pwrite64 -o file`. Calls that had not returned are left out,
- * and so are writes to other files than the Raft log's, and to those of them that are `unsynced`: open without O_DSYNC.
+ * Parses the output of `strace -y -ttt -T -e trace=fdatasync,fsync,pwrite64 -o file`. Omits unfinished calls, writes to
+ * files outside the Raft log, and writes to the `unsynced` files, which are open without O_DSYNC.
  */
 export function parseSyncCalls(output: string, unsynced: readonly string[] = []): SyncCall[] {
   return wholeCalls(output).flatMap((line) => {
@@ -53,7 +53,7 @@ export function parseSyncCalls(output: string, unsynced: readonly string[] = [])
   });
 }
 
-/** Of a call that was interrupted by other threads' the two lines are put together, where it ended. */
+/** Joins the two lines of a call that other threads interrupted, at the position where it ended. */
 function wholeCalls(output: string): string[] {
   const begun = new Map<string, string>();
   return output.split('\n').flatMap((line) => {

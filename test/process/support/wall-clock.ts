@@ -1,10 +1,10 @@
 /** The wall clock to a fraction of a millisecond, to compare with other programs' time stamps. */
 import { performance } from 'node:perf_hooks';
 
-/** A process that is interrupted between the two readings sets its clock late, never early: the largest distance is the truest. */
+/** Preemption between the two readings can only make the offset too small, so the largest one is the most accurate. */
 const readings = 5;
 
-/** `Date.now` counts whole ms: the instant at which it turns gives the monotonic clock's distance from it. */
+/** `Date.now` has whole milliseconds, so the instant at which it changes gives its offset from the monotonic clock. */
 export function wallClock(): () => number {
   const distance = Math.max(...Array.from({ length: readings }, distanceFromWallClock));
   return () => performance.now() + distance;

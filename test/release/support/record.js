@@ -25,7 +25,7 @@ const configOf = (n) => ({
   nodeId: `n${n}`,
   http: { port: 14700 + n },
   peer: { port: 14800 + n },
-  // Short logs, so that they are compacted and the new node is filled by snapshots.
+  // Short logs, so that they are compacted and the new node needs snapshots.
   raft: { logKeepEntries: 10, compactEntriesMin: 10, compactEntriesMax: 20 },
   storage: { logStore: n === 4 ? 'leveldb' : 'wal' },
   ...(n <= 3 ? { bootstrap } : { join: [member(1).http] }),

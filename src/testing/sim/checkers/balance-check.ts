@@ -1,4 +1,4 @@
-/** Checks that a calm cluster is balanced. It looks at the Raft groups themselves, not at the controller's plan. */
+/** Checks that a settled cluster is balanced. It looks at the Raft groups themselves, not at the controller's plan. */
 import { decodeRecord, metadataPartition, nodeKey } from '../../../cluster/map/records.ts';
 import { quotasOf } from '../../../cluster/placement/planner-quotas.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';

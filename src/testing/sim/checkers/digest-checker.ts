@@ -12,14 +12,11 @@ interface SeenDigest {
 }
 
 export class DigestChecker {
-  /** The number of digests computed. */
   count = 0;
-  /** Called for each replica that is reported as different. */
   onReported: (nodeId: NodeId, partition: PartitionId, reason: string) => void = () => undefined;
   readonly #violated: (violation: unknown) => void;
   /** The first digest seen, by partition and index. */
   readonly #digests = new Map<string, SeenDigest>();
-  /** The number of replicas that were corrupted. */
   corruptions = 0;
   /** Replicas with a corrupt value that has not been detected yet. */
   readonly #corrupt = new Set<string>();
@@ -34,7 +31,6 @@ export class DigestChecker {
     this.#corrupt.add(`${nodeId}/${partition}`);
   }
 
-  /** A replica has computed the digest of its state at `index`. */
   computed(nodeId: NodeId, partition: PartitionId, { index, digest }: { index: number; digest: StateDigest }): void {
     this.count += 1;
     if (this.#corrupt.has(`${nodeId}/${partition}`)) return;

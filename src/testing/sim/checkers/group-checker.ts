@@ -37,7 +37,6 @@ export class GroupChecker {
   readonly keys: readonly string[];
   /** The true time before which the lease must not end. */
   leaseEndsAfter = Infinity;
-  /** A revocation of the lease was acknowledged. */
   isRevoked = false;
   /** Only the last may be unacknowledged. */
   readonly #states: State[] = [new Map()];

@@ -23,7 +23,6 @@ export class ListingChecker {
     this.#startIndexes = new Map(partitions.map((partition) => [partition, checker.last(partition)]));
   }
 
-  /** Throws a Violation. */
   event(partition: PartitionId, change: Change): void {
     const key = textOf(change.key);
     if (this.#isCorrupt(key)) return;
@@ -43,7 +42,6 @@ export class ListingChecker {
     this.#delivered.set(key, expected);
   }
 
-  /** Throws a Violation. */
   synced(positions: Positions): void {
     for (const [partition, startIndex] of this.#startIndexes) {
       const index = positions.get(partition)?.index ?? 0;

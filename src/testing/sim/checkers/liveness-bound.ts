@@ -28,7 +28,6 @@ const successChanceMin = 0.5;
 /** The round trips of a campaign, each of which needs a majority: pre-vote, vote and the new leader's first commit. */
 const phases = 3;
 
-/** At least `livenessMs`. */
 export function livenessBoundMs(options: LivenessBoundOptions): number {
   const { quality, votersMin, votersMax, electionTimeoutMs } = options;
   const inTime = (1 - quality.lossChance) * (1 - quality.stragglerChance);
@@ -39,8 +38,8 @@ export function livenessBoundMs(options: LivenessBoundOptions): number {
     succeeds = Math.min(succeeds, phaseSucceeds ** phases);
   }
   if (succeeds >= successChanceMin) return livenessMs;
-  const candidacies = Math.ceil(Math.log(falseAlarmChance) / Math.log(1 - succeeds));
-  return Math.max(livenessMs, candidacies * electionTimeoutMs);
+  const campaigns = Math.ceil(Math.log(falseAlarmChance) / Math.log(1 - succeeds));
+  return Math.max(livenessMs, campaigns * electionTimeoutMs);
 }
 
 /** The probability that at least `needed` of `count` independent events occur, each with probability `chance`. */

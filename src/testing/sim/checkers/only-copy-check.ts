@@ -10,12 +10,9 @@ import { Violation } from '../violation.ts';
 import type { SimNode } from '../world/sim-node.ts';
 import type { World } from '../world/world.ts';
 
-export function checkOnlyCopies(
-  { map, raftChecker: checker, config, violated }: World,
-  nodes: readonly SimNode[],
-): void {
+export function checkOnlyCopies({ map, raftChecker, config, violated }: World, nodes: readonly SimNode[]): void {
   for (const { id } of [map.metadata, ...map.partitions]) {
-    const nodeId = checker.soleVoter(id);
+    const nodeId = raftChecker.soleVoter(id);
     const identity = nodes.find((node) => node.nodeId === nodeId)?.identity();
     if (nodeId === undefined || identity === undefined) continue;
     const listed = storedMap(identity)?.partition(id)?.replicas;

@@ -23,6 +23,7 @@
  *   beyond the end of its log nor before the compacted prefix.
  * - `spoke too early` (figure 2): no message vouches for a term, vote or entry that is not durable.
  * - `false match` (5.3): a successful response means that the follower has that leader's entries.
+ * - `confirmed unasked`: a heartbeat response confirms only a read round or log time that the term's leader sent.
  * - `acknowledged entry lost`, `committed entry lost`: acknowledged and committed entries are never truncated.
  *
  * Compaction and snapshots:
@@ -38,6 +39,7 @@
  * - `one change at a time`, `change without a committed entry in the term` (thesis 4.1, and Ongaro's post of 2015).
  * - `replica ids`: an id is assigned once, is higher than all earlier ones, and stays on one node.
  * - `removed replica speaks`: a replica that has applied its own removal neither votes nor campaigns.
+ * - `dead replicas`: a destroyed replica never restarts, and a quarantined one sends nothing.
  * - `told removed falsely`, `destroyed too early`: both actions require that the replica's removal is committed.
  * - `transfer to a lagging target` (thesis 3.10): TimeoutNow goes to a voter that durably holds the whole log.
  * - `quiesce`: a group quiesces only when its whole log is committed and durable on all members.
@@ -76,9 +78,7 @@ export interface RaftCounts {
   readonly elections: number;
   /** Entries known to be committed. */
   readonly committed: number;
-  /** Events checked. */
   readonly checks: number;
-  /** Snapshots installed. */
   readonly installs: number;
   readonly compactions: number;
   /** TimeoutNow messages sent. */
@@ -133,7 +133,6 @@ export class RaftChecker {
     return this.#tally;
   }
 
-  /** Highest index known to be committed. */
   committed(partition: PartitionId): LogIndex {
     return this.#partition(partition).committedIndex;
   }
@@ -146,7 +145,7 @@ export class RaftChecker {
     const partition = this.#partition(key.partition);
     this.#tally.checks += 1;
     const replica = partition.roster.hosted(key.replicaId, key.nodeId);
-    if (replica.starts === 0 && partition.roster.isAnyGoneFrom(key.nodeId)) this.#tally.returns += 1;
+    if (replica.starts === 0 && partition.roster.hasDestroyedReplicaOn(key.nodeId)) this.#tally.returns += 1;
     if (replica.gone) partition.fail('dead replicas', `${replica.name} starts again, and was destroyed`);
     if (!replica.recover(hardState, log)) failRecovery(partition, replica, { hardState, log });
     partition.voteDurable(replica, hardState);
@@ -274,7 +273,7 @@ export class RaftChecker {
     if (write.hardState !== undefined) partition.voteDurable(replica, write.hardState);
   }
 
-  /** An entry was applied, with these changes and this resulting state. Only a configuration entry passes one. */
+  /** An entry was applied, with these changes and this resulting state. `configuration` is set if the entry is one. */
   staged(
     key: ReplicaKey,
     writes: readonly StateWrite[],
@@ -333,12 +332,10 @@ export class RaftChecker {
     replica.staged = { index: appliedIndex as LogIndex, term: appliedTerm as KnownEntry['term'] };
   }
 
-  /** The staging area was cleared. */
   snapshotDropped(key: ReplicaKey): void {
     this.#event(key)[1].staged = undefined;
   }
 
-  /** The replica sent a message to a peer. */
   sent(key: ReplicaKey, message: Message): void {
     const [partition, replica] = this.#event(key);
     if (replica.quarantined)

@@ -118,7 +118,6 @@ export class WatchChecker {
   }
 }
 
-/** Tracks and checks the events that one watcher has received. */
 export class DeliveryChecker {
   readonly #checker: WatchChecker;
   readonly #at = new Map<PartitionId, { index: number; keys: Set<string> }>();
@@ -129,7 +128,6 @@ export class DeliveryChecker {
     for (const [partition, { index }] of from) this.#at.set(partition, { index, keys: new Set() });
   }
 
-  /** Throws a Violation. */
   event(partition: PartitionId, change: Change): void {
     const at = this.#place(partition);
     const { type } = change;
@@ -169,7 +167,7 @@ export class DeliveryChecker {
     at.keys.add(name);
   }
 
-  /** The node claims to have delivered everything up to these positions. Throws a Violation. */
+  /** The node claims to have delivered everything up to these positions. */
   bookmark(positions: Positions): void {
     for (const [partition, { index, done }] of positions) {
       const at = this.#place(partition);

@@ -71,7 +71,6 @@ export class FaultInjector {
     });
   }
 
-  /** The current behavior of the node's disk. */
   diskFaults(nodeId: NodeId): DiskFaults {
     const { disk } = this.#options.swarm;
     const change = this.#diskChanges.get(nodeId);

@@ -35,7 +35,7 @@ export interface FaultHooks {
   onElected?(partition: PartitionId): void;
   /** The controller has decided to shrink a group to these nodes, and has not changed its voters yet. */
   onShrinking?(staying: readonly SimNode[]): void;
-  /** The node has passed a snapshot to its disk for installation. */
+  /** The node has begun to install a snapshot or to destroy a replica. */
   onInstalling?(node: SimNode): void;
   /** Whether the fault corrupted this node's disk, so that the node is right to report corruption. */
   hasCorrupted?(nodeId: NodeId): boolean;

@@ -1,4 +1,3 @@
-/** Every fault that the simulator injects. */
 import { clusterChanges } from './cluster/cluster-changes.ts';
 import { factorChanges } from './cluster/factor-changes.ts';
 import { memberChanges } from './cluster/member-changes.ts';

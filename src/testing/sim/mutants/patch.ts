@@ -3,7 +3,6 @@ import { readFileSync } from 'node:fs';
 import { posix } from 'node:path';
 
 export interface Mutant {
-  /** The bug, in one sentence. */
   readonly description: string;
   readonly edits: readonly Edit[];
   /** Random runs never reach the patched code, so only the bug's story in `test/seeded/` catches it. */

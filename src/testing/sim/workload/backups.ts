@@ -45,7 +45,7 @@ export class BackupClients {
   count = 0;
   readonly #options: BackupClientsOptions;
   #acknowledged = 0;
-  /** The writer rests once it has acknowledged this many. */
+  /** The writer pauses once this many writes are acknowledged. */
   #target = 0;
   #isWriting = false;
   #started = false;
@@ -79,7 +79,7 @@ export class BackupClients {
   }
 
   /** Asks a leader that was just cut off for backups, once the others may have replaced it and written. */
-  turnTo(leader: SimNode): void {
+  focusOn(leader: SimNode): void {
     const { scheduler, random } = this.#options;
     if (!this.#started) return;
     this.#cutOff = leader;
@@ -106,7 +106,6 @@ export class BackupClients {
     if (!this.#isWriting) this.#write();
   }
 
-  /** Takes and checks one backup. */
   #backUp(node: SimNode, done: () => void): void {
     const { scheduler, random, trace, timeoutMs, violated } = this.#options;
     const backups = node.services()?.backups;

@@ -1,7 +1,6 @@
 import { anonymous } from '../../../server/service/access.ts';
 import type { RequestContext } from '../../../server/service/context.ts';
 
-/** The context of a simulated client's request. */
 export function clientContext(timeoutMs: number, idempotencyKey?: string): RequestContext {
   return { principal: anonymous, timeoutMs, idempotencyKey };
 }

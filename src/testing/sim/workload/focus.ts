@@ -13,15 +13,14 @@ export interface Focus<Node> {
 /** With fewer keys, so many operations would overlap that the linearizability check becomes slow. */
 const keysMin = 2;
 
-/** The keys and nodes to choose from. */
-interface All<Node> {
+interface Candidates<Node> {
   readonly keys: readonly string[];
   readonly nodes: readonly Node[];
   readonly now: number;
 }
 
 /** The mean duration is `spellMs`. With 0, clients use all keys and nodes for the whole run. */
-export function drawFocus<Node>(random: Random, spellMs: number, { keys, nodes, now }: All<Node>): Focus<Node> {
+export function drawFocus<Node>(random: Random, spellMs: number, { keys, nodes, now }: Candidates<Node>): Focus<Node> {
   if (spellMs === 0) return { keys, nodes, reads: false, endsAt: Infinity };
   return {
     keys: random.shuffle(keys).slice(0, random.whole(Math.min(keysMin, keys.length), keys.length)),
@@ -35,10 +34,10 @@ export function drawFocus<Node>(random: Random, spellMs: number, { keys, nodes, 
  * Tests a leader that was just cut off. Clients first avoid it for long enough that the others elect a leader and
  * accept writes, and then read the same keys from it.
  */
-export function focusesAround<Node>(
+export function focusesForIsolatedLeader<Node>(
   random: Random,
   node: Node,
-  { keys, nodes, now }: All<Node>,
+  { keys, nodes, now }: Candidates<Node>,
 ): readonly [Focus<Node>, Focus<Node>] {
   const others = nodes.filter((other) => other !== node);
   // Between the first election and the time at which a quiesced leader notices (`silenceTimeoutMs`).

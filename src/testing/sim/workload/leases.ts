@@ -4,14 +4,14 @@
  */
 import { formatLeaseId, type LeaseId } from '../../../core/kv/leases.ts';
 import { unconditional } from '../../../core/kv/types.ts';
-import type { KeyOutcome, KvService } from '../../../server/service/kv-service.ts';
+import type { KvService } from '../../../server/service/kv-service.ts';
 import { isRefusal } from '../../../server/service/refusal.ts';
 import { linearizable } from '../../../server/service/stale-reads.ts';
 import type { Swarm } from '../swarm.ts';
 import type { Trace } from '../trace.ts';
 import { Violation } from '../violation.ts';
 import type { SimNode } from '../world/sim-node.ts';
-import { call, pickReady, sleep } from './client.ts';
+import { call, outcomeOf, pickReady, sleep } from './client.ts';
 import { clientContext } from './context.ts';
 import type { ServiceCallOptions } from './service-call.ts';
 
@@ -21,8 +21,7 @@ export interface LeaseClientsOptions extends ServiceCallOptions {
   readonly swarm: Pick<Swarm, 'requestTimeoutMs' | 'clockDrift'>;
 }
 
-/** What a client knows of its lease. */
-interface Held {
+interface HeldLease {
   readonly id: LeaseId;
   readonly ttlMs: number;
   /** The lease cannot have expired before this true time, clock drift aside. */
@@ -76,7 +75,7 @@ export class LeaseClients {
     }
   }
 
-  async #use(held: Held): Promise<void> {
+  async #use(held: HeldLease): Promise<void> {
     const { random, scheduler } = this.#options;
     for (let count = random.whole(1, 3); count > 0; count -= 1) await this.#attach(held);
     for (let count = random.whole(0, 2); count > 0 && !this.#stopped; count -= 1) {
@@ -102,7 +101,7 @@ export class LeaseClients {
   }
 
   /** Returns whether the put was acknowledged. */
-  async #attach(held: Held): Promise<boolean> {
+  async #attach(held: HeldLease): Promise<boolean> {
     const key = `leased-${formatLeaseId(held.id)}-${held.keys.length}`;
     held.keys.push(key);
     this.#keys.set(key, false);
@@ -111,7 +110,7 @@ export class LeaseClients {
     return true;
   }
 
-  async #hasEndedOnRenewal(held: Held): Promise<boolean> {
+  async #hasEndedOnRenewal(held: HeldLease): Promise<boolean> {
     const sentAt = this.#options.scheduler.now();
     const results = await this.#call((kv) => kv.leases.keepAlive([held.id], this.#context()));
     const result = Array.isArray(results) ? results[0] : results;
@@ -120,7 +119,7 @@ export class LeaseClients {
   }
 
   /** Returns whether the result says that the lease has ended. The allowance for drift is that of `LogClockChecker`. */
-  #checkNotEarly(held: Held, result: object | undefined): boolean {
+  #checkNotEarly(held: HeldLease, result: object | undefined): boolean {
     if (!isRefusal(result) || result.code !== 'lease_not_found') return false;
     const now = this.#options.scheduler.now();
     const earlyMs = held.safeUntil - now;
@@ -128,7 +127,7 @@ export class LeaseClients {
     throw violation(held, `ended ${Math.round(earlyMs)} ms before its deadline`);
   }
 
-  async #checkEnded(held: Held): Promise<void> {
+  async #checkEnded(held: HeldLease): Promise<void> {
     const results = await this.#call((kv) => kv.leases.keepAlive([held.id], this.#context()));
     if (Array.isArray(results) && results[0]?.type === 'lease') throw violation(held, 'was renewed after it had ended');
   }
@@ -141,7 +140,7 @@ export class LeaseClients {
     return value === 'absent' || value === 'detached';
   }
 
-  async #put(key: string, held: Held | undefined): Promise<boolean> {
+  async #put(key: string, held: HeldLease | undefined): Promise<boolean> {
     const value = Buffer.from(held === undefined ? 'detached' : 'leased');
     const put = {
       type: 'put',
@@ -152,16 +151,14 @@ export class LeaseClients {
       conditions: unconditional,
     } as const;
     const operation = held === undefined ? put : { ...put, lease: held.id };
-    const outcome = await this.#call<KeyOutcome>(
-      (kv) => new Promise((answer, fail) => kv.write(operation, this.#context(), { answer, fail })),
-    );
+    const outcome = await this.#call((kv) => outcomeOf((caller) => kv.write(operation, this.#context(), caller)));
     return outcome?.type === 'done' && outcome.result.type === 'put';
   }
 
   /** Undefined if the read failed. */
   async #read(key: string): Promise<string | undefined> {
-    const outcome = await this.#call<KeyOutcome>(
-      (kv) => new Promise((answer, fail) => kv.get(Buffer.from(key), linearizable, this.#context(), { answer, fail })),
+    const outcome = await this.#call((kv) =>
+      outcomeOf((caller) => kv.get(Buffer.from(key), linearizable, this.#context(), caller)),
     );
     if (outcome?.type !== 'value') return undefined;
     return outcome.record === undefined ? 'absent' : Buffer.from(outcome.record.value).toString();
@@ -182,6 +179,6 @@ export class LeaseClients {
   }
 }
 
-function violation({ id }: Held, what: string): Violation {
+function violation({ id }: HeldLease, what: string): Violation {
   return new Violation('leases', `lease ${formatLeaseId(id)} ${what}`);
 }

@@ -3,7 +3,7 @@
  * lease or stop renewing it while they wait. Some holders pause for longer than their lease, or never release.
  */
 import { unconditional } from '../../../core/kv/types.ts';
-import type { KeyOutcome, KvService } from '../../../server/service/kv-service.ts';
+import type { KvService } from '../../../server/service/kv-service.ts';
 import { formatLeaseId, type LeaseId } from '../../../server/service/leases/leases.ts';
 import type { Grant } from '../../../server/service/locks/acquisition.ts';
 import type { AcquireRequest } from '../../../server/service/locks/locks.ts';
@@ -11,7 +11,7 @@ import { isRefusal } from '../../../server/service/refusal.ts';
 import { LockChecker } from '../checkers/lock-checker.ts';
 import type { Trace } from '../trace.ts';
 import type { SimNode } from '../world/sim-node.ts';
-import { call, sleep } from './client.ts';
+import { call, outcomeOf, sleep } from './client.ts';
 import { clientContext } from './context.ts';
 import type { ServiceCallOptions } from './service-call.ts';
 
@@ -21,8 +21,7 @@ export interface LockClientsOptions extends ServiceCallOptions {
   readonly timeoutMs: number;
 }
 
-/** One contender's lease. */
-interface Tenure {
+interface ContenderLease {
   readonly id: LeaseId;
   readonly ttlMs: number;
   renews: boolean;
@@ -34,7 +33,7 @@ const counterKey = Buffer.from(`{${name}}/counter`);
 const contenders = 4;
 const thinkMs = 600;
 const waitMsMax = 2000;
-/** Requests are sent on this beat, and all of one beat to the same node, so that some arrive together. */
+/** Requests are held back and sent to one node at this interval, so that some arrive together. */
 const beatMs = 200;
 
 export class LockClients {
@@ -102,9 +101,9 @@ export class LockClients {
               stop();
             }),
           );
-    const whole = { ...request, name, waitMs, value: Buffer.alloc(0), onClientGone };
+    const fullRequest = { ...request, name, waitMs, value: Buffer.alloc(0), onClientGone };
     const sentAt = scheduler.now();
-    const outcome = await this.#call((kv) => kv.locks.acquire(whole, clientContext(timeoutMs)), node, waitMs);
+    const outcome = await this.#call((kv) => kv.locks.acquire(fullRequest, clientContext(timeoutMs)), node, waitMs);
     if (outcome === undefined) return 'again';
     if (isRefusal(outcome)) return outcome.code === 'lease_not_found' ? 'over' : 'again';
     const lease = formatLeaseId(outcome.lease.id);
@@ -114,7 +113,7 @@ export class LockClients {
     return outcome;
   }
 
-  async #hold(grant: Grant, tenure: Tenure): Promise<void> {
+  async #hold(grant: Grant, tenure: ContenderLease): Promise<void> {
     const { random, timeoutMs } = this.#options;
     const count = await this.#readCounter();
     const pauses = random.chance(0.1);
@@ -130,11 +129,10 @@ export class LockClients {
   async #readCounter(): Promise<number | undefined> {
     const { scheduler, timeoutMs } = this.#options;
     const sentAt = scheduler.now();
-    const outcome = await this.#call(
-      (kv) =>
-        new Promise<KeyOutcome>((answer, fail) => {
-          kv.get(counterKey, { level: 'linearizable', stalenessMsMax: 0 }, clientContext(timeoutMs), { answer, fail });
-        }),
+    const outcome = await this.#call((kv) =>
+      outcomeOf((caller) =>
+        kv.get(counterKey, { level: 'linearizable', stalenessMsMax: 0 }, clientContext(timeoutMs), caller),
+      ),
     );
     if (outcome?.type !== 'value') return undefined;
     const count = Number(Buffer.from(outcome.record?.value ?? []).toString());
@@ -155,7 +153,7 @@ export class LockClients {
   }
 
   /** Renews the lease while the contender wants to, and afterwards reads it, to learn when it has ended. */
-  #keepAlive({ id, ttlMs }: Pick<Tenure, 'id' | 'ttlMs'>): Tenure {
+  #keepAlive({ id, ttlMs }: Pick<ContenderLease, 'id' | 'ttlMs'>): ContenderLease {
     const { timeoutMs, violated } = this.#options;
     const tenure = { id, ttlMs, renews: true, ended: false };
     const follow = async (): Promise<void> => {
@@ -172,12 +170,12 @@ export class LockClients {
     return tenure;
   }
 
-  async #revoke(tenure: Tenure): Promise<void> {
+  async #revoke(tenure: ContenderLease): Promise<void> {
     const outcome = await this.#call((kv) => kv.leases.revoke(tenure.id, clientContext(this.#options.timeoutMs)));
     if (outcome?.type === 'revoked') this.#ended(tenure);
   }
 
-  #ended(tenure: Tenure): void {
+  #ended(tenure: ContenderLease): void {
     tenure.ended = true;
     this.checker.leaseEnded(formatLeaseId(tenure.id), this.#options.scheduler.now());
   }

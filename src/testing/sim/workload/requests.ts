@@ -113,7 +113,7 @@ export class Requests {
     const keys = [`${group}left`, `${group}right`] as const;
     const gets = keys.map((key): Part => ({ op: 'get', key, input: null }));
     if (drawn < 0.65) return this.#transact('pair', keys[0], undefined, gets, []);
-    const [input] = [this.#value()];
+    const input = this.#value();
     const revision = this.#random.chance(0.4) ? this.#seenRevision(keys[0]) : undefined;
     const puts = keys.map((key): Part => ({ op: 'put', key, input }));
     return this.#transact('pair', keys[0], revision, puts, gets);
@@ -196,7 +196,6 @@ export class Requests {
   }
 }
 
-/** Parses a counter's value. */
 export function countOf(value: string | undefined): number {
   return value === undefined ? 0 : Number.parseInt(value, 10);
 }

@@ -6,7 +6,6 @@ import type { ClientRequest, Part, Requests } from './requests.ts';
 
 export type ClientResponse = Extract<KvOutcome, { type: 'value' | 'done' }>;
 
-/** One operation and its outcome. */
 export interface PartOutcome {
   readonly part: Part;
   readonly output: Operation['output'];

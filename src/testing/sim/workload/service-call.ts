@@ -1,6 +1,6 @@
 /**
- * A call that fans out from one node: a batch, a scan or a prefix delete. It runs on a `KvService` of its own over the
- * node's backend, so that it can have limits small enough for a few keys to take several steps.
+ * A client's call of several steps, such as a batch, a scan or a lease operation. It runs on a `KvService` of its own
+ * over the node's backend, so that it can have limits small enough for a few keys to take several steps.
  */
 import type { KvOutcome, KvRequest, RequestOptions } from '../../../cluster/routing/requests.ts';
 import type { LimitsConfig } from '../../../config/config.ts';

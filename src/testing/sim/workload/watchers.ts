@@ -46,7 +46,6 @@ export class Watchers {
     return this.#watchers.reduce((sum, { events }) => sum + events, 0);
   }
 
-  /** The initial listings that were completed. */
   get listings(): number {
     return this.#watchers.reduce((sum, { listings }) => sum + listings, 0);
   }

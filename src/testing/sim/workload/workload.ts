@@ -16,7 +16,7 @@ import { PrefixDeletes } from './prefix-deletes.ts';
 import { Scans } from './scans.ts';
 import type { Scheduler } from '../world/scheduler.ts';
 import type { SimNode } from '../world/sim-node.ts';
-import { drawFocus, focusesAround, type Focus } from './focus.ts';
+import { drawFocus, focusesForIsolatedLeader, type Focus } from './focus.ts';
 import type { Swarm } from '../swarm.ts';
 import type { Trace } from '../trace.ts';
 import type { TransactionChecker } from '../checkers/transaction-checker.ts';
@@ -35,7 +35,7 @@ export interface WorkloadOptions {
 }
 
 /** Few enough that most reads are of recently written keys. */
-const keysTurnedToMax = 6;
+const focusKeysMax = 6;
 /** The share of acknowledged requests with an idempotency key that are retried anyway, and the mean delay. */
 const resendShare = 0.4;
 const resendAfterMs = 1500;
@@ -111,12 +111,13 @@ export class Workload {
   }
 
   /** Directs the clients to the keys that `leader` leads, first through the other nodes and then through it. */
-  turnTo(leader: SimNode): void {
+  focusOn(leader: SimNode): void {
     const { scheduler, random, nodes, map } = this.#options;
     const led = new Set(map.partitions.filter((partition) => leader.leads(partition)));
     const isLed = (key: string): boolean => led.has(map.partitionOf(keyHash(Buffer.from(key))));
-    const keys = [...this.#hotKeys, ...this.#coldKeys].filter(isLed).slice(0, keysTurnedToMax);
-    if (keys.length > 0) this.#focuses = focusesAround(random, leader, { keys, nodes, now: scheduler.now() });
+    const keys = [...this.#hotKeys, ...this.#coldKeys].filter(isLed).slice(0, focusKeysMax);
+    if (keys.length > 0)
+      this.#focuses = focusesForIsolatedLeader(random, leader, { keys, nodes, now: scheduler.now() });
   }
 
   /** The number of operations in flight. */

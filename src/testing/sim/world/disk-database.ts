@@ -82,7 +82,7 @@ export class DiskDatabase implements StateDatabase {
     return inChunks(this.scan(range));
   }
 
-  /** Dies with the handle. */
+  /** Its scans stall once the handle is killed. */
   snapshot(): DatabaseSnapshot {
     const records = this.#records.view();
     const keys = this.#records.sortedKeys();
@@ -98,7 +98,8 @@ export class DiskDatabase implements StateDatabase {
   }
 
   async approximateBytes(from: Buffer, to: Buffer): Promise<number> {
-    const { keys, first, end } = rangeOf(this.#records.sortedKeys(), { from, to });
+    const keys = this.#records.sortedKeys();
+    const { first, end } = rangeOf(keys, { from, to });
     return keys.slice(first, end).reduce((sum, key) => sum + key.length + (this.#records.get(key)?.length ?? 0), 0);
   }
 
@@ -185,13 +186,10 @@ export class DiskDatabase implements StateDatabase {
 }
 
 /** The start and the exclusive end of a range in `keys`. */
-function rangeOf(
-  keys: readonly string[],
-  range: ScanRange,
-): { readonly keys: readonly string[]; readonly first: number; readonly end: number } {
+function rangeOf(keys: readonly string[], range: ScanRange): { readonly first: number; readonly end: number } {
   const to = range.to.toString('latin1');
-  const end = firstNotBelow(keys, to);
-  return { keys, first: firstNotBelow(keys, range.from.toString('latin1')), end: keys[end] === to ? end + 1 : end };
+  const end = lowerBound(keys, to);
+  return { first: lowerBound(keys, range.from.toString('latin1')), end: keys[end] === to ? end + 1 : end };
 }
 
 /** Copies keys and values, because storage encodes all records in the same buffer. */
@@ -236,7 +234,7 @@ class DiskBatch implements DatabaseBatch {
 }
 
 /** The position of `bound` in `keys`, or its insertion point. */
-function firstNotBelow(keys: readonly string[], bound: string): number {
+function lowerBound(keys: readonly string[], bound: string): number {
   let low = 0;
   let high = keys.length;
   while (low < high) {

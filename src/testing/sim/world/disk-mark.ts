@@ -20,7 +20,6 @@ export class DiskMark {
     return one.sequence > other.sequence ? one : other;
   }
 
-  /** Returns a handle for one start of the node. */
   open(isDead: () => boolean): HighWaterMark {
     return {
       read: () => this.read(),

@@ -88,12 +88,12 @@ export class DiskRecords {
 
   /** Drops batches [from, end) of the write-ahead log. Older versions reappear, and later batches stay. */
   lose(from: number, end: number): void {
-    const younger = this.#logged.slice(end);
+    const later = this.#logged.slice(end);
     for (const { changes, replaced } of this.#logged.splice(from).reverse()) {
       for (let at = changes.keys.length - 1; at >= 0; at -= 1) this.#set(changes.keys[at] as string, replaced[at]);
     }
     this.#sortedKeys = undefined;
-    for (const { changes } of younger) this.append(changes);
+    for (const { changes } of later) this.append(changes);
   }
 
   /** Flips a bit of a value in a table. Returns false if the key is absent or in the write-ahead log. */
@@ -126,7 +126,6 @@ export class DiskRecords {
     this.#flushed = batches;
   }
 
-  /** Resets it to a new database. */
   empty(): void {
     this.cached = undefined;
     this.restore({ records: new Map(), batches: 0 });

@@ -151,14 +151,14 @@ export class SimDisk {
 
   /** A partition's keys in hex, except the tombstone and empty machine state that a destroyed replica leaves. */
   recordsOf(partition: PartitionId): string[] {
-    const isRemains = (key: string): boolean => {
+    const isReplicaData = (key: string): boolean => {
       const kind = kindOfKey(Buffer.from(key, 'latin1'));
       return kind !== RecordKind.dead && kind !== RecordKind.machineState;
     };
     return [this.#records.log, this.#records.state].flatMap((records) =>
       records
         .sortedKeys()
-        .filter((key) => Buffer.from(key, 'latin1').readUInt32BE(0) === partition && isRemains(key))
+        .filter((key) => Buffer.from(key, 'latin1').readUInt32BE(0) === partition && isReplicaData(key))
         .map((key) => Buffer.from(key, 'latin1').toString('hex')),
     );
   }
@@ -166,7 +166,7 @@ export class SimDisk {
   /** The process dies. Data that was given to the operating system survives. */
   kill(): void {
     for (const handle of this.#handles) {
-      if (handle.isOpen()) handle.end((handedOver) => handedOver || this.#chance(survivesChance));
+      if (handle.isOpen()) handle.end((written) => written || this.#chance(survivesChance));
     }
     this.#emit({ type: 'kill', ...this.#batches() });
   }
@@ -235,7 +235,6 @@ export class SimDisk {
     return valueKey(partition, this.liveArea(partition), key).toString('latin1');
   }
 
-  /** Wipes a stopped node's disk. */
   wipe(): void {
     assert(!this.#isOpen(), 'a disk is wiped only while its node is down');
     for (const records of Object.values(this.#records)) records.empty();

@@ -38,7 +38,7 @@ export class Attachment {
         this.clusterId = clusterId;
         for (const link of this.#links.values()) link.redial();
         // Connections that peers opened earlier lack this end's cluster id, so they carry no Raft messages.
-        this.#network.redialed(this.endpoint.nodeId);
+        this.#network.reconnectTo(this.endpoint.nodeId);
       },
       setPeers: (peers) => {
         const wanted = new Set(peers.map(({ nodeId }) => nodeId));

@@ -50,10 +50,9 @@ export class Link {
   #peer: Attachment | undefined;
   #carriesRaft = false;
   #dialing = false;
-  /** The link is closed for good. */
   #closed = false;
   /** An established connection was lost, and the immediate reconnect has not finished yet. */
-  #lossOpen = false;
+  #reconnecting = false;
   /** Increases with each disconnect, so that responses on an earlier connection are ignored. */
   #epoch = 0;
 
@@ -71,14 +70,14 @@ export class Link {
   dial(): void {
     if (this.#dialing || this.#peer !== undefined || this.#closed || !this.#owner.isOpen()) return;
     this.#dialing = true;
-    const delayMs = this.#lossOpen
+    const delayMs = this.#reconnecting
       ? this.#network.roundTripMs(this.#owner.endpoint.nodeId, this.#to)
       : this.#network.redialDelayMs();
     this.#network.options.scheduler.after(delayMs, () =>
       this.#owner.endpoint.deliver(() => {
         this.#dialing = false;
-        const afterLoss = this.#lossOpen;
-        this.#lossOpen = false;
+        const afterLoss = this.#reconnecting;
+        this.#reconnecting = false;
         this.#handshake();
         if (this.#peer !== undefined) return;
         if (afterLoss) this.#reportIfRefused();
@@ -119,7 +118,7 @@ export class Link {
   }
 
   lose(reason: string): void {
-    if (this.connected) this.#lossOpen = true;
+    if (this.connected) this.#reconnecting = true;
     this.#disconnect(reason);
     this.dial();
   }
@@ -163,7 +162,7 @@ export class Link {
     if (peer === undefined) return;
     const { endpoint } = this.#owner;
     const { trace, encoded } = this.#network.options;
-    const envelopes = encoded ? throughTheCodec(queue) : queue;
+    const envelopes = encoded ? encodeAndDecode(queue) : queue;
     for (const { partition, message } of queue) {
       trace.message(endpoint.number * 16 + peer.endpoint.number, message);
       trace.note(() => `${endpoint.nodeId} → ${this.#to} p${partition} ${describeMessage(message)}`);
@@ -228,7 +227,7 @@ export class Link {
   }
 }
 
-function throughTheCodec(envelopes: readonly Envelope[]): readonly Envelope[] {
+function encodeAndDecode(envelopes: readonly Envelope[]): readonly Envelope[] {
   const outbox = new FrameOutbox(4096);
   for (const { partition, message } of envelopes) outbox.addMessage(partition, message, messageBytes(message));
   const received: Envelope[] = [];

@@ -47,7 +47,7 @@ export interface Endpoint {
   readonly deliver: (event: () => void) => void;
 }
 
-interface Passage {
+interface FrameRoute {
   readonly from: NodeId;
   readonly to: NodeId;
   readonly lane: Lane;
@@ -95,8 +95,7 @@ export class Network {
     if (this.#endpoints.get(nodeId) === attachment) this.detach(nodeId);
   }
 
-  /** Makes all other nodes reconnect to `nodeId`. */
-  redialed(nodeId: NodeId): void {
+  reconnectTo(nodeId: NodeId): void {
     for (const other of this.#endpoints.values()) other.redial(nodeId);
   }
 
@@ -113,8 +112,8 @@ export class Network {
   }
 
   /**
-   * Blocks one direction. The ends in `notified` notice at once, as if they had received a reset, and the others time out.
-   * If only one end has noticed, the connection is half open.
+   * Blocks one direction. The ends in `notified` notice at once, as if they had received a reset, and the others time
+   * out. If only one end has noticed, the connection is half open.
    */
   block(from: NodeId, to: NodeId, notified: ReadonlySet<NodeId>): void {
     this.#blocked.add(`${from}>${to}`);
@@ -147,7 +146,6 @@ export class Network {
     }
   }
 
-  /** Undoes `freeze`. */
   thaw(nodeId: NodeId): void {
     this.#frozen.delete(nodeId);
   }
@@ -171,14 +169,13 @@ export class Network {
     return oneWay(`${from}>${to}`) + oneWay(`${to}>${from}`);
   }
 
-  /** The pause before one more attempt to connect. */
   redialDelayMs(): number {
     const { reconnectDelayMsMin, reconnectDelayMsMax } = this.options.config;
     return this.#dials.magnitude(reconnectDelayMsMin, reconnectDelayMsMax / 4);
   }
 
   /** Sends one frame. `arrive` runs after a delay, twice if the frame is duplicated, or never if it is lost. */
-  carry({ from, to, lane, reliable }: Passage, arrive: () => void): void {
+  carry({ from, to, lane, reliable }: FrameRoute, arrive: () => void): void {
     const { quality, scheduler } = this.options;
     const random = this.#frames[lane];
     this.counts.frames += 1;

@@ -8,12 +8,13 @@ import { Violation } from '../violation.ts';
 import type { World } from './world.ts';
 
 /** Passes an applied directory record to the Raft checker. */
-function checkRecord(checker: RaftChecker, write: StateWrite, index: number): void {
+function checkRecord(raftChecker: RaftChecker, write: StateWrite, index: number): void {
   if (write.type !== 'put') return;
   const decoded = decodeRecord(write.key, write.record.value);
-  if (decoded?.type === 'partition') checker.listed(decoded.record.id, decoded.record.replicas);
-  if (decoded?.type === 'move') checker.planned(decoded.record.partition, decoded.record.target, index);
-  if (decoded?.type === 'node' && decoded.record.standing === 'removed') checker.retired(decoded.record.nodeId, index);
+  if (decoded?.type === 'partition') raftChecker.listed(decoded.record.id, decoded.record.replicas);
+  if (decoded?.type === 'move') raftChecker.planned(decoded.record.partition, decoded.record.target, index);
+  if (decoded?.type === 'node' && decoded.record.standing === 'removed')
+    raftChecker.retired(decoded.record.nodeId, index);
 }
 
 /** A node's replica of each partition, according to the map and, once it is open, to its storage. */
@@ -40,7 +41,7 @@ export function replicaKeys(
 /** Wraps the storage so that the checkers see every write, and see it become durable before the replica does. */
 export function observedStorage(
   storage: Storage,
-  { raftChecker: checker, digests, watches, violated, installing, scheduler }: World,
+  { raftChecker, digests, watches, violated, installing, scheduler }: World,
   nodeId: NodeId,
   keys: ReplicaKeys,
 ): Storage {
@@ -55,13 +56,13 @@ export function observedStorage(
       const key = { nodeId, partition, replicaId };
       keys.set(partition, key);
       storage.createGroup(partition, replicaId);
-      checker.started(key, { ...storage.group(partition), log: storage.log(partition) });
+      raftChecker.started(key, { ...storage.group(partition), log: storage.log(partition) });
     },
     dead: (partition) => storage.dead(partition),
     destroyGroup: async (partition, removed) => {
       const key = { nodeId, partition, replicaId: removed.replicaId };
       try {
-        checker.destroyed(key);
+        raftChecker.destroyed(key);
       } catch (violation) {
         violated(violation);
         throw violation;
@@ -72,7 +73,7 @@ export function observedStorage(
       installing(nodeId);
       scheduler.maySettlePromises();
       await storage.destroyGroup(partition, removed);
-      checker.gone(key);
+      raftChecker.gone(key);
     },
     group: (partition) => storage.group(partition),
     log: (partition) => storage.log(partition),
@@ -95,12 +96,13 @@ export function observedStorage(
     },
     appendLog: (write, onDurable) => {
       const key = keyOf(write.partition);
-      if (write.compactThrough !== undefined) checker.stateDurable(key, storage.durableAppliedIndex(write.partition));
-      checker.appended(key, write);
+      if (write.compactThrough !== undefined)
+        raftChecker.stateDurable(key, storage.durableAppliedIndex(write.partition));
+      raftChecker.appended(key, write);
       if (write.install !== undefined) installing(key.nodeId);
       storage.appendLog(write, () => {
         try {
-          checker.durable(key, write);
+          raftChecker.durable(key, write);
         } catch (violation) {
           violated(violation);
           return;
@@ -109,9 +111,9 @@ export function observedStorage(
       });
     },
     stageState: (partition, writes, machineState, configuration, kept) => {
-      checker.staged(keyOf(partition), writes, machineState, configuration);
+      raftChecker.staged(keyOf(partition), writes, machineState, configuration);
       if (partition === metadataPartition)
-        for (const write of writes) checkRecord(checker, write, machineState.appliedIndex);
+        for (const write of writes) checkRecord(raftChecker, write, machineState.appliedIndex);
       else watches.applied(partition, machineState.appliedIndex, writes);
       storage.stageState(partition, writes, machineState, configuration, kept);
     },
@@ -123,20 +125,20 @@ export function observedStorage(
       return storage.openView(partition);
     },
     openBarrier: (partition, index) => {
-      const trap = storage.openBarrier(partition, index);
-      if (trap === undefined) return undefined;
+      const barrier = storage.openBarrier(partition, index);
+      if (barrier === undefined) return undefined;
       const onDigest = (digest: StateDigest): void => digests.computed(nodeId, partition, { index, digest });
-      return { ...trap, reached: trap.reached.then((reading) => reading && observedReading(reading, onDigest)) };
+      return { ...barrier, reached: barrier.reached.then((reading) => reading && observedReading(reading, onDigest)) };
     },
     beginSnapshot: (partition) => {
-      checker.snapshotDropped(keyOf(partition));
+      raftChecker.snapshotDropped(keyOf(partition));
       return storage.beginSnapshot(partition);
     },
     stageSnapshotChunk: (partition, records) => storage.stageSnapshotChunk(partition, records),
     completeSnapshot: async (partition, machineState, configuration) => {
       await storage.completeSnapshot(partition, machineState, configuration);
       try {
-        checker.snapshotStaged(keyOf(partition), machineState, configuration);
+        raftChecker.snapshotStaged(keyOf(partition), machineState, configuration);
       } catch (violation) {
         violated(violation);
         throw violation;

@@ -7,13 +7,13 @@ interface Event {
 }
 
 /** Resolves once the microtask queue is drained, because Node runs ticks only after that. */
-const promisesAtRest = (): Promise<void> => new Promise((resolve) => process.nextTick(resolve));
+const drainMicrotasks = (): Promise<void> => new Promise((resolve) => process.nextTick(resolve));
 
 export class Scheduler {
   readonly #heap: Event[] = [];
   #now = 0;
   #order = 0;
-  #promisesMoved = false;
+  #mustDrainMicrotasks = false;
   #events = 0;
 
   /** Milliseconds since the simulation began. */
@@ -21,7 +21,6 @@ export class Scheduler {
     return this.#now;
   }
 
-  /** The number of events that have run. */
   events(): number {
     return this.#events;
   }
@@ -38,7 +37,7 @@ export class Scheduler {
 
   /** Declares that the current event may settle promises, so their callbacks must run before the next event. */
   maySettlePromises(): void {
-    this.#promisesMoved = true;
+    this.#mustDrainMicrotasks = true;
   }
 
   /** Runs all events up to `timeMs`, or until `stopped` returns true. */
@@ -49,9 +48,9 @@ export class Scheduler {
       this.#now = next.at;
       this.#events += 1;
       next.run();
-      if (this.#promisesMoved) {
-        this.#promisesMoved = false;
-        await promisesAtRest();
+      if (this.#mustDrainMicrotasks) {
+        this.#mustDrainMicrotasks = false;
+        await drainMicrotasks();
       }
       if (stopped()) return;
     }

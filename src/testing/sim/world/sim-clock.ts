@@ -1,7 +1,7 @@
 import type { Clock } from '../../../base/clock.ts';
 import type { Scheduler } from './scheduler.ts';
 
-const worldBeganAt = Date.UTC(2026, 0, 1);
+const wallStartMs = Date.UTC(2026, 0, 1);
 /** Rounding can swallow a shorter delay, and a timer that is set again for the time left would then fire forever. */
 const delayMsMin = 1e-6;
 
@@ -30,7 +30,7 @@ export class SimClock implements Clock {
   }
 
   wallMs(): number {
-    return worldBeganAt + this.monotonicMs() + this.#setting.wallOffsetMs;
+    return wallStartMs + this.monotonicMs() + this.#setting.wallOffsetMs;
   }
 
   after(delayMs: number, callback: () => void): () => void {

@@ -61,7 +61,6 @@ export interface SimNodeOptions {
 interface Start {
   over: boolean;
   node: ComposedNode | undefined;
-  /** It was asked to stop. */
   closing: boolean;
   storage: Storage | undefined;
   identity?: IdentityStore;
@@ -113,7 +112,7 @@ export class SimNode {
     return this.#paused;
   }
 
-  /** Undefined unless the node is up. A paused node accepts requests, but does not respond. */
+  /** The accessors return undefined unless the node is up. A paused node accepts requests, but does not respond. */
   admin(): AdminBackend | undefined {
     return this.#state === 'up' ? this.#start.node?.admin : undefined;
   }
@@ -122,22 +121,19 @@ export class SimNode {
     return this.servicePorts()?.backend.activeLevel();
   }
 
-  /** Undefined unless the node is up. */
   kv(): KvService | undefined {
     return this.#state === 'up' ? this.#start.node?.kv : undefined;
   }
 
-  /** Undefined unless the node is up. */
   services(): Services | undefined {
     return this.#state === 'up' ? this.#start.node?.services : undefined;
   }
 
-  /** Undefined unless the node is up. Each start has its own. */
+  /** Each start has its own. */
   servicePorts(): ServicePorts | undefined {
     return this.#state === 'up' ? this.#start.node?.servicePorts : undefined;
   }
 
-  /** Undefined unless the node is up. */
   identity(): IdentityStore | undefined {
     return this.#state === 'up' ? this.#start.identity : undefined;
   }
@@ -247,7 +243,6 @@ export class SimNode {
     this.disk.cutPower();
   }
 
-  /** Kills the node and wipes its disk. */
   wipe(): void {
     this.kill();
     this.disk.wipe();
@@ -387,7 +382,7 @@ export class SimNode {
   }
 
   #observed(transport: NodeTransport): NodeTransport {
-    const { raftChecker: checker } = this.#options.world;
+    const { raftChecker } = this.#options.world;
     const stamps = new StampChecker(this.nodeId);
     return {
       ...transport,
@@ -400,8 +395,8 @@ export class SimNode {
         }
         if (message.type === 'HeartbeatResponse') stamps.reported(partition, message.term, message.termStamp);
         const key = this.#keys.get(partition);
-        if (key?.replicaId === message.from) checker.sent(key, message);
-        else checker.sentForDead({ nodeId: this.nodeId, partition, replicaId: message.from }, message);
+        if (key?.replicaId === message.from) raftChecker.sent(key, message);
+        else raftChecker.sentForDead({ nodeId: this.nodeId, partition, replicaId: message.from }, message);
         transport.send(to, partition, message);
       },
     };
@@ -533,7 +528,6 @@ export class SimNode {
   }
 }
 
-/** The metadata group and the data partitions. */
 function allGroups({ metadata, partitions }: World['map']): readonly PartitionDescriptor[] {
   return [metadata, ...partitions];
 }

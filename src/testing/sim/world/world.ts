@@ -19,7 +19,7 @@ export interface World {
   readonly trace: Trace;
   /** A key of this partition. */
   readonly keyIn: (partition: PartitionId) => string;
-  /** Called when a node has submitted a snapshot installation to its disk. */
+  /** Called when a node begins to install a snapshot or to destroy a replica. */
   readonly installing: (nodeId: NodeId) => void;
   readonly digests: DigestChecker;
   readonly watches: WatchChecker;

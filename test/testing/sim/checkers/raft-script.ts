@@ -157,7 +157,6 @@ export class RaftScript {
     this.append(leader, voters.find((voter) => voter !== leader) ?? leader, term, { after: last });
   }
 
-  /** AppendEntries from `leader`. */
   append(
     leader: number,
     to: number,

@@ -1,7 +1,7 @@
 /** Tests the periods in which simulated clients use only some keys and nodes. */
 import { expect, test } from 'vitest';
 import { Random } from '../../../../src/testing/sim/random.ts';
-import { drawFocus, focusesAround } from '../../../../src/testing/sim/workload/focus.ts';
+import { drawFocus, focusesForIsolatedLeader } from '../../../../src/testing/sim/workload/focus.ts';
 
 const all = { keys: ['a', 'b', 'c', 'd'], nodes: ['n1', 'n2', 'n3'], now: 100 };
 
@@ -26,7 +26,7 @@ test('a period omits some keys and nodes, but never all', () => {
 });
 
 test('after a leader is cut off, clients first use the other nodes and then read from it', () => {
-  const [away, back] = focusesAround(new Random(1), 'n2', all);
+  const [away, back] = focusesForIsolatedLeader(new Random(1), 'n2', all);
   expect(away).toMatchObject({ keys: all.keys, nodes: ['n1', 'n3'], reads: false });
   expect(back).toMatchObject({ keys: all.keys, nodes: ['n2'], reads: true });
   expect(away.endsAt).toBeGreaterThan(all.now);

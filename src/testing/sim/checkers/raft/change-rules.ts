@@ -92,9 +92,9 @@ export function checkSentForDead(partition: PartitionRecord, replica: ReplicaRec
 /** A replica may be destroyed only after its removal is committed. Until then a quorum may depend on its data. */
 export function checkDestroyed(partition: PartitionRecord, replica: ReplicaRecord): void {
   if (isRemovalCommitted(partition, replica, replica)) return;
-  const { description: spelled } = partition.committedConfiguration;
+  const { description } = partition.committedConfiguration;
   partition.fail(
     'destroyed too early',
-    `${replica.name} is destroyed, but no committed configuration removes it: ${spelled}`,
+    `${replica.name} is destroyed, but no committed configuration removes it: ${description}`,
   );
 }

@@ -47,8 +47,8 @@ function wrongVoters(from: Configuration, next: Configuration): string | undefin
     return undefined;
   }
   if (!isSame(next.votersOutgoing, from.voters)) return `the outgoing voters are not those before, ${change}`;
-  const stranger = next.voters.find((id) => !from.voters.includes(id) && !from.learners.includes(id));
-  return stranger === undefined ? undefined : `replica ${stranger} votes and was no learner before, ${change}`;
+  const nonLearner = next.voters.find((id) => !from.voters.includes(id) && !from.learners.includes(id));
+  return nonLearner === undefined ? undefined : `replica ${nonLearner} votes and was no learner before, ${change}`;
 }
 
 function isSame(a: readonly ReplicaId[], b: readonly ReplicaId[]): boolean {

@@ -90,7 +90,6 @@ export class EntryTable {
   }
 }
 
-/** Formats an entry's index and term. */
 export function entryName({ index, term }: { readonly index: number; readonly term: number }): string {
   return `${index} of term ${term}`;
 }

@@ -68,11 +68,10 @@ export class KnownConfiguration {
   }
 
   /** Like `quorumValue`, for the configuration that follows a joint one: only the incoming voters count. */
-  quorumValueOnceLeft(reached: (voter: ReplicaRecord) => number): number {
+  incomingQuorumValue(reached: (voter: ReplicaRecord) => number): number {
     return majorityValue(this.#voters, reached);
   }
 
-  /** A description for messages. */
   get description(): string {
     const names = (replicas: readonly ReplicaRecord[]): string => replicas.map(({ name }) => name).join(', ');
     const outgoing = this.#outgoing.length === 0 ? '' : ` and outgoing [${names(this.#outgoing)}]`;

@@ -1,4 +1,3 @@
-/** Checks each message that a replica sends. */
 import type {
   AppendEntriesRequest,
   Heartbeat,

@@ -70,7 +70,6 @@ export class PartitionRecord {
     return (this.#committed.length - 1) as LogIndex;
   }
 
-  /** The newest configuration that is known to be committed. */
   get committedConfiguration(): KnownConfiguration {
     return this.roster.activeAt((this.#committed[this.committedIndex] as Commitment).entry);
   }
@@ -185,7 +184,6 @@ export class PartitionRecord {
     }
   }
 
-  /** Explains why `replica`, which leads or led `term`, has not committed `entry`. */
   whyUncommitted(replica: ReplicaRecord, entry: KnownEntry, term: number): string {
     const configuration = this.roster.activeAt(replica.lastEntry);
     const holders = configuration.members.filter((member) => configuration.isVoter(member) && member.holds(entry));
@@ -260,7 +258,7 @@ export class PartitionRecord {
     const begun = log[joint.index];
     const isOver =
       joint.index <= this.committedIndex || (begun !== undefined && this.#isCounted(replica, leader, begun));
-    const replicated = joint.quorumValueOnceLeft((voter) => voter.matchOf(log));
+    const replicated = joint.incomingQuorumValue((voter) => voter.matchOf(log));
     return isOver && covers(log, replicated, { entry, term: leader.term });
   }
 

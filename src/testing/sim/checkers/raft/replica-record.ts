@@ -12,7 +12,6 @@ import type { NodeId } from '../../../../core/ports/ids.ts';
 import type { LogWrite } from '../../../../core/ports/storage.ts';
 import { beforeFirst, type KnownEntry } from './entries.ts';
 
-/** A write that a replica submits to its storage. */
 export interface ObservedWrite extends LogWrite {
   /** Replaces the whole log by a snapshot that ends here, before the rest of the write. */
   readonly install?: SnapshotPoint | undefined;
@@ -101,7 +100,6 @@ export class ReplicaRecord {
     return this.#pending.length;
   }
 
-  /** Applies a submitted write to the log in memory. */
   submit(write: ObservedWrite, { entries, installed }: KnownWrite): void {
     const cutFrom = installed === undefined ? write.truncateFrom : sharedEnd(this.log, installed) + 1;
     const pending = { write, entries, installed, cutFrom, appliedMaxBefore: this.appliedMax };

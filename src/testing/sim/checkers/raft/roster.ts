@@ -44,8 +44,7 @@ export class Roster {
     return this.#replicas.get(id);
   }
 
-  /** Whether a replica on this node was destroyed. */
-  isAnyGoneFrom(nodeId: NodeId): boolean {
+  hasDestroyedReplicaOn(nodeId: NodeId): boolean {
     return [...this.#replicas.values()].some((replica) => replica.gone && replica.nodeId === nodeId);
   }
 

@@ -46,8 +46,7 @@ export function checkTruncation(
   }
 }
 
-/** The last committed entry in its log. */
-export function heldCommitted(partition: PartitionRecord, { log }: ReplicaRecord): KnownEntry {
+export function lastCommittedEntry(partition: PartitionRecord, { log }: ReplicaRecord): KnownEntry {
   const end = Math.min(partition.committedIndex, log.length - 1);
   const isHeld = (index: number): boolean => log[index] === partition.committedAt(index);
   return log[isHeld(end) ? end : highestWhere(end, isHeld)] as KnownEntry;
@@ -94,8 +93,8 @@ export function failRecovery(
   const last = disk[disk.length - 1] as KnownEntry;
   const lastFound = { index: log.lastIndex(), term: log.term(log.lastIndex()) ?? 0 };
   const durable = `${describe(partition, diskHardState)} and ${describeLog(diskFirst, last)} were durable`;
-  const cameBack = `${describe(partition, hardState)} and ${describeLog(log.firstIndex(), lastFound)}`;
-  const message = `${name} came back with ${cameBack}; ${durable}, ${pendingWrites} writes pending`;
+  const recovered = `${describe(partition, hardState)} and ${describeLog(log.firstIndex(), lastFound)}`;
+  const message = `${name} came back with ${recovered}; ${durable}, ${pendingWrites} writes pending`;
   const { currentTerm, votedFor } = diskHardState;
   const lostVote = hardState.currentTerm === currentTerm && votedFor !== noReplica && hardState.votedFor !== votedFor;
   if (hardState.currentTerm < currentTerm || lostVote) partition.fail('durable term and vote', message);
@@ -179,7 +178,7 @@ export function checkFreshState(
 ): void {
   // The timestamp is visible only if the command advanced log time.
   if (logTime === partition.steps.logTimeAfter(appliedIndex - 1)) return;
-  const before = partition.leaderOf(appliedTerm as Term)?.commitsByTime.findLast((told) => told.logTime < logTime);
+  const before = partition.leaderOf(appliedTerm as Term)?.commitsByTime.findLast((sent) => sent.logTime < logTime);
   if (before === undefined || before.committed < appliedIndex) return;
   const stamped = `entry ${entryName({ index: appliedIndex, term: appliedTerm })}, stamped at log time ${logTime}`;
   const both = `${before.committed} was committed by ${before.logTime}`;

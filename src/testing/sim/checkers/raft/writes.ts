@@ -4,7 +4,7 @@ import { entryName, type KnownEntry } from './entries.ts';
 import { leads, leadsAlone } from './leadership.ts';
 import type { PartitionRecord } from './partition-record.ts';
 import type { ObservedWrite, ReplicaRecord } from './replica-record.ts';
-import { checkHardState, checkTruncation, heldCommitted } from './rules.ts';
+import { checkHardState, checkTruncation, lastCommittedEntry } from './rules.ts';
 import { checkCompaction, checkInstall, checkRetained } from './snapshot-rules.ts';
 
 export function checkWrite(partition: PartitionRecord, replica: ReplicaRecord, write: ObservedWrite): void {
@@ -17,7 +17,7 @@ export function checkWrite(partition: PartitionRecord, replica: ReplicaRecord, w
   checkTruncation(partition, replica, { write, installed, term });
   if (installed !== undefined) checkRetained(partition, replica, installed);
   checkCompaction(partition, replica, { write, installed });
-  const committed = heldCommitted(partition, replica);
+  const committed = lastCommittedEntry(partition, replica);
   replica.submit(write, { entries: knownEntries(partition, replica, { write, installed }), installed });
   if (replica.lastEntry.term > term) {
     const entry = entryName(replica.lastEntry);

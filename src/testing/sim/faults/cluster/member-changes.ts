@@ -1,7 +1,7 @@
 /**
  * Changes the membership of groups directly: adds learners, also on nodes that had a replica before, and promotes,
  * replaces and removes members, including the leader. A group never has fewer voters than it started with, so it
- * tolerates as many damaged disks. Enough voters stay on the initial nodes that one of them is undamaged, because the
+ * tolerates as many corrupt disks. Enough voters stay on the initial nodes that one of them is intact, because the
  * partition map lists no others, and a node without a replica sends its requests there.
  */
 import type { PartitionDescriptor } from '../../../../cluster/map/descriptors.ts';

@@ -6,7 +6,7 @@ import type { Fault } from '../fault.ts';
 export const corruption: Fault = {
   create({ world, swarm, random, record }) {
     const corrupted = new Set<NodeId>();
-    // A quarantined node does not return, so every partition must keep a majority of undamaged disks.
+    // A quarantined node does not return, so every partition must keep a majority of intact disks.
     const corruptedMax = (swarm.replicationFactor - 1) / 2;
     return {
       inject({ node, durationMs }) {

@@ -6,13 +6,12 @@
 import { defaults } from '../../../../config/config.ts';
 import { keyHash } from '../../../../base/key-hash.ts';
 import { unconditional } from '../../../../core/kv/types.ts';
-import type { KeyOutcome } from '../../../../server/service/kv-service.ts';
 import type { PartitionDescriptor } from '../../../../cluster/map/descriptors.ts';
 import type { SimNode } from '../../world/sim-node.ts';
 import type { Fault, FaultContext, FaultHooks } from '../fault.ts';
+import { outcomeOf } from '../../workload/client.ts';
 import { clientContext } from '../../workload/context.ts';
 
-/** The value of one partition that is corrupted. */
 interface Victim {
   readonly partition: PartitionDescriptor;
   readonly node: SimNode;
@@ -64,17 +63,17 @@ class RottenValues implements FaultHooks {
     const { world, random } = this.#context;
     const { node, partition, key, vanishes } = victim;
     const stored = (): Buffer | undefined => node.disk.storedValue(partition.id, key);
-    this.#once(
+    this.#when(
       () => stored() !== undefined,
       () => {
         const older = stored();
         this.#write(victim, 'second', () => {
-          this.#once(
+          this.#when(
             () => stored()?.equals(older ?? noBytes) === false,
             () => {
               world.scheduler.after(random.between(0, rotsAfterMsMax), () => {
                 // Succeeds only once the value has reached a table file.
-                this.#once(
+                this.#when(
                   () => node.disk.rot(partition.id, key, () => (vanishes ? undefined : older)),
                   () => {
                     world.digests.corrupted(node.nodeId, partition.id);
@@ -89,23 +88,23 @@ class RottenValues implements FaultHooks {
   }
 
   /** Runs `then` as soon as the condition holds, unless the faults end first. */
-  #once(condition: () => boolean, then: () => void): void {
-    const look = (): void => {
+  #when(condition: () => boolean, then: () => void): void {
+    const poll = (): void => {
       if (this.#context.isHealed()) return;
       if (condition()) then();
-      else this.#context.world.scheduler.after(stepMs, look);
+      else this.#context.world.scheduler.after(stepMs, poll);
     };
-    look();
+    poll();
   }
 
   /** Retries through random nodes until the write is acknowledged. */
   #write(victim: Victim, value: string, then: () => void): void {
     const { world, random, nodes } = this.#context;
     if (this.#context.isHealed()) return;
-    const again = (): void => void world.scheduler.after(stepMs, () => this.#write(victim, value, then));
+    const retry = (): void => void world.scheduler.after(stepMs, () => this.#write(victim, value, then));
     const up = nodes.filter((node) => node.admin() !== undefined);
-    if (up.length === 0) return again();
-    this.#put(random.pick(up), victim.key, value).then((done) => (done ? then() : again()), world.violated);
+    if (up.length === 0) return retry();
+    this.#put(random.pick(up), victim.key, value).then((done) => (done ? then() : retry()), world.violated);
   }
 
   #put(node: SimNode, key: Buffer, value: string): Promise<boolean> {
@@ -118,9 +117,9 @@ class RottenValues implements FaultHooks {
         resolve(false);
       });
       node.run(() => {
-        const written = new Promise<KeyOutcome>((answer, fail) => {
-          kv.write({ ...operation, conditions: unconditional }, clientContext(writeTimeoutMs), { answer, fail });
-        });
+        const written = outcomeOf((caller) =>
+          kv.write({ ...operation, conditions: unconditional }, clientContext(writeTimeoutMs), caller),
+        );
         node.counted(written).then((outcome) => {
           forget();
           resolve(outcome.type === 'done');

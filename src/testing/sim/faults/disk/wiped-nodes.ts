@@ -42,7 +42,7 @@ class WipedNodes implements FaultHooks {
 
   /**
    * Wipes a node that is to keep its replica. The others restart, so that none still believes it to be up: a controller
-   * that has not noticed the loss yet may rightly go on.
+   * that has not noticed the loss yet is allowed to continue.
    */
   onShrinking(staying: readonly SimNode[]): void {
     const { world, swarm, random, nodes, disturbedWithin } = this.#context;

@@ -10,7 +10,6 @@ export const isolateLeader: Fault = {
   create: (context) => ({ inject: () => isolateLeaderOf(context, context.world.map.partitions) }),
 };
 
-/** Isolates the leader of one of these partitions. */
 export function isolateLeaderOf(context: FaultContext, partitions: readonly PartitionDescriptor[]): void {
   const { random, nodes } = context;
   if (partitions.length === 0) return;

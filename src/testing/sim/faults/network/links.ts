@@ -1,4 +1,3 @@
-/** Blocks network links for the faults in this folder. */
 import type { FaultContext } from '../fault.ts';
 import type { SimNode } from '../../world/sim-node.ts';
 

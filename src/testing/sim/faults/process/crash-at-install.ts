@@ -1,4 +1,4 @@
-/** Once injected, crashes nodes during half of all later snapshot installations. */
+/** Once injected, crashes nodes during half of all later snapshot installations and replica destructions. */
 import type { Fault } from '../fault.ts';
 
 export const crashAtInstall: Fault = {
