@@ -23,7 +23,7 @@ export class VirtualClock implements Clock {
     return this.#timers.size;
   }
 
-  /** Lets time pass, running what falls due in order, each with all that follows from it. */
+  /** Advances time and runs timers in order. Promises settle after each. */
   async advance(byMs: number): Promise<void> {
     const end = this.#now + byMs;
     await settle();
@@ -38,7 +38,7 @@ export class VirtualClock implements Clock {
     this.#now = end;
   }
 
-  /** Lets time pass until `work` is done, at most `limitMs`; returns what it came to and how long it took. */
+  /** Advances time until `work` is done, by at most `limitMs`. Returns its result and duration. */
   async until<T>(work: Promise<T>, limitMs: number): Promise<{ readonly outcome: T; readonly tookMs: number }> {
     const started = this.#now;
     let done: { readonly outcome: T; readonly tookMs: number } | undefined;

@@ -21,7 +21,6 @@ import { haveSameAddresses, type LiveMap } from '../map/live-map.ts';
 import { stayOf } from '../map/records.ts';
 
 export interface AnnouncementsPorts {
-  /** The addresses of this node. */
   readonly advertised: NodeAddresses;
   readonly map: LiveMap;
   readonly identity: Pick<IdentityStore, 'identity' | 'peer'>;
@@ -47,7 +46,7 @@ export const announceRpc: Rpc<Announcement, boolean> = {
   malformedReply: false,
 };
 
-/** The timeout of an announcement, and the pause before it is repeated. Older versions fail every one. */
+/** The timeout of an announcement, and the pause before a retry. Older versions reject every announcement. */
 const retryMs = 2000;
 
 export class Announcements {

@@ -3,7 +3,6 @@ import type { ResponseBody } from '../../api/schemas.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { NodeDescriptor } from '../map/descriptors.ts';
 
-/** A node to add. */
 export interface NodeAddition extends NodeDescriptor {
   /** The node's share of replicas relative to other nodes. Greater than 0, and usually 1. */
   readonly weight: number;
@@ -83,7 +82,6 @@ export type MoveReason = ResponseBody<'operations'>['operations'][number]['reaso
 /** The current step of a move. `record` is the last. */
 export type MoveStep = ResponseBody<'operations'>['operations'][number]['step'];
 
-/** The status of a move. */
 export interface OperationStatus {
   readonly partition: PartitionId;
   readonly reason: MoveReason;

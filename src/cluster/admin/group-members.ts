@@ -7,7 +7,6 @@ import { decodeConfiguration, encodeConfiguration } from '../../core/raft/config
 import type {
   ChangeResult,
   Configuration,
-  ConfigurationAt,
   ConfigurationChange,
   LogIndex,
   ProgressStatus,
@@ -85,9 +84,9 @@ export class GroupMembers {
   }
 
   async view(partition: PartitionId, deadlineAt: number): Promise<GroupView | Unanswered> {
-    const answer = await this.#ports.questions.ask(this.#view, { partition, payload: {}, deadlineAt });
-    if (isUnanswered(answer)) return answer;
-    return decodeView(answer) ?? { type: 'unanswered', asked: true };
+    const response = await this.#ports.questions.ask(this.#view, { partition, payload: {}, deadlineAt });
+    if (isUnanswered(response)) return response;
+    return decodeView(response) ?? { type: 'unanswered', asked: true };
   }
 
   async change(
@@ -95,9 +94,9 @@ export class GroupMembers {
     { ifIndex, change, deadlineAt }: GuardedChange,
   ): Promise<MembersChanged | Unanswered> {
     const payload: EncodedChange = { ifIndex, change };
-    const answer = await this.#ports.questions.ask(this.#change, { partition, payload, deadlineAt });
-    if (isUnanswered(answer)) return answer;
-    return answer.done ? { type: 'appended' } : { type: 'refused', detail: answer.detail };
+    const response = await this.#ports.questions.ask(this.#change, { partition, payload, deadlineAt });
+    if (isUnanswered(response)) return response;
+    return response.done ? { type: 'appended' } : { type: 'refused', detail: response.detail };
   }
 
   register(server: RpcRegistry): void {
@@ -173,7 +172,7 @@ function decodeView(fields: Fields): GroupView | undefined {
   };
 }
 
-function maybeDecodeConfiguration(bytes: Uint8Array): ConfigurationAt['configuration'] | undefined {
+function maybeDecodeConfiguration(bytes: Uint8Array): Configuration | undefined {
   try {
     return decodeConfiguration(bytes);
   } catch {

@@ -45,7 +45,6 @@ export interface TransferPorts extends LeaderSources {
   readonly transport: Pick<Transport, 'request' | 'connected'>;
 }
 
-/** The state of one transfer request. */
 interface Transfer extends LeaderSearch {
   readonly to: NodeId;
   /** On the monotonic clock. */

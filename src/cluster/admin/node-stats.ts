@@ -1,11 +1,10 @@
 /** The resource use and counters of one node, and the peer call that fetches them. Used only for monitoring. */
 import type { OutgoingBody } from '../../api/schemas.ts';
-import type { CertificateTrust } from '../../base/certificate-trust.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
 import type { Rpc } from '../../network/rpc/rpc.ts';
 import { fieldsOf, isCount } from '../../base/shapes.ts';
 
-/** The figures that reach `GET /v1/cluster/stats` unchanged take their types from its schema. */
+/** The fields that `GET /v1/cluster/stats` returns unchanged take their types from its schema. */
 type Reported = OutgoingBody<'clusterStats'>['nodes'][number];
 type Present<Name extends keyof Reported> = { readonly [Field in Name]: NonNullable<Reported[Field]> };
 
@@ -24,10 +23,7 @@ export interface NodeMeasurements
   readonly auth?: AuthStats | undefined;
 }
 
-export interface TlsStats extends CertificateTrust {
-  /** The files on disk cannot be used, so the node still has those that it loaded earlier. */
-  readonly reloadFailed: boolean;
-}
+export type TlsStats = NonNullable<Reported['tls']>;
 
 /** From the tokens that the node last knew. Expired ones are omitted. */
 export interface AuthStats {
@@ -47,10 +43,10 @@ export interface NodeStats {
 export const statsRpc: Rpc<null, NodeMeasurements | null> = {
   name: 'monitor.stats',
   decodeRequest: () => null,
-  decodeResponse: decodeFigures,
+  decodeResponse: decodeMeasurements,
 };
 
-function decodeFigures(payload: unknown): NodeMeasurements | undefined {
+function decodeMeasurements(payload: unknown): NodeMeasurements | undefined {
   const fields = fieldsOf(payload);
   const { version, certificateExpiresAtMs } = fields;
   const process = decodeCounts(fields, 'uptimeMs', 'timeMs', 'memoryBytes');

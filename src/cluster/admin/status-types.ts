@@ -1,7 +1,6 @@
 /** The status of replicas, partitions and nodes, as operators see it. */
 import type { ResponseBody } from '../../api/schemas.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
-import type { NodeDescriptor } from '../map/descriptors.ts';
 
 /** One replica as its node reports it. Only a leader knows the `matchIndex` of its followers. */
 export interface ReplicaStatus {
@@ -26,18 +25,7 @@ export type NodeState = ResponseBody<'cluster'>['nodes'][number]['state'];
 /** Counts the voters that the directory lists, whether or not their nodes are up. Includes the metadata group. */
 export type ReplicationStatus = ResponseBody<'cluster'>['replication'];
 
-export interface ClusterStatus {
-  readonly clusterId: string;
-  readonly name: string;
-  readonly epoch: number;
-  readonly partitions: number;
-  readonly replication: ReplicationStatus;
-  readonly nodes: readonly (NodeDescriptor & {
-    readonly state: NodeState;
-    readonly leads: number;
-    readonly replicas: number;
-  })[];
-}
+export type ClusterStatus = ResponseBody<'cluster'>;
 
 export interface PartitionStatus {
   readonly id: PartitionId;

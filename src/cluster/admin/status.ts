@@ -46,10 +46,9 @@ export async function collectStatus(ports: StatusPorts): Promise<StatusReports> 
   return reports;
 }
 
-/** The caller attributes a report to the node that it asked, whatever node the report names. */
+/** The caller attributes a report to the node that it asked, whichever node the report names. */
 type ReportedReplica = Omit<ReplicaStatus, 'nodeId'>;
 
-/** Asks a node for the status of its replicas. */
 export const statusRpc: Rpc<null, readonly ReportedReplica[]> = {
   name: 'status',
   decodeRequest: () => null,

@@ -31,7 +31,6 @@ function encodeTransfer({ partition, to, remainingMs }: TransferRequest): Fields
   return { partition, to, remainingMs };
 }
 
-/** Returns undefined for a malformed request. */
 function decodeTransfer(payload: unknown): TransferRequest | undefined {
   if (!isFields(payload)) return undefined;
   const { partition, to, remainingMs } = payload;

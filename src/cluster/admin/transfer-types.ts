@@ -10,7 +10,7 @@ export type TransferOutcome =
   /** The target has no voting replica of the partition. Nothing was started. */
   | { readonly type: 'refused'; readonly partition: PartitionId; readonly detail: string }
   | { readonly type: 'no_leader'; readonly partition: PartitionId; readonly detail: string }
-  /** The target is stopping or did not take over, and this request will not make it. A retry may succeed. */
+  /** The target is stopping or did not take over, and will not as a result of this request. A retry may succeed. */
   | { readonly type: 'not_moved'; readonly partition: PartitionId; readonly detail: string }
   /** The transfer started but did not finish in time. It may still finish. */
   | { readonly type: 'unknown'; readonly partition: PartitionId; readonly detail: string };

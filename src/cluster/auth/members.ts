@@ -33,7 +33,7 @@ export interface AuthMembersPorts {
   readonly limits: Pick<LimitsConfig, 'statusTimeoutMs'>;
 }
 
-/** It carries no policy: the member asks the leader itself, and promises if it finds that enabling has begun. */
+/** Carries no policy: the member fetches it from the leader, and promises to require tokens if enabling has begun. */
 const authSyncRpc: Rpc<null, MemberReport | null> = {
   name: 'auth.sync',
   decodeRequest: () => null,
@@ -51,7 +51,7 @@ export class AuthMembers {
   }
 
   register(server: RpcRegistry): void {
-    // A directory that is not a member gets its promise from bootstrap or admission.
+    // A node that is not a member yet gets its promise from bootstrap or admission.
     const isMember = (): boolean => this.#ports.identity.identity().formation.phase === 'formed';
     server.register(authSyncRpc, () => (isMember() ? this.#refreshAndReport() : null));
   }

@@ -30,7 +30,7 @@ export interface PolicyCachePorts {
   readonly onFailure: (error: unknown) => void;
 }
 
-/** Confirmations overlap, so one that waits for an unresponsive leader does not delay the next. */
+/** Confirmations may overlap, so one that waits for an unresponsive leader does not delay the next. */
 const confirmTimeoutMs = 5000;
 
 export class PolicyCache {
@@ -127,8 +127,7 @@ export class PolicyCache {
     const { nodeId } = identity.identity();
     const response = await confirm({ nodeId, revision: before.revision, bootstrap }, deadlineAt);
     if (response === undefined || this.#phase === 'stopped') return undefined;
-    // Responses can be reordered. If the copy is unchanged, this is the newest, even with a lower revision after
-    // recovery.
+    // Responses can be reordered. If the copy is unchanged, this is the newest, even if recovery lowered the revision.
     if (response.policy !== null && (this.#copy === before || response.revision > this.#copy.revision)) {
       this.#copy = { record: response.policy, revision: response.revision };
     }

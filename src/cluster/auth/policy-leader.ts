@@ -3,7 +3,7 @@
  *
  * Enabling follows the steps of a feature level (`features/level-raiser.ts`):
  * 1. The leader records `enabling`.
- * 2. Every member, including joining ones, promises to require tokens: it syncs that into its identity.
+ * 2. Every member, including joining ones, promises to require tokens: it stores that durably in its identity.
  * 3. The leader records `enabled`.
  *
  * Safety: once `enabled` is recorded, no member serves a request without a token, even if it is isolated or restarts.

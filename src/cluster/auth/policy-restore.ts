@@ -25,7 +25,7 @@ export function mergeSaved(policy: Policy, saved: Policy, wallMs: number): Polic
   const merged = {
     ...policy,
     roles: [...roles.values()].toSorted((one, other) => (one.name < other.name ? -1 : 1)),
-    // Only now, because an expired secret still replaces the earlier ones.
+    // Filtered last, because an expired secret still supersedes the earlier ones.
     tokens: tokens.filter((token) => !isExpired(token, wallMs)),
     bootstrapped: [...new Set([...policy.bootstrapped, ...saved.bootstrapped])],
   };
@@ -46,7 +46,7 @@ export function mergeObstacle(policy: Policy, saved: Policy, merged: Policy): st
   if ([...used].some((role) => !known.has(role))) return 'A token in the backup has a role that does not exist.';
   const { rolesMax, tokensMax } = authLimits;
   if (merged.roles.length > rolesMax) return `A cluster may have ${rolesMax} roles. Delete some first.`;
-  // A full source must fit next to the target's bootstrap tokens.
+  // A backup at the token limit must fit next to the target's bootstrap tokens.
   const counted = merged.tokens.length - policy.bootstrapped.length;
   return counted > tokensMax ? `A cluster may have ${tokensMax} tokens. Revoke some first.` : undefined;
 }

@@ -36,8 +36,8 @@ export interface BootstrapView {
   readonly states: ReadonlyMap<NodeId, InitialMemberState>;
 }
 
-export function decideBootstrapStep(situation: BootstrapView): BootstrapDecision {
-  const { own, founding, coordinates, others, states } = situation;
+export function decideBootstrapStep(view: BootstrapView): BootstrapDecision {
+  const { own, founding, coordinates, others, states } = view;
   for (const [nodeId, state] of states) {
     const dataLoss = findDataLoss({ own, coordinates, nodeId, state });
     const difference = bootstrapListDifference(founding, state.founding);

@@ -30,7 +30,7 @@ export interface LevelExchangePorts {
 /** Every member, including joining ones. Undefined for a member that did not respond. */
 export type MemberLevels = ReadonlyMap<NodeId, LevelReport | undefined>;
 
-/** Asks a member to store these levels. It responds, after the sync, with the levels that it has. */
+/** Asks a member to store these levels. It responds with its levels once they are durable. */
 const levelRaiseRpc: Rpc<{ readonly clusterId: string; readonly levels: StoredLevels }, LevelReport> = {
   name: 'level.raise',
   decodeRequest(payload) {
@@ -50,7 +50,7 @@ export class LevelExchange {
 
   register(server: RpcRegistry): void {
     server.register(levelRaiseRpc, ({ clusterId, levels }) => {
-      // A directory that is not yet a member gets its levels from bootstrap or admission.
+      // A node that is not yet a member gets its levels from bootstrap or admission.
       if (this.#mayStore(clusterId)) this.#ports.levels.raise(levels);
       return this.#ports.levels.report();
     });
@@ -72,7 +72,6 @@ export class LevelExchange {
     if (active < promised) this.survey().catch(this.#ports.onFailure);
   }
 
-  /** Asks every member for its levels. */
   survey(): Promise<MemberLevels> {
     return this.#fromMembers((peer) => this.#ask(peer));
   }

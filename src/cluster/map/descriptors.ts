@@ -6,7 +6,10 @@ export interface PartitionDescriptor {
   readonly id: PartitionId;
   readonly from: number;
   readonly to: number;
-  /** Increases with every change of the range or its members. Commands carry it, and it is checked again at apply. */
+  /**
+   * Starts at 1 and increases with every recorded membership change. Replicas take the range epoch that commands carry
+   * from the bootstrap map, so a membership change does not affect commands.
+   */
   readonly epoch: number;
   /** The recovery generation, which distinguishes it from earlier partitions of the same range. Starts at 1. */
   readonly incarnation: number;
@@ -21,7 +24,6 @@ export interface NodeAddresses {
   readonly peer: string;
 }
 
-/** A cluster member. */
 export interface NodeDescriptor extends NodeAddresses {
   readonly nodeId: NodeId;
   readonly labels: Readonly<Record<string, string>>;

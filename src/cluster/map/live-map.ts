@@ -106,7 +106,6 @@ export class LiveMap implements PartitionMap {
     return this.#nodes.get(nodeId)?.record.stay ?? 0;
   }
 
-  /** `listener` is called after every change. */
   onChange(listener: () => void): void {
     this.#listeners.push(listener);
   }

@@ -1,7 +1,7 @@
 /**
- * The JSON records of the metadata group: one for each node, each partition whose members have changed, and each
- * unfinished move. Where there is no record, the bootstrap map applies. Only the controller writes them, in
- * transactions that compare the revisions it has read.
+ * The JSON records of the metadata group: one for each node, each partition whose members have changed, each unfinished
+ * move, and each cluster-wide setting. Where there is no record, the bootstrap map applies. The metadata leader writes
+ * them in transactions that compare the revisions it has read.
  */
 import { isReplicationFactor } from '../../base/replication.ts';
 import type { ReplicaId } from '../../core/raft/types.ts';
@@ -87,7 +87,6 @@ export type MetadataRecord =
   | { readonly type: 'move'; readonly record: MoveRecord }
   | { readonly type: 'balance'; readonly record: BalanceRecord };
 
-/** A record and the revision at which it was written. */
 export interface Revised<T> {
   readonly record: T;
   readonly revision: number;
@@ -281,7 +280,6 @@ export function encodeMapChange({ nodes, partitions, replication, revocations }:
   return { nodes, partitions, ...(replication && { replication }), ...(revocations && { revocations }) };
 }
 
-/** Undefined when malformed. */
 export function decodeMapChange(payload: unknown): MapChange | undefined {
   if (!isFields(payload)) return undefined;
   const nodes = decodeList(payload['nodes'], toNodeRecord);

@@ -65,7 +65,6 @@ function taken(nodeId: NodeId): string {
   return `the name ${nodeId} is already used by a member`;
 }
 
-/** The limit on concurrent requests for group views. */
 const concurrentViewsMax = 16;
 
 export class Admission {

@@ -174,7 +174,7 @@ function decodeOperation(operation: unknown): OperationStatus | undefined {
   if (!areNodes(from) || !areNodes(to) || typeof progress !== 'number' || !isCount(lag) || !isCount(sinceMs))
     return undefined;
   return {
-    partition: partition,
+    partition,
     reason: reason as MoveReason,
     from,
     to,

@@ -2,17 +2,15 @@
  * The controller runs on the metadata group's leader. It admits and removes nodes, and places replicas and leaders.
  *
  * Each pass compares the current state (the metadata records, the groups' configurations, node reachability) with the
- * desired state and takes one step. Events only change when a pass acts, and a successor needs nothing from this
+ * desired state and takes one step. Events affect only the timing of passes, and a successor needs nothing from this
  * controller's memory.
  *
  * Safety: in each term the controller first reads its own group, so it has applied every earlier controller's writes
  * before it decides anything. Each of its writes compares the revisions that it read.
  */
 import { sleep } from '../../base/clock.ts';
-import type { Logger } from '../../base/logger.ts';
 import type { Config } from '../../config/config.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
-import type { Transport } from '../../core/ports/transport.ts';
 import { recordAddresses } from '../addresses/record-addresses.ts';
 import { memberNodes } from '../map/partition-map.ts';
 import type { StatusReports } from '../admin/status.ts';
@@ -56,7 +54,6 @@ import { LevelRaiser, type LevelRaiserPorts } from '../features/level-raiser.ts'
 
 export interface ControllerPorts
   extends Omit<AdmissionPorts, 'limits'>, Omit<MovesPorts, 'limits' | 'confirm' | 'isUp' | 'map'> {
-  readonly nodeId: NodeId;
   readonly config: Pick<Config, 'placement' | 'raft'>;
   readonly levels: AdmissionPorts['levels'] & LevelRaiserPorts['levels'];
   readonly levelExchange: LevelRaiserPorts['levelExchange'];
@@ -64,8 +61,6 @@ export interface ControllerPorts
   readonly replicas: Pick<LocalReplicas, 'leader' | 'execute'>;
   /** Fetches the replica status of every node that responds. */
   readonly reports: () => Promise<StatusReports>;
-  readonly transport: Pick<Transport, 'request' | 'connected'>;
-  readonly logger: Logger;
   /** Called if a pass throws, which is a bug: a step must handle every expected failure. */
   readonly onFailure: (error: unknown) => void;
 }
@@ -97,12 +92,11 @@ export class Controller {
   #stopped = false;
 
   constructor(ports: ControllerPorts) {
-    const { config, map } = ports;
+    const { config } = ports;
     this.#ports = ports;
     const limits = { ...config.placement, promotionLagMax: config.raft.promotionLagMax };
     this.#moves = new Moves({
       ...ports,
-      map,
       limits,
       isUp: (nodeId) => this.#cluster().isUp(nodeId),
       confirm: () => this.#confirm(),
@@ -207,8 +201,8 @@ export class Controller {
       const { refused: detail, mayPass } = found;
       return { type: 'refused', detail, ...(mayPass && { mayPass }) };
     }
-    const coming = { ...node, standing: 'up' as const };
-    const plan = summaryOf(this.#cluster(), planFor(this.#cluster(), { balance: true, joining: coming }));
+    const joining = { ...node, standing: 'up' as const };
+    const plan = summaryOf(this.#cluster(), planFor(this.#cluster(), { balance: true, joining }));
     if (dryRun) return { type: 'accepted', plan };
     const begun = await this.#admission.begin(node, found, deadlineAt);
     return begun ? { type: 'accepted', plan } : notWritten;

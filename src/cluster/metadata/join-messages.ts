@@ -55,7 +55,6 @@ export const joinAdmitRpc: Rpc<Admission, AdmissionResponse> = {
   malformedReply: { type: 'refused', reason: 'the admission is malformed' },
 };
 
-/** Undefined when malformed. */
 function decodeJoinState(payload: unknown): JoinState | undefined {
   if (!isFields(payload)) return undefined;
   const { phase, nonce, clusterName, clusterId, incarnation } = payload;
@@ -79,7 +78,6 @@ export function encodeAdmission(admission: Admission): Fields {
   };
 }
 
-/** Undefined when malformed. */
 export function decodeAdmission(payload: unknown): Admission | undefined {
   if (!isFields(payload)) return undefined;
   const { nonce, clusterId, founding, stay, tombstones } = payload;
@@ -101,7 +99,6 @@ function decodeTombstone(value: unknown): Tombstone | undefined {
   }
 }
 
-/** Undefined when malformed. */
 function decodeAdmissionResponse(payload: unknown): AdmissionResponse | undefined {
   if (!isFields(payload)) return undefined;
   const { type, reason } = payload;

@@ -30,7 +30,6 @@ export interface MovesPorts {
   readonly limits: Pick<PlacementConfig, 'stepTimeoutMs'> & Pick<RaftConfig, 'promotionLagMax'>;
   /** Resolves with whether this node leads the metadata group, confirmed after the call. */
   readonly confirm: () => Promise<boolean>;
-  /** Whether the node is known to be low on disk space. */
   readonly isLow: (nodeId: NodeId) => boolean;
   readonly isUp: (nodeId: NodeId) => boolean;
   readonly logger: Logger;
@@ -52,7 +51,6 @@ export class Moves {
     this.#ports = ports;
   }
 
-  /** Takes one step of each move. */
   async step(): Promise<void> {
     const { moves } = this.#ports.state;
     for (const id of this.#progress.keys()) if (!moves.has(id)) this.#progress.delete(id);

@@ -37,16 +37,16 @@ export interface PlanOptions {
   readonly joining?: MapNode;
 }
 
-export function planFor(cluster: Cluster, { balance, leaving, joining: coming }: PlanOptions): Plan {
+export function planFor(cluster: Cluster, { balance, leaving, joining }: PlanOptions): Plan {
   const { replicationFactor, virtualNodes, bytesOf } = cluster;
-  const nodes = [...members(cluster).filter(({ nodeId }) => nodeId !== coming?.nodeId), ...(coming ? [coming] : [])];
+  const nodes = [...members(cluster).filter(({ nodeId }) => nodeId !== joining?.nodeId), ...(joining ? [joining] : [])];
   const hosts = hostsToSeparate(nodes, replicationFactor);
   return planMoves({
     nodes: nodes.map((node) => {
       const { nodeId, weight } = node;
       const host = hosts?.get(nodeId);
       const labels = host === undefined ? node.labels : { ...node.labels, host };
-      return { nodeId, labels, weight, standing: node === coming ? 'takes' : standingOf(cluster, node, leaving) };
+      return { nodeId, labels, weight, standing: node === joining ? 'takes' : standingOf(cluster, node, leaving) };
     }),
     ...(hosts && { perHostMax: minority(replicationFactor) }),
     partitions: allPartitions(cluster).map((id) => ({ id, replicas: placementOf(cluster, id), bytes: bytesOf(id) })),
@@ -140,7 +140,6 @@ export function mayRedirect({ map, moves, isUp, isLow }: Cluster, { partition, t
   return !returns || lacksMajority || abandoned.some((nodeId) => !isUp(nodeId) || isLow(nodeId));
 }
 
-/** Summarizes a plan for the operator. */
 export function summaryOf(cluster: Cluster, plan: Plan): PlanSummary {
   const moves = plan.moves.map(({ partition, from, to }) => ({
     partition,

@@ -21,7 +21,6 @@ import type { MetadataState } from './state.ts';
 import { removeUnlistedLearner } from './unlisted-learners.ts';
 import type { MetadataWriter } from './writer.ts';
 
-/** The replica to remove. */
 export interface LeaveRequest {
   readonly partition: PartitionId;
   readonly nodeId: NodeId;
@@ -74,13 +73,11 @@ function notYet(detail: string): LeaveResponse {
   return { type: 'not_yet', detail };
 }
 
-/** Undefined when malformed. */
 export function decodeLeaveRequest({ partition, nodeId, replicaId }: Fields): LeaveRequest | undefined {
   if (!isPartitionId(partition) || !isNodeId(nodeId) || !isCount(replicaId)) return undefined;
   return { partition, nodeId, replicaId: replicaId as ReplicaId };
 }
 
-/** The wire form of `LeaveResponse`. */
 export type EncodedLeaveResponse = Fields &
   (
     | { readonly type: 'left_out'; readonly configuration: Uint8Array }
@@ -92,7 +89,6 @@ export function encodeLeaveResponse(response: LeaveResponse): EncodedLeaveRespon
   return { type: 'left_out', configuration: encodeConfiguration(response.configuration) };
 }
 
-/** Undefined when malformed. */
 export function decodeLeaveResponse({ type, configuration, detail }: Fields): EncodedLeaveResponse | undefined {
   if (type === 'not_yet') return typeof detail === 'string' ? { type, detail } : undefined;
   if (type !== 'left_out' || !isBytes(configuration)) return undefined;

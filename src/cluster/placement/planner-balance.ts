@@ -23,7 +23,7 @@ function followRing(draft: Draft): void {
   let lacking = belowQuota(draft);
   for (const proposedOnly of [true, false]) {
     for (const partition of draft.partitions) {
-      for (const from of partition.holders.filter((place) => draft.takes(place))) {
+      for (const from of partition.holders.filter((node) => draft.takes(node))) {
         if (lacking.length === 0) return;
         if (draft.load(from) <= draft.quotaOf(from).most) continue;
         const to = neededStep(draft, partition, { from, proposedOnly, lacking });
@@ -36,7 +36,7 @@ function followRing(draft: Draft): void {
 }
 
 function belowQuota(draft: Draft): readonly NodeIndex[] {
-  return draft.takers.filter((place) => draft.load(place) < draft.quotaOf(place).least);
+  return draft.takers.filter((node) => draft.load(node) < draft.quotaOf(node).least);
 }
 
 interface Source {

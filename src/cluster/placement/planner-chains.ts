@@ -18,14 +18,14 @@ export function balanceLoads(draft: Draft, links: Links): void {
       const { chain, reached } = findChain(draft, heavy, links);
       if (chain.length > 0 && maybePass(draft, chain, links)) passed = true;
       // The nodes that it reaches are stuck too: they reach no further, and are lighter or were tried before.
-      else for (const place of reached) stuck.add(place);
+      else for (const node of reached) stuck.add(node);
     }
   }
 }
 
 function heaviest(draft: Draft, stuck: ReadonlySet<NodeIndex>): NodeIndex | undefined {
-  const candidates = draft.takers.filter((place) => !stuck.has(place));
-  return firstBy(candidates, [(place) => -draft.excess(place), (place) => place]);
+  const candidates = draft.takers.filter((node) => !stuck.has(node));
+  return firstBy(candidates, [(node) => -draft.excess(node), (node) => node]);
 }
 
 interface Search {
@@ -41,7 +41,7 @@ function findChain(draft: Draft, heavy: NodeIndex, links: Links): Search {
   const lightestFirst = draft.takers.toSorted((a, b) => draft.excess(a) - draft.excess(b) || a - b);
   const lightest = lightestFirst[0] as NodeIndex;
   if (!draft.improvesBalance({ from: heavy, to: lightest })) return { chain: [], reached: [heavy] };
-  let waiting = lightestFirst.filter((place) => place !== heavy);
+  let waiting = lightestFirst.filter((node) => node !== heavy);
   // The iteration also visits keys that are added during it.
   for (const from of reachedFrom.keys()) {
     const unreached: NodeIndex[] = [];

@@ -20,7 +20,6 @@ export interface DraftPartition {
   readonly leaving: readonly NodeId[];
 }
 
-/** The move of one replica. */
 export interface Step {
   readonly from: NodeIndex;
   readonly to: NodeIndex;
@@ -70,7 +69,7 @@ export class Draft {
   readonly #hosts: Int32Array;
   readonly #labels: Int32Array;
   readonly #held: readonly Set<DraftPartition>[];
-  readonly #places: ReadonlyMap<NodeId, NodeIndex>;
+  readonly #indexes: ReadonlyMap<NodeId, NodeIndex>;
   readonly #virtualNodes: number;
   #ring: Ring | undefined;
 
@@ -82,16 +81,16 @@ export class Draft {
     this.nodes = nodes
       .filter(({ standing }) => standing !== 'leaves')
       .toSorted((a, b) => compareText(a.nodeId, b.nodeId));
-    this.#places = new Map(this.nodes.map(({ nodeId }, place) => [nodeId, place]));
-    assert(this.#places.size === this.nodes.length, 'a node is listed twice');
+    this.#indexes = new Map(this.nodes.map(({ nodeId }, node) => [nodeId, node]));
+    assert(this.#indexes.size === this.nodes.length, 'a node is listed twice');
     this.#takes = this.nodes.map(({ standing }) => standing === 'takes');
-    this.takers = [...this.nodes.keys()].filter((place) => this.takes(place));
+    this.takers = [...this.nodes.keys()].filter((node) => this.takes(node));
     this.#zones = numbered(this.nodes.map(({ labels }) => labels['zone']));
     this.#hosts = numbered(this.nodes.map(({ labels }) => labels['host']));
     this.takersByLabels = this.#groupByLabels();
     this.#labels = new Int32Array(this.nodes.length);
-    for (const [labels, places] of this.takersByLabels.entries())
-      for (const place of places) this.#labels[place] = labels;
+    for (const [labels, indexes] of this.takersByLabels.entries())
+      for (const node of indexes) this.#labels[node] = labels;
     this.#held = this.nodes.map(() => new Set());
     this.#loads = new Int32Array(this.nodes.length);
     this.#touched = this.nodes.map(() => []);
@@ -100,30 +99,30 @@ export class Draft {
     this.#quotas = this.#computeQuotas();
   }
 
-  takes(place: NodeIndex): boolean {
-    return this.#takes[place] === true;
+  takes(node: NodeIndex): boolean {
+    return this.#takes[node] === true;
   }
 
   /** The index of this taker's group in `takersByLabels`. */
-  labels(place: NodeIndex): number {
-    return this.#labels[place] ?? 0;
+  labels(node: NodeIndex): number {
+    return this.#labels[node] ?? 0;
   }
 
-  load(place: NodeIndex): number {
-    return this.#loads[place] ?? 0;
+  load(node: NodeIndex): number {
+    return this.#loads[node] ?? 0;
   }
 
-  loadBefore(place: NodeIndex): number {
-    return this.#loadsBefore[place] ?? 0;
+  loadBefore(node: NodeIndex): number {
+    return this.#loadsBefore[node] ?? 0;
   }
 
   /** The node's load minus its quota. */
-  excess(place: NodeIndex): number {
-    return this.load(place) - this.quotaOf(place).quota;
+  excess(node: NodeIndex): number {
+    return this.load(node) - this.quotaOf(node).quota;
   }
 
-  quotaOf(place: NodeIndex): Quota {
-    return this.#quotas[place] ?? zeroQuota;
+  quotaOf(node: NodeIndex): Quota {
+    return this.#quotas[node] ?? zeroQuota;
   }
 
   /** Whether the step lowers the sum of squared differences between loads and quotas. */
@@ -135,25 +134,25 @@ export class Draft {
    * An append-only log with an entry whenever the node receives a partition, or the other holders of one of its
    * partitions change. Cached results about the node stay valid, except for these partitions and those it has lost.
    */
-  touched(place: NodeIndex): readonly DraftPartition[] {
-    return this.#touched[place] ?? [];
+  touched(node: NodeIndex): readonly DraftPartition[] {
+    return this.#touched[node] ?? [];
   }
 
-  heldBy(place: NodeIndex): ReadonlySet<DraftPartition> {
-    return this.#held[place] ?? new Set();
+  heldBy(node: NodeIndex): ReadonlySet<DraftPartition> {
+    return this.#held[node] ?? new Set();
   }
 
   /**
    * The label sharing: how many of the partition's other holders share the node's zone, then its host, as one number
    * (compare `labelSharing` in `ring.ts`). Exceeding `perHostMax` outweighs both. The holder `without` is ignored.
    */
-  sharing({ holders }: DraftPartition, place: NodeIndex, without = place): number {
-    const zone = this.#zones[place];
-    const host = this.#hosts[place];
+  sharing({ holders }: DraftPartition, node: NodeIndex, without = node): number {
+    const zone = this.#zones[node];
+    const host = this.#hosts[node];
     let shared = 0;
     let onHost = 0;
     for (const other of holders) {
-      if (other === without || other === place) continue;
+      if (other === without || other === node) continue;
       if (zone !== unlabelled && this.#zones[other] === zone) shared += zoneWeight;
       if (host !== unlabelled && this.#hosts[other] === host) onHost += 1;
     }
@@ -161,8 +160,8 @@ export class Draft {
   }
 
   /** Whether the node's host has `perHostMax` replicas of the partition on other nodes. */
-  isCrowded(partition: DraftPartition, place: NodeIndex): boolean {
-    return this.perHostMax !== Infinity && this.sharing(partition, place) >= crowdWeight;
+  isCrowded(partition: DraftPartition, node: NodeIndex): boolean {
+    return this.perHostMax !== Infinity && this.sharing(partition, node) >= crowdWeight;
   }
 
   /** A node without the label has a host of its own. */
@@ -171,8 +170,8 @@ export class Draft {
     return label === undefined ? `node ${nodeId}` : `host ${label}`;
   }
 
-  namesOf(places: readonly NodeIndex[]): NodeId[] {
-    return places.toSorted((a, b) => a - b).flatMap((place) => this.nodes[place]?.nodeId ?? []);
+  namesOf(indexes: readonly NodeIndex[]): NodeId[] {
+    return indexes.toSorted((a, b) => a - b).flatMap((node) => this.nodes[node]?.nodeId ?? []);
   }
 
   /** The most of these nodes that share a host. */
@@ -180,7 +179,6 @@ export class Draft {
     return countsByHost(nodeIds.map((nodeId) => this.hostOf(nodeId)))[0] ?? 0;
   }
 
-  /** Whether the step increases the partition's label sharing. */
   sharesMore(partition: DraftPartition, { from, to }: Step): boolean {
     // Most destinations share no label, and then the current sharing need not be computed.
     const shared = this.sharing(partition, to, from);
@@ -196,7 +194,7 @@ export class Draft {
   proposed(partition: DraftPartition): readonly NodeIndex[] {
     const entry = partition as Entry;
     entry.proposed ??= replicasFor(this.#lazyRing(), textHash(`partition ${entry.id}`), this.replicationFactor).map(
-      ({ nodeId }) => this.#places.get(nodeId) as NodeIndex,
+      ({ nodeId }) => this.#indexes.get(nodeId) as NodeIndex,
     );
     return entry.proposed;
   }
@@ -224,20 +222,20 @@ export class Draft {
 
   #groupByLabels(): readonly (readonly NodeIndex[])[] {
     const groups = new Map<string, NodeIndex[]>();
-    for (const place of this.takers) {
-      const labels = `${this.#zones[place]} ${this.#hosts[place]}`;
-      groups.set(labels, [...(groups.get(labels) ?? []), place]);
+    for (const node of this.takers) {
+      const labels = `${this.#zones[node]} ${this.#hosts[node]}`;
+      groups.set(labels, [...(groups.get(labels) ?? []), node]);
     }
     return [...groups.values()];
   }
 
   #createEntry({ id, replicas }: PlanPartition): Entry {
     const held = [...new Set(replicas)].toSorted(compareText);
-    const before = held.flatMap((nodeId) => this.#places.get(nodeId) ?? []);
-    const leaving = held.filter((nodeId) => !this.#places.has(nodeId));
+    const before = held.flatMap((nodeId) => this.#indexes.get(nodeId) ?? []);
+    const leaving = held.filter((nodeId) => !this.#indexes.has(nodeId));
     const holders = this.#withoutUnavailableSurplus(before);
     const entry: Entry = { id, before, holders, leaving, proposed: undefined };
-    for (const place of holders) this.#count(entry, place);
+    for (const node of holders) this.#count(entry, node);
     return entry;
   }
 
@@ -246,22 +244,22 @@ export class Draft {
    * stays, though, if the others are on too few hosts without it.
    */
   #withoutUnavailableSurplus(before: readonly NodeIndex[]): NodeIndex[] {
-    const fitting = (places: readonly NodeIndex[]): number => {
-      const hosts = this.namesOf(places).map((nodeId) => this.hostOf(nodeId));
+    const fitting = (indexes: readonly NodeIndex[]): number => {
+      const hosts = this.namesOf(indexes).map((nodeId) => this.hostOf(nodeId));
       return Math.min(this.replicationFactor, replicasThatFit(hosts, this.perHostMax));
     };
     let holders = [...before];
-    for (const place of before) {
-      if (holders.length <= this.replicationFactor || this.takes(place)) continue;
-      const others = holders.filter((other) => other !== place);
+    for (const node of before) {
+      if (holders.length <= this.replicationFactor || this.takes(node)) continue;
+      const others = holders.filter((other) => other !== node);
       if (fitting(others) === fitting(holders)) holders = others;
     }
     return holders;
   }
 
-  #count(partition: DraftPartition, place: NodeIndex): void {
-    this.#held[place]?.add(partition);
-    this.#loads[place] = this.load(place) + 1;
+  #count(partition: DraftPartition, node: NodeIndex): void {
+    this.#held[node]?.add(partition);
+    this.#loads[node] = this.load(node) + 1;
   }
 
   #touch(partition: DraftPartition): void {
@@ -272,18 +270,18 @@ export class Draft {
   #computeQuotas(): readonly Quota[] {
     let total = 0;
     for (const { holders } of this.partitions) {
-      const others = holders.filter((place) => !this.takes(place)).length;
+      const others = holders.filter((node) => !this.takes(node)).length;
       total += Math.min(Math.max(0, this.replicationFactor - others), this.takers.length);
     }
-    const weights = this.takers.map((place) => this.nodes[place]?.weight ?? 0);
+    const weights = this.takers.map((node) => this.nodes[node]?.weight ?? 0);
     const shares = quotasOf({ weights, total, each: this.partitions.length });
-    const quotas = new Map(this.takers.map((place, i) => [place, shares[i] ?? 0]));
-    return this.nodes.map((_, place) => roundQuota(quotas.get(place) ?? 0));
+    const quotas = new Map(this.takers.map((node, i) => [node, shares[i] ?? 0]));
+    return this.nodes.map((_, node) => roundQuota(quotas.get(node) ?? 0));
   }
 
   #lazyRing(): Ring {
     this.#ring ??= buildRing(
-      this.takers.map((place) => this.nodes[place] as PlanNode),
+      this.takers.map((node) => this.nodes[node] as PlanNode),
       this.#virtualNodes,
     );
     return this.#ring;

@@ -28,18 +28,18 @@ export function planLeaderTransfers({ partitions, mayLead }: LeadersRequest): Re
   const sorted = partitions.toSorted((a, b) => a.id - b.id);
   const eligible = sorted.map(({ replicas }) => [...new Set(replicas)].filter((nodeId) => mayLead.has(nodeId)));
   const nodes = [...new Set(eligible.flat())].toSorted(compareText);
-  const places = new Map(nodes.map((nodeId, place) => [nodeId, place]));
+  const indexes = new Map(nodes.map((nodeId, node) => [nodeId, node]));
   const leaderships = new Leaderships(
     nodes.length,
     sorted.map(({ leader }, i) => {
-      const candidates = (eligible[i] ?? []).map((nodeId) => places.get(nodeId) as number).toSorted((a, b) => a - b);
-      const led = leader === undefined ? undefined : places.get(leader);
+      const candidates = (eligible[i] ?? []).map((nodeId) => indexes.get(nodeId) as number).toSorted((a, b) => a - b);
+      const led = leader === undefined ? undefined : indexes.get(leader);
       return { candidates, before: led !== undefined && candidates.includes(led) ? led : undefined };
     }),
   );
   for (let chain = cheapestChain(leaderships); chain.length > 0; chain = cheapestChain(leaderships)) {
     // Start at the far end, so that no step changes the edges that the remaining steps use.
-    for (const passing of chain) leaderships.pass(passing);
+    for (const move of chain) leaderships.pass(move);
   }
   return new Map(
     leaderships
@@ -55,8 +55,8 @@ export function planLeaderTransfers({ partitions, mayLead }: LeadersRequest): Re
  */
 function cheapestChain(leaderships: Leaderships): readonly LeadershipMove[] {
   const { count, loads } = leaderships;
-  const unevenness = 2 * count + 1;
-  const costs = Int32Array.from(loads, (load) => -unevenness * load);
+  const imbalanceCost = 2 * count + 1;
+  const costs = Int32Array.from(loads, (load) => -imbalanceCost * load);
   const cameFrom = new Int32Array(count).fill(-1);
   const waiting = new Set<number>(loads.keys());
   // The iteration also visits nodes that are added during it. It terminates because there is no negative cycle.
@@ -70,17 +70,17 @@ function cheapestChain(leaderships: Leaderships): readonly LeadershipMove[] {
       waiting.add(to);
     }
   }
-  return backFrom(lightEnd(loads, costs, unevenness), cameFrom);
+  return backFrom(lightEnd(loads, costs, imbalanceCost), cameFrom);
 }
 
 /** The node at which the best chain ends, counting its cost and both load changes. Undefined if none is a gain. */
-function lightEnd(loads: Int32Array, costs: Int32Array, unevenness: number): number | undefined {
+function lightEnd(loads: Int32Array, costs: Int32Array, imbalanceCost: number): number | undefined {
   let best: number | undefined;
   let bestWorth = 0;
-  for (const [place, load] of loads.entries()) {
-    const worth = (costs[place] as number) + unevenness * (load + 1);
+  for (const [node, load] of loads.entries()) {
+    const worth = (costs[node] as number) + imbalanceCost * (load + 1);
     if (worth >= bestWorth) continue;
-    best = place;
+    best = node;
     bestWorth = worth;
   }
   return best;

@@ -9,7 +9,6 @@ export interface LeaderChoice {
   readonly before: number | undefined;
 }
 
-/** The transfer of one leadership. */
 export interface LeadershipMove {
   readonly from: number;
   readonly to: number;
@@ -50,15 +49,15 @@ export class Leaderships {
   }
 
   /** Transfers the leadership of the cheapest partition. */
-  pass(passing: LeadershipMove): void {
-    const lowest = this.cost(passing);
-    for (const led of this.#passable[this.#pair(passing.from, passing.to)] ?? []) {
-      if (costOf(led, passing) !== lowest) continue;
+  pass(move: LeadershipMove): void {
+    const lowest = this.cost(move);
+    for (const led of this.#passable[this.#pair(move.from, move.to)] ?? []) {
+      if (costOf(led, move) !== lowest) continue;
       this.#end(led);
-      this.#begin(led, passing.to);
+      this.#begin(led, move.to);
       return;
     }
-    assert(false, () => `nothing can be passed from ${passing.from} to ${passing.to}`);
+    assert(false, () => `nothing can be passed from ${move.from} to ${move.to}`);
   }
 
   changed(): readonly { readonly partition: number; readonly leader: number }[] {
@@ -88,19 +87,19 @@ export class Leaderships {
   }
 
   /** Recomputes the lowest cost after a removal. It cannot have fallen, so the scan stops at an equal one. */
-  #cheapest(passing: LeadershipMove): number {
-    const pair = this.#pair(passing.from, passing.to);
+  #cheapest(move: LeadershipMove): number {
+    const pair = this.#pair(move.from, move.to);
     const before = this.#costs[pair];
     let lowest = impossible;
     for (const led of this.#passable[pair] ?? []) {
-      lowest = Math.min(lowest, costOf(led, passing));
+      lowest = Math.min(lowest, costOf(led, move));
       if (lowest === before) break;
     }
     return lowest;
   }
 
   #lightest({ candidates }: Led): number {
-    return candidates.reduce((best, place) => ((this.loads[place] ?? 0) < (this.loads[best] ?? 0) ? place : best));
+    return candidates.reduce((best, node) => ((this.loads[node] ?? 0) < (this.loads[best] ?? 0) ? node : best));
   }
 
   #pair(from: number, to: number): number {

@@ -21,7 +21,7 @@ interface Found {
 }
 
 /** Whether labels forbid every move from a node to a group of equally labelled nodes, whatever those hold. */
-interface Way {
+interface Route {
   isClosed: boolean;
   /** As in `Found`. */
   touched: number;
@@ -31,7 +31,7 @@ export class Links {
   readonly #draft: Draft;
   readonly #cost: Cost;
   readonly #found = new Map<number, Found>();
-  readonly #ways = new Map<number, Way>();
+  readonly #routes = new Map<number, Route>();
 
   constructor(draft: Draft, cost: Cost) {
     this.#draft = draft;
@@ -88,31 +88,29 @@ export class Links {
 
   /**
    * With zones of different sizes, labels forbid all moves between most pairs of nodes. That is determined once for all
-   * destinations with the same labels. A way that was found open is not checked again.
+   * destinations with the same labels. A route that was found open is not checked again.
    */
   #isClosed(step: Step): boolean {
-    const way = this.#wayOf(step);
-    if (!way.isClosed) return false;
-    const among = this.#touchedSince(way, step);
-    way.touched = this.#draft.touched(step.from).length;
-    way.isClosed = !this.#isOpenTo(among, step);
-    return way.isClosed;
+    const route = this.#routeOf(step);
+    if (!route.isClosed) return false;
+    const among = this.#touchedSince(route, step);
+    route.touched = this.#draft.touched(step.from).length;
+    route.isClosed = !this.#isOpenTo(among, step);
+    return route.isClosed;
   }
 
-  #wayOf(step: Step): Way {
+  #routeOf(step: Step): Route {
     const { from, to } = step;
     const key = from * this.#draft.takersByLabels.length + this.#draft.labels(to);
-    const known = this.#ways.get(key);
+    const known = this.#routes.get(key);
     if (known !== undefined) return known;
     const isClosed = !this.#isOpenTo(this.#draft.heldBy(from), step);
-    const way = { isClosed, touched: this.#draft.touched(from).length };
-    this.#ways.set(key, way);
-    return way;
+    const route = { isClosed, touched: this.#draft.touched(from).length };
+    this.#routes.set(key, route);
+    return route;
   }
 
-  /**
-   * One destination stands for its group: the others are equally forbidden by labels, or already hold the partition.
-   */
+  /** One destination represents its group: labels forbid the others equally, or they already hold the partition. */
   #isOpenTo(partitions: Iterable<DraftPartition>, step: Step): boolean {
     for (const partition of partitions) {
       if (partition.holders.includes(step.from) && !this.#draft.sharesMore(partition, step)) return true;

@@ -7,10 +7,10 @@ import type { Draft, DraftPartition, NodeIndex } from './planner-draft.ts';
 export function changesOf(draft: Draft, partition: DraftPartition): readonly Planned[] {
   const { id, before, holders, leaving } = partition;
   if (gathersMajority(draft, partition)) return [];
-  const arriving = draft.namesOf(holders.filter((place) => !before.includes(place)));
+  const arriving = draft.namesOf(holders.filter((node) => !before.includes(node)));
   const kept = remaining(draft, partition);
   const drained = leaving.filter((nodeId) => !kept.includes(nodeId));
-  const departing = [...drained, ...draft.namesOf(before.filter((place) => !holders.includes(place)))];
+  const departing = [...drained, ...draft.namesOf(before.filter((node) => !holders.includes(node)))];
   const wasCrowded = arriving.length > 0 && draft.mostOnOneHost(draft.namesOf(before)) > draft.perHostMax;
   return Array.from({ length: Math.max(arriving.length, departing.length) }, (_, i) => {
     const [from, to] = [departing[i], arriving[i]];
@@ -59,17 +59,17 @@ export function leastArrivals(draft: Draft, balanced: boolean): number {
   if (!balanced) return missing;
   let lacking = 0;
   let exceeding = 0;
-  for (const place of draft.takers) {
-    const { least, most } = finalLoadOf(draft, place);
-    lacking += Math.max(0, least - draft.loadBefore(place));
-    exceeding += Math.max(0, draft.loadBefore(place) - most);
+  for (const node of draft.takers) {
+    const { least, most } = finalLoadOf(draft, node);
+    lacking += Math.max(0, least - draft.loadBefore(node));
+    exceeding += Math.max(0, draft.loadBefore(node) - most);
   }
   return Math.max(missing, lacking, missing + exceeding - superfluous);
 }
 
 /** The node's final load in any equally good plan: its rounded quota, or its planned load if labels prevent that. */
-function finalLoadOf(draft: Draft, place: NodeIndex): { readonly least: number; readonly most: number } {
-  const load = draft.load(place);
-  const quota = draft.quotaOf(place);
+function finalLoadOf(draft: Draft, node: NodeIndex): { readonly least: number; readonly most: number } {
+  const load = draft.load(node);
+  const quota = draft.quotaOf(node);
   return load >= quota.least && load <= quota.most ? quota : { least: load, most: load };
 }

@@ -29,12 +29,12 @@ export function placeRequired(draft: Draft): void {
 
 /** Prefers the holder with the most label sharing, then the most excess load, then one that the ring omits. */
 function surplusHolder(draft: Draft, partition: DraftPartition): NodeIndex | undefined {
-  const candidates = partition.holders.filter((place) => draft.takes(place));
+  const candidates = partition.holders.filter((node) => draft.takes(node));
   return firstBy(candidates, [
-    (place) => -draft.sharing(partition, place),
-    (place) => -draft.excess(place),
-    (place) => Number(draft.proposed(partition).includes(place)),
-    (place) => place,
+    (node) => -draft.sharing(partition, node),
+    (node) => -draft.excess(node),
+    (node) => Number(draft.proposed(partition).includes(node)),
+    (node) => node,
   ]);
 }
 
@@ -46,17 +46,17 @@ function surplusHolder(draft: Draft, partition: DraftPartition): NodeIndex | und
  */
 function bestTaker(draft: Draft, partition: DraftPartition): NodeIndex | undefined {
   const candidates = draft.takers.filter(
-    (place) => !partition.holders.includes(place) && !draft.isCrowded(partition, place),
+    (node) => !partition.holders.includes(node) && !draft.isCrowded(partition, node),
   );
   const proposed = draft.proposed(partition);
-  const choice = (place: NodeIndex): number => {
-    const at = proposed.indexOf(place);
-    return at !== -1 && draft.load(place) < draft.quotaOf(place).least ? at : proposed.length;
+  const choice = (node: NodeIndex): number => {
+    const at = proposed.indexOf(node);
+    return at !== -1 && draft.load(node) < draft.quotaOf(node).least ? at : proposed.length;
   };
   return firstBy(candidates, [
-    (place) => draft.sharing(partition, place),
+    (node) => draft.sharing(partition, node),
     choice,
-    (place) => draft.excess(place),
-    (place) => place,
+    (node) => draft.excess(node),
+    (node) => node,
   ]);
 }

@@ -83,6 +83,6 @@ function separate(draft: Draft, links: Links, { partition, steps }: Choice): voi
   if (other !== undefined) draft.move(other, back);
 }
 
-function isBelowQuota(draft: Draft, place: NodeIndex): boolean {
-  return draft.load(place) < draft.quotaOf(place).most;
+function isBelowQuota(draft: Draft, node: NodeIndex): boolean {
+  return draft.load(node) < draft.quotaOf(node).most;
 }

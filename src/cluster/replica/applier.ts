@@ -20,7 +20,7 @@ import type { Proposals } from './write/proposals.ts';
 
 export interface ApplierOptions {
   readonly partition: PartitionId;
-  /** The partition's range epoch. */
+  /** The range epoch: see `PartitionDescriptor.epoch`. */
   readonly epoch: number;
   readonly recovered: MachineState;
   readonly reader: StateReader;

@@ -147,7 +147,7 @@ export function createComponents(options: ReplicaOptions, wake: () => void): Com
 
   // Reads and watches.
   const point = (): ChangePoint => ({ incarnation: raft.incarnation, index: applier.state.appliedIndex });
-  const answers = new ReadResponder({
+  const responder = new ReadResponder({
     partition,
     state: reader,
     storage,
@@ -169,7 +169,7 @@ export function createComponents(options: ReplicaOptions, wake: () => void): Com
     leads: () => leadership.leads,
     appliedIndex: () => applier.state.appliedIndex,
     wake,
-    onDue: (read) => answers.answer(read),
+    onDue: (read) => responder.answer(read),
   });
   const freshness = new Freshness(replicaId, () => applier.state.appliedIndex);
   const staleSources = { reader, applier, leadership, freshness, logClock, clock };

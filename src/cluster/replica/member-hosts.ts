@@ -3,13 +3,13 @@ import { membersOf } from '../../core/raft/configuration.ts';
 import type { Configuration, ReplicaId } from '../../core/raft/types.ts';
 import type { NodeId, ReplicaDescriptor } from '../../core/ports/ids.ts';
 
-/** The limit on remembered senders that no known configuration names. Only those can get a response. */
-const strangersMax = 64;
+/** The limit on tracked senders that no known configuration lists. An untracked sender gets no response. */
+const unlistedMax = 64;
 
 export class MemberHosts {
   /** From all configurations seen, because a removed member may still have to be notified. */
   readonly #configured: Map<ReplicaId, NodeId>;
-  readonly #strangers = new Map<ReplicaId, NodeId>();
+  readonly #unlisted = new Map<ReplicaId, NodeId>();
 
   readonly #committedIdMax: () => ReplicaId;
 
@@ -22,7 +22,7 @@ export class MemberHosts {
   learn({ hosts }: Configuration): void {
     for (const [replicaId, nodeId] of hosts) {
       this.#configured.set(replicaId, nodeId as NodeId);
-      this.#strangers.delete(replicaId);
+      this.#unlisted.delete(replicaId);
     }
   }
 
@@ -41,15 +41,15 @@ export class MemberHosts {
       this.#configured.set(replicaId, sender);
       return true;
     }
-    const stranger = this.#strangers.get(replicaId);
-    if (stranger !== undefined) return stranger === sender;
-    if (this.#strangers.size >= strangersMax) return false;
-    this.#strangers.set(replicaId, sender);
+    const host = this.#unlisted.get(replicaId);
+    if (host !== undefined) return host === sender;
+    if (this.#unlisted.size >= unlistedMax) return false;
+    this.#unlisted.set(replicaId, sender);
     return true;
   }
 
   hostOf(replicaId: ReplicaId): NodeId | undefined {
-    return this.#configured.get(replicaId) ?? this.#strangers.get(replicaId);
+    return this.#configured.get(replicaId) ?? this.#unlisted.get(replicaId);
   }
 
   /** The members of `configuration` that `nodeId` hosts. */

@@ -61,9 +61,7 @@ export interface ReplicaOptions {
   readonly onRole?: ((role: RoleName) => void) | undefined;
   /** A follower needs compacted entries. The node must send it a snapshot and then call `snapshotEnded`. */
   readonly onSnapshotDue: (due: SnapshotDue) => void;
-  /**
-   * Asks the node to expire, clean up or check these records of a partition that is led here. Called again if needed.
-   */
+  /** Asks the node to expire, clean up or check these records. Runs on the leader, and again if needed. */
   readonly onLeasesDue: (partition: PartitionId, records: readonly LeaseRecord[]) => Promise<void>;
   /** Asks the node to finish or abort a transaction whose coordinator is overdue. Called again if needed. */
   readonly onTransactionOverdue: (partition: PartitionId, record: TransactionRecord) => Promise<void>;
@@ -79,7 +77,6 @@ export interface ReplicaOptions {
   readonly lowDisks: ReadonlyMap<NodeId, string>;
   /** Without it, tokens have no quotas. */
   readonly quotas?: Quotas | undefined;
-  /** Observes the applied writes. */
   readonly observer: StateObserver | undefined;
   /** If undefined, each read is confirmed by a heartbeat round of its own group. */
   readonly stamps: TermStampService | undefined;

@@ -171,16 +171,16 @@ export class PendingReads<Outcome> {
   }
 
   /** Removes the confirmed reads whose index is applied. */
-  takeAnswerable(appliedIndex: number): readonly WaitingRead<Outcome>[] {
+  takeReady(appliedIndex: number): readonly WaitingRead<Outcome>[] {
     if (this.#confirmed.length === 0) return [];
-    const answerable: WaitingRead<Outcome>[] = [];
+    const ready: WaitingRead<Outcome>[] = [];
     this.#confirmed = this.#confirmed.filter(({ index, reads }) => {
       if (index > appliedIndex) return true;
-      answerable.push(...reads);
+      ready.push(...reads);
       return false;
     });
-    this.#size -= answerable.length;
-    return answerable;
+    this.#size -= ready.length;
+    return ready;
   }
 
   /** Removes the reads whose deadline has passed. */

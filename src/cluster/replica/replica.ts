@@ -36,7 +36,6 @@ import type { WriteOptions } from './write/lock-queue.ts';
 import type { WriteHold } from './write/write-hold.ts';
 
 export class Replica implements Driven {
-  /** See `Driven`. */
   isWaiting = false;
   readonly partition: PartitionId;
   readonly replicaId: ReplicaId;
@@ -95,7 +94,7 @@ export class Replica implements Driven {
       }
       this.#handleReady(raft.ready());
     }
-    if (reads.hasPending) reads.answerDue();
+    if (reads.hasPending) reads.serveReady();
     if (applier.state.appliedIndex !== appliedBefore) changes.wake();
     writeHold.advance();
     // A removed replica first sends its last messages, which transfer leadership and notify other removed members.
@@ -141,9 +140,7 @@ export class Replica implements Driven {
     return this.#parts.readStale(key);
   }
 
-  /**
-   * Reads the applied state without confirming the leadership. Undefined unless this replica believes that it leads.
-   */
+  /** Reads the applied state without confirming leadership. Undefined unless this replica believes it leads. */
   appliedRead(key: Uint8Array, lease: LeaseId): (AppliedRead & { readonly term: number }) | undefined {
     const { leadership, readApplied } = this.#parts;
     const found = !this.#stopped && leadership.leads ? readApplied(key, lease) : undefined;

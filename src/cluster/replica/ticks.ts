@@ -21,7 +21,6 @@ export interface TicksOptions {
   readonly reads: Pick<LinearizableReads, 'hasPending' | 'expire'>;
   readonly logClock: Pick<LogClock, 'now'>;
   readonly clock: Pick<Clock, 'monotonicMs'>;
-  /** See `ReplicaOptions`. */
   readonly campaignsFirst: boolean;
 }
 

@@ -10,7 +10,6 @@ import type { LocalReplicas } from './local-replicas.ts';
 /** The term of a guess from the map. Real terms start at 1. */
 export const noTerm = 0 as LeaderHint['term'];
 
-/** A node's sources of information about leaders. */
 export interface LeaderSources {
   readonly nodeId: NodeId;
   readonly map: PartitionMap;
@@ -36,8 +35,8 @@ export function bestHint(
 }
 
 /** A replica from the map, for use when there is no hint. */
-export function guessLeader(knowledge: LeaderSources, partition: PartitionDescriptor): LeaderHint {
-  const [first] = askingOrder(knowledge, partition);
+export function guessLeader(sources: LeaderSources, partition: PartitionDescriptor): LeaderHint {
+  const [first] = askingOrder(sources, partition);
   return { nodeId: first ?? partition.preferredLeader, term: noTerm };
 }
 

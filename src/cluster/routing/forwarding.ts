@@ -63,7 +63,6 @@ function encodeRequest({ request, hops, remainingMs }: ForwardedRequest): Fields
   return { type, key, body: request.type === 'write' ? request.body : null, hops, remainingMs };
 }
 
-/** Undefined when malformed. */
 function decodeForward(payload: unknown, partitionOf: (key: Uint8Array) => PartitionId): ForwardedRequest | undefined {
   if (!isFields(payload)) return undefined;
   const { hops, remainingMs, failOnStall } = payload;
@@ -171,11 +170,7 @@ export function encodeOutcome(outcome: KvOutcome): Fields {
   if (outcome.type === 'point' && outcome.locked !== undefined) {
     return { ...outcome, locked: outcome.locked.map(encodeBounds) };
   }
-  if (outcome.type === 'stale_value') {
-    const { record } = outcome;
-    return { ...outcome, record: record === undefined ? null : encodeRecord(record) };
-  }
-  if (outcome.type !== 'value') return { ...outcome };
+  if (outcome.type !== 'value' && outcome.type !== 'stale_value') return { ...outcome };
   const { record } = outcome;
   return { ...outcome, record: record === undefined ? null : encodeRecord(record) };
 }

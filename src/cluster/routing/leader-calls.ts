@@ -48,8 +48,8 @@ export interface Unanswered {
   readonly asked: boolean;
 }
 
-export function isUnanswered(answer: object): answer is Unanswered {
-  return (answer as Fields)['type'] === 'unanswered';
+export function isUnanswered(response: object): response is Unanswered {
+  return (response as Fields)['type'] === 'unanswered';
 }
 
 interface Search extends LeaderSearch {

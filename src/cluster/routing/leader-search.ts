@@ -33,22 +33,22 @@ export type Next = 'again' | 'wait';
 
 /** The peer to try next, which is `hint` if it is connected. Undefined if the caller should wait. */
 export function peerToAsk(
-  knowledge: LeaderSources,
+  sources: LeaderSources,
   search: LeaderSearch,
   hint: LeaderHint | undefined,
 ): LeaderHint | undefined {
-  const { replicas, transport, hints } = knowledge;
+  const { replicas, transport, hints } = sources;
   // The partition's members may have changed since the search began.
-  const partition = knowledge.map.partition(search.partition.id) ?? search.partition;
+  const partition = sources.map.partition(search.partition.id) ?? search.partition;
   const { id } = partition;
   if (hint !== undefined && transport.connected(hint.nodeId)) return hint;
   if (hint !== undefined) hints.drop(id, hint);
   if (replicas.hosts(id)) return undefined;
   // No local replica will learn of a leader, so ask the partition's members in turn, and pause after each round.
-  const members = askingOrder(knowledge, partition);
+  const members = askingOrder(sources, partition);
   const turn = search.asked++;
   const at = turn % (members.length + 2);
-  const asked = members[at] ?? (at === members.length ? unlistedNode(knowledge, partition, search) : undefined);
+  const asked = members[at] ?? (at === members.length ? unlistedNode(sources, partition, search) : undefined);
   return asked === undefined ? undefined : { nodeId: asked, term: noTerm };
 }
 

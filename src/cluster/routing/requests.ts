@@ -7,7 +7,6 @@ import type { Term } from '../../core/raft/types.ts';
 import type { ChangePoint } from '../replica/change-log.ts';
 import type { PointQuery } from '../replica/pending.ts';
 
-/** A request to one partition. */
 export type KvRequest =
   | ({ readonly type: 'read'; readonly key: Uint8Array } & LockWait)
   /** Reads from any replica whose state is at most `stalenessMsMax` old. */
@@ -24,10 +23,7 @@ export type KvRequest =
   | ({ readonly type: 'write'; readonly partition: PartitionId; readonly body: Buffer } & LockWait);
 
 interface LockWait {
-  /**
-   * Ends with a `stalled` conflict as soon as a stalled transaction holds one of its keys, instead of waiting. Nodes of
-   * 0.1 ignore it.
-   */
+  /** Fails with a `stalled` conflict instead of waiting for a stalled transaction. Nodes of 0.1 ignore it. */
   readonly failOnStall?: boolean | undefined;
 }
 
@@ -39,7 +35,7 @@ export interface RequestOptions {
   readonly route: 'redirect' | 'forward';
   /** On the monotonic clock. */
   readonly deadlineAt: number;
-  /** How many times the request has been forwarded. Forwarding stops at `routing.hopsMax`. */
+  /** How many times the request has been forwarded. Forwarding stops at `limits.hopsMax`. */
   readonly hops: number;
 }
 

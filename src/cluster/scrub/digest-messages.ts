@@ -109,35 +109,35 @@ export function decodeDigestDiffers(payload: unknown): DigestDiffers | undefined
   return { ...id, version, sum, holders };
 }
 
-export function encodeDigestResult(answer: DigestResultResponse): Fields {
+export function encodeDigestResult(response: DigestResultResponse): Fields {
   // msgpack has no `undefined`.
-  return answer.type === 'taken' ? { ...answer, miscounted: answer.miscounted ?? null } : { ...answer };
+  return response.type === 'taken' ? { ...response, miscounted: response.miscounted ?? null } : { ...response };
 }
 
-export function decodeDigestBeginResponse(answer: unknown): DigestBeginResponse | undefined {
-  if (!isFields(answer)) return undefined;
-  const { type } = answer;
-  return type === 'begun' || type === 'busy' || type === 'passed' ? { type } : decodeRefused(answer);
+export function decodeDigestBeginResponse(response: unknown): DigestBeginResponse | undefined {
+  if (!isFields(response)) return undefined;
+  const { type } = response;
+  return type === 'begun' || type === 'busy' || type === 'passed' ? { type } : decodeRefused(response);
 }
 
-export function decodeDigestResultResponse(answer: unknown): DigestResultResponse | undefined {
-  if (!isFields(answer)) return undefined;
-  const { type, term, version, sum, records, bytes, miscounted } = answer;
+export function decodeDigestResultResponse(response: unknown): DigestResultResponse | undefined {
+  if (!isFields(response)) return undefined;
+  const { type, term, version, sum, records, bytes, miscounted } = response;
   if (type === 'reading') return { type };
-  if (type !== 'taken') return decodeRefused(answer);
+  if (type !== 'taken') return decodeRefused(response);
   if (!isCount(term) || !isCount(version) || !isBytesUpTo(sum, sumBytesMax)) return undefined;
   if (!isCount(records) || !isCount(bytes) || (miscounted !== null && typeof miscounted !== 'string')) return undefined;
   return { type, term, version, sum, records, bytes, miscounted: miscounted?.slice(0, textCharactersMax) };
 }
 
-function decodeDigestEndResponse(answer: unknown): DigestEndResponse | undefined {
-  if (!isFields(answer)) return undefined;
-  return answer['type'] === 'ended' ? { type: 'ended' } : decodeRefused(answer);
+function decodeDigestEndResponse(response: unknown): DigestEndResponse | undefined {
+  if (!isFields(response)) return undefined;
+  return response['type'] === 'ended' ? { type: 'ended' } : decodeRefused(response);
 }
 
-export function decodeDigestDiffersResponse(answer: unknown): DigestDiffersResponse | undefined {
-  if (!isFields(answer)) return undefined;
-  return answer['type'] === 'believed' ? { type: 'believed' } : decodeRefused(answer);
+export function decodeDigestDiffersResponse(response: unknown): DigestDiffersResponse | undefined {
+  if (!isFields(response)) return undefined;
+  return response['type'] === 'believed' ? { type: 'believed' } : decodeRefused(response);
 }
 
 export function refusedDigest(reason: string): DigestRefused {

@@ -108,8 +108,8 @@ export class DigestRound {
 
   async #coordinate(group: LedGroup, own: OwnDigestJob, members: readonly Member[]): Promise<RoundOutcome> {
     const { limits } = this.#ports;
-    const answers = await Promise.all(members.map((member) => this.#begin(member)));
-    if (answers.includes('later')) return abandoned('a member is busy or has already applied past the index');
+    const responses = await Promise.all(members.map((member) => this.#begin(member)));
+    if (responses.includes('later')) return abandoned('a member is busy or has already applied past the index');
     for (;;) {
       const status = this.#progress(group, own, members);
       if (status !== 'waiting') return status;
@@ -148,28 +148,28 @@ export class DigestRound {
   }
 
   async #begin(member: Member): Promise<'begun' | 'later' | 'left_out'> {
-    const answer = await this.#request(member, digestBeginRpc, member.id);
-    if (answer === undefined) return this.#exclude(member, 'the digest request failed');
+    const response = await this.#request(member, digestBeginRpc, member.id);
+    if (response === undefined) return this.#exclude(member, 'the digest request failed');
     member.respondedAt = this.#now();
-    switch (answer.type) {
+    switch (response.type) {
       case 'begun':
         return 'begun';
       case 'busy':
       case 'passed':
         return 'later';
       case 'refused':
-        return this.#exclude(member, answer.reason);
+        return this.#exclude(member, response.reason);
       default:
-        return unreachable(answer);
+        return unreachable(response);
     }
   }
 
   async #poll(member: Member): Promise<void> {
     const { silenceMs } = this.#ports.limits;
-    const answer = await this.#request(member, digestResultRpc, member.id);
-    if (answer !== undefined) {
+    const response = await this.#request(member, digestResultRpc, member.id);
+    if (response !== undefined) {
       member.respondedAt = this.#now();
-      member.status = answer;
+      member.status = response;
     } else if (this.#now() - member.respondedAt > silenceMs) {
       this.#exclude(member, 'it stopped responding');
     }
@@ -180,12 +180,11 @@ export class DigestRound {
     return 'left_out';
   }
 
-  /** Undefined if the response is missing or malformed. */
-  #request<Request, Answer>(
+  #request<Request, Response>(
     { node }: Member,
-    rpc: Rpc<Request, Answer>,
+    rpc: Rpc<Request, Response>,
     request: Request,
-  ): Promise<Answer | undefined> {
+  ): Promise<Response | undefined> {
     return tryCall(this.#ports, node, rpc, request, this.#ports.limits.askTimeoutMs);
   }
 

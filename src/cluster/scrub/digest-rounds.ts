@@ -187,10 +187,10 @@ export class DigestRounds {
 
   async #notifyDiverged(to: NodeId, differs: DigestDiffers): Promise<void> {
     const { limits, logger } = this.#options;
-    const answer = await tryCall(this.#options, to, digestDiffersRpc, differs, limits.askTimeoutMs);
-    if (answer?.type === 'believed') return;
+    const response = await tryCall(this.#options, to, digestDiffersRpc, differs, limits.askTimeoutMs);
+    if (response?.type === 'believed') return;
     const { partition, to: replicaId } = differs;
-    const reason = answer?.reason ?? 'no response';
+    const reason = response?.reason ?? 'no response';
     logger.warn({ partition, replicaId, reason }, 'a diverged replica did not confirm its quarantine');
     // The next round will find it again.
     this.#postpone(partition, limits.retryMs);

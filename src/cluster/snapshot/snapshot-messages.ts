@@ -153,24 +153,24 @@ function decodeEnd(payload: unknown): SnapshotEnd | undefined {
   return { ...idOf(payload), last, keys, bytes };
 }
 
-function decodeBeginResponse(answer: unknown): BeginResponse | undefined {
-  if (!isFields(answer)) return undefined;
-  const { type, after, sequence } = answer;
+function decodeBeginResponse(response: unknown): BeginResponse | undefined {
+  if (!isFields(response)) return undefined;
+  const { type, after, sequence } = response;
   if (type === 'not_needed' || type === 'busy') return { type };
-  if (type !== 'go') return decodeRefused(answer);
+  if (type !== 'go') return decodeRefused(response);
   if (!isCount(sequence) || (after !== null && !(after instanceof Uint8Array))) return undefined;
   return { type, after, sequence };
 }
 
-function decodeChunkResponse(answer: unknown): ChunkResponse | undefined {
-  if (!isFields(answer)) return undefined;
-  return answer['type'] === 'staged' ? { type: 'staged' } : decodeRefused(answer);
+function decodeChunkResponse(response: unknown): ChunkResponse | undefined {
+  if (!isFields(response)) return undefined;
+  return response['type'] === 'staged' ? { type: 'staged' } : decodeRefused(response);
 }
 
-function decodeEndResponse(answer: unknown): EndResponse | undefined {
-  if (!isFields(answer)) return undefined;
-  const { type } = answer;
-  return type === 'installed' || type === 'not_needed' ? { type } : decodeRefused(answer);
+function decodeEndResponse(response: unknown): EndResponse | undefined {
+  if (!isFields(response)) return undefined;
+  const { type } = response;
+  return type === 'installed' || type === 'not_needed' ? { type } : decodeRefused(response);
 }
 
 export function refused(reason: string): SnapshotRefused {

@@ -112,8 +112,8 @@ export class SnapshotReceiver {
         continue;
       }
       if (this.#isFull(partition)) return { type: 'busy' };
-      const noRoom = this.#options.spaceRefusal(this.#outstandingBytes(node, begin));
-      if (noRoom !== undefined) return refused(noRoom);
+      const noSpace = this.#options.spaceRefusal(this.#outstandingBytes(node, begin));
+      if (noSpace !== undefined) return refused(noSpace);
       if (older?.is(node, begin)) return older.touched().go();
       return this.#startReception(node, begin, configuration);
     }
@@ -165,8 +165,8 @@ export class SnapshotReceiver {
       return Promise.resolve(refused('the chunk is out of order: restart the transfer'));
     if (this.#isFull(partition))
       return Promise.resolve(refused('too many other snapshots are being received: restart the transfer'));
-    const noRoom = this.#options.spaceRefusal(0);
-    if (noRoom !== undefined) return Promise.resolve(refused(noRoom));
+    const noSpace = this.#options.spaceRefusal(0);
+    if (noSpace !== undefined) return Promise.resolve(refused(noSpace));
     const records = reception.recordsOf(chunk);
     if (records === undefined) return Promise.resolve(refused('fragments are missing: restart the transfer'));
     const staged = this.#stage(reception, chunk, records);

@@ -43,7 +43,7 @@ export class SnapshotReception {
   #fragments: Buffer[] = [];
   #fragmentBytes = 0;
   #touchedAt: number;
-  #inFlight: { readonly last: Uint8Array; readonly answer: Promise<ChunkResponse> } | undefined;
+  #inFlight: { readonly last: Uint8Array; readonly response: Promise<ChunkResponse> } | undefined;
   #cancelExpiry: () => void = () => undefined;
   /** The response to 'snapshot.end', once that has arrived. */
   ending: Promise<EndResponse> | undefined;
@@ -88,7 +88,7 @@ export class SnapshotReception {
   /** The response to a chunk that is already staged or being staged. Undefined for a new one. */
   known(sequence: number, last: Uint8Array): Promise<ChunkResponse> | undefined {
     if (sequence === this.#nextSequence && this.#inFlight !== undefined) {
-      return sameKey(this.#inFlight.last, last) ? this.#inFlight.answer : conflictingChunk();
+      return sameKey(this.#inFlight.last, last) ? this.#inFlight.response : conflictingChunk();
     }
     if (sequence >= this.#nextSequence) return undefined;
     if (sequence === this.#nextSequence - 1 && !sameKey(this.#last, last)) return conflictingChunk();
@@ -119,9 +119,9 @@ export class SnapshotReception {
     return offset === this.#fragmentBytes ? Buffer.concat([...this.#fragments, records]) : undefined;
   }
 
-  /** Before `answer` settles, either `staged` is called or the reception ends. */
-  staging({ last }: SnapshotChunk, answer: Promise<ChunkResponse>): void {
-    this.#inFlight = { last: new Uint8Array(last), answer };
+  /** Before `response` settles, either `staged` is called or the reception ends. */
+  staging({ last }: SnapshotChunk, response: Promise<ChunkResponse>): void {
+    this.#inFlight = { last: new Uint8Array(last), response };
   }
 
   staged(last: Uint8Array, bytes: number): void {

@@ -124,7 +124,7 @@ export class SnapshotSender {
     const sendings = [...this.#sendings.values()].map(({ target, state }) =>
       describe(target, state.type, state.type === 'sending' ? state.held : undefined),
     );
-    const kept = [...this.#kept.all()].map(({ target, held }) => describe(target, 'resumable', held));
+    const kept = this.#kept.all().map(({ target, held }) => describe(target, 'resumable', held));
     return { bytesSent: this.#bytesSent, transfers: [...sendings, ...kept] };
   }
 
@@ -147,7 +147,6 @@ export class SnapshotSender {
     }
   }
 
-  /** Returns whether the transfer has started. */
   #start(sending: Sending): boolean {
     const { target } = sending;
     let held: HeldSnapshot;

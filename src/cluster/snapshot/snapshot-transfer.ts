@@ -56,7 +56,6 @@ export interface TransferPorts extends Caller {
   readonly onStaged: (bytes: number) => void;
 }
 
-/** The result of a step: either the attempt continues, or it is over. */
 type Step<Next> =
   | { readonly type: 'next'; readonly next: Next }
   | { readonly type: 'over'; readonly outcome: SnapshotOutcome };
@@ -89,7 +88,6 @@ export class SnapshotTransfer {
    */
   readonly #chunkMemory = new Scratch(0);
   #cancelled = false;
-  /** The pause before the next chunk. */
   #pauseMs = 0;
   #endWait: () => void = () => undefined;
 
@@ -133,21 +131,21 @@ export class SnapshotTransfer {
       configuration: configuration?.body ?? this.#ports.bootstrapConfiguration(this.#target.partition),
       machineState,
     };
-    const answer = await this.#call(snapshotBeginRpc, begin);
-    switch (answer.type) {
+    const response = await this.#call(snapshotBeginRpc, begin);
+    switch (response.type) {
       case 'go':
         // The receiver knows where to resume: it may have restarted, or staged a chunk whose response was lost.
-        this.#held.stagedAt = answer.after === null ? undefined : this.#ports.clock.monotonicMs();
-        if (answer.after === null) this.#held.bytesSent = 0;
-        return { type: 'next', next: { sequence: answer.sequence, after: answer.after, done: false } };
+        this.#held.stagedAt = response.after === null ? undefined : this.#ports.clock.monotonicMs();
+        if (response.after === null) this.#held.bytesSent = 0;
+        return { type: 'next', next: { sequence: response.sequence, after: response.after, done: false } };
       case 'not_needed':
       case 'busy':
       case 'refused':
       case 'failed':
       case 'cancelled':
-        return { type: 'over', outcome: answer };
+        return { type: 'over', outcome: response };
       default:
-        return unreachable(answer);
+        return unreachable(response);
     }
   }
 
@@ -170,8 +168,8 @@ export class SnapshotTransfer {
     rate.correct(records.length - limits.chunkBytes);
     assert(done || last !== undefined, 'a part of a snapshot without records is the last');
     if (last === undefined) return { type: 'next', next: { sequence, after, done: true } };
-    const answer = await this.#deliver({ sequence, after, last }, records);
-    if (answer.type !== 'staged') return { type: 'over', outcome: answer };
+    const response = await this.#deliver({ sequence, after, last }, records);
+    if (response.type !== 'staged') return { type: 'over', outcome: response };
     this.#held.bytesSent += records.length;
     onStaged(records.length);
     this.#held.stagedAt = clock.monotonicMs();
@@ -192,8 +190,8 @@ export class SnapshotTransfer {
     let offset = 0;
     for (; offset + chunkBytes < records.length; offset += chunkBytes) {
       const fragment = { ...head, offset, records: records.subarray(offset, offset + chunkBytes) };
-      const answer = await this.#call(snapshotFragmentRpc, fragment);
-      if (answer.type !== 'staged') return answer;
+      const response = await this.#call(snapshotFragmentRpc, fragment);
+      if (response.type !== 'staged') return response;
     }
     return this.#call(snapshotChunkRpc, { ...head, after, last, offset, records: records.subarray(offset) });
   }
@@ -216,20 +214,20 @@ export class SnapshotTransfer {
   async #end(last: Uint8Array | null): Promise<SnapshotOutcome> {
     const { keys, bytes } = this.#held.machineState;
     const end: SnapshotEnd = { ...this.#id, last, keys, bytes };
-    const answer = await this.#call(snapshotEndRpc, end);
-    return answer.type === 'installed' ? { type: 'installed', index: this.#id.index } : answer;
+    const response = await this.#call(snapshotEndRpc, end);
+    return response.type === 'installed' ? { type: 'installed', index: this.#id.index } : response;
   }
 
-  async #call<Request, Answer>(rpc: Rpc<Request, Answer>, request: Request): Promise<Answer | NoResponse> {
+  async #call<Request, Response>(rpc: Rpc<Request, Response>, request: Request): Promise<Response | NoResponse> {
     if (this.#isCancelled()) return { type: 'cancelled' };
-    let answer: Answer | undefined;
+    let response: Response | undefined;
     try {
-      answer = await call(this.#ports, this.#target.to.nodeId, rpc, request, this.#ports.limits.chunkTimeoutMs);
+      response = await call(this.#ports, this.#target.to.nodeId, rpc, request, this.#ports.limits.chunkTimeoutMs);
     } catch (failure) {
       return { type: 'failed', reason: `${rpc.name}: ${reasonOf(failure)}` };
     }
     if (this.#isCancelled()) return { type: 'cancelled' };
-    return answer ?? { type: 'failed', reason: `${rpc.name}: malformed response` };
+    return response ?? { type: 'failed', reason: `${rpc.name}: malformed response` };
   }
 }
 

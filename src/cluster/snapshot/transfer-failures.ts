@@ -13,7 +13,7 @@ interface Failures {
   warnedAt: number;
 }
 
-/** Fewer failures are expected of a receiver that restarts. */
+/** A receiver that merely restarts causes fewer failures than this. */
 const failuresMin = 3;
 /** A transfer that has not failed for this long is making progress, or is no longer needed. */
 const recentMs = 120_000;
@@ -29,7 +29,6 @@ export class TransferFailures {
     this.#logger = logger;
   }
 
-  /** The number of transfers that keep failing. */
   get count(): number {
     return [...this.#byTarget.values()].filter((failures) => this.#isFailing(failures)).length;
   }

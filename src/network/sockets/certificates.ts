@@ -50,7 +50,7 @@ export class Certificates {
     this.#scheduleCheck();
   }
 
-  /** Ask for each new connection. The object is replaced by a reload, and open connections are not affected. */
+  /** Read it for each new connection. A reload replaces the object and does not affect open connections. */
   get current(): Credentials {
     return this.#loaded.credentials;
   }

@@ -29,7 +29,7 @@ export function dial({ host, port, fallbackIp }: DialTarget, onBytes: OnBytes): 
 
 /**
  * Connects to a peer with mutual TLS. The socket emits 'secureConnect' only if the CA signed the peer's certificate and
- * that names `nodeId`. The host is not checked: the id is what matters, and it stays the same behind any proxy.
+ * it names `nodeId`. The host is not checked: the id is what matters, and it stays the same behind any proxy.
  */
 export function dialTls(
   { host, port, fallbackIp, nodeId }: DialTarget & { readonly nodeId: string },

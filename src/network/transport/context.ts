@@ -9,7 +9,7 @@ import type { PeerTls } from './peer-tls.ts';
 
 export interface TransportSelf {
   readonly nodeId: NodeId;
-  /** The highest that this build supports. */
+  /** The highest level that this build supports. */
   readonly featureLevel: number;
   readonly incarnation: number;
   /** 32 hex digits. */

@@ -16,10 +16,8 @@ const idBytes = 16;
 const nodeIdPattern = /^[A-Za-z0-9._-]{1,64}$/;
 const hexPattern = /^[0-9a-f]{32}$/;
 const noCluster = '0'.repeat(2 * idBytes);
-/** Longest reason that is sent with a refusal. */
 const reasonBytesMax = 512;
 
-/** Bytes of a hello's payload. */
 export function helloBytes(hello: Hello): number {
   return 4 + 2 + 2 + 1 + idBytes + 1 + hello.nodeId.length + 1 + hello.to.length + 8 + idBytes + 2;
 }

@@ -44,7 +44,6 @@ interface Inbound {
   readonly carriesRaft: boolean;
   /** At the handshake, the peer named no cluster and was unknown here. */
   readonly isStranger: boolean;
-  /** Requests whose handlers still run. */
   requestsRunning: number;
   /** The connection predates the cluster id, and closes once no request is running. */
   draining: boolean;
@@ -54,7 +53,7 @@ export interface ListenerPeers {
   /** Whether this node has the peer's address. */
   readonly isKnown: (peer: NodeId) => boolean;
   /** The peer has completed a handshake with this node. */
-  readonly onMet: (peer: NodeId) => void;
+  readonly onHandshake: (peer: NodeId) => void;
 }
 
 export class Listener {
@@ -185,7 +184,7 @@ export class Listener {
       connection.refuse(reason);
       return undefined;
     }
-    return this.#welcome(connection, hello);
+    return this.#establish(connection, hello);
   }
 
   #isStranger({ clusterId, nodeId }: Hello): boolean {
@@ -198,7 +197,7 @@ export class Listener {
     return strangers.length < this.#context.config.pendingConnectionsMax;
   }
 
-  #welcome(connection: Connection, hello: Hello): Inbound {
+  #establish(connection: Connection, hello: Hello): Inbound {
     const peer = hello.nodeId;
     const { lane, incarnation } = hello;
     // A peer has one outbound connection per lane, so any older one on this lane is stale. So are all connections from
@@ -223,7 +222,7 @@ export class Listener {
       draining: false,
     };
     this.#established.add(inbound);
-    this.#peers.onMet(peer);
+    this.#peers.onHandshake(peer);
     return inbound;
   }
 

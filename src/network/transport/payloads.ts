@@ -37,8 +37,8 @@ const emptyBinBytes = 1 + 1;
 export function encodeInPlace(payload: unknown): EncodedPayload {
   const ending = splitTail(payload);
   if (ending === undefined) return { head: encodePayload(payload), tail: noBytes };
-  const { emptied, tail } = ending;
-  const encoded = encoder.encodeSharedRef(emptied);
+  const { withoutTail, tail } = ending;
+  const encoded = encoder.encodeSharedRef(withoutTail);
   const end = encoded.length - emptyBinBytes;
   const head = Buffer.allocUnsafe(end + bin32HeaderBytes);
   head.set(encoded.subarray(0, end));
@@ -48,12 +48,12 @@ export function encodeInPlace(payload: unknown): EncodedPayload {
 }
 
 /** Returns the payload's final byte string, and the payload with an empty one in its place. */
-function splitTail(payload: unknown): { readonly emptied: unknown; readonly tail: Uint8Array } | undefined {
-  if (payload instanceof Uint8Array) return { emptied: noBytes, tail: payload };
+function splitTail(payload: unknown): { readonly withoutTail: unknown; readonly tail: Uint8Array } | undefined {
+  if (payload instanceof Uint8Array) return { withoutTail: noBytes, tail: payload };
   if (typeof payload !== 'object' || payload === null || Array.isArray(payload)) return undefined;
   const [name, tail] = Object.entries(payload).at(-1) ?? [];
   if (name === undefined || !(tail instanceof Uint8Array)) return undefined;
-  return { emptied: { ...payload, [name]: noBytes }, tail };
+  return { withoutTail: { ...payload, [name]: noBytes }, tail };
 }
 
 /** Decodes the rest of the frame as one msgpack value. Its byte strings are views of a copy, not of the frame. */

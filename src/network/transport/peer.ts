@@ -24,7 +24,7 @@ type PeerState =
   | { readonly type: 'closed' };
 
 /** A restart aborts one or two handshakes. A port without TLS aborts them all. */
-const cutsBeforeWarning = 4;
+const abortsBeforeWarning = 4;
 
 export class Peer {
   readonly bulk: BulkLane;
@@ -40,7 +40,7 @@ export class Peer {
   /** An established connection was lost, and no dial has yet shown whether the peer is alive. */
   #lossUnexplained = false;
   /** Consecutive handshakes that the peer aborted. */
-  #cuts = 0;
+  #aborts = 0;
   #droppedMessages = 0;
 
   constructor(address: PeerAddress, context: TransportContext) {
@@ -175,7 +175,7 @@ export class Peer {
     const { handlers, config } = this.#context;
     const { nodeId } = this.#address;
     const wasUnexplained = this.#lossUnexplained;
-    this.#countCuts(end);
+    this.#countAborts(end);
     if (end.type !== 'lost') this.#addressFailed(end);
     switch (end.type) {
       case 'lost':
@@ -200,9 +200,9 @@ export class Peer {
     }
   }
 
-  #countCuts({ type, reason }: OutboundEnd): void {
-    this.#cuts = type === 'cut_short' ? this.#cuts + 1 : 0;
-    if (this.#cuts < cutsBeforeWarning || !dialsTls(this.#context.tls)) return;
+  #countAborts({ type, reason }: OutboundEnd): void {
+    this.#aborts = type === 'cut_short' ? this.#aborts + 1 : 0;
+    if (this.#aborts < abortsBeforeWarning || !dialsTls(this.#context.tls)) return;
     const { nodeId, host, port } = this.#address;
     const message =
       'TLS handshake with peer failed repeatedly; check that it is running and that its tls.peer is not off';

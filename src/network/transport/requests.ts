@@ -71,8 +71,7 @@ export class RequestTable {
   add(id: number, timeoutMs: number): Promise<unknown> {
     return new Promise((resolve, reject) => {
       const cancelTimeout = this.#clock.after(timeoutMs, () => {
-        // Safety: a request that is still queued goes out with the next flush and may be executed, so it counts as
-        // sent.
+        // Safety: a queued request goes out with the next flush and may be executed, so it counts as sent.
         request.sent = true;
         this.fail(id, `no response within ${timeoutMs} ms`);
       });

@@ -101,7 +101,7 @@ class TcpNodeTransport implements TcpTransport {
     };
     // A peer that connects to this node is probably listening too, so dial it without waiting for the backoff.
     this.#listener = new Listener(this.#context, {
-      onMet: (peer) => this.#peers.get(peer)?.dialNow(),
+      onHandshake: (peer) => this.#peers.get(peer)?.dialNow(),
       isKnown: (peer) => this.#peers.has(peer),
     });
   }

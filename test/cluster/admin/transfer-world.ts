@@ -10,15 +10,15 @@ import { failure, hint, limits, onePartition, overTheWire, partition, type Fault
 import { VirtualClock } from '../virtual-clock.ts';
 import { serve } from '../../network/rpc/serve.ts';
 
-/** A replica that answers as its own state says, or as a test makes it. */
+/** A replica that responds from its own state, unless a test overrides the response. */
 class FakeReplica implements LocalReplicas, LocalLeaderships {
   hosted = true;
   knows: LeaderHint | undefined;
   stale: StaleValue | undefined;
-  /** Who was to lead, each time that this replica began to hand over. */
+  /** The target of each transfer that this replica started. */
   readonly begun: string[] = [];
   answer: (() => LocalTransfer) | undefined;
-  /** Of every transfer begun here. */
+  /** The state reported for every transfer started here. */
   standing: TransferState = 'under_way';
   readonly #nodeId: NodeId;
 
@@ -101,7 +101,7 @@ export class TransferWorld {
     }
   }
 
-  /** Asks the node `at` to see to it that `to` leads. */
+  /** Asks the node `at` to transfer the leadership to `to`. */
   move(
     at: string,
     to: string,
@@ -112,7 +112,7 @@ export class TransferWorld {
     return this.clock.until(this.node(at).transfers.transfer(wish), timeoutMs + 10_000);
   }
 
-  /** How often some replica began to hand over. */
+  /** The number of transfers that any replica started. */
   begun(): string[] {
     return [...this.#nodes].flatMap(([name, { replica }]) => replica.begun.map((to) => `${name}>${to}`));
   }

@@ -15,7 +15,7 @@ function withoutToken(world: AuthWorld): string[] {
   return [...new Set(world.nodes.all.map(({ nodeId }) => world.decision(nodeId, undefined)))];
 }
 
-/** Adds the node, and returns what it decides about a request without a token at its very first moment. */
+/** Adds the node, and returns its decision on a request without a token right after admission. */
 async function admit(world: AuthWorld, name: string): Promise<string> {
   const { nodes } = world;
   const admin = nodes.node(world.leader).admin() ?? expect.unreachable();

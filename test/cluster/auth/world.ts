@@ -15,7 +15,7 @@ import { Nodes, type NodesOptions } from '../../server/node/world.ts';
 
 export interface OpenWatch {
   readonly keys: string[];
-  /** The error code, or the type of another end. */
+  /** The error code, or else the outcome's type. */
   end: string | undefined;
 }
 

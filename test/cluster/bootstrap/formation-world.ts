@@ -8,25 +8,25 @@ import type { NodeId } from '../../../src/core/ports/ids.ts';
 import { VirtualClock } from '../virtual-clock.ts';
 import { serveNow } from '../../network/rpc/serve.ts';
 
-/** Where a founder dies: around the fsync of a phase, the first time it gets there. */
+/** Where an initial member crashes: around the first fsync of a phase. */
 export interface CrashPoint {
   readonly nodeId: string;
   readonly phase: 'prepared' | 'formed';
   readonly when: 'before' | 'after';
 }
 
-/** One request on its way; `deliver` hands it to whichever process its addressee runs by then. */
+/** A request in flight. `deliver` passes it to the receiver's current process. */
 export type Wire = (deliver: () => Promise<unknown>) => Promise<unknown>;
 
 export class Founder {
   readonly nodeId: NodeId;
   disk: FormationState = { phase: 'unformed' };
   levels: StoredLevels = { promised: 1, active: 1 };
-  /** Of the build that the next start runs. */
+  /** The feature level of the build that the next start runs. */
   supportedLevel = 2;
   starts = 0;
   process: Process | undefined;
-  /** The disk was emptied after the cluster had been formed somewhere. */
+  /** The disk was wiped after some member had formed the cluster. */
   forgotFormation = false;
 
   constructor(nodeId: NodeId) {
@@ -79,7 +79,7 @@ export class FoundingWorld {
     founder.process = process;
     process.formation.start().then(
       (result) => {
-        // A node in doubt stops; so does one that was refused.
+        // A quarantined or refused node stops.
         if (process.alive) process.result = result;
         if (result.type !== 'formed') process.alive = false;
       },

@@ -90,7 +90,7 @@ describe('crashes around every fsync', () => {
     [240, 120, 0],
   ] as const;
 
-  /** Runs a plan to its end. `emptied` loses its disk in its first crash; `forgot` says what had been on it. */
+  /** Runs a plan to its end. `emptied` loses its disk in its first crash, and `forgot` is the state that was lost. */
   async function run(plan: readonly CrashPoint[], startsAt: readonly number[], emptied?: string) {
     const world = new FoundingWorld(bootstrap(3));
     world.crashPoints.push(...plan);
@@ -257,7 +257,7 @@ describe('delayed requests', () => {
         for (const name of names) world.start(name);
         for (let faults = 0; faults < 8; faults++) {
           await world.clock.advance(random() * 400);
-          // One founder's disk survives everything: without any there is nothing left to protect.
+          // One member's disk always survives, because safety depends on that.
           const victim = world.founders[Math.floor(random() * 3)];
           if (victim === undefined) throw new Error('three founders');
           world.crash(victim);

@@ -1,6 +1,6 @@
 import type { BootstrapConfig } from '../../../src/config/config.ts';
 
-/** A founding list of nodes n1, n2, … with 12 partitions and replication factor 3 (1 when there are fewer nodes). */
+/** A bootstrap list of nodes n1, n2, … with 12 partitions and replication factor 3, or 1 with fewer nodes. */
 export function bootstrap(
   count: number,
   labels: (i: number) => Readonly<Record<string, string>> = () => ({}),

@@ -16,11 +16,11 @@ const all = ['n1', 'n2', 'n3', 'n4'];
 /** Nodes n1 to n4; the metadata group is on n1, n2 and n3. */
 class World {
   readonly clock = new VirtualClock();
-  /** n5 is only ever heard of. */
+  /** n5 appears only in records. */
   readonly down = new Set<string>(['n5']);
   readonly asked: string[] = [];
   readonly #nodes = new Map<string, { readonly map: LiveMap; readonly exchange: MapExchange }>();
-  /** What becomes of a request: `deliver` takes it there and brings the answer. */
+  /** Intercepts a request. `deliver` sends it and returns the response. */
   fault: (deliver: () => unknown, kind: string) => unknown = (deliver) => deliver();
 
   constructor() {

@@ -45,7 +45,7 @@ export class AdmissionWorld extends MetadataWorld {
     await this.clock.until(this.admission.step(), 60_000);
   }
 
-  /** n4 waits to be let in, and was asked for. */
+  /** n4 is waiting for admission, which has been requested. */
   async asked(name = 'n4', joiner = this.join(name)): Promise<Joiner> {
     expect(await this.begin(addition(name), joiner)).toBe(true);
     this.written.length = 0;
@@ -56,7 +56,7 @@ export class AdmissionWorld extends MetadataWorld {
     return this.state.nodes.get(name as NodeId)?.record;
   }
 
-  /** n3 lives nowhere any more, by the directory and by the groups themselves. */
+  /** Removes n3 from the directory and from all groups. */
   async purge(name = 'n3'): Promise<void> {
     for (const [partition, group] of this.groups) {
       const staying = [...group.voters].filter(([, host]) => host !== name);

@@ -15,7 +15,7 @@ describe('the check before admission', () => {
   test('accepts a waiting node, and contacts it at the given address', async () => {
     const { state } = world.join('n4');
     expect(await world.check(addition('n4'))).toEqual(state);
-    // And let go of: from then on the map has it, or it is none of ours.
+    // The contact is dropped again: from here on only the map provides the address.
     expect([world.contacts, world.written]).toEqual([['n4 127.0.0.1:7104', 'n4'], []]);
   });
 
@@ -191,7 +191,7 @@ describe('a wiped member', () => {
     const joiner = await world.asked('n3');
     expect(world.known('n3')).toMatchObject({ standing: 'joining', stay: 1 });
     await world.step();
-    // As many at a time as may move.
+    // At most `movesMax` at a time.
     expect(world.written).toEqual(['put move/0', 'put move/1']);
     for (const [partition, { record }] of world.state.moves) {
       expect(record).toMatchObject({ reason: 'purge' });

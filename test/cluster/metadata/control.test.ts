@@ -42,13 +42,13 @@ const operation: OperationStatus = {
 };
 const rebalance: ClusterChange = { type: 'rebalance' };
 
-/** A controller on each node, of which the leader's answers. */
+/** A controller on each node. Only the leader's responds. */
 class World {
   readonly clock = new VirtualClock();
   leader: LeaderHint | undefined = hint('n2', 3);
   outcome: ClusterChangeOutcome = { type: 'accepted', plan };
   operations: readonly OperationStatus[] = [operation];
-  /** What the controllers were asked, `n2 rebalance tried`. */
+  /** The requests that controllers received: node, change and `dryRun`. */
   readonly asked: [string, ClusterChange, boolean][] = [];
   fault: (deliver: () => Promise<unknown>) => Promise<unknown> = (deliver) => deliver();
   readonly #controls = new Map<string, Control>();

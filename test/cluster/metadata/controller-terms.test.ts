@@ -7,7 +7,7 @@ import { fourNodes } from './controller-world.ts';
 import { moveRecord, nodeRecord } from './samples.ts';
 
 describe('a controller that does not lead', () => {
-  /** There are a node to drain, a move and a node to be let in, and the controller was deposed before it could look. */
+  /** A drain, a move and an admission are pending, and the controller was deposed before its first pass. */
   async function busy(): Promise<ControllerWorld> {
     const world = await fourNodes();
     world.join('n5');
@@ -49,7 +49,7 @@ describe('a controller that does not lead', () => {
   test('it decides nothing in a term in which it has not read its group', async () => {
     const world = await fourNodes();
     world.leader = hint('n1', 5);
-    // Deposed before its leadership could be confirmed, and told of it only later.
+    // It is deposed before its leadership is confirmed, and learns that only later.
     let reads = 0;
     world.onConfirm = () => {
       reads += 1;

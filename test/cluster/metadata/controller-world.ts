@@ -10,9 +10,9 @@ import { addition } from './admission-world.ts';
 import { MetadataWorld } from './metadata-world.ts';
 
 export class ControllerWorld extends MetadataWorld {
-  /** Nodes that say nothing of themselves. */
+  /** Nodes that send no status report. */
   readonly mute = new Set<string>();
-  /** Nodes that still have something, though no group knows of it. */
+  /** Nodes that still report a replica that no group lists. */
   readonly clinging = new Set<string>();
   mostMoves = 0;
   readonly controller = new Controller({
@@ -45,7 +45,7 @@ export class ControllerWorld extends MetadataWorld {
     return this.ask({ type: 'remove_node', nodeId: name as NodeId }, dryRun);
   }
 
-  /** Lets time pass in which everything comes to rest. */
+  /** Advances time until the cluster has settled. */
   async rest(ms = 20_000): Promise<void> {
     for (let passed = 0; passed < ms; passed += 1000) await this.clock.advance(1000);
   }
@@ -54,7 +54,7 @@ export class ControllerWorld extends MetadataWorld {
     return this.map.node(name as NodeId)?.standing;
   }
 
-  /** How many replicas each node has, by the groups themselves. */
+  /** The number of replicas on each node, according to the groups. */
   loads(): Record<string, number> {
     const loads: Record<string, number> = {};
     for (const host of [...this.groups.values()].flatMap((group) => group.hosts())) {
@@ -105,7 +105,7 @@ export class ControllerWorld extends MetadataWorld {
   }
 }
 
-/** n4 is a member that has its share. */
+/** n4 is a member with its share of replicas. */
 export async function fourNodes(): Promise<ControllerWorld> {
   const world = new ControllerWorld();
   world.join('n4');

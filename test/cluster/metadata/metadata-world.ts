@@ -35,11 +35,11 @@ export const clusterId = 'c'.repeat(32);
 export const levels: LevelReport = { supported: 2, promised: 1, active: 1 };
 const n1 = 'n1' as NodeId;
 
-/** A node that waits to be let in, and is a member from then on. */
+/** A node that waits for admission, and is a member afterwards. */
 export class Joiner {
   state: JoinState;
   readonly admissions: Admission[] = [];
-  /** It is let in, and nobody hears of it. */
+  /** The node accepts its admission, but the response is lost. */
   answersLost = false;
 
   constructor(nonce: string, clusterName = 'demo') {
@@ -84,23 +84,23 @@ export class MetadataWorld {
   writeMs = 0;
   readonly replicas: LocalReplicas;
   readonly groups = new Map<PartitionId, FakeGroup>();
-  /** Partitions whose leader does not answer. */
+  /** Partitions whose leader does not respond. */
   readonly silent = new Set<PartitionId>();
   readonly up = new Set<string>(['n1', 'n2', 'n3']);
   readonly joiners = new Map<string, Joiner>();
-  /** `n4 127.0.0.1:7104`, and `n4` when it is let go. */
-  /** Nodes whose disks have little room left. */
+  /** `n4 127.0.0.1:7104` for a contact, and `n4` when it is dropped. */
+  /** Nodes that are low on disk space. */
   readonly low = new Set<string>();
   readonly contacts: string[] = [];
-  /** Transactions that went through, as `put node/n4 + delete move/3`. */
+  /** Committed transactions, as `put node/n4 + delete move/3`. */
   readonly written: string[] = [];
   readonly lost: string[] = [];
-  /** `3>n2`: partition 3 was to be led by n2. */
+  /** `3>n2`: a transfer of partition 3 to n2 was requested. */
   readonly transferred: string[] = [];
   readonly failures: unknown[] = [];
-  /** Who leads the metadata group. */
+  /** The leader of the metadata group. */
   leader: LeaderHint = hint('n1', 1);
-  /** Runs before a read that confirms that this node leads the metadata group is answered. */
+  /** Runs before the response to a read that confirms this node's metadata leadership. */
   onConfirm: () => void = () => undefined;
   /** Runs before a transaction is applied. */
   onWrite: () => void = () => undefined;
@@ -116,7 +116,7 @@ export class MetadataWorld {
       hosts: () => true,
       leader: (partition) => (partition === id(0) ? this.leader : hint('n1', 1)),
       execute: async (partition, request) => {
-        // A commit takes its time, in which others ask.
+        // A commit takes time, during which other requests arrive.
         if (request.type === 'write' && this.writeMs > 0) {
           await new Promise<void>((resolve) => void this.clock.after(this.writeMs, resolve));
         }
@@ -139,7 +139,7 @@ export class MetadataWorld {
     this.members = new GroupMembers({ questions, replicas: everywhere, groups: this.#localGroups() });
   }
 
-  /** All that the controller and its parts are made of. */
+  /** The ports of the controller and its components. */
   ports() {
     const { map, state, writer, members, clock, replicas } = this;
     const { placement } = defaults;
@@ -173,14 +173,14 @@ export class MetadataWorld {
     return group;
   }
 
-  /** A node of this name waits to be let in. */
+  /** Starts a node that waits for admission. */
   join(name: string, joiner = new Joiner(`nonce of ${name}`)): Joiner {
     this.joiners.set(name, joiner);
     this.up.add(name);
     return joiner;
   }
 
-  /** As if it had been written before. */
+  /** Stores a record as if it had been written earlier. */
   async record(...records: readonly MetadataRecord[]): Promise<void> {
     const changes = records.map((record): RecordChange => ({ type: 'put', record, revision: this.revisionOf(record) }));
     if ((await this.writer.write(changes, Infinity)) !== 'written') throw new Error('not written');

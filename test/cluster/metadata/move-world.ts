@@ -14,9 +14,9 @@ export interface ViewParts {
   readonly committed?: boolean;
   readonly leader?: number;
   readonly lastIndex?: number;
-  /** Of those that are not as a healthy member is: replicating, active, with all that the leader has. */
+  /** Overrides by replica id. By default a member is replicating, active and caught up. */
   readonly progress?: Readonly<Record<number, Partial<MemberProgress>>>;
-  /** The leader knows nothing of these yet. */
+  /** Members for which the leader has no progress yet. */
   readonly unknown?: readonly number[];
 }
 
@@ -54,16 +54,16 @@ export function viewOf(parts: ViewParts): GroupView {
   };
 }
 
-/** A group that commits what it is asked for. Learners come empty and catch up as they are let. */
+/** A group that commits every requested change. Learners start empty, and the test decides when they catch up. */
 export class FakeGroup {
   voters = new Map<number, string>();
   learners = new Map<number, string>();
   readonly caughtUp = new Set<number>();
-  /** Of the last change. */
+  /** The index of the last change. */
   index = 1;
   leader = 1;
   committed = true;
-  /** Newcomers have all at once. */
+  /** Learners catch up immediately. */
   quick = false;
   fewestVoters: number;
   #idMax = 0;
@@ -82,7 +82,7 @@ export class FakeGroup {
     return { ...viewOf({ ...members, progress, committed, leader }), index: this.index as LogIndex };
   }
 
-  /** As the core would refuse it, it is a failure of the test. */
+  /** Fails the test on a change that the Raft core would refuse. */
   apply(change: ConfigurationChange): void {
     this.index += 1;
     if (change.type === 'addLearner') {
@@ -108,7 +108,7 @@ export class FakeGroup {
     if (!this.voters.has(this.leader)) this.leader = change.voters[0] ?? 0;
   }
 
-  /** Where the voters are. */
+  /** The nodes of the voters. */
   hosts(): string[] {
     return [...this.voters.values()].toSorted();
   }

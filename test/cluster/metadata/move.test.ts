@@ -228,7 +228,7 @@ test('any move, even if redirected, ends with exactly its target and promotes no
       const sizes = [start, ...wishes.map(([target]) => target)].map(({ length }) => length);
       for (const [i, [target, stepsBeforeRetarget]] of wishes.entries()) {
         const isLast = i === wishes.length - 1;
-        // Each node comes and goes at most once, and each newcomer is waited for.
+        // Each node is added and removed at most once, and the move waits for each learner.
         let left = isLast ? 40 : stepsBeforeRetarget;
         for (; left > 0; left--) {
           const next = nextStep(group.view(), names(...target), {

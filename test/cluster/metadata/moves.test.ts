@@ -5,10 +5,10 @@ import type { MetadataRecord } from '../../../src/cluster/map/records.ts';
 import { MetadataWorld } from './metadata-world.ts';
 import { id, moveRecord, partitionRecord } from './samples.ts';
 
-/** Partition 1 is to go from n3 to n4. */
+/** Partition 1 is moving from n3 to n4. */
 class World extends MetadataWorld {
   confirmed = true;
-  /** Runs while it is asked whether this node still leads. */
+  /** Runs while this node's leadership is being confirmed. */
   onAsked: () => void | Promise<void> = () => undefined;
   readonly moves = new Moves({
     ...this.ports(),

@@ -21,7 +21,7 @@ import { viewOf } from './move-world.ts';
 import { id, moveRecord, names, nodeRecord, ofNodes, ofPartitions, partitionRecord } from './samples.ts';
 
 interface Parts {
-  /** Of n1, n2, …; all are up when left out. */
+  /** By node id. Default: up. */
   readonly standings?: Readonly<Record<string, NodeStanding>>;
   readonly down?: readonly string[];
   readonly low?: readonly string[];

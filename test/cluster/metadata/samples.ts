@@ -36,7 +36,7 @@ export function nodeRecord(name: string, rest: Partial<NodeRecord> = {}): NodeRe
   };
 }
 
-/** `hosts`: of replicas 1, 2, …, unless they are given as [replicaId, node]. */
+/** `hosts` are the nodes of replicas 1, 2, …, or pairs of [replicaId, node]. */
 export function partitionRecord(
   partition: number,
   epoch: number,

@@ -10,7 +10,7 @@ import { deleteOf, id, moveRecord, nodeRecord, partitionRecord, putOf } from './
 
 type Put = StateWrite & { readonly type: 'put' };
 
-/** Stored values in pages of a few keys, each read when the test lets it. */
+/** Stored values in small pages. The test decides when each read completes. */
 class World {
   readonly changes: MapChange[] = [];
   readonly failures: unknown[] = [];
@@ -30,7 +30,7 @@ class World {
     this.state.onApplied(() => (this.applied += 1));
   }
 
-  /** The oldest read that waits is answered, with what is stored now. */
+  /** Completes the oldest pending read with the values stored now. */
   async answerRead(): Promise<void> {
     this.#reads.shift()?.();
     await settle();

@@ -31,7 +31,7 @@ test('new zones receive replicas of partitions that were entirely in one zone', 
   const made = after(asked, planMoves(asked));
   expect(loads(asked.nodes, made)).toEqual([6, 6, 6, 6, 6]);
   expect(worse(asked.nodes, held, made)).toEqual([]);
-  // Three pairs in zone a each; the first to leave it undoes two of them, the second the last.
+  // Each partition has three pairs in zone a. The first replica to leave removes two pairs, and the second the last.
   expect(shared(asked.nodes, held).zones).toBe(30);
   expect(shared(asked.nodes, made).zones).toBeLessThanOrEqual(30 - 2 * 10);
 });

@@ -81,7 +81,7 @@ function compareJudged(a: Judged, b: Judged): number {
   return a.unevenness - b.unevenness || a.changes - b.changes;
 }
 
-/** All that there is to choose from. */
+/** Every possible assignment of leaders. */
 function* allChoices({ partitions, mayLead }: LeadersRequest, from = 0): Generator<readonly (NodeId | undefined)[]> {
   const partition = partitions[from];
   if (partition === undefined) {

@@ -10,7 +10,7 @@ const members = Array.from({ length: size }, (_, i) =>
   node(`n${i + 1}`, { labels: { zone: 'aabbcc'[i] ?? '', host: 'ghghgi'[i] ?? '' } }),
 );
 
-/** A move of a partition, where it can be made; or else a look at one of a few pairs, so that some are looked at often. */
+/** Moves a partition if possible, or else queries one of a few pairs, so that some pairs are queried often. */
 const event = fc.oneof(
   fc.record({ move: fc.nat({ max: 9 }), from: fc.nat({ max: size - 1 }), to: fc.nat({ max: size - 1 }) }),
   fc.record({ move: fc.constant(undefined), from: fc.nat({ max: 1 }), to: fc.integer({ min: 2, max: 3 }) }),

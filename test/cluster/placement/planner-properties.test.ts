@@ -18,7 +18,7 @@ const anyLabels = fc.oneof(
   fc.record({ zone: fc.constantFrom('a', 'b', 'c'), host: fc.constantFrom('g', 'h', 'i', 'j') }),
 );
 
-/** Nodes n1, n2, … of any kind; `gone` is known to partitions only. */
+/** Nodes n1, n2, … of any standing. `gone` appears only in partitions. */
 function anyNodes(labels: fc.Arbitrary<Readonly<Record<string, string>>>): fc.Arbitrary<readonly PlanNode[]> {
   const any = fc.record({
     labels,
@@ -38,7 +38,7 @@ function anyPartitions(members: readonly PlanNode[], replicas = { maxLength: 5 }
     .map((drawn) => drawn.map((held, i) => ({ id: i as PartitionId, replicas: held, bytes: i })));
 }
 
-/** Any cluster, however far from what it should be. */
+/** An arbitrary cluster, however unbalanced. */
 const anyRequest: fc.Arbitrary<PlanRequest> = anyNodes(anyLabels).chain((members) =>
   fc.record({
     nodes: fc.constant(members),
@@ -86,7 +86,7 @@ test('each partition reaches the replication factor, or gets all possible replic
         const takers = asked.nodes.filter((member) => member.standing === 'takes').length;
         const stay = staying(asked, made).length;
         expect(stay).toBe(Math.min(rf, kept + takers));
-        // What leaves stays only where nobody is free for it, and then it does stay.
+        // A leaving replica stays exactly when no node can take it.
         const leaving = old.replicas.length - staying(asked, old).length;
         expect(made.replicas.length - stay).toBe(Math.min(leaving, Math.max(0, rf - stay)));
         lacking ||= stay < rf;
@@ -158,7 +158,7 @@ test('rebalancing moves never make a partition share more zones, then hosts', ()
   );
 });
 
-/** What is due to each node, found by raising a level until all is shared out: each has the level times its weight, at most one of each. */
+/** Each node's quota, by water-filling: a common level times its weight, up to one replica of each partition. */
 function quotas(members: readonly PlanNode[], count: number, replicationFactor: number): readonly number[] {
   const at = (level: number): readonly number[] => members.map(({ weight }) => Math.min(count, level * weight));
   let [low, high] = [0, (count * members.length) / Math.min(...members.map(({ weight }) => weight))];

@@ -14,7 +14,7 @@ interface Timed<T> {
 }
 
 function timed<T>(work: () => T): Timed<T> {
-  // Processor time: who else runs on this machine does not count.
+  // CPU time, so that other processes on the machine do not count.
   const from = process.cpuUsage();
   const result = work();
   const { user, system } = process.cpuUsage(from);

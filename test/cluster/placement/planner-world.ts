@@ -19,7 +19,7 @@ export function nodes(count: number, labels: (i: number) => Readonly<Record<stri
   return Array.from({ length: count }, (_, i) => node(`n${i + 1}`, { labels: labels(i) }));
 }
 
-/** The same nodes, some of them of another standing. */
+/** The same nodes, some with another standing. */
 export function standing(members: readonly PlanNode[], changed: Record<string, PlanNode['standing']>): PlanNode[] {
   return members.map((member) => ({ ...member, standing: changed[member.nodeId] ?? member.standing }));
 }
@@ -33,7 +33,7 @@ export function partitions(...replicas: readonly string[]): readonly PlanPartiti
   }));
 }
 
-/** `count` partitions that nobody holds yet: planning gives them their first replicas. */
+/** `count` partitions without replicas. Planning places their first ones. */
 export function unplaced(count: number): readonly PlanPartition[] {
   return partitions(...Array.from({ length: count }, () => ''));
 }
@@ -52,7 +52,7 @@ export function settled(members: readonly PlanNode[], count: number, replication
   return after(asked, planMoves(asked));
 }
 
-/** The partitions once the plan is carried out. Throws where a move is not one that could be made. */
+/** The partitions once the plan is carried out. Throws on an impossible move. */
 export function after(asked: PlanRequest, plan: Plan): readonly PlanPartition[] {
   const byPartition = new Map<PartitionId, Planned[]>(asked.partitions.map(({ id }) => [id, []]));
   for (const move of plan.moves) byPartition.get(move.partition)?.push(move);

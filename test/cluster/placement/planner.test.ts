@@ -178,7 +178,7 @@ test('a weight changes: only the difference moves', () => {
 });
 
 test('replicas are passed along where no single move helps', () => {
-  // n1 has one too many and n2 one too few, but n2 holds all that n1 does: a third takes one of n1 and gives another to n2.
+  // n1 has one too many and n2 one too few, but n2 holds all of n1's partitions, so the move needs a third node.
   const members = [1, 3, 2, 2].map((weight, i) => node(`n${i + 1}`, { weight }));
   const asked = request(members, partitions('n1 n2', 'n1 n2', 'n3 n4', 'n3 n4'), { replicationFactor: 2 });
   const plan = planMoves(asked);

@@ -24,7 +24,7 @@ function logOf(entries: number, bytes = 100): LogSizes {
 }
 
 const KiB = 1024;
-/** No question is answered further off than the bytes between two marks, and the entry that crosses. */
+/** A query is off by at most the bytes between two marks, plus the entry that crosses a mark. */
 const markBytes = 64 * KiB;
 
 type Step =
@@ -49,7 +49,7 @@ const steps: fc.Arbitrary<Step> = fc.oneof(
   },
 );
 
-/** Knows every entry's bytes. */
+/** The reference model, which knows the size of every entry. */
 class SlowLog {
   firstIndex = 1;
   sizes: number[] = [];
@@ -66,7 +66,7 @@ class SlowLog {
     return this.bytesThrough(this.lastIndex) - this.bytesThrough(index - 1);
   }
 
-  /** Does the step here and there. */
+  /** Applies the step to both the model and `log`. */
   take(step: Step, log: LogSizes): void {
     const within = (part: number) => this.firstIndex + Math.floor(part * this.sizes.length);
     switch (step.type) {
@@ -115,7 +115,7 @@ describe('log size estimates', () => {
           expect(first).toBeLessThanOrEqual(slow.lastIndex + 1);
           expect(slow.bytesFrom(first)).toBeLessThanOrEqual(bytesMax + slack);
           if (first > slow.firstIndex) expect(slow.bytesFrom(first - 1)).toBeGreaterThan(bytesMax - slack);
-          // By its own account it is exact.
+          // It is exactly consistent with its own estimates.
           const own = (from: number) => log.bytes() - log.bytesThrough(at(from - 1));
           expect(own(first)).toBeLessThanOrEqual(bytesMax + 1e-3);
           if (first > slow.firstIndex) expect(own(first - 1)).toBeGreaterThan(bytesMax - 1e-3);
@@ -238,9 +238,9 @@ describe('a log is compacted', () => {
         const durableAppliedIndex = at(Math.min(durable, last));
         const pinnedIndex = pinned === undefined ? undefined : at(Math.min(pinned, last));
         const through = compactionPoint({ log, durableAppliedIndex, followers, pinnedIndex }, some);
-        // What is asked first never keeps anything from being compacted.
+        // The cheap check never prevents a compaction.
         if (through !== undefined) expect(isCompactionDue(log, some)).toBe(true);
-        // Slowly: an entry may go when nothing keeps it; the front goes as long as each entry may.
+        // The reference: the longest prefix of entries that no rule retains.
         const newest = (index: number) => log.bytes() - log.bytesThrough(at(index - 1));
         const wanted = (index: number) =>
           (pinnedIndex !== undefined && index > pinnedIndex) ||

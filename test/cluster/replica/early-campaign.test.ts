@@ -13,7 +13,7 @@ function tellGone(world: World, gone: NodeId): void {
   for (const [nodeId, replica] of world.replicas) if (nodeId !== gone) replica.peerGone(gone);
 }
 
-/** Who asks for votes from here on. */
+/** The nodes that request votes from here on. */
 function campaigners(world: World): Set<NodeId> {
   const asked = new Set<NodeId>();
   world.onSent = ({ from, message }) => {
@@ -32,7 +32,7 @@ describe('when the process of the leader is gone', () => {
     await world.settle();
     expect(world.leaders.get(n3)?.nodeId).toBe(n3);
     expect(world.leaders.get(n2)?.nodeId).toBe(n3);
-    // The other one had its turn only later, and then there was a leader.
+    // The other follower's turn came later, when there was already a leader.
     await world.advance(delayMs);
     expect([...asked]).toEqual([n3]);
     const put = world.put('n3', 'a', '1');
@@ -95,7 +95,7 @@ describe('no replica campaigns', () => {
     const asked = campaigners(world);
     world.node('n2').peerGone(n1);
     await world.settle();
-    // A read makes the leader speak.
+    // A read makes the leader send heartbeats.
     const get = world.get('n1', 'a');
     await world.settle();
     expect(get.outcomes).toHaveLength(1);

@@ -4,7 +4,7 @@ import type { NodeId } from '../../../src/core/ports/ids.ts';
 import { World } from './world.ts';
 
 const [n1, n2, n3] = ['n1', 'n2', 'n3'] as NodeId[] as [NodeId, NodeId, NodeId];
-/** Ten entries are kept, and old ones go three at a time. */
+/** Ten entries are retained, and older ones are compacted three at a time. */
 const tiny = { logKeepEntries: 10, compactEntriesMin: 3 };
 
 async function putMany(world: World, count: number): Promise<void> {
@@ -12,7 +12,7 @@ async function putMany(world: World, count: number): Promise<void> {
   await world.settle();
 }
 
-/** More than `stateFlushDelayMs`, so that what is applied is durable, and a heartbeat, so that followers know of it. */
+/** Longer than `stateFlushDelayMs`, so that applied state is durable, plus a heartbeat to tell the followers. */
 const aWhile = 6;
 
 describe('a log', () => {
@@ -81,7 +81,7 @@ describe('a log', () => {
     expect(world.node('n2').status().firstIndex).toBeGreaterThanOrEqual(12);
     expect(world.snapshotsDue).toEqual([]);
     await putMany(world, 100);
-    // Over more than one span of listening: each begins with nobody heard of.
+    // Spans several activity checks, each of which resets `recentlyActive`.
     for (let tick = 0; tick < 26; tick += 1) {
       await world.ticks(1);
       expect(world.node('n1').status().firstIndex).toBeLessThan(80);
@@ -91,7 +91,7 @@ describe('a log', () => {
     await world.ticks(aWhile);
     expect(world.snapshotsDue).toEqual([{ partition: 1, from: 1, to: { replicaId: 3, nodeId: n3 }, term: 1 }]);
     expect(world.node('n3').status().commitIndex).toBe(121);
-    // Nobody lacks anything any more.
+    // All followers have caught up.
     expect(world.node('n1').status().firstIndex).toBeGreaterThanOrEqual(111);
   });
 

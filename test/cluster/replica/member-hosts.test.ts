@@ -7,7 +7,7 @@ import type { NodeId } from '../../../src/core/ports/ids.ts';
 const id = (replicaId: number): ReplicaId => replicaId as ReplicaId;
 const node = (nodeId: string): NodeId => nodeId as NodeId;
 
-/** `givenOut`: by committed configurations, as far as this member knows. */
+/** `givenOut` is the highest id allocated by a configuration that this member knows to be committed. */
 function founded(givenOut = 2): MemberHosts {
   const members = [
     { replicaId: id(1), nodeId: node('n1') },

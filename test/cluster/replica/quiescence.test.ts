@@ -58,7 +58,7 @@ test('a quiesced leader that was replaced while isolated serves no read', async 
   const get = world.get('n1', 'a', 300);
   await world.settle();
   expect(get.outcomes).toEqual([]);
-  // Somebody waits here: time counts again.
+  // A pending read needs ticks, which enforce its deadline.
   await world.ticks(7);
   expect(get.outcomes).toEqual([{ type: 'not_leader' }]);
 });

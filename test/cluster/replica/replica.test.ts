@@ -60,7 +60,7 @@ describe('a write', () => {
     await world.elect('n1');
     world.stalled.add(n2);
     const puts = [];
-    // The first is being written; the others came one after the other, and wait for the next batch.
+    // The first is being written. The others arrived one by one and wait for the next batch.
     for (const key of ['a', 'b', 'c']) {
       puts.push(world.put('n1', key, 'one'));
       await world.settle();
@@ -119,7 +119,7 @@ describe('a write', () => {
     const world = await World.start();
     await world.elect('n1');
     const put = world.put('n1', 'a', 'one', 60_000);
-    // The followers get the entry; their answers get lost with the leader's connection.
+    // The followers get the entry, but their acknowledgements are lost with the leader's connection.
     world.node('n1').drive();
     world.storage('n1').flush();
     world.mail.forEach(({ from, to, message }) => world.node(to).receive(from, message));
@@ -144,7 +144,7 @@ describe('a write', () => {
     await world.settle();
     const leader = world.node('n1');
     for (const message of held) leader.receive(n2, message);
-    // Its disk may have been put back to an older state.
+    // Its disk may have been restored to an older state.
     leader.peerRestarted(n2);
     await world.settle();
     expect(held.map(({ type }) => type)).toContain('AppendEntriesResponse');
@@ -341,7 +341,7 @@ describe('when the state is written slowly', () => {
       puts.push(world.put('n1', `key ${i}`, 'x'.repeat(200)));
       await world.ticks(2);
     }
-    // The last one is known everywhere to be committed by the next heartbeat.
+    // The next heartbeat tells all followers that the last one is committed.
     await world.ticks(10);
     expect(puts.map(({ outcomes }) => outcomes[0]?.type)).toEqual(puts.map(() => 'result'));
     const { commitIndex, appliedIndex } = world.node('n3').status();

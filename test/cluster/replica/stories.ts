@@ -3,8 +3,8 @@ import type { NodeId } from '../../../src/core/ports/ids.ts';
 import type { World } from './world.ts';
 
 /**
- * n1 commits `a` = two with n2, and is gone before anybody hears that it is committed. n2 leads next, and its entries don't reach n3:
- * heartbeats do. Returns what n3 has after a second of that.
+ * n1 commits `a` = two with n2, and dies before a follower learns of the commit. n2 leads next, and only its
+ * heartbeats reach n3, not its entries. Returns n3's state one second later.
  */
 export async function staleUnderUnknowingLeader(
   world: World,

@@ -31,24 +31,24 @@ export class World {
   readonly leaders = new Map<NodeId, LeaderHint | undefined>();
   /** Sent and not yet delivered. */
   mail: Sent[] = [];
-  /** Nodes whose disks stall: their batches stay under way. */
+  /** Nodes whose disks stall: their batches stay in flight. */
   readonly stalled = new Set<NodeId>();
-  /** Nodes that nothing leaves or reaches. */
+  /** Isolated nodes. */
   readonly cut = new Set<NodeId>();
-  /** What gets lost on its way. */
+  /** Selects the messages to drop. */
   isLost: (sent: Sent) => boolean = () => false;
-  /** Sees what leaves a replica. */
+  /** Observes every message that a replica sends. */
   onSent: (sent: Sent) => void = () => undefined;
-  /** Sees what one node asks another of a snapshot. */
+  /** Observes every snapshot request. */
   onRequest: (kind: string) => void = () => undefined;
-  /** Nodes that are known to have little room left, and what is said of it. */
+  /** Nodes that are low on disk space, each with its message. */
   readonly lowDisks = new Map<NodeId, string>();
   /** Term stamps for the replicas that are hosted from now on. */
   readonly stamps = new Map<NodeId, TermStampService>();
   readonly members: readonly ReplicaDescriptor[];
-  /** Followers that need what a leader's log no longer has. */
+  /** Followers that need compacted entries. */
   readonly snapshotsDue: SnapshotDue[] = [];
-  /** Nodes whose state databases stall: what they have applied stays in memory. */
+  /** Nodes whose state databases stall: applied state stays in memory. */
   readonly stateStalled = new Set<NodeId>();
   readonly snapshots = new Map<NodeId, Snapshots>();
   readonly #limits: Partial<Limits>;
@@ -94,7 +94,7 @@ export class World {
     },
   };
 
-  /** `replicaId`: of a later stay than the founder's. */
+  /** `replicaId` replaces the initial member's id, as after a rejoin. */
   host(nodeId: NodeId, limits: Partial<Limits> = this.#limits, replicaId?: number): Replica {
     const founder = this.members.find((member) => member.nodeId === nodeId) as ReplicaDescriptor;
     const self = { nodeId, replicaId: (replicaId ?? founder.replicaId) as ReplicaId };
@@ -112,7 +112,7 @@ export class World {
         ...defaults.raft,
         ...defaults.state,
         pendingBytesMax: defaults.storage.pendingBytesMax,
-        // Tests count entries by writes; those that are about sharing one ask for it.
+        // Most tests expect one entry per write. Tests of batching enable it themselves.
         joinedBytesMax: 0,
         ...limits,
       },
@@ -150,7 +150,7 @@ export class World {
     return this.storages.get(name as NodeId) as MemoryStorage;
   }
 
-  /** Runs until nothing moves any more: mail delivered, batches durable. */
+  /** Runs until all messages are delivered and all batches are durable. */
   async settle(): Promise<void> {
     while (await this.#turn());
   }
@@ -164,13 +164,13 @@ export class World {
     }
   }
 
-  /** Lets `byMs` pass without a tick: timers that fall due run. */
+  /** Advances time by `byMs` and runs timers, without a tick. */
   async advance(byMs: number): Promise<void> {
     this.now += byMs;
     await this.settle();
   }
 
-  /** The process of `name` is gone, and so are its connections; its disk stays. */
+  /** Kills the process of `name` and its connections. Its disk survives. */
   async kill(name: string): Promise<void> {
     const nodeId = name as NodeId;
     this.replicas.delete(nodeId);
@@ -179,7 +179,7 @@ export class World {
     this.storages.set(nodeId, await this.storage(name).crash({ incarnation: (this.#incarnation += 1) }));
   }
 
-  /** Ticks only until `name` is known to lead by itself. */
+  /** Ticks until `name` considers itself the leader. */
   async elect(name: string): Promise<Replica> {
     for (let i = 0; i < 100; i += 1) {
       if (this.leaders.get(name as NodeId)?.nodeId === name) return this.node(name);
@@ -213,7 +213,7 @@ export class World {
     return this.#ask((answer) => this.node(name).read(query, this.now + timeoutMs, answer));
   }
 
-  /** As a node has them: one sender and one receiver, joined to the replica. */
+  /** One snapshot sender and one receiver, connected to the replica as on a node. */
   #snapshotsOf(nodeId: NodeId): Snapshots {
     const storage = this.storages.get(nodeId) as MemoryStorage;
     const { clock } = this;
@@ -281,13 +281,13 @@ export class World {
         moved = true;
       }
     }
-    // What waits for promises alone (the steps of a snapshot's transfer) gets on.
+    // Lets work that waits only for promises, such as a snapshot transfer, continue.
     await new Promise((resolve) => setImmediate(resolve));
     return moved || this.mail.length > 0 || this.#dirty.size > 0;
   }
 }
 
-/** What a request came to: empty while it waits, and never more than one. */
+/** The outcomes of a request: none while it waits, and never more than one. */
 export interface Asked {
   readonly outcomes: ReplicaOutcome[];
 }

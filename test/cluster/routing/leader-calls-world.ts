@@ -28,7 +28,7 @@ interface AskOptions {
   readonly id?: number;
 }
 
-/** What a leader on this node would say of its group, and was asked to change. */
+/** The view that a leader on this node reports, and the changes that it was asked for. */
 class FakeGroups {
   view: GroupView | undefined;
   changed: { readonly ifIndex: number; readonly change: ConfigurationChange }[] = [];
@@ -50,9 +50,9 @@ interface WorldNode {
   readonly groups: FakeGroups;
   readonly hints: LeaderHints;
   readonly replica: FakeReplica;
-  /** "What is twice that?" */
+  /** A call that doubles a number. */
   readonly double: LeaderCall<Fields & { readonly of: number }, Doubled>;
-  /** Questions that came to this node while it led, and the time that they were given. */
+  /** The calls that this node served as leader, and the time that each was given. */
   readonly answered: { readonly of: number; readonly leftMs: number }[];
 }
 

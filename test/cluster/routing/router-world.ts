@@ -45,7 +45,7 @@ export function failure(sent: boolean): RequestFailure & Error {
   return Object.assign(new Error(reason), { type: 'request_failure' as const, sent, reason });
 }
 
-/** A replica that answers as its own state says, or as a test makes it. */
+/** A replica that responds from its own state, unless a test overrides the response. */
 export class FakeReplica implements RoutedReplicas {
   hosted = true;
   knows: LeaderHint | undefined;
@@ -82,7 +82,7 @@ export class FakeReplica implements RoutedReplicas {
   }
 }
 
-/** What a leader in `term` answers when all goes well. */
+/** A successful response from a leader in `term`. */
 export function success(
   nodeId: string,
   term: number,
@@ -108,7 +108,7 @@ interface WorldNode {
   readonly replica: FakeReplica;
 }
 
-/** What a test does to one request on the wire: `deliver` takes it to the addressee and brings its answer. */
+/** Intercepts a request. `deliver` sends it and returns the response. */
 export type Fault = (deliver: () => Promise<unknown>, to: NodeId, payload: unknown) => Promise<unknown>;
 
 export class World {

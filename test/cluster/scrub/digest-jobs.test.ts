@@ -69,7 +69,7 @@ class World {
     return serveNow(this.takings, `digest.${kind}`, { ...id, ...more }, from) as ReturnType<World['ask']>;
   }
 
-  /** Asks now and then, for so long at most. */
+  /** Polls for the result, for at most `withinMs`. */
   async taken(more: object = {}, withinMs = 3000): Promise<ReturnType<World['ask']>> {
     for (let waitedMs = 0; ; waitedMs += 100) {
       const answer = this.ask('result', more);

@@ -20,12 +20,12 @@ function digestOf(text: string, version = 1): StateDigest {
   return { version, sum: Buffer.from(text), records: 3, bytes: 300, miscounted: undefined };
 }
 
-/** Of n1, which leads, n2 and n3; and n4, where a learner lives. */
+/** The voters are n1, which leads, n2 and n3. A learner is on n4. */
 class World {
   readonly clock = new VirtualClock();
   readonly asked: string[] = [];
   readonly ended: unknown[] = [];
-  /** What a node answers; rejects where it has none. */
+  /** Each node's response. Rejects if the node has none. */
   readonly begins = new Map<string, unknown>();
   readonly results = new Map<string, unknown>();
   own: DigestJobStatus | 'busy' | 'passed' = { type: 'taken', digest: digestOf('same') };
@@ -70,7 +70,7 @@ class World {
     );
   }
 
-  /** What it comes to, and how long that takes. */
+  /** The round's outcome and duration. */
   async run(round = this.round()): Promise<{ readonly outcome: RoundOutcome; readonly tookMs: number }> {
     return this.clock.until(round.run(), 60_000);
   }

@@ -11,17 +11,17 @@ import { Clients } from '../../server/node/clients.ts';
 import { Nodes, p1, type NodesOptions } from '../../server/node/world.ts';
 
 const scrub = { everyMs: 2000, retryMs: 200, askEveryMs: 50, trapTimeoutMs: 500, askTimeoutMs: 300, silenceMs: 1000 };
-/** Some rounds: each group's first one comes within one period, and is in the way of the other group's now and then. */
+/** Time for several rounds. Each group's first starts within one period, and may collide with the other group's. */
 const roundsMs = 4 * scrub.everyMs;
 
 interface DigestWorld {
   readonly nodes: Nodes;
   readonly leader: string;
-  /** Two of three. */
+  /** The two other nodes. */
   readonly followers: readonly [string, string];
 }
 
-/** Of three, with forty keys, all in tables. */
+/** Three nodes with forty keys, all flushed to tables. */
 async function start(settings: NodesOptions['settings'] = {}): Promise<DigestWorld> {
   const nodes = await Nodes.start({ settings: { scrub, ...settings } });
   await new Clients(nodes, new Random(1, 'clients')).write(40);
@@ -32,7 +32,7 @@ async function start(settings: NodesOptions['settings'] = {}): Promise<DigestWor
   return { nodes, leader: 'n1', followers: ['n2', 'n3'] };
 }
 
-/** The stored record of another key's value, as the key had it before: whole, by all that it says of itself. */
+/** The key's stored record. Written back later, it is outdated but passes its checksum. */
 function older(nodes: Nodes, name: string, key: string): Buffer {
   const stored = nodes.node(name).disk.storedValue(p1, Buffer.from(key));
   if (stored === undefined) throw new Error(`${key} is not stored`);
@@ -128,7 +128,7 @@ describe('with identical replicas', () => {
   });
 });
 
-/** Another follower is killed, and is away for so long that it needs a snapshot; or the leadership moves. */
+/** Another follower is down for so long that it needs a snapshot, or the leadership moves. */
 function disturb(nodes: Nodes, random: Random): void {
   const [leader] = nodes.leaders();
   const followers = nodes.all.filter(({ nodeId }) => nodeId !== leader && nodes.node(nodeId).replica(p1) !== undefined);
@@ -151,7 +151,7 @@ function changeMembers(nodes: Nodes, random: Random): void {
 }
 
 interface Seen {
-  /** States that were summed up, by how the members' states lay then. */
+  /** The number of comparisons, by the state areas that the members used at the time. */
   readonly compared: Map<'in one area' | 'in both areas', number>;
   readonly members: Set<number>;
 }

@@ -8,7 +8,7 @@ import { VirtualClock } from '../virtual-clock.ts';
 const transferees = ['n2', 'n3'] as NodeId[];
 const attemptMs = 600;
 
-/** It leads until one of those that are able has been asked for 10 ms. */
+/** Leads until 10 ms after a transfer to an able transferee has started. */
 class Led {
   readonly clock = new VirtualClock();
   readonly asked: NodeId[] = [];

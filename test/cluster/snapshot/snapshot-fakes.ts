@@ -69,14 +69,14 @@ export function machineState(index: number, state: ReadonlyMap<string, string>):
   return { appliedIndex: index, appliedTerm: 2, logTime: 77, keys: state.size, bytes, expiring: 0, remembered: 0 };
 }
 
-/** Staging areas of one node that notice being asked for two things at once. */
+/** The staging areas of one node, which detect concurrent operations. */
 export class Staging implements SnapshotStaging {
   readonly staged = new Map<PartitionId, Map<string, string>>();
   readonly completed = new Map<
     PartitionId,
     { machineState: MachineState; configuration: StoredConfiguration | undefined }
   >();
-  /** What broke the rule that one thing is asked for at a time. */
+  /** The operations that overlapped another. */
   readonly overlaps: string[] = [];
   begun = 0;
   chunks = 0;

@@ -76,7 +76,7 @@ describe('a receiver', () => {
     expect(await scene.ask('chunk', second)).toEqual(noRoom);
     expect(await scene.ask('begin', begin)).toEqual(noRoom);
     expect(scene.node.staging.chunks).toBe(1);
-    // What it has already needs no more room.
+    // Data that is already staged needs no more space.
     scene.node.roomBytes = state.bytes - 1;
     expect(await scene.ask('begin', begin)).toEqual(go(key('b'), 1));
     expect(await scene.ask('chunk', second)).toEqual(staged);

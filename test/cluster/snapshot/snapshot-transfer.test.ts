@@ -48,7 +48,7 @@ describe('a snapshot transfer', () => {
       return chunks.slice(1).map((at, before) => at - (chunks[before] ?? 0));
     };
     const [quick, slow] = [await pausesAt(1), await pausesAt(41)];
-    // Each takes three times what it takes alone; of that, forty milliseconds more are on their way.
+    // With its pause, each chunk takes three times its own duration, which is 40 ms longer on the slow link.
     for (const [chunk, ms] of slow.entries()) expect(ms - (quick[chunk] ?? 0)).toBe(3 * 40);
   });
 

@@ -37,14 +37,14 @@ const founders: Configuration = {
 };
 export const founding = encodeConfiguration(founders);
 
-/** A node that receives. `installed`: what its replica became by snapshots. */
+/** A receiving node. `installed` lists the snapshots that its replica installed. */
 export class Receiving {
   readonly staging: Staging;
   readonly installed: (StagedSnapshot & { state: Map<string, string> })[] = [];
   wanted: SnapshotWanted = { type: 'yes' };
-  /** By its snapshots or otherwise. */
+  /** Advanced by snapshots or by the test. */
   readonly appliedIndex = new Map<PartitionId, number>();
-  /** What its disk still takes. */
+  /** Free disk space. */
   roomBytes = Infinity;
   installs: InstallOutcome = 'installed';
   installMs = 1;
@@ -57,7 +57,7 @@ export class Receiving {
     this.receiver = this.#start();
   }
 
-  /** The process is started anew: what was staged is still on its disk. */
+  /** Restarts the process. Staged data stays on its disk. */
   restart(): void {
     this.receiver.stop();
     this.receiver = this.#start();
@@ -92,7 +92,7 @@ export interface Sent {
   readonly at: number;
 }
 
-/** What becomes of one request. `late`: it arrives so long after its sender has given up, or the connection was lost. */
+/** The fate of one request. With `late`, it arrives that long after the sender timed out or lost the connection. */
 export type Fate = 'arrives' | 'lost' | 'answer_lost' | 'twice' | 'cut' | { readonly lateMs: number };
 
 export class World {
@@ -101,7 +101,7 @@ export class World {
   readonly sources = new Map<PartitionId, Source>();
   readonly sent: Sent[] = [];
   fate: (sent: Sent) => Fate = () => 'arrives';
-  /** Chunks that the sender waits for an answer to, by receiver: now, and at most. */
+  /** Unacknowledged chunks by receiver: the current number and the peak. */
   chunksUnderWay = 0;
   chunksUnderWayMax = 0;
   readonly outcomes: SnapshotOutcome[] = [];
@@ -160,7 +160,7 @@ export class World {
         if (fate === 'cut') return fail('connection lost');
         if (fate === 'lost') return;
         const deliver = async () => {
-          // As the bulk lane has it: what was sent is what the sender's memory holds, and the receiver is only lent it.
+          // As on the bulk lane, the bytes are read from the sender's memory and only lent to the receiver.
           const lent = structuredClone(payload);
           const answer = await serve(this.node(to).receiver, kind, lent, from);
           for (const part of Object.values(lent)) if (part instanceof Uint8Array) part.fill(0xdb);

@@ -5,7 +5,7 @@ import { World } from '../replica/world.ts';
 
 const [n1, n2, n3] = ['n1', 'n2', 'n3'] as NodeId[] as [NodeId, NodeId, NodeId];
 const tiny = { logKeepEntries: 10, compactEntriesMin: 3 };
-/** So long that a leader gives up listening for a silent follower, and no longer keeps its log for it. */
+/** Long enough that a leader considers a follower unresponsive, and no longer retains its log for it. */
 const forgotten = 26;
 const aWhile = 6;
 
@@ -14,7 +14,7 @@ async function putMany(world: World, name: string, count: number): Promise<void>
   await world.settle();
 }
 
-/** n3 was cut off while n1 and n2 went so far on that their logs no longer reach back. */
+/** n3 was isolated while n1 and n2 compacted the entries that it needs. */
 async function worldWithLaggard(snapshots: Parameters<typeof World.start>[2] = {}): Promise<World> {
   const world = await World.start(undefined, tiny, snapshots);
   await world.elect('n1');
@@ -56,7 +56,7 @@ describe('a follower that lacks compacted entries', () => {
       ).toString(),
     ).toBe('v49');
 
-    // It takes entries again, and its word counts for a majority.
+    // It accepts entries again, and counts towards a majority.
     world.cut.add(n2);
     const put = world.put('n1', 'after', 'x');
     await world.settle();
@@ -84,7 +84,7 @@ describe('a follower that lacks compacted entries', () => {
     await putMany(world, 'n1', 1);
     await world.ticks(aWhile);
     const { logTime } = world.node('n1').machineState();
-    // Heartbeats carry log time as well, and tell nothing here.
+    // Heartbeats carry log time too, so it is removed from them.
     world.onSent = ({ message }) => {
       if (message.type === 'Heartbeat') Object.assign(message, { logTime: 0 });
     };
@@ -146,7 +146,7 @@ describe('a follower that lacks compacted entries', () => {
     expect(world.node('n3').status().commitIndex).toBeLessThan(10);
     world.onRequest = note;
     world.cut.delete(n3);
-    // The sender waits for `retryDelayMs` before it says that the transfer came to nothing.
+    // The sender reports the failure only after `retryDelayMs`.
     await world.ticks(20);
     expect(world.node('n3').machineState()).toEqual(world.node('n1').machineState());
     expect(world.snapshotsDue).toHaveLength(2);
@@ -168,7 +168,7 @@ describe('a follower that lacks compacted entries', () => {
     expect(world.node('n1').status().lastIndex).toBeGreaterThan(lastIndex + 40);
     await world.ticks(80);
     expect(world.node('n3').machineState()).toEqual(world.node('n1').machineState());
-    // One was enough.
+    // One snapshot was enough.
     expect(world.snapshotsDue).toHaveLength(1);
   });
 
@@ -187,7 +187,7 @@ describe('a follower that lacks compacted entries', () => {
 });
 
 describe('a client of a replica that installs a snapshot', () => {
-  /** n1 led, was cut off with a write that nobody got, and comes back to a log that n2 has compacted. */
+  /** n1 led, was isolated with an unreplicated write, and returns after n2 has compacted its log. */
   async function oldLeaderWithWrite(): Promise<{
     readonly world: World;
     readonly lost: { readonly outcomes: unknown[] };

@@ -99,7 +99,7 @@ describe('a bulk connection', () => {
     bulk.sendHello(helloFrom(nodeB, nodeA, { lane: 'bulk' }));
     bulk.socket.pause();
     await until('up', () => bulkUp(a));
-    // What the kernel takes is not ours to bound: it is filled first.
+    // The queue limit does not cover the kernel's buffers, so fill those first.
     const failures: unknown[] = [];
     await until('the queue is full', () => {
       waiting.push(chunk());
@@ -226,9 +226,9 @@ interface Play {
   readonly bulk?: 'silent' | 'as main';
 }
 
-/** Node a connected to a peer that reads and, but for its hellos, says nothing. */
+/** Node a, connected to a peer that reads but sends only hellos. */
 async function startTowards(changes: NodeChanges = {}, play: Play = {}): Promise<[TcpTransport, RawListener]> {
-  // Nobody answers pings here.
+  // This peer does not respond to pings.
   const config = play.main === 'answering' ? quickConfig : { ...quickConfig, silenceTimeoutMs: 60_000 };
   const [a, listener] = await bed.startTowards(
     (peer) => {

@@ -30,7 +30,7 @@ function memoryNetwork(): ContractNetwork {
     start: (nodes) => Promise.resolve(new Map([...nodes].map(([nodeId, witness]) => [nodeId, join(nodeId, witness)]))),
     kill: (nodeId) => Promise.resolve(running.get(nodeId)?.close()),
     restart: (nodeId, witness) => Promise.resolve(join(nodeId, witness)),
-    // Longer than a machine that others keep busy takes to encode two dozen mebibytes.
+    // Longer than a busy machine takes to encode 24 MiB.
     slowBulk: ({ from, to }) => network.setLink({ from, to }, { bulkDelayMs: 250 }),
     stop: () => Promise.resolve(running.forEach((transport) => transport.close())),
   };

@@ -7,11 +7,11 @@ import { append, group, heartbeat, nodeA, nodeB, nodeC, until, Witness } from '.
 export interface ContractNetwork {
   /** Nodes that know each other, in the order of the handlers. */
   start(nodes: ReadonlyMap<NodeId, Witness>): Promise<ReadonlyMap<NodeId, Transport>>;
-  /** The node is gone without a word. */
+  /** Kills the node without notice. */
   kill(nodeId: NodeId): Promise<void>;
   /** A killed node comes back under its old address. */
   restart(nodeId: NodeId, witness: Witness): Promise<Transport>;
-  /** Many bulk requests take their time, where they don't by themselves. */
+  /** Slows the bulk lane in implementations where it would otherwise be instant. */
   slowBulk(link: { readonly from: NodeId; readonly to: NodeId }): void;
   stop(): Promise<void>;
 }
@@ -138,7 +138,7 @@ export function transportContract(name: string, makeNetwork: () => ContractNetwo
 
     it('carries requests on the bulk lane like any other, and no message waits for them', async () => {
       const mebibyte = Buffer.alloc(1 << 20, 7);
-      // By itself: `toEqual` takes seconds for a mebibyte.
+      // Compared directly, because `toEqual` takes seconds for 1 MiB.
       expect(mebibyte.equals((await a.request(nodeB, 'chunk', mebibyte, 5000, 'bulk')) as Uint8Array)).toBe(true);
       network.slowBulk({ from: nodeA, to: nodeB });
       witnessB.answer = (_, payload) => Promise.resolve((payload as Uint8Array).length);
@@ -235,7 +235,7 @@ export function transportContract(name: string, makeNetwork: () => ContractNetwo
   });
 }
 
-/** How the request failed; an answer, or another error, fails the test. */
+/** The request's failure. A response or another error fails the test. */
 export async function failureOf(request: Promise<unknown>): Promise<Pick<RequestFailure, 'sent' | 'reason'>> {
   const failure: unknown = await request.then(
     (value) => {
@@ -255,7 +255,7 @@ function allConnected(transports: ReadonlyMap<NodeId, Transport>): boolean {
   );
 }
 
-/** What all of `bytes` are; undefined when they differ. */
+/** The value that all bytes have. Undefined if they differ. */
 function onlyByteOf(bytes: Uint8Array = new Uint8Array()): number | undefined {
   const [first] = bytes;
   return bytes.every((byte) => byte === first) ? first : undefined;

@@ -23,7 +23,7 @@ import {
   Witness,
 } from './world.ts';
 
-/** A connection that ends does so for another reason. */
+/** Rules out the idle timeout as the reason for a closed connection. */
 const neverSilent = { config: { ...quickConfig, silenceTimeoutMs: 60_000 } };
 
 let witness: Witness;

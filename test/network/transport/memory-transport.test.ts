@@ -5,7 +5,7 @@ import { MemoryNetwork, type MemoryTransport } from './memory-transport.ts';
 import { failureOf } from './contract.ts';
 import { append, group, heartbeat, nodeA, nodeB, nodeC, Witness } from './world.ts';
 
-/** Time stands still until `advance`. */
+/** Time moves only in `advance`. */
 class ManualClock implements Clock {
   #now = 0;
   #timers: { readonly at: number; readonly callback: () => void }[] = [];
@@ -24,7 +24,7 @@ class ManualClock implements Clock {
     return () => (this.#timers = this.#timers.filter((other) => other !== timer));
   }
 
-  /** Runs what is due, earliest first, in the order it was asked for; then lets promises settle. */
+  /** Runs timers in order of time and then of creation, and lets promises settle. */
   async advance(ms: number): Promise<void> {
     const end = this.#now + ms;
     for (;;) {

@@ -11,7 +11,7 @@ const partition = 0x01020304 as PartitionId;
 const envelope = { from: 5 as ReplicaId, to: 6 as ReplicaId, term: 9 as Term };
 /** Partition, from, to, term: what follows the type byte in every message below. */
 const envelopeHex = '01020304 00000005 00000006 0000000000000009';
-/** What a message of no group begins with. */
+/** The start of a node-level message. */
 const partitionHex = '01020304';
 const index = (value: number): LogIndex => value as LogIndex;
 const term = (value: number): Term => value as Term;

@@ -40,7 +40,7 @@ it('agrees with the decoder on what is a complete value', () => {
   fc.assert(
     fc.property(fc.uint8Array({ minLength: 1, maxLength: 12 }), (bytes) => {
       const accepted = succeeds(() => checkMsgpack(Buffer.from(bytes)));
-      // The decoder refuses more: map keys that are no strings, times that are none.
+      // The decoder is stricter: it also rejects non-string map keys and invalid timestamps.
       if (succeeds(() => decode(bytes))) expect(accepted).toBe(true);
       if (!accepted) expect(succeeds(() => decode(bytes))).toBe(false);
     }),

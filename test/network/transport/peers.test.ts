@@ -214,7 +214,7 @@ describe('a peer whose connection was lost', () => {
     await until('up', () => a.connected(nodeB));
     listener.peers[0]?.socket.destroy();
     await until('up again', () => listener.peers.length === 2 && a.connected(nodeB));
-    // What listens goes with the connection that `setClusterId` gives up.
+    // The listener closes together with the connection that `setClusterId` drops.
     const closed = listener.close();
     a.setClusterId(clusterId);
     await closed;
@@ -224,7 +224,7 @@ describe('a peer whose connection was lost', () => {
   });
 });
 
-/** A clock that notes the delays before attempts to connect. */
+/** A clock that records the reconnect delays. */
 function countingDials(delays: number[]): Clock {
   return {
     ...systemClock,

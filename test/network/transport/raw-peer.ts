@@ -30,7 +30,7 @@ export class RawPeer {
     socket.on('close', () => (this.closed = true));
   }
 
-  /** What the other end said that this connection is for. */
+  /** The lane that the other end named in its hello. */
   get lane(): Lane {
     const [first] = this.frames;
     return first?.type === 'hello' ? first.hello.lane : 'main';
@@ -70,7 +70,7 @@ export class RawPeer {
   }
 }
 
-/** A listener whose connections the test plays by hand, in the order they came. */
+/** A listener whose connections the test drives directly, in order of arrival. */
 export interface RawListener {
   readonly port: number;
   readonly peers: RawPeer[];
@@ -97,7 +97,7 @@ export async function rawListener(play: (peer: RawPeer) => void = () => undefine
   };
 }
 
-/** Answers the first frame with a hello of the node `from` to `to`, for the lane that was asked for. */
+/** Responds to the first frame with a hello from `from` to `to`, on the requested lane. */
 export function welcomes(from: NodeId, to: NodeId, changes: Partial<Hello> = {}): (peer: RawPeer) => void {
   return (peer) => peer.socket.once('data', () => peer.sendHello(helloFrom(from, to, { lane: peer.lane, ...changes })));
 }

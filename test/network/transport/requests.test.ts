@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { RequestTable } from '../../../src/network/transport/requests.ts';
 
-/** Whatever was planned runs when the test says so. */
+/** Timers run only when the test says so. */
 function handClock() {
   const planned: (() => void)[] = [];
   const clock = {

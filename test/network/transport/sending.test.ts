@@ -26,7 +26,7 @@ describe('a peer that does not read', () => {
     peer = listener.peers[0] as RawPeer;
     stuck = peer.socket;
     stuck.pause();
-    // What the kernel takes is not ours to bound: it is filled first.
+    // The queue limit does not cover the kernel's buffers, so fill those first.
     await until('the kernel takes no more', () => {
       a.send(nodeB, group, entries);
       a.flush();

@@ -10,7 +10,7 @@ export class TestBed {
   witnessB = new Witness();
   #cleanUps: (() => Promise<unknown>)[] = [];
 
-  /** A bed made anew for each test of the file that calls this. */
+  /** Creates a fresh test bed for each test of the calling file. */
   static forEachTest(): TestBed {
     const bed = new TestBed();
     beforeEach(() => {
@@ -44,7 +44,7 @@ export class TestBed {
     return [a, b];
   }
 
-  /** Node a, and a listener in the place of b; connected when `play` shakes hands. */
+  /** Node a, and a raw listener in place of b. They are connected once `play` completes the handshake. */
   async startTowards(play: (peer: RawPeer) => void, changes: NodeChanges = {}): Promise<[TcpTransport, RawListener]> {
     const listener = await this.listen(play);
     const a = await this.start(nodeA, changes);

@@ -36,7 +36,7 @@ export const otherClusterId = 'ffffffffffffffffffffffffffffffff';
 export const nonce = '11112222333344445555666677778888';
 export const group = 7 as PartitionId;
 
-/** A heartbeat told from others by its round. */
+/** A heartbeat identified by its round. */
 export function heartbeat(readRound: number): Message {
   return {
     type: 'Heartbeat',
@@ -67,11 +67,11 @@ export function append(index: number, bodies: readonly Uint8Array[]): Message {
   };
 }
 
-/** Handlers that write down what they are told, in order. */
+/** Handlers that record their calls in order. */
 export class Witness implements TransportHandlers {
   readonly messages: { from: NodeId; partition: PartitionId; message: Message }[] = [];
   readonly peerEvents: string[] = [];
-  /** Of whom it was said that nobody listens at their address any more. */
+  /** The peers reported as refusing connections. */
   readonly refused: NodeId[] = [];
   readonly requests: { from: NodeId; kind: string; payload: unknown; lane: Lane }[] = [];
   answer: (kind: string, payload: unknown) => Promise<unknown> = (_, payload) => Promise.resolve(payload);

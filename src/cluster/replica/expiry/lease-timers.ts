@@ -23,12 +23,12 @@ export interface LeaseTimersOptions extends LeaseTables, Pick<ReplicaOptions, 'o
  * time, so leader changes cannot keep it alive.
  */
 const newLeaderGraceMs = 1000;
-/** Also the head start of the node that revokes a lease, which cleans up by itself. */
+/** The delay before an ended lease is cleaned up, or that is retried. A revoking node cleans up by itself meanwhile. */
 const retryMs = 1000;
 const auditIntervalMs = 30_000;
-/** Pruning rests this many times as long as it ran. */
+/** After pruning, the pause is this many times as long as the run. */
 const pruneRestFactor = 50;
-/** Per tick. */
+/** The most records handed to the node in one tick. */
 const dueRecordsMax = 256;
 
 interface Timer {

@@ -20,7 +20,6 @@ import type { MachineState } from '../../../core/kv/types.ts';
 import { EntryKind, type Entry, type LogIndex, type LogReader, type Term } from '../../../core/raft/types.ts';
 import type { Clock } from '../../../base/clock.ts';
 
-/** The size of one read from the log. */
 const readBytesMax = 1024 * 1024;
 
 /** A follower skips 1 ms in this many. That is 500 ppm, ten times the error of an ordinary quartz clock. */

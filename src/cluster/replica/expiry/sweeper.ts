@@ -147,16 +147,16 @@ export class Sweeper {
     const due = await this.#expiringKeys.scan((range) => storage.dueKeys(partition, range), {
       through: logTime,
       limit,
-      placeOf: placeOfDue,
+      positionOf: positionOfKey,
     });
     const old = await this.#idempotencyRecords.scan((range) => storage.rememberedResults(partition, range), {
       through: logTime - idempotencyRetentionMs,
       limit: limit - due.length,
-      placeOf: placeOfRemembered,
+      positionOf: (record) => record,
     });
     const unlocked = this.#stopped ? [] : due.filter((item) => !this.#maybeSkip(item));
     if (this.#stopped || unlocked.length + old.length === 0) {
-      this.#expiringKeys.swept(due.map(placeOfDue));
+      this.#expiringKeys.swept(due.map(positionOfKey));
       this.#busy = false;
       return;
     }
@@ -168,8 +168,8 @@ export class Sweeper {
       if (outcome.type !== 'result') return;
       // A key that was locked in the meantime is still there, and must be found again.
       if (outcome.result.type === 'swept' && outcome.result.expired === unlocked.length)
-        this.#expiringKeys.swept(due.map(placeOfDue));
-      this.#idempotencyRecords.swept(old.map(placeOfRemembered));
+        this.#expiringKeys.swept(due.map(positionOfKey));
+      this.#idempotencyRecords.swept(old);
     });
   }
 }
@@ -177,7 +177,7 @@ export class Sweeper {
 interface ScanOptions<Item> {
   readonly through: number;
   readonly limit: number;
-  readonly placeOf: (item: Item) => TimePosition;
+  readonly positionOf: (item: Item) => TimePosition;
 }
 
 /** A cursor over one time index: how far it has been swept, and when its next item expires. */
@@ -201,8 +201,8 @@ class SweepCursor {
     if (this.#sweptThrough !== undefined && at <= this.#sweptThrough.at) this.#sweptThrough = { at, name: noName };
   }
 
-  swept(places: readonly TimePosition[]): void {
-    const last = places.at(-1);
+  swept(positions: readonly TimePosition[]): void {
+    const last = positions.at(-1);
     if (last === undefined) return;
     // An item that was added in the meantime may sort before `last`.
     this.#sweptThrough = this.#addedAt <= last.at ? { at: this.#addedAt, name: noName } : last;
@@ -216,7 +216,7 @@ class SweepCursor {
   /** Returns up to `limit` items that have expired by `through`, and updates `#nextAt`. */
   async scan<Item>(
     read: (range: TimeRange) => Promise<readonly Item[]>,
-    { through, limit, placeOf }: ScanOptions<Item>,
+    { through, limit, positionOf }: ScanOptions<Item>,
   ): Promise<readonly Item[]> {
     if (this.#nextAt > through || limit === 0) return [];
     const after = this.#sweptThrough;
@@ -224,23 +224,19 @@ class SweepCursor {
     this.#nextAt = Infinity;
     this.#addedAt = Infinity;
     const found = await read({ after, through: Infinity, limit: limit + 1 });
-    const due = found.filter((item) => placeOf(item).at <= through).slice(0, limit);
+    const due = found.filter((item) => positionOf(item).at <= through).slice(0, limit);
     const next = found[due.length];
     // An expired item stays due until it is removed.
     const first = due[0] ?? next;
-    if (first !== undefined) this.#nextAt = Math.min(this.#nextAt, placeOf(first).at);
+    if (first !== undefined) this.#nextAt = Math.min(this.#nextAt, positionOf(first).at);
     return due;
   }
 }
 
 const noName = Buffer.alloc(0);
 
-function placeOfDue({ key, expiresAt }: DueKey): TimePosition {
+function positionOfKey({ key, expiresAt }: DueKey): TimePosition {
   return { at: expiresAt, name: key };
-}
-
-function placeOfRemembered(remembered: RememberedAt): TimePosition {
-  return remembered;
 }
 
 function sweepOf(due: readonly DueKey[], old: readonly RememberedAt[]): SweepCommand {

@@ -22,7 +22,7 @@ export class Confirmers {
     return this.#inOrder;
   }
 
-  /** A replica never moves to another node, so its stamps all come from one. A stamp of 0 means none. */
+  /** A replica never moves, so all its stamps come from one node. A stamp of 0 means none. */
   heard(confirmer: Confirmer): void {
     const { replicaId: id, nodeId: node, termStamp: stamp } = confirmer;
     // The usual case: nothing has changed.

@@ -44,7 +44,6 @@ export class LinearizableReads {
     return this.#pending.size + this.#awaitingStamp;
   }
 
-  /** Whether this replica leads and has not stopped. */
   get isServing(): boolean {
     return !this.#stopped && this.#options.leads();
   }
@@ -103,7 +102,6 @@ export class LinearizableReads {
     this.#confirmers.heard(confirmer);
   }
 
-  /** The node has restarted, so its stamps are no longer valid. */
   forget(nodeId: NodeId): void {
     this.#confirmers.forget(nodeId);
   }
@@ -125,8 +123,8 @@ export class LinearizableReads {
   }
 
   /** The last step of ReadIndex: serves the confirmed reads whose index is applied. */
-  answerDue(): void {
-    for (const read of this.#pending.takeAnswerable(this.#options.appliedIndex())) this.#options.onDue(read);
+  serveReady(): void {
+    for (const read of this.#pending.takeReady(this.#options.appliedIndex())) this.#options.onDue(read);
   }
 
   /** A read has no effect, so one that timed out may be retried on any node. */

@@ -31,7 +31,6 @@ export interface RangeReadsOptions {
   /** Log time now, ms. */
   readonly now: () => number;
   readonly limits: Pick<ReplicaLimits, 'rangeReadsMax' | 'pendingRequestsMax' | 'sweepItemsMax' | 'tickMs'>;
-  /** The current term. */
   readonly term: () => number;
   /** False once the replica has lost its leadership or stopped. */
   readonly leads: () => boolean;
@@ -88,8 +87,8 @@ export class RangeReads {
    * removal. Leaving them out instead would be wrong if an entry in flight still saw or renewed one and also changed
    * another key.
    *
-   * Removals end: entries after the first are stamped at `logTime` or later, so they add no key that expires by then,
-   * and the range shrinks to the first page.
+   * The loop terminates: entries after the first removal are stamped at `logTime` or later, so they add no key that
+   * expires by then, and the range shrinks to the first page.
    */
   async #readRange(requested: KeyRange, read: TimedRead): Promise<ReplicaOutcome> {
     const logTime = this.#options.now();

@@ -13,14 +13,12 @@ import { isExpired } from '../../../core/kv/types.ts';
 import type { ChangePoint } from '../change-log.ts';
 import type { ReplicaOutcome } from '../options.ts';
 import type { PointQuery, WaitingRead } from '../pending.ts';
-import type { LockQueue } from '../write/lock-queue.ts';
 import { removeExpired } from './expired-keys.ts';
 import { RangeReads, type RangeReadsOptions } from './range-reads.ts';
 
 export interface ReadResponderOptions extends RangeReadsOptions {
   /** The applied position. */
   readonly point: () => ChangePoint;
-  readonly locks: LockQueue;
 }
 
 const restoring: ReplicaOutcome = { type: 'restoring' };

@@ -25,7 +25,7 @@ export interface ProposalBatchLimits {
 }
 
 /** A write above 1/16 of `joinedBytesMax` is not copied into a batch: its own entry costs little by comparison. */
-const joinedSharesMin = 16;
+const batchSharesMin = 16;
 
 export function batchProposals(
   proposals: readonly Proposed[],
@@ -38,14 +38,14 @@ export function batchProposals(
   let bytes = 0;
   const close = (): void => {
     const [first] = group;
-    if (first !== undefined) entries.push(group.length === 1 ? first : joinGroup(group));
+    if (first !== undefined) entries.push(group.length === 1 ? first : toBatch(group));
     group = [];
     keys.clear();
     bytes = 0;
   };
   for (const proposal of proposals) {
     const { body, deadlineAt } = proposal;
-    const key = body.length > joinedBytesMax / joinedSharesMin ? undefined : batchableKey(body);
+    const key = body.length > joinedBytesMax / batchSharesMin ? undefined : batchableKey(body);
     const isApart = Math.abs(deadlineAt - (group[0]?.deadlineAt ?? deadlineAt)) > tickMs;
     if (key === undefined || isApart || keys.has(key) || bytes + body.length > joinedBytesMax) close();
     if (key === undefined) {
@@ -60,7 +60,7 @@ export function batchProposals(
   return entries;
 }
 
-function joinGroup(group: readonly Proposed[]): Proposed {
+function toBatch(group: readonly Proposed[]): Proposed {
   return {
     body: batchCommands(group.map(({ body }) => body)),
     deadlineAt: Math.max(...group.map(({ deadlineAt }) => deadlineAt)),

@@ -43,7 +43,7 @@ export class KeyQueues {
    * A key may use as many slots as remain free, so hot keys always leave some to other keys (Choudhury and Hahne,
    * "Dynamic queue length thresholds for shared-memory packet switches", 1998).
    */
-  hasRoom(name: string, { slots }: QueueMember): boolean {
+  hasCapacity(name: string, { slots }: QueueMember): boolean {
     return (this.find(name)?.slots ?? 0) + slots <= slotsMax - this.#slots;
   }
 

@@ -30,7 +30,7 @@ export interface LockQueueOptions {
   readonly propose: (body: Buffer, deadlineAt: number, answer: (outcome: ReplicaOutcome) => void) => void;
 }
 
-/** The node's count of the writes that wait for its disk. A write leaves it while it waits for a lock. */
+/** The node's count of writes that wait for its disk. A write is not counted while it waits for a lock. */
 export interface DiskLoad {
   suspend(): void;
   resume(): void;
@@ -87,10 +87,7 @@ interface Entry extends WaitLimits {
 
 /** A transaction that has held its locks this long counts as stalled, and this long after its timeout as stuck. */
 export const stalledMs = 500;
-/**
- * A stuck transaction may last for hours, and each waiter also occupies a request slot of HTTP and of the peer
- * transport.
- */
+/** A stuck transaction may last for hours, and each waiter also occupies an HTTP and a peer request slot. */
 const stuckSlotsMax = 256;
 
 /** The share of its time that a write keeps in reserve in a moving queue, for steps that are slower than usual. */
@@ -128,7 +125,7 @@ export class LockQueue {
     });
   }
 
-  /** Each of the following calls `resume` at a moment when the state may be read, or else responds to `request`. */
+  /** This and the next two methods call `resume` when the state may be read, or else respond to `request`. */
   whenUnlocked(key: Uint8Array, request: Request, resume: () => void): void {
     const name = lockName(key);
     this.#read(request, { resume, locks: (table) => locksOn(table, [name]) });
@@ -139,9 +136,7 @@ export class LockQueue {
     this.#read(request, { resume, locks: (table) => locksIn(table, range), range });
   }
 
-  /**
-   * Waits for the intents that exist now, but not for later ones. With `keys`, only for those that lock one of them.
-   */
+  /** Waits for the current intents, not for later ones. With `keys`, only for those that lock one of them. */
   afterIntents(request: Request, resume: () => void, keys?: KeyBounds): void {
     const range = keys === undefined ? { from: '', to: undefined } : nameRange(keys);
     const existing = locksIn(this.#options.state.transactions(), range);
@@ -224,7 +219,7 @@ export class LockQueue {
     const turnAt = clock.monotonicMs() + prepares * holdMs;
     const isTooLate =
       waiter.names !== undefined && turnAt + workMs(waiter, holdMs) > this.#limitsOf(waiter).queuesUntil;
-    if (isTooLate || !this.#queues.hasRoom(name, waiter) || !this.#mayStay(waiter)) {
+    if (isTooLate || !this.#queues.hasCapacity(name, waiter) || !this.#mayStay(waiter)) {
       return waiter.answer(this.#conflict(waiter, name));
     }
     this.#insert(waiter, name);

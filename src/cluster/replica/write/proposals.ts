@@ -24,7 +24,7 @@ import type { IdempotentRequests, WriteRefusal } from './idempotent-requests.ts'
 import type { OwnerQuotas } from './owner-quotas.ts';
 
 export interface ProposalsOptions {
-  /** The partition's range epoch. */
+  /** The range epoch: see `PartitionDescriptor.epoch`. */
   readonly epoch: number;
   readonly raft: Pick<Raft, 'propose' | 'incarnation' | 'configuration'>;
   readonly leadership: Pick<ReplicaLeadership, 'leads' | 'term'>;
@@ -33,7 +33,6 @@ export interface ProposalsOptions {
   readonly idempotency: IdempotentRequests;
   readonly quotas: Pick<OwnerQuotas, 'admit'>;
   readonly storage: Pick<Storage, 'pendingBytes'>;
-  /** Nodes that are low on disk space, each with a message for the client. */
   readonly lowDisks: ReadonlyMap<NodeId, string>;
   readonly limits: ProposalBatchLimits & Pick<ReplicaLimits, 'pendingRequestsMax' | 'pendingBytesMax'>;
   readonly wake: () => void;

@@ -66,9 +66,7 @@ export class WriteHold {
     };
   }
 
-  /**
-   * Called at the end of every turn. A hold starts only here, so writes queued by the previous one have been proposed.
-   */
+  /** Called at the end of every turn. A hold starts only here, after the previous one's writes are proposed. */
   advance(): void {
     const hold = this.#hold;
     if (hold?.onHeld === undefined) return;

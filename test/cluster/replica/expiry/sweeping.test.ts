@@ -15,7 +15,7 @@ async function ledByN1(limits: Parameters<typeof World.start>[1] = {}): Promise<
   return world;
 }
 
-/** What a linearizable read by `leader` comes to. */
+/** The outcome of a linearizable read on `leader`. */
 async function valueOf(world: World, leader: string, key: string): Promise<string | undefined> {
   const { outcomes } = world.get(leader, key);
   await world.settle();
@@ -59,7 +59,7 @@ describe('a key with a TTL', () => {
     world.propose('n1', put('a', 'two', { ttlMs: 150 }));
     await world.settle();
     await world.advance(60);
-    // What it sees is the first one, which is due; in the log the second one comes before that is taken out.
+    // The read sees the first value, which has expired. The second write precedes its removal in the log.
     const { outcomes } = world.get('n1', 'a');
     await world.settle();
     expect(outcomes).toEqual([]);
@@ -67,7 +67,7 @@ describe('a key with a TTL', () => {
     world.stalled.clear();
     await world.settle();
     expect(outcomes).toMatchObject([{ type: 'value', record: undefined }]);
-    // No leader whose clock is behind can show it again.
+    // A leader with a slower clock cannot return it again.
     expect(keysOn(world, 'n1')).toEqual({ keys: 0, expiring: 0 });
   });
 
@@ -78,7 +78,7 @@ describe('a key with a TTL', () => {
     await world.advance(1000);
     expect(keysOn(world, 'n1')).toEqual({ keys: 1, expiring: 1 });
     expect(await valueOf(world, 'n1', 'a')).toBeUndefined();
-    // It was taken out for that: no leader whose clock is behind can show it again.
+    // It was removed for the read, so a leader with a slower clock cannot return it again.
     expect(keysOn(world, 'n1').keys).toBe(0);
     await world.ticks(3);
     for (const name of [n2, n3]) expect(keysOn(world, name).keys).toBe(0);
@@ -106,7 +106,7 @@ describe('a key with a TTL', () => {
     await world.settle();
     world.stalled.add(n1).add(n2).add(n3);
     await world.advance(1000);
-    // The renewal is in the log before what the sweeper proposes, and after what it found.
+    // The renewal enters the log between the sweeper's scan and its proposal.
     world.propose('n1', put('a', 'renewed', { ttlMs: 10_000 }), { timeoutMs: 5000 });
     await world.ticks(3);
     world.stalled.clear();
@@ -156,7 +156,7 @@ test('a slow sweep is followed by a pause, except for keys that are long overdue
   world.stalled.clear();
   await world.ticks(1);
   expect(left()).toBe(85);
-  // It took four ticks: a rest of nine times as long.
+  // The sweep took four ticks, so the pause is nine times that.
   await world.ticks(30);
   expect(left()).toBe(85);
   await world.ticks(8);
@@ -188,7 +188,7 @@ test('a group without expired keys is quiesced between clock checkpoints', async
     await world.ticks(30);
   }
   expect(sent).toBe(0);
-  // And wakes by itself when the time has come.
+  // It wakes by itself when the key expires.
   await world.ticks(900);
   expect(keysOn(world, 'n2')).toEqual({ keys: 0, expiring: 0 });
 });

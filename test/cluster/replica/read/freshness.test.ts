@@ -28,7 +28,7 @@ describe('a stale read', () => {
     for (const name of ['n1', 'n2', 'n3']) {
       const { value, stalenessMs, estimated } = staleOf(world, name);
       expect([value, estimated]).toEqual(['one', false]);
-      // Heartbeats leave every second tick; what one learns of a quorum, the next one carries.
+      // Heartbeats are sent every second tick, and each carries the point that a quorum confirmed for the previous one.
       expect(stalenessMs).toBeLessThanOrEqual(4 * tickMs);
     }
   });
@@ -49,7 +49,7 @@ describe('a stale read', () => {
     for (const name of ['n1', 'n2', 'n3']) {
       const { stalenessMs, estimated } = staleOf(world, name);
       expect([name, estimated]).toEqual([name, false]);
-      // A follower hears with one entry that the last one is committed.
+      // Each entry tells a follower that the previous one is committed.
       expect(stalenessMs).toBeLessThanOrEqual(2 * tickMs);
     }
   });
@@ -65,7 +65,7 @@ describe('a stale read', () => {
     };
     await writeEvery(1, 10);
     world.onSent = ({ message }) => void (heartbeats += message.type === 'Heartbeat' ? 1 : 0);
-    // Heartbeats would leave every second tick.
+    // Heartbeats would be sent every second tick.
     await writeEvery(3, 10);
     expect(heartbeats).toBe(0);
     await world.ticks(4);
@@ -140,7 +140,7 @@ describe('a stale read', () => {
     world.put('n1', 'a', 'one');
     await world.ticks(10);
     const before = staleOf(world, 'n1').stalenessMs;
-    // n1 and n2 hear each other, and nobody else.
+    // n1 and n2 reach only each other.
     world.isLost = ({ from, to }) => ['n1', 'n2'].includes(from) !== ['n1', 'n2'].includes(to);
     await world.ticks(10);
     expect(world.node('n1').status().role).toBe('leader');
@@ -165,7 +165,7 @@ describe('a stale read', () => {
     const { value, stalenessMs } = await staleUnderUnknowingLeader(world);
     expect(value).toBe('one');
     expect(stalenessMs).toBeGreaterThanOrEqual(15 * tickMs);
-    // Once its no-op is committed, all is known.
+    // Once its no-op is committed, it knows the commit index.
     world.isLost = () => false;
     await world.ticks(10);
     expect(staleOf(world, 'n3').value).toBe('two');

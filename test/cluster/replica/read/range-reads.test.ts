@@ -18,7 +18,7 @@ function shown({ outcomes }: Asked): string {
   return `${pairs.join(' ')}${moreAfter === undefined ? '' : ` … ${String(moreAfter)}`}`;
 }
 
-/** Also lets the storage read, which takes turns of the loop and no time of this world. */
+/** Also lets storage read, which takes event loop turns but no virtual time. */
 async function settled(world: World, asked: Asked): Promise<Asked> {
   for (let turns = 0; turns < 20 && asked.outcomes.length === 0; turns += 1) {
     await world.settle();
@@ -64,7 +64,7 @@ describe('a range read', () => {
     await world.advance(1000);
     expect(world.node('n1').machineState()).toMatchObject({ keys: 3, expiring: 2 });
     expect(await rangeOf(world)).toBe('a=stays c=late');
-    // No leader whose clock is behind can show it again.
+    // A leader with a slower clock cannot return it again.
     expect(world.node('n1').machineState()).toMatchObject({ keys: 2, expiring: 1 });
   });
 
@@ -74,7 +74,7 @@ describe('a range read', () => {
     await world.settle();
     await world.advance(1000);
     const asked = world.range('n1', {}, 500);
-    // The quorum confirms the read, and from then on nobody answers.
+    // The quorum confirms the read, and then no follower responds.
     world.isLost = ({ message }) => message.type === 'AppendEntriesRequest';
     await settled(world, asked);
     expect(shown(asked)).toBe('nothing yet');
@@ -90,7 +90,7 @@ describe('a range read', () => {
     await world.settle();
     await world.advance(1000);
     const asked = world.range('n1');
-    // In the log before the entry that takes it out.
+    // It precedes the removal in the log.
     world.put('n1', 'b', 'new');
     expect(shown(await settled(world, asked))).toBe('b=new c=of c');
     world.propose('n1', del('b'));
@@ -122,7 +122,7 @@ describe('a range read', () => {
     world.put('n1', 'f', 'stays');
     await world.settle();
     await world.advance(1000);
-    // Each piece says how far it got.
+    // Each page reports where it ended.
     expect(await rangeOf(world)).toBe(' … b');
     expect(await rangeOf(world, 'n1', { from: Buffer.from('c') })).toBe(' … d');
     expect(await rangeOf(world, 'n1', { from: Buffer.from('e') })).toBe('f=stays');

@@ -50,7 +50,7 @@ test('the leader waits for its own disk where the others were quicker', async ()
   expect(written.outcomes).toMatchObject([{ type: 'result' }]);
 });
 
-/** The answers of n2, whose disk stands still with a write under way. */
+/** The acknowledgements of n2, whose disk stalls with a write in flight. */
 async function answersOfSlow(world: World): Promise<readonly Message[]> {
   const answers: Message[] = [];
   world.onSent = ({ from, message }) => {

@@ -78,7 +78,7 @@ describe('a retry', () => {
     await world.ticks(2);
     expect(other.outcomes).toMatchObject([{ type: 'unknown' }]);
     expect(first.outcomes).toEqual([]);
-    // It waits no more: whoever comes now repeats only what is still waited for.
+    // The retry has ended. A later request counts as a retry only while an attempt is in flight.
     await world.ticks(40);
     expect(first.outcomes).toMatchObject([{ type: 'unknown' }]);
     const late = world.propose('n1', put('a', 'one'), { ...increments, timeoutMs: 100 });
@@ -102,7 +102,7 @@ describe('when the table of records is full', () => {
     const world = await ledByN1(limits);
     for (const name of ['1', '2']) world.propose('n1', put('a', name), { dedup: named(name) });
     await world.settle();
-    // One more is under way: it counts, too.
+    // A request in flight counts too.
     world.stalled.add(n2).add(n3);
     world.propose('n1', put('a', '3'), { dedup: named('3') });
     const refused = world.propose('n1', put('a', '4'), { dedup: named('4') });
