@@ -1,4 +1,5 @@
 import { readdirSync, readFileSync } from 'node:fs';
+import { availableParallelism } from 'node:os';
 import { fileURLToPath } from 'node:url';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
 import { defineConfig, type Plugin, type TestProjectInlineConfiguration } from 'vitest/config';
@@ -12,15 +13,27 @@ const files = readdirSync(`${root}/test`, { recursive: true, encoding: 'utf8' })
   (path) => /^.*(?=\.test\.ts$)/.exec(path) ?? [],
 );
 
-/** `npm run test:faults` runs these, and `npm test` runs all others. */
+/** The long suite, `npm run test:faults`. `npm test` runs all other files. */
 const long = [
-  /^process\/(?!(smoke|takeover|minority)$)/,
-  /^release\/(install|rolling-upgrade.*)$/,
+  /^process\/(?!(smoke|takeover)$)/,
+  /^release\/(?!surface$)/,
   /^(lint$|seeded-)/,
-  /^cli\/(installed|launcher)$/,
-  /^testing\/sim\/(simulation|checkers\/raft-checker-walk|world\/disk)$/,
-  /^storage\/(damage|damage-campaign|leveldb-log-damage|power-cut)$/,
-  /^(server\/node\/move-kills|core\/raft\/random-faults|server\/recovery\/unquarantine|cluster\/placement\/planner-scale)$/,
+  /^cli\/(installed|launcher|client|cluster|import-export|lock|tools)$/,
+  /^client\/(adapters\/.*|failures|locks|node-lost|stale-pool)$/,
+  /^cluster\/placement\/planner-scale$/,
+  /^core\/raft\/random-faults$/,
+  /^server\/node\/(large-records|lock-contention|move-kills|quotas|replication-factor|restore|transactions)$/,
+  /^server\/(node\/quarantine\/quarantined-replicas|recovery\/unquarantine)$/,
+  /^storage\/(damage|damage-campaign|install|leveldb-log-damage|power-cut)$/,
+  /^testing\/sim\/(simulation|idle|faults\/.*|checkers\/(digest-checker|raft-checker-walk)|world\/disk)$/,
+];
+
+/** The part of `npm test` that `npm run test:unit` runs. These need no build. */
+const unit = [
+  /^(api|base|console|core|server\/(metrics|service))\//,
+  /^config\/(?!configuration-input$)/,
+  /^cluster\/(?!auth\/|bootstrap\/formation$|features\/upgrade$|placement\/planner-properties$|scrub\/digests$)/,
+  /^storage\/(directory|format|log|snapshot|state|system-tables|wal)\//,
 ];
 
 /** These starve next to another file, so they run last and one at a time. */
@@ -47,7 +60,8 @@ const modes = {
 };
 
 function projectOf(file: string): string {
-  const suite = long.some((pattern) => pattern.test(file)) ? 'faults' : 'short';
+  const matches = (pattern: RegExp): boolean => pattern.test(file);
+  const suite = long.some(matches) ? 'faults' : unit.some(matches) ? 'unit' : 'short';
   if (serial.test(file)) return `${suite}-serial`;
   return `${suite}-${isolated.test(file) || usesFakeTimers(file) ? 'isolated' : 'shared'}`;
 }
@@ -87,9 +101,10 @@ export default defineConfig({
     hookTimeout: 120_000,
     expect: { poll: { timeout: 30_000 } },
     pool: 'forks',
-    maxWorkers: 2,
+    // Many files start a cluster, which keeps a second core busy.
+    maxWorkers: Math.max(2, Math.floor(availableParallelism() / 2)),
     sequence: { sequencer: Sequencer },
     reporters: ['default', new StuckReporter(), new SummaryReporter()],
-    projects: ['short', 'faults'].flatMap(projectsOf),
+    projects: ['unit', 'short', 'faults'].flatMap(projectsOf),
   },
 });
