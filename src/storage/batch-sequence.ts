@@ -13,7 +13,7 @@
  */
 import type { Scratch } from '../base/bytes.ts';
 import type { StorageConfig } from '../config/config.ts';
-import { StorageDamage } from './damage.ts';
+import { StorageCorruption } from './damage.ts';
 import type { DatabaseBatch, DatabaseName, Databases } from './database.ts';
 import type { Mark } from './high-water.ts';
 import { indexKey, nodePartition, RecordKind } from './format/keys.ts';
@@ -91,7 +91,7 @@ export class BatchSequence {
 
 /**
  * Verifies one database's chain, from the end backwards. It must be gapless, each record must name its predecessor's
- * checksum, it must start where the newest record says, and it must reach `mark`. Otherwise throws a StorageDamage.
+ * checksum, it must start where the newest record says, and it must reach `mark`. Otherwise throws a StorageCorruption.
  *
  * Safety: every start verifies the whole chain, not only the part in LevelDB's log files. After a replay has dropped a
  * batch, LevelDB deletes the log file, and the next start must still find the gap.
@@ -123,19 +123,19 @@ export async function recoverSequence(
     if (record.sequence <= newest.firstSequence) break;
   }
   if (mark !== undefined && (newest?.sequence ?? 0) < mark.sequence) {
-    throw new StorageDamage(`${batches} end at ${newest?.sequence ?? 0}, but ${mark.sequence} was acknowledged`);
+    throw new StorageCorruption(`${batches} end at ${newest?.sequence ?? 0}, but ${mark.sequence} was acknowledged`);
   }
   if (newest === undefined || oldest === undefined) {
     return { last: { sequence: 0, checksum: 0 }, firstSequence: 1, batchBytes: [] };
   }
   const { firstSequence } = newest;
   if (oldest.sequence !== firstSequence) {
-    throw new StorageDamage(
+    throw new StorageCorruption(
       `${batches} begin at ${oldest.sequence}, but batch ${newest.sequence} expects them to begin at ${firstSequence}`,
     );
   }
   if (newest.incarnation > incarnation) {
-    throw new StorageDamage(
+    throw new StorageCorruption(
       `${batches} were written by start ${newest.incarnation} of this node, but this is start ${incarnation}`,
     );
   }
@@ -147,10 +147,10 @@ export async function recoverSequence(
 
   function checkFollows(record: StoredSequence, next: StoredSequence): void {
     if (record.sequence !== next.sequence - 1) {
-      throw new StorageDamage(`${batches} ${record.sequence + 1} to ${next.sequence - 1} are missing`);
+      throw new StorageCorruption(`${batches} ${record.sequence + 1} to ${next.sequence - 1} are missing`);
     }
     if (next.previousChecksum !== record.checksum || next.incarnation < record.incarnation) {
-      throw new StorageDamage(`${batch} ${next.sequence} does not follow the stored batch ${record.sequence}`);
+      throw new StorageCorruption(`${batch} ${next.sequence} does not follow the stored batch ${record.sequence}`);
     }
   }
 }
@@ -163,5 +163,5 @@ function keyOf(sequence: number): Buffer {
 
 function checkMark(record: Mark, mark: Mark | undefined): void {
   if (mark === undefined || mark.sequence !== record.sequence || mark.checksum === record.checksum) return;
-  throw new StorageDamage(`log batch ${record.sequence} is not the one that was acknowledged`);
+  throw new StorageCorruption(`log batch ${record.sequence} is not the one that was acknowledged`);
 }

@@ -20,7 +20,7 @@ export interface StateDatabase extends Database {
 
 export interface DatabaseReader {
   /**
-   * The newest value that a completed batch wrote. The caller owns the result. Gets and scans throw a StorageDamage
+   * The newest value that a completed batch wrote. The caller owns the result. Gets and scans throw a StorageCorruption
    * rather than miss a record or return an older version because a file is corrupt.
    */
   get(key: Buffer): Buffer | undefined;

@@ -23,7 +23,7 @@ import type {
 } from '../core/ports/storage.ts';
 import { BatchSequence, recoverSequence, type RecoveredSequence } from './batch-sequence.ts';
 import { CommitQueue, type Queued } from './commit-queue.ts';
-import { StorageDamage } from './damage.ts';
+import { StorageCorruption } from './damage.ts';
 import type { Databases, DatabaseName } from './database.ts';
 import { noDeadReplicas, type DestructionWrite } from './destruction.ts';
 import { Group } from './group.ts';
@@ -250,7 +250,7 @@ export class GroupCommit implements OfflineStorage {
     const ended = read.then(
       () => undefined,
       (error: unknown) => {
-        if (error instanceof StorageDamage) this.#onCorruption(error);
+        if (error instanceof StorageCorruption) this.#onCorruption(error);
       },
     );
     this.#reads.add(ended);
@@ -408,7 +408,7 @@ export class GroupCommit implements OfflineStorage {
   }
 
   /** Corruption within one partition may cost only that replica, so the reader decides how to handle it. */
-  #onCorruption(error: StorageDamage): void {
+  #onCorruption(error: StorageCorruption): void {
     if (error.partition === undefined) this.#fail(error);
   }
 
@@ -497,7 +497,7 @@ function closed(): Error {
   return new Error('the storage is closing and accepts no more writes');
 }
 
-/** Verifies the stored data and opens it for writing. If it throws a StorageDamage, the caller closes the databases. */
+/** Verifies the stored data and opens it for writing. If it throws a StorageCorruption, the caller closes the databases. */
 export async function openGroupCommit(options: GroupCommitOptions): Promise<GroupCommit> {
   const { databases, highWater, incarnation } = options;
   const logSequence = await recoverSequence(databases, 'log', incarnation, highWater.read());

@@ -48,14 +48,14 @@ export interface LevelStorage extends OfflineStorage {
   /** While the disk is low, the space of deleted records is reclaimed without delay. */
   saveSpace(isLow: boolean): void;
   /** The compaction cycle of the state database. */
-  readonly mergeCycle: CompactionCycle;
+  readonly compactionCycle: CompactionCycle;
   /** The state's tables, and the numbers of keys and tables beyond which requests slow down. */
   capacity(): { readonly cachedKeysMax: number; readonly tables: number; readonly openTablesMax: number };
 }
 
 /**
  * Opens and verifies the stored data. Rejects with a DataDirectoryError if the directory is unusable, and with a
- * StorageDamage if data is missing or corrupt. The node must then take no part in the cluster.
+ * StorageCorruption if data is missing or corrupt. The node must then take no part in the cluster.
  */
 export async function openLevelStorage(options: LevelStorageOptions): Promise<LevelStorage> {
   const { directory, config, logger, onFailure } = options;
@@ -97,11 +97,11 @@ export async function openLevelStorage(options: LevelStorageOptions): Promise<Le
     ]);
     compactionThread.lowerPriority(config.mergeNiceness);
     trust.check([...log.checked.trusted, ...state.checked.trusted]);
-    const mergeCycle = new CompactionCycle({ database: state.database, onFailure });
+    const compactionCycle = new CompactionCycle({ database: state.database, onFailure });
     const closeState = async (): Promise<void> => {
       compactionThread.stop();
       await trust.stop();
-      await mergeCycle.stop();
+      await compactionCycle.stop();
       await state.database.close();
     };
     const databases: Databases = { log: log.database, state: { ...state.database, close: closeState } };
@@ -118,7 +118,7 @@ export async function openLevelStorage(options: LevelStorageOptions): Promise<Le
       onFailure,
       meter: {
         batchBegun: (database, batch) => {
-          if (database === 'state') mergeCycle.wrote(batch.bytes);
+          if (database === 'state') compactionCycle.wrote(batch.bytes);
           return options.meter?.batchBegun(database, batch) ?? (() => undefined);
         },
       },
@@ -136,7 +136,7 @@ export async function openLevelStorage(options: LevelStorageOptions): Promise<Le
       tables: state.database.tableCount(),
       openTablesMax: descriptors.openMax,
     });
-    return Object.assign(storage, { saveSpace, mergeCycle, capacity });
+    return Object.assign(storage, { saveSpace, compactionCycle, capacity });
   } catch (error) {
     compactionThread.stop();
     await trust.stop();

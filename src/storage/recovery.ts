@@ -4,7 +4,7 @@ import type { LogIndex, Term } from '../core/raft/types.ts';
 import type { PartitionId } from '../core/ports/ids.ts';
 import type { DeadReplicas, RecoveredGroup, StoredConfiguration } from '../core/ports/storage.ts';
 import { noReplica } from '../core/raft/types.ts';
-import { StorageDamage } from './damage.ts';
+import { StorageCorruption } from './damage.ts';
 import type { Database, DatabaseReader, Databases } from './database.ts';
 import { allOrNone } from './all-or-none.ts';
 import { noDeadReplicas } from './destruction.ts';
@@ -80,7 +80,7 @@ export interface RecoveredGroups {
   readonly stateHeaders: StoredStateHeaders;
 }
 
-/** Throws a StorageDamage that names the first missing or corrupt record. */
+/** Throws a StorageCorruption that names the first missing or corrupt record. */
 export async function recoverGroups(databases: Databases): Promise<RecoveredGroups> {
   const partitions = await storedPartitions(databases.log);
   const stateHeaders = await recoverStateHeaders(databases.state, partitions);
@@ -112,10 +112,10 @@ async function recoverStateHeaders(
   const withLog = new Set(partitionsWithLog);
   for (const partition of new Set([...partitions, ...stateHeaders.keys()])) {
     if (!withLog.has(partition)) {
-      throw new StorageDamage(`partition ${partition}: found state but no log`, partition);
+      throw new StorageCorruption(`partition ${partition}: found state but no log`, partition);
     }
     if (!stateHeaders.has(partition))
-      throw new StorageDamage(`partition ${partition}: machine state is missing`, partition);
+      throw new StorageCorruption(`partition ${partition}: machine state is missing`, partition);
     required(state, partition, RecordKind.machineState, decodeStateMarker, 'machine state');
   }
   return stateHeaders;
@@ -158,7 +158,7 @@ async function recoverGroup(context: RecoveryContext, partition: PartitionId): P
   const replicaId = optional(log, partition, RecordKind.replica, decodeReplica);
   if (replicaId === undefined || replicaId <= through || firstIndex <= lastIndex) {
     const whose = replicaId === undefined ? 'the initial replica' : `replica ${replicaId}`;
-    throw new StorageDamage(
+    throw new StorageCorruption(
       `partition ${partition}: replica ${through} was removed, but a log exists for ${whose}`,
       partition,
     );
@@ -205,7 +205,7 @@ async function recoverLiveReplica(
   // Detects a rolled-back hard state. A term is always stored before its entries (Raft paper, figure 2).
   if (hardState.currentTerm < last.term) {
     const older = `hard state has term ${hardState.currentTerm}, but the last log entry has term ${last.term}`;
-    throw new StorageDamage(`partition ${partition}: ${older}`, partition);
+    throw new StorageCorruption(`partition ${partition}: ${older}`, partition);
   }
   return {
     partition,
@@ -244,7 +244,7 @@ function pendingInstall(
   return appliedIndex === firstIndex - 1 && appliedTerm === previousTerm ? staged : undefined;
 }
 
-/** The stored machine state, live area and configuration. Throws a StorageDamage if they are inconsistent. */
+/** The stored machine state, live area and configuration. Throws a StorageCorruption if they are inconsistent. */
 export function readDurableState(state: Pick<DatabaseReader, 'get'>, partition: PartitionId): StagedSnapshot {
   return durableStateOf(state, partition, readStateHeader(state, partition));
 }
@@ -264,7 +264,7 @@ function durableStateOf(
       const problem =
         `configuration is from entry ${configuration.index}, ` +
         `but the machine state expects entry ${configurationIndex}`;
-      throw new StorageDamage(`partition ${partition}: ${problem}`, partition);
+      throw new StorageCorruption(`partition ${partition}: ${problem}`, partition);
     }
   }
   return { machineState, area, configuration };
@@ -290,6 +290,6 @@ function required<T>(
   what: string,
 ): T {
   const found = optional(database, partition, kind, decode);
-  if (found === undefined) throw new StorageDamage(`partition ${partition}: ${what} is missing`, partition);
+  if (found === undefined) throw new StorageCorruption(`partition ${partition}: ${what} is missing`, partition);
   return found;
 }

@@ -4,7 +4,7 @@ import path from 'node:path';
 import fc from 'fast-check';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test, vi } from 'vitest';
 import type { StorageConfig } from '../../src/config/config.ts';
-import { StorageDamage } from '../../src/storage/damage.ts';
+import { StorageCorruption } from '../../src/storage/damage.ts';
 import type { DatabaseReader, ScanRange } from '../../src/storage/database.ts';
 import { openLevelDatabase, type LevelDatabase } from '../../src/storage/leveldb/level-database.ts';
 import { FieldReader } from '../../src/storage/leveldb/level-format.ts';
@@ -177,13 +177,13 @@ function corruptionTests({ isMapped }: { readonly isMapped: boolean }): void {
       flipBits(table, countAt - 4 * content.readUInt32LE(countAt) - 1, 0x40);
       // LevelDB copies the index of an unmapped table when it opens it, and detects the short read itself.
       if (!isMapped) await reopen();
-      await expect(Promise.resolve().then(read)).rejects.toThrow(isMapped ? corrupt : StorageDamage);
+      await expect(Promise.resolve().then(read)).rejects.toThrow(isMapped ? corrupt : StorageCorruption);
     });
 
     test('reports a block that LevelDB cannot parse as corruption', async () => {
       // The first key of a block shares no prefix.
       flipBits(await oneTable(), 0, 1);
-      expect(() => database.getUnverified(keyOf(0))).toThrow(StorageDamage);
+      expect(() => database.getUnverified(keyOf(0))).toThrow(StorageCorruption);
     });
 
     test('of an absent key reads no block, apart from false positives of the Bloom filter', async () => {

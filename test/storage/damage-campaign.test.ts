@@ -153,7 +153,7 @@ async function judge(files: Files): Promise<'right' | 'found'> {
     verify(opened);
     return 'right';
   } catch (error) {
-    if (error instanceof Error && error.name === 'StorageDamage') return 'found';
+    if (error instanceof Error && error.name === 'StorageCorruption') return 'found';
     // For example, it names a newer format. The node changes nothing and does not join the cluster.
     if (error instanceof DataDirectoryError) return 'found';
     throw error;

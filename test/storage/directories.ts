@@ -182,7 +182,7 @@ export async function judge(files: Files, logStore: LogStoreName = 'wal'): Promi
     expect(contentOf(storage)).toEqual(acknowledged(stateRounds));
     return Math.min(...stateRounds) === rounds ? 'right' : 'older state';
   } catch (error) {
-    if (error instanceof Error && error.name === 'StorageDamage') return error.message;
+    if (error instanceof Error && error.name === 'StorageCorruption') return error.message;
     throw error;
   } finally {
     await storage?.close();

@@ -26,8 +26,8 @@ test.each([
   ['LEVEL_IO_ERROR', 'IO error: state/MANIFEST-000004: Input/output error', 'DataDirectoryError'],
   ['LEVEL_LOCKED', 'IO error: lock state/LOCK: No locks available', 'DataDirectoryError'],
   [undefined, 'anything unknown', 'DataDirectoryError'],
-  ['LEVEL_IO_ERROR', 'IO error: state/MANIFEST-000004: No such file or directory', 'StorageDamage'],
-  ['LEVEL_CORRUPTION', 'Corruption: checksum mismatch', 'StorageDamage'],
+  ['LEVEL_IO_ERROR', 'IO error: state/MANIFEST-000004: No such file or directory', 'StorageCorruption'],
+  ['LEVEL_CORRUPTION', 'Corruption: checksum mismatch', 'StorageCorruption'],
 ])('%s, "%s" is a %s', (code, message, name) => {
   const failure = openFailure('state', new Error('not open', { cause: Object.assign(new Error(message), { code }) }));
   expect(failure.name).toBe(name);

@@ -65,7 +65,7 @@ async function lastIndexAfterCut(moment: Moment, options: { readonly withMark: b
     storage = await open(copy, { logStore: moment.logStore });
     return storage.log(p1).lastIndex();
   } catch (error) {
-    if (error instanceof Error && error.name === 'StorageDamage') return undefined;
+    if (error instanceof Error && error.name === 'StorageCorruption') return undefined;
     throw error;
   } finally {
     await storage?.close();

@@ -80,7 +80,7 @@ describe('the batch sequence', () => {
   ] as const)('%s', async (_what, database, lost, message) => {
     drop(database, ...lost.map(sequenceKey));
     await expect(storage.crash()).rejects.toMatchObject({
-      name: 'StorageDamage',
+      name: 'StorageCorruption',
       message: matching(message),
     });
   });
@@ -148,7 +148,7 @@ describe('a group', () => {
 
   test('with state and no log', async () => {
     storage.records.log.clear();
-    await expect(storage.crash()).rejects.toMatchObject({ name: 'StorageDamage' });
+    await expect(storage.crash()).rejects.toMatchObject({ name: 'StorageCorruption' });
     const unmarked = await openMemoryStorage(options);
     for (const [key, record] of storage.records.state) unmarked.records.state.set(key, record);
     await expect(unmarked.crash()).rejects.toThrow('partition 1: found state but no log');

@@ -295,7 +295,9 @@ export function snapshotContract(name: string, makeHarness: () => StorageHarness
       const transfer = await transferOf(100, 1000);
       const target = await harness.open({ stateFlushDelayMs: 5 });
       const [first, ...rest] = transfer.chunks;
-      await expect(stage(target, p1, { ...transfer, chunks: rest })).rejects.toMatchObject({ name: 'SnapshotDamage' });
+      await expect(stage(target, p1, { ...transfer, chunks: rest })).rejects.toMatchObject({
+        name: 'SnapshotCorruption',
+      });
       const twice = [first ?? Buffer.alloc(0), ...transfer.chunks.slice(0, 2), ...transfer.chunks.slice(1)];
       await stage(target, p1, { ...transfer, chunks: twice });
       await append(target, installOf(p1, transfer));
@@ -309,7 +311,7 @@ export function snapshotContract(name: string, makeHarness: () => StorageHarness
       await target.beginSnapshot(p2);
       const turned = Buffer.from(transfer.chunks[0] ?? []);
       turned[30] = (turned[30] ?? 0) ^ 1;
-      await expect(target.stageSnapshotChunk(p1, turned)).rejects.toMatchObject({ name: 'SnapshotDamage' });
+      await expect(target.stageSnapshotChunk(p1, turned)).rejects.toMatchObject({ name: 'SnapshotCorruption' });
       await expect(target.stageSnapshotChunk(p2, transfer.chunks[0] ?? turned)).rejects.toThrow(
         'belongs to partition 1',
       );

@@ -29,7 +29,7 @@ export async function runRecover(flags: RecoverFlags): Promise<void> {
   if (bad.length > 0) return refuse(bad, usageExitCode);
   const opened = await openSurvivor(flags.data).catch((error: unknown) => {
     // A corrupt directory cannot be the base of a recovery. The message names the corrupt record.
-    if (!(error instanceof Error) || error.name !== 'StorageDamage') throw error;
+    if (!(error instanceof Error) || error.name !== 'StorageCorruption') throw error;
     return { type: 'refused', problem: `${shortPath(flags.data)} is corrupt: ${error.message}` } as const;
   });
   if (opened.type === 'refused') return refuse([opened.problem]);

@@ -5,7 +5,7 @@ import { LiveMap } from './live-map.ts';
 import { buildPartitionMap } from './partition-map.ts';
 import { decodeMapChange } from './records.ts';
 
-/** Undefined until the node has taken part in a bootstrap or joined. Throws a StorageDamage if the map is corrupt. */
+/** Undefined until the node has taken part in a bootstrap or joined. Throws a StorageCorruption if the map is corrupt. */
 export function storedMap(identity: Pick<IdentityStore, 'identity' | 'map'>): LiveMap | undefined {
   const { formation } = identity.identity();
   const parsed = formation.phase === 'unformed' ? undefined : parseBootstrapList(formation.founding);

@@ -49,7 +49,7 @@ export class ChangeLog {
     this.#options = options;
   }
 
-  /** Returns about `bytesMax` of the changes that follow `after`. Throws a StorageDamage. */
+  /** Returns about `bytesMax` of the changes that follow `after`. Throws a StorageCorruption. */
   read(after: ChangePoint, bytesMax: number): ChangesOutcome {
     const { partition, firstIndex, now, entries, storage } = this.#options;
     const { incarnation, index: applied } = now();

@@ -292,12 +292,12 @@ export class Replica implements Driven {
     return this.#parts.applier.state;
   }
 
-  /** As applied here. Throws a StorageDamage. */
+  /** As applied here. Throws a StorageCorruption. */
   restoreRecord(): RestoreRecord {
     return this.#options.storage.state(this.partition).restoreRecord();
   }
 
-  /** The ages count from the prepare or the decision. Empty on a follower. Throws a StorageDamage. */
+  /** The ages count from the prepare or the decision. Empty on a follower. Throws a StorageCorruption. */
   unresolvedTransactions(): { readonly id: TransactionId; readonly ageMs: number }[] {
     const records = this.leads ? this.#options.storage.state(this.partition).transactions().records() : [];
     return records.map(({ id, at }) => ({ id, ageMs: Math.max(0, this.#parts.logClock.now() - at) }));

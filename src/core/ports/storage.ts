@@ -112,7 +112,7 @@ export interface StateSnapshot {
   readonly configuration: StoredConfiguration | undefined;
   /**
    * Only one read may run at a time. The records are assembled in `memory`, which overwrites the previous chunk.
-   * Rejects with a StorageDamage if a record fails verification. Also rejects after `close`.
+   * Rejects with a StorageCorruption if a record fails verification. Also rejects after `close`.
    */
   read(after: Uint8Array | undefined, bytesMax: number, memory: Scratch): Promise<SnapshotChunk>;
   close(): void;
@@ -135,7 +135,7 @@ export interface StateReading {
   readonly machineState: MachineState;
   /**
    * Verifies about `bytesMax` bytes of records, and at least one if any remain. Only one call may run at a time.
-   * Rejects with a StorageDamage if a record fails verification. Also rejects after `close`.
+   * Rejects with a StorageCorruption if a record fails verification. Also rejects after `close`.
    */
   read(bytesMax: number): Promise<ReadPart>;
   /** Available once all records are read. */
@@ -174,7 +174,7 @@ export interface StateView {
 export interface StateBarrier {
   /**
    * Resolves with undefined if the barrier is cancelled or a snapshot skips the index. Rejects if the storage fails or
-   * closes, and with a StorageDamage if the machine state is corrupt.
+   * closes, and with a StorageCorruption if the machine state is corrupt.
    */
   readonly reached: Promise<StateReading | undefined>;
   cancel(): void;
@@ -248,7 +248,7 @@ export interface Storage {
   dueKeys(partition: PartitionId, range: TimeRange): Promise<readonly DueKey[]>;
   /**
    * Values in key order as of the call, including staged ones. Rejects if the storage fails or closes, and with a
-   * StorageDamage if a record fails verification. If that error names a partition, the caller must report it to the
+   * StorageCorruption if a record fails verification. If that error names a partition, the caller must report it to the
    * node.
    */
   values(partition: PartitionId, range: ValueRange): Promise<ValuePage>;
@@ -267,7 +267,7 @@ export interface Storage {
     configuration?: StoredConfiguration,
     kept?: Uint8Array,
   ): void;
-  /** The change record of an applied entry that is still in the log, if it has one. May throw a StorageDamage. */
+  /** The change record of an applied entry that is still in the log, if it has one. May throw a StorageCorruption. */
   keptChanges(partition: PartitionId, index: LogIndex): Uint8Array | undefined;
   /** The applied index of the partition's durable state. The log must not be compacted beyond it. */
   durableAppliedIndex(partition: PartitionId): LogIndex;
@@ -286,13 +286,13 @@ export interface Storage {
   beginSnapshot(partition: PartitionId): Promise<void>;
   /**
    * Verifies and stages one chunk, and resolves once it is durable. Duplicate chunks are allowed. If a record fails
-   * verification, stages nothing and rejects with a SnapshotDamage, which does not implicate the local disk. The caller
+   * verification, stages nothing and rejects with a SnapshotCorruption, which does not implicate the local disk. The caller
    * may reuse `records` once the promise settles.
    */
   stageSnapshotChunk(partition: PartitionId, records: Buffer): Promise<void>;
   /**
    * Records the state of a fully staged snapshot. Resolves once that is durable, after which `appendLog({ install })`
-   * may be called. Rejects with a SnapshotDamage if the staged key and byte counts differ from `machineState`.
+   * may be called. Rejects with a SnapshotCorruption if the staged key and byte counts differ from `machineState`.
    */
   completeSnapshot(
     partition: PartitionId,

@@ -20,7 +20,7 @@ import type { RpcRegistry } from '../../network/rpc/server.ts';
 
 export interface CompactionSpacingOptions {
   readonly nodeId: NodeId;
-  readonly cycle: Pick<CompactionCycle, 'position' | 'onBegan' | 'mergeEarlyAt'>;
+  readonly cycle: Pick<CompactionCycle, 'position' | 'onBegan' | 'compactEarlyAt'>;
   readonly transport: Pick<Transport, 'request' | 'connected'>;
   readonly members: () => readonly NodeId[];
   readonly logger: Logger;
@@ -85,7 +85,7 @@ export class CompactionSpacing {
       { peers, position: middle },
       'scheduling the next compaction early to avoid compacting together with peers',
     );
-    cycle.mergeEarlyAt(middle);
+    cycle.compactEarlyAt(middle);
     this.#movesFrom = this.#cycle + restCycles;
   }
 

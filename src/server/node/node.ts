@@ -15,7 +15,7 @@ import type { NodeReadings } from '../metrics/ports.ts';
 import { LogDivergence } from '../../core/raft/divergence.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
 import type { Storage } from '../../core/ports/storage.ts';
-import { StorageDamage } from '../../storage/damage.ts';
+import { StorageCorruption } from '../../storage/damage.ts';
 import { diskSpaceOf, checkSpaceToStart } from '../../storage/directory/disk-space.ts';
 import { isLiveCopy, openIdentity, type Listeners, type OpenIdentity } from '../../storage/directory/identity.ts';
 import { openKnownTokens } from '../../storage/directory/known-tokens.ts';
@@ -197,7 +197,7 @@ async function startOn(options: NodeOptions, inherited: Inherited): Promise<Runn
       identity,
       storage,
       disk,
-      compactionCycle: storage.mergeCycle,
+      compactionCycle: storage.compactionCycle,
       figures: () => {
         const measured = options.figures?.();
         return measured && { ...measured, storage: storage.capacity() };
@@ -246,7 +246,7 @@ async function startOn(options: NodeOptions, inherited: Inherited): Promise<Runn
     };
   } catch (error) {
     const thrown =
-      error instanceof StorageDamage
+      error instanceof StorageCorruption
         ? quarantineError({ kind: 'damaged', reason: error.message, atStartup: true })
         : error;
     await opened.storage?.close();
@@ -331,7 +331,7 @@ async function joinIfNeeded(options: NodeOptions, { identity, storage, listen }:
 function quarantineCauseOf(error: Error): QuarantineMarker | undefined {
   if (error instanceof DirectoryInDoubt) return error.doubt;
   // Rebuilding only a diverged replica would delete what may be the last copy of acknowledged writes.
-  const isCorrupt = error instanceof StorageDamage || error instanceof LogDivergence;
+  const isCorrupt = error instanceof StorageCorruption || error instanceof LogDivergence;
   return isCorrupt ? { kind: 'damaged', reason: error.message } : undefined;
 }
 

@@ -144,7 +144,7 @@ export class RestoreHost implements RestoreBackend {
     try {
       return await serve(replica);
     } catch (error) {
-      if (error instanceof Error && error.name === 'StorageDamage') this.#ports.onCorruption(error);
+      if (error instanceof Error && error.name === 'StorageCorruption') this.#ports.onCorruption(error);
       else if (!this.#ports.isStopped() && replica === this.#ports.replicas.replica(partition)) throw error;
       return undefined;
     }

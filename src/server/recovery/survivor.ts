@@ -43,7 +43,7 @@ export type Opened =
   /** `problem` is a message for the operator. No data was changed. */
   | { readonly type: 'refused'; readonly problem: string };
 
-/** Locks the directory and runs the startup checks, which counts as a node start. Rejects with a StorageDamage. */
+/** Locks the directory and runs the startup checks, which counts as a node start. Rejects with a StorageCorruption. */
 export async function openSurvivor(directory: string): Promise<Opened> {
   const owner = fs.existsSync(directory) ? ownerOf(directory) : undefined;
   if (owner === undefined) return { type: 'refused', problem: `${directory} contains no Flotilla data` };

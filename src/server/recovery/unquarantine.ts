@@ -11,7 +11,7 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { readChecked, writeChecked } from '../../storage/directory/checked-file.ts';
-import { StorageDamage } from '../../storage/damage.ts';
+import { StorageCorruption } from '../../storage/damage.ts';
 import { exists, prepareDirectory, syncDirectory } from '../../storage/directory/data-directory.ts';
 import { lockDirectory } from '../../storage/directory/directory-lock.ts';
 import { isLiveCopy, openIdentity, ownerOf, type Owner } from '../../storage/directory/identity.ts';
@@ -87,7 +87,7 @@ async function restore(options: UnquarantineOptions, source: string, owner: Owne
   try {
     repair = await makeVerifiedCopy({ from: source, to: staging, owner });
   } catch (error) {
-    if (!(error instanceof StorageDamage)) throw error;
+    if (!(error instanceof StorageCorruption)) throw error;
     return refused(
       `${source} is corrupt: ${error.message.replaceAll(staging, source)}. Unquarantine the other nodes: a majority ` +
         'rebuilds this one. If only a minority is intact, run "flotilla recover" there',
@@ -205,7 +205,7 @@ function readableOwner(directory: string): Owner | undefined {
   try {
     return ownerOf(directory);
   } catch (error) {
-    if (error instanceof StorageDamage) return undefined;
+    if (error instanceof StorageCorruption) return undefined;
     throw error;
   }
 }

@@ -2,7 +2,7 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { defaults } from '../../config/config.ts';
-import { StorageDamage } from '../../storage/damage.ts';
+import { StorageCorruption } from '../../storage/damage.ts';
 import { prepareDirectory, syncDirectory } from '../../storage/directory/data-directory.ts';
 import { openIdentity, type Owner } from '../../storage/directory/identity.ts';
 import { anchorName, databaseFiles, dataEntries, expectDatabases } from '../../storage/directory/layout.ts';
@@ -20,7 +20,7 @@ export interface CopyOptions {
 }
 
 /**
- * Rejects with a StorageDamage unless the copy passes every start-up check, with all tables read in full.
+ * Rejects with a StorageCorruption unless the copy passes every start-up check, with all tables read in full.
  *
  * Safety: the Raft log, which holds all votes and acknowledged entries, is never repaired. The state is derived from
  * it, and the checks accept a state only if the log continues from its applied index. An empty state therefore passes
@@ -34,11 +34,11 @@ export async function makeVerifiedCopy(options: CopyOptions): Promise<Repair> {
     await verify(options);
     return repair;
   } catch (corruption) {
-    if (!(corruption instanceof StorageDamage)) throw corruption;
+    if (!(corruption instanceof StorageCorruption)) throw corruption;
     copyData(options, ['state']);
     await resetState(state);
     await verify(options).catch((error: unknown) => {
-      throw error instanceof StorageDamage ? corruption : error;
+      throw error instanceof StorageCorruption ? corruption : error;
     });
     return 'state_reset';
   }

@@ -11,7 +11,7 @@ import type {
 import type { NodeId } from '../../core/ports/ids.ts';
 import { ensureAnchor, readAnchor } from './anchor.ts';
 import { readChecked, writeChecked } from './checked-file.ts';
-import { StorageDamage } from '../damage.ts';
+import { StorageCorruption } from '../damage.ts';
 import { databaseNames, type LogStoreName } from '../database.ts';
 import { DataDirectoryError, exists, prepareDirectory } from './data-directory.ts';
 import { lockDirectory } from './directory-lock.ts';
@@ -88,7 +88,7 @@ export interface IdentityOptions {
 
 /**
  * Locks the directory, checks that it belongs to this node, and durably records a higher incarnation and a new nonce.
- * Rejects with a DataDirectoryError without changing anything, or with a StorageDamage if the identity is corrupt, or
+ * Rejects with a DataDirectoryError without changing anything, or with a StorageCorruption if the identity is corrupt, or
  * is missing although data is present.
  */
 export async function openIdentity(options: IdentityOptions): Promise<OpenIdentity> {
@@ -131,12 +131,12 @@ export async function openIdentity(options: IdentityOptions): Promise<OpenIdenti
   }
 }
 
-/** Undefined if no node has used the directory. Takes no lock and changes nothing. Throws a StorageDamage. */
+/** Undefined if no node has used the directory. Takes no lock and changes nothing. Throws a StorageCorruption. */
 export function ownerOf(directory: string): Owner | undefined {
   return readIdentity(directory);
 }
 
-/** The log store that the directory was created with. Undefined if it has no identity. Throws a StorageDamage. */
+/** The log store that the directory was created with. Undefined if it has no identity. Throws a StorageCorruption. */
 export function storedLogStore(directory: string): LogStoreName | undefined {
   return exists(path.join(directory, identityName)) ? (readIdentity(directory)?.logStore ?? 'wal') : undefined;
 }
@@ -230,7 +230,7 @@ class StoredIdentity implements OpenIdentity {
     if (!exists(file)) return undefined;
     const map = readChecked(file);
     // Peers can resend the map, but only this file has the addresses of nodes that joined after bootstrap.
-    if (map === undefined) throw new StorageDamage(`${file} is corrupt`);
+    if (map === undefined) throw new StorageCorruption(`${file} is corrupt`);
     return map;
   }
 
@@ -275,10 +275,10 @@ function readIdentity(directory: string): IdentityContent | undefined {
     const holdsData = databases.some((database) => wasUsed || databaseFiles(database).length > 0);
     // A marker alone is left by an interrupted quarantine, which has to finish first.
     if (!holdsData && !exists(path.join(directory, markerName))) return undefined;
-    throw new StorageDamage(`${file} is missing, but ${directory} holds a node's data`);
+    throw new StorageCorruption(`${file} is missing, but ${directory} holds a node's data`);
   }
   const stored = readChecked(file) as IdentityContent | undefined;
-  if (stored === undefined) throw new StorageDamage(`${file} is corrupt`);
+  if (stored === undefined) throw new StorageCorruption(`${file} is corrupt`);
   return stored;
 }
 
@@ -287,7 +287,7 @@ function checkUnlocked(options: IdentityOptions): void {
   try {
     check(readIdentity(options.directory), options);
   } catch (error) {
-    if (!(error instanceof StorageDamage)) throw error;
+    if (!(error instanceof StorageCorruption)) throw error;
   }
 }
 

@@ -1,7 +1,7 @@
 /** The entries of a data directory that belong to the node. Anything else, such as `lost+found`, is never touched. */
 import fs from 'node:fs';
 import path from 'node:path';
-import { StorageDamage } from '../damage.ts';
+import { StorageCorruption } from '../damage.ts';
 import { exists, unusableError } from './data-directory.ts';
 import { databaseNames } from '../database.ts';
 
@@ -60,7 +60,7 @@ export function expectDatabases(directory: string): void {
   for (const database of databaseNames.map((name) => path.join(directory, name))) {
     // An interrupted format upgrade leaves the log under this name.
     if (databaseFiles(database).length > 0 || exists(`${database}.old`)) continue;
-    throw new StorageDamage(`${database} is missing or empty`);
+    throw new StorageCorruption(`${database} is missing or empty`);
   }
 }
 

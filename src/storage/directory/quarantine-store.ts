@@ -4,16 +4,16 @@ import type { ReplicaId } from '../../core/raft/types.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
 import type { QuarantineRecord, QuarantineStore } from '../../core/ports/storage.ts';
 import { readChecked, writeChecked } from './checked-file.ts';
-import { StorageDamage } from '../damage.ts';
+import { StorageCorruption } from '../damage.ts';
 import { exists } from './data-directory.ts';
 
 const fileName = 'replicas-in-doubt.json';
 
-/** Throws a StorageDamage if the file is corrupt, because any replica might then be a quarantined one. */
+/** Throws a StorageCorruption if the file is corrupt, because any replica might then be a quarantined one. */
 export function openQuarantineStore(directory: string): QuarantineStore {
   const file = path.join(directory, fileName);
   let records = exists(file) ? decodeRecords(readChecked(file)) : [];
-  if (records === undefined) throw new StorageDamage(`${file} is corrupt`);
+  if (records === undefined) throw new StorageCorruption(`${file} is corrupt`);
   const save = (changed: readonly QuarantineRecord[]): void => {
     writeChecked(file, { doubts: changed });
     records = changed;

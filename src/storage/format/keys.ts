@@ -7,7 +7,7 @@
 import { readU16, readU32, readU64, writeBytes, writeU32, writeU64 } from '../../base/bytes.ts';
 import type { LogIndex } from '../../core/raft/types.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
-import { StorageDamage } from '../damage.ts';
+import { StorageCorruption } from '../damage.ts';
 
 export const RecordKind = {
   /** The tombstone, which sorts first in its group. See `../destruction.ts`. */
@@ -182,13 +182,13 @@ export function kindOfKey(key: Buffer): number {
   return key.readUInt8(4);
 }
 
-/** Throws a StorageDamage for a malformed key. */
+/** Throws a StorageCorruption for a malformed key. */
 export function indexOfKey(key: Buffer): LogIndex {
   // No index exceeds 2^53 - 1. `readU64` would report a larger one as a bug instead of as corruption.
   if (key.length !== indexKeyBytes || readU16(key, keyPrefixBytes) >= 0x20) throw invalidKey(key);
   return readU64(key, keyPrefixBytes) as LogIndex;
 }
 
-function invalidKey(key: Buffer): StorageDamage {
-  return new StorageDamage(`found a record with the invalid key ${key.toString('hex')}`);
+function invalidKey(key: Buffer): StorageCorruption {
+  return new StorageCorruption(`found a record with the invalid key ${key.toString('hex')}`);
 }

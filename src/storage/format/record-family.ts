@@ -9,6 +9,6 @@ export const nothingCounted: AreaCounts = { keys: 0, bytes: 0, expiring: 0, reme
 export interface RecordFamily {
   /** Follows the partition and the area in the key. No family's prefix starts with another's. */
   readonly prefix: Buffer;
-  /** Verifies a record and returns what it adds to the counters. Throws a StorageDamage. */
+  /** Verifies a record and returns what it adds to the counters. Throws a StorageCorruption. */
   readonly verify: (key: Buffer, value: Buffer) => AreaCounts;
 }

@@ -7,7 +7,7 @@ import { crc32 } from 'node:zlib';
 import { readU32, readU64, type Scratch, viewOf, writeBytes, writeU32, writeU64 } from '../../base/bytes.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
 import type { TimePosition } from '../../core/ports/storage.ts';
-import { StorageDamage } from '../damage.ts';
+import { StorageCorruption } from '../damage.ts';
 import type { DatabaseBatch, SealedBytes } from '../database.ts';
 import {
   indexKeyBytes,
@@ -147,9 +147,9 @@ export function decodeTimedKey(key: Buffer, prefix: Buffer, what: () => string):
   return { at: readU64(key, timeAt), name: key.subarray(timeAt + 8) };
 }
 
-export function corruptRecord(partition: PartitionId, what: string, problem: string): StorageDamage {
-  if (partition === nodePartition) return new StorageDamage(`${what} ${problem}`);
-  return new StorageDamage(`partition ${partition}: ${what} ${problem}`, partition);
+export function corruptRecord(partition: PartitionId, what: string, problem: string): StorageCorruption {
+  if (partition === nodePartition) return new StorageCorruption(`${what} ${problem}`);
+  return new StorageCorruption(`partition ${partition}: ${what} ${problem}`, partition);
 }
 
 function hex(checksum: number): string {

@@ -57,7 +57,7 @@ export class CompactionCycle {
   }
 
   /** Starts the next compaction early, at `position`. The one after it follows a full cycle later. */
-  mergeEarlyAt(position: number): void {
+  compactEarlyAt(position: number): void {
     this.#earlyAt = position;
   }
 

@@ -3,7 +3,7 @@ import path from 'node:path';
 import { ClassicLevel } from 'classic-level';
 import type { StorageConfig } from '../../config/config.ts';
 import type { Clock } from '../../base/clock.ts';
-import { StorageDamage } from '../damage.ts';
+import { StorageCorruption } from '../damage.ts';
 import { prepareDirectory } from '../directory/data-directory.ts';
 import {
   flatten,
@@ -50,7 +50,7 @@ export interface LevelDatabaseOptions {
   readonly onLinksUnsupported?: (error: unknown) => void;
 }
 
-/** Opens a LevelDB, or creates it if `mayCreate`. Rejects with a DataDirectoryError or a StorageDamage. */
+/** Opens a LevelDB, or creates it if `mayCreate`. Rejects with a DataDirectoryError or a StorageCorruption. */
 export async function openLevelDatabase(options: LevelDatabaseOptions): Promise<LevelDatabase> {
   const { directory, config, after, onFailure, descriptors = tableDescriptors(1) } = options;
   // Opening below a path that cannot be created never returns, so that is checked first.
@@ -73,7 +73,7 @@ export async function openLevelDatabase(options: LevelDatabaseOptions): Promise<
 async function openLevel(options: LevelDatabaseOptions, maxOpenFiles: number): Promise<Opened['level']> {
   const { directory, config } = options;
   if (!options.mayCreate && !fs.existsSync(path.join(directory, 'CURRENT'))) {
-    throw new StorageDamage(`${directory} held a database and holds none now`);
+    throw new StorageCorruption(`${directory} held a database and holds none now`);
   }
   const level = new ClassicLevel<Buffer, Buffer>(directory, {
     keyEncoding: 'buffer',
@@ -217,7 +217,7 @@ function mayBeCorruption(error: unknown): boolean {
 /** Converts corruption that LevelDB itself detects: a block or log file that it cannot parse. */
 function asCorruption(error: unknown): unknown {
   const isCorrupt = error instanceof Error && 'code' in error && error.code === 'LEVEL_CORRUPTION';
-  return isCorrupt ? new StorageDamage(`LevelDB: ${error.message}`, undefined, { cause: error }) : error;
+  return isCorrupt ? new StorageCorruption(`LevelDB: ${error.message}`, undefined, { cause: error }) : error;
 }
 
 function openSnapshot(opened: Opened): DatabaseSnapshot {

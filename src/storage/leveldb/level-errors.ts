@@ -1,12 +1,12 @@
 /** Separates corruption from errors of the environment when LevelDB fails to open. */
-import { StorageDamage } from '../damage.ts';
+import { StorageCorruption } from '../damage.ts';
 import { DataDirectoryError, unusableError } from '../directory/data-directory.ts';
 
 /**
  * Safety: only evidence about the content of the files counts as corruption. Permissions, a full or read-only disk and
  * descriptor limits tend to affect all nodes at once, so quarantining for them would take every healthy copy offline.
  */
-export function openFailure(directory: string, error: unknown): StorageDamage | DataDirectoryError {
+export function openFailure(directory: string, error: unknown): StorageCorruption | DataDirectoryError {
   // classic-level reports LEVEL_DATABASE_NOT_OPEN and keeps the reason in `cause`.
   const cause = error instanceof Error && error.cause instanceof Error ? error.cause : error;
   if (!(cause instanceof Error)) return unusableError(directory, cause);
@@ -15,7 +15,7 @@ export function openFailure(directory: string, error: unknown): StorageDamage | 
     return new DataDirectoryError('locked', `data directory ${directory} is in use by another process`, { cause });
   }
   if (code === 'LEVEL_CORRUPTION' || missingFile.test(cause.message)) {
-    return new StorageDamage(`LevelDB can't open ${directory}: ${cause.message}`, undefined, { cause });
+    return new StorageCorruption(`LevelDB can't open ${directory}: ${cause.message}`, undefined, { cause });
   }
   return unusableError(directory, cause);
 }

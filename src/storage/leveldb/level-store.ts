@@ -20,7 +20,7 @@ export interface LevelStore {
   saveSpace(isLow: boolean): void;
 }
 
-/** Rejects with a DataDirectoryError or a StorageDamage. Never creates a database over the remains of another. */
+/** Rejects with a DataDirectoryError or a StorageCorruption. Never creates a database over the remains of another. */
 export async function openLevelStore(options: LevelStoreOptions): Promise<LevelStore> {
   const { directory, config, after, onFailure } = options;
   const files = databaseFiles(directory);

@@ -36,7 +36,7 @@ export interface LiveTablesOptions {
   readonly recovered: readonly LiveTable[];
   readonly checkMs: number;
   readonly after: Clock['after'];
-  /** Called once, with a StorageDamage or with the error that prevents verification. */
+  /** Called once, with a StorageCorruption or with the error that prevents verification. */
   readonly onFailure: (error: unknown) => void;
   /** The maximum number of file descriptors to hold. */
   readonly heldMax: number;
@@ -58,7 +58,7 @@ export class LiveTables {
   #isReported = false;
   #closed = false;
 
-  /** Call right after the database has opened. Throws a StorageDamage. */
+  /** Call right after the database has opened. Throws a StorageCorruption. */
   constructor(options: LiveTablesOptions) {
     this.#options = options;
     this.#descriptorsLeft = options.heldMax;
@@ -83,7 +83,7 @@ export class LiveTables {
     return this.#inputs.hasPinned;
   }
 
-  /** Call after a get. Throws a StorageDamage if its result may be wrong, or if any table was found corrupt before. */
+  /** Call after a get. Throws a StorageCorruption if its result may be wrong, or if any table was found corrupt before. */
   verifyLookup(key: Buffer, version: 'newest' | 'any'): void {
     this.#guarded(() => {
       this.#catchUp();

@@ -6,7 +6,7 @@
  */
 import fs from 'node:fs';
 import path from 'node:path';
-import { StorageDamage } from '../damage.ts';
+import { StorageCorruption } from '../damage.ts';
 import { checksumOf, FieldReader, fragmentHeaderBytes, logBlockBytes, unmask } from './level-format.ts';
 
 /** The sequence number and record type that follow the user key in an internal key. */
@@ -38,7 +38,7 @@ export function tableName(number: number): string {
   return `${String(number).padStart(6, '0')}.ldb`;
 }
 
-/** Empty if there is no database. Throws a StorageDamage if the manifest is corrupt. */
+/** Empty if there is no database. Throws a StorageCorruption if the manifest is corrupt. */
 export function liveTables(databaseDirectory: string): readonly LiveTable[] {
   if (!fs.existsSync(path.join(databaseDirectory, 'CURRENT'))) return [];
   const manifest = new Manifest(databaseDirectory);
@@ -65,24 +65,24 @@ export class Manifest {
   #fragments: Buffer[] = [];
   #watcher: fs.FSWatcher | undefined;
 
-  /** Throws a StorageDamage if the manifest is missing. */
+  /** Throws a StorageCorruption if the manifest is missing. */
   constructor(databaseDirectory: string) {
     this.#directory = databaseDirectory;
     const current = path.join(databaseDirectory, 'CURRENT');
     const name = fs.readFileSync(current, 'latin1');
-    if (!/^MANIFEST-\d+\n$/.test(name)) throw new StorageDamage(`${current} is corrupt: it names no manifest`);
+    if (!/^MANIFEST-\d+\n$/.test(name)) throw new StorageCorruption(`${current} is corrupt: it names no manifest`);
     this.#name = name.trim();
     const file = path.join(databaseDirectory, this.#name);
-    if (!fs.existsSync(file)) throw new StorageDamage(`${this.#name} is missing`);
+    if (!fs.existsSync(file)) throw new StorageCorruption(`${this.#name} is missing`);
     this.#file = fs.openSync(file, 'r');
   }
 
-  /** Applies new records, and returns whether the file had grown. Throws a StorageDamage if it is corrupt. */
+  /** Applies new records, and returns whether the file had grown. Throws a StorageCorruption if it is corrupt. */
   read(): boolean {
     const { size } = fs.fstatSync(this.#file);
     if (size === this.#sizeRead) return false;
     if (size < this.#sizeRead)
-      throw new StorageDamage(`${this.#name} is truncated: it had ${this.#sizeRead} bytes and now has ${size}`);
+      throw new StorageCorruption(`${this.#name} is truncated: it had ${this.#sizeRead} bytes and now has ${size}`);
     const bytes = Buffer.allocUnsafe(size - this.#parsedBytes);
     const filled = fs.readSync(this.#file, bytes, 0, bytes.length, this.#parsedBytes);
     this.#sizeRead = this.#parsedBytes + filled;
@@ -90,7 +90,7 @@ export class Manifest {
       this.#parseFragments(bytes.subarray(0, filled));
     } catch (error) {
       if (!(error instanceof RangeError)) throw error;
-      throw new StorageDamage(`${this.#name} is corrupt: ${error.message}`);
+      throw new StorageCorruption(`${this.#name} is corrupt: ${error.message}`);
     }
     return true;
   }

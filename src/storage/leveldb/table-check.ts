@@ -10,7 +10,7 @@
  */
 import fs from 'node:fs';
 import { allOrNone } from '../all-or-none.ts';
-import { readFailure, StorageDamage } from '../damage.ts';
+import { readFailure, StorageCorruption } from '../damage.ts';
 import { liveTables, tableName, type LiveTable } from './manifest.ts';
 import {
   blockTrailerBytes,
@@ -42,7 +42,7 @@ export interface CheckedTables {
 }
 
 /**
- * Rejects with a StorageDamage that names the file. A directory without a database passes. Tables last modified before
+ * Rejects with a StorageCorruption that names the file. A directory without a database passes. Tables last modified before
  * `trustedBefore(tableCount)`, in ms since 1970, are left for `checkLater`.
  */
 export async function checkTables(
@@ -56,7 +56,7 @@ export async function checkTables(
   const checkEach = async (): Promise<void> => {
     const memory = new ReadBuffer();
     for (const table of waiting) {
-      if (!fs.existsSync(table.file)) throw new StorageDamage(`table file ${tableName(table.number)} is missing`);
+      if (!fs.existsSync(table.file)) throw new StorageCorruption(`table file ${tableName(table.number)} is missing`);
       const handle = await fs.promises.open(table.file);
       try {
         const { size, mtimeMs } = await handle.stat();
@@ -74,7 +74,7 @@ export async function checkTables(
 }
 
 /**
- * Verifies tables that are in use and awaits `shouldContinue` between reads. Rejects with a StorageDamage. Skips tables
+ * Verifies tables that are in use and awaits `shouldContinue` between reads. Rejects with a StorageCorruption. Skips tables
  * that were compacted meanwhile, which `live-tables.ts` verifies. Resolves to whether it verified all others.
  */
 export async function checkLater(
@@ -137,11 +137,11 @@ async function verifyBlocks(
   return true;
 }
 
-function corruptTable({ number }: Pick<LiveTable, 'number'>, problem: string): StorageDamage {
-  return new StorageDamage(`table file ${tableName(number)} ${problem}`);
+function corruptTable({ number }: Pick<LiveTable, 'number'>, problem: string): StorageCorruption {
+  return new StorageCorruption(`table file ${tableName(number)} ${problem}`);
 }
 
-/** Verifies a table that the manifest no longer lists. Rejects with a StorageDamage. */
+/** Verifies a table that the manifest no longer lists. Rejects with a StorageCorruption. */
 export async function checkTableFile({ number, file }: Pick<LiveTable, 'number' | 'file'>): Promise<void> {
   const handle = await fs.promises.open(file);
   try {

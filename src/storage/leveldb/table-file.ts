@@ -1,6 +1,6 @@
 /** One table of an open database, readable through a descriptor or a hard link even after LevelDB has deleted it. */
 import fs from 'node:fs';
-import { readFailure, StorageDamage } from '../damage.ts';
+import { readFailure, StorageCorruption } from '../damage.ts';
 import { tableName, type LiveTable } from './manifest.ts';
 import { checkTable, ReadBuffer } from './table-check.ts';
 import type { Extent } from './table-format.ts';
@@ -18,7 +18,7 @@ export interface TableFileOptions {
   readonly isLive: (number: number) => boolean;
 }
 
-/** Every check throws a StorageDamage for corruption. */
+/** Every check throws a StorageCorruption for corruption. */
 export class TableFile {
   /** Replaced when LevelDB moves the table to another level. */
   table: LiveTable;
@@ -142,8 +142,8 @@ export class TableFile {
     if (size !== this.table.bytes) throw this.#corruption(`has ${size} of ${this.table.bytes} bytes`);
   }
 
-  #corruption(problem: string): StorageDamage {
-    return new StorageDamage(
+  #corruption(problem: string): StorageCorruption {
+    return new StorageCorruption(
       `table file ${tableName(this.table.number)} ${problem}; it was changed while it was in use`,
     );
   }

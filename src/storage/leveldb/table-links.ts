@@ -9,7 +9,7 @@
  */
 import fs from 'node:fs';
 import path from 'node:path';
-import { StorageDamage } from '../damage.ts';
+import { StorageCorruption } from '../damage.ts';
 import { liveTables, tableName, type LiveTable } from './manifest.ts';
 import { checkTableFile } from './table-check.ts';
 
@@ -33,7 +33,7 @@ export class TableLinks {
 
   /**
    * Verifies the compaction inputs that the last run left, then links the live tables and returns them. Must finish
-   * before LevelDB opens, because it may compact at once. Rejects with a StorageDamage.
+   * before LevelDB opens, because it may compact at once. Rejects with a StorageCorruption.
    */
   async recover(): Promise<readonly LiveTable[]> {
     // A new database, or a broken one that must stay untouched.
@@ -45,8 +45,8 @@ export class TableLinks {
       const [number, file] = [Number.parseInt(name), path.join(this.#directory, name)];
       if (!live.has(number)) {
         await checkTableFile({ number, file }).catch((error: unknown) => {
-          if (!(error instanceof StorageDamage)) throw error;
-          throw new StorageDamage(`${error.message}; it was compacted into other tables and is kept as ${file}`);
+          if (!(error instanceof StorageCorruption)) throw error;
+          throw new StorageCorruption(`${error.message}; it was compacted into other tables and is kept as ${file}`);
         });
       }
       // A live table is linked again: in a copied directory the old link is a separate file.

@@ -45,7 +45,7 @@ export interface TableTrustOptions {
   readonly highWaterFile: string;
   readonly tableCheckMs: number;
   readonly after: Clock['after'];
-  /** Called if the background verification fails, typically with a StorageDamage. */
+  /** Called if the background verification fails, typically with a StorageCorruption. */
   readonly onFailure: (error: unknown) => void;
 }
 

@@ -4,7 +4,7 @@ import { appended, emptyList } from '../../base/lists.ts';
 import type { Entry, LogIndex, LogReader, SnapshotPoint, Term } from '../../core/raft/types.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
 import type { LogWrite } from '../../core/ports/storage.ts';
-import { StorageDamage } from '../damage.ts';
+import { StorageCorruption } from '../damage.ts';
 import type { Database, DatabaseBatch } from '../database.ts';
 import { indexKey, keyPrefixBytes, RecordKind } from '../format/keys.ts';
 import { decodeEntry, encodeEntry, encodeLogStart, type ChainedEntry, type LogStart } from '../format/records.ts';
@@ -227,7 +227,7 @@ export class GroupLog implements LogReader {
     const key = indexKey(this.#partition, RecordKind.logEntry, index);
     const value = this.#database.get(key);
     if (value === undefined) {
-      throw new StorageDamage(`partition ${this.#partition}: log entry ${index} is missing`, this.#partition);
+      throw new StorageCorruption(`partition ${this.#partition}: log entry ${index} is missing`, this.#partition);
     }
     return decodeEntry(key, value);
   }
@@ -238,10 +238,10 @@ export function checkChain(partition: PartitionId, previous: ChainedEntry, next:
   const { index } = next.entry;
   if (index !== previous.entry.index + 1) {
     const missing = `log entries ${previous.entry.index + 1} to ${index - 1} are missing`;
-    throw new StorageDamage(`partition ${partition}: ${missing}`, partition);
+    throw new StorageCorruption(`partition ${partition}: ${missing}`, partition);
   }
   if (next.previousChecksum !== previous.checksum || next.entry.term < previous.entry.term) {
     const broken = `log entry ${index} does not follow the stored entry ${index - 1}`;
-    throw new StorageDamage(`partition ${partition}: ${broken}`, partition);
+    throw new StorageCorruption(`partition ${partition}: ${broken}`, partition);
   }
 }

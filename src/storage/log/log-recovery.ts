@@ -11,7 +11,7 @@
 import type { MachineState } from '../../core/kv/types.ts';
 import type { LogIndex } from '../../core/raft/types.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
-import { StorageDamage } from '../damage.ts';
+import { StorageCorruption } from '../damage.ts';
 import type { Database } from '../database.ts';
 import { checkChain, type ChainPosition } from './group-log.ts';
 import { indexKey, indexOfKey, RecordKind } from '../format/keys.ts';
@@ -39,7 +39,7 @@ export function tailCheckLimits(groups: number): TailCheckLimits {
   return { entries: Math.max(checkedEntriesOfEach, Math.ceil(checkedEntries / groups)), bytes: checkedBytes / groups };
 }
 
-/** Verifies the log's tail, reading backwards, and returns its last position. Throws a StorageDamage. */
+/** Verifies the log's tail, reading backwards, and returns its last position. Throws a StorageCorruption. */
 export async function recoverLogEnd(
   database: Database,
   partition: PartitionId,
@@ -77,7 +77,7 @@ export async function recoverLogEnd(
   }
 }
 
-/** Throws a StorageDamage if an entry is missing. */
+/** Throws a StorageCorruption if an entry is missing. */
 async function* entriesBackwards(
   database: Database,
   partition: PartitionId,
@@ -125,6 +125,6 @@ async function firstOf(records: AsyncIterable<readonly [Buffer, Buffer]>): Promi
   return undefined;
 }
 
-function corruptLog(partition: PartitionId, problem: string): StorageDamage {
-  return new StorageDamage(`partition ${partition}: ${problem}`, partition);
+function corruptLog(partition: PartitionId, problem: string): StorageCorruption {
+  return new StorageCorruption(`partition ${partition}: ${problem}`, partition);
 }

@@ -16,7 +16,7 @@ export interface LogStore {
 const blockCacheBytesMax = 4 * 1024 * 1024;
 
 /**
- * Rejects with a DataDirectoryError or a StorageDamage.
+ * Rejects with a DataDirectoryError or a StorageCorruption.
  *
  * The files alone do not tell the store. A LevelDB in a `wal` directory is the log of format 2, and is converted.
  */

@@ -1,6 +1,6 @@
 import type { PartitionId } from '../../core/ports/ids.ts';
 import type { StateReading, StateSnapshot, StateView } from '../../core/ports/storage.ts';
-import type { StorageDamage } from '../damage.ts';
+import type { StorageCorruption } from '../damage.ts';
 import type { StateDatabase, DatabaseSnapshot } from '../database.ts';
 import { DurableReading } from '../state/state-reading.ts';
 import { OverlaidView, type StagedState } from '../state/state-view.ts';
@@ -13,7 +13,7 @@ export interface SnapshotReaderOptions {
   /** Called once, on close. `closed` resolves when the database snapshot has been released. */
   readonly onClose: (closed: Promise<void>) => void;
   /** Called in addition to rejecting the read, because the reader may treat that as an ordinary failure. */
-  readonly onCorruption: (error: StorageDamage) => void;
+  readonly onCorruption: (error: StorageCorruption) => void;
 }
 
 /** Tracks the open snapshots, digest readers and views, so that all of them are closed before the database. */
@@ -23,9 +23,9 @@ export class OpenSnapshots {
   /** Closed snapshots that a read is still using. */
   readonly #closing = new Set<Promise<void>>();
 
-  readonly #onCorruption: (error: StorageDamage) => void;
+  readonly #onCorruption: (error: StorageCorruption) => void;
 
-  constructor(database: StateDatabase, onCorruption: (error: StorageDamage) => void) {
+  constructor(database: StateDatabase, onCorruption: (error: StorageCorruption) => void) {
     this.#database = database;
     this.#onCorruption = onCorruption;
   }

@@ -17,7 +17,7 @@ import { crc32 } from 'node:zlib';
 import { assert } from '../../base/assert.ts';
 import type { Scratch } from '../../base/bytes.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
-import { SnapshotDamage, StorageDamage } from '../damage.ts';
+import { SnapshotCorruption, StorageCorruption } from '../damage.ts';
 import { areaCounts } from '../state/area-records.ts';
 import { areaKey, type Area } from '../format/keys.ts';
 import type { AreaCounts } from '../format/record-family.ts';
@@ -97,7 +97,7 @@ function sealInArea0(partition: PartitionId, record: Buffer): void {
 
 const noName = Buffer.alloc(0);
 
-/** Verifies the chunk and returns its records in key order, as views into `chunk`. Throws a SnapshotDamage. */
+/** Verifies the chunk and returns its records in key order, as views into `chunk`. Throws a SnapshotCorruption. */
 export function decodeChunk(partition: PartitionId, chunk: Buffer): readonly ChunkRecord[] {
   const end = chunk.length - checksumBytes;
   if (end < headerBytes) throw corruptChunk(partition, `is truncated: ${chunk.length} bytes`);
@@ -129,11 +129,11 @@ function verified(partition: PartitionId, name: Buffer, value: Buffer): ChunkRec
   try {
     return { name, value, counts: areaCounts(areaKey(partition, 0, name), value) };
   } catch (error) {
-    if (!(error instanceof StorageDamage)) throw error;
-    throw new SnapshotDamage(`a snapshot chunk contains an invalid record: ${error.message}`, { cause: error });
+    if (!(error instanceof StorageCorruption)) throw error;
+    throw new SnapshotCorruption(`a snapshot chunk contains an invalid record: ${error.message}`, { cause: error });
   }
 }
 
-function corruptChunk(partition: PartitionId, problem: string): SnapshotDamage {
-  return new SnapshotDamage(`partition ${partition}: a snapshot chunk ${problem}`);
+function corruptChunk(partition: PartitionId, problem: string): SnapshotCorruption {
+  return new SnapshotCorruption(`partition ${partition}: a snapshot chunk ${problem}`);
 }

@@ -5,7 +5,7 @@ import type { MachineState } from '../../core/kv/types.ts';
 import type { SnapshotPoint } from '../../core/raft/types.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
 import type { StoredConfiguration } from '../../core/ports/storage.ts';
-import { SnapshotDamage } from '../damage.ts';
+import { SnapshotCorruption } from '../damage.ts';
 import type { Database, DatabaseBatch } from '../database.ts';
 import type { GroupState } from '../state/group-state.ts';
 import { addCounts, describeCounts } from '../state/area-records.ts';
@@ -134,7 +134,7 @@ export class StagingArea {
     if (this.#destroyed || staging.type !== 'staging') throw this.#notStaging();
     const [staged, declared] = [describeCounts(staging.counts), describeCounts(machineState)];
     if (staged !== declared) {
-      throw new SnapshotDamage(
+      throw new SnapshotCorruption(
         `partition ${this.#partition}: staged ${staged}, but the snapshot declares ${declared}: send it again`,
       );
     }

@@ -3,7 +3,7 @@ import type { Scratch } from '../../base/bytes.ts';
 import type { MachineState } from '../../core/kv/types.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
 import type { SnapshotChunk, StateSnapshot, StoredConfiguration } from '../../core/ports/storage.ts';
-import { StorageDamage } from '../damage.ts';
+import { StorageCorruption } from '../damage.ts';
 import type { DatabaseSnapshot } from '../database.ts';
 import { areaCounts } from '../state/area-records.ts';
 import { areaEnd, areaKey, successorKey, withinArea, type Area } from '../format/keys.ts';
@@ -24,12 +24,12 @@ export class DurableSnapshot implements StateSnapshot {
   readonly #area: Area;
   readonly #snapshot: DatabaseSnapshot;
   readonly #onClose: (closed: Promise<void>) => void;
-  readonly #onCorruption: (error: StorageDamage) => void;
+  readonly #onCorruption: (error: StorageCorruption) => void;
   #scan: StateScan | undefined;
   #closed = false;
   #reading = false;
 
-  /** Throws a StorageDamage if the machine state is corrupt. */
+  /** Throws a StorageCorruption if the machine state is corrupt. */
   constructor(options: SnapshotReaderOptions) {
     const { snapshot, partition } = options;
     this.#snapshot = snapshot;
@@ -49,7 +49,7 @@ export class DurableSnapshot implements StateSnapshot {
     try {
       return await this.#read(after, new ChunkWriter(this.#partition, { bytesMax, memory }));
     } catch (error) {
-      if (error instanceof StorageDamage) this.#onCorruption(error);
+      if (error instanceof StorageCorruption) this.#onCorruption(error);
       throw error;
     } finally {
       this.#reading = false;

@@ -9,7 +9,7 @@ import { systemTables } from '../system-tables/table-list.ts';
 
 export const recordFamilies: readonly RecordFamily[] = [valueFamily, expiryFamily, ...systemTables.flatMap(familiesOf)];
 
-/** Throws a StorageDamage if the record is corrupt or belongs to no family. */
+/** Throws a StorageCorruption if the record is corrupt or belongs to no family. */
 export function areaCounts(key: Buffer, value: Buffer): AreaCounts {
   for (const { prefix, verify } of recordFamilies) if (hasPrefix(key, prefix)) return verify(key, value);
   throw corruptRecord(partitionOfKey(key), 'state record', `is in unknown key space ${key[keyPrefixBytes]}`);

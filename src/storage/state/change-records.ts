@@ -11,7 +11,7 @@ import { appended, emptyList } from '../../base/lists.ts';
 import type { LogIndex } from '../../core/raft/types.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
 import { lowest } from '../binary-search.ts';
-import { StorageDamage } from '../damage.ts';
+import { StorageCorruption } from '../damage.ts';
 import type { Database, DatabaseBatch } from '../database.ts';
 import { indexKey, indexOfKey, RecordKind } from '../format/keys.ts';
 import { decodeNumbersAndBody, encodeNumbers, putRecord } from '../format/sealing.ts';
@@ -53,7 +53,7 @@ export class ChangeRecordStore {
     this.#indexes = recovered.length === 0 ? emptyList() : [...recovered];
   }
 
-  /** Undefined if an applied entry shows its own effect. Throws a StorageDamage for a corrupt or lost record. */
+  /** Undefined if an applied entry shows its own effect. Throws a StorageCorruption for a corrupt or lost record. */
   get(index: LogIndex): Uint8Array | undefined {
     const staged = this.#staged.get(index);
     if (staged !== undefined) return staged;
@@ -62,7 +62,7 @@ export class ChangeRecordStore {
     const value = this.#database.get(key);
     if (value === undefined) {
       const what = `partition ${this.#partition}: the change record of entry ${index} is missing`;
-      throw new StorageDamage(what, this.#partition);
+      throw new StorageCorruption(what, this.#partition);
     }
     return decodeNumbersAndBody(key, value, 0, () => `change record of entry ${index}`).body;
   }

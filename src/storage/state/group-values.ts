@@ -2,7 +2,7 @@ import type { Scratch } from '../../base/bytes.ts';
 import type { DueKey, RecordHeader, StateWrite, ValueRecord } from '../../core/kv/types.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
 import type { TimeRange, ValuePage, ValueRange } from '../../core/ports/storage.ts';
-import { StorageDamage } from '../damage.ts';
+import { StorageCorruption } from '../damage.ts';
 import type { DatabaseBatch, StateDatabase } from '../database.ts';
 import { decodeExpiryEntry, encodeExpiryEntry } from '../format/expiry-record.ts';
 import { areaPrefixBytes, expiryPrefix, timedKey, valueKey, valuesEnd, type Area, type Place } from '../format/keys.ts';
@@ -204,7 +204,7 @@ export class GroupValues {
     const found = value === undefined ? undefined : decodeValue(stored, value);
     if (newest?.revision === found?.revision && newest?.expiresAt === found?.expiresAt) return found;
     const problem = `a read found the key ${describe(found)}, but its latest write left it ${describe(newest)}`;
-    throw new StorageDamage(`partition ${this.#partition}: ${problem}`, this.#partition);
+    throw new StorageCorruption(`partition ${this.#partition}: ${problem}`, this.#partition);
   }
 
   *#stagedExpiries(): Iterable<DueKey> {

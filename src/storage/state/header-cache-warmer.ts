@@ -5,7 +5,7 @@
  * Groups are scanned one at a time, with a pause after each chunk to protect request latency.
  */
 import type { Clock } from '../../base/clock.ts';
-import { StorageDamage } from '../damage.ts';
+import { StorageCorruption } from '../damage.ts';
 import type { GroupState } from './group-state.ts';
 import { Pauses } from '../pauses.ts';
 
@@ -70,7 +70,7 @@ export class HeaderCacheWarmer {
     try {
       await state.readHeaders(() => this.#pauses.pause(this.#options.pauseMs));
     } catch (error) {
-      if (!(error instanceof StorageDamage)) throw error;
+      if (!(error instanceof StorageCorruption)) throw error;
     }
   }
 }

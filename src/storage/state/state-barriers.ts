@@ -7,7 +7,7 @@ import { assert } from '../../base/assert.ts';
 import type { LogIndex } from '../../core/raft/types.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
 import type { StateReading, StateBarrier } from '../../core/ports/storage.ts';
-import { StorageDamage } from '../damage.ts';
+import { StorageCorruption } from '../damage.ts';
 
 /** A group's state, including its queued changes. */
 export interface BarrierTarget {
@@ -103,7 +103,7 @@ export class StateBarriers {
     if (appliedIndex === barrier.index) return barrier.resolve(reading);
     reading.close();
     const found = `the stored state is at index ${appliedIndex}, but the last write was at index ${barrier.index}`;
-    barrier.reject(new StorageDamage(`partition ${partition}: ${found}`, partition));
+    barrier.reject(new StorageCorruption(`partition ${partition}: ${found}`, partition));
   }
 }
 

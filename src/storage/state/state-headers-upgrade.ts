@@ -9,7 +9,7 @@ import { groupKey, RecordKind } from '../format/keys.ts';
 import { StateHeaders, type StoredStateHeaders } from './state-headers.ts';
 import { decodeOldStateHeader, type StateHeader } from '../format/state-records.ts';
 
-/** Call for a database without header records. Returns the converted headers. Throws a StorageDamage. */
+/** Call for a database without header records. Returns the converted headers. Throws a StorageCorruption. */
 export async function upgradeStateHeaders(
   state: Database,
   partitions: readonly PartitionId[],

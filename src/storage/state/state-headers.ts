@@ -8,7 +8,7 @@
  */
 import { type Scratch, viewOf } from '../../base/bytes.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
-import { StorageDamage } from '../damage.ts';
+import { StorageCorruption } from '../damage.ts';
 import type { DatabaseBatch, DatabaseReader } from '../database.ts';
 import { indexKey, nodePartition, RecordKind } from '../format/keys.ts';
 import { putRecord } from '../format/sealing.ts';
@@ -96,8 +96,8 @@ export function readStateHeader(state: Pick<DatabaseReader, 'get'>, partition: P
   try {
     return decodeStateHeaders(key, value).get(partition);
   } catch (error) {
-    if (!(error instanceof StorageDamage)) throw error;
-    throw new StorageDamage(`partition ${partition}: ${error.message}`, partition, { cause: error });
+    if (!(error instanceof StorageCorruption)) throw error;
+    throw new StorageCorruption(`partition ${partition}: ${error.message}`, partition, { cause: error });
   }
 }
 

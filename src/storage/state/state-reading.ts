@@ -24,7 +24,7 @@ export class DurableReading implements StateReading {
   #done = false;
   #closed = false;
 
-  /** Throws a StorageDamage if the machine state is corrupt. */
+  /** Throws a StorageCorruption if the machine state is corrupt. */
   constructor({ snapshot, partition, onClose }: SnapshotReaderOptions) {
     this.#snapshot = snapshot;
     this.#onClose = onClose;

@@ -1,7 +1,7 @@
 import { asBuffer } from '../../base/bytes.ts';
 import type { KeyRange, KeyValue, RangePage, StateWrite } from '../../core/kv/types.ts';
 import type { StateView } from '../../core/ports/storage.ts';
-import { StorageDamage } from '../damage.ts';
+import { StorageCorruption } from '../damage.ts';
 import { namedKey, type Place } from '../format/keys.ts';
 import type { SnapshotReaderOptions } from '../snapshot/open-snapshots.ts';
 import { attachmentTable } from '../system-tables/leases.ts';
@@ -102,7 +102,7 @@ export class OverlaidView implements StateView {
     try {
       return await read;
     } catch (error) {
-      if (error instanceof StorageDamage) this.#options.onCorruption(error);
+      if (error instanceof StorageCorruption) this.#options.onCorruption(error);
       throw error;
     } finally {
       this.#reads.delete(read);

@@ -116,7 +116,7 @@ export function encodeRow(
   return seal(bytes, keyEnd, keyEnd + 1 + fields.length);
 }
 
-/** Throws a StorageDamage. */
+/** Throws a StorageCorruption. */
 export function decodeRow<Row>(table: SystemTable<Row>, key: Buffer, value: Buffer): Row {
   const what = (): string => `${table.name} record`;
   unseal(key, value, 1, what);
@@ -141,7 +141,7 @@ export function encodeIndexEntry(
   return seal(bytes, keyEnd, keyEnd + 1);
 }
 
-/** Throws a StorageDamage. */
+/** Throws a StorageCorruption. */
 export function decodeIndexEntry(table: SystemTable, key: Buffer, value: Buffer): TimePosition {
   const what = (): string => `${table.name} index entry`;
   unseal(key, value, 1, what);

@@ -11,7 +11,7 @@
  */
 import fs from 'node:fs';
 import path from 'node:path';
-import { readFailure, StorageDamage } from '../damage.ts';
+import { readFailure, StorageCorruption } from '../damage.ts';
 import { findLaterFrame, framesOf, type Frame } from './frames.ts';
 import type { RecordIndex } from './record-index.ts';
 import { parseSegmentName, Segment } from './segment.ts';
@@ -25,7 +25,7 @@ export interface Replayed {
   readonly lastNumber: number;
 }
 
-/** Throws a StorageDamage for lost data. Calls `found` for each segment before its records are indexed. */
+/** Throws a StorageCorruption for lost data. Calls `found` for each segment before its records are indexed. */
 export async function replay(
   directory: string,
   index: RecordIndex,
@@ -41,7 +41,7 @@ export async function replay(
   if (last === undefined) return { segments: [], unused: all, lastNumber };
   const segments = all.filter(({ number }) => number >= last.frame.oldestSegment && number <= last.segment.number);
   if (segments[0]?.number !== last.frame.oldestSegment) {
-    throw new StorageDamage(`${directory}: segment ${last.frame.oldestSegment} of the log is missing`);
+    throw new StorageCorruption(`${directory}: segment ${last.frame.oldestSegment} of the log is missing`);
   }
   let next: number | undefined;
   for (const segment of segments) {
@@ -111,7 +111,7 @@ function applyFrames(
     expected += 1;
     end = frame.end;
   }
-  if (expected === undefined) throw new StorageDamage(`${segment.path} is corrupt at its start`);
+  if (expected === undefined) throw new StorageCorruption(`${segment.path} is corrupt at its start`);
   expectNoneAfter(bytes, segment, { at: end, expected });
   return expected;
 }
@@ -126,8 +126,8 @@ function expectNoneAfter(
   if (later !== undefined) throw missing(segment, expected, later);
 }
 
-function missing({ path: file }: Segment, expected: number, found: number): StorageDamage {
-  return new StorageDamage(
+function missing({ path: file }: Segment, expected: number, found: number): StorageCorruption {
+  return new StorageCorruption(
     `${file}: batch ${expected} of the log is missing or corrupt, but batch ${found} is present`,
   );
 }

@@ -4,7 +4,7 @@
  */
 import fs from 'node:fs';
 import path from 'node:path';
-import { StorageDamage } from '../damage.ts';
+import { StorageCorruption } from '../damage.ts';
 
 export interface SegmentName {
   readonly number: number;
@@ -51,7 +51,7 @@ export class Segment implements SegmentName {
     this.fileBytes = fileBytes;
   }
 
-  /** Returns a copy. Throws a StorageDamage if the file is too short. */
+  /** Returns a copy. Throws a StorageCorruption if the file is too short. */
   read(at: number, length: number): Buffer {
     const bytes = Buffer.allocUnsafe(length);
     if (this.memory !== undefined) {
@@ -60,7 +60,7 @@ export class Segment implements SegmentName {
     }
     this.#file ??= this.#open();
     const read = fs.readSync(this.#file, bytes, 0, length, at);
-    if (read < length) throw new StorageDamage(`${this.path} is truncated at byte ${at + read}`);
+    if (read < length) throw new StorageCorruption(`${this.path} is truncated at byte ${at + read}`);
     return bytes;
   }
 

@@ -22,7 +22,7 @@ export interface UpgradeOptions {
 
 const batchBytes = 1024 * 1024;
 
-/** Rejects with a StorageDamage, and keeps the old log, if that log is corrupt. */
+/** Rejects with a StorageCorruption, and keeps the old log, if that log is corrupt. */
 export async function maybeUpgradeLog(options: UpgradeOptions): Promise<void> {
   const { directory } = options;
   const [written, replaced] = [`${directory}.new`, `${directory}.old`];

@@ -12,7 +12,7 @@ import { randomInt } from 'node:crypto';
 import fs from 'node:fs';
 import { assert } from '../../base/assert.ts';
 import type { StorageConfig } from '../../config/config.ts';
-import { readFailure, StorageDamage } from '../damage.ts';
+import { readFailure, StorageCorruption } from '../damage.ts';
 import { prepareDirectory } from '../directory/data-directory.ts';
 import type { Database, DatabaseBatch, DatabaseRecord, ScanRange } from '../database.ts';
 import { releaseAlignedMemory, acquireAlignedMemory } from './aligned-memory.ts';
@@ -48,7 +48,7 @@ const chunkRecords = 64;
 /** New records are rarely read, so they are indexed lazily. That touches a group's index once for several entries. */
 const unindexedBytesMax = 512 * 1024;
 
-/** Rejects with a DataDirectoryError or a StorageDamage. */
+/** Rejects with a DataDirectoryError or a StorageCorruption. */
 export async function openWriteAheadLog(options: WriteAheadLogOptions): Promise<WriteAheadLog> {
   prepareDirectory(options.directory);
   const log = new WriteAheadLog(options);
@@ -98,7 +98,7 @@ export class WriteAheadLog implements Database {
     const { directory, config, mayCreate } = this.#options;
     const found = await replay(directory, this.#index, (segment) => this.#add(segment));
     if (found.lastNumber === 0 && !mayCreate)
-      throw new StorageDamage(`${directory} no longer contains a write-ahead log`);
+      throw new StorageCorruption(`${directory} no longer contains a write-ahead log`);
     // Without O_DSYNC, a process killed between write and sync leaves its last frame only in the page cache. Later
     // frames rely on that one, so it must be durable first.
     const newest = found.segments.at(-1);
@@ -303,7 +303,7 @@ export class WriteAheadLog implements Database {
     if (this.#collecting !== undefined || !this.#isWasteful()) return;
     this.#collecting = this.#collectGarbage()
       // Corruption fails the next write. After any other error, the next write triggers another attempt.
-      .catch((error: unknown) => (error instanceof StorageDamage ? this.#refuseWrites(error) : undefined))
+      .catch((error: unknown) => (error instanceof StorageCorruption ? this.#refuseWrites(error) : undefined))
       .catch(() => undefined)
       .finally(() => (this.#collecting = undefined));
   }
@@ -324,7 +324,7 @@ export class WriteAheadLog implements Database {
       }
       this.#updateIndex();
       if (records.isDone && oldest.liveBytes > 0) {
-        throw new StorageDamage(`${oldest.path} has lost ${oldest.liveBytes} bytes of live records`);
+        throw new StorageCorruption(`${oldest.path} has lost ${oldest.liveBytes} bytes of live records`);
       }
     }
     // An empty frame records that the old segments are obsolete.

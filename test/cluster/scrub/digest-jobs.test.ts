@@ -185,7 +185,7 @@ test('a corrupt record is a failure of the node', async () => {
   world.storage.records.state.set(key, turned);
   world.ask('begin');
   expect((await world.taken()).reason).toContain('value of key "key 3" is corrupt');
-  expect(world.failures).toMatchObject([{ name: 'StorageDamage', partition: 1 }]);
+  expect(world.failures).toMatchObject([{ name: 'StorageCorruption', partition: 1 }]);
 });
 
 test('a stopping node starts no job, and ends the running one', async () => {

@@ -28,7 +28,7 @@ class SpacedNode {
       nodeId,
       cycle: {
         position: () => this.cycle.position(),
-        mergeEarlyAt: (position) => this.cycle.mergeEarlyAt(position),
+        compactEarlyAt: (position) => this.cycle.compactEarlyAt(position),
         onBegan: (listener) =>
           this.cycle.onBegan(() => {
             this.beganAt.push(world.batches);

@@ -182,14 +182,14 @@ describe('identity', () => {
       const bad = `${good.slice(0, position)}${good[position] === '7' ? '8' : '7'}${good.slice(position + 1)}`;
       fs.writeFileSync(path.join(directory, 'identity.json'), bad);
       await expect(start()).rejects.toMatchObject({
-        name: 'StorageDamage',
+        name: 'StorageCorruption',
         message: matching(/corrupt$/),
       });
     }
     fs.rmSync(path.join(directory, 'identity.json'));
     fs.mkdirSync(path.join(directory, 'log'));
     await expect(start()).rejects.toMatchObject({
-      name: 'StorageDamage',
+      name: 'StorageCorruption',
       message: matching(/is missing/),
     });
   });

@@ -6,7 +6,7 @@ import { afterEach, beforeEach, expect, test } from 'vitest';
 import type { ReplicaId } from '../../../src/core/raft/types.ts';
 import type { PartitionId } from '../../../src/core/ports/ids.ts';
 import type { QuarantineRecord } from '../../../src/core/ports/storage.ts';
-import { StorageDamage } from '../../../src/storage/damage.ts';
+import { StorageCorruption } from '../../../src/storage/damage.ts';
 import { openQuarantineStore } from '../../../src/storage/directory/quarantine-store.ts';
 
 let directory: string;
@@ -47,11 +47,11 @@ test('a modified file either reads as written or is reported as corrupt', () => 
     try {
       expect(openQuarantineStore(directory).all()).toEqual(before);
     } catch (error) {
-      expect(error).toBeInstanceOf(StorageDamage);
+      expect(error).toBeInstanceOf(StorageCorruption);
       found += 1;
     }
   }
   expect(found).toBeGreaterThan(written.length / 2);
   fs.writeFileSync(file, '');
-  expect(() => openQuarantineStore(directory)).toThrow(StorageDamage);
+  expect(() => openQuarantineStore(directory)).toThrow(StorageCorruption);
 });

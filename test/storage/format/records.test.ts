@@ -343,7 +343,7 @@ describe.each(Object.entries(written))('%s', (_name, golden) => {
 
   test('is rejected with any bit flipped, when truncated, or under another key', () => {
     const refused = (wrongKey: Buffer, wrongValue: Buffer): void =>
-      expect(() => golden.decode(wrongKey, wrongValue)).toThrow(expect.objectContaining({ name: 'StorageDamage' }));
+      expect(() => golden.decode(wrongKey, wrongValue)).toThrow(expect.objectContaining({ name: 'StorageCorruption' }));
     for (let bit = 0; bit < 8 * stored.length; bit += 1) refused(key, turned(stored, bit));
     for (let length = 0; length < stored.length; length += 1) refused(key, stored.subarray(0, length));
     for (let bit = 0; bit < 8 * key.length; bit += 1) refused(turned(key, bit), stored);

@@ -61,7 +61,7 @@ describe('a compaction', () => {
   test('starts early once on request, and the next follows a full cycle later', async () => {
     const world = new World();
     await world.write(81);
-    world.cycle.mergeEarlyAt(0.5);
+    world.cycle.compactEarlyAt(0.5);
     await world.write(200);
     expect(world.began).toEqual([40, 80, 100, 140, 180, 220, 260]);
     expect(world.level.earlyMerges).toBe(1);
@@ -79,7 +79,7 @@ test('a failed early compaction is reported, and stopping waits for it', async (
   });
   for (tables of [4, 0, 1, 2, 3, 4, 0, 1, 2]) {
     cycle.wrote(10);
-    if (tables === 4) cycle.mergeEarlyAt(0.5);
+    if (tables === 4) cycle.compactEarlyAt(0.5);
   }
   let isStopped = false;
   const stopping = cycle.stop().then(() => (isStopped = true));
@@ -136,7 +136,7 @@ describe('LevelDB', () => {
     // The measured length of a cycle depends on LevelDB's background thread, so count tables instead.
     while (database.level0Tables() < 2) await write();
     const before = waiting.length;
-    cycle.mergeEarlyAt(cycle.position()!);
+    cycle.compactEarlyAt(cycle.position()!);
     while (waiting.length === before) await write();
     expect(waiting.at(-1)).toBeGreaterThan(0);
     expect(waiting.at(-1)).toBeLessThan(4);

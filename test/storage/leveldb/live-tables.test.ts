@@ -3,7 +3,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
-import { StorageDamage } from '../../../src/storage/damage.ts';
+import { StorageCorruption } from '../../../src/storage/damage.ts';
 import { openLevelDatabase, type LevelDatabase } from '../../../src/storage/leveldb/level-database.ts';
 import { LiveTables } from '../../../src/storage/leveldb/live-tables.ts';
 import { liveTables } from '../../../src/storage/leveldb/manifest.ts';
@@ -105,9 +105,9 @@ describe('a table truncated within its last page', () => {
     await write([5_000_000], Buffer.from('elsewhere'));
     cutWithinLastPage(table);
     await expect(all(database.scan({ from: keyOf(4_000_000), to: last }))).resolves.toHaveLength(1);
-    await expect(all(database.scan({ from: first, to: last }))).rejects.toThrow(StorageDamage);
+    await expect(all(database.scan({ from: first, to: last }))).rejects.toThrow(StorageCorruption);
     const snapshot = database.snapshot();
-    await expect(all(snapshot.scan({ from: first, to: last, reverse: true }))).rejects.toThrow(StorageDamage);
+    await expect(all(snapshot.scan({ from: first, to: last, reverse: true }))).rejects.toThrow(StorageCorruption);
     await snapshot.close();
   });
 
@@ -165,7 +165,7 @@ test('a table with only a new modification time passes', async () => {
   expect(get(keyOf(7))).toBeDefined();
   expect(get(keyOf(7))).toBeDefined();
   cutWithinLastPage(table);
-  expect(() => get(keyOf(7))).toThrow(StorageDamage);
+  expect(() => get(keyOf(7))).toThrow(StorageCorruption);
 });
 
 test('a truncated manifest is found', async () => {
@@ -186,7 +186,7 @@ test('corruption is found without any read, and reported once', async () => {
   await expect.poll(() => found.length).toBe(1);
   await delay(30);
   expect(found).toHaveLength(1);
-  expect(found[0]).toBeInstanceOf(StorageDamage);
+  expect(found[0]).toBeInstanceOf(StorageCorruption);
 });
 
 test('tables compacted during verification are not confused with their replacements', async () => {

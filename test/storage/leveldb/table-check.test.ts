@@ -5,7 +5,7 @@ import path from 'node:path';
 import { crc32 } from 'node:zlib';
 import { ClassicLevel } from 'classic-level';
 import { expect, test } from 'vitest';
-import { StorageDamage } from '../../../src/storage/damage.ts';
+import { StorageCorruption } from '../../../src/storage/damage.ts';
 import { uncompressSnappy } from '../../../src/storage/leveldb/snappy.ts';
 import { checkTables } from '../../../src/storage/leveldb/table-check.ts';
 import { present } from '../building.ts';
@@ -62,7 +62,7 @@ test('large tables with compressed index blocks pass, and a flipped bit in each 
     const flipped = Buffer.from(content);
     flipped[position] = present(flipped[position]) ^ 16;
     fs.writeFileSync(table, flipped);
-    await expect(checkTables(directory), `byte ${position}`).rejects.toMatchObject({ name: 'StorageDamage' });
+    await expect(checkTables(directory), `byte ${position}`).rejects.toMatchObject({ name: 'StorageCorruption' });
   }
   fs.rmSync(directory, { recursive: true });
 });
@@ -87,7 +87,7 @@ test('many tables: they pass, and a flipped bit is found in any of them', async 
     };
     flipAt(1000);
     await expect(checkTables(directory)).rejects.toThrow(
-      new StorageDamage(`table file ${name} is corrupt: block at 0 does not match its checksum`),
+      new StorageCorruption(`table file ${name} is corrupt: block at 0 does not match its checksum`),
     );
     flipAt(1000);
   }

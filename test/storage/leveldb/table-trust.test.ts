@@ -4,7 +4,7 @@ import os from 'node:os';
 import path from 'node:path';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { readChecked, writeChecked } from '../../../src/storage/directory/checked-file.ts';
-import { StorageDamage } from '../../../src/storage/damage.ts';
+import { StorageCorruption } from '../../../src/storage/damage.ts';
 import { liveTables } from '../../../src/storage/leveldb/manifest.ts';
 import { checkLater } from '../../../src/storage/leveldb/table-check.ts';
 import { append, entries, hardState, logWrite, machineState, p1, present, put, settled, value } from '../building.ts';
@@ -55,7 +55,7 @@ test('bit rot is found in the background after the start', async () => {
   const told: unknown[] = [];
   const storage = await open(directory, {}, (error) => told.push(error));
   expect(value(storage, p1, 'key 199')).toBe('x'.repeat(500));
-  await expect.poll(() => told).toEqual([expect.any(StorageDamage)]);
+  await expect.poll(() => told).toEqual([expect.any(StorageCorruption)]);
   expect(String(told[0])).toMatch(/table file \d+\.ldb is corrupt: block at \d+ does not match its checksum/);
   await storage.close();
 });

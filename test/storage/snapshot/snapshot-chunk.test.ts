@@ -89,7 +89,7 @@ test('a value moved to the other area equals one written there', () => {
 describe('is refused', () => {
   const chunk = chunkOf(['a', 'bc']);
   const refused = (wrong: Buffer, message: RegExp | string = /snapshot chunk/): void => {
-    expect(() => decodeChunk(partition, wrong)).toThrow(expect.objectContaining({ name: 'SnapshotDamage' }));
+    expect(() => decodeChunk(partition, wrong)).toThrow(expect.objectContaining({ name: 'SnapshotCorruption' }));
     expect(() => decodeChunk(partition, wrong)).toThrow(message);
   };
 

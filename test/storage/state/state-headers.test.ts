@@ -17,7 +17,7 @@ test("a corrupt record is attributed to the group that reads it, and repaired by
   const record = present(storage.records.state.get(stateHeadersKey));
   record[20] = present(record[20]) ^ 1;
   for (const partition of [p1, p2]) {
-    const damage = expect.objectContaining({ name: 'StorageDamage', partition }) as Error;
+    const damage = expect.objectContaining({ name: 'StorageCorruption', partition }) as Error;
     expect(() => storage.openSnapshot(partition)).toThrow(damage);
   }
   storage.stageState(p2, [put('a', 'two')], machineState(4));

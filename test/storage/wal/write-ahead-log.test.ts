@@ -262,14 +262,14 @@ describe('live records of an old segment are rewritten, and their loss is report
       fs.closeSync(descriptor);
     };
     await expect(writeOn(rot)).rejects.toMatchObject({
-      name: 'StorageDamage',
+      name: 'StorageCorruption',
       message: expect.stringMatching(/\.wal has lost \d+ bytes/) as string,
     });
   });
 
   test('its file is gone', async () => {
     await expect(writeOn((file) => fs.rmSync(file))).rejects.toMatchObject({
-      name: 'StorageDamage',
+      name: 'StorageCorruption',
       message: expect.stringMatching(/\.wal can't be read: ENOENT/) as string,
     });
   });
@@ -283,7 +283,7 @@ describe('live records of an old segment are rewritten, and their loss is report
     };
     await writeOn(failing('EMFILE', 3));
     await expect(writeOn(failing('EIO', 1))).rejects.toMatchObject({
-      name: 'StorageDamage',
+      name: 'StorageCorruption',
       message: expect.stringMatching(/\.wal can't be read: EIO/) as string,
     });
   });
@@ -315,7 +315,7 @@ describe('after a crash', () => {
       await again.close();
       return records.length;
     } catch (error) {
-      if (error instanceof Error && error.name === 'StorageDamage') return error.message;
+      if (error instanceof Error && error.name === 'StorageCorruption') return error.message;
       throw error;
     }
   }

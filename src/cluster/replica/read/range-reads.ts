@@ -76,7 +76,7 @@ export class RangeReads {
     void reading
       .catch((error: unknown) => {
         // Any other error means that storage has failed or closed, which stops the node.
-        if (error instanceof Error && error.name === 'StorageDamage') onFailure(error);
+        if (error instanceof Error && error.name === 'StorageCorruption') onFailure(error);
         return notLeader;
       })
       .then(request.answer);

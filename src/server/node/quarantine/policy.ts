@@ -8,7 +8,7 @@ import { lackingReplicas } from '../../../cluster/map/partition-map.ts';
 import { metadataPartition } from '../../../cluster/map/records.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
 import type { Replica } from '../../../cluster/replica/replica.ts';
-import { StorageDamage } from '../../../storage/damage.ts';
+import { StorageCorruption } from '../../../storage/damage.ts';
 import type { PeerLiveness } from '../groups/peer-liveness.ts';
 import type { QuarantinedReplicas } from './quarantined-replicas.ts';
 
@@ -44,7 +44,7 @@ export class QuarantinePolicy {
    * the cluster is healthy. Otherwise that could cost unaffected groups their majority, and only the replica goes.
    */
   contain(error: unknown): boolean {
-    if (!(error instanceof StorageDamage) || error.partition === undefined) return false;
+    if (!(error instanceof StorageCorruption) || error.partition === undefined) return false;
     if (this.#options.quarantined.has(error.partition)) return true;
     return !this.#isClusterHealthy() && this.#quarantine(error.partition, error.message);
   }
@@ -53,7 +53,7 @@ export class QuarantinePolicy {
   diverged(partition: PartitionId, reason: string): void {
     const { logger, onFailure } = this.#options;
     logger.error({ partition, reason }, 'the local replica differs from a majority of its group');
-    const error = new StorageDamage(`partition ${partition}: ${reason}`, partition);
+    const error = new StorageCorruption(`partition ${partition}: ${reason}`, partition);
     if (!this.#quarantine(partition, error.message)) onFailure(error);
   }
 

@@ -14,7 +14,7 @@ import { onlyCopiesOn } from '../../../cluster/map/partition-map.ts';
 import { storedMap } from '../../../cluster/map/stored-map.ts';
 import type { IdentityStore } from '../../../core/ports/identity.ts';
 import type { NodeId } from '../../../core/ports/ids.ts';
-import { StorageDamage } from '../../../storage/damage.ts';
+import { StorageCorruption } from '../../../storage/damage.ts';
 import type { QuarantineMarker } from '../../../storage/directory/quarantine-directory.ts';
 import { otherMembers } from '../lifecycle/stale-copy.ts';
 
@@ -82,7 +82,7 @@ function unlessCorrupt<T>(read: () => T): T | undefined {
   try {
     return read();
   } catch (error) {
-    if (error instanceof StorageDamage) return undefined;
+    if (error instanceof StorageCorruption) return undefined;
     throw error;
   }
 }

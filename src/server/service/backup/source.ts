@@ -118,7 +118,7 @@ export class CutSource {
       return (await held?.page(from, this.#pageLimits)) ?? failed('gone');
     } catch (error) {
       // Any other error means that storage has failed or is closing, which the node knows already.
-      if (error instanceof Error && error.name === 'StorageDamage') this.#ports.onCorruption(error);
+      if (error instanceof Error && error.name === 'StorageCorruption') this.#ports.onCorruption(error);
       return this.#fail(id, failed('gone'));
     }
   }

@@ -27,7 +27,7 @@ import type { Storage } from '../../../core/ports/storage.ts';
 import type { TransportHandlers } from '../../../core/ports/transport.ts';
 import type { WatchOutcome } from '../../../server/service/watch/hub.ts';
 import type { Replica } from '../../../cluster/replica/replica.ts';
-import { StorageDamage } from '../../../storage/damage.ts';
+import { StorageCorruption } from '../../../storage/damage.ts';
 import { openGroupCommit } from '../../../storage/group-commit.ts';
 import type { SimDisk } from './disk.ts';
 import { observedStorage, replicaKeys, type ReplicaKeys } from './observed-storage.ts';
@@ -481,7 +481,7 @@ export class SimNode {
   /** Handles a fatal error of the node. It is expected if the disk failed or was corrupted, and a bug otherwise. */
   #failed(start: Start, error: unknown): void {
     const { world, onStopped } = this.#options;
-    if (error instanceof StorageDamage && this.#options.corruptionExpected()) {
+    if (error instanceof StorageCorruption && this.#options.corruptionExpected()) {
       this.#end(`is in doubt: ${error.message}`);
       this.disk.kill();
       this.#state = 'in_doubt';

@@ -10,7 +10,7 @@ import { WriteAdmission } from '../../../../src/server/node/admission/write-admi
 import { encodeConfiguration } from '../../../../src/core/raft/configuration.ts';
 import { EntryKind, type LogIndex, type Message, type ReplicaId, type Term } from '../../../../src/core/raft/types.ts';
 import type { NodeId, PartitionId } from '../../../../src/core/ports/ids.ts';
-import { StorageDamage } from '../../../../src/storage/damage.ts';
+import { StorageCorruption } from '../../../../src/storage/damage.ts';
 import { openMemoryStorage, type MemoryStorage } from '../../../../src/storage/memory-storage.ts';
 import { SimQuarantineStore } from '../../../../src/testing/sim/world/disk-quarantine.ts';
 import { partitionRecord } from '../../../cluster/metadata/samples.ts';
@@ -332,7 +332,7 @@ test('a replica that meets a corrupt record in a tick ends alone, and all others
   world.connected = false;
   const [damaged, other] = [p, 2 as PartitionId].map((id) => world.host.replicas.replica(id)!);
   vi.spyOn(damaged!, 'tick').mockImplementation(() => {
-    throw new StorageDamage(`partition ${p}: log entry 1 is missing`, p);
+    throw new StorageCorruption(`partition ${p}: log entry 1 is missing`, p);
   });
   const ticked = vi.spyOn(other!, 'tick');
   await world.clock.advance(defaults.raft.tickMs);

@@ -9,7 +9,7 @@ import type {
 } from '../../../../core/raft/types.ts';
 import { noReplica } from '../../../../core/raft/types.ts';
 import type { MachineState } from '../../../../core/kv/types.ts';
-import { StorageDamage } from '../../../../storage/damage.ts';
+import { StorageCorruption } from '../../../../storage/damage.ts';
 import { isSameContent, entryName, type KnownEntry } from './entries.ts';
 import type { PartitionRecord } from './partition-record.ts';
 import { highestWhere, sharedEnd, type ObservedWrite, type ReplicaRecord } from './replica-record.ts';
@@ -125,7 +125,7 @@ export function compareStored(partition: PartitionRecord, replica: ReplicaRecord
     }
   } catch (error) {
     // The node detects the corruption itself when it reads that entry.
-    if (!(error instanceof StorageDamage)) throw error;
+    if (!(error instanceof StorageCorruption)) throw error;
   }
 }
 
