@@ -13,7 +13,7 @@
  */
 import type { Scratch } from '../base/bytes.ts';
 import type { StorageConfig } from '../config/config.ts';
-import { StorageCorruption } from './damage.ts';
+import { StorageCorruption } from './corruption.ts';
 import type { DatabaseBatch, DatabaseName, Databases } from './database.ts';
 import type { Mark } from './high-water.ts';
 import { indexKey, nodePartition, RecordKind } from './format/keys.ts';

@@ -23,7 +23,7 @@ import type {
 } from '../core/ports/storage.ts';
 import { BatchSequence, recoverSequence, type RecoveredSequence } from './batch-sequence.ts';
 import { CommitQueue, type Queued } from './commit-queue.ts';
-import { StorageCorruption } from './damage.ts';
+import { StorageCorruption } from './corruption.ts';
 import type { Databases, DatabaseName } from './database.ts';
 import { noDeadReplicas, type DestructionWrite } from './destruction.ts';
 import { Group } from './group.ts';

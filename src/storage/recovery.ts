@@ -4,7 +4,7 @@ import type { LogIndex, Term } from '../core/raft/types.ts';
 import type { PartitionId } from '../core/ports/ids.ts';
 import type { DeadReplicas, RecoveredGroup, StoredConfiguration } from '../core/ports/storage.ts';
 import { noReplica } from '../core/raft/types.ts';
-import { StorageCorruption } from './damage.ts';
+import { StorageCorruption } from './corruption.ts';
 import type { Database, DatabaseReader, Databases } from './database.ts';
 import { allOrNone } from './all-or-none.ts';
 import { noDeadReplicas } from './destruction.ts';

@@ -4,7 +4,7 @@ import path from 'node:path';
 import fc from 'fast-check';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test, vi } from 'vitest';
 import type { StorageConfig } from '../../src/config/config.ts';
-import { StorageCorruption } from '../../src/storage/damage.ts';
+import { StorageCorruption } from '../../src/storage/corruption.ts';
 import type { DatabaseReader, ScanRange } from '../../src/storage/database.ts';
 import { openLevelDatabase, type LevelDatabase } from '../../src/storage/leveldb/level-database.ts';
 import { FieldReader } from '../../src/storage/leveldb/level-format.ts';

@@ -15,7 +15,7 @@ import type { NodeReadings } from '../metrics/ports.ts';
 import { LogDivergence } from '../../core/raft/divergence.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
 import type { Storage } from '../../core/ports/storage.ts';
-import { StorageCorruption } from '../../storage/damage.ts';
+import { StorageCorruption } from '../../storage/corruption.ts';
 import { diskSpaceOf, checkSpaceToStart } from '../../storage/directory/disk-space.ts';
 import { isLiveCopy, openIdentity, type Listeners, type OpenIdentity } from '../../storage/directory/identity.ts';
 import { openKnownTokens } from '../../storage/directory/known-tokens.ts';

@@ -11,7 +11,7 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { readChecked, writeChecked } from '../../storage/directory/checked-file.ts';
-import { StorageCorruption } from '../../storage/damage.ts';
+import { StorageCorruption } from '../../storage/corruption.ts';
 import { exists, prepareDirectory, syncDirectory } from '../../storage/directory/data-directory.ts';
 import { lockDirectory } from '../../storage/directory/directory-lock.ts';
 import { isLiveCopy, openIdentity, ownerOf, type Owner } from '../../storage/directory/identity.ts';

@@ -2,7 +2,7 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { defaults } from '../../config/config.ts';
-import { StorageCorruption } from '../../storage/damage.ts';
+import { StorageCorruption } from '../../storage/corruption.ts';
 import { prepareDirectory, syncDirectory } from '../../storage/directory/data-directory.ts';
 import { openIdentity, type Owner } from '../../storage/directory/identity.ts';
 import { anchorName, databaseFiles, dataEntries, expectDatabases } from '../../storage/directory/layout.ts';

@@ -11,7 +11,7 @@ import type {
 import type { NodeId } from '../../core/ports/ids.ts';
 import { ensureAnchor, readAnchor } from './anchor.ts';
 import { readChecked, writeChecked } from './checked-file.ts';
-import { StorageCorruption } from '../damage.ts';
+import { StorageCorruption } from '../corruption.ts';
 import { databaseNames, type LogStoreName } from '../database.ts';
 import { DataDirectoryError, exists, prepareDirectory } from './data-directory.ts';
 import { lockDirectory } from './directory-lock.ts';

@@ -1,7 +1,7 @@
 /** The entries of a data directory that belong to the node. Anything else, such as `lost+found`, is never touched. */
 import fs from 'node:fs';
 import path from 'node:path';
-import { StorageCorruption } from '../damage.ts';
+import { StorageCorruption } from '../corruption.ts';
 import { exists, unusableError } from './data-directory.ts';
 import { databaseNames } from '../database.ts';
 

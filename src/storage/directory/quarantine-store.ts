@@ -4,7 +4,7 @@ import type { ReplicaId } from '../../core/raft/types.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
 import type { QuarantineRecord, QuarantineStore } from '../../core/ports/storage.ts';
 import { readChecked, writeChecked } from './checked-file.ts';
-import { StorageCorruption } from '../damage.ts';
+import { StorageCorruption } from '../corruption.ts';
 import { exists } from './data-directory.ts';
 
 const fileName = 'replicas-in-doubt.json';

@@ -7,7 +7,7 @@
 import { readU16, readU32, readU64, writeBytes, writeU32, writeU64 } from '../../base/bytes.ts';
 import type { LogIndex } from '../../core/raft/types.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
-import { StorageCorruption } from '../damage.ts';
+import { StorageCorruption } from '../corruption.ts';
 
 export const RecordKind = {
   /** The tombstone, which sorts first in its group. See `../destruction.ts`. */

@@ -7,7 +7,7 @@ import { crc32 } from 'node:zlib';
 import { readU32, readU64, type Scratch, viewOf, writeBytes, writeU32, writeU64 } from '../../base/bytes.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
 import type { TimePosition } from '../../core/ports/storage.ts';
-import { StorageCorruption } from '../damage.ts';
+import { StorageCorruption } from '../corruption.ts';
 import type { DatabaseBatch, SealedBytes } from '../database.ts';
 import {
   indexKeyBytes,

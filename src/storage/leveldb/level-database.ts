@@ -3,7 +3,7 @@ import path from 'node:path';
 import { ClassicLevel } from 'classic-level';
 import type { StorageConfig } from '../../config/config.ts';
 import type { Clock } from '../../base/clock.ts';
-import { StorageCorruption } from '../damage.ts';
+import { StorageCorruption } from '../corruption.ts';
 import { prepareDirectory } from '../directory/data-directory.ts';
 import {
   flatten,

@@ -1,5 +1,5 @@
 /** Separates corruption from errors of the environment when LevelDB fails to open. */
-import { StorageCorruption } from '../damage.ts';
+import { StorageCorruption } from '../corruption.ts';
 import { DataDirectoryError, unusableError } from '../directory/data-directory.ts';
 
 /**

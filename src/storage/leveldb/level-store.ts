@@ -1,7 +1,7 @@
 /** Opens one of a node's LevelDB databases, with table verification and background compaction. */
 import fs from 'node:fs';
 import path from 'node:path';
-import { readFailure } from '../damage.ts';
+import { readFailure } from '../corruption.ts';
 import { databaseFiles } from '../directory/layout.ts';
 import { openLevelDatabase, type LevelDatabase, type LevelDatabaseOptions } from './level-database.ts';
 import { SpaceReclaimer } from './space-reclaimer.ts';

@@ -6,7 +6,7 @@
  */
 import fs from 'node:fs';
 import path from 'node:path';
-import { StorageCorruption } from '../damage.ts';
+import { StorageCorruption } from '../corruption.ts';
 import { checksumOf, FieldReader, fragmentHeaderBytes, logBlockBytes, unmask } from './level-format.ts';
 
 /** The sequence number and record type that follow the user key in an internal key. */

@@ -10,7 +10,7 @@
  */
 import fs from 'node:fs';
 import { allOrNone } from '../all-or-none.ts';
-import { readFailure, StorageCorruption } from '../damage.ts';
+import { readFailure, StorageCorruption } from '../corruption.ts';
 import { liveTables, tableName, type LiveTable } from './manifest.ts';
 import {
   blockTrailerBytes,

@@ -1,6 +1,6 @@
 /** One table of an open database, readable through a descriptor or a hard link even after LevelDB has deleted it. */
 import fs from 'node:fs';
-import { readFailure, StorageCorruption } from '../damage.ts';
+import { readFailure, StorageCorruption } from '../corruption.ts';
 import { tableName, type LiveTable } from './manifest.ts';
 import { checkTable, ReadBuffer } from './table-check.ts';
 import type { Extent } from './table-format.ts';

@@ -9,7 +9,7 @@
  */
 import fs from 'node:fs';
 import path from 'node:path';
-import { StorageCorruption } from '../damage.ts';
+import { StorageCorruption } from '../corruption.ts';
 import { liveTables, tableName, type LiveTable } from './manifest.ts';
 import { checkTableFile } from './table-check.ts';
 

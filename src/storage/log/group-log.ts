@@ -4,7 +4,7 @@ import { appended, emptyList } from '../../base/lists.ts';
 import type { Entry, LogIndex, LogReader, SnapshotPoint, Term } from '../../core/raft/types.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
 import type { LogWrite } from '../../core/ports/storage.ts';
-import { StorageCorruption } from '../damage.ts';
+import { StorageCorruption } from '../corruption.ts';
 import type { Database, DatabaseBatch } from '../database.ts';
 import { indexKey, keyPrefixBytes, RecordKind } from '../format/keys.ts';
 import { decodeEntry, encodeEntry, encodeLogStart, type ChainedEntry, type LogStart } from '../format/records.ts';

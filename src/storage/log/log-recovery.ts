@@ -11,7 +11,7 @@
 import type { MachineState } from '../../core/kv/types.ts';
 import type { LogIndex } from '../../core/raft/types.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
-import { StorageCorruption } from '../damage.ts';
+import { StorageCorruption } from '../corruption.ts';
 import type { Database } from '../database.ts';
 import { checkChain, type ChainPosition } from './group-log.ts';
 import { indexKey, indexOfKey, RecordKind } from '../format/keys.ts';

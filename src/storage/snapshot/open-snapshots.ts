@@ -1,6 +1,6 @@
 import type { PartitionId } from '../../core/ports/ids.ts';
 import type { StateReading, StateSnapshot, StateView } from '../../core/ports/storage.ts';
-import type { StorageCorruption } from '../damage.ts';
+import type { StorageCorruption } from '../corruption.ts';
 import type { StateDatabase, DatabaseSnapshot } from '../database.ts';
 import { DurableReading } from '../state/state-reading.ts';
 import { OverlaidView, type StagedState } from '../state/state-view.ts';

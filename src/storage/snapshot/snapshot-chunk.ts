@@ -17,7 +17,7 @@ import { crc32 } from 'node:zlib';
 import { assert } from '../../base/assert.ts';
 import type { Scratch } from '../../base/bytes.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
-import { SnapshotCorruption, StorageCorruption } from '../damage.ts';
+import { SnapshotCorruption, StorageCorruption } from '../corruption.ts';
 import { areaCounts } from '../state/area-records.ts';
 import { areaKey, type Area } from '../format/keys.ts';
 import type { AreaCounts } from '../format/record-family.ts';

@@ -5,7 +5,7 @@ import type { MachineState } from '../../core/kv/types.ts';
 import type { SnapshotPoint } from '../../core/raft/types.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
 import type { StoredConfiguration } from '../../core/ports/storage.ts';
-import { SnapshotCorruption } from '../damage.ts';
+import { SnapshotCorruption } from '../corruption.ts';
 import type { Database, DatabaseBatch } from '../database.ts';
 import type { GroupState } from '../state/group-state.ts';
 import { addCounts, describeCounts } from '../state/area-records.ts';

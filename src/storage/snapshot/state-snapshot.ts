@@ -3,7 +3,7 @@ import type { Scratch } from '../../base/bytes.ts';
 import type { MachineState } from '../../core/kv/types.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
 import type { SnapshotChunk, StateSnapshot, StoredConfiguration } from '../../core/ports/storage.ts';
-import { StorageCorruption } from '../damage.ts';
+import { StorageCorruption } from '../corruption.ts';
 import type { DatabaseSnapshot } from '../database.ts';
 import { areaCounts } from '../state/area-records.ts';
 import { areaEnd, areaKey, successorKey, withinArea, type Area } from '../format/keys.ts';

@@ -11,7 +11,7 @@ import { appended, emptyList } from '../../base/lists.ts';
 import type { LogIndex } from '../../core/raft/types.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
 import { lowest } from '../binary-search.ts';
-import { StorageCorruption } from '../damage.ts';
+import { StorageCorruption } from '../corruption.ts';
 import type { Database, DatabaseBatch } from '../database.ts';
 import { indexKey, indexOfKey, RecordKind } from '../format/keys.ts';
 import { decodeNumbersAndBody, encodeNumbers, putRecord } from '../format/sealing.ts';

@@ -2,7 +2,7 @@ import type { Scratch } from '../../base/bytes.ts';
 import type { DueKey, RecordHeader, StateWrite, ValueRecord } from '../../core/kv/types.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
 import type { TimeRange, ValuePage, ValueRange } from '../../core/ports/storage.ts';
-import { StorageCorruption } from '../damage.ts';
+import { StorageCorruption } from '../corruption.ts';
 import type { DatabaseBatch, StateDatabase } from '../database.ts';
 import { decodeExpiryEntry, encodeExpiryEntry } from '../format/expiry-record.ts';
 import { areaPrefixBytes, expiryPrefix, timedKey, valueKey, valuesEnd, type Area, type Place } from '../format/keys.ts';

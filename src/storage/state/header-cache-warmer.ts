@@ -5,7 +5,7 @@
  * Groups are scanned one at a time, with a pause after each chunk to protect request latency.
  */
 import type { Clock } from '../../base/clock.ts';
-import { StorageCorruption } from '../damage.ts';
+import { StorageCorruption } from '../corruption.ts';
 import type { GroupState } from './group-state.ts';
 import { Pauses } from '../pauses.ts';
 

@@ -7,7 +7,7 @@ import { assert } from '../../base/assert.ts';
 import type { LogIndex } from '../../core/raft/types.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
 import type { StateReading, StateBarrier } from '../../core/ports/storage.ts';
-import { StorageCorruption } from '../damage.ts';
+import { StorageCorruption } from '../corruption.ts';
 
 /** A group's state, including its queued changes. */
 export interface BarrierTarget {

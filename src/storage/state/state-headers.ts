@@ -8,7 +8,7 @@
  */
 import { type Scratch, viewOf } from '../../base/bytes.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
-import { StorageCorruption } from '../damage.ts';
+import { StorageCorruption } from '../corruption.ts';
 import type { DatabaseBatch, DatabaseReader } from '../database.ts';
 import { indexKey, nodePartition, RecordKind } from '../format/keys.ts';
 import { putRecord } from '../format/sealing.ts';

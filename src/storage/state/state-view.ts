@@ -1,7 +1,7 @@
 import { asBuffer } from '../../base/bytes.ts';
 import type { KeyRange, KeyValue, RangePage, StateWrite } from '../../core/kv/types.ts';
 import type { StateView } from '../../core/ports/storage.ts';
-import { StorageCorruption } from '../damage.ts';
+import { StorageCorruption } from '../corruption.ts';
 import { namedKey, type Place } from '../format/keys.ts';
 import type { SnapshotReaderOptions } from '../snapshot/open-snapshots.ts';
 import { attachmentTable } from '../system-tables/leases.ts';

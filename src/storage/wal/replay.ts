@@ -11,7 +11,7 @@
  */
 import fs from 'node:fs';
 import path from 'node:path';
-import { readFailure, StorageCorruption } from '../damage.ts';
+import { readFailure, StorageCorruption } from '../corruption.ts';
 import { findLaterFrame, framesOf, type Frame } from './frames.ts';
 import type { RecordIndex } from './record-index.ts';
 import { parseSegmentName, Segment } from './segment.ts';

@@ -4,7 +4,7 @@
  */
 import fs from 'node:fs';
 import path from 'node:path';
-import { StorageCorruption } from '../damage.ts';
+import { StorageCorruption } from '../corruption.ts';
 
 export interface SegmentName {
   readonly number: number;

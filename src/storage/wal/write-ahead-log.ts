@@ -12,7 +12,7 @@ import { randomInt } from 'node:crypto';
 import fs from 'node:fs';
 import { assert } from '../../base/assert.ts';
 import type { StorageConfig } from '../../config/config.ts';
-import { readFailure, StorageCorruption } from '../damage.ts';
+import { readFailure, StorageCorruption } from '../corruption.ts';
 import { prepareDirectory } from '../directory/data-directory.ts';
 import type { Database, DatabaseBatch, DatabaseRecord, ScanRange } from '../database.ts';
 import { releaseAlignedMemory, acquireAlignedMemory } from './aligned-memory.ts';

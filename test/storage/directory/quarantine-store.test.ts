@@ -6,7 +6,7 @@ import { afterEach, beforeEach, expect, test } from 'vitest';
 import type { ReplicaId } from '../../../src/core/raft/types.ts';
 import type { PartitionId } from '../../../src/core/ports/ids.ts';
 import type { QuarantineRecord } from '../../../src/core/ports/storage.ts';
-import { StorageCorruption } from '../../../src/storage/damage.ts';
+import { StorageCorruption } from '../../../src/storage/corruption.ts';
 import { openQuarantineStore } from '../../../src/storage/directory/quarantine-store.ts';
 
 let directory: string;

@@ -3,7 +3,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
-import { StorageCorruption } from '../../../src/storage/damage.ts';
+import { StorageCorruption } from '../../../src/storage/corruption.ts';
 import { openLevelDatabase, type LevelDatabase } from '../../../src/storage/leveldb/level-database.ts';
 import { LiveTables } from '../../../src/storage/leveldb/live-tables.ts';
 import { liveTables } from '../../../src/storage/leveldb/manifest.ts';

@@ -5,7 +5,7 @@ import path from 'node:path';
 import { crc32 } from 'node:zlib';
 import { ClassicLevel } from 'classic-level';
 import { expect, test } from 'vitest';
-import { StorageCorruption } from '../../../src/storage/damage.ts';
+import { StorageCorruption } from '../../../src/storage/corruption.ts';
 import { uncompressSnappy } from '../../../src/storage/leveldb/snappy.ts';
 import { checkTables } from '../../../src/storage/leveldb/table-check.ts';
 import { present } from '../building.ts';

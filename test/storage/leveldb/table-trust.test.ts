@@ -4,7 +4,7 @@ import os from 'node:os';
 import path from 'node:path';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { readChecked, writeChecked } from '../../../src/storage/directory/checked-file.ts';
-import { StorageCorruption } from '../../../src/storage/damage.ts';
+import { StorageCorruption } from '../../../src/storage/corruption.ts';
 import { liveTables } from '../../../src/storage/leveldb/manifest.ts';
 import { checkLater } from '../../../src/storage/leveldb/table-check.ts';
 import { append, entries, hardState, logWrite, machineState, p1, present, put, settled, value } from '../building.ts';

@@ -8,7 +8,7 @@ import { lackingReplicas } from '../../../cluster/map/partition-map.ts';
 import { metadataPartition } from '../../../cluster/map/records.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
 import type { Replica } from '../../../cluster/replica/replica.ts';
-import { StorageCorruption } from '../../../storage/damage.ts';
+import { StorageCorruption } from '../../../storage/corruption.ts';
 import type { PeerLiveness } from '../groups/peer-liveness.ts';
 import type { QuarantinedReplicas } from './quarantined-replicas.ts';
 

@@ -14,7 +14,7 @@ import { onlyCopiesOn } from '../../../cluster/map/partition-map.ts';
 import { storedMap } from '../../../cluster/map/stored-map.ts';
 import type { IdentityStore } from '../../../core/ports/identity.ts';
 import type { NodeId } from '../../../core/ports/ids.ts';
-import { StorageCorruption } from '../../../storage/damage.ts';
+import { StorageCorruption } from '../../../storage/corruption.ts';
 import type { QuarantineMarker } from '../../../storage/directory/quarantine-directory.ts';
 import { otherMembers } from '../lifecycle/stale-copy.ts';
 

@@ -27,7 +27,7 @@ import type { Storage } from '../../../core/ports/storage.ts';
 import type { TransportHandlers } from '../../../core/ports/transport.ts';
 import type { WatchOutcome } from '../../../server/service/watch/hub.ts';
 import type { Replica } from '../../../cluster/replica/replica.ts';
-import { StorageCorruption } from '../../../storage/damage.ts';
+import { StorageCorruption } from '../../../storage/corruption.ts';
 import { openGroupCommit } from '../../../storage/group-commit.ts';
 import type { SimDisk } from './disk.ts';
 import { observedStorage, replicaKeys, type ReplicaKeys } from './observed-storage.ts';

@@ -10,7 +10,7 @@ import { WriteAdmission } from '../../../../src/server/node/admission/write-admi
 import { encodeConfiguration } from '../../../../src/core/raft/configuration.ts';
 import { EntryKind, type LogIndex, type Message, type ReplicaId, type Term } from '../../../../src/core/raft/types.ts';
 import type { NodeId, PartitionId } from '../../../../src/core/ports/ids.ts';
-import { StorageCorruption } from '../../../../src/storage/damage.ts';
+import { StorageCorruption } from '../../../../src/storage/corruption.ts';
 import { openMemoryStorage, type MemoryStorage } from '../../../../src/storage/memory-storage.ts';
 import { SimQuarantineStore } from '../../../../src/testing/sim/world/disk-quarantine.ts';
 import { partitionRecord } from '../../../cluster/metadata/samples.ts';

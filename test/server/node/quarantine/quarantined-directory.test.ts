@@ -9,7 +9,7 @@ import {
   rebuildSources,
 } from '../../../../src/server/node/quarantine/quarantined-directory.ts';
 import { Rebuilding } from '../../../../src/server/node/quarantine/rebuilding.ts';
-import { StorageCorruption } from '../../../../src/storage/damage.ts';
+import { StorageCorruption } from '../../../../src/storage/corruption.ts';
 import { nodeRecord, ofNodes, ofPartitions, partitionRecord, withFactor } from '../../../cluster/metadata/samples.ts';
 import { config, founders, identityOf, n1 } from './identities.ts';
 import type { RebuildNote } from '../../../../src/storage/directory/quarantine-directory.ts';

@@ -7,7 +7,7 @@ import type { Storage } from '../../../../src/core/ports/storage.ts';
 import { SimDisk, type DiskEvent, type DiskFaults, type DiskHandles } from '../../../../src/testing/sim/world/disk.ts';
 import { Random } from '../../../../src/testing/sim/random.ts';
 import { Scheduler } from '../../../../src/testing/sim/world/scheduler.ts';
-import { StorageCorruption } from '../../../../src/storage/damage.ts';
+import { StorageCorruption } from '../../../../src/storage/corruption.ts';
 import { openGroupCommit } from '../../../../src/storage/group-commit.ts';
 import { entry, hardState, logWrite, machineState, p1, p2, put, value } from '../../../storage/building.ts';
 

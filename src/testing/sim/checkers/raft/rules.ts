@@ -9,7 +9,7 @@ import type {
 } from '../../../../core/raft/types.ts';
 import { noReplica } from '../../../../core/raft/types.ts';
 import type { MachineState } from '../../../../core/kv/types.ts';
-import { StorageCorruption } from '../../../../storage/damage.ts';
+import { StorageCorruption } from '../../../../storage/corruption.ts';
 import { isSameContent, entryName, type KnownEntry } from './entries.ts';
 import type { PartitionRecord } from './partition-record.ts';
 import { highestWhere, sharedEnd, type ObservedWrite, type ReplicaRecord } from './replica-record.ts';
