@@ -10,7 +10,7 @@ import type { Hello } from '../../src/core/ports/transport.ts';
 import { startCluster, type TestCluster, type TestNode } from '../../src/testing/cluster.ts';
 import { encodeHello, helloBytes } from '../../src/network/transport/hello.ts';
 import { FrameType, frameOverheadBytes, sealFrame } from '../../src/network/transport/wire.ts';
-import { violations } from '../../src/testing/chaos/versions.ts';
+import { violations } from '../testing/chaos/violations.ts';
 import { startLoad } from '../../src/testing/chaos/load.ts';
 
 const settings = {

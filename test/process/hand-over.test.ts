@@ -4,7 +4,7 @@
  */
 import { expect, test, vi } from 'vitest';
 import { startCluster, type TestCluster, type TestNode } from '../../src/testing/cluster.ts';
-import { violations } from '../../src/testing/chaos/versions.ts';
+import { violations } from '../testing/chaos/violations.ts';
 import { startLoad, type Load } from '../../src/testing/chaos/load.ts';
 
 const partitions = 6;

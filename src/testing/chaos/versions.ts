@@ -4,8 +4,6 @@
  * Each key has one writer, which writes versions 1, 2, 3 and so on in sequence, and moves to a new key after an unknown
  * outcome. A version that is read therefore identifies its write and all earlier ones.
  */
-import { checkHistory } from '../history/check.ts';
-import { describeViolation } from '../history/describe.ts';
 import type { Operation } from '../history/types.ts';
 
 /** `unknown`: it may have been applied, or may be later, or never. */
@@ -35,19 +33,6 @@ export interface Read {
 export interface History {
   readonly writes: readonly Write[];
   readonly reads: readonly Read[];
-}
-
-/** Describes a response that a linearizable, durable store could not have given. Empty if there is none. */
-export function violations(history: History): string[] {
-  const result = checkHistory(operationsOf(history));
-  switch (result.type) {
-    case 'linearizable':
-      return [];
-    case 'violation':
-      return describeViolation(result);
-    case 'undecided':
-      throw new Error(`the history of ${result.keys.join(', ')} could not be checked`);
-  }
 }
 
 export function operationsOf({ writes, reads }: History): Operation[] {

@@ -20,24 +20,6 @@ export async function readHistory(chunks: AsyncIterable<string> | Iterable<strin
   return { type: 'ok', operations };
 }
 
-/** Includes the trailing newline. */
-export function formatOperation({
-  process,
-  op,
-  key,
-  input,
-  condition,
-  ttl,
-  output,
-  at,
-  call,
-  return: returned,
-  outcome,
-}: Operation): string {
-  const request = { process, op, key, input, condition, ttl };
-  return `${JSON.stringify({ ...request, output, at, call, return: returned, outcome })}\n`;
-}
-
 export type ParsedLine =
   | { readonly type: 'ok'; readonly operation: Operation }
   | { readonly type: 'malformed'; readonly problem: string };

@@ -1,6 +1,7 @@
 /** Tests the version checker, including histories that it must reject. Many other tests depend on it. */
 import { expect, test } from 'vitest';
-import { violations, type Read, type Write, type WriteOutcome } from '../../../src/testing/chaos/versions.ts';
+import type { Read, Write, WriteOutcome } from '../../../src/testing/chaos/versions.ts';
+import { violations } from './violations.ts';
 
 function write(version: number, [startedAt, endedAt]: readonly [number, number], outcome: WriteOutcome): Write {
   return { key: 'k', version, startedAt, endedAt, outcome };

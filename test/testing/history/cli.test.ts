@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { formatOperation } from '../../../src/testing/history/jsonl.ts';
+import { formatOperation } from './format-operation.ts';
 import type { Operation } from '../../../src/testing/history/types.ts';
 import { launcher, run, type Finished } from '../../cli/program.ts';
 import { get, put } from './build.ts';

@@ -5,7 +5,8 @@
 import { describe, expect, test } from 'vitest';
 import { checkHistory } from '../../../src/testing/history/check.ts';
 import { describeViolation } from '../../../src/testing/history/describe.ts';
-import { formatOperation, parseOperation } from '../../../src/testing/history/jsonl.ts';
+import { parseOperation } from '../../../src/testing/history/jsonl.ts';
+import { formatOperation } from './format-operation.ts';
 import type { Condition, Operation } from '../../../src/testing/history/types.ts';
 import { get, put, remove, unknown } from './build.ts';
 import { isLinearizable } from './brute-force.ts';

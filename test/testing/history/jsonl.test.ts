@@ -1,6 +1,7 @@
 /** A formatted history can be parsed again, and a malformed one is rejected with its line number. */
 import { describe, expect, it } from 'vitest';
-import { formatOperation, parseOperation, readHistory } from '../../../src/testing/history/jsonl.ts';
+import { parseOperation, readHistory } from '../../../src/testing/history/jsonl.ts';
+import { formatOperation } from './format-operation.ts';
 import { failed, get, put, remove, unknown } from './build.ts';
 import { linearizableHistory, seeded } from './generator.ts';
 
