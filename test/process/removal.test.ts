@@ -60,7 +60,7 @@ test(
   async () => {
     await expect.poll(() => get(1, '/v1/cluster/certificates'), patiently).not.toContain('"reachable":false');
     copyFileSync(join(cwd, 'c/n2/cert.pem'), join(cwd, 'leaked.pem'));
-    expect(await printed('cert revoke leaked.pem')).toContain('n2 is cut off');
+    expect(await printed('cert revoke leaked.pem')).toContain('n2 cannot connect to peers');
     await expect.poll(stateOfN2, patiently).toBe('down');
     await expect.poll(() => n2.stderr(), patiently).toContain('was revoked');
     expect(n1.stderr()).toMatch(/"action":"certificate.revoke".*"outcome":"done"/);
