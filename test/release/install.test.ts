@@ -136,7 +136,7 @@ test('the tarball holds the built program and its license, and no sources or tes
     'README.md',
     'dist/bundle/LICENSES.txt',
     'package.json',
-    'src/testing/chaos/disk.c',
     'src/flotilla.js',
+    'src/testing/chaos/disk.c',
   ]);
 });
