@@ -85,12 +85,12 @@ test('a removed node serves nothing and says why, until it is readmitted', { tim
   const removed = /^503 .*n2 was removed from the cluster.*flotilla node readmit n2/;
   await expect.poll(() => printed('node drain n2'), patiently).toContain('n2 is draining');
   await expect.poll(() => get(2, '/readyz'), patiently).toMatch(removed);
-  // The node reopens its port as it stops serving, so a connection can fail. No request may succeed meanwhile.
+  // The node first drains its server and reopens its port. No request may succeed meanwhile.
   for (const path of ['/v1/kv/k?consistency=stale', '/v1/cluster', '/metrics']) {
     const responses: string[] = [];
     const next = async () => responses[responses.push(await get(2, path)) - 1];
     await expect.poll(next, patiently).toMatch(/^503 .*was removed/);
-    expect(responses.slice(0, -1).filter((response) => response !== 'no response')).toEqual([]);
+    expect(responses.filter((response) => !/^(503 |no response$)/.test(response))).toEqual([]);
   }
   expect(n2.stderr()).toContain('n2 was removed from the cluster');
   for (const wiped of [false, true]) {
