@@ -187,7 +187,7 @@ class MemoryDatabase implements StateDatabase {
 
   async settle(error: Error | undefined): Promise<void> {
     const batch = this.#inFlight;
-    assert(batch !== undefined, 'a batch is under way');
+    assert(batch !== undefined, 'a batch is in flight');
     this.#inFlight = undefined;
     if (error === undefined) batch.apply();
     await new Promise<void>((settled) => {
@@ -205,7 +205,7 @@ class MemoryDatabase implements StateDatabase {
   }
 
   #write(changes: readonly [string, Buffer | undefined][]): Promise<void> {
-    assert(this.#inFlight === undefined, 'one batch is under way at a time');
+    assert(this.#inFlight === undefined, 'one batch is in flight at a time');
     const apply = (): void => {
       for (const [key, value] of changes) {
         if (value === undefined) this.#records.delete(key);

@@ -270,7 +270,7 @@ export class TestMember {
   /** Completes the oldest write and returns the messages that it releases. */
   completeWrite(): readonly Message[] {
     const write = this.writes.shift();
-    if (!write) throw new Error('no write is under way');
+    if (!write) throw new Error('no write is in flight');
     this.disk.write(write, this.#appliedWith.shift());
     return this.raft.persisted(write);
   }
