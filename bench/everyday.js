@@ -1,0 +1,229 @@
+/**
+ * Compares everyday calls with few callers through the client library and the npm package etcd3.
+ *
+ *   npm run bench -- everyday [--rows NAME,NAME] [--targets flotilla,etcd3] [--seconds 3] [--turns 3] [--warm-up 10]
+ *       [--keys 20000] [--out FILE]
+ *
+ * The rows are get, set, mixed, watch, atomic, list-10, list-100, transaction, transaction-32, lock, set-large,
+ * list-10-tables, list-100-tables, get-120, list-10-120 and set-at-start.
+ *
+ * Each target has three nodes with default settings, and a client in a process of its own. etcd3 talks to etcd's leader.
+ * For each row both targets warm up, and then take turns in alternating order. Exits with 1 if a call fails or a goal
+ * is missed.
+ */
+import { startCluster } from '../dist/testing/cluster.js';
+import { Helper } from './lib/helper.js';
+import { chooseTargets } from './lib/library-runs.js';
+import { cpuSeconds, waitAtRest } from './lib/processes.js';
+import { Bars, median, parseFlags, Table, writeReport } from './lib/report.js';
+import { startEtcd } from './lib/targets.js';
+
+const warmUpSecondsMax = 10;
+const startSeconds = 3;
+const geometricMeanMin = 0.8;
+/** With 120 partitions, the most that a listing of ten keys may cost, in gets. */
+const listingGetsMax = 10;
+/** More than two memtables of the default size. */
+const fillBytes = 64 * 2 ** 20;
+
+/**
+ * `goal` is the least throughput as a ratio to etcd3. The geometric mean covers the rows that have one. The order
+ * matters: the first listings find their keys in the memtable, and those after `fill` find them in table files.
+ */
+const rows = {
+  get: { title: 'get', operation: 'get', callers: 1, goal: 1.4 },
+  'list-10': { title: 'list 10 keys', operation: 'list10', callers: 1, goal: 0.5 },
+  'list-100': { title: 'list 100 keys', operation: 'list100', callers: 8, goal: 0.7 },
+  atomic: { title: 'atomic read of 5 keys', operation: 'getAtomic', callers: 8, goal: 1 },
+  set: { title: 'set', operation: 'set', callers: 1, goal: 0.9 },
+  mixed: { title: '80% get and 20% set', operation: 'mixed', callers: 8, goal: 1.3 },
+  watch: { title: 'write until its watch event', operation: 'watch', callers: 1, goal: 0.7 },
+  transaction: { title: 'two-key transaction', operation: 'swap', callers: 1, goal: 0.6 },
+  'transaction-32': { title: 'two-key transaction', operation: 'swap', callers: 32, goal: 0.6 },
+  lock: { title: 'lock and release', operation: 'lock', callers: 1, goal: 1.2 },
+  'set-large': { title: 'set of 16 KiB', operation: 'setLarge', callers: 16, goal: 1 },
+  'list-10-tables': { title: 'list 10 keys in table files', operation: 'list10', callers: 1, fill: true },
+  'list-100-tables': { title: 'list 100 keys in table files', operation: 'list100', callers: 8, fill: true },
+  'get-120': { title: 'get, 120 partitions', operation: 'get', callers: 1, partitions: 120 },
+  'list-10-120': { title: 'list 10 keys, 120 partitions', operation: 'list10', callers: 1, partitions: 120 },
+  'set-at-start': { title: 'set in the first 3 s', operation: 'set', callers: 16, goal: 0.8, atStart: true },
+};
+
+/** The reported figures: column title and decimals. */
+const figures = {
+  perSecond: ['calls/s', 0],
+  p50Ms: ['p50 ms', 2],
+  p99Ms: ['p99 ms', 2],
+  clientCpuMicros: ['client µs/call', 0],
+  serverCpuMicros: ['servers µs/call', 0],
+};
+
+export async function everyday(args) {
+  const flags = parseFlags(args, {
+    rows: Object.keys(rows).join(','),
+    targets: 'flotilla,etcd3',
+    seconds: 3,
+    turns: 3,
+    'warm-up': warmUpSecondsMax,
+    keys: 20_000,
+  });
+  const names = chooseRows(flags);
+  const contenders = chooseTargets(flags.targets, ['flotilla', 'etcd3']).map((name) => new Contender(name, flags.keys));
+  const table = new Table([['row', 15], ['target', 8], ['turn'], ...columns()], 'Runs');
+  const runs = [];
+  try {
+    for (const name of names) {
+      for await (const run of takeTurns(rows[name], contenders, flags)) {
+        runs.push({ row: name, ...run });
+        table.row([name, run.target, run.turn, ...cells(run)]);
+      }
+    }
+  } finally {
+    for (const contender of contenders) await contender.stop();
+  }
+  const medians = names.map((name) => mediansOf(name, runs));
+  printMedians(medians);
+  const summary = checkGoals(medians);
+  writeReport(flags, { runs, medians, summary: summary.results });
+  if (!summary.kept) process.exitCode = 1;
+}
+
+function chooseRows({ rows: list, seconds, turns, keys, 'warm-up': warmUpSeconds }) {
+  const [all, chosen] = [Object.keys(rows), list.split(',')];
+  const unknown = chosen.find((name) => !all.includes(name));
+  if (unknown !== undefined) throw new Error(`--rows accepts ${all.join(', ')}, not "${unknown}"`);
+  if (!(seconds > 0 && Number.isInteger(turns) && turns > 0)) throw new Error('--seconds and --turns must be positive');
+  if (!(keys > 0 && keys % 100 === 0)) throw new Error('--keys must be a positive multiple of 100');
+  if (warmUpSeconds > warmUpSecondsMax) throw new Error(`--warm-up must be at most ${warmUpSecondsMax}`);
+  return all.filter((name) => chosen.includes(name));
+}
+
+async function* takeTurns(row, contenders, { seconds, turns, 'warm-up': warmUpSeconds }) {
+  for (const contender of contenders) {
+    if (row.atStart) await contender.stop();
+    else await contender.prepare(row);
+  }
+  if (!row.atStart && warmUpSeconds > 0) for (const contender of contenders) await contender.run(row, warmUpSeconds);
+  for (let turn = 1; turn <= turns; turn += 1) {
+    for (const contender of turn % 2 === 1 ? contenders : contenders.toReversed()) {
+      // Compaction that one run leaves behind must not slow the next.
+      await waitAtRest(contenders.flatMap((each) => each.pids()));
+      yield { turn, ...(await (row.atStart ? contender.runAtStart(row) : contender.run(row, seconds))) };
+    }
+  }
+}
+
+/** A cluster and the process of the client that calls it. */
+class Contender {
+  #library;
+  #keys;
+  #running;
+
+  constructor(library, keys) {
+    this.#library = library;
+    this.#keys = keys;
+  }
+
+  pids() {
+    return this.#running?.pids ?? [];
+  }
+
+  /** Keeps the running cluster unless the row needs another partition count. etcd has no partitions. */
+  async prepare({ partitions = 12, fill = false }) {
+    if (this.#running === undefined || (this.#library === 'flotilla' && this.#running.partitions !== partitions)) {
+      await this.#start(partitions);
+      await this.#ask({ job: 'preload' });
+    }
+    if (fill && !this.#running.isFilled) {
+      await this.#ask({ job: 'fill', bytes: fillBytes });
+      this.#running.isFilled = true;
+    }
+  }
+
+  async run({ operation, callers }, runSeconds) {
+    const cpuBefore = cpuSeconds(this.pids());
+    const job = { job: 'run', operation, callers, seconds: runSeconds };
+    const { calls, seconds, cpuMicros, ...latency } = await this.#ask(job);
+    return {
+      target: this.#library,
+      perSecond: calls / seconds,
+      ...latency,
+      clientCpuMicros: cpuMicros / calls,
+      serverCpuMicros: ((cpuSeconds(this.pids()) - cpuBefore) * 1e6) / calls,
+    };
+  }
+
+  /** Measures a new cluster and a new client, from the moment at which the cluster has its leaders. */
+  async runAtStart(row) {
+    await this.#start(12);
+    const run = await this.run(row, startSeconds);
+    await this.stop();
+    return run;
+  }
+
+  async stop() {
+    await this.#running?.helper.stop();
+    await this.#running?.cluster.close();
+    this.#running = undefined;
+  }
+
+  async #start(partitions) {
+    await this.stop();
+    const isEtcd = this.#library === 'etcd3';
+    const cluster = isEtcd ? await startEtcd() : await startCluster({ partitions, timeoutMs: 60_000 });
+    const pids = isEtcd ? cluster.pids() : cluster.nodes.map(({ pid }) => pid);
+    this.#running = { cluster, pids, partitions, helper: new Helper('everyday-load.js'), isFilled: false };
+  }
+
+  async #ask(job) {
+    const { cluster, helper } = this.#running;
+    const urls = this.#library === 'etcd3' ? [await cluster.leaderUrl()] : cluster.nodes.map(({ url }) => url);
+    return helper.ask({ library: this.#library, urls, keys: this.#keys, ...job });
+  }
+}
+
+function columns() {
+  return Object.values(figures).map(([title]) => [title, 7]);
+}
+
+function cells(run) {
+  return Object.entries(figures).map(([figure, [, decimals]]) => run[figure].toFixed(decimals));
+}
+
+/** A row's medians by target. `ratio` is the median over the turns of Flotilla's throughput to etcd3's. */
+function mediansOf(row, runs) {
+  const of = (target) => runs.filter((run) => run.row === row && run.target === target);
+  const medians = (own) => Object.keys(figures).map((figure) => [figure, median(own.map((run) => run[figure]))]);
+  const targets = [...new Set(runs.map(({ target }) => target))];
+  const byTarget = Object.fromEntries(targets.map((target) => [target, Object.fromEntries(medians(of(target)))]));
+  if (targets.length === 1) return { row, byTarget };
+  return { row, byTarget, ratio: median(of('flotilla').map((run, i) => run.perSecond / of('etcd3')[i].perSecond)) };
+}
+
+function printMedians(medians) {
+  const table = new Table(
+    [['call', 28], ['callers'], ['target', 8], ...columns(), ['ratio']],
+    'Medians over the turns',
+  );
+  for (const { row, byTarget, ratio } of medians) {
+    for (const [target, own] of Object.entries(byTarget)) {
+      const compared = target === 'flotilla' ? (ratio?.toFixed(2) ?? '') : '';
+      table.row([rows[row].title, rows[row].callers, target, ...cells(own), compared]);
+    }
+  }
+}
+
+function checkGoals(medians) {
+  const summary = new Bars();
+  console.log('');
+  const compared = medians.filter(({ row, ratio }) => ratio !== undefined && rows[row].goal !== undefined);
+  for (const { row, ratio } of compared) summary.least(`${row}: throughput relative to etcd3`, ratio, rows[row].goal);
+  if (compared.length === Object.values(rows).filter(({ goal }) => goal !== undefined).length) {
+    const mean = Math.exp(compared.reduce((sum, { ratio }) => sum + Math.log(ratio), 0) / compared.length);
+    summary.least('geometric mean of these ratios', mean, geometricMeanMin);
+  }
+  const rate = (name) => medians.find(({ row }) => row === name)?.byTarget.flotilla?.perSecond;
+  const gets = rate('get-120') / rate('list-10-120');
+  if (!Number.isNaN(gets)) summary.check('a listing of ten keys with 120 partitions', gets, listingGetsMax, ' gets');
+  return summary;
+}
