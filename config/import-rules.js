@@ -45,7 +45,7 @@ const modules = {
   /** Uses the client's public calls. `keyv` is not a dependency, so its adapter may not import it. */
   'client/adapters': {
     values: ['client/connect', 'client/flotilla-error', 'api/limits', 'api/ttl'],
-    packages: ['node:', 'abstract-level'],
+    packages: ['node:', 'abstract-level', 'express-session'],
   },
   'client/import-export': { values: ['api/backup', 'client/connect', 'api/ttl', ...shared], packages: ['node:'] },
   /** Runs in the browser, and reaches the node only through the public API. */

@@ -31,7 +31,9 @@ export class ManualTerminal {
     const directory = mkdtempSync(join(tmpdir(), 'flotilla-manual-'));
     mkdirSync(join(directory, 'node_modules'));
     symlinkSync(root, join(directory, 'node_modules/flotilla'));
-    symlinkSync(join(root, 'node_modules/keyv'), join(directory, 'node_modules/keyv'));
+    for (const name of ['keyv', 'express', 'express-session', 'express-rate-limit']) {
+      symlinkSync(join(root, 'node_modules', name), join(directory, 'node_modules', name));
+    }
     // Bypasses the launcher, which might rebuild dist/ under other tests.
     const launcher = '#!/bin/sh\nexec node node_modules/flotilla/dist/flotilla.js "$@"\n';
     writeFileSync(join(directory, 'flotilla'), launcher, { mode: 0o755 });

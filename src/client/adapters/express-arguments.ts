@@ -1,0 +1,24 @@
+/** Checks the constructor arguments of the stores for Express. */
+import { invalidArgument } from '../flotilla-error.ts';
+
+/** Not `instanceof`: the store may come from another copy of the client. */
+export function checkStore(store: unknown, className: string): void {
+  if (typeof (Object(store) as { txn?: unknown }).txn === 'function') return;
+  throw invalidArgument(
+    store instanceof Promise
+      ? `The store is a promise. Await it first, as in new ${className}(await open('./data')).`
+      : `The first argument must be a store, as in new ${className}(connect('localhost:7001')).`,
+  );
+}
+
+export function checkOptions(options: unknown, known: readonly string[]): void {
+  if (typeof options !== 'object' || options === null) throw invalidArgument('The options must be an object.');
+  const unknown = Object.keys(options).find((name) => !known.includes(name));
+  if (unknown !== undefined) {
+    throw invalidArgument(`There is no option ${JSON.stringify(unknown)}. Use ${known.join(' or ')}.`);
+  }
+  const { prefix } = options as { readonly prefix?: unknown };
+  if (prefix !== undefined && (typeof prefix !== 'string' || prefix === '')) {
+    throw invalidArgument('prefix must be a string that is not empty.');
+  }
+}
