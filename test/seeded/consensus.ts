@@ -81,6 +81,24 @@ export const stories: readonly Story[] = [
     planted: 'one vote per term (5.2)',
   },
   {
+    bug: 'notice-beyond-match',
+    title: "a watching follower applies an old leader's entry",
+    run: () => {
+      const network = new Network({
+        logs: { 1: entriesOfTerms([1, 2]), 2: entriesOfTerms([1, 2]), 3: entriesOfTerms([1, 1, 1]) },
+      });
+      network.filter(({ type, to }) => to !== 3 || type !== 'AppendEntriesRequest');
+      network.campaign(1);
+      network.member(1).raft.maybeSendCommitNotices(() => true);
+      const notices = network.member(1).settle().messages;
+      const follower = network.member(3);
+      for (const notice of notices) if (notice.to === 3) follower.receive(notice);
+      return follower.state.entries.map(({ term }) => term);
+    },
+    without: [],
+    planted: [1, 1, 1],
+  },
+  {
     bug: 'duplicate-vote-counted',
     title: 'two of five elect a leader of their own',
     run: () => {

@@ -122,8 +122,10 @@ class LineReader {
 
   /** Returns undefined at the end. The timer runs only during a read, so a slow consumer causes no timeout. */
   async #next(chunks: AsyncIterator<Buffer, undefined>, silenceMs: number): Promise<Buffer | undefined> {
-    const silence = new Error(`no data received for ${silenceMs} ms`);
-    const timer = setTimeout(() => this.#incoming.destroy(silence), silenceMs);
+    const timer = setTimeout(
+      () => this.#incoming.destroy(new Error(`no data received for ${silenceMs} ms`)),
+      silenceMs,
+    );
     try {
       return (await chunks.next()).value;
     } catch (error) {

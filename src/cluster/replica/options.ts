@@ -69,6 +69,8 @@ export interface ReplicaOptions {
   readonly onLockWait: () => void;
   /** The index of the partition's oldest outgoing snapshot. The entries after it are retained. */
   readonly pinnedIndex: (partition: PartitionId) => LogIndex | undefined;
+  /** Whether the node has watchers that wait for its replica to apply. Its follower then gets commit notices. */
+  readonly isWatching: (partition: PartitionId, nodeId: NodeId) => boolean;
   /** Receives an error that cannot be returned to a client. The node must stop. */
   readonly onFailure: (error: unknown) => void;
   /** A committed configuration excludes this replica. */

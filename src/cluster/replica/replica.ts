@@ -87,7 +87,7 @@ export class Replica implements Driven {
     this.#takeMail();
     for (let round = 0; ; round += 1) {
       applier.checkBackpressure();
-      if (!raft.hasReady()) break;
+      if (!raft.hasReady() && !raft.maybeSendCommitNotices(this.#isWatching)) break;
       if (round === this.#options.limits.readiesPerTurnMax) {
         this.#wake();
         break;
@@ -429,6 +429,11 @@ export class Replica implements Driven {
       this.#wake();
     });
   }
+
+  readonly #isWatching = (follower: ReplicaId): boolean => {
+    const nodeId = this.hostOf(follower);
+    return nodeId !== undefined && this.#options.isWatching(this.partition, nodeId);
+  };
 
   #sendSnapshot(replicaId: ReplicaId): void {
     const nodeId = this.hostOf(replicaId);

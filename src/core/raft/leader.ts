@@ -180,21 +180,51 @@ export function repeatReads(member: Member, role: Leader): boolean {
   return true;
 }
 
+/**
+ * A follower learns of a commit only from the next message, which may be three heartbeat intervals away. A commit notice
+ * is an ordinary heartbeat that is sent at once, to each follower that `isWatching` and can commit more than it was told.
+ * A lost notice is not repeated, because the next message replaces it.
+ */
+export function maybeSendCommitNotices(
+  member: Member,
+  role: Leader,
+  isWatching: (follower: ReplicaId) => boolean,
+): boolean {
+  let sent = false;
+  for (const progress of role.progress) {
+    const { replicaId, sentCommitIndex, held } = progress;
+    if (held || commitIndexFor(member, progress) <= sentCommitIndex || !isWatching(replicaId)) continue;
+    sendHeartbeat(member, progress, 0);
+    sent = true;
+  }
+  return sent;
+}
+
 function broadcastHeartbeat(
   member: Member,
   role: Leader,
   { to: receivers, readRound }: { readonly to: readonly ReplicaId[]; readonly readRound: number },
 ): void {
-  const { commitIndex, hardState, replicaId: from, quiesced: quiesce } = member;
-  const { currentTerm: term } = hardState;
   for (const to of receivers) {
-    const { matchIndex, held } = progressOf(role, to);
-    if (held) continue;
-    const leaderCommit = Math.min(commitIndex, matchIndex) as LogIndex;
-    // The replica fills in these fields when it sends the message.
-    const stamp = { logTime: 0, freshIndex: 0 as LogIndex, freshTime: 0 };
-    send(member, { ...stamp, type: 'Heartbeat', from, to, term, leaderCommit, readRound, quiesce });
+    const progress = progressOf(role, to);
+    if (!progress.held) sendHeartbeat(member, progress, readRound);
   }
+}
+
+function sendHeartbeat(member: Member, progress: Progress, readRound: number): void {
+  const { hardState, replicaId: from, quiesced: quiesce } = member;
+  const { currentTerm: term } = hardState;
+  const { replicaId: to } = progress;
+  const leaderCommit = commitIndexFor(member, progress);
+  progress.sentCommit(leaderCommit);
+  // The replica fills in these fields when it sends the message.
+  const stamp = { logTime: 0, freshIndex: 0 as LogIndex, freshTime: 0 };
+  send(member, { ...stamp, type: 'Heartbeat', from, to, term, leaderCommit, readRound, quiesce });
+}
+
+/** Safety: a heartbeat has no log check. Above `matchIndex`, the follower may hold an old leader's entries. */
+function commitIndexFor({ commitIndex }: Member, { matchIndex }: Progress): LogIndex {
+  return Math.min(commitIndex, matchIndex) as LogIndex;
 }
 
 /** Sends each follower as much as its window allows. Followers with the same `nextIndex` share one array. */
@@ -252,6 +282,7 @@ function sendAppend(member: Member, { to, progress, entries }: Sending): void {
   const prevLogIndex = (progress.nextIndex - 1) as LogIndex;
   const prevLogTerm = log.term(prevLogIndex);
   assert(prevLogTerm !== undefined, () => `no term at prevLogIndex ${prevLogIndex}`);
+  progress.sentCommit(Math.min(commitIndex, prevLogIndex + entries.length) as LogIndex);
   send(member, {
     type: 'AppendEntriesRequest',
     from,

@@ -28,6 +28,8 @@ export class Progress {
   acceptedEntries = false;
   /** The newest ReadIndex round that the follower has acknowledged. */
   acknowledgedRound = 0;
+  /** The highest index that the messages sent so far allow the follower to commit. It only saves commit notices. */
+  sentCommitIndex = 0 as LogIndex;
   /**
    * A new learner is sent nothing until the entry that adds it is committed. If that entry were truncated, its id could
    * be assigned again, and two replicas must never be created with the same id.
@@ -65,6 +67,10 @@ export class Progress {
   recordResponse(): void {
     this.recentlyActive = true;
     this.respondedSinceWake = true;
+  }
+
+  sentCommit(index: LogIndex): void {
+    if (index > this.sentCommitIndex) this.sentCommitIndex = index;
   }
 
   /** Records an AppendEntries with entries up to `lastIndex`, which is `nextIndex - 1` if it was empty. */

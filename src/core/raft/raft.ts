@@ -31,6 +31,7 @@ import {
   flushLeader,
   handleAppendEntriesResponse,
   handleHeartbeatResponse,
+  maybeSendCommitNotices,
   propose,
   readIndex,
   readIndexWith,
@@ -134,6 +135,11 @@ export class Raft implements RaftCore {
   repeatReads(): boolean {
     const { role } = this.#member;
     return role.name === 'leader' && repeatReads(this.#member, role);
+  }
+
+  maybeSendCommitNotices(isWatching: (follower: ReplicaId) => boolean): boolean {
+    const { role } = this.#member;
+    return role.name === 'leader' && maybeSendCommitNotices(this.#member, role, isWatching);
   }
 
   committedBound(): LogIndex | undefined {

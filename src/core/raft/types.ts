@@ -369,6 +369,12 @@ export interface RaftCore {
   readIndexWith(replica: ReplicaId): LogIndex | undefined;
   /** Asks all voters to confirm the pending reads, in case a request was lost. Returns false if there are none. */
   repeatReads(): boolean;
+  /**
+   * On a leader, tells the followers that `isWatching` of commits that they do not know yet. Call it whenever no Ready
+   * is left: entries that are about to be sent carry the commit index anyway, and a slow follower can be told only after
+   * its own acknowledgement.
+   */
+  maybeSendCommitNotices(isWatching: (follower: ReplicaId) => boolean): boolean;
   /** On a leader, an upper bound on every index committed so far. Valid once a quorum confirms the leadership. */
   committedBound(): LogIndex | undefined;
   hasReady(): boolean;

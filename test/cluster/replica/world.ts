@@ -126,6 +126,7 @@ export class World {
         this.snapshotsDue.push(due);
         snapshots.sender.send(due, () => this.replicas.get(nodeId)?.snapshotEnded(due.to.replicaId));
       },
+      isWatching: () => false,
       pinnedIndex: () => snapshots.sender.pinnedIndex(partition),
       lowDisks: this.lowDisks,
       observer: undefined,

@@ -35,7 +35,7 @@ import { Ticker } from './ticker.ts';
 export interface GroupHostOptions {
   readonly config: Config;
   readonly map: LiveMap;
-  readonly history?: Pick<HistoryLeases, 'pinnedIndex'>;
+  readonly history?: Pick<HistoryLeases, 'pinnedIndex' | 'isWatching'>;
   readonly nodeId: NodeId;
   /** The node's start counter. */
   readonly incarnation: number;

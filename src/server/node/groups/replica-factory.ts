@@ -31,7 +31,7 @@ export interface ReplicaFactoryOptions {
   readonly partitionCount: number;
   readonly shared: SharedOptions;
   readonly snapshots: Pick<SnapshotHost, 'due' | 'pinnedIndex'>;
-  readonly history: Pick<HistoryLeases, 'pinnedIndex'> | undefined;
+  readonly history: Pick<HistoryLeases, 'pinnedIndex' | 'isWatching'> | undefined;
   readonly metadata: StateObserver;
 }
 
@@ -85,6 +85,7 @@ export class ReplicaFactory {
         const snapshot = snapshots.pinnedIndex(id);
         return history?.pinnedIndex(id, snapshot) ?? snapshot;
       },
+      isWatching: (id, host) => history?.isWatching(id, host) === true,
       onSnapshotDue: (due) => snapshots.due(due),
       onRole: (role) => {
         if (role === 'candidate') this.elections.started += 1;

@@ -112,7 +112,7 @@ export function buildRouting(groups: Groups) {
   const watches = new WatchHub({
     map,
     source: changes,
-    keepHistory: (indexes) => history.request(indexes),
+    keepHistory: (indexes, watched) => history.request(indexes, watched),
     clock,
     limits: config.watch,
     quotas,

@@ -3,7 +3,10 @@
  * partition would compact its log sooner. So a node tells all replicas of a watched partition where its watchers are,
  * and the replicas keep the log from there for `leaseMs`, up to `raft.logBytesMax`. Unwatched partitions pay nothing.
  *
- * Safety does not depend on a lease: if one is lost, the watcher gets `cursor_expired`, never a gap.
+ * A lease also says whether watchers wait for the node's own replica. The leader then sends that replica commit notices
+ * (`core/raft/leader.ts`). All replicas know this, so a new leader continues at once.
+ *
+ * Safety does not depend on a lease: if one is lost, the watcher gets late events or `cursor_expired`, never a gap.
  */
 import type { LogIndex } from '../../../core/raft/types.ts';
 import type { Clock } from '../../../base/clock.ts';
@@ -24,12 +27,15 @@ const historyLeaseRpc = notification('history.lease', (payload) =>
 const leaseMs = 40_000;
 const renewMs = 5000;
 
-type Lease = readonly [partition: PartitionId, index: number];
+/** Older nodes neither send nor read `isWatching`. */
+type Lease = readonly [partition: PartitionId, index: number, isWatching?: boolean];
 
-/** The lowest index per partition among the leases of `renewMs`. Bounds memory regardless of the number of watchers. */
+/** The leases of `renewMs`, merged. Bounds memory regardless of the number of watchers. */
 interface Period {
   readonly endsAt: number;
+  /** The lowest index per partition. */
   readonly indexes: Map<PartitionId, number>;
+  readonly watching: Map<PartitionId, Set<NodeId>>;
 }
 
 export interface HistoryLeasePorts {
@@ -50,20 +56,21 @@ export class HistoryLeases {
   }
 
   /** Sends at most one message to each node, and omits what a recent request already covers. */
-  request(indexes: ReadonlyMap<PartitionId, number>): void {
+  request(indexes: ReadonlyMap<PartitionId, number>, watched?: ReadonlySet<PartitionId>): void {
     const { nodeId: self, map, transport } = this.#ports;
     const period = (this.#requested = this.#current(this.#requested));
     const byNode = new Map<NodeId, Lease[]>();
-    for (const lease of indexes) {
-      if (!maybeLower(period, lease)) continue;
-      for (const { nodeId } of map.partition(lease[0])?.replicas ?? []) {
+    for (const [partition, index] of indexes) {
+      const lease: Lease = [partition, index, watched?.has(partition) === true];
+      if (!maybeMerge(period, lease, self)) continue;
+      for (const { nodeId } of map.partition(partition)?.replicas ?? []) {
         const leases = byNode.get(nodeId) ?? [];
         leases.push(lease);
         byNode.set(nodeId, leases);
       }
     }
     for (const [nodeId, leases] of byNode) {
-      if (nodeId === self) this.#grant(leases);
+      if (nodeId === self) this.#grant(leases, self);
       else if (transport.connected(nodeId)) {
         // An older node rejects the request. Any other failure is repaired by the next renewal.
         void tryCall(transport, nodeId, historyLeaseRpc, leases, renewMs);
@@ -72,17 +79,17 @@ export class HistoryLeases {
   }
 
   register(server: RpcRegistry): void {
-    server.register(historyLeaseRpc, (leases) => {
-      this.#grant(leases);
+    server.register(historyLeaseRpc, (leases, from) => {
+      this.#grant(leases, from);
       return null;
     });
   }
 
-  #grant(leases: readonly Lease[]): void {
+  #grant(leases: readonly Lease[], to: NodeId): void {
     this.#expire();
     const period = this.#current(this.#granted.at(-1));
     if (period !== this.#granted.at(-1)) this.#granted.push(period);
-    for (const lease of leases) maybeLower(period, lease);
+    for (const lease of leases) maybeMerge(period, lease, to);
   }
 
   /** The index after which the log should be kept: the lowest of all leases and `otherPin`. */
@@ -93,9 +100,16 @@ export class HistoryLeases {
     return lowest === Infinity ? undefined : (lowest as LogIndex);
   }
 
+  /** Runs for every commit, so it reads the clock only for a node that has watched the partition. */
+  isWatching(partition: PartitionId, nodeId: NodeId): boolean {
+    const newest = this.#granted.findLast(({ watching }) => watching.get(partition)?.has(nodeId) === true);
+    return newest !== undefined && this.#ports.clock.monotonicMs() < newest.endsAt + leaseMs;
+  }
+
   #current(last: Period | undefined): Period {
     const now = this.#ports.clock.monotonicMs();
-    return last !== undefined && now < last.endsAt ? last : { endsAt: now + renewMs, indexes: new Map() };
+    if (last !== undefined && now < last.endsAt) return last;
+    return { endsAt: now + renewMs, indexes: new Map(), watching: new Map() };
   }
 
   #expire(): void {
@@ -104,10 +118,14 @@ export class HistoryLeases {
   }
 }
 
-function maybeLower({ indexes }: Period, [partition, index]: Lease): boolean {
-  if (index >= (indexes.get(partition) ?? Infinity)) return false;
-  indexes.set(partition, index);
-  return true;
+/** Returns false if the period covers the lease already. */
+function maybeMerge({ indexes, watching }: Period, [partition, index, isWatching]: Lease, holder: NodeId): boolean {
+  const isLower = index < (indexes.get(partition) ?? Infinity);
+  if (isLower) indexes.set(partition, index);
+  const nodes = watching.get(partition);
+  const startsWatching = isWatching === true && nodes?.has(holder) !== true;
+  if (startsWatching) watching.set(partition, (nodes ?? new Set<NodeId>()).add(holder));
+  return isLower || startsWatching;
 }
 
 function isLease(value: unknown): value is Lease {

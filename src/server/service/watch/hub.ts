@@ -33,8 +33,8 @@ export interface WatchHubOptions {
   /** The `clusterTag` of this node's cluster. Undefined until the node is a member. */
   readonly cluster: () => number | undefined;
   readonly point: AskPoint;
-  /** Asks the replicas to keep the log after these indexes for a while. */
-  readonly keepHistory?: (indexes: ReadonlyMap<PartitionId, number>) => void;
+  /** Asks the replicas to keep the log after these indexes for a while, and for commit notices of `watched`. */
+  readonly keepHistory?: (indexes: ReadonlyMap<PartitionId, number>, watched: ReadonlySet<PartitionId>) => void;
 }
 
 export interface WatchCall {
@@ -56,7 +56,7 @@ export interface WatchCall {
    * cursors. A resumed watch keeps the partitions of its cursor.
    */
   readonly byTag?: boolean;
-  /** Reads the changes from the leader. A follower learns of the last commit only with the next message. */
+  /** Reads the changes from the leader. A follower learns of a commit one message later at best. */
   readonly fromLeader?: boolean;
 }
 
@@ -171,7 +171,7 @@ export class WatchHub {
     const unlistedSuffix = list && (from?.unlistedSuffix ?? Buffer.alloc(0));
     const nowMs = clock.monotonicMs();
     const watcher = new Watcher({ target, positions, cluster, sink: begin(), nowMs, unlistedSuffix, fromLeader });
-    this.#keepHistory([watcher]);
+    this.#keepHistory([watcher], { isLive: cursorOnly !== true });
     // Send the starting position, so that the client can resume even if no event follows.
     watcher.sink.bookmark(watcher.cursor());
     if (cursorOnly === true) return { type: 'watching', close: () => undefined };
@@ -207,14 +207,16 @@ export class WatchHub {
     for (const partition of watcher.partitions()) this.#feed(partition, watcher.at(partition)).add(watcher);
   }
 
-  #keepHistory(watchers: Iterable<Watcher>): void {
+  #keepHistory(watchers: Iterable<Watcher>, { isLive }: { readonly isLive: boolean }): void {
     const oldest = new Map<PartitionId, number>();
+    const watched = new Set<PartitionId>();
     for (const watcher of watchers) {
       for (const partition of watcher.partitions()) {
         oldest.set(partition, Math.min(watcher.at(partition).index, oldest.get(partition) ?? Infinity));
+        if (isLive && !watcher.fromLeader) watched.add(partition);
       }
     }
-    this.#options.keepHistory?.(oldest);
+    this.#options.keepHistory?.(oldest, watched);
   }
 
   #partitionsOf({ type, bytes }: WatchTarget, byTag: boolean): readonly PartitionId[] {
@@ -276,7 +278,7 @@ export class WatchHub {
       round.conclude(watcher);
       if (watcher.ended) this.#close(watcher);
     }
-    this.#keepHistory(this.#watchers.keys());
+    this.#keepHistory(this.#watchers.keys(), { isLive: true });
     this.#rounds = false;
     if (this.#watchers.size > 0) this.#startRounds();
   }

@@ -59,6 +59,25 @@ export const raftMutants = {
       },
     ],
   },
+  'notice-beyond-match': {
+    description:
+      "A commit notice names the leader's commit index without the cap at the follower's matchIndex, so the " +
+      "follower can commit an old leader's entry.",
+    edits: [
+      {
+        file: 'core/raft/leader',
+        find: 'const { replicaId, sentCommitIndex, held } = progress;',
+        replace: `
+          $&
+          if (!held && member.commitIndex > sentCommitIndex && isWatching(replicaId)) {
+            const sentCommit = (index) => progress.sentCommit(index);
+            sendHeartbeat(member, { replicaId, matchIndex: Infinity, sentCommit }, 0);
+            sent = true;
+            continue;
+          }`,
+      },
+    ],
+  },
   'duplicate-vote-counted': {
     description: "A duplicate vote response counts as another voter's vote.",
     edits: [

@@ -56,6 +56,7 @@ const filters: Partial<Record<SeededBug, readonly Filter[]>> = {
   'old-term-counted': [often('kill all')],
   'matching-suffix-truncated': [lateMessages],
   'commit-beyond-verified': [often('isolate leader')],
+  'notice-beyond-match': [watched],
   'duplicate-vote-counted': [
     ({ replicationFactor, quality }) => replicationFactor > 3 && quality.duplicateChance > 0.1,
   ],

@@ -42,6 +42,39 @@ test('the lowest unexpired pin wins', () => {
   expect(leases.pinnedIndex(p1, undefined)).toBe(20);
 });
 
+test('a node counts as watching a partition until its last flagged lease expires', () => {
+  const { world, leases } = setUp();
+  const watching = (): string[] =>
+    [p1, p2].flatMap((id) =>
+      ['n2', 'n3'].filter((node) => leases.isWatching(id, node as NodeId)).map((node) => `${node} ${id}`),
+    );
+  serveNow(
+    leases,
+    'history.lease',
+    [
+      [p1, 10, true],
+      [p2, 10, false],
+    ],
+    'n2',
+  );
+  // The lease of an older node.
+  serveNow(leases, 'history.lease', [[p1, 5]], 'n3');
+  expect(watching()).toEqual(['n2 1']);
+  world.nowMs = 44_999;
+  serveNow(leases, 'history.lease', [[p1, 5, false]], 'n2');
+  expect(watching()).toEqual(['n2 1']);
+  world.nowMs = 45_000;
+  expect(watching()).toEqual([]);
+});
+
+test("a cursor's lease of older history does not replace the first flagged lease", () => {
+  const { world, leases } = setUp();
+  leases.request(new Map([[p1, 10]]));
+  expect([world.sent, leases.isWatching(p1, 'n1' as NodeId)]).toEqual([2, false]);
+  for (const index of [20, 21]) leases.request(new Map([[p1, index]]), new Set([p1]));
+  expect([world.sent, leases.isWatching(p1, 'n1' as NodeId), leases.pinnedIndex(p1, undefined)]).toEqual([4, true, 10]);
+});
+
 test('malformed leases are ignored', () => {
   const { leases } = setUp();
   for (const payload of [null, 'x', [null, [p1], [p1, -1], [p1, '3']]]) serveNow(leases, 'history.lease', payload);
