@@ -95,6 +95,7 @@ const patchedModules: Plugin = {
 export default defineConfig({
   root,
   plugins: [patchedModules],
+  resolve: { alias: [{ find: /^.*\/real-timers\.ts$/, replacement: `${root}test/client/global-timers.ts` }] },
   test: {
     // These catch hangs. They do not judge speed, which varies threefold between machines.
     testTimeout: 120_000,

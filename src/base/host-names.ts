@@ -7,6 +7,7 @@
  */
 import { isIP, type LookupFunction } from 'node:net';
 import { performance } from 'node:perf_hooks';
+import { clearTimeout, setTimeout } from './real-timers.ts';
 import { lookUpLocally, type LookUp } from './system-lookup.ts';
 
 /** How long a result, or a failure, is cached. */

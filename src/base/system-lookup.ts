@@ -7,6 +7,7 @@
  */
 import type { ChildProcess } from 'node:child_process';
 import dns from 'node:dns';
+import { clearTimeout, setImmediate, setTimeout } from './real-timers.ts';
 
 /** Resolves with at least one IP address, or rejects with an error that has a `code`. */
 export type LookUp = (host: string) => Promise<readonly string[]>;

@@ -38,7 +38,20 @@ export interface FlotillaErrorDetails {
   readonly cause?: unknown;
 }
 
+/** Shared by all copies of the client: those of `flotilla` and `flotilla-client`, as ES modules and as CommonJS. */
+const brand = Symbol.for('flotilla.FlotillaError');
+
 export class FlotillaError extends Error {
+  static {
+    Object.defineProperty(this.prototype, brand, { value: true });
+  }
+
+  /** Makes `instanceof` recognize the errors of other copies of the client. A subclass keeps the usual test. */
+  static override [Symbol.hasInstance](value: unknown): boolean {
+    if (this !== FlotillaError) return Function.prototype[Symbol.hasInstance].call(this, value);
+    return typeof value === 'object' && value !== null && brand in value;
+  }
+
   override readonly name = 'FlotillaError';
   /** A stable code: either an HTTP API error code or a `ClientErrorCode`. */
   readonly code: ErrorCode | ClientErrorCode;

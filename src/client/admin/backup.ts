@@ -1,6 +1,6 @@
 /** Downloads a backup. It tries each node until the download starts, and cannot resume after that. */
 import { performance } from 'node:perf_hooks';
-import { setTimeout as sleep } from 'node:timers/promises';
+import { sleep } from '../../base/real-timers.ts';
 import { abortedRefusal, onAbort } from '../calls/abort.ts';
 import { closedRefusal, finalRefusal, classifyResponse, tlsRefusal, type Refusal } from '../calls/responses.ts';
 import type { CallLimits } from '../calls/caller.ts';
@@ -19,13 +19,14 @@ export class Backups {
     this.#parts = parts;
   }
 
-  async *download(options: BackupOptions, { timeoutMs, signal }: CallLimits): AsyncGenerator<Uint8Array, void> {
+  async *download(options: BackupOptions, limits: CallLimits): AsyncGenerator<Uint8Array, void> {
+    const { signal } = limits;
     const stop = new AbortController();
     if (this.#closed || signal?.aborted === true) stop.abort();
     const stopListening = signal && onAbort(signal, () => stop.abort());
     this.#open.add(stop);
     try {
-      const { node, stream } = await this.#begin(pathOf(options), timeoutMs, stop.signal);
+      const { node, stream } = await this.#begin(pathOf(options), limits, stop.signal);
       yield* stream.chunks(clientLimits.backupSilenceMs);
       const reason = stream.broken();
       if (reason === undefined) return;
@@ -46,7 +47,11 @@ export class Backups {
     for (const stop of this.#open) stop.abort();
   }
 
-  async #begin(path: string, timeoutMs: number, signal: AbortSignal): Promise<{ node: string; stream: LineStream }> {
+  async #begin(
+    path: string,
+    { timeoutMs, trace }: CallLimits,
+    signal: AbortSignal,
+  ): Promise<{ node: string; stream: LineStream }> {
     const { nodes, pin, failFast, learnNodes } = this.#parts;
     const { attemptShare, nodeTimeoutShare, connectTimeoutMs, backOffMsMax } = clientLimits;
     const deadlineAtMs = performance.now() + timeoutMs;
@@ -59,6 +64,7 @@ export class Backups {
       const attemptMs = nodes.count === 1 ? leftMs : Math.min(leftMs, timeoutMs * attemptShare);
       const headers = { 'Flotilla-Timeout-Ms': String(Math.max(1, Math.floor(attemptMs * nodeTimeoutShare))) };
       const request = { method: 'GET', node, path, headers, body: undefined, timeoutMs: attemptMs, connectTimeoutMs };
+      trace?.countAttempt(node);
       const response = await pin.openLines(request, signal);
       signal.throwIfAborted();
       if (response.type === 'failure') {

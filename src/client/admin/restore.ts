@@ -1,3 +1,4 @@
+import { isUint8Array } from 'node:util/types';
 import type { Documented } from '../../api/schemas.ts';
 import { jsonOf } from '../calls/responses.ts';
 import type { Caller, CallLimits } from '../calls/caller.ts';
@@ -25,7 +26,7 @@ export async function restore(
     try {
       for await (const chunk of chunks) {
         limits.signal?.throwIfAborted();
-        if (!(chunk instanceof Uint8Array)) throw invalidArgument('A backup is binary. Read it without an encoding.');
+        if (!isUint8Array(chunk)) throw invalidArgument('A backup is binary. Read it without an encoding.');
         yield chunk;
       }
     } catch (error) {
@@ -56,7 +57,7 @@ export async function abortRestore(caller: Caller, limits: CallLimits): Promise<
 }
 
 function chunksOf(source: unknown): AsyncIterable<unknown> | Iterable<unknown> {
-  if (source instanceof Uint8Array) {
+  if (isUint8Array(source)) {
     const count = Math.ceil(source.length / sliceBytes);
     return Array.from({ length: count }, (_, at) => source.subarray(at * sliceBytes, (at + 1) * sliceBytes));
   }

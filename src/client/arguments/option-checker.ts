@@ -3,6 +3,7 @@
  * a misspelling or another store's name for an option is an error. Any other property only causes a warning, because
  * released programs pass such objects. A valid object costs one map lookup and one test per property.
  */
+import { isUint8Array } from 'node:util/types';
 import { editDistance } from '../../base/edit-distance.ts';
 import { invalidArgument } from '../flotilla-error.ts';
 
@@ -68,7 +69,7 @@ export class OptionChecker {
     const copy: Record<string, unknown> = {};
     for (const name of this.#rules.keys()) {
       const value = (options as Record<string, unknown>)[name];
-      if (value !== undefined) copy[name] = value instanceof Uint8Array ? Buffer.from(value) : value;
+      if (value !== undefined) copy[name] = isUint8Array(value) ? Buffer.from(value) : value;
     }
     return copy as Options;
   }
@@ -115,7 +116,7 @@ export class OptionChecker {
 }
 
 const entryFields: ReadonlySet<string> = new Set(
-  'type keyText text json revision etag expiresAt stalenessMs partition cursor'.split(' '),
+  'type keyText text json toJSON revision etag expiresAt stalenessMs partition cursor'.split(' '),
 );
 
 /** False for arrays, maps, promises, signals and other built-in objects. */

@@ -6,6 +6,7 @@
  * holding others back after a few milliseconds, so one that waits for a stalled partition delays only that lane.
  */
 import { performance } from 'node:perf_hooks';
+import { clearTimeout, setImmediate, setTimeout } from '../../base/real-timers.ts';
 import type { Refusal } from '../calls/responses.ts';
 import { clientLimits } from '../limits.ts';
 import type { Caller, CallLimits } from '../calls/caller.ts';

@@ -1,5 +1,6 @@
 /** The queued reads, writes or transactions of one partition. Its limits isolate a stalled partition from others. */
 import { performance } from 'node:perf_hooks';
+import { setImmediate, setTimeout } from '../../base/real-timers.ts';
 import { moreInformative, type Refusal } from '../calls/responses.ts';
 import { FlotillaError } from '../flotilla-error.ts';
 import { Latency } from '../flow-control/latency.ts';

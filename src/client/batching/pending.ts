@@ -1,6 +1,7 @@
 /** One call while the batcher holds it: its deadline, its abort signal, and what is known about its outcome. */
 import { randomUUID } from 'node:crypto';
 import { performance } from 'node:perf_hooks';
+import { clearTimeout, setImmediate, setTimeout } from '../../base/real-timers.ts';
 import { abortedRefusal, onAbort } from '../calls/abort.ts';
 import type { Refusal } from '../calls/responses.ts';
 import { operationInJson } from '../keys/batch.ts';

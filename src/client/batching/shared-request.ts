@@ -77,6 +77,7 @@ export class SharedRequest {
   #begin(batch: Batch): object {
     const { lane, calls } = batch;
     this.#outstanding.add(batch);
+    for (const call of calls) call.limits.trace?.countAttempt(this.#node);
     const ticket = calls[0]?.operation.op === 'get' ? undefined : this.#parts.sessions.takeSlot(lane.partition);
     batch.ticket = ticket;
     const [first] = calls as [Pending];

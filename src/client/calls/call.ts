@@ -5,6 +5,7 @@ import type { Refusal } from './responses.ts';
 import type { NodeResponse } from '../http/exchange.ts';
 import type { RetryPolicy } from './outcome.ts';
 import type { Target } from '../routing/routing.ts';
+import type { Trace } from './tracing.ts';
 
 export interface CallLimits {
   readonly timeoutMs: number;
@@ -22,6 +23,8 @@ export interface CallLimits {
   readonly onNoLeader?: ((refusal: Refusal) => void) | undefined;
   /** Called when the call starts to wait for a stalled transaction's lock. */
   readonly onStall?: (() => void) | undefined;
+  /** Set only while the diagnostics channel has a subscriber. */
+  readonly trace?: Trace | undefined;
 }
 
 export interface CallPolicy extends CallLimits, RetryPolicy {

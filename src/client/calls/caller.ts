@@ -6,6 +6,7 @@
  */
 import type { Agent } from 'node:http';
 import { performance } from 'node:perf_hooks';
+import { clearTimeout, setTimeout } from '../../base/real-timers.ts';
 import { abortedRefusal, onAbort } from './abort.ts';
 import { usesTls } from '../routing/addresses.ts';
 import {
@@ -290,6 +291,7 @@ export class Caller {
     if (call.idempotencyKey !== undefined) headers['Idempotency-Key'] = call.idempotencyKey;
     const { method, path, body, upload, unqueued } = call;
     call.onAttempt?.(target.node);
+    call.trace?.countAttempt(target.node);
     return this.pin.send({
       method,
       node: target.node,

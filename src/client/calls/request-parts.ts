@@ -1,5 +1,6 @@
 /** Encodes keys, values and TTLs for a request, so that they reach the node unchanged. */
 import { isUtf8 } from 'node:buffer';
+import { isUint8Array } from 'node:util/types';
 import { invalidArgument } from '../flotilla-error.ts';
 import type { GetOptions, Key } from '../options.ts';
 
@@ -18,8 +19,7 @@ export function emptyKey(): Error {
 export function bytesOf(text: string | Uint8Array, what: string): Buffer {
   if (typeof text !== 'string') {
     // JavaScript callers can pass any type. Converting a number, for example, would give unintended bytes.
-    if (!((text as unknown) instanceof Uint8Array))
-      throw invalidArgument(`The ${what} must be a string or a Uint8Array.`);
+    if (!isUint8Array(text)) throw invalidArgument(`The ${what} must be a string or a Uint8Array.`);
     return Buffer.from(text.buffer, text.byteOffset, text.byteLength);
   }
   return Buffer.from(wellFormed(text, what));
@@ -34,7 +34,7 @@ const sharedCopyBytesMin = 16 * 1024;
  * may share the copy, so it must be neither changed nor handed to the application.
  */
 export function ownBytes<Given extends string | Uint8Array>(given: Given): Given | Buffer {
-  if (!(given instanceof Uint8Array)) return given;
+  if (!isUint8Array(given)) return given;
   if (given.length < sharedCopyBytesMin) return Buffer.from(given);
   const last = lastCopy?.deref();
   if (last?.equals(given) === true) return last;

@@ -69,8 +69,8 @@ export class Sender {
 }
 
 function limitsOf(settings: WriteSettings): CallLimits {
-  const { timeoutMs, defaultTimeout, signal, deadlineAtMs, earlier, onNoLeader, onStall } = settings;
-  return { timeoutMs, defaultTimeout, signal, deadlineAtMs, earlier, onNoLeader, onStall };
+  const { timeoutMs, defaultTimeout, signal, deadlineAtMs, earlier, onNoLeader, onStall, trace } = settings;
+  return { timeoutMs, defaultTimeout, signal, deadlineAtMs, earlier, onNoLeader, onStall, trace };
 }
 
 /** The session was refused before any attempt could take effect, so the write may go under another key. */

@@ -9,6 +9,7 @@
 import { randomUUID } from 'node:crypto';
 import { performance } from 'node:perf_hooks';
 import { sessionKey } from '../../api/session-keys.ts';
+import { setImmediate } from '../../base/real-timers.ts';
 import { jsonOf } from './responses.ts';
 import type { Caller } from './caller.ts';
 import { clientLimits } from '../limits.ts';

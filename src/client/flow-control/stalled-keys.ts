@@ -2,6 +2,7 @@
  * Holds the calls that need a key which a stalled transaction has locked. They wait here, and not at a node, so that
  * they occupy no connection. One call at a time tries again, and each that gets through wakes two more.
  */
+import { clearInterval, setInterval } from '../../base/real-timers.ts';
 import { clientLimits } from '../limits.ts';
 import { WaitQueue, type WaitLimits } from './wait-queue.ts';
 

@@ -1,5 +1,6 @@
 /** A first-in, first-out queue of waiting calls. A call can leave at any time. */
 import { performance } from 'node:perf_hooks';
+import { clearTimeout, setImmediate, setTimeout } from '../../base/real-timers.ts';
 import { onAbort } from '../calls/abort.ts';
 
 export interface WaitLimits {

@@ -12,6 +12,7 @@ import {
 import { performance } from 'node:perf_hooks';
 import type { TLSSocket } from 'node:tls';
 import { hostNames } from '../../base/host-names.ts';
+import { clearTimeout, setImmediate, setTimeout } from '../../base/real-timers.ts';
 import { portOf, prefixOf } from '../routing/addresses.ts';
 import { ConnectionLimiter } from '../flow-control/connection-limiter.ts';
 import { clientLimits } from '../limits.ts';

@@ -1,6 +1,7 @@
 /** TLS for the client: the trusted CAs, the agents that use them, and readable handshake failures. */
 import { X509Certificate } from 'node:crypto';
 import { Agent, type AgentOptions } from 'node:http';
+import { isUint8Array } from 'node:util/types';
 import { hostNames } from '../../base/host-names.ts';
 import { invalidArgument } from '../flotilla-error.ts';
 import { clientLimits } from '../limits.ts';
@@ -44,7 +45,7 @@ export function createAgents(tls: boolean, ca: readonly string[] | undefined): A
 
 /** Validates the `tls` option and returns its CAs as PEM. Throws a FlotillaError (`invalid_argument`). */
 export function trustedCas(tls: unknown): string[] | undefined {
-  if (typeof tls !== 'object' || tls === null || tls instanceof Uint8Array) {
+  if (typeof tls !== 'object' || tls === null || isUint8Array(tls)) {
     throw invalidArgument('tls must be an object: { ca } for a private CA, or {} for the CAs that Node.js trusts.');
   }
   const unknown = Object.keys(tls).find((name) => name !== 'ca');
@@ -63,7 +64,7 @@ export function trustedCas(tls: unknown): string[] | undefined {
  * OpenSSL would ignore silently.
  */
 export function certificatesIn(source: unknown): string[] {
-  if (typeof source !== 'string' && !(source instanceof Uint8Array)) return [];
+  if (typeof source !== 'string' && !isUint8Array(source)) return [];
   const bytes = Buffer.from(source);
   const blocks = [...bytes.toString().matchAll(/-----BEGIN CERTIFICATE-----([^-]*)-----END CERTIFICATE-----/g)];
   const encoded = blocks.length === 0 ? [bytes] : blocks.map(([, base64 = '']) => Buffer.from(base64, 'base64'));

@@ -1,7 +1,7 @@
 /** Completes a prefix delete of any size as a series of requests, each within the timeout. */
 import { performance } from 'node:perf_hooks';
-import { setTimeout as sleep } from 'node:timers/promises';
 import type { ResponseBody } from '../../api/schemas.ts';
+import { sleep } from '../../base/real-timers.ts';
 import { jsonOf } from '../calls/responses.ts';
 import type { Caller, CallLimits } from '../calls/caller.ts';
 import { FlotillaError, invalidArgument } from '../flotilla-error.ts';

@@ -1,9 +1,21 @@
 /** Values and keys as the application sees them: bytes, text or JSON. */
+import { isPromise, isUint8Array } from 'node:util/types';
 import { FlotillaError, invalidArgument } from '../flotilla-error.ts';
 import type { Content, Key } from '../options.ts';
+import { bytesOf, jsonBytes } from '../calls/request-parts.ts';
 
-export function contentOf(bytes: Buffer): Content {
-  return { value: bytes, text: () => bytes.toString('utf8'), json: () => parseJson(bytes) as never };
+export function contentOf(bytes: Buffer): Content & { readonly toJSON: () => object } {
+  return { value: bytes, text: () => bytes.toString('utf8'), json: () => parseJson(bytes) as never, toJSON };
+}
+
+/** As in the HTTP API: a key or value is text if it is UTF-8, and otherwise `keyBase64` or `valueBase64`. */
+function toJSON(this: object): object {
+  const fields = Object.entries(this).flatMap(([name, field]: [string, unknown]) => {
+    if (typeof field === 'function') return [];
+    const isBytes = (name === 'key' || name === 'value') && isUint8Array(field);
+    return isBytes ? Object.entries(jsonBytes(name, bytesOf(field, name))) : [[name, field] as const];
+  });
+  return Object.fromEntries(fields);
 }
 
 /** The value of a result, scan item or event in a JSON response. */
@@ -15,15 +27,16 @@ export function valueOf({ value, valueBase64 }: { readonly value?: string; reado
 export function keyOf({ key, keyBase64 }: { readonly key?: string; readonly keyBase64?: string }): {
   readonly key: Key;
   readonly keyText: string;
+  readonly toJSON?: () => object;
 } {
   if (key !== undefined) return { key, keyText: key };
   const bytes = Buffer.from(keyBase64 ?? '', 'base64');
-  return { key: bytes, keyText: bytes.toString('utf8') };
+  return { key: bytes, keyText: bytes.toString('utf8'), toJSON };
 }
 
 export function jsonText(value: unknown): string {
   // A promise would be stored as `{}`, and is always a missing `await`.
-  if (value instanceof Promise) throw invalidArgument('The value is a promise. Await it first.');
+  if (isPromise(value)) throw invalidArgument('The value is a promise. Await it first.');
   let text: unknown;
   try {
     text = JSON.stringify(value);

@@ -4,6 +4,7 @@
  */
 import { performance } from 'node:perf_hooks';
 import type { ResponseBody } from '../../api/schemas.ts';
+import { setTimeout } from '../../base/real-timers.ts';
 import { abortedRefusal, onAbort } from '../calls/abort.ts';
 import { jsonOf } from '../calls/responses.ts';
 import type { CallLimits } from '../calls/caller.ts';

@@ -2,6 +2,7 @@
 import { isUtf8 } from 'node:buffer';
 import { performance } from 'node:perf_hooks';
 import type { ResponseBody } from '../../api/schemas.ts';
+import { clearTimeout, setTimeout } from '../../base/real-timers.ts';
 import { closedRefusal, jsonOf } from '../calls/responses.ts';
 import type { Call, Caller, CallLimits } from '../calls/caller.ts';
 import { FlotillaError } from '../flotilla-error.ts';

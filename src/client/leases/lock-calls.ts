@@ -8,7 +8,7 @@ import type { KeySpace } from '../keys/key-space.ts';
 import type { CallOptions } from '../options.ts';
 import { Contender } from './contender.ts';
 import { leaseLimits } from './limits.ts';
-import { lockNameOf } from './lock-names.ts';
+import { lockNameOf, lockNamespaceOf } from './lock-names.ts';
 import { Lock } from './lock.ts';
 import type { ListLocksOptions, LockInfo, LockOptions, LockWork, TryLockOptions } from './options.ts';
 import { hasCode, list, read } from './requests.ts';
@@ -37,12 +37,13 @@ export class LockCalls {
   /** Lists the locks that are held. `timeoutMs` applies to each page. */
   async list(options: ListLocksOptions = {}): Promise<LockInfo[]> {
     optionCheckers.listLocks.check(options);
-    const { prefix } = this.#keys.target({ prefix: options.prefix ?? '' });
+    const namespace = lockNamespaceOf(this.#keys);
+    const prefix = namespace + (options.prefix ?? '');
     const query = new URLSearchParams(prefix === '' ? {} : { prefix });
     const locks = await list<ListedLock>(this.#connection.caller, 'locks', this.#connection.limits(options), query);
     return locks.flatMap((lock) => {
-      const name = this.#keys.nameOf(lock.name);
-      return typeof name === 'string' ? infoOf(name, lock) : [];
+      const name = lock.name.slice(namespace.length);
+      return name === '' ? [] : infoOf(name, lock);
     });
   }
 }

@@ -1,4 +1,5 @@
 /** How a lock's name appears in routes and keys. */
+import { isUtf8 } from 'node:buffer';
 import { invalidArgument } from '../flotilla-error.ts';
 import type { KeySpace } from '../keys/key-space.ts';
 import { bytesOf } from '../calls/request-parts.ts';
@@ -17,10 +18,21 @@ export interface LockName {
 export function lockNameOf(given: string, keys: KeySpace): LockName {
   if (typeof given !== 'string' || given === '') throw invalidArgument("Pass the lock's name as a non-empty string.");
   if (/[{}]/.test(given)) throw invalidArgument(`Invalid lock name ${JSON.stringify(given)}: remove the braces.`);
-  const name = keys.key(given);
-  if (typeof name !== 'string' || /[{}]/.test(name)) {
-    throw invalidArgument('Locks need a namespace whose prefix is text without braces. Use the parent store.');
-  }
+  const name = lockNamespaceOf(keys) + given;
   const prefix = bytesOf(`locks/{${name}}/`, 'lock name');
   return { given, tag: `{${name}}`, path: `/v1/locks/${encodeURIComponent(name)}`, prefix };
+}
+
+/**
+ * What a namespace adds to the names of its locks. A name is text without braces, so the prefix's braces are
+ * percent-encoded, as are its bytes above 127 if it is not UTF-8. `%` stays, because released clients leave it.
+ *
+ * Safety: the encoding can equal another namespace's prefix. The two then share locks, which only excludes more.
+ */
+export function lockNamespaceOf(keys: KeySpace): string {
+  const bytes = bytesOf(keys.target({ prefix: '' }).prefix, 'prefix');
+  const escape = (character: string): string => `%${character.charCodeAt(0).toString(16).toUpperCase()}`;
+  return isUtf8(bytes)
+    ? bytes.toString().replaceAll(/[{}]/g, escape)
+    : bytes.toString('latin1').replaceAll(/[{}\x80-\xff]/g, escape);
 }

@@ -6,6 +6,7 @@
  * would keep alive a contender that is never released.
  */
 import { performance } from 'node:perf_hooks';
+import { clearTimeout, setTimeout } from '../../base/real-timers.ts';
 import { leaseLimits } from './limits.ts';
 import type { LeaseState } from './lease-state.ts';
 

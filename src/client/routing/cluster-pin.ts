@@ -13,6 +13,7 @@
 import { performance } from 'node:perf_hooks';
 import { errorTable } from '../../api/errors.ts';
 import { hostNames } from '../../base/host-names.ts';
+import { clearTimeout, setImmediate, setTimeout } from '../../base/real-timers.ts';
 import { hostOf } from './addresses.ts';
 import { identify, mostCommonCluster, plaintextRefused } from './cluster-identity.ts';
 import { exceedsProxyLimit, foreignReason } from '../calls/foreign-response.ts';

@@ -1,7 +1,7 @@
 /** A local, read-only copy of the keys under a prefix, kept current by a watch. */
 import { EventEmitter } from 'node:events';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { inspect } from 'node:util';
+import { clearTimeout, setImmediate, setTimeout, sleep } from '../../base/real-timers.ts';
 import { abortedRefusal, onAbort } from '../calls/abort.ts';
 import { closedRefusal } from '../calls/responses.ts';
 import { FlotillaError, invalidArgument } from '../flotilla-error.ts';
@@ -27,9 +27,8 @@ type Entries = Map<string, MirrorEntry>;
  * Created by `store.mirror`. Reads are local and may lag the cluster. The mirror outlasts node failures and
  * `cursor_expired`, and keeps the process alive until it is closed.
  */
-export class Mirror implements ReadonlyMap<MirrorKey, MirrorEntry>, AsyncDisposable {
+export class Mirror extends EventEmitter implements ReadonlyMap<MirrorKey, MirrorEntry>, AsyncDisposable {
   readonly #source: MirrorSource;
-  readonly #events = new EventEmitter();
   readonly #stop = new AbortController();
   readonly #finished: Promise<void>;
   #entries: Entries = new Map();
@@ -44,6 +43,7 @@ export class Mirror implements ReadonlyMap<MirrorKey, MirrorEntry>, AsyncDisposa
   }
 
   private constructor(source: MirrorSource, opening: Opening) {
+    super();
     this.#source = source;
     this.#opening = opening;
     this.#finished = this.#run();
@@ -104,17 +104,19 @@ export class Mirror implements ReadonlyMap<MirrorKey, MirrorEntry>, AsyncDisposa
   }
 
   /** Adds a listener. Without one for `error`, a failure is reported as a process warning. */
-  on<Name extends keyof MirrorEvents>(event: Name, listener: (value: MirrorEvents[Name]) => void): this {
+  override on<Name extends keyof MirrorEvents>(event: Name, listener: (value: MirrorEvents[Name]) => void): this {
     if (!['change', 'error'].includes(event) || typeof listener !== 'function') {
       throw invalidArgument('Call mirror.on("change", listener) or mirror.on("error", listener).');
     }
-    this.#events.on(event, listener);
-    return this;
+    return super.on(event, listener);
   }
 
-  off<Name extends keyof MirrorEvents>(event: Name, listener: (value: MirrorEvents[Name]) => void): this {
-    this.#events.off(event, listener);
-    return this;
+  override once<Name extends keyof MirrorEvents>(event: Name, listener: (value: MirrorEvents[Name]) => void): this {
+    return super.once(event, listener);
+  }
+
+  override off<Name extends keyof MirrorEvents>(event: Name, listener: (value: MirrorEvents[Name]) => void): this {
+    return super.off(event, listener);
   }
 
   /** Stops updating and closes the watch. The store stays open. */
@@ -125,6 +127,11 @@ export class Mirror implements ReadonlyMap<MirrorKey, MirrorEntry>, AsyncDisposa
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
+  }
+
+  /** Makes `JSON.stringify` write the entries, as an array. */
+  toJSON(): MirrorEntry[] {
+    return [...this.values()];
   }
 
   /** Makes `console.log` show the entries. */
@@ -222,7 +229,7 @@ export class Mirror implements ReadonlyMap<MirrorKey, MirrorEntry>, AsyncDisposa
     this.#error = error;
     // Deferred, so that a listener added right after `await store.mirror()` is in time.
     setImmediate(() => {
-      if (this.#events.listenerCount('error') > 0) this.#events.emit('error', error);
+      if (this.listenerCount('error') > 0) this.emit('error', error);
       else process.emitWarning(`A mirror stopped updating: ${error.message}`, 'FlotillaWarning');
     });
   }
@@ -231,7 +238,7 @@ export class Mirror implements ReadonlyMap<MirrorKey, MirrorEntry>, AsyncDisposa
   #emitChange(change: MirrorChange | undefined): void {
     if (change === undefined || this.closed) return;
     try {
-      this.#events.emit('change', change);
+      this.emit('change', change);
     } catch (error) {
       process.nextTick(() => {
         throw error;
@@ -253,8 +260,7 @@ function apply(entries: Entries, event: WatchChange): MirrorChange | undefined {
     entries.delete(name);
     return previous && { type: event.type, key, entry: undefined, previous };
   }
-  const { keyText, value, text, json, contentType, revision, etag } = event;
-  const entry = { key, keyText, value, text, json, contentType, revision, etag };
+  const { type: _type, cursor: _cursor, partition: _partition, ...entry } = event;
   entries.set(name, entry);
   return { type: 'put', key, entry, previous };
 }

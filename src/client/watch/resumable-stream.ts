@@ -7,6 +7,7 @@
 import { performance } from 'node:perf_hooks';
 import type { Problem } from '../../api/errors.ts';
 import { isListingCursor } from '../../base/watch-cursor.ts';
+import { clearTimeout, setTimeout } from '../../base/real-timers.ts';
 import {
   finalRefusal,
   classifyResponse,
@@ -22,6 +23,7 @@ import { clientLimits } from '../limits.ts';
 import type { Nodes } from '../routing/nodes.ts';
 import type { LineStream } from '../http/stream-exchange.ts';
 import type { ReleaseStart, WatchStarts } from './start-limiter.ts';
+import type { Trace } from '../calls/tracing.ts';
 
 /** One line of the response, in wire format. */
 export interface WatchLine {
@@ -52,6 +54,7 @@ export interface WatchRequest {
   readonly defaultTimeout: boolean;
   /** Called when a node first accepts the watch, with what is left of `timeoutMs`. */
   readonly onBegun?: ((leftMs: number) => void) | undefined;
+  readonly trace?: Trace | undefined;
 }
 
 export class ResumableStream {
@@ -135,6 +138,7 @@ export class ResumableStream {
     // The cursor of a cluster with many partitions fits in a header, but may be too long for a URL.
     if (this.#cursor !== undefined) headers['Last-Event-ID'] = this.#cursor;
     const request = { method: 'GET', node, path, headers, body: undefined, timeoutMs, connectTimeoutMs };
+    this.#request.trace?.countAttempt(node);
     const response = await this.#parts.pin.openLines(request, this.#signal);
     if (response.type === 'failure') return response;
     const head =

@@ -3,6 +3,7 @@
  * thousands would time out together. The limit grows while starts are quick, and shrinks while they are slow.
  */
 import { performance } from 'node:perf_hooks';
+import { clearInterval, clearTimeout, setInterval, setTimeout } from '../../base/real-timers.ts';
 
 const slotsMin = 4;
 const slotsInitial = 16;

@@ -1,5 +1,6 @@
 /** Turns the lines of a watch stream into events, at the consumer's pace. */
 import { isListingCursor } from '../../base/watch-cursor.ts';
+import { clearTimeout, setTimeout } from '../../base/real-timers.ts';
 import { abortedRefusal, onAbort } from '../calls/abort.ts';
 import { closedRefusal } from '../calls/responses.ts';
 import type { CallLimits } from '../calls/caller.ts';
@@ -115,9 +116,9 @@ function requestOf({ prefix, key, from, initial = false }: Options, limits: Limi
   }
   const what =
     key !== undefined ? jsonBytes('key', keyBytes(key)) : jsonBytes('prefix', bytesOf(prefix ?? '', 'prefix'));
-  const { timeoutMs, defaultTimeout = false, onBegun } = limits;
+  const { timeoutMs, defaultTimeout = false, onBegun, trace } = limits;
   const path = `/v1/watch?${new URLSearchParams(what).toString()}`;
-  return { path, from, initial, timeoutMs, defaultTimeout, onBegun };
+  return { path, from, initial, timeoutMs, defaultTimeout, onBegun, trace };
 }
 
 /** Returns undefined for an event type that this version does not know. */

@@ -1,0 +1,112 @@
+/** The client as applications and their tests use it, against a real node. */
+import { on, once } from 'node:events';
+import { runInNewContext } from 'node:vm';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { connect, FlotillaError, type Store } from '../../src/client/connect.ts';
+import { startCluster, type TestCluster } from '../../src/testing/cluster.ts';
+
+/** The built client is a second copy, and has the real timers. */
+const built = (await import(
+  new URL('../../dist/client/connect.js', import.meta.url).href
+)) as typeof import('../../src/client/connect.ts');
+
+let cluster: TestCluster;
+let store: Store;
+beforeAll(async () => {
+  cluster = await startCluster({ nodes: 1, partitions: 4 });
+  store = connect(cluster.nodes[0]!.url, { timeoutMs: 30_000 });
+});
+afterAll(async () => {
+  await store.close();
+  await cluster.close();
+});
+
+const inJson = (value: unknown): unknown => JSON.parse(JSON.stringify(value));
+
+async function all<Item>(items: AsyncIterable<Item>): Promise<Item[]> {
+  const found: Item[] = [];
+  for await (const item of items) found.push(item);
+  return found;
+}
+
+it('instanceof recognizes the errors of another copy of the client, and nothing else', () => {
+  const details = { code: 'closed', detail: '', outcome: 'not_applied', retryable: false } as const;
+  class Subclass extends FlotillaError {}
+  expect(built.FlotillaError).not.toBe(FlotillaError);
+  expect(new built.FlotillaError(details) instanceof FlotillaError).toBe(true);
+  expect(new Subclass(details) instanceof built.FlotillaError).toBe(true);
+  expect([new Subclass(details), new FlotillaError(details)].map((one) => one instanceof Subclass)).toEqual([
+    true,
+    false,
+  ]);
+  const others: unknown[] = [null, undefined, 'text', new Error('other'), inJson(new FlotillaError(details))];
+  expect(others.filter((other) => other instanceof FlotillaError)).toEqual([]);
+});
+
+it("takes the bytes of another realm, such as a test runner's", async () => {
+  const bytes = runInNewContext('Uint8Array.of(114, 101, 97, 108, 109)') as Uint8Array;
+  const written = store.set(bytes, bytes);
+  bytes.fill(0);
+  await written;
+  expect((await store.get('realm'))?.text()).toBe('realm');
+});
+
+describe('JSON.stringify', () => {
+  it('writes the value of an entry as text, or else in base64', async () => {
+    const { revision, etag, expiresAt } = await store.set('json/text', 'wörd', {
+      ttl: '1h',
+      contentType: 'text/plain',
+    });
+    await store.set('json/bytes', Buffer.of(0xff));
+    const entry = await store.get('json/text');
+    const fields = { value: 'wörd', revision, etag, contentType: 'text/plain', expiresAt: expiresAt?.toISOString() };
+    expect(inJson(entry)).toEqual(fields);
+    expect(inJson({ ...entry, id: 7 })).toEqual({ ...fields, id: 7 });
+    expect(inJson({ ...entry, value: [1] })).toEqual({ ...fields, value: [1] });
+    expect(inJson(await store.get('json/bytes'))).toMatchObject({ valueBase64: '/w==' });
+  });
+
+  it('treats every other source of entries alike', async () => {
+    const space = store.namespace('sources/');
+    expect(inJson(await space.update('k', () => 'v'))).toMatchObject({ value: 'v' });
+    await space.set(Buffer.of(0xff), 'w');
+    await using mirror = await space.mirror('k');
+    expect(inJson(mirror)).toMatchObject([{ key: 'k', value: 'v' }]);
+    expect(inJson(await all(space.scan()))).toMatchObject([
+      { key: 'k', value: 'v' },
+      { keyBase64: '/w==', value: 'w' },
+    ]);
+    expect(inJson(await all(space.scan({ keysOnly: true })))).toMatchObject([{ key: 'k' }, { keyBase64: '/w==' }]);
+  });
+});
+
+it('a mirror works with once and on of node:events', async () => {
+  await using mirror = await store.mirror('events/');
+  const [first, changes] = [once(mirror, 'change'), on(mirror, 'change')];
+  await store.set('events/1', 'a');
+  await store.delete('events/1');
+  expect(await first).toMatchObject([{ type: 'put', key: 'events/1' }]);
+  await changes.next();
+  expect((await changes.next()).value).toMatchObject([{ type: 'delete' }]);
+  await changes.return?.();
+  expect(mirror.eventNames()).toEqual([]);
+});
+
+it.each([
+  ['{shop}/', '%7Bshop%7D/'],
+  [Buffer.of(0xff, 0x7b), '%FF%7B'],
+  ['100%é/', '100%é/'],
+])('the namespace %s holds locks and elections', async (prefix, encoded) => {
+  const space = store.namespace(prefix);
+  await space.withLock('jobs/é', async (lock) => {
+    await lock.set('status', 'running');
+    expect(await space.namespace('jobs/').tryLock('é')).toBeUndefined();
+    expect(await store.withLock('jobs/é', () => 'free')).toBe('free');
+    expect(await space.locks.list({ prefix: 'jobs/' })).toMatchObject([{ name: 'jobs/é' }]);
+    expect((await store.locks.get(`${encoded}jobs/é`)).holder?.token).toBe(lock.token);
+  });
+  expect((await space.get('status'))?.text()).toBe('running');
+  await using election = space.election('leader');
+  await election.campaign('me');
+  expect((await election.observe()[Symbol.asyncIterator]().next()).value).toMatchObject({ value: 'me' });
+});
