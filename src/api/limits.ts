@@ -3,6 +3,9 @@
 /** The most operations in a batch or in one branch of a transaction, and the most comparisons in a transaction. */
 export const operationsMax = 1000;
 
+/** The most marks in the `ranges` of a transaction. */
+export const rangesMax = 100;
+
 export const backupLimits = {
   /** The time for which one attempt at a cut may pause writes. */
   pauseMsDefault: 200,

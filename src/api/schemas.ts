@@ -15,7 +15,7 @@ import {
 } from './cluster-schemas.ts';
 import { errorCodes, errorTable } from './errors.ts';
 import { leaseRequestSchemas, leaseSchemas } from './lease-schemas.ts';
-import { operationsMax } from './limits.ts';
+import { operationsMax, rangesMax } from './limits.ts';
 import { lockRequestSchemas, lockSchemas } from './lock-schemas.ts';
 import {
   anyObject,
@@ -88,7 +88,7 @@ const changed = { revision: count, etag: name, partition: count };
 const putEvent = { event: { const: 'put' }, cursor: name } as const;
 
 export const schemas = {
-  scan: object({ items: list(scanned) }, { prefixes: list(folder), cursor: name }),
+  scan: object({ items: list(scanned) }, { prefixes: list(folder), cursor: name, mark: name }),
   /** One line of a streamed scan. */
   scanLine: {
     oneOf: [
@@ -240,6 +240,7 @@ const transaction = object(
   {},
   {
     compare: { ...list(comparison), maxItems: operationsMax },
+    ranges: { ...list(name), maxItems: rangesMax },
     then: transactionOperations,
     else: transactionOperations,
   },

@@ -33,6 +33,7 @@ export const featureLevels = {
   revocationList: 3,
   roleRate: 3,
   certificateRevocation: 3,
+  rangeComparisons: 3,
 } as const satisfies Record<string, number>;
 
 export type Feature = keyof typeof featureLevels;

@@ -28,7 +28,8 @@ export const manyKeysRoutes: readonly RouteDescription[] = [
           'keysOnly',
           'scanMetadata',
           'reverse',
-          'consistency',
+          'scanConsistency',
+          'mark',
           'route',
           'timeoutMs',
           'failOnStall',
@@ -43,7 +44,7 @@ export const manyKeysRoutes: readonly RouteDescription[] = [
             content: { type: 'json', schema: 'scan', lines: 'scanLine' },
           },
         ],
-        problems: ['invalid_key', ...readProblems],
+        problems: ['invalid_key', 'feature_not_enabled', 'txn_conflict', ...readProblems],
       },
       delete: {
         operationId: 'deletePrefix',
@@ -171,6 +172,8 @@ export const manyKeysRoutes: readonly RouteDescription[] = [
           'Runs `then` if every condition in `compare` holds, and `else` otherwise. Atomic and strictly ' +
           'serializable. Keys of one partition, such as those with the same `{tag}`, take one log entry, and ' +
           'others a two-phase commit. The writes in one partition share a revision. ' +
+          'Each mark in `ranges`, from a scan with `mark=true`, is a further comparison: no key in the range of its ' +
+          'page was added, changed or deleted since. It can also fail without a change, if the mark is too old. ' +
           'A value that the transaction itself overwrites has an ETag that never matches. ' +
           'If an `increment` or `touch` is rejected, nothing is changed.',
         parameters: ['route', 'routeHeader', 'timeoutMs', 'failOnStall', 'idempotencyKey', 'requestId'],

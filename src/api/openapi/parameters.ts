@@ -121,6 +121,18 @@ export const parameters = {
     },
   ),
   consistency: inQuery('consistency', 'The consistency level.', { enum: ['linearizable'], default: 'linearizable' }),
+  scanConsistency: inQuery(
+    'consistency',
+    'With `snapshot`, the page shows one moment across all partitions. If its range keeps changing until the ' +
+      'timeout, the request fails with `txn_conflict`. Not for NDJSON.',
+    { enum: ['linearizable', 'snapshot'], default: 'linearizable' },
+  ),
+  mark: inQuery(
+    'mark',
+    'Adds a `mark` for the `ranges` of a transaction. It covers the range up to the cursor, or to its end on the ' +
+      'last page. Not for NDJSON.',
+    { type: 'boolean', default: false },
+  ),
   readConsistency: inQuery('consistency', '`stale` reads from any replica and reports its staleness.', {
     enum: ['linearizable', 'stale'],
     default: 'linearizable',
@@ -256,8 +268,8 @@ export const headers = {
     schema: count,
   },
   'Flotilla-Scan': {
-    description: 'Each partition is read linearizably, but the scan is not a single snapshot.',
-    schema: { const: 'per-partition' },
+    description: 'With `per-partition`, each partition is read linearizably. With `snapshot`, all at one moment.',
+    schema: { enum: ['per-partition', 'snapshot'] },
   },
   'Idempotency-Replayed': {
     description: 'The response is replayed from an earlier request with the same idempotency key.',

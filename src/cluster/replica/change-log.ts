@@ -51,6 +51,17 @@ export class ChangeLog {
 
   /** Returns about `bytesMax` of the changes that follow `after`. Throws a StorageCorruption. */
   read(after: ChangePoint, bytesMax: number): ChangesOutcome {
+    return this.#read(after, bytesMax, { bytes: 0 });
+  }
+
+  /** Like `read`, and reports how much of the log it decoded. */
+  readSlice(after: ChangePoint, bytesMax: number): { readonly outcome: ChangesOutcome; readonly bytes: number } {
+    const decoded = { bytes: 0 };
+    const outcome = this.#read(after, bytesMax, decoded);
+    return { outcome, bytes: decoded.bytes };
+  }
+
+  #read(after: ChangePoint, bytesMax: number, decoded: { bytes: number }): ChangesOutcome {
     const { partition, firstIndex, now, entries, storage } = this.#options;
     const { incarnation, index: applied } = now();
     if (after.incarnation !== incarnation) {
@@ -74,6 +85,7 @@ export class ChangeLog {
       const changes = entry.kind === EntryKind.command ? changesOf(entry, kept) : [];
       if (changes.length > 0) changed.push({ index: entry.index, changes });
       through = entry.index;
+      decoded.bytes += entry.body.length + (kept?.length ?? 0);
     }
     return { type: 'changes', entries: changed, through: { incarnation, index: through } };
   }

@@ -147,6 +147,13 @@ export function createComponents(options: ReplicaOptions, wake: () => void): Com
 
   // Reads and watches.
   const point = (): ChangePoint => ({ incarnation: raft.incarnation, index: applier.state.appliedIndex });
+  const changes = new ChangeLog({
+    partition,
+    entries: (from, to, bytesMax) => raft.entries(from, to, bytesMax),
+    firstIndex: () => raft.firstIndex,
+    now: point,
+    storage,
+  });
   const responder = new ReadResponder({
     partition,
     state: reader,
@@ -157,6 +164,7 @@ export function createComponents(options: ReplicaOptions, wake: () => void): Com
     term: () => leadership.term,
     leads: (): boolean => reads.isServing,
     point,
+    changes,
     locks,
     propose: (body, deadlineAt, answer) => proposals.admit(body, deadlineAt, answer),
     onFailure,
@@ -173,13 +181,6 @@ export function createComponents(options: ReplicaOptions, wake: () => void): Com
   });
   const freshness = new Freshness(replicaId, () => applier.state.appliedIndex);
   const staleSources = { reader, applier, leadership, freshness, logClock, clock };
-  const changes = new ChangeLog({
-    partition,
-    entries: (from, to, bytesMax) => raft.entries(from, to, bytesMax),
-    firstIndex: () => raft.firstIndex,
-    now: point,
-    storage,
-  });
   const writeHold = new WriteHold({
     proposals,
     leads: () => leadership.leads,

@@ -2,6 +2,7 @@
 import type { Quotas } from '../../base/quotas.ts';
 import type { TransactionRecord } from '../../core/kv/intents.ts';
 import type { LeaseRecord } from '../../core/kv/leases.ts';
+import type { Verdict } from '../../core/kv/range-comparisons.ts';
 import type { CommandResult, RangePage, StateWrite, ValueRecord } from '../../core/kv/types.ts';
 import type { LogIndex, Message, RaftLimits, ReplicaId, RoleName, Term } from '../../core/raft/types.ts';
 import type { KeyBounds } from '../../core/kv/key-bounds.ts';
@@ -136,7 +137,12 @@ export type ReplicaOutcome =
       readonly page: RangePage;
       readonly logTime: number;
     }
-  | ({ readonly type: 'point'; readonly term: number; readonly locked?: readonly KeyBounds[] } & ChangePoint)
+  | ({
+      readonly type: 'point';
+      readonly term: number;
+      readonly locked?: readonly KeyBounds[];
+      readonly verdict?: Verdict;
+    } & ChangePoint)
   | {
       readonly type: 'result';
       readonly term: number;

@@ -2,6 +2,7 @@
 import { appended, emptyList } from '../../base/lists.ts';
 import type { KeyBounds } from '../../core/kv/key-bounds.ts';
 import type { LeaseQuery } from '../../core/kv/leases.ts';
+import type { UnchangedQuery } from '../../core/kv/range-comparisons.ts';
 import type { KeyRange } from '../../core/kv/types.ts';
 import type { LogIndex, Term } from '../../core/raft/types.ts';
 
@@ -106,6 +107,7 @@ export type ReadQuery =
   | { readonly type: 'key'; readonly key: Uint8Array }
   | { readonly type: 'range'; readonly range: KeyRange }
   | { readonly type: 'leases'; readonly query: LeaseQuery }
+  | UnchangedQuery
   | PointQuery;
 
 /**

@@ -12,6 +12,8 @@ import type { PartitionId } from '../../core/ports/ids.ts';
 import { isCount, isFields, type Fields } from '../../base/shapes.ts';
 import { isBytes, isNodeId, isPartitionId, isTerm } from '../../network/rpc/shapes.ts';
 import { decodeLeaseQuery } from './lease-queries.ts';
+import { decodeUnchangedQuery, encodeUnchangedQuery, isVerdict } from './unchanged-queries.ts';
+import type { ChangePoint } from '../replica/change-log.ts';
 import { metadataPartition } from '../map/records.ts';
 import type { KvOutcome, KvRequest, Origin } from './requests.ts';
 import type { Rpc } from '../../network/rpc/rpc.ts';
@@ -52,6 +54,9 @@ function encodeRequest({ request, hops, remainingMs }: ForwardedRequest): Fields
   }
   if (request.type === 'point' && request.keys !== undefined) {
     return { hops, remainingMs, ...request, keys: encodeBounds(request.keys) };
+  }
+  if (request.type === 'unchanged') {
+    return { hops, remainingMs, partition: request.partition, ...encodeUnchangedQuery(request) };
   }
   if (!('key' in request)) {
     if (request.type !== 'write') return { hops, remainingMs, ...request };
@@ -94,6 +99,10 @@ function decodeKeyless(payload: Fields, partitionOf: (key: Uint8Array) => Partit
   const { type, partition, body } = payload;
   if (!isPartitionId(partition)) return undefined;
   if (type === 'point') return decodePointRequest(partition, payload);
+  if (type === 'unchanged') {
+    const query = decodeUnchangedQuery(payload);
+    return query && { ...query, partition };
+  }
   if (type === 'leases') {
     const query = decodeLeaseQuery(payload.query);
     return query && { type, partition, query };
@@ -128,14 +137,15 @@ function decodeBounds(bounds: unknown): KeyBounds | undefined {
 
 function decodeRange({ partition, range }: Fields): KvRequest | undefined {
   if (!isPartitionId(partition) || !isFields(range)) return undefined;
-  const { reverse, limit, bytesMax, keysOnly, folding, markLeased, stopsAtLock } = range;
+  const { reverse, limit, bytesMax, keysOnly, folding, markLeased, stopsAtLock, reportsPoint } = range;
   const bounds = decodeBounds(range);
   if (bounds === undefined) return undefined;
   if (typeof reverse !== 'boolean' || typeof keysOnly !== 'boolean') return undefined;
   if (!isCount(limit) || limit === 0 || !isCount(bytesMax)) return undefined;
   const marks = markLeased === true && ({ markLeased } as const);
   const stops = stopsAtLock === true && ({ stopsAtLock } as const);
-  const plain = { ...bounds, reverse, limit, bytesMax, keysOnly, ...marks, ...stops };
+  const reports = reportsPoint === true && ({ reportsPoint } as const);
+  const plain = { ...bounds, reverse, limit, bytesMax, keysOnly, ...marks, ...stops, ...reports };
   if (folding === undefined) return { type: 'range', partition, range: plain };
   if (!isFields(folding)) return undefined;
   const { delimiter, prefixBytes } = folding;
@@ -175,7 +185,7 @@ export function encodeOutcome(outcome: KvOutcome): Fields {
   return { ...outcome, record: record === undefined ? null : encodeRecord(record) };
 }
 
-function encodePage({ values, moreAfter, lockedAt }: RangePage): Fields {
+function encodePage({ values, moreAfter, lockedAt, point }: RangePage): Fields {
   // Encode all records in one buffer: the overhead of a separate byte string is several times the cost of a copy.
   const results = values.map(({ record }) => ({ type: 'value', record }) as const);
   const records = encodeResult({ type: 'batch', results });
@@ -184,6 +194,7 @@ function encodePage({ values, moreAfter, lockedAt }: RangePage): Fields {
     records,
     moreAfter: moreAfter ?? null,
     ...(lockedAt && { lockedAt }),
+    ...(point && { point }),
   };
   const isLeased = ({ leased }: KeyValue): boolean => leased === true;
   return values.some(isLeased) ? { ...page, leased: values.map(isLeased) } : page;
@@ -205,6 +216,7 @@ export function decodeOutcome(payload: unknown, asked: KvRequest['type']): KvOut
     case 'values':
       return asked === 'range' ? decodeValues(payload) : undefined;
     case 'point':
+      if (asked === 'unchanged') return decodeVerdict(payload);
       return asked === 'point' ? decodePoint(payload) : undefined;
     case 'done':
       return asked === 'write' || asked === 'leases' ? decodeDone(payload) : undefined;
@@ -255,6 +267,7 @@ function decodeValues({ origin, page, logTime }: Fields): KvOutcome | undefined 
   if (!Array.isArray(keys) || decoded?.type !== 'batch' || keys.length !== decoded.results.length) return undefined;
   if (moreAfter !== null && !isBytes(moreAfter)) return undefined;
   if (lockedAt !== undefined && !isBytes(lockedAt)) return undefined;
+  const point = decodeChangePoint(page['point']);
   const values: KeyValue[] = [];
   for (const [i, key] of keys.entries()) {
     const result = decoded.results[i];
@@ -265,20 +278,31 @@ function decodeValues({ origin, page, logTime }: Fields): KvOutcome | undefined 
   return {
     type: 'values',
     origin: from,
-    page: { values, moreAfter: moreAfter ?? undefined, ...(lockedAt && { lockedAt }) },
+    page: { values, moreAfter: moreAfter ?? undefined, ...(lockedAt && { lockedAt }), ...(point && { point }) },
     logTime,
   };
 }
 
 function decodePoint({ origin, point, locked }: Fields): KvOutcome | undefined {
   const from = decodeOrigin(origin);
-  if (from === undefined || !isFields(point)) return undefined;
-  const { incarnation, index } = point;
-  if (!isCount(incarnation) || !isCount(index)) return undefined;
-  const outcome = { type: 'point', origin: from, point: { incarnation, index } } as const;
+  const position = decodeChangePoint(point);
+  if (from === undefined || position === undefined) return undefined;
+  const outcome = { type: 'point', origin: from, point: position } as const;
   if (locked === undefined) return outcome;
   const ranges = Array.isArray(locked) ? locked.map(decodeBounds) : [undefined];
   return ranges.every((range) => range !== undefined) ? { ...outcome, locked: ranges } : undefined;
+}
+
+function decodeChangePoint(point: unknown): ChangePoint | undefined {
+  if (!isFields(point)) return undefined;
+  const { incarnation, index } = point;
+  return isCount(incarnation) && isCount(index) ? { incarnation, index } : undefined;
+}
+
+function decodeVerdict(payload: Fields): KvOutcome | undefined {
+  const outcome = decodePoint(payload);
+  const { verdict } = payload;
+  return outcome?.type === 'point' && isVerdict(verdict) ? { ...outcome, verdict } : undefined;
 }
 
 function decodeDone({ origin, result, logTime, replayed }: Fields): KvOutcome | undefined {

@@ -1,6 +1,7 @@
 /** The requests that the router delivers to a partition, and their outcomes. */
 import type { KeyBounds } from '../../core/kv/key-bounds.ts';
 import type { LeaseQuery } from '../../core/kv/leases.ts';
+import type { UnchangedQuery, Verdict } from '../../core/kv/range-comparisons.ts';
 import type { CommandResult, KeyRange, RangePage, ValueRecord } from '../../core/kv/types.ts';
 import type { LeaderHint, NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { Term } from '../../core/raft/types.ts';
@@ -15,6 +16,8 @@ export type KvRequest =
   | ({ readonly type: 'range'; readonly partition: PartitionId; readonly range: KeyRange } & LockWait)
   /** Asks for a log position at or after every write that was acknowledged before this request. */
   | (PointQuery & { readonly partition: PartitionId })
+  /** Compares key ranges with their state at earlier positions. The outcome is a `point` with a verdict. */
+  | (UnchangedQuery & { readonly partition: PartitionId })
   /** Reads lease records. The outcome is `done`. */
   | { readonly type: 'leases'; readonly partition: PartitionId; readonly query: LeaseQuery }
   /** `key` selects the partition. `body` is the encoded command, which is encoded only once. */
@@ -71,6 +74,8 @@ export type KvOutcome =
       readonly point: ChangePoint;
       /** See `PointQuery.reportsLocks`. */
       readonly locked?: readonly KeyBounds[];
+      /** The result of an `unchanged` read as of `point`. */
+      readonly verdict?: Verdict;
     }
   | {
       readonly type: 'done';

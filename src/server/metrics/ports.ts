@@ -105,6 +105,8 @@ export interface NodeReadings {
   /** Requests that had to wait for a key that a transaction had locked. */
   readonly lockWaits: number;
   readonly transactions: TransactionReadings;
+  /** Validations of marks and snapshot pages, by their result. */
+  readonly rangeChecks: Readonly<Record<string, number>>;
   readonly lockWaiters: number;
   readonly lockGrants: number;
   /** By the name of the quota. */

@@ -6,7 +6,7 @@ export function transactionGauges(registry: Registry): (readings: NodeReadings) 
   const registers = [registry];
   const ended = new Counter({
     name: 'flotilla_txn_total',
-    help: 'Counter, transactions: those across partitions that this node coordinated, by outcome.',
+    help: 'Counter, transactions: those across partitions or with ranges that this node coordinated, by outcome.',
     labelNames: ['outcome'],
     registers,
   });
@@ -30,8 +30,15 @@ export function transactionGauges(registry: Registry): (readings: NodeReadings) 
     help: 'Gauge, seconds: the age of the oldest of those records, or 0.',
     registers,
   });
-  return ({ transactions, lockWaits }) => {
-    for (const counter of [ended, retries, conflicts]) counter.reset();
+  const checks = new Counter({
+    name: 'flotilla_range_checks_total',
+    help: 'Counter, validations: of the ranges of a transaction or of a snapshot page on this node, by result.',
+    labelNames: ['result'],
+    registers,
+  });
+  return ({ transactions, lockWaits, rangeChecks }) => {
+    for (const counter of [ended, retries, conflicts, checks]) counter.reset();
+    for (const [result, count] of Object.entries(rangeChecks)) checks.inc({ result }, count);
     for (const outcome of ['committed', 'failed', 'unknown'] as const) ended.inc({ outcome }, transactions[outcome]);
     retries.inc(transactions.retried);
     conflicts.inc(lockWaits);

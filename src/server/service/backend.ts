@@ -33,6 +33,8 @@ export interface ServicePorts {
   readonly backend: KvBackend;
   readonly clock: Clock;
   readonly limits: LimitsConfig;
+  /** Returns undefined until this node is a member of a cluster. */
+  readonly clusterId: () => string | undefined;
   /** The limit on a response from another node. */
   readonly frameBytesMax: number;
   /** Without it, tokens have no quotas. */

@@ -40,6 +40,13 @@ function ordinaryName(idempotencyKey: string, position: number | undefined, scop
   return Buffer.from(position === undefined ? scoped : `${scoped}\0${position}`, 'latin1');
 }
 
+/** Adds a transaction's marks to its digest. Without any, the digest stays as earlier versions compute it. */
+export function withMarks(dedup: Dedup, marks: readonly string[]): Dedup {
+  if (marks.length === 0) return dedup;
+  const content = Buffer.concat([dedup.digest, Buffer.from(marks.join(' '))]);
+  return { name: dedup.name, digest: hash('sha256', content, 'buffer').subarray(0, dedupDigestBytes) };
+}
+
 function bytesOf(request: Operation | TransactionCommand): Buffer {
   if (request.type === 'transaction') return encodeCommand(request).subarray(commandHeaderBytes);
   const bytes = Buffer.allocUnsafe(anyOperation.bytes(request));

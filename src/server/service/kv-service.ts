@@ -27,6 +27,7 @@ import { deletePrefix, type PrefixDeleteOutcome, type PrefixDeleteRequest } from
 import { isRefusal, refusal, type Refusal } from './refusal.ts';
 import { readPage, streamScan, type PageOutcome, type ScanEvent, type ScanRequest } from './scan/delivery.ts';
 import { prefixBounds } from './scan/merge.ts';
+import { readSnapshot } from './scan/snapshot.ts';
 import { checkSession, issueSession, withBoundedSession, type IssuedSession } from './sessions.ts';
 import { readOrFallBack, readStale, type Consistency } from './stale-reads.ts';
 import { Transactions, type TransactionOutcome } from './transactions/transactions.ts';
@@ -44,6 +45,13 @@ export type KeyCallbacks = OutcomeCallbacks<KeyOutcome>;
 export interface WatchRequest extends Omit<WatchCall, 'owner' | 'deadlineAt' | 'list' | 'byTag' | 'fromLeader'> {
   /** Lists the current entries first. With `from` it is ignored: the cursor says what is left to list. */
   readonly initial?: boolean;
+}
+
+export interface MarkOptions {
+  /** The page gets a mark. */
+  readonly marked?: boolean;
+  /** The page shows one moment across all partitions. It gets a mark too. */
+  readonly snapshot?: boolean;
 }
 
 export class KvService {
@@ -118,25 +126,49 @@ export class KvService {
     );
   }
 
-  /** Safety: a comparison reveals its key's state, and either branch may run, so all three lists are authorized. */
-  async transaction(transaction: TransactionCommand, context: RequestContext): Promise<TransactionOutcome> {
+  /**
+   * Safety: a comparison reveals its key's state, and either branch may run, so all three lists are authorized.
+   * So are the `ranges`, the marks of scan pages: a forged one would reveal writes to its keys.
+   */
+  async transaction(
+    transaction: TransactionCommand,
+    context: RequestContext,
+    ranges: readonly string[] = [],
+  ): Promise<TransactionOutcome> {
     const { compare, then, otherwise } = transaction;
+    const marks = this.transactions.ranges.parse(ranges);
+    if (!Array.isArray(marks)) return marks;
     return (
+      checkList(marks, (mark) => this.#authorize(context, 'read', mark)) ??
       checkList(compare, ({ key }) => this.#admitKey(context, 'read', key)) ??
       this.#admitOperations(context, then) ??
       this.#admitOperations(context, otherwise) ??
       checkSession(this.#ports, context.idempotencyKey) ??
-      this.charge(context, compare.length + Math.max(then.length, otherwise.length)) ??
+      this.charge(context, compare.length + marks.length + Math.max(then.length, otherwise.length)) ??
       this.#withLeases([...then, ...otherwise], context, (checked, rest) => {
         const branches = { then: checked.slice(0, then.length), otherwise: checked.slice(then.length) };
-        const run = (named: RequestContext) => this.transactions.run({ ...transaction, ...branches }, named);
+        const run = (named: RequestContext) => this.transactions.run({ ...transaction, ...branches }, named, marks);
         return withBoundedSession(this.#ports, transaction, rest, run);
       })
     );
   }
 
-  async scanPage(request: ScanRequest, context: RequestContext, memory: RequestMemory): Promise<PageOutcome> {
-    return this.#admitScan(context, request) ?? readPage(this.#ports, request, context, memory);
+  async scanPage(
+    request: ScanRequest & MarkOptions,
+    context: RequestContext,
+    memory: RequestMemory,
+  ): Promise<PageOutcome> {
+    const { marked = false, snapshot = false } = request;
+    if (!marked && !snapshot)
+      return this.#admitScan(context, request) ?? readPage(this.#ports, request, context, memory);
+    const { ranges } = this.transactions;
+    return (
+      ranges.featureRefusal() ??
+      this.#admitScan(context, request) ??
+      (snapshot
+        ? readSnapshot({ ...this.#ports, ranges }, request, context, memory)
+        : readPage(this.#ports, request, context, memory))
+    );
   }
 
   scanStream(

@@ -40,6 +40,11 @@ export class RequestMemory {
     return this.#budget.refusal;
   }
 
+  /** The sum of its reservations. */
+  get bytes(): number {
+    return this.#bytes;
+  }
+
   maybeReserve(bytes: number): boolean {
     // A scan's read-ahead can arrive after the response. Nothing would release its reservation.
     if (this.#finished) return false;

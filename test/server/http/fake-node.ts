@@ -113,7 +113,7 @@ export class FakeNode implements KvBackend, AdminBackend {
 
   #ports({ limits, transport }: Pick<Config, 'limits' | 'transport'>): ServicePorts {
     const clock = { ...systemClock, monotonicMs: () => this.nowMs(), wallMs: () => this.wallMs() };
-    return { backend: this, clock, limits, frameBytesMax: transport.frameBytesMax };
+    return { backend: this, clock, clusterId: () => this.clusterId(), limits, frameBytesMax: transport.frameBytesMax };
   }
 
   /** Requests to come are answered so, in turn, before the store answers by itself again. */

@@ -9,6 +9,7 @@ import { isRestoring } from '../../../core/kv/restore-record.ts';
 import type { LeaseQuery } from '../../../core/kv/leases.ts';
 import { lockName } from '../../../core/kv/transaction-table.ts';
 import type { DueKey, KeyRange, RangePage, StateReader } from '../../../core/kv/types.ts';
+import type { ChangePoint } from '../change-log.ts';
 import type { ReplicaLimits, ReplicaOutcome } from '../options.ts';
 import type { WaitingRead } from '../pending.ts';
 import type { Clock } from '../../../base/clock.ts';
@@ -21,7 +22,7 @@ import { markLeased } from './leased-marks.ts';
 import { ReadSlots } from './read-slots.ts';
 
 type Read = WaitingRead<ReplicaOutcome>;
-type RangeQuery = Exclude<Read['query'], { readonly type: 'key' | 'point' }>;
+type RangeQuery = Exclude<Read['query'], { readonly type: 'key' | 'point' | 'unchanged' }>;
 
 export interface RangeReadsOptions {
   readonly partition: PartitionId;
@@ -32,6 +33,8 @@ export interface RangeReadsOptions {
   readonly now: () => number;
   readonly limits: Pick<ReplicaLimits, 'rangeReadsMax' | 'pendingRequestsMax' | 'sweepItemsMax' | 'tickMs'>;
   readonly term: () => number;
+  /** The applied position. */
+  readonly point: () => ChangePoint;
   /** False once the replica has lost its leadership or stopped. */
   readonly leads: () => boolean;
   readonly locks: LockQueue;
@@ -121,6 +124,8 @@ export class RangeReads {
     const range = lockedAt === undefined ? whole : before(whole, lockedAt);
     if (this.#firstLock(range, -Infinity) !== undefined) return { type: 'locked', range, isStalled: false };
     const needsMarks = range.markLeased === true && state.leaseCount() > 0;
+    // Safety: a position taken after the snapshot could include a change that is neither in the page nor checked later.
+    const point = range.reportsPoint && this.#options.point();
     const found = await storage.values(partition, { ...range, dueBy: logTime, dueMax: limits.sweepItemsMax });
     const { values, due } = found;
     if (due.length > 0) return { type: 'expired', due, moreAfter: found.moreAfter ?? last };
@@ -130,7 +135,8 @@ export class RangeReads {
       else if (values.length >= range.limit) page = { values, moreAfter: values.at(-1)?.key };
       else return { type: 'locked', range: through(whole, lockedAt), isStalled: true };
     }
-    return { type: 'values', term: term(), page: needsMarks ? markLeased(state, page, range) : page, logTime };
+    if (needsMarks) page = markLeased(state, page, range);
+    return { type: 'values', term: term(), page: point === undefined ? page : { ...page, point }, logTime };
   }
 
   /** The first key, in the direction of reading, that has been locked for at least `ageMs`. */

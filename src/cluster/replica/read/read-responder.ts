@@ -10,32 +10,32 @@
 import { lockedRanges } from '../../../core/kv/key-bounds.ts';
 import { isRestoring } from '../../../core/kv/restore-record.ts';
 import { isExpired } from '../../../core/kv/types.ts';
-import type { ChangePoint } from '../change-log.ts';
 import type { ReplicaOutcome } from '../options.ts';
 import type { PointQuery, WaitingRead } from '../pending.ts';
 import { removeExpired } from './expired-keys.ts';
+import { RangeChecks, type RangeChecksOptions } from './range-checks.ts';
 import { RangeReads, type RangeReadsOptions } from './range-reads.ts';
 
-export interface ReadResponderOptions extends RangeReadsOptions {
-  /** The applied position. */
-  readonly point: () => ChangePoint;
-}
+export type ReadResponderOptions = RangeReadsOptions & RangeChecksOptions;
 
 const restoring: ReplicaOutcome = { type: 'restoring' };
 
 export class ReadResponder {
   readonly #options: ReadResponderOptions;
   readonly #ranges: RangeReads;
+  readonly #checks: RangeChecks;
 
   constructor(options: ReadResponderOptions) {
     this.#options = options;
     this.#ranges = new RangeReads(options);
+    this.#checks = new RangeChecks(options);
   }
 
   answer(read: WaitingRead<ReplicaOutcome>): void {
     const { query } = read;
     if (query.type === 'key') return this.#answerKey(query.key, read);
     if (query.type === 'point') return this.#answerPoint(query, read);
+    if (query.type === 'unchanged') return this.#checks.answer(query, read);
     this.#ranges.answer(query, read);
   }
 

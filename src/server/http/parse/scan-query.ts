@@ -15,6 +15,8 @@ export interface ScanCall {
   readonly query: ScanQuery;
   readonly limit: number | undefined;
   readonly timeoutMs: number;
+  readonly marked: boolean;
+  readonly snapshot: boolean;
   readonly cursorAfter: (key: Uint8Array) => string;
   /** Undefined after the last page. */
   readonly cursorAfterPage: (page: Page) => string | undefined;
@@ -37,6 +39,7 @@ const known = [
   'metadata',
   'reverse',
   'consistency',
+  'mark',
   'route',
 ];
 
@@ -52,9 +55,12 @@ export function parseScan(
     const detail = `Unknown query parameter ${JSON.stringify(unknown)}. A scan accepts ${known.join(', ')}.`;
     return failure('invalid_request', detail);
   }
-  if ((values.get('consistency') ?? 'linearizable') !== 'linearizable') {
-    return failure('invalid_request', 'Scans support only consistency=linearizable.');
+  const consistency = values.get('consistency') ?? 'linearizable';
+  if (consistency !== 'linearizable' && consistency !== 'snapshot') {
+    return failure('invalid_request', 'Scans support only consistency=linearizable and consistency=snapshot.');
   }
+  const marked = parseSwitch(values, 'mark');
+  if (typeof marked !== 'boolean') return marked;
   const timeoutMs = parseTimeout(headers, limits);
   if (typeof timeoutMs !== 'number') return timeoutMs;
   const bounds = parseBounds(values, limits.keyBytesMax);
@@ -82,6 +88,8 @@ export function parseScan(
     query: rest,
     limit,
     timeoutMs,
+    marked,
+    snapshot: consistency === 'snapshot',
     cursorAfter: (key) => formatScanCursor(whole, key),
     cursorAfterPage: (page) => formatPageCursor(whole, page),
   };

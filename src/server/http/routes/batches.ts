@@ -65,7 +65,8 @@ function checkLimits(batches: readonly JsonBatch[]): Failure | undefined {
     if ('txn' in batch && operations.some(({ op }) => op === 'get')) {
       return failure('invalid_request', `batches[${index}].txn cannot contain a get. Send it to /v1/txn.`);
     }
-    count += operations.length + ('txn' in batch ? (batch.txn.compare?.length ?? 0) : 0);
+    count +=
+      operations.length + ('txn' in batch ? (batch.txn.compare?.length ?? 0) + (batch.txn.ranges?.length ?? 0) : 0);
   }
   if (count <= operationsMax) return undefined;
   const detail = `The batches of one request may have at most ${operationsMax} operations and comparisons in total.`;

@@ -4,9 +4,10 @@ import { problem } from '../../../api/errors.ts';
 import type { OutgoingBody } from '../../../api/schemas.ts';
 import type { RequestMemory } from '../../service/memory-budget.ts';
 import type { ScanEvent } from '../../service/scan/delivery.ts';
+import { formatMark } from '../../service/scan/mark.ts';
 import type { ScanItem } from '../../service/scan/merge.ts';
 import { checked } from '../checked-body.ts';
-import { refusalFailure } from '../failure.ts';
+import { failure, refusalFailure } from '../failure.ts';
 import type { HttpContext } from '../http-context.ts';
 import { outcomeFailure } from '../outcome-failure.ts';
 import { failsOnStall, plainContext } from '../parse/key-options.ts';
@@ -28,6 +29,11 @@ export const keysRoute: Route = {
 
 const ndjson = 'application/x-ndjson';
 const scanHeaders = ['Flotilla-Scan', 'per-partition', 'Flotilla-Consistency', 'linearizable', 'Vary', 'Accept'];
+const snapshotHeaders = scanHeaders.with(1, 'snapshot');
+const onlyForPages = failure(
+  'invalid_request',
+  `mark and consistency=snapshot apply to one page. Request it without "Accept: ${ndjson}".`,
+);
 
 async function serveScan(context: HttpContext, exchange: Exchange, memory: RequestMemory): Promise<void> {
   const { headers, url = '' } = exchange.request;
@@ -35,6 +41,7 @@ async function serveScan(context: HttpContext, exchange: Exchange, memory: Reque
   if (call.type === 'failure') return exchange.problem(call);
   const requestContext = { ...plainContext(exchange, call.timeoutMs), failOnStall: failsOnStall(headers) };
   if (exchange.request.method === 'GET' && headers.accept?.includes(ndjson) === true) {
+    if (call.marked || call.snapshot) return exchange.problem(onlyForPages);
     const scan = context.kv.scanStream(call, requestContext, memory);
     if (scan.type === 'refused') return exchange.problem(refusalFailure(scan));
     return streamLines(context, exchange, call, scan.events);
@@ -44,7 +51,9 @@ async function serveScan(context: HttpContext, exchange: Exchange, memory: Reque
   if (page.type === 'failed') return exchange.problem(outcomeFailure(page.outcome, 'read', ''));
   const items = page.items.filter(({ folder }) => folder === undefined).map((item) => itemInJson(context, call, item));
   const prefixes = call.query.folding && page.items.flatMap(({ folder }) => (folder ? folderInJson(folder) : []));
-  exchange.json(200, checked('scan', { items, prefixes, cursor: call.cursorAfterPage(page) }), [...scanHeaders]);
+  const mark = call.marked ? page.mark && formatMark(page.mark) : undefined;
+  const body = checked('scan', { items, prefixes, cursor: call.cursorAfterPage(page), mark });
+  exchange.json(200, body, [...(call.snapshot ? snapshotHeaders : scanHeaders)]);
 }
 
 /** Lines are buffered up to this length before they are sent. */

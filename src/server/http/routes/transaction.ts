@@ -68,9 +68,10 @@ export async function runJsonTransaction(
   const transaction = parseTransaction(fields, context.config.limits);
   if (transaction.type === 'failure') return transaction;
 
-  const outcome = await context.kv.transaction(transaction, request);
+  const outcome = await context.kv.transaction(transaction, request, fields.ranges);
   if (outcome.type === 'empty') {
-    return { type: 'response', body: { succeeded: true, results: [] }, headers: [], servedBy: [] };
+    const succeeded = outcome.hasFailed !== true;
+    return { type: 'response', body: { succeeded, results: [] }, headers: [], servedBy: [] };
   }
   if (outcome.type === 'refused' && outcome.origin !== undefined) {
     const { origin } = outcome;

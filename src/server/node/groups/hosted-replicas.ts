@@ -239,8 +239,9 @@ export class HostedReplicas implements RoutedReplicas, LocalLeaderships, LocalCh
       case 'values':
         return { type, origin: this.#origin(replica, outcome.term), page: outcome.page, logTime: outcome.logTime };
       case 'point': {
-        const { term, incarnation, index, locked } = outcome;
-        return { type, origin: this.#origin(replica, term), point: { incarnation, index }, ...(locked && { locked }) };
+        const { term, incarnation, index, locked, verdict } = outcome;
+        const origin = this.#origin(replica, term);
+        return { type, origin, point: { incarnation, index }, ...(locked && { locked }), ...(verdict && { verdict }) };
       }
       case 'result': {
         const { result, term, logTime, replayed } = outcome;

@@ -19,6 +19,7 @@ export function nodeReadings(subsystems: Subsystems, { services, admin, reaper }
     leasesActive: host.replicas.all().reduce((sum, replica) => sum + replica.activeLeases(), 0),
     leasesExpired: reaper.expired,
     transactions: { ...services.kv.transactions.coordinator.counts, ...host.replicas.unresolvedTransactions() },
+    rangeChecks: services.kv.transactions.ranges.counts,
     lockWaiters: services.kv.locks.waiters,
     quotaRefusals: quotas.refusals,
     lockGrants: services.kv.locks.grants,

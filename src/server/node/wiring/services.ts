@@ -42,7 +42,9 @@ export function buildServices(
     refusal: (partition) => host.replicas.refusal(partition),
     appliedRead: (partition, key, lease) => host.replicas.appliedRead(partition, key, lease),
   });
-  const servicePorts = { backend, clock, limits: config.limits, frameBytesMax: config.transport.frameBytesMax, quotas };
+  const clusterId = (): string | undefined => admin.clusterId();
+  const { frameBytesMax } = config.transport;
+  const servicePorts = { backend, clock, clusterId, limits: config.limits, frameBytesMax, quotas };
   const resolver = new Resolver(servicePorts);
   const reaper = new LeaseReaper(servicePorts);
   const { auth } = metadata;

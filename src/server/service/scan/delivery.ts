@@ -1,12 +1,12 @@
 /** Delivers a scan as one page or as a stream, within its deadline and the memory budget. */
-import { prefixEnd, successor } from '../../../base/bytes.ts';
-import { throughTag } from '../../../base/key-hash.ts';
+import { successor } from '../../../base/bytes.ts';
 import type { KvOutcome } from '../../../cluster/routing/requests.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
 import type { ServicePorts } from '../backend.ts';
 import { deadlineOf, forwarded, type RequestContext } from '../context.ts';
 import { bytesToEncode, type RequestMemory } from '../memory-budget.ts';
 import type { Refusal } from '../refusal.ts';
+import { partitionsOf, type Mark } from './mark.ts';
 import { ScanMemory } from './memory.ts';
 import {
   scan,
@@ -17,6 +17,7 @@ import {
   type ScanProgress,
   type ScanQuery,
 } from './merge.ts';
+import { PageMarker } from './page-marks.ts';
 
 export interface ScanRequest {
   readonly query: ScanQuery;
@@ -29,6 +30,8 @@ export interface ScanRequest {
 export interface PageRequest extends ScanRequest {
   /** The partitions that can hold keys of the range. Default: the one of its tag, or all. */
   readonly partitions?: readonly PartitionId[];
+  /** Sets `Page.mark`. */
+  readonly marked?: boolean;
 }
 
 export interface Page {
@@ -38,6 +41,9 @@ export interface Page {
   readonly more: boolean;
   /** Set if the page ends among expired keys. The next one starts after this key. */
   readonly passed?: Uint8Array | undefined;
+  readonly mark?: Mark;
+  /** With `mark`: the page comes from a single read of one partition. */
+  readonly isOneRead?: boolean;
 }
 
 export type PageOutcome = Page | { readonly type: 'failed'; readonly outcome: KvOutcome } | Refusal;
@@ -64,7 +70,7 @@ export async function readPage(
   memory: RequestMemory,
 ): Promise<PageOutcome> {
   const { scanBytesMax, scanPageBytesMax } = ports.limits;
-  const { query, partitions = partitionsOf(ports, query) } = request;
+  const { query, partitions = partitionsOf(ports.backend, query) } = request;
   const deadlineAt = deadlineOf(ports, context);
   const halfTimeAt = (ports.clock.monotonicMs() + deadlineAt) / 2;
   const readAhead = new ScanMemory(memory, scanBytesMax + scanPageBytesMax);
@@ -73,10 +79,17 @@ export async function readPage(
   const source = { ...base, read: explainingTimeouts(base.read, isLate), partitions, stopsAtLock: true };
   try {
     for (;;) {
-      const page = await fillPage(ports, request, source, isLate);
+      const marker = request.marked === true ? new PageMarker() : undefined;
+      const page = await fillPage(
+        ports,
+        request,
+        marker ? { ...source, read: marker.observing(source.read) } : source,
+        isLate,
+      );
       if (page.type === 'page') {
         const bytes = page.items.reduce((sum, { key, record }) => sum + key.length + bytesToEncode(record.value), 0);
-        return memory.maybeReserve(bytes) ? page : memory.refusal;
+        if (!memory.maybeReserve(bytes)) return memory.refusal;
+        return marker ? { ...page, mark: marker.markOf(ports, query, page), isOneRead: marker.reads === 1 } : page;
       }
       readAhead.release();
       await waitForKey(source, page);
@@ -134,7 +147,7 @@ export async function* streamScan(
   memory: RequestMemory,
 ): AsyncGenerator<ScanEvent, void, undefined> {
   const readAhead = new ScanMemory(memory, ports.limits.scanBytesMax);
-  const partitions = partitionsOf(ports, query);
+  const partitions = partitionsOf(ports.backend, query);
   // A single partition waits by itself, so that a range that fits one read is still read at one instant.
   const source = { ...scanPorts(ports, context, readAhead), partitions, stopsAtLock: partitions.length > 1 };
   let left = limit;
@@ -176,14 +189,6 @@ function explainingTimeouts(read: ScanPorts['read'], isLate: () => boolean): Sca
     const detail = 'the page was not complete within the timeout; lower its limit or raise the timeout';
     return { type: 'overloaded', partition, detail, retryAfterMs: 0 };
   };
-}
-
-/** A range whose keys all have the same tag lies in one partition. */
-function partitionsOf({ backend }: ServicePorts, { from, to }: ScanQuery): readonly PartitionId[] {
-  const tagged = throughTag(from);
-  const end = tagged && prefixEnd(tagged);
-  const isWithin = end !== undefined && to !== undefined && to.compare(end) <= 0;
-  return isWithin ? [backend.partitionOf(from)] : backend.partitions();
 }
 
 /** Without `deadlineAt`, each read gets the full timeout. */

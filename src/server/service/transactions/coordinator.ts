@@ -5,7 +5,7 @@
  *
  * 1. The home prepares its share, which gives the transaction its id. Preparing locks the share's keys, stores an
  *    intent, and reports whether the comparisons hold and what each branch would return.
- * 2. The other partitions prepare.
+ * 2. The other partitions prepare. If all comparisons hold, the transaction's ranges are validated (`ranges.ts`).
  * 3. The home decides: it replaces its intent by a commit record, writes its share, and records the response for
  *    retries. The client gets the response now.
  * 4. The other partitions write their shares and unlock, and the home then forgets the transaction (`resolver.ts`).
@@ -34,12 +34,15 @@ import type { Dedup } from '../../../core/kv/types.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
 import { stalledMs } from '../../../cluster/replica/write/lock-queue.ts';
 import type { ServicePorts } from '../backend.ts';
+import type { RangesOutcome, Validation } from './ranges.ts';
 import { Resolver } from './resolver.ts';
 import { combineShares, type PreparedShare, type Share } from './shares.ts';
 
 export interface SpanningTransaction {
-  /** At least two. */
+  /** At least two, or one with `validate`. */
   readonly shares: readonly Share[];
+  /** Compares the transaction's ranges, if it has any. Safety: call it only while every share is prepared. */
+  readonly validate?: ((validation: Validation) => Promise<RangesOutcome>) | undefined;
   readonly dedup: Dedup | undefined;
   readonly deadlineAt: number;
   readonly failOnStall?: boolean | undefined;
@@ -152,16 +155,32 @@ export class Coordinator {
       );
       return failure;
     }
+    const ranges = await this.#validate(attempt, id, prepared);
     // The prepares may have waited for locks, and the average may be out of date, so the smaller one counts.
     const neededMs = 2 * Math.min(stepMs, this.#decideMs ?? Infinity);
-    if (this.#ports.clock.monotonicMs() + neededMs < attempt.deadlineAt) return this.#decide(attempt, id, prepared);
+    if (ranges.type === 'compared' && this.#ports.clock.monotonicMs() + neededMs < attempt.deadlineAt) {
+      // Safety: a failed validation is decided too, or a delayed attempt of the same request could still succeed.
+      return this.#decide(attempt, id, prepared, ranges.holds);
+    }
     void this.resolver.release(
       id,
       prepared.map(({ partition }) => partition),
     );
+    if (ranges.type !== 'compared') return ranges;
     const detail =
       'Too little time was left to commit the transaction. Retry it, with a longer timeout if this recurs.';
     return { type: 'no_leader', partition: home.partition, detail };
+  }
+
+  /** A partition gets no longer to respond than the intents last. */
+  #validate(
+    { validate, deadlineAt, timeoutMs }: Attempt,
+    own: TransactionId,
+    prepared: readonly PreparedShare[],
+  ): Promise<RangesOutcome> | RangesOutcome {
+    if (validate === undefined || prepared.some(({ result }) => !result.holds))
+      return { type: 'compared', holds: true };
+    return validate({ own, deadlineAt: Math.min(deadlineAt, this.#ports.clock.monotonicMs() + timeoutMs) });
   }
 
   async #prepare(
@@ -205,13 +224,18 @@ export class Coordinator {
     return result.type === 'rejected' ? outcome : { ...outcome, replayed: isReplay(result) };
   }
 
-  async #decide(attempt: Attempt, id: TransactionId, prepared: readonly PreparedShare[]): Promise<KvOutcome | Retry> {
+  async #decide(
+    attempt: Attempt,
+    id: TransactionId,
+    prepared: readonly PreparedShare[],
+    rangesHold: boolean,
+  ): Promise<KvOutcome | Retry> {
     const { resolver } = this;
     const { clock } = this.#ports;
     const { dedup } = attempt;
     const sentAt = clock.monotonicMs();
     const deadlineAt = Math.max(attempt.deadlineAt, sentAt + decideMsMin);
-    const result = combineShares(prepared);
+    const result = combineShares(prepared, rangesHold);
     const decision: Decision = {
       branch: result.type === 'aborted' ? 'neither' : result.succeeded ? 'then' : 'otherwise',
       participants: prepared

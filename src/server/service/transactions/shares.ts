@@ -53,8 +53,8 @@ function emptyShare(partition: PartitionId) {
 }
 
 /** The result that one partition with all the keys would give. Expiry times are in the log time of the first share. */
-export function combineShares(shares: readonly PreparedShare[]): Trial {
-  const succeeded = shares.every(({ result }) => result.holds);
+export function combineShares(shares: readonly PreparedShare[], rangesHold = true): Trial {
+  const succeeded = rangesHold && shares.every(({ result }) => result.holds);
   const branch = succeeded ? 'then' : 'otherwise';
   const results: OperationResult[] = [];
   let aborted: Extract<Trial, { type: 'aborted' }> | undefined;

@@ -1,4 +1,4 @@
-/** Runs a transaction: as one log entry if its keys share a partition, and otherwise by two-phase commit. */
+/** Runs a transaction: as one log entry if its keys share a partition and it has no ranges, or by two-phase commit. */
 import { featureRefusal } from '../../../base/feature-levels.ts';
 import type { KvOutcome } from '../../../cluster/routing/requests.ts';
 import { encodeCommand } from '../../../core/kv/command.ts';
@@ -7,37 +7,48 @@ import { transactionReadBytesMax, type TransactionCommand } from '../../../core/
 import type { Dedup } from '../../../core/kv/types.ts';
 import type { ServicePorts } from '../backend.ts';
 import { deadlineOf, routed, type RequestContext } from '../context.ts';
-import { dedupFor } from '../idempotency.ts';
+import { dedupFor, withMarks } from '../idempotency.ts';
 import { isRefusal, refusal, rejections, type Refusal } from '../refusal.ts';
+import { formatMark, type Mark } from '../scan/mark.ts';
 import { Coordinator } from './coordinator.ts';
+import { RangeValidator } from './ranges.ts';
 import { splitTransaction } from './shares.ts';
 
-/** `empty`: the transaction names no key, so it succeeded without reaching a partition. */
-export type TransactionOutcome = KvOutcome | Refusal | { readonly type: 'empty' };
+/** `empty`: the transaction names no key, so it wrote no log entry. It has failed only if one of its ranges has. */
+export type TransactionOutcome = KvOutcome | Refusal | { readonly type: 'empty'; readonly hasFailed?: true };
 
 /** An upper bound for what a prepare adds to its share. */
 const prepareOverheadBytes = 400;
 
 export class Transactions {
   readonly coordinator: Coordinator;
+  readonly ranges: RangeValidator;
   readonly #ports: ServicePorts;
 
   constructor(ports: ServicePorts) {
     this.#ports = ports;
     this.coordinator = new Coordinator(ports);
+    this.ranges = new RangeValidator(ports);
   }
 
-  async run(transaction: TransactionCommand, context: RequestContext): Promise<TransactionOutcome> {
+  async run(
+    transaction: TransactionCommand,
+    context: RequestContext,
+    marks: readonly Mark[] = [],
+  ): Promise<TransactionOutcome> {
     const { backend } = this.#ports;
     const keys = anyCommand.keys(transaction);
     const [key] = keys;
-    if (key === undefined) return { type: 'empty' };
+    if (key === undefined) return this.#runKeyless(marks, context);
     const { idempotencyKey, principal } = context;
-    const dedup = idempotencyKey === undefined ? undefined : dedupFor(idempotencyKey, principal.id)(transaction);
+    const dedup =
+      idempotencyKey === undefined
+        ? undefined
+        : withMarks(dedupFor(idempotencyKey, principal.id)(transaction), marks.map(formatMark));
     const partition = backend.partitionOf(key);
-    const spans = keys.some((one) => backend.partitionOf(one) !== partition);
+    const spans = marks.length > 0 || keys.some((one) => backend.partitionOf(one) !== partition);
     const outcome = await (spans
-      ? this.#span(transaction, dedup, context)
+      ? this.#span(transaction, { dedup, marks }, context)
       : this.#send(transaction, { key, dedup }, context));
     if (isRefusal(outcome) || outcome.type !== 'done') return outcome;
     const { result, origin } = outcome;
@@ -54,6 +65,13 @@ export class Transactions {
     return { ...refusal('value_too_large', detail), origin };
   }
 
+  async #runKeyless(marks: readonly Mark[], context: RequestContext): Promise<TransactionOutcome> {
+    if (marks.length === 0) return { type: 'empty' };
+    const outcome = await this.ranges.validate(marks, { deadlineAt: deadlineOf(this.#ports, context) });
+    if (outcome.type !== 'compared') return outcome;
+    return outcome.holds ? { type: 'empty' } : { type: 'empty', hasFailed: true };
+  }
+
   #send(
     transaction: TransactionCommand,
     { key, dedup }: { readonly key: Uint8Array; readonly dedup: Dedup | undefined },
@@ -67,7 +85,7 @@ export class Transactions {
 
   #span(
     transaction: TransactionCommand,
-    dedup: Dedup | undefined,
+    { dedup, marks }: { readonly dedup: Dedup | undefined; readonly marks: readonly Mark[] },
     context: RequestContext,
   ): Promise<KvOutcome> | Refusal {
     const { backend } = this.#ports;
@@ -86,6 +104,7 @@ export class Transactions {
       this.#checkSize(anyCommand.bytes(transaction) + keyBytes + prepareOverheadBytes) ??
       this.coordinator.run({
         shares,
+        validate: marks.length === 0 ? undefined : (validation) => this.ranges.validate(marks, validation),
         dedup,
         deadlineAt: deadlineOf(this.#ports, context),
         failOnStall: context.failOnStall,

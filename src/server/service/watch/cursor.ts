@@ -11,6 +11,7 @@
  */
 import { createHash } from 'node:crypto';
 import { prefixEnd, successor } from '../../../base/bytes.ts';
+import { pushVarint, readVarints } from '../../../base/varints.ts';
 import { listingCursorVersion } from '../../../base/watch-cursor.ts';
 import type { KeyBounds } from '../../../core/kv/key-bounds.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
@@ -96,26 +97,4 @@ export function clusterTag(clusterId: string): number {
 /** The digest that ties a cursor to its target. */
 export function nameOf({ type, bytes }: WatchTarget): Buffer {
   return createHash('sha256').update(`${type} `).update(bytes).digest().subarray(0, nameBytes);
-}
-
-/** LEB128: seven bits per byte, lowest first. The high bit marks that more bytes follow. */
-function pushVarint(bytes: number[], number: number): void {
-  let rest = number;
-  for (; rest >= 0x80; rest = Math.floor(rest / 0x80)) bytes.push((rest % 0x80) | 0x80);
-  bytes.push(rest);
-}
-
-/** Undefined if the last varint is truncated, or one is not a safe integer. */
-function readVarints(bytes: Buffer): readonly number[] | undefined {
-  const numbers: number[] = [];
-  let [number, scale] = [0, 1];
-  for (const byte of bytes) {
-    number += (byte & 0x7f) * scale;
-    scale *= 0x80;
-    if (number > Number.MAX_SAFE_INTEGER || scale > 2 ** 56) return undefined;
-    if (byte >= 0x80) continue;
-    numbers.push(number);
-    [number, scale] = [0, 1];
-  }
-  return scale === 1 ? numbers : undefined;
 }

@@ -1,0 +1,142 @@
+/**
+ * Answers the `unchanged` read once leadership is confirmed. `server/service/transactions/ranges.ts` has the protocol.
+ *
+ * Safety: it compares log positions. Revisions would miss a prepared write, which has the revision of its prepare, and
+ * counts or digests would miss an insert that was deleted again. Unknown history never counts as unchanged.
+ */
+import { sleep, type Clock } from '../../../base/clock.ts';
+import { textHash } from '../../../base/key-hash.ts';
+import { ByteReader } from '../../../core/kv/byte-reader.ts';
+import { anyCommand } from '../../../core/kv/commands/table.ts';
+import type { TransactionCommand } from '../../../core/kv/commands/transaction.ts';
+import { formatTransactionId, type Intent, type TransactionId } from '../../../core/kv/intents.ts';
+import type { UnchangedQuery, Verdict } from '../../../core/kv/range-comparisons.ts';
+import { isRestoring } from '../../../core/kv/restore-record.ts';
+import { lockName } from '../../../core/kv/transaction-table.ts';
+import type { StateReader } from '../../../core/kv/types.ts';
+import type { ChangeLog, ChangePoint } from '../change-log.ts';
+import type { ReplicaOutcome } from '../options.ts';
+import type { Waiting } from '../pending.ts';
+import { ChangedKeys, sliceBytes } from './changed-keys.ts';
+
+export interface RangeChecksOptions {
+  readonly state: Pick<StateReader, 'transactions' | 'restoreRecord'>;
+  readonly changes: Pick<ChangeLog, 'readSlice'>;
+  readonly clock: Clock;
+  /** Log time now, ms. */
+  readonly now: () => number;
+  /** The applied position. */
+  readonly point: () => ChangePoint;
+  readonly term: () => number;
+  /** False once the replica has lost its leadership or stopped. */
+  readonly leads: () => boolean;
+  readonly onFailure: (error: unknown) => void;
+}
+
+/** The lock names with `from` <= name < `to`, as of the entry at `index`. */
+interface NameRange {
+  readonly from: string;
+  readonly to: string | undefined;
+  readonly index: number;
+}
+
+/** The most log that one check reads. Its transaction keeps keys locked meanwhile. */
+export const checkedBytesMax = 4 * 1024 * 1024;
+
+const notLeader: ReplicaOutcome = { type: 'not_leader' };
+
+export class RangeChecks {
+  readonly #options: RangeChecksOptions;
+  readonly #changed: ChangedKeys;
+
+  constructor(options: RangeChecksOptions) {
+    this.#options = options;
+    this.#changed = new ChangedKeys(options.changes, options.clock);
+  }
+
+  answer(query: UnchangedQuery, read: Waiting<ReplicaOutcome>): void {
+    void this.#check(query, read.deadlineAt)
+      .catch((error: unknown) => {
+        this.#options.onFailure(error);
+        return notLeader;
+      })
+      .then(read.answer);
+  }
+
+  /**
+   * Safety: the locks are checked in the turn in which the applied index is noted, and the log is then read that far.
+   * In the opposite order, a transaction that finished in between would be in neither.
+   */
+  async #check({ ranges, own }: UnchangedQuery, deadlineAt: number): Promise<ReplicaOutcome> {
+    const { state, now, point, term } = this.#options;
+    if (isRestoring(state.restoreRecord())) return { type: 'restoring' };
+    const applied = point();
+    const respond = (verdict: Verdict): ReplicaOutcome => ({ type: 'point', term: term(), ...applied, verdict });
+    if (ranges.some(({ incarnation, index }) => incarnation !== applied.incarnation || index > applied.index)) {
+      return respond('too_old');
+    }
+    // The log shows an expiry only once the key is swept, which can be much later.
+    if (ranges.some(({ expiresAt }) => expiresAt !== 0 && expiresAt <= now())) return respond('changed');
+    const names = ranges.map(({ from, to, index }) => ({ from: lockName(from), to: to && lockName(to), index }));
+    const locks = this.#checkLocks(names, own);
+    if (locks === 'locked') return respond(locks);
+    const history = await this.#checkLog(names, applied, deadlineAt);
+    if (history === undefined) return notLeader;
+    return respond(history === 'unchanged' ? locks : history);
+  }
+
+  /**
+   * Never waits: checks are outside the order in which transactions take locks, so waiting could deadlock. A
+   * transaction that only reads a key of the ranges does not change them, and is ignored.
+   */
+  #checkLocks(ranges: readonly NameRange[], own: TransactionId | undefined): Verdict {
+    const isCompared = (name: string): boolean => ranges.some((range) => contains(range, name));
+    const holders = new Set<Intent>();
+    for (const [name, holder] of this.#options.state.transactions().locks()) if (isCompared(name)) holders.add(holder);
+    const ownName = own && formatTransactionId(own);
+    let verdict: Verdict = 'unchanged';
+    for (const holder of holders) {
+      const name = formatTransactionId(holder.id);
+      if (name === ownName || !writtenNames(holder).some(isCompared)) continue;
+      // Ids are ordered by their hash, so that no partition's transactions always lose.
+      if (ownName === undefined || textHash(name) <= textHash(ownName)) return 'locked';
+      verdict = 'contended';
+    }
+    return verdict;
+  }
+
+  /** Yields to the event loop after each slice. Undefined if the replica no longer leads, or the deadline has passed. */
+  async #checkLog(
+    ranges: readonly NameRange[],
+    applied: ChangePoint,
+    deadlineAt: number,
+  ): Promise<Verdict | undefined> {
+    const { clock, leads } = this.#options;
+    let [bytes, yieldedAtBytes] = [0, 0];
+    for (let index = Math.min(...ranges.map((range) => range.index)) + 1; index <= applied.index; index += 1) {
+      if (bytes > checkedBytesMax) return 'too_old';
+      if (bytes - yieldedAtBytes >= sliceBytes) {
+        yieldedAtBytes = bytes;
+        await sleep(clock, 0);
+        if (!leads() || clock.monotonicMs() >= deadlineAt) return undefined;
+      }
+      const entry = this.#changed.at(applied.incarnation, index);
+      if (entry === undefined) return 'too_old';
+      bytes += entry.bytes;
+      for (const name of entry.names) {
+        for (const range of ranges) if (range.index < index && contains(range, name)) return 'changed';
+      }
+    }
+    return 'unchanged';
+  }
+}
+
+function contains({ from, to }: NameRange, name: string): boolean {
+  return name >= from && (to === undefined || name < to);
+}
+
+/** The keys that either branch of the intent writes. */
+function writtenNames({ share }: Intent): string[] {
+  const { then, otherwise } = anyCommand.read(new ByteReader(share)) as TransactionCommand;
+  return [...then, ...otherwise].flatMap(({ type, key }) => (type === 'get' ? [] : [lockName(key)]));
+}

@@ -1,0 +1,39 @@
+/** The wire form of the `unchanged` read. Nodes below feature level 3 reject it. */
+import { isCount, isFields, type Fields } from '../../base/shapes.ts';
+import { verdicts, type ComparedRange, type UnchangedQuery, type Verdict } from '../../core/kv/range-comparisons.ts';
+import { isBytes, isPartitionId } from '../../network/rpc/shapes.ts';
+
+export function encodeUnchangedQuery({ type, ranges, own }: UnchangedQuery): Fields {
+  return {
+    type,
+    ranges: ranges.map(({ from, to, incarnation, index, expiresAt }) => [
+      from,
+      to ?? null,
+      incarnation,
+      index,
+      expiresAt,
+    ]),
+    own: own === undefined ? null : { home: own.home, revision: own.revision },
+  };
+}
+
+export function decodeUnchangedQuery({ ranges: encoded, own }: Fields): UnchangedQuery | undefined {
+  if (!Array.isArray(encoded) || encoded.length === 0) return undefined;
+  const ranges = encoded.map(decodeRange);
+  if (!ranges.every((range) => range !== undefined)) return undefined;
+  if (own === null) return { type: 'unchanged', ranges };
+  if (!isFields(own) || !isPartitionId(own.home) || !isCount(own.revision)) return undefined;
+  return { type: 'unchanged', ranges, own: { home: own.home, revision: own.revision } };
+}
+
+function decodeRange(range: unknown): ComparedRange | undefined {
+  if (!Array.isArray(range)) return undefined;
+  const [from, to, incarnation, index, expiresAt] = range as unknown[];
+  if (!isBytes(from) || (to !== null && !isBytes(to))) return undefined;
+  if (!isCount(incarnation) || !isCount(index) || !isCount(expiresAt)) return undefined;
+  return { from, to: to ?? undefined, incarnation, index, expiresAt };
+}
+
+export function isVerdict(value: unknown): value is Verdict {
+  return verdicts.some((verdict) => verdict === value);
+}

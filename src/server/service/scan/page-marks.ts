@@ -1,0 +1,60 @@
+/** Collects the mark of a page while it is read. */
+import { afterFolder, afterKey, isEmptyRange } from '../../../core/kv/folders.ts';
+import type { KeyBounds } from '../../../core/kv/key-bounds.ts';
+import type { ChangePoint } from '../../../cluster/replica/change-log.ts';
+import type { PartitionId } from '../../../core/ports/ids.ts';
+import type { ServicePorts } from '../backend.ts';
+import type { Page } from './delivery.ts';
+import { clusterTagOf, partitionsOf, type Mark } from './mark.ts';
+import type { ScanPorts, ScanQuery } from './merge.ts';
+
+/** No generation is 0, so a comparison with this position fails. */
+const unknownPoint: ChangePoint = { incarnation: 0, index: 0 };
+
+export class PageMarker {
+  /** The number of reads from partitions. */
+  reads = 0;
+  readonly #points = new Map<PartitionId, ChangePoint>();
+
+  /** Safety: a partition's position is that of its first read, so a change between two of its reads is checked too. */
+  observing(read: ScanPorts['read']): ScanPorts['read'] {
+    return async (partition, range) => {
+      this.reads += 1;
+      const outcome = await read(partition, { ...range, reportsPoint: true });
+      if (outcome.type === 'values' && !this.#points.has(partition)) {
+        this.#points.set(partition, outcome.page.point ?? unknownPoint);
+      }
+      return outcome;
+    };
+  }
+
+  markOf(ports: ServicePorts, query: ScanQuery, page: Page): Mark {
+    const { backend } = ports;
+    const expiries = new Map<PartitionId, number>();
+    for (const { key, record } of page.items) {
+      if (record.expiresAt === 0) continue;
+      const partition = backend.partitionOf(key);
+      expiries.set(partition, Math.min(record.expiresAt, expiries.get(partition) ?? Infinity));
+    }
+    const covered = coveredBy(page, query);
+    const positions = partitionsOf(backend, covered).map((partition) => ({
+      ...(this.#points.get(partition) ?? unknownPoint),
+      expiresAt: expiries.get(partition) ?? 0,
+    }));
+    return { ...covered, cluster: clusterTagOf(ports), positions };
+  }
+}
+
+/** The part of `query` before the page's cursor. So the marks of successive pages leave no gap. */
+function coveredBy(page: Page, query: ScanQuery): KeyBounds {
+  const { from, to, reverse } = query;
+  const rest = restAfter(page, query);
+  if (rest === undefined || isEmptyRange(rest)) return { from, to };
+  return reverse ? { from: rest.to ?? from, to } : { from, to: rest.from };
+}
+
+function restAfter({ items, more, passed }: Page, query: ScanQuery): ScanQuery | undefined {
+  if (passed !== undefined) return afterKey(query, passed);
+  const last = more ? items.at(-1) : undefined;
+  return last && (last.folder === undefined ? afterKey(query, last.key) : afterFolder(query, last.folder));
+}

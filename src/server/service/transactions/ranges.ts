@@ -1,0 +1,142 @@
+/**
+ * Range comparisons: whether the ranges of some marks (`../scan/mark.ts`) are as their scans found them. The state
+ * machine cannot iterate over keys, so a transaction locks its keys first and then validates its ranges with a read.
+ * This is the commit order of Silo (Tu et al., 2013) and FaRM (Dragojević et al., 2015).
+ *
+ * Safety: the transaction is serialized at an instant between its last prepare and its first validation. It holds all
+ * its locks then, and keeps them until it finishes. Any writer that is serialized earlier has by then applied or locked
+ * its keys. So the scan saw that write, or validation finds it in the log or the lock table. The scan ended earlier, so
+ * it saw no later writer. The same holds without locks, for a snapshot page or a transaction that has only ranges.
+ */
+import { rangesMax } from '../../../api/limits.ts';
+import { sleep } from '../../../base/clock.ts';
+import { featureRefusal } from '../../../base/feature-levels.ts';
+import type { KvOutcome } from '../../../cluster/routing/requests.ts';
+import type { TransactionId } from '../../../core/kv/intents.ts';
+import type { ComparedRange, ScanPosition, Verdict } from '../../../core/kv/range-comparisons.ts';
+import type { PartitionId } from '../../../core/ports/ids.ts';
+import type { ServicePorts } from '../backend.ts';
+import { refusal, type Refusal } from '../refusal.ts';
+import { clusterTagOf, parseMark, partitionsOf, type Mark } from '../scan/mark.ts';
+
+export interface Validation {
+  readonly deadlineAt: number;
+  /** The transaction, once all its shares are prepared. */
+  readonly own?: TransactionId | undefined;
+}
+
+/** A partition that did not respond leaves the question open, and its outcome is returned instead. */
+export type RangesOutcome = { readonly type: 'compared'; readonly holds: boolean } | KvOutcome;
+
+/**
+ * Transactions that insert into each other's ranges find each other's locks, and could all fail every time. So the one
+ * that takes precedence checks again while the others release their locks, but only for this long: a holder may be
+ * waiting for one of its keys.
+ */
+const contendedMsMax = 250;
+const recheckDelayMsMin = 2;
+
+export class RangeValidator {
+  /** Validations, by their result. */
+  readonly counts = { unchanged: 0, changed: 0, locked: 0, too_old: 0, unavailable: 0 };
+  readonly #ports: ServicePorts;
+
+  constructor(ports: ServicePorts) {
+    this.#ports = ports;
+  }
+
+  /** Checks the limits and the feature level, and decodes the marks. The caller authorizes them. */
+  parse(texts: readonly string[]): Mark[] | Refusal {
+    if (texts.length > rangesMax) {
+      return refusal('invalid_request', `ranges has ${texts.length} marks; at most ${rangesMax} are allowed.`);
+    }
+    const disabled = texts.length === 0 ? undefined : this.featureRefusal();
+    if (disabled !== undefined) return disabled;
+    const marks: Mark[] = [];
+    for (const [at, text] of texts.entries()) {
+      const mark = parseMark(text);
+      if (mark === undefined) {
+        return refusal('invalid_request', `ranges[${at}]: Invalid mark. Pass the mark of a scan page unchanged.`);
+      }
+      marks.push(mark);
+    }
+    // All bounds go to a partition in one message.
+    const bytes = marks.reduce((sum, { from, to }) => sum + from.length + (to?.length ?? 0), 0);
+    const { commandBytesMax } = this.#ports.limits;
+    if (bytes <= commandBytesMax) return marks;
+    const detail = `The bounds of the ranges have ${bytes} bytes; at most ${commandBytesMax} are allowed.`;
+    return refusal('value_too_large', detail);
+  }
+
+  /** An older leader neither reports its position with a page nor answers the `unchanged` read. */
+  featureRefusal(): Refusal | undefined {
+    const refused = featureRefusal('rangeComparisons', this.#ports.backend.activeLevel());
+    return refused && refusal(refused.code, refused.detail);
+  }
+
+  async validate(marks: readonly Mark[], validation: Validation): Promise<RangesOutcome> {
+    const queries = this.#byPartition(marks);
+    const result = queries === undefined ? 'too_old' : await this.#checkAll(queries, validation);
+    if (typeof result !== 'string') {
+      this.counts.unavailable += 1;
+      return result;
+    }
+    this.counts[result === 'contended' ? 'locked' : result] += 1;
+    return { type: 'compared', holds: result === 'unchanged' };
+  }
+
+  /** Safety: the partitions follow from the range, so a mark cannot omit one. Undefined for another cluster's mark. */
+  #byPartition(marks: readonly Mark[]): Map<PartitionId, ComparedRange[]> | undefined {
+    const { backend } = this.#ports;
+    const queries = new Map<PartitionId, ComparedRange[]>();
+    for (const { from, to, cluster, positions } of marks) {
+      const partitions = partitionsOf(backend, { from, to });
+      if (cluster !== clusterTagOf(this.#ports) || positions.length !== partitions.length) return undefined;
+      for (const [at, partition] of partitions.entries()) {
+        const ranges = queries.get(partition) ?? [];
+        queries.set(partition, ranges);
+        ranges.push({ from, to, ...(positions[at] as ScanPosition) });
+      }
+    }
+    return queries;
+  }
+
+  /** Removes the partitions that pass from `queries`. */
+  async #checkAll(queries: Map<PartitionId, ComparedRange[]>, validation: Validation): Promise<Verdict | KvOutcome> {
+    const { clock } = this.#ports;
+    const startedAt = clock.monotonicMs();
+    const rechecksUntil = startedAt + Math.min(contendedMsMax, (validation.deadlineAt - startedAt) / 4);
+    for (let delayMs = recheckDelayMsMin; ; delayMs *= 2) {
+      const result = await this.#checkOnce(queries, validation);
+      if (result !== 'contended' || clock.monotonicMs() + delayMs > rechecksUntil) return result;
+      await sleep(clock, delayMs);
+    }
+  }
+
+  /** Resolves at the first failure, so that a slow partition does not keep the keys of a failed transaction locked. */
+  #checkOnce(
+    queries: Map<PartitionId, ComparedRange[]>,
+    { deadlineAt, own }: Validation,
+  ): Promise<Verdict | KvOutcome> {
+    const { backend, limits } = this.#ports;
+    const options = { route: 'forward', hops: 0, deadlineAt } as const;
+    const waiting = [...queries].values();
+    return new Promise((resolve, reject) => {
+      let hasFailed = false;
+      const work = async (): Promise<void> => {
+        for (const [partition, ranges] of waiting) {
+          if (hasFailed) return;
+          const outcome = await backend.execute({ type: 'unchanged', partition, ranges, own }, options);
+          const result = outcome.type === 'point' ? (outcome.verdict ?? 'too_old') : outcome;
+          if (result === 'unchanged') queries.delete(partition);
+          else if (result !== 'contended') {
+            hasFailed = true;
+            resolve(result);
+          }
+        }
+      };
+      const workers = Array.from({ length: Math.min(limits.scanPiecesAtOnce, queries.size) }, work);
+      Promise.all(workers).then(() => resolve(queries.size === 0 ? 'unchanged' : 'contended'), reject);
+    });
+  }
+}
