@@ -1,4 +1,4 @@
-#!/bin/sh
+#!/usr/bin/env sh
 // 2>/dev/null; export MALLOC_ARENA_MAX=2 MALLOC_MMAP_THRESHOLD_=33554432
 // 2>/dev/null; exec node --heap-growing-percent=100 --max-semi-space-size=32 "$0" "$@"
 /**

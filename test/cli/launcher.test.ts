@@ -165,8 +165,8 @@ it('started by itself, it gives Node the flags and variables with which nodes ru
 });
 
 it('starts with a POSIX shell alone, through a symbolic link, and passes arguments unchanged', () => {
-  // BusyBox has /bin/sh, but its `env` does not know -S.
-  expect(readFileSync(launcher, 'utf8')).toMatch(/^#!\/bin\/sh\n/);
+  // BusyBox has `sh`, but its `env` does not know -S.
+  expect(readFileSync(launcher, 'utf8')).toMatch(/^#!\/usr\/bin\/env sh\n/);
   const link = join(project, 'a link');
   symlinkSync(join(project, 'src', 'flotilla.js'), link);
   const finished = spawnSync(link, ['a b', '$HOME', '*'], { encoding: 'utf8' });
