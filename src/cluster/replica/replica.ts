@@ -29,9 +29,10 @@ import { type Components, createComponents } from './components.ts';
 import { EarlyCampaign } from './early-campaign.ts';
 import type { ReplicaLeadership } from './leadership.ts';
 import type { AppliedRead } from './read/applied-read.ts';
+import type { PeerStamp } from './read/confirmers.ts';
 import type { LogByteLimits } from './log-compactor.ts';
 import type { Driven, ReplicaOptions, ReplicaOutcome, ReplicaQueues, StaleRead } from './options.ts';
-import type { ReadQuery } from './pending.ts';
+import type { ReadQuery, WaitingRead } from './pending.ts';
 import type { WriteOptions } from './write/lock-queue.ts';
 import type { WriteHold } from './write/write-hold.ts';
 
@@ -130,6 +131,15 @@ export class Replica implements Driven {
   /** A linearizable read. */
   read(query: ReadQuery, deadlineAt: number, answer: (outcome: ReplicaOutcome) => void, failOnStall?: boolean): void {
     this.#parts.reads.add({ query, deadlineAt, answer, failOnStall });
+  }
+
+  /** Like `read`, but runs at once if `stamp` confirms this leader. It then throws a StorageCorruption. */
+  readWithStamp(read: WaitingRead<ReplicaOutcome>, stamp: PeerStamp | undefined): void {
+    this.#parts.reads.add(read, stamp);
+  }
+
+  isConfirmableBy(nodeId: NodeId): boolean {
+    return this.#parts.reads.isConfirmableBy(nodeId);
   }
 
   /** Reads the local state in any role. Undefined if the replica has stopped or has not applied anything yet. */

@@ -1,6 +1,8 @@
 /** The replicas of this node, as the router sees them. */
-import type { LeaderHint, PartitionId } from '../../core/ports/ids.ts';
+import type { LeaderHint, NodeId, PartitionId } from '../../core/ports/ids.ts';
+import type { PeerStamp } from '../replica/read/confirmers.ts';
 import type { KvOutcome, LeaderRequest, Restoring, StaleValue } from './requests.ts';
+import type { ReadRequest } from './shared-read-messages.ts';
 
 export interface LocalReplicas {
   hosts(partition: PartitionId): boolean;
@@ -18,6 +20,18 @@ export interface RoutedReplicas extends LocalReplicas {
     partition: PartitionId,
     request: LeaderRequest,
     deadlineAt: number,
+    answer: (outcome: LocalOutcome) => void,
+  ): void;
+}
+
+export interface StampedReplicas extends LocalReplicas {
+  /** Whether the local replica leads, and the term stamp of `nodeId` can confirm that. */
+  isConfirmableBy(partition: PartitionId, nodeId: NodeId): boolean;
+  /** A linearizable read, which needs no round if `stamp` confirms the leader. `answer` is called once. */
+  read(
+    partition: PartitionId,
+    request: ReadRequest,
+    options: { readonly deadlineAt: number; readonly stamp: PeerStamp | undefined },
     answer: (outcome: LocalOutcome) => void,
   ): void;
 }

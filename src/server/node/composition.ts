@@ -156,9 +156,9 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
     },
   );
   const subsystems = buildBackups(buildControl(buildRouting(groups)));
-  const { map, announcements, disks, host, dialer, metadata, formation } = subsystems;
+  const { map, announcements, disks, host, dialer, metadata, formation, sharedReads } = subsystems;
   const server = serveSubsystems(subsystems);
-  attached.listeners = { host, server, metadata, announcements };
+  attached.listeners = { host, server, metadata, announcements, sharedReads };
   dialer.connect();
 
   const rebuilding = followRebuild(base);
@@ -203,9 +203,10 @@ function loadBase(parts: NodeParts): NodeBase {
 
 function serveSubsystems(subsystems: Subsystems): RpcServer {
   const { parts, announcements, disks, compactions, history, host, router, changes, transfers } = subsystems;
-  const { monitor, metadata, formation, backups } = subsystems;
+  const { monitor, metadata, formation, backups, sharedReads } = subsystems;
   const server = new RpcServer();
   backups.register(server);
+  sharedReads.register(server);
   for (const subsystem of [router, transfers, host, formation, metadata, disks, compactions, changes, history]) {
     subsystem?.register(server);
   }

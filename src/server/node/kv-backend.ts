@@ -3,6 +3,8 @@ import { keyHash } from '../../base/key-hash.ts';
 import type { LiveMap } from '../../cluster/map/live-map.ts';
 import type { OutcomeCallbacks, KvOutcome, KvRequest, RequestOptions } from '../../cluster/routing/requests.ts';
 import type { Router } from '../../cluster/routing/router.ts';
+import type { ReadRequest, SharedOutcomes } from '../../cluster/routing/shared-read-messages.ts';
+import type { SharedReadOptions, SharedReads } from '../../cluster/routing/shared-reads.ts';
 import type { LeaseId } from '../../core/kv/leases.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
 import type { KvBackend, LeaderState } from '../service/backend.ts';
@@ -13,6 +15,7 @@ import type { NodeLevels } from '../../cluster/features/node-levels.ts';
 export interface NodeKvBackendOptions {
   readonly map: LiveMap;
   readonly router: Router;
+  readonly sharedReads: SharedReads;
   readonly levels: NodeLevels;
   readonly watches: WatchHub;
   readonly admission: Pick<WriteAdmission, 'isFull'>;
@@ -37,6 +40,10 @@ export class NodeKvBackend implements KvBackend {
   perform(request: KvRequest, options: RequestOptions, caller: OutcomeCallbacks): void {
     if (this.#shuttingDown) caller.answer({ type: 'shutting_down' });
     else this.#options.router.perform(request, options, caller);
+  }
+
+  readShared(reads: readonly ReadRequest[], options: SharedReadOptions): Promise<SharedOutcomes> {
+    return this.#shuttingDown ? Promise.resolve([]) : this.#options.sharedReads.read(reads, options);
   }
 
   refusal(key: Uint8Array): KvOutcome | undefined {

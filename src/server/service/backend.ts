@@ -1,6 +1,8 @@
 /** The port through which `KvService` reaches the partitions. A node implements it; tests may replace it. */
 import type { Quotas } from '../../base/quotas.ts';
 import type { OutcomeCallbacks, KvOutcome, KvRequest, Origin, RequestOptions } from '../../cluster/routing/requests.ts';
+import type { ReadRequest, SharedOutcomes } from '../../cluster/routing/shared-read-messages.ts';
+import type { SharedReadOptions } from '../../cluster/routing/shared-reads.ts';
 import type { LimitsConfig } from '../../config/config.ts';
 import type { LeaseId } from '../../core/kv/leases.ts';
 import type { Clock } from '../../base/clock.ts';
@@ -15,6 +17,8 @@ export interface KvBackend {
   execute(request: KvRequest, options: RequestOptions): Promise<KvOutcome>;
   /** Like `execute`, but without a promise if this node is the leader. For the single-key hot path. */
   perform(request: KvRequest, options: RequestOptions, caller: OutcomeCallbacks): void;
+  /** Tries reads with one request per node. Resolves when the slowest has ended, so pass only those of one call. */
+  readShared(reads: readonly ReadRequest[], options: SharedReadOptions): Promise<SharedOutcomes>;
   /** The outcome of any write of `key`, if this node is certain to refuse it now. */
   refusal(key: Uint8Array): KvOutcome | undefined;
   /** The feature level that clients may use. Pass it to `featureRefusal` before proposing a newer command. */
@@ -39,4 +43,16 @@ export interface ServicePorts {
   readonly frameBytesMax: number;
   /** Without it, tokens have no quotas. */
   readonly quotas?: Quotas | undefined;
+}
+
+/** Runs linearizable reads together, and those that a shared request did not serve one by one. */
+export async function readAll(
+  backend: KvBackend,
+  reads: readonly ReadRequest[],
+  deadlineAt: number,
+): Promise<readonly KvOutcome[]> {
+  const shared = await backend.readShared(reads, { deadlineAt });
+  if (reads.every((_, at) => shared[at] !== undefined)) return shared as readonly KvOutcome[];
+  const options = { route: 'forward', hops: 0, deadlineAt } as const;
+  return Promise.all(reads.map(async (read, at) => shared[at] ?? backend.execute(read, options)));
 }

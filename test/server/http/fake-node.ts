@@ -145,6 +145,9 @@ export class FakeNode implements KvBackend, AdminBackend {
     this.execute(request, options).then(answer, fail);
   }
 
+  /** Serves none, so that each read reaches `execute`. */
+  readShared: KvBackend['readShared'] = () => Promise.resolve([]);
+
   /** What comes of a write whatever it says. */
   refusal: KvBackend['refusal'] = () => undefined;
 

@@ -42,6 +42,9 @@ export class Nodes {
   readonly network: Network;
   /** What nodes ask of each other besides Raft: `n1>n2 leaving`. */
   readonly asked: string[] = [];
+  /** The type and partition of each message that a node has sent, while `countsMessages` is set. */
+  readonly sent: string[] = [];
+  countsMessages = false;
   /** Replicas that were told that they differ from a majority, each with what was true then. */
   readonly differing: {
     readonly nodeId: string;
@@ -129,6 +132,10 @@ export class Nodes {
       const transport = attach(endpoint);
       return {
         ...transport,
+        send: (to, partition, message) => {
+          if (this.countsMessages) this.sent.push(`${message.type} ${partition}`);
+          transport.send(to, partition, message);
+        },
         request: (to, kind, ...rest) => {
           asked.push(`${endpoint.nodeId}>${to} ${kind}`);
           return transport.request(to, kind, ...rest);

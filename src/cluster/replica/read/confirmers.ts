@@ -2,6 +2,12 @@
 import type { ReplicaId } from '../../../core/raft/types.ts';
 import type { NodeId } from '../../../core/ports/ids.ts';
 
+/** A node's term stamp at some time after a read began. */
+export interface PeerStamp {
+  readonly nodeId: NodeId;
+  readonly termStamp: number;
+}
+
 /** A follower, and the term stamp that its node had when the follower last responded in this leader's term. */
 export interface Confirmer {
   readonly replicaId: ReplicaId;

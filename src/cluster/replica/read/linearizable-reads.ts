@@ -3,11 +3,11 @@
  * confirm, after its arrival, that this replica still leads. Everything committed before it must also be applied here.
  *
  * If one follower completes the quorum, a single request to its node confirms the reads of many groups. All other reads
- * of a turn share one heartbeat round of their own group.
+ * of a turn share one heartbeat round of their own group. A read that arrives with that node's term stamp needs neither.
  */
 import type { Raft } from '../../../core/raft/raft.ts';
 import type { LogIndex, ReadState } from '../../../core/raft/types.ts';
-import { type Confirmer, Confirmers } from './confirmers.ts';
+import { type Confirmer, Confirmers, type PeerStamp } from './confirmers.ts';
 import type { ReplicaLimits, ReplicaOutcome, TermStampService } from '../options.ts';
 import { PendingReads, type WaitingRead } from '../pending.ts';
 import type { NodeId } from '../../../core/ports/ids.ts';
@@ -54,8 +54,9 @@ export class LinearizableReads {
   }
 
   /** The read gets exactly one response, within about a tick of its deadline. */
-  add(read: WaitingRead<ReplicaOutcome>): void {
+  add(read: WaitingRead<ReplicaOutcome>, stamp?: PeerStamp): void {
     if (!this.#options.leads()) return read.answer(notLeader);
+    if (stamp !== undefined && this.#isConfirmedBy(stamp)) return this.#options.onDue(read);
     const { pendingRequestsMax } = this.#options.limits;
     if (this.size >= pendingRequestsMax) {
       return read.answer({
@@ -63,7 +64,34 @@ export class LinearizableReads {
         detail: `${pendingRequestsMax} reads are already waiting for this partition`,
       });
     }
-    if (!this.#maybeConfirmByStamp(read)) this.#addToGroup(read);
+    // A quiesced group would never learn the new stamp. A round wakes it, and its heartbeats reach every follower.
+    if (this.#hasOlderStamp(stamp) || !this.#maybeConfirmByStamp(read)) this.#addToGroup(read);
+  }
+
+  /** Whether this leader and a follower on `nodeId`, whose term stamp it knows, are a quorum. */
+  isConfirmableBy(nodeId: NodeId): boolean {
+    const { raft } = this.#options;
+    return this.#confirmers.inOrder.some(
+      (one) => one.nodeId === nodeId && raft.readIndexWith(one.replicaId) !== undefined,
+    );
+  }
+
+  /**
+   * Safety: the follower was in this leader's term after the read began, and this leader still is. The two are a
+   * quorum, so no later leader preceded the read. Every write acknowledged before the read is thus at or below the
+   * commit index. That index only grows, so it may be recorded after the stamp was sampled.
+   */
+  #isConfirmedBy({ nodeId, termStamp }: PeerStamp): boolean {
+    const { raft, appliedIndex } = this.#options;
+    const confirmer = this.#confirmers.inOrder.find((one) => one.nodeId === nodeId && one.termStamp === termStamp);
+    if (this.#stopped || confirmer === undefined) return false;
+    const index = raft.readIndexWith(confirmer.replicaId);
+    return index !== undefined && index <= appliedIndex();
+  }
+
+  #hasOlderStamp(stamp: PeerStamp | undefined): boolean {
+    if (stamp === undefined) return false;
+    return this.#confirmers.inOrder.some((one) => one.nodeId === stamp.nodeId && one.termStamp < stamp.termStamp);
   }
 
   #addToGroup(read: WaitingRead<ReplicaOutcome>): void {

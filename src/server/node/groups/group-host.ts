@@ -302,6 +302,10 @@ export class GroupHost {
     return [...running, ...this.quarantined.statuses(), ...this.#removed.statuses(this.#options.nodeId)];
   }
 
+  get termStamp(): number {
+    return this.#termStamps.current;
+  }
+
   get lockWaits(): number {
     return this.#factory.lockWaits;
   }

@@ -8,12 +8,15 @@ import type { RaftStatus, Term } from '../../../core/raft/types.ts';
 import type { LeaderHint, NodeId, PartitionId } from '../../../core/ports/ids.ts';
 import type { ChangePoint, ChangesOutcome } from '../../../cluster/replica/change-log.ts';
 import type { ReplicaOutcome, ReplicaQueues, TransferState } from '../../../cluster/replica/options.ts';
+import type { WaitingRead } from '../../../cluster/replica/pending.ts';
+import type { PeerStamp } from '../../../cluster/replica/read/confirmers.ts';
 import type { Replica } from '../../../cluster/replica/replica.ts';
 import type { WriteOptions } from '../../../cluster/replica/write/lock-queue.ts';
 import { metadataPartition } from '../../../cluster/map/records.ts';
 import type { ReplicaStatus } from '../../../cluster/admin/status-types.ts';
-import type { LocalOutcome, RoutedReplicas } from '../../../cluster/routing/local-replicas.ts';
+import type { LocalOutcome, RoutedReplicas, StampedReplicas } from '../../../cluster/routing/local-replicas.ts';
 import type { KvOutcome, LeaderRequest, Restoring, StaleValue } from '../../../cluster/routing/requests.ts';
+import type { ReadRequest } from '../../../cluster/routing/shared-read-messages.ts';
 import type { LocalLeaderships, LocalTransfer } from '../../../cluster/admin/transfer-types.ts';
 import type { LeaderState } from '../../service/backend.ts';
 import type { LocalChanges } from '../../service/watch/change-source.ts';
@@ -41,7 +44,7 @@ export interface HostedReplicasOptions {
   readonly onFailure: (error: unknown) => void;
 }
 
-export class HostedReplicas implements RoutedReplicas, LocalLeaderships, LocalChanges {
+export class HostedReplicas implements RoutedReplicas, StampedReplicas, LocalLeaderships, LocalChanges {
   readonly #options: HostedReplicasOptions;
   readonly #replicas = new IntMap<Replica>();
 
@@ -129,9 +132,28 @@ export class HostedReplicas implements RoutedReplicas, LocalLeaderships, LocalCh
       const { body, failOnStall } = request;
       return this.#write(replica, { body, deadlineAt, respond: settle, failOnStall, load: this.#options.admission });
     }
-    if (request.type !== 'read')
-      return replica.read(request, deadlineAt, settle, request.type === 'range' && request.failOnStall);
-    replica.read({ type: 'key', key: request.key }, deadlineAt, settle, request.failOnStall);
+    replica.readWithStamp(waitingRead(request, deadlineAt, settle), undefined);
+  }
+
+  read(
+    partition: PartitionId,
+    request: ReadRequest,
+    { deadlineAt, stamp }: { readonly deadlineAt: number; readonly stamp: PeerStamp | undefined },
+    respond: (outcome: LocalOutcome) => void,
+  ): void {
+    const replica = this.#readable(partition);
+    if (replica === undefined) return respond({ type: 'not_leader', partition, hint: undefined });
+    const settle = (outcome: ReplicaOutcome): void => respond(this.#local(replica, outcome));
+    try {
+      replica.readWithStamp(waitingRead(request, deadlineAt, settle), stamp);
+    } catch (error) {
+      this.#options.onFailure(error);
+      settle({ type: 'not_leader' });
+    }
+  }
+
+  isConfirmableBy(partition: PartitionId, nodeId: NodeId): boolean {
+    return this.#replicas.get(partition)?.isConfirmableBy(nodeId) === true;
   }
 
   /** The rejection that a write would certainly get here, known before its body is read. Undefined on a follower. */
@@ -307,6 +329,15 @@ export class HostedReplicas implements RoutedReplicas, LocalLeaderships, LocalCh
       }),
     };
   }
+}
+
+function waitingRead(
+  request: ReadRequest,
+  deadlineAt: number,
+  answer: (outcome: ReplicaOutcome) => void,
+): WaitingRead<ReplicaOutcome> {
+  const query = request.type === 'read' ? ({ type: 'key', key: request.key } as const) : request;
+  return { query, deadlineAt, answer, failOnStall: 'failOnStall' in request && request.failOnStall };
 }
 
 function isLearner({ configuration, replicaId }: RaftStatus): boolean {

@@ -2,6 +2,7 @@
 import { hostAndPort } from '../../../base/addresses.ts';
 import type { Announcements } from '../../../cluster/addresses/announcements.ts';
 import { dialList } from '../../../cluster/addresses/dial-list.ts';
+import type { SharedReads } from '../../../cluster/routing/shared-reads.ts';
 import type { NodeId } from '../../../core/ports/ids.ts';
 import type { RequestFailure, Transport } from '../../../core/ports/transport.ts';
 import type { RpcServer } from '../../../network/rpc/server.ts';
@@ -16,6 +17,7 @@ export interface PeerListeners {
   readonly host: GroupHost;
   readonly server: RpcServer;
   readonly metadata: MetadataHost;
+  readonly sharedReads: SharedReads;
   readonly announcements: Announcements | undefined;
 }
 
@@ -43,6 +45,7 @@ export function transportBinding(base: NodeBase, listeners: () => PeerListeners 
         listeners()?.host.peerChanged(peer);
         listeners()?.announcements?.peerUp(peer);
         listeners()?.metadata.peerUp(peer);
+        listeners()?.sharedReads.peerUp(peer);
       },
       onPeerDown: (peer, reason) => {
         logger.info({ peer, reason }, 'peer lost');

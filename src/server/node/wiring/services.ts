@@ -37,6 +37,7 @@ export function buildServices(
     map,
     levels,
     router,
+    sharedReads: subsystems.sharedReads,
     watches,
     admission: parts.admission,
     refusal: (partition) => host.replicas.refusal(partition),

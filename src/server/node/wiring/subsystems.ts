@@ -14,6 +14,7 @@ import { MetadataState } from '../../../cluster/metadata/state.ts';
 import type { ReplicaOptions } from '../../../cluster/replica/options.ts';
 import { LeaderHints } from '../../../cluster/routing/hints.ts';
 import { Router } from '../../../cluster/routing/router.ts';
+import { SharedReads } from '../../../cluster/routing/shared-reads.ts';
 import type { NodeId } from '../../../core/ports/ids.ts';
 import { AuditLog } from '../../service/auth/audit-log.ts';
 import { BackupCoordinator } from '../../service/backup/coordinator.ts';
@@ -108,6 +109,8 @@ export function buildRouting(groups: Groups) {
   const reachable = memberTransport(groups, host);
   const ports = { nodeId, map, hints, replicas: host.replicas, transport: reachable, clock, limits: config.limits };
   const router = new Router(ports);
+  const { frameBytesMax } = config.transport;
+  const sharedReads = new SharedReads({ ...ports, frameBytesMax, termStamp: () => host.termStamp });
   const changes = new ChangeSource({ ...ports, limits: config.watch, local: host.replicas });
   const watches = new WatchHub({
     map,
@@ -127,7 +130,7 @@ export function buildRouting(groups: Groups) {
     },
   });
   const transfers = new LeaderTransfers(ports);
-  return { ...groups, ports, router, changes, watches, transfers };
+  return { ...groups, ports, router, sharedReads, changes, watches, transfers };
 }
 
 /** Monitoring, cluster metadata and bootstrap. */

@@ -3,7 +3,7 @@ import { successor } from '../../../base/bytes.ts';
 import type { KvOutcome } from '../../../cluster/routing/requests.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
 import type { ServicePorts } from '../backend.ts';
-import { deadlineOf, forwarded, type RequestContext } from '../context.ts';
+import { deadlineOf, type RequestContext } from '../context.ts';
 import { bytesToEncode, type RequestMemory } from '../memory-budget.ts';
 import type { Refusal } from '../refusal.ts';
 import { partitionsOf, type Mark } from './mark.ts';
@@ -18,6 +18,7 @@ import {
   type ScanQuery,
 } from './merge.ts';
 import { PageMarker } from './page-marks.ts';
+import { scanPorts } from './partition-reads.ts';
 
 export interface ScanRequest {
   readonly query: ScanQuery;
@@ -75,17 +76,11 @@ export async function readPage(
   const halfTimeAt = (ports.clock.monotonicMs() + deadlineAt) / 2;
   const readAhead = new ScanMemory(memory, scanBytesMax + scanPageBytesMax);
   const isLate = (): boolean => ports.clock.monotonicMs() > halfTimeAt;
-  const base = scanPorts(ports, context, readAhead, deadlineAt);
-  const source = { ...base, read: explainingTimeouts(base.read, isLate), partitions, stopsAtLock: true };
+  const source = { ...scanPorts(ports, context, readAhead, { deadlineAt, isLate }), partitions, stopsAtLock: true };
   try {
     for (;;) {
       const marker = request.marked === true ? new PageMarker() : undefined;
-      const page = await fillPage(
-        ports,
-        request,
-        marker ? { ...source, read: marker.observing(source.read) } : source,
-        isLate,
-      );
+      const page = await fillPage(ports, request, marker?.observing(source) ?? source, isLate);
       if (page.type === 'page') {
         const bytes = page.items.reduce((sum, { key, record }) => sum + key.length + bytesToEncode(record.value), 0);
         if (!memory.maybeReserve(bytes)) return memory.refusal;
@@ -176,40 +171,6 @@ async function waitForKey(source: ScanPorts, { partition, key }: Lock): Promise<
   const range = { from: key, to: successor(key), reverse: false, keysOnly: true, limit: 1, bytesMax: 0 };
   const outcome = await source.read(partition, range);
   if (outcome.type !== 'values') throw new ScanFailure(outcome);
-}
-
-/** A leader that has responded to this page is not to blame for a read that started with little time left. */
-function explainingTimeouts(read: ScanPorts['read'], isLate: () => boolean): ScanPorts['read'] {
-  const responded = new Set<PartitionId>();
-  return async (partition, range) => {
-    const startedLate = isLate();
-    const outcome = await read(partition, range);
-    if (outcome.type === 'values') responded.add(partition);
-    if (outcome.type !== 'no_leader' || !startedLate || !responded.has(partition)) return outcome;
-    const detail = 'the page was not complete within the timeout; lower its limit or raise the timeout';
-    return { type: 'overloaded', partition, detail, retryAfterMs: 0 };
-  };
-}
-
-/** Without `deadlineAt`, each read gets the full timeout. */
-function scanPorts(
-  ports: ServicePorts,
-  context: RequestContext,
-  memory: ScanMemory,
-  deadlineAt?: number,
-): Omit<ScanPorts, 'partitions'> {
-  const { backend, limits, frameBytesMax } = ports;
-  return {
-    discard: (item) => memory.consumed([item]),
-    limits,
-    frameBytesMax,
-    read: async (partition, range) => {
-      const options = forwarded(context, deadlineAt ?? deadlineOf(ports, context));
-      return memory.admit(
-        await backend.execute({ type: 'range', partition, range, failOnStall: context.failOnStall }, options),
-      );
-    },
-  };
 }
 
 function failedBy(error: unknown): { readonly type: 'failed'; readonly outcome: KvOutcome } {

@@ -16,8 +16,9 @@
  */
 import { asBuffer, prefixEnd, successor } from '../../../base/bytes.ts';
 import type { KvOutcome } from '../../../cluster/routing/requests.ts';
+import type { SharedOutcomes } from '../../../cluster/routing/shared-read-messages.ts';
 import { afterFolder, afterKey, folderOf, isEmptyRange, isInFolder } from '../../../core/kv/folders.ts';
-import type { Folding, KeyRange, KeyValue } from '../../../core/kv/types.ts';
+import type { Folding, KeyRange, KeyValue, RangePage } from '../../../core/kv/types.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
 import type { KeyBounds } from '../access.ts';
 import { KeyHeap } from './key-heap.ts';
@@ -33,13 +34,27 @@ export interface ScanQuery {
   readonly folding?: Folding | undefined;
 }
 
+export interface PageRead {
+  readonly partition: PartitionId;
+  readonly range: KeyRange;
+}
+
 export interface ScanPorts {
   readonly partitions: readonly PartitionId[];
   readonly read: (partition: PartitionId, range: KeyRange) => Promise<KvOutcome>;
+  /**
+   * Reads several partitions with one request per node. Their pages have at most `bytesEach` on average. A partition
+   * without an outcome is read with `read`.
+   */
+  readonly readShared?: (reads: readonly PageRead[], bytesEach: number) => Promise<SharedOutcomes>;
+  /** Sees each page that was read. */
+  readonly onPage?: (partition: PartitionId, page: RangePage) => void;
   /** Receives the items that were read but are not delivered, because their folder already was. */
   discard?(item: ScanItem): void;
   /** The scan ends at a key that a stalled transaction has locked, instead of waiting. See `ScanProgress.lock`. */
   readonly stopsAtLock?: boolean;
+  /** Each page reports its log position. */
+  readonly reportsPoint?: boolean;
   readonly limits: ScanLimits;
   /** A response from another node must fit in one frame. */
   readonly frameBytesMax: number;
@@ -49,7 +64,7 @@ export interface ScanLimits {
   /** The limit on all pages that one scan buffers. A page always has at least one value. */
   readonly scanBytesMax: number;
   readonly scanPieceKeysMax: number;
-  /** The most pages that one scan requests concurrently. */
+  /** The most pages that one scan requests concurrently with `read`. */
   readonly scanPiecesAtOnce: number;
   /** Counts towards the size of each value in a response. */
   readonly contentTypeBytesMax: number;
@@ -100,18 +115,16 @@ export async function* scan(
   progress: ScanProgress = {},
 ): AsyncGenerator<readonly ScanItem[]> {
   if (isEmptyRange(query)) return;
-  const { partitions, limits } = ports;
-  const size = pageSize(ports, wanted);
-  const oversized = { bytes: 0 };
-  const streams = partitions.map(
-    (partition) => new Stream(partition, query, { ports, oversized, wanted, progress, ...size }),
-  );
+  const options = { ports, oversized: { bytes: 0 }, wanted, progress, ...pageSize(ports, wanted) };
+  // One object for all partitions, so that a shared read encodes it once.
+  const range = firstRange(query, options);
+  const streams = ports.partitions.map((partition) => new Stream(partition, range, options));
   const heap = new KeyHeap<{ readonly key: Uint8Array; readonly stream: Stream }>(query.reverse);
   const add = (stream: Stream): void => {
     const key = stream.nextKey();
     if (key !== undefined) heap.push({ key, stream });
   };
-  await readAhead(streams, limits.scanPiecesAtOnce);
+  await readAhead(streams, options);
   streams.forEach(add);
   let ready: ScanItem[] = [];
   let folder: Buffer | undefined;
@@ -134,7 +147,7 @@ export async function* scan(
       if (ready.length > 0 || stream.placeholder === 'gap') yield ready;
       ready = [];
       if (item === undefined) await stream.readPage();
-      else await readAhead(streams, limits.scanPiecesAtOnce);
+      else await readAhead(streams, options);
     }
     add(stream);
   }
@@ -158,9 +171,35 @@ function pageSize({ partitions, limits, frameBytesMax }: ScanPorts, wanted: numb
   };
 }
 
+function firstRange(query: ScanQuery, { ports, limit, bytesMax }: StreamOptions): KeyRange {
+  const { from, to, reverse, keysOnly, folding, metadata = false } = query;
+  return {
+    from,
+    to,
+    reverse,
+    keysOnly,
+    limit,
+    bytesMax,
+    ...(folding && { folding }),
+    ...(metadata && { markLeased: true }),
+    ...(ports.stopsAtLock === true && { stopsAtLock: true }),
+    ...(ports.reportsPoint === true && { reportsPoint: true }),
+  };
+}
+
 /** Partitions run dry at about the same time, so all that are low are read together. */
-async function readAhead(streams: readonly Stream[], atOnce: number): Promise<void> {
-  const low = streams.filter((stream) => stream.isLow());
+async function readAhead(streams: readonly Stream[], { ports, oversized, bytesMax }: StreamOptions): Promise<void> {
+  const { scanBytesMax, scanPiecesAtOnce: atOnce } = ports.limits;
+  let low = streams.filter((stream) => stream.isLow());
+  if (ports.readShared !== undefined && oversized.bytes < scanBytesMax) {
+    // Twice the size of a page allows for some oversized values.
+    const outcomes = await ports.readShared(low, 2 * bytesMax);
+    low = low.filter((stream, at) => {
+      const outcome = outcomes[at];
+      if (outcome !== undefined) stream.addPage(outcome);
+      return outcome === undefined;
+    });
+  }
   const waiting = low.values();
   const work = async (): Promise<void> => {
     for (const stream of waiting) await stream.readAhead();
@@ -187,7 +226,7 @@ interface Placeholder {
 }
 
 /** One partition's keys, page by page. */
-class Stream {
+class Stream implements PageRead {
   readonly partition: PartitionId;
   readonly #options: StreamOptions;
   #range: KeyRange;
@@ -199,22 +238,15 @@ class Stream {
   #ended = false;
   #itemsRead = 0;
 
-  constructor(partition: PartitionId, query: ScanQuery, options: StreamOptions) {
-    const { from, to, reverse, keysOnly, folding, metadata = false } = query;
+  constructor(partition: PartitionId, range: KeyRange, options: StreamOptions) {
     this.partition = partition;
     this.#options = options;
-    const { limit, bytesMax } = options;
-    this.#range = {
-      from,
-      to,
-      reverse,
-      keysOnly,
-      limit,
-      bytesMax,
-      ...(folding && { folding }),
-      ...(metadata && { markLeased: true }),
-      ...(options.ports.stopsAtLock === true && { stopsAtLock: true }),
-    };
+    this.#range = range;
+  }
+
+  /** The next page. */
+  get range(): KeyRange {
+    return this.#range;
   }
 
   get placeholder(): Placeholder['type'] | undefined {
@@ -257,7 +289,13 @@ class Stream {
   }
 
   async readPage(): Promise<void> {
-    const items = await this.#read({});
+    this.addPage(await this.#options.ports.read(this.partition, this.#range));
+  }
+
+  /** Takes the outcome of reading `range`. */
+  addPage(outcome: KvOutcome): void {
+    const items = this.#itemsOf(outcome);
+    if (items.length === 0) return;
     for (const item of items) this.#account(item, 1);
     this.#items = [...items.reverse(), ...this.#items];
     this.#itemsRead += items.length;
@@ -275,7 +313,8 @@ class Stream {
 
   /** The next page starts at this key, so it cannot hold an earlier one, whatever is written meanwhile. */
   async #readKey(): Promise<void> {
-    const [item] = await this.#read({ keysOnly: true, limit: 1 });
+    const range = { ...this.#range, keysOnly: true, limit: 1 };
+    const [item] = this.#itemsOf(await this.#options.ports.read(this.partition, range));
     if (item === undefined) return;
     // Copied, because the key may be a view of a larger buffer.
     const key = Buffer.from(item.key);
@@ -285,9 +324,9 @@ class Stream {
   }
 
   /** Sets a placeholder if the partition has more, but no item is available. */
-  async #read(overrides: Partial<KeyRange>): Promise<ScanItem[]> {
-    const outcome = await this.#options.ports.read(this.partition, { ...this.#range, ...overrides });
+  #itemsOf(outcome: KvOutcome): ScanItem[] {
     if (outcome.type !== 'values') throw new ScanFailure(outcome);
+    this.#options.ports.onPage?.(this.partition, outcome.page);
     const { values, moreAfter, lockedAt } = outcome.page;
     const { logTime } = outcome;
     const items = values.map(({ key, record, leased }) => ({

@@ -17,14 +17,14 @@ export class PageMarker {
   readonly #points = new Map<PartitionId, ChangePoint>();
 
   /** Safety: a partition's position is that of its first read, so a change between two of its reads is checked too. */
-  observing(read: ScanPorts['read']): ScanPorts['read'] {
-    return async (partition, range) => {
-      this.reads += 1;
-      const outcome = await read(partition, { ...range, reportsPoint: true });
-      if (outcome.type === 'values' && !this.#points.has(partition)) {
-        this.#points.set(partition, outcome.page.point ?? unknownPoint);
-      }
-      return outcome;
+  observing(source: ScanPorts): ScanPorts {
+    return {
+      ...source,
+      reportsPoint: true,
+      onPage: (partition, page) => {
+        this.reads += 1;
+        if (!this.#points.has(partition)) this.#points.set(partition, page.point ?? unknownPoint);
+      },
     };
   }
 

@@ -92,6 +92,11 @@ function intercepted(ports: ServicePorts, call: ServiceCall<unknown>, scheduler:
   return {
     execute,
     perform: (request, options, { answer, fail }) => void execute(request, options).then(answer, fail),
+    // A step that `intercept` replaces or refuses goes through `execute`.
+    readShared: (reads, options) =>
+      node.servicePorts() === ports && reads.every((read) => intercept(read) === read)
+        ? backend.readShared(reads, options)
+        : Promise.resolve([]),
     refusal: (key) => backend.refusal(key),
     partitionOf: (key) => backend.partitionOf(key),
     partitions: () => backend.partitions(),

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import type { LiveMap } from '../../../../src/cluster/map/live-map.ts';
 import { NodeKvBackend, type NodeKvBackendOptions } from '../../../../src/server/node/kv-backend.ts';
-import { HostedReplicas } from '../../../../src/server/node/groups/hosted-replicas.ts';
+import { HostedReplicas, type HostedReplicasOptions } from '../../../../src/server/node/groups/hosted-replicas.ts';
 import type { WriteAdmission } from '../../../../src/server/node/admission/write-admission.ts';
 import type { NodeId, PartitionId } from '../../../../src/core/ports/ids.ts';
 import type { Replica } from '../../../../src/cluster/replica/replica.ts';
@@ -73,4 +73,20 @@ test('a node that is shutting down says that, full or not', () => {
   expect(refusal(led)).toEqual({ type: 'shutting_down' });
   admission.isFull = false;
   expect(refusal(led)).toEqual({ type: 'shutting_down' });
+});
+
+test('a read with a stamp runs outside the drive loop, so it reports corruption itself, and stops at a halt', () => {
+  const [failures, outcomes] = [[] as unknown[], [] as string[]];
+  let isHalted = false;
+  const options = { nodeId, isHalted: () => isHalted, onFailure: (error: unknown) => failures.push(error) };
+  const hosted = new HostedReplicas(options as unknown as HostedReplicasOptions);
+  const corruption = new Error('a bad checksum');
+  const readWithStamp = (): never => {
+    throw corruption;
+  };
+  hosted.add({ partition: led, removed: false, leader: () => undefined, readWithStamp } as unknown as Replica);
+  const [request, stamp] = [{ type: 'read', key: Buffer.from('k') } as const, { nodeId, termStamp: 1 }];
+  for (isHalted of [false, true])
+    hosted.read(led, request, { deadlineAt: 0, stamp }, ({ type }) => outcomes.push(type));
+  expect({ failures, outcomes }).toEqual({ failures: [corruption], outcomes: ['not_leader', 'not_leader'] });
 });

@@ -1,0 +1,190 @@
+/**
+ * Runs the linearizable reads of one call with one request per node, `read.many`, and usually no confirmation round.
+ * The request carries the caller's term stamp, which confirms the receiver's leaders. The response carries the
+ * receiver's, which confirms the caller's (`server/node/groups/term-stamps.ts`).
+ *
+ * This is a single attempt. A read whose leader is unknown or wrong, whose outcome does not fit, or whose request fails
+ * is left to the caller, who sends it through the router.
+ *
+ * Different calls never share a request. A response waits for its slowest read, which may wait for a lock or a quorum,
+ * and only a call that needs that read too can afford this.
+ *
+ * Safety: a stamp is sampled after the call began, and is used for that call only. An older stamp would say nothing
+ * about an election since, and a deposed leader would return old values.
+ */
+import type { Clock } from '../../base/clock.ts';
+import { keyHash } from '../../base/key-hash.ts';
+import { fieldsOf } from '../../base/shapes.ts';
+import type { LimitsConfig } from '../../config/config.ts';
+import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
+import type { Transport } from '../../core/ports/transport.ts';
+import { call, type Rpc } from '../../network/rpc/rpc.ts';
+import type { RpcRegistry } from '../../network/rpc/server.ts';
+import type { PeerStamp } from '../replica/read/confirmers.ts';
+import { bestHint, type LeaderSources } from './best-leader.ts';
+import { Deadlines } from './deadlines.ts';
+import { beginSearch } from './leader-search.ts';
+import type { StampedReplicas } from './local-replicas.ts';
+import { ReadResults } from './read-results.ts';
+import {
+  readManyRpc,
+  type ReadRequest,
+  type SharedOutcomes,
+  type SharedRequest,
+  type SharedResponse,
+} from './shared-read-messages.ts';
+
+export interface SharedReadsPorts extends LeaderSources {
+  readonly replicas: StampedReplicas;
+  readonly clock: Clock;
+  readonly limits: Pick<LimitsConfig, 'forwardReturnMs' | 'deadlineSweepMs' | 'requestTimeoutMsMax'>;
+  readonly transport: Pick<Transport, 'request' | 'connected'>;
+  readonly frameBytesMax: number;
+  /** This node's current term stamp. */
+  readonly termStamp: () => number;
+}
+
+export interface SharedReadOptions {
+  /** On the monotonic clock. */
+  readonly deadlineAt: number;
+  /** Limits the keys and values that the outcomes from one node have on average. Default: no limit but the frame. */
+  readonly bytesEach?: number;
+}
+
+/** A read, and its position in the call. */
+interface Item {
+  readonly at: number;
+  readonly partition: PartitionId;
+  readonly read: ReadRequest;
+}
+
+/** Local reads wait this long for a peer's stamp, and then run a round. That peer's response may be far off. */
+const stampWaitMs = 20;
+
+export class SharedReads {
+  readonly #ports: SharedReadsPorts;
+  readonly #rpc: Rpc<SharedRequest, SharedResponse>;
+  readonly #deadlines: Deadlines;
+  /** The peers that have rejected `read.many` on their current connection. */
+  readonly #olderPeers = new Set<NodeId>();
+
+  constructor(ports: SharedReadsPorts) {
+    this.#ports = ports;
+    this.#rpc = readManyRpc(ports.map);
+    this.#deadlines = new Deadlines(ports.clock, ports.limits.deadlineSweepMs);
+  }
+
+  /** Resolves by the deadline, at most `deadlineSweepMs` late. */
+  read(
+    reads: readonly ReadRequest[],
+    { deadlineAt, bytesEach = Infinity }: SharedReadOptions,
+  ): Promise<SharedOutcomes> {
+    const { nodeId, clock, replicas } = this.#ports;
+    const nowMs = clock.monotonicMs();
+    if (nowMs >= deadlineAt) return Promise.resolve([]);
+    const byNode = this.#byLeader(reads);
+    const expected = [...byNode.values()].reduce((sum, items) => sum + items.length, 0);
+    let held = byNode.get(nodeId) ?? [];
+    byNode.delete(nodeId);
+    const limits = { bytesMax: held.length * bytesEach, frameBytesMax: Infinity };
+    const results = new ReadResults(this.#deadlines, { reads: reads.length, expected, deadlineAt, ...limits });
+    const asked = new Set(byNode.keys());
+    /** Starts the local reads that `stamp` may confirm, and those that no outstanding response can. */
+    const startLocal = (stamp?: PeerStamp): void => {
+      const peers = [...asked];
+      held = held.filter((item) => {
+        const isConfirmable = (peer: NodeId): boolean => replicas.isConfirmableBy(item.partition, peer);
+        if ((stamp === undefined || !isConfirmable(stamp.nodeId)) && peers.some(isConfirmable)) return true;
+        this.#readLocally(item, results, stamp);
+        return false;
+      });
+    };
+    const wait = this.#deadlines.begin(nowMs + Math.min(stampWaitMs, (deadlineAt - nowMs) / 4), () => {
+      asked.clear();
+      startLocal();
+    });
+    for (const [peer, items] of byNode) {
+      this.#ask(peer, items, { deadlineAt, bytesEach })
+        .then((response) => {
+          asked.delete(peer);
+          startLocal(response && { nodeId: peer, termStamp: response.termStamp });
+          if (held.length === 0) this.#deadlines.end(wait);
+          for (const [n, { at }] of items.entries()) results.add(at, response?.outcomes[n]);
+        })
+        .catch(results.fail);
+    }
+    startLocal();
+    return results.done;
+  }
+
+  register(server: RpcRegistry): void {
+    const { clock, limits, frameBytesMax } = this.#ports;
+    server.register(this.#rpc, async ({ reads, termStamp, remainingMs, bytesMax }, from) => {
+      const deadlineAt = clock.monotonicMs() + Math.min(remainingMs, limits.requestTimeoutMsMax);
+      const counts = { reads: reads.length, expected: reads.length };
+      const results = new ReadResults(this.#deadlines, { ...counts, deadlineAt, bytesMax, frameBytesMax });
+      const stamp = { nodeId: from, termStamp };
+      for (const [at, read] of reads.entries()) {
+        this.#readLocally({ at, partition: this.#partitionOf(read), read }, results, stamp);
+      }
+      return { outcomes: await results.done, termStamp: this.#ports.termStamp() };
+    });
+  }
+
+  /** The peer has a new connection, and may have been upgraded. */
+  peerUp(peer: NodeId): void {
+    this.#olderPeers.delete(peer);
+  }
+
+  /** Omits the reads whose leader is unknown or cannot be asked. */
+  #byLeader(reads: readonly ReadRequest[]): Map<NodeId, Item[]> {
+    const { nodeId, map, transport } = this.#ports;
+    const byNode = new Map<NodeId, Item[]>();
+    for (const [at, read] of reads.entries()) {
+      const partition = map.partition(this.#partitionOf(read));
+      const leader = partition && bestHint(this.#ports, beginSearch(partition))?.nodeId;
+      if (partition === undefined || leader === undefined) continue;
+      const item = { at, partition: partition.id, read };
+      const items = byNode.get(leader);
+      if (items !== undefined) items.push(item);
+      else if (leader === nodeId || (transport.connected(leader) && !this.#olderPeers.has(leader))) {
+        byNode.set(leader, [item]);
+      }
+    }
+    return byNode;
+  }
+
+  #partitionOf(read: ReadRequest): PartitionId {
+    return 'key' in read ? this.#ports.map.partitionOf(keyHash(read.key)).id : read.partition;
+  }
+
+  #readLocally({ at, partition, read }: Item, results: ReadResults, stamp: PeerStamp | undefined): void {
+    this.#ports.replicas.read(partition, read, { deadlineAt: results.deadlineAt, stamp }, (outcome) => {
+      if (outcome.type === 'not_leader' || outcome.type === 'unknown') results.add(at, undefined);
+      else results.addIfFits(at, outcome);
+    });
+  }
+
+  /** Resolves with undefined after any failure. */
+  async #ask(
+    peer: NodeId,
+    items: readonly Item[],
+    { deadlineAt, bytesEach }: Required<SharedReadOptions>,
+  ): Promise<SharedResponse | undefined> {
+    const { clock, limits, transport, frameBytesMax } = this.#ports;
+    const leftMs = Math.ceil(deadlineAt - clock.monotonicMs());
+    const request = {
+      reads: items.map(({ read }) => read),
+      termStamp: this.#ports.termStamp(),
+      remainingMs: Math.max(1, leftMs - limits.forwardReturnMs),
+      bytesMax: Math.min(frameBytesMax, items.length * bytesEach),
+    };
+    try {
+      return await call(transport, peer, this.#rpc, request, leftMs);
+    } catch (failure) {
+      // The peer protocol carries a failure only as text.
+      if (String(fieldsOf(failure)['reason']).startsWith('unknown request kind')) this.#olderPeers.add(peer);
+      return undefined;
+    }
+  }
+}

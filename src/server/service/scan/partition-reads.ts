@@ -1,0 +1,66 @@
+/** Sends a scan's reads to the partitions, and counts their pages against the memory budget. */
+import type { KvOutcome } from '../../../cluster/routing/requests.ts';
+import type { PartitionId } from '../../../core/ports/ids.ts';
+import type { ServicePorts } from '../backend.ts';
+import { deadlineOf, forwarded, type RequestContext } from '../context.ts';
+import type { ScanMemory } from './memory.ts';
+import type { ScanPorts } from './merge.ts';
+
+/** One deadline for all reads of a page. */
+export interface PageTime {
+  readonly deadlineAt: number;
+  /** Half of the time is used. */
+  readonly isLate: () => boolean;
+}
+
+/** When a read began. One that a shared request did not serve continues by itself, and keeps this. */
+interface Start {
+  readonly deadlineAt: number;
+  readonly isLate: boolean;
+}
+
+/** Without `page`, each read gets the full timeout. */
+export function scanPorts(
+  ports: ServicePorts,
+  context: RequestContext,
+  memory: ScanMemory,
+  page?: PageTime,
+): Omit<ScanPorts, 'partitions'> {
+  const { backend, limits, frameBytesMax } = ports;
+  const { failOnStall, hops = 0 } = context;
+  const responded = new Set<PartitionId>();
+  const unserved = new Map<PartitionId, Start>();
+  const begin = (): Start => ({
+    deadlineAt: page?.deadlineAt ?? deadlineOf(ports, context),
+    isLate: page?.isLate() === true,
+  });
+  const take = (partition: PartitionId, outcome: KvOutcome, { isLate }: Start): KvOutcome => {
+    if (outcome.type === 'values') responded.add(partition);
+    if (outcome.type !== 'no_leader' || !isLate || !responded.has(partition)) return memory.admit(outcome);
+    // A leader that has responded to this page is not to blame for a read that started with little time left.
+    const detail = 'the page was not complete within the timeout; lower its limit or raise the timeout';
+    return { type: 'overloaded', partition, detail, retryAfterMs: 0 };
+  };
+  return {
+    discard: (item) => memory.consumed([item]),
+    limits,
+    frameBytesMax,
+    async read(partition, range) {
+      const start = unserved.get(partition) ?? begin();
+      unserved.delete(partition);
+      const request = { type: 'range', partition, range, failOnStall } as const;
+      return take(partition, await backend.execute(request, forwarded(context, start.deadlineAt)), start);
+    },
+    async readShared(reads, bytesEach) {
+      if (hops >= limits.hopsMax) return [];
+      const start = begin();
+      const requests = reads.map(({ partition, range }) => ({ type: 'range', partition, range, failOnStall }) as const);
+      const outcomes = await backend.readShared(requests, { deadlineAt: start.deadlineAt, bytesEach });
+      return reads.map(({ partition }, at) => {
+        const outcome = outcomes[at];
+        if (outcome === undefined) unserved.set(partition, start);
+        return outcome && take(partition, outcome, start);
+      });
+    },
+  };
+}
