@@ -7,6 +7,7 @@ import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { build } from 'rolldown';
 import { docsAssets, swaggerUiRoot, writeAssets } from './assets.js';
 import { buildConsole } from './console.js';
+import { precompiledValidators } from './validators.js';
 
 const [directory] = process.argv.slice(2);
 if (directory === undefined) throw new Error('usage: node config/bundle.js <directory of the compiled program>');
@@ -29,6 +30,7 @@ const { output } = await build({
   platform: 'node',
   // The package's main entry is UMD, whose `require` calls a bundler cannot follow.
   resolve: { alias: { 'jsonc-parser': 'jsonc-parser/lib/esm/main.js' } },
+  plugins: [precompiledValidators(directory)],
   transform: { inject: imported },
   external: (id) => externalPackages.includes(id) || certificatePackages.includes(id) || externalCommands.test(id),
   output: { dir: directory, format: 'esm', entryFileNames: 'flotilla.js', chunkFileNames: 'bundle/[name].js' },

@@ -5,7 +5,7 @@ import { hostPortPattern, nodeIdPattern, httpUrlPattern } from '../../src/api/me
 import { requestSchemas, schemas, type SchemaName } from '../../src/api/schemas.ts';
 import { toJsonSchema } from '../../src/config/checks.ts';
 import { configSchema } from '../../src/config/schema.ts';
-import { schemaOptions } from '../../src/server/http/parse/json-body.ts';
+import { schemaOptions } from '../../src/server/http/parse/validators.ts';
 import { defaults } from '../../src/config/config.ts';
 
 test.each([

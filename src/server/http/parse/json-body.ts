@@ -1,34 +1,16 @@
 /** Reads, parses and validates a JSON request body. Its errors say what to send instead. */
-import { Ajv, type ErrorObject, type Options, type ValidateFunction } from 'ajv';
-import { requestSchemas, type RequestBodies } from '../../../api/schemas.ts';
+import type { ErrorObject } from 'ajv';
+import type { RequestBodies } from '../../../api/schemas.ts';
 import { errorMessage } from '../../../base/errors.ts';
 import type { Config } from '../../../config/config.ts';
 import { readBody, type BodyResult } from './body.ts';
 import type { Exchange } from '../server/exchange.ts';
 import { failure, type Failure } from '../failure.ts';
 import { checkJsonLimits } from './json-limits.ts';
+import { validatorOf } from './validators.ts';
 import type { RequestMemory } from '../../service/memory-budget.ts';
 
 export type JsonResult<T> = { readonly type: 'json'; readonly value: T } | { readonly type: 'aborted' } | Failure;
-
-/** `strictRequired` is off because an operation requires `op`, which only its `oneOf` branches define. */
-export const schemaOptions = {
-  strict: true,
-  strictRequired: false,
-  allowUnionTypes: true,
-  discriminator: true,
-} as const satisfies Options;
-// Validation stops at the first error, so a body full of errors costs no more than another. Schemas are compiled on
-// first use and checked by a test, to keep startup short. Compiling blocks the Raft groups, and the optimizer would
-// double that time without making validation faster. `verbose` gives errors their schema's description.
-const ajv = new Ajv({ ...schemaOptions, meta: false, validateSchema: false, verbose: true, code: { optimize: false } });
-const validators = new Map<keyof RequestBodies, ValidateFunction>();
-
-function validatorOf<Name extends keyof RequestBodies>(name: Name): ValidateFunction<RequestBodies[Name]> {
-  const validate = validators.get(name) ?? ajv.compile(requestSchemas[name]);
-  validators.set(name, validate);
-  return validate as ValidateFunction<RequestBodies[Name]>;
-}
 
 export async function readJson<Name extends keyof RequestBodies>(
   exchange: Exchange,
