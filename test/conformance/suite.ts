@@ -7,6 +7,7 @@ import { badInputCases } from './bad-input.ts';
 import { clusterCases } from './cluster.ts';
 import { connectionCases } from './connections.ts';
 import { keyCases } from './keys.ts';
+import { manyKeyCases } from './many-keys.ts';
 
 export interface ServerUnderTest {
   readonly baseUrl: string;
@@ -28,6 +29,7 @@ export function conformanceSuite(name: string, start: () => Promise<ServerUnderT
     });
     afterAll(() => server.close());
     describe('keys and values', () => keyCases(way));
+    describe('scans, batches and transactions', () => manyKeyCases(way));
     describe('bad input', () => badInputCases(way));
     describe('connections', () => connectionCases(way));
     describe('cluster, health and page', () => clusterCases(way));

@@ -4,6 +4,7 @@ import { Ajv } from 'ajv';
 import { afterAll, beforeAll, expect, it, vi } from 'vitest';
 import { schemas, type SchemaName } from '../../src/api/schemas.ts';
 import { startCluster, type SecureTestCluster, type TestNode } from '../../src/testing/cluster.ts';
+import { RawConnection } from '../server/http/http-client.ts';
 
 let cluster: SecureTestCluster;
 let appToken: string;
@@ -122,6 +123,17 @@ it('removes a waiter whose connection closes', async () => {
   await untilWaiters('app/gone', 1);
   request.destroy();
   await untilWaiters('app/gone', 0);
+});
+
+it('removes a waiter whose connection closes on the fast path', async () => {
+  await acquire('app/gone-fast');
+  const connection = await RawConnection.openTls(cluster.nodes[0]?.url ?? '', { ca: cluster.ca });
+  const body = JSON.stringify({ ttl: '1h', wait: '1h' });
+  const headers = `Host: x\r\nAuthorization: Bearer ${appToken}\r\nContent-Length: ${body.length}`;
+  connection.write(`POST /v1/locks/app/gone-fast HTTP/1.1\r\n${headers}\r\n\r\n${body}`);
+  await untilWaiters('app/gone-fast', 1);
+  connection.destroy();
+  await untilWaiters('app/gone-fast', 0);
 });
 
 it('ends the wait of a token that is revoked, and removes its contender even with stay', async () => {

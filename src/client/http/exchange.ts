@@ -11,6 +11,7 @@ import {
 } from 'node:http';
 import { performance } from 'node:perf_hooks';
 import type { TLSSocket } from 'node:tls';
+import { suitsFastPath } from '../../api/fast-path.ts';
 import { hostNames } from '../../base/host-names.ts';
 import { clearTimeout, setImmediate, setTimeout } from '../../base/real-timers.ts';
 import { portOf, prefixOf } from '../routing/addresses.ts';
@@ -80,7 +81,7 @@ export class HttpExchanger {
   constructor(connectionsPerNode: number, agents: Agents) {
     this.#agents = agents;
     this.streamAgent = agents.streams;
-    this.pooled = new PooledConnections([agents.calls, agents.keys]);
+    this.pooled = new PooledConnections([agents.calls, agents.fastPath]);
     this.connections = new ConnectionLimiter(connectionsPerNode);
   }
 
@@ -101,11 +102,9 @@ export class HttpExchanger {
   #exchange(request: HttpRequest, givesBack: boolean): Promise<NodeResponse | HttpFailure> {
     if (this.#closed) return Promise.resolve({ ...failureOf('the store was closed'), neverSent: true });
     return new Promise((resolve) => {
-      const { body } = request;
-      const outgoing = beginRequest(
-        request,
-        request.path.startsWith('/v1/kv/') ? this.#agents.keys : this.#agents.calls,
-      );
+      const { method, path, body } = request;
+      const { fastPath, calls } = this.#agents;
+      const outgoing = beginRequest(request, suitsFastPath(method, path, body?.length ?? 0) ? fastPath : calls);
       const sentAtMs = performance.now();
       // A request that bypasses the queue may be a long poll, so a late response is no sign of a dead connection.
       const suspect = request.unqueued === true ? undefined : () => this.pooled.discardIdle(sentAtMs, request.node);
@@ -146,7 +145,7 @@ export class HttpExchanger {
     this.connections.close();
     for (const outgoing of this.#open) outgoing.destroy(new Error('the store was closed'));
     this.#agents.calls.destroy();
-    this.#agents.keys.destroy();
+    this.#agents.fastPath.destroy();
   }
 }
 

@@ -17,8 +17,8 @@ export interface TlsOptions {
 export interface Agents {
   /** Keeps connections open between calls. */
   readonly calls: Agent;
-  /** The same for single-key requests. A node serves them faster on a connection that has carried nothing else. */
-  readonly keys: Agent;
+  /** The same for requests that a node serves faster on a connection that has carried nothing else. */
+  readonly fastPath: Agent;
   /** Opens a connection for each stream. */
   readonly streams: Agent;
 }
@@ -28,7 +28,7 @@ export function createAgents(tls: boolean, ca: readonly string[] | undefined): A
   const resolving = hostNames.socketOptions(clientLimits.connectTimeoutMs / 2);
   // The most recently used connection is reused first, so that the others become idle and the nodes close them.
   const pooled: AgentOptions = { ...resolving, keepAlive: true, scheduling: 'lifo' };
-  if (!tls) return { calls: new Agent(pooled), keys: new Agent(pooled), streams: new Agent(resolving) };
+  if (!tls) return { calls: new Agent(pooled), fastPath: new Agent(pooled), streams: new Agent(resolving) };
   // Loaded on demand, so that a plaintext command starts faster.
   const https = process.getBuiltinModule('node:https');
   // A cluster's CA may be an intermediate.
@@ -38,7 +38,7 @@ export function createAgents(tls: boolean, ca: readonly string[] | undefined): A
   const verified = { secureContext, rejectUnauthorized: true };
   return {
     calls: new https.Agent({ ...pooled, ...verified }),
-    keys: new https.Agent({ ...pooled, ...verified }),
+    fastPath: new https.Agent({ ...pooled, ...verified }),
     streams: new https.Agent({ ...resolving, ...verified }),
   };
 }

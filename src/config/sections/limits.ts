@@ -262,7 +262,9 @@ export const limits = section(description, {
   }),
   fastPath: boolean({
     default: true,
-    description: "Lets single-key requests bypass Express, and simple ones also Node's HTTP server.",
+    description:
+      'Lets requests for keys, scans, batches, transactions and locks bypass Express, and simple ones also ' +
+      "Node's HTTP server.",
   }),
   slowRequestMs: milliseconds({
     default: 1000,

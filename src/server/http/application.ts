@@ -1,16 +1,14 @@
 /** The Express application: all routes, and the handler that turns any error into problem details, never HTML. */
 import type { IncomingMessage } from 'node:http';
 import express, { type Request, type Response } from 'express';
-import { assert, AssertionError } from '../../base/assert.ts';
-import { redactTokens } from '../../base/tokens.ts';
+import { assert } from '../../base/assert.ts';
 import { maybeRefuseCaller } from './server/authorization.ts';
 import type { Exchange } from './server/exchange.ts';
-import { failure, refusalFailure } from './failure.ts';
+import { failure } from './failure.ts';
 import type { HttpContext } from './http-context.ts';
-import { base64KeyPrefix, handleKey, keyPrefix, methodNotAllowed } from './routes/handlers.ts';
-import { RequestMemory } from '../service/memory-budget.ts';
-import { releaseWhenSent } from './response-memory.ts';
-import { routeNotFound, setSlashHint } from './route-hints.ts';
+import { base64KeyPrefix, handleKey, keyPrefix } from './routes/handlers.ts';
+import { routeNotFound } from './route-hints.ts';
+import { handleRouteError, serveRoute } from './serve-route.ts';
 import { assetsRoute } from './routes/assets.ts';
 import { authRoutes } from './routes/auth.ts';
 import { backupRoute } from './routes/backup.ts';
@@ -29,7 +27,7 @@ import { metricsRoute } from './routes/metrics.ts';
 import { openApiRoute } from './routes/openapi.ts';
 import { pageRoutes } from './routes/page.ts';
 import { simpleRoutes } from './routes/simple.ts';
-import { routePattern, variableOf, type Route } from './routes/route.ts';
+import { routePattern, type Route } from './routes/route.ts';
 import { transactionRoute } from './routes/transaction.ts';
 import { watchCursorRoute, watchRoute } from './routes/watch.ts';
 import { splitTarget } from './parse/target.ts';
@@ -111,50 +109,15 @@ function allowsTrailingSlash({ path }: Route): boolean {
   return !path.endsWith('/') && !path.includes('{') && path !== '/v1/kv' && path !== '/set';
 }
 
-/** These responses are charged to the memory budget only once built, so they are refused while it is overdrawn. */
-const countedAfterwards: readonly Exchange['operation'][] = ['txn', 'cluster', 'page'];
-
-async function serveRoute(context: HttpContext, exchange: Exchange, route: Route): Promise<void> {
-  const { method = '', url = '' } = exchange.request;
-  exchange.operation = typeof route.operation === 'string' ? route.operation : route.operation(method);
-  const permission = route.isStatus ? 'status' : route.access;
-  if (permission !== 'public' && maybeRefuseCaller(context, exchange, permission, route.path)) return;
-  if (!route.methods.includes(method)) {
-    const refusal = methodNotAllowed(route.methods.join(', '));
-    const hint = route.path === '/set/' ? ` ${setSlashHint}` : '';
-    return exchange.problem({ ...refusal, detail: refusal.detail + hint });
-  }
-  const budget = context.kv.memory;
-  if (budget.availableBytes < 0 && countedAfterwards.includes(exchange.operation)) {
-    return exchange.problem(refusalFailure(budget.refusal));
-  }
-  const memory = new RequestMemory(budget);
-  try {
-    await route.serve(context, exchange, variableOf(route, splitTarget(url).path), memory);
-  } finally {
-    if (route.isStatic !== true) releaseWhenSent(memory, exchange);
-  }
-}
-
 /** Runs if no route matched or a route failed. Express's own errors, such as bad percent-encoding, have a status. */
 function handleUnserved(context: HttpContext, exchange: Exchange, error: unknown): void {
-  if (error instanceof AssertionError) throw error;
-  if (exchange.isFinished) {
-    context.logger.error({ err: error }, 'request failed after its response had started');
-    return exchange.destroy();
-  }
+  if (exchange.isFinished) return handleRouteError(context, exchange, error);
   if (error === undefined || error === null) {
     if (maybeRefuseCaller(context, exchange, 'token', 'unknown route')) return;
     return exchange.problem(routeNotFound(routes, splitTarget(exchange.request.url ?? '').path));
   }
-  if (isClientError(error))
-    return exchange.problem(failure('invalid_request', 'The request is malformed. Check the URL encoding.'));
-  context.logger.error(
-    { err: error, url: redactTokens(exchange.request.url ?? '') },
-    'request failed with an internal error',
-  );
-  const detail = "An internal error occurred. See this node's log for details.";
-  exchange.problem(failure('internal_error', detail, { outcome: exchange.safe ? 'not_applied' : 'unknown' }));
+  if (!isClientError(error)) return handleRouteError(context, exchange, error);
+  exchange.problem(failure('invalid_request', 'The request is malformed. Check the URL encoding.'));
 }
 
 function isClientError(error: unknown): boolean {

@@ -7,7 +7,7 @@ import type { Exchange } from './server/exchange.ts';
 export function releaseWhenSent(memory: RequestMemory, exchange: Exchange): void {
   const { connection } = exchange;
   // A direct connection has no response object. It writes to the socket, one response at a time.
-  const isDirect = connection.direct !== undefined;
+  const isDirect = exchange.body !== undefined;
   const output: Writable = isDirect ? connection.socket : exchange.node.response;
   // A watch outlives its handler and has a budget of its own.
   memory.finish(exchange.isFinished ? output.writableLength : 0);

@@ -1,5 +1,7 @@
 /** Half-closed connections, and headers that RFC 9110 and RFC 9112 prescribe a response for. */
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { Locks } from '../../../src/server/service/locks/locks.ts';
+import { refusal } from '../../../src/server/service/refusal.ts';
 import { hideUserBuffers } from '../../network/sockets/private-fields.ts';
 import { expectProblem } from './expect-response.ts';
 import { RawConnection } from './http-client.ts';
@@ -31,6 +33,8 @@ describe.each([
     ['Connection: close', put('Connection: close\r\n'), '', [201]],
     ['HTTP/1.0', put().replace('1.1', '1.0'), '', [201]],
     ['an Express route', request('POST /set/k/v'), '', [200]],
+    ['a transaction', request('POST /v1/txn', '', '{"then":[{"op":"put","key":"k","value":"v"}]}'), '', [200]],
+    ['a scan page sent during another request', put(), request('GET /v1/kv'), [201, 200]],
     ['pipelined requests', put() + put(), '', [201, 200]],
     ['a request sent during another', put(), put(), [201, 200]],
     ['an Express request sent during another', put(), request('POST /set/k/v'), [201, 200]],
@@ -51,6 +55,16 @@ describe.each([
     client.socket.end(put().slice(0, -1));
     expectProblem(await client.answer(), 'invalid_request');
     expect(front.node.seen).toEqual([]);
+  });
+
+  it.each(['', request('GET /livez')])("ends a lock's wait when its client closes after sending %j", async (last) => {
+    const acquire = vi.spyOn(Locks.prototype, 'acquire').mockImplementation(({ onClientGone }) => {
+      client.socket.end(last);
+      return new Promise((resolve) => onClientGone?.(() => resolve(refusal('lock_held', 'The client has gone.'))));
+    });
+    onTestFinished(() => acquire.mockRestore());
+    client.write(request('POST /v1/locks/l', '', '{"ttl":"1h"}'));
+    expectProblem(await client.answer(), 'lock_held');
   });
 
   it('ends a watch when its client closes', async () => {

@@ -20,7 +20,11 @@ export function readBody(
   weight = 2,
 ): BodyResult | Promise<BodyResult> {
   const { body } = exchange;
-  if (body !== undefined) return body.length > bytesMax ? tooLarge(bytesMax) : { type: 'body', bytes: body };
+  if (body !== undefined) {
+    if (body.length > bytesMax) return tooLarge(bytesMax);
+    if (memory?.maybeReserve(weight * body.length) === false) return refusalFailure(memory.refusal);
+    return { type: 'body', bytes: body };
+  }
   const { headers } = exchange.request;
   const declared = headers['content-length'];
   if (headers['transfer-encoding'] === undefined && (declared === undefined || declared === '0')) return empty;

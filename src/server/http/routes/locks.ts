@@ -16,13 +16,15 @@ import type { Route } from './route.ts';
 
 const listLimitDefault = 100;
 
+export const lockRoute = jsonRoute('/v1/locks/', 'lock', {
+  GET: [[], metered(named(get))],
+  POST: [[], metered(named(acquire))],
+  DELETE: [['lease', 'token'], named(release)],
+});
+
 export const lockRoutes: readonly Route[] = [
   jsonRoute('/v1/locks', 'lock', { GET: [['prefix', 'limit', 'cursor'], metered(list)] }),
-  jsonRoute('/v1/locks/', 'lock', {
-    GET: [[], metered(named(get))],
-    POST: [[], metered(named(acquire))],
-    DELETE: [['lease', 'token'], named(release)],
-  }),
+  lockRoute,
 ];
 
 async function acquire({ server, exchange, memory, context }: JsonRequest, name: string): Promise<Reply> {

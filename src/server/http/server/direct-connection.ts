@@ -1,9 +1,9 @@
 /**
- * Serves plain single-key requests directly on the socket. Node's parser, request and response objects and streams take
- * two thirds of the CPU time of a get. The first request that is not plain hands the connection to Node permanently, so
- * this code handles only the simplest case of HTTP.
+ * Serves plain requests directly on the socket. Node's parser, request and response objects and streams take two thirds
+ * of the CPU time of a get. The first request that is not plain hands the connection to Node permanently, so this code
+ * handles only the simplest case of HTTP.
  *
- * It serves one request at a time. Pipelined requests wait in the socket.
+ * It serves one request at a time. Pipelined requests wait.
  */
 import { STATUS_CODES } from 'node:http';
 import type { Socket } from 'node:net';
@@ -24,6 +24,8 @@ export interface DirectConnectionOptions {
 
 /** A body up to this size is copied into one buffer with the headers. Above it, a second buffer is cheaper. */
 const copiedBodyBytesMax = 16 * 1024;
+/** Below this, pipelined input does not pause the socket, so that a lock's waiter still notices when its client ends. */
+const earlyBytesMax = 4096;
 
 export class DirectConnection implements Responder {
   readonly shouldKeepAlive = true;
@@ -36,9 +38,9 @@ export class DirectConnection implements Responder {
   #closesConnection = false;
   /** A request is in flight, or its response has not been flushed. */
   #busy = false;
-  /** Bytes that arrived while `#busy`. The socket is then paused. */
+  /** Bytes that arrived while `#busy`. */
   #early: Buffer | undefined;
-  /** Can be set while `#early` waits: a socket that does not read in place reports its end even when paused. */
+  /** Can be set while `#early` waits. */
   #halfClosed = false;
   #isHandedOver = false;
   /** Whether the connection was opened or received data since the last call of `overdue`. */
@@ -117,7 +119,7 @@ export class DirectConnection implements Responder {
     this.#hasReceived = true;
     if (this.#busy) {
       this.#early = Buffer.concat(this.#early === undefined ? [chunk] : [this.#early, chunk]);
-      this.socket.pause();
+      if (this.#early.length >= earlyBytesMax) this.socket.pause();
       return;
     }
     const request = this.#requests.read(chunk);

@@ -77,7 +77,7 @@ export class Exchange {
 
   /** Node's own objects, which Express, streams and incomplete bodies need. */
   get node(): NodeCarrier {
-    assert(this.#node !== undefined, 'only complete single-key requests bypass the Node HTTP parser');
+    assert(this.#node !== undefined, 'a request that needs the objects of Node is left to its parser');
     return this.#node;
   }
 

@@ -1,23 +1,39 @@
 /**
- * Serves single-key requests without Express, which spends three quarters of a request's time before the first route.
- * They pass the same checks (`gate.ts`) and reach the same handlers.
+ * Serves the most frequent requests without Express, which spends three quarters of a request's time before the first
+ * route. They pass the same checks (`gate.ts`) and reach the same handlers.
+ *
+ * This must cover every request that `plain-request.ts` accepts, because Express needs Node's request objects.
  */
 import type { Exchange } from './exchange.ts';
 import type { HttpContext } from '../http-context.ts';
+import { splitTarget } from '../parse/target.ts';
+import { batchRoute } from '../routes/batch.ts';
+import { batchesRoute } from '../routes/batches.ts';
 import { handleKey, keyPrefix } from '../routes/handlers.ts';
+import { keysRoute } from '../routes/keys.ts';
+import { lockRoute } from '../routes/locks.ts';
+import type { Route } from '../routes/route.ts';
+import { transactionRoute } from '../routes/transaction.ts';
+import { handleRouteError, serveRoute } from '../serve-route.ts';
 
-/** Serves the exchange if it is a single-key request in the usual form, and returns whether it was. */
+const routesByPath = new Map([keysRoute, transactionRoute, batchRoute, batchesRoute].map((one) => [one.path, one]));
+
+/** Serves the exchange if it is one of these requests in the usual form, and returns whether it was. */
 export function maybeHandleFast(context: HttpContext, exchange: Exchange): boolean {
   if (!context.config.limits.fastPath) return false;
-  if (exchange.request.url?.startsWith(keyPrefix) !== true) return false;
-  switch (exchange.request.method) {
-    case 'GET':
-    case 'HEAD':
-    case 'PUT':
-    case 'DELETE':
-      handleKey(context, exchange);
-      return true;
-    default:
-      return false;
+  const { method, url = '' } = exchange.request;
+  if (url.startsWith(keyPrefix)) {
+    handleKey(context, exchange);
+    return true;
   }
+  const route = routeOf(method, url);
+  if (route === undefined) return false;
+  serveRoute(context, exchange, route).catch((error: unknown) => handleRouteError(context, exchange, error));
+  return true;
+}
+
+function routeOf(method: string | undefined, url: string): Route | undefined {
+  // `GET /v1/locks/` is the listing of locks, with a trailing slash.
+  if (url.startsWith(lockRoute.path)) return method === 'POST' || method === 'DELETE' ? lockRoute : undefined;
+  return url.startsWith('/') ? routesByPath.get(splitTarget(url).path) : undefined;
 }

@@ -1,12 +1,13 @@
 /**
- * Parses single-key requests in their common form: complete, alone in one read, and unambiguous. Anything else is left
- * to Node's parser, which implements all of HTTP/1.1 and refuses invalid requests.
+ * Parses the requests of `api/fast-path.ts` in their common form: complete, alone in one read, and unambiguous. Anything
+ * else is left to Node's parser, which implements all of HTTP/1.1 and refuses invalid requests.
  *
  * Safety: a proxy must never see different request boundaries than this parser does (request smuggling; RFC 9112,
  * sections 6.3 and 11.2). So it accepts nothing that parsers could disagree on. It requires at most one Content-Length,
  * of digits only; no Transfer-Encoding; no repeated header; no folded line; only CR LF line endings; and exactly the
  * declared number of bytes.
  */
+import { suitsFastPath } from '../../../api/fast-path.ts';
 import { viewOf, writeBytes } from '../../../base/bytes.ts';
 import type { IncomingHttpHeaders } from 'node:http';
 import type { WholeRequest } from './carrier.ts';
@@ -52,11 +53,13 @@ export class PlainRequests {
     const method = methodOf(text);
     if (method === undefined || !text.startsWith(versionText, lineEnd - versionText.length)) return undefined;
     const url = text.slice(method.length + 1, lineEnd - versionText.length);
-    if (!url.startsWith(keyPrefix) || !targetText.test(url)) return undefined;
+    if (!targetText.test(url)) return undefined;
     const headerText = text.slice(lineEnd, headEnd);
     if (headerText !== this.#headerText && !this.#maybeReadHeaders(headerText)) return undefined;
     const bodyAt = headEnd + 4;
-    if (chunk.length !== bodyAt + this.#bodyBytes || (this.#bodyBytes > 0 && method !== 'PUT')) return undefined;
+    if (chunk.length !== bodyAt + this.#bodyBytes || !suitsFastPath(method, url, this.#bodyBytes)) return undefined;
+    // A scan that is requested as lines is streamed.
+    if (!url.startsWith(keyPrefix) && this.#headers.accept?.includes('ndjson') === true) return undefined;
     const body = this.#bodyBytes === 0 ? noBody : Buffer.allocUnsafe(this.#bodyBytes);
     if (body !== noBody) writeBytes(body, viewOf(chunk, bodyAt, chunk.length), 0);
     return { method, url, httpVersion: '1.1', headers: this.#headers, complete: true, body };
@@ -84,9 +87,10 @@ export class PlainRequests {
   }
 }
 
-function methodOf(text: string): 'GET' | 'PUT' | 'DELETE' | 'HEAD' | undefined {
+function methodOf(text: string): 'GET' | 'PUT' | 'POST' | 'DELETE' | 'HEAD' | undefined {
   if (text.startsWith('GET ')) return 'GET';
   if (text.startsWith('PUT ')) return 'PUT';
+  if (text.startsWith('POST ')) return 'POST';
   if (text.startsWith('DELETE ')) return 'DELETE';
   return text.startsWith('HEAD ') ? 'HEAD' : undefined;
 }

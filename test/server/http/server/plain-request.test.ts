@@ -1,4 +1,6 @@
 /** Which requests bypass Node's parser, and that clients see no difference. */
+import { createServer } from 'node:http';
+import { Duplex } from 'node:stream';
 import fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { PlainRequests } from '../../../../src/server/http/server/plain-request.ts';
@@ -7,8 +9,23 @@ import { startFront, type Front } from '../start-front.ts';
 
 const plain = (): PlainRequests => new PlainRequests({ headerBytesMax: 16_384 });
 const get = 'GET /v1/kv/a HTTP/1.1\r\nHost: x\r\n';
+const withBody = (line: string, body: string, headers = ''): string =>
+  `${line} HTTP/1.1\r\nHost: x\r\n${headers}Content-Length: ${body.length}\r\n\r\n${body}`;
 
 describe('a plain request', () => {
+  it.each([
+    ['GET /v1/kv', ''],
+    ['GET /v1/kv?prefix=a', ''],
+    ['POST /v1/txn', '{}'],
+    ['POST /v1/txn?route=forward', '{}'],
+    ['POST /v1/batch', '{}'],
+    ['POST /v1/locks/a', '{}'],
+    ['DELETE /v1/locks/a?lease=b', ''],
+  ])('may be %s', (line, body) => {
+    const request = plain().read(Buffer.from(withBody(line, body)));
+    expect([`${request?.method} ${request?.url}`, request?.body.toString()]).toEqual([line, body]);
+  });
+
   it('is read as Node would read it', () => {
     const text =
       'PUT /v1/kv/a%20b?ttl=5s HTTP/1.1\r\nHost: x:1\r\nContent-Type:  text/plain; a="b c" \r\ncontent-length: 3\r\n\r\nabc';
@@ -52,10 +69,90 @@ describe('left to Node', () => {
     ['HTTP/1.0', 'GET /v1/kv/a HTTP/1.0\r\nHost: x\r\n\r\n'],
     ['a target with a space', 'GET /v1/kv/a b HTTP/1.1\r\nHost: x\r\n\r\n'],
     ['a name that objects have', `${get}constructor: a\r\n\r\n`],
-    ['another path', 'GET /v1/kv HTTP/1.1\r\nHost: x\r\n\r\n'],
+    ['another path', 'GET /v1/kvs HTTP/1.1\r\nHost: x\r\n\r\n'],
+    ['a scan as lines', withBody('GET /v1/kv', '', 'Accept: */*, application/x-ndjson\r\n')],
+    ['a body of a scan', withBody('GET /v1/kv', 'a')],
+    ['a body of a release', withBody('DELETE /v1/locks/a', 'a')],
+    ['a prefix delete', withBody('DELETE /v1/kv?prefix=a', '')],
+    ['shared batches, whose results are streamed', withBody('POST /v1/batches', '{}')],
+    ['a large transaction', withBody('POST /v1/txn', `{}${' '.repeat(16_384)}`)],
+    ['a transaction followed by a request', `${withBody('POST /v1/txn', '{}')}${get}\r\n`],
+    ['a length and chunks', withBody('POST /v1/txn', '0\r\n\r\n', 'Transfer-Encoding: chunked\r\n')],
     ['more headers than are looked at', `${get}X: ${'a'.repeat(5000)}\r\n\r\n`],
   ])('%s', (_, text) => {
     expect(plain().read(Buffer.from(text, 'latin1'))).toBeUndefined();
+  });
+});
+
+describe('request smuggling', () => {
+  /** The complete requests that Node's parser finds in `bytes`, and its errors. */
+  async function readByNode(bytes: Buffer): Promise<readonly unknown[]> {
+    const found: unknown[] = [];
+    const server = createServer({ requireHostHeader: false }, (request) => {
+      const { method, url, httpVersion, headers } = request;
+      const chunks: Buffer[] = [];
+      request.on('data', (chunk: Buffer) => chunks.push(chunk));
+      request.on('end', () =>
+        found.push({ method, url, httpVersion, headers, complete: true, body: Buffer.concat(chunks) }),
+      );
+    });
+    server.on('clientError', (error) => found.push(error));
+    const socket = new Duplex({ read: () => undefined, write: (_chunk, _encoding, done) => done() });
+    server.emit('connection', socket);
+    socket.push(bytes);
+    await new Promise(setImmediate);
+    socket.destroy();
+    return found;
+  }
+
+  const line = fc.constantFrom(
+    'POST /v1/txn',
+    'POST /v1/locks/a',
+    'PUT /v1/kv/a',
+    'GET /v1/kv?a',
+    'DELETE /v1/locks/a',
+  );
+  const body = fc.constantFrom('', '{}', '\r\n', '0\r\n\r\n', '2\r\n{}\r\n0\r\n\r\n', `${get}\r\n`);
+  const header = fc.constantFrom(
+    ...['Transfer-Encoding: chunked', 'transfer-encoding:\tidentity', 'Transfer_Encoding: chunked', 'Accept: */*'],
+    ...['Content-Length: 0', 'content-length: 2', 'Content_Length: 2', 'Connection: keep-alive', 'Upgrade: h2c', 'X:'],
+  );
+  /** Replaces up to two characters, counted from the end, where the framing is. */
+  const edit = fc.record({
+    fromEnd: fc.nat(100),
+    removed: fc.nat(2),
+    inserted: fc.constantFrom('', '\r', '\n', '\r\n', ' ', '\t', '\0', '\v', ':', ',', '0', '1', '+', '-', '\u00a0'),
+  });
+  const text = fc
+    .tuple(line, body, fc.array(header, { maxLength: 2 }), fc.array(edit, { maxLength: 2 }))
+    .map(([start, content, headers, edits]) =>
+      edits.reduce(
+        (whole, { fromEnd, removed, inserted }) => {
+          const at = Math.max(0, whole.length - fromEnd);
+          return whole.slice(0, at) + inserted + whole.slice(at + removed);
+        },
+        withBody(start, content, headers.map((one) => `${one}\r\n`).join('')),
+      ),
+    );
+
+  it('is impossible: Node reads all accepted bytes as the same single request, and the next one after it', async () => {
+    // One parser for all, because it caches the previous headers.
+    const requests = plain();
+    const next = Buffer.from(`${get}\r\n`);
+    let accepted = 0;
+    await fc.assert(
+      fc.asyncProperty(text, async (sent) => {
+        const bytes = Buffer.from(sent, 'latin1');
+        const request = requests.read(bytes);
+        if (request === undefined) return;
+        accepted += 1;
+        const found = await readByNode(Buffer.concat([bytes, next]));
+        expect(found).toHaveLength(2);
+        expect(found).toEqual(expect.arrayContaining([request, plain().read(next)]));
+      }),
+      { numRuns: 5000, seed: 1 },
+    );
+    expect(accepted).toBeGreaterThan(500);
   });
 });
 
@@ -88,17 +185,24 @@ describe('any input', () => {
     ...['', 'Accept: */*\r\n', 'If-Match: *\r\n', 'If-None-Match: *\r\n', 'Connection: close\r\n', 'X : y\r\n'],
     ...['Host: y\r\n', 'Expect: 100-continue\r\n', 'Cookie: a=b\r\n', 'X-Request-Id: a b\r\n', 'X: \u0001\r\n'],
     ...['Connection: Keep-Alive\r\n', 'Flotilla-Timeout-Ms: x\r\n', 'Sec-Fetch-Site: cross-site\r\n', 'x: \u00e9\r\n'],
+    ...['Content-Type: image/png\r\n', 'Content-Encoding: gzip\r\n', 'Idempotency-Key: \r\n'],
   );
-  const target = fc.constantFrom('/v1/kv/a', '/v1/kv/', '/v1/kv/%41?ttl=1', '/v1/kv/%zz', '/v1/kv/a?x=1', '/v1/kv/a#b');
+  const target = fc.constantFrom(
+    ...['/v1/kv/a', '/v1/kv/', '/v1/kv/%41?ttl=1', '/v1/kv/%zz', '/v1/kv/a?x=1', '/v1/kv/a#b'],
+    ...['/v1/kv?prefix=b', '/v1/kv?limit=x', '/v1/kv?prefix=b#c', '/v1/txn', '/v1/txn?x=1', '/v1/txn/', '/v1/txn#b'],
+    ...['/v1/batch', '/v1/batches', '/v1/locks/', '/v1/locks/a', '/v1/locks/%zz', '/v1/locks/a#b'],
+  );
   const request = fc
     .record({
       method: fc.constantFrom('GET', 'PUT', 'DELETE', 'POST'),
       target,
       version: fc.constantFrom('HTTP/1.1', 'HTTP/1.1', 'HTTP/1.1', 'HTTP/1.0'),
       headers: fc.array(header, { maxLength: 2 }),
+      content: fc.constantFrom('ab', '', '{}', '{"then":[{"op":"get","key":"b"}]}', '{"ops":[{"op":"get","key":"b"}]}'),
     })
-    .map(({ method, target: to, version, headers }) => {
-      const body = method === 'PUT' ? ['Content-Length: 2\r\n', 'ab'] : ['', ''];
+    .map(({ method, target: to, version, headers, content }) => {
+      const body =
+        method === 'PUT' || method === 'POST' ? [`Content-Length: ${content.length}\r\n`, content] : ['', ''];
       return `${method} ${to} ${version}\r\nHost: x\r\n${headers.join('')}${body[0]}\r\n${body[1]}`;
     });
 
@@ -108,7 +212,7 @@ describe('any input', () => {
         const [direct, express] = await Promise.all(fronts.map((front) => answersOf(front, pieces)));
         expect(direct).toEqual(express);
       }),
-      { numRuns: 300 },
+      { numRuns: 600 },
     );
   });
 });

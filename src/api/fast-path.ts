@@ -1,0 +1,22 @@
+/**
+ * The requests that a node can read and answer without Node's HTTP server, because their responses are never streamed.
+ * Any other request takes its connection off the fast path for good, so the client keeps these on connections of their own.
+ */
+
+/** A larger JSON body may not arrive in one read, and a lock's waiter would hold it outside the memory budget. */
+const jsonBytesMax = 16 * 1024;
+
+/** `target` is the path and query. A scan qualifies only as a page, which the caller must check. */
+export function suitsFastPath(method: string, target: string, bodyBytes: number): boolean {
+  if (method === 'POST') {
+    const isKnown = hasPath(target, '/v1/txn') || hasPath(target, '/v1/batch') || target.startsWith('/v1/locks/');
+    return isKnown && bodyBytes <= jsonBytesMax;
+  }
+  if (bodyBytes > 0 && method !== 'PUT') return false;
+  if (target.startsWith('/v1/kv/')) return true;
+  return method === 'GET' ? hasPath(target, '/v1/kv') : method === 'DELETE' && target.startsWith('/v1/locks/');
+}
+
+function hasPath(target: string, path: string): boolean {
+  return target.startsWith(path) && (target.length === path.length || target[path.length] === '?');
+}

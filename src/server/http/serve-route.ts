@@ -1,0 +1,53 @@
+/** Runs a route for Express or the fast path: authorization, the memory budget, and errors as problem details. */
+import { AssertionError } from '../../base/assert.ts';
+import { redactTokens } from '../../base/tokens.ts';
+import { RequestMemory } from '../service/memory-budget.ts';
+import { failure, refusalFailure } from './failure.ts';
+import type { HttpContext } from './http-context.ts';
+import { splitTarget } from './parse/target.ts';
+import { releaseWhenSent } from './response-memory.ts';
+import { setSlashHint } from './route-hints.ts';
+import { methodNotAllowed } from './routes/handlers.ts';
+import { variableOf, type Route } from './routes/route.ts';
+import { maybeRefuseCaller } from './server/authorization.ts';
+import type { Exchange } from './server/exchange.ts';
+
+/** These responses are charged to the memory budget only once built, so they are refused while it is overdrawn. */
+const countedAfterwards: readonly Exchange['operation'][] = ['txn', 'cluster', 'page'];
+
+export async function serveRoute(context: HttpContext, exchange: Exchange, route: Route): Promise<void> {
+  const { method = '', url = '' } = exchange.request;
+  exchange.operation = typeof route.operation === 'string' ? route.operation : route.operation(method);
+  const permission = route.isStatus ? 'status' : route.access;
+  if (permission !== 'public' && maybeRefuseCaller(context, exchange, permission, route.path)) return;
+  if (!route.methods.includes(method)) {
+    const refusal = methodNotAllowed(route.methods.join(', '));
+    const hint = route.path === '/set/' ? ` ${setSlashHint}` : '';
+    return exchange.problem({ ...refusal, detail: refusal.detail + hint });
+  }
+  const budget = context.kv.memory;
+  if (budget.availableBytes < 0 && countedAfterwards.includes(exchange.operation)) {
+    return exchange.problem(refusalFailure(budget.refusal));
+  }
+  const memory = new RequestMemory(budget);
+  try {
+    await route.serve(context, exchange, variableOf(route, splitTarget(url).path), memory);
+  } finally {
+    if (route.isStatic !== true) releaseWhenSent(memory, exchange);
+  }
+}
+
+/** Responds for a route that has thrown. A broken assertion is thrown again, and stops the node. */
+export function handleRouteError(context: HttpContext, exchange: Exchange, error: unknown): void {
+  if (error instanceof AssertionError) throw error;
+  if (exchange.isFinished) {
+    context.logger.error({ err: error }, 'request failed after its response had started');
+    return exchange.destroy();
+  }
+  context.logger.error(
+    { err: error, url: redactTokens(exchange.request.url ?? '') },
+    'request failed with an internal error',
+  );
+  const detail = "An internal error occurred. See this node's log for details.";
+  exchange.problem(failure('internal_error', detail, { outcome: exchange.safe ? 'not_applied' : 'unknown' }));
+}
