@@ -205,7 +205,7 @@ const conditionFields = { ifMatch: text, ifNoneMatch: text };
  * `description` is appended to the error for an unknown field.
  */
 function operationList<Conditions extends Properties>(conditions: Conditions, description?: string) {
-  const putOptions = { ...conditions, ttl: duration, keepTtl: flag, lease: text, contentType: text };
+  const putOptions = { ...conditions, ttl: duration, keepTtl: flag, lease: text, keepLease: flag, contentType: text };
   const oneOf = [
     oneOfPairs({ op: { const: 'get' } }, {}, ['key']),
     oneOfPairs({ op: { const: 'delete' } }, conditions, ['key']),

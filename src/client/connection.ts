@@ -11,6 +11,7 @@ import { leaseLimits } from './leases/limits.ts';
 import { clientLimits } from './limits.ts';
 import { Operations, type WriteSettings } from './keys/operations.ts';
 import type { BatchOptions, CallOptions } from './options.ts';
+import { NestedCalls } from './transactions/nested-calls.ts';
 import { Watches } from './watch/watches.ts';
 
 export interface StoreOptions extends CallerOptions {
@@ -29,6 +30,7 @@ export class Connection {
   readonly keeper: LeaseKeeper;
   readonly spareLeases = new SpareLeases((lease) => this.discardLease(lease));
   readonly waitingLines = new WaitingLines();
+  readonly nestedCalls = new NestedCalls();
   readonly #timeoutMs: number | undefined;
   #closing = Promise.resolve();
 

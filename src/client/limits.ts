@@ -76,6 +76,8 @@ export const clientLimits = {
   pageSizeDefault: 100,
   keysPageSizeDefault: 1000,
   pageSizeMax: 10_000,
+  /** The pages of a scan in a transaction after its first. */
+  txPageSizeDefault: 1000,
   /** A node sends a line on a watch at least every 5 s. After three missed intervals, the stream counts as dead. */
   watchSilenceMs: 15_000,
   /** Longer than a node waits for a peer, or for its own pacing after the largest value. */

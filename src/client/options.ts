@@ -69,8 +69,10 @@ export interface SetOptions extends WriteOptions {
   readonly ttl?: number | string;
   /** An existing key keeps its expiry time. Cannot be combined with `ttl`. Default false. */
   readonly keepTtl?: boolean;
-  /** Deletes the key when this lease ends. A later write without it detaches the key. */
+  /** Deletes the key when this lease ends. A later write without it or `keepLease` detaches the key. */
   readonly lease?: LeaseRef;
+  /** An existing key stays attached to its lease. Cannot be combined with `lease`. Default false. */
+  readonly keepLease?: boolean;
   /** Stored with the value and returned on reads. Default `application/octet-stream`. */
   readonly contentType?: string;
 }
@@ -150,8 +152,10 @@ export interface UpdateOptions extends CallOptions {
   readonly ttl?: number | string;
   /** An existing key keeps its expiry time. Default: true unless `ttl` is set. */
   readonly keepTtl?: boolean;
-  /** Attaches the key to this lease, as in `set`. Without it, an update detaches the key. */
+  /** Attaches the key to this lease, as in `set`. With `keepLease: true`, it applies only if the key is created. */
   readonly lease?: LeaseRef;
+  /** An existing key stays attached to its lease. Default false: an update detaches the key. */
+  readonly keepLease?: boolean;
   /** Default: the content type of the current value. */
   readonly contentType?: string;
 }
@@ -161,16 +165,33 @@ export interface GetManyOptions extends GetOptions {
   readonly atomic?: boolean;
 }
 
-export type TxSetOptions = Pick<SetOptions, 'ttl' | 'keepTtl' | 'lease' | 'contentType'>;
+export type TxSetOptions = Pick<SetOptions, 'ttl' | 'keepTtl' | 'lease' | 'keepLease' | 'contentType'>;
+export type TxIncrementOptions = Pick<IncrementOptions, 'by' | 'ttl'>;
+export type TxScanOptions = Omit<ScanOptions, keyof CallOptions | 'consistency'>;
 
 /** The reads and writes of one run of `store.transaction`. Writes are buffered until the function returns. */
 export interface Tx {
   /** Reads each key once. A value that this transaction has set comes back with revision 0 and an empty `etag`. */
   get(key: Key): Promise<Entry | undefined>;
   getMany(keys: Iterable<Key> & object): Promise<(Entry | undefined)[]>;
+  /**
+   * Like `store.scan`, with this transaction's writes applied. The function runs again if a key is added, changed or
+   * deleted in the part of the range that it has iterated over. A transaction may read 100 pages.
+   */
+  scan<KeysOnly extends boolean = false, Delimiter extends Key | undefined = undefined>(
+    options?: TxScanOptions & ListingShape<KeysOnly, Delimiter>,
+  ): AsyncIterable<Listed<KeysOnly, Delimiter>>;
+  scan<KeysOnly extends boolean = false, Delimiter extends Key | undefined = undefined>(
+    prefix: Key,
+    options?: TxScanOptions & ListingShape<KeysOnly, Delimiter>,
+  ): AsyncIterable<Listed<KeysOnly, Delimiter>>;
+  /** Like `store.set`, it clears the key's TTL and lease unless it has `keepTtl` and `keepLease`. */
   set(key: Key, value: Value, options?: TxSetOptions): void;
   setJson(key: Key, value: unknown, options?: TxSetOptions): void;
   delete(key: Key): void;
+  /** Adds to a counter at the commit. It does not read the key, so other writers of the counter cause no conflict. */
+  increment(key: Key, byOrOptions?: number | bigint | TxIncrementOptions): void;
+  increment(key: Key, by: number | bigint, options: Omit<TxIncrementOptions, 'by'>): void;
 }
 
 /** It may run several times, so it should have no effects outside `tx`. */
@@ -189,6 +210,7 @@ type OperationWith<Extra> =
       readonly ttl?: number | string;
       readonly keepTtl?: boolean;
       readonly lease?: LeaseRef;
+      readonly keepLease?: boolean;
       readonly contentType?: string;
     } & Extra);
 
@@ -224,6 +246,8 @@ export interface Comparison {
 /** Each list has at most 1,000 items. `then` is not a function, so awaiting this object is harmless. */
 export interface Transaction {
   readonly compare?: readonly Comparison[];
+  /** Up to 100 marks from `page({ marks: true })`. Each is a comparison: no key in its range has changed since. */
+  readonly ranges?: readonly string[];
   /** Runs if every comparison holds. */
   readonly then?: readonly TxnOperation[];
   readonly else?: readonly TxnOperation[];
@@ -243,6 +267,8 @@ export interface ScanOptions extends CallOptions {
   readonly start?: Key;
   /** The exclusive upper bound. */
   readonly end?: Key;
+  /** Continues after this key, or after its folder, in the direction of the scan. */
+  readonly after?: Key;
   /** The maximum number of items across all pages. Default: no limit. */
   readonly limit?: number;
   /** Scans in descending key order. Default false. */
@@ -251,7 +277,43 @@ export interface ScanOptions extends CallOptions {
   readonly metadata?: boolean;
   /** Items per request, at most 10,000. Default 100, or 1,000 with `keysOnly`. */
   readonly pageSize?: number;
+  /**
+   * `snapshot` shows one moment across all partitions, or fails with `txn_conflict` if the range keeps changing. It is a
+   * single page, by default of up to 10,000 items: a longer scan fails with `value_too_large` before it yields anything.
+   */
+  readonly consistency?: 'linearizable' | 'snapshot';
 }
+
+export interface PageOptions extends Omit<ScanOptions, 'pageSize'> {
+  /** The number of entries, from 1 to 10,000. Default 100. */
+  readonly limit?: number;
+  /** The previous page's cursor. Undefined, null and `''` select the first page. */
+  readonly cursor?: string | null | undefined;
+  /** With `snapshot`, each page shows one moment, and may end before `limit`. Two pages show different moments. */
+  readonly consistency?: 'linearizable' | 'snapshot';
+  /** Sets `marks` on the page. Default false. */
+  readonly marks?: boolean;
+}
+
+export interface Page<Item = ScanEntry> {
+  readonly entries: Item[];
+  /** Selects the next page, and is safe in a URL. Undefined on the last page. */
+  readonly cursor: string | undefined;
+  /** Only with `marks: true`. Pass them to `txn` as `ranges`. */
+  readonly marks?: string[];
+}
+
+/** The options that decide the type of a listing's items. */
+export interface ListingShape<KeysOnly, Delimiter> {
+  /** Omits the values. Default false. */
+  readonly keysOnly?: KeysOnly;
+  /** Keys that contain this after the prefix are not listed. Their folder is listed instead, once. */
+  readonly delimiter?: Delimiter;
+}
+
+export type Listed<KeysOnly, Delimiter> =
+  | (KeysOnly extends true ? ScanKey : ScanEntry)
+  | (Delimiter extends Key ? ScanFolder : never);
 
 export interface ScanKey {
   /** A string if the key is valid UTF-8, otherwise bytes. Other calls accept either. */

@@ -32,6 +32,10 @@ import type {
   IncrementOptions,
   IncrementResult,
   Key,
+  Listed,
+  ListingShape,
+  Page,
+  PageOptions,
   Restored,
   RestoreOptions,
   ScanEntry,
@@ -52,7 +56,9 @@ import type {
 } from './options.ts';
 import { abortRestore, abortTimeoutMsDefault, restore } from './admin/restore.ts';
 import { bytesOf, ownBytes } from './calls/request-parts.ts';
-import { scanPages } from './keys/scan.ts';
+import { withoutAfter } from './keys/key-range.ts';
+import { readPage } from './keys/page.ts';
+import { scanPages, type ScanItem } from './keys/scan.ts';
 import { runOptimistic } from './transactions/optimistic.ts';
 import { prepareTransaction } from './transactions/txn.ts';
 import { Update } from './transactions/update.ts';
@@ -98,6 +104,7 @@ export class Store {
 
   /** Reads a key. Returns undefined if it does not exist. */
   async get(key: Key, options: GetOptions = {}): Promise<Entry | undefined> {
+    this.#connection.nestedCalls.check('get');
     optionCheckers.get.check(options);
     return this.#connection.operations.get(this.#keys.key(key), options, this.#connection.limits(options));
   }
@@ -107,6 +114,7 @@ export class Store {
    * is not a snapshot, and `timeoutMs` applies to each read. Fails if any read fails.
    */
   async getMany(keys: Iterable<Key> & object, given: GetManyOptions = {}): Promise<(Entry | undefined)[]> {
+    this.#connection.nestedCalls.check('getMany');
     const options = optionCheckers.getMany.copyOf(given);
     if (options.atomic === true) {
       return getAtomically(keys, options, (gets) =>
@@ -118,10 +126,11 @@ export class Store {
   }
 
   /**
-   * Stores a value, replacing any previous value and TTL. Automatic retries apply at most once. If a condition is not
-   * met, fails with `precondition_failed`; the error has the current `etag` and `revision`.
+   * Stores a value, replacing any previous value, TTL and lease. Automatic retries apply at most once. If a condition is
+   * not met, fails with `precondition_failed`; the error has the current `etag` and `revision`.
    */
   async set(key: Key, value: Value, options: SetOptions = {}): Promise<SetResult> {
+    this.#connection.nestedCalls.check('set');
     optionCheckers.set.check(options);
     const operation = putOf(this.#keys.key(key), value, options);
     return this.#connection.operations.write(operation, this.#connection.writing(options));
@@ -129,6 +138,7 @@ export class Store {
 
   /** Like `set`, but stores `JSON.stringify(value)`, by default as `application/json`. Read it with `entry.json()`. */
   async setJson(key: Key, value: unknown, options: SetOptions = {}): Promise<SetResult> {
+    this.#connection.nestedCalls.check('setJson');
     optionCheckers.setJson.check(options);
     const operation = putOf(this.#keys.key(key), jsonText(value), options, options.contentType ?? 'application/json');
     return this.#connection.operations.write(operation, this.#connection.writing(options));
@@ -142,6 +152,7 @@ export class Store {
   update(key: Key, updater: Updater<Value>, options?: UpdateOptions): Promise<Entry>;
   update(key: Key, updater: Updater, options?: UpdateOptions): Promise<Entry | undefined>;
   async update(key: Key, updater: Updater, given: UpdateOptions = {}): Promise<Entry | undefined> {
+    this.#connection.nestedCalls.check('update', 'get and tx.set');
     const options = optionCheckers.update.copyOf(given);
     const limits = this.#connection.limits(options);
     return new Update(this.#connection.operations, this.#keys.key(key), options, limits).run(updater);
@@ -149,6 +160,7 @@ export class Store {
 
   /** Deletes a key. A missing key is not an error unless `ifMatch` is set. */
   async delete(key: Key, options: WriteOptions = {}): Promise<DeleteResult> {
+    this.#connection.nestedCalls.check('delete');
     optionCheckers.delete.check(options);
     const operation = deleteOf(this.#keys.key(key), options);
     return this.#connection.operations.write(operation, this.#connection.writing(options));
@@ -165,6 +177,7 @@ export class Store {
     first: number | bigint | IncrementOptions = {},
     second?: IncrementOptions,
   ): Promise<IncrementResult> {
+    this.#connection.nestedCalls.check('increment');
     const options = withAmount(first, second);
     const operation = incrementOf(this.#keys.key(key), options);
     return this.#connection.operations.write(operation, this.#connection.writing(options));
@@ -225,7 +238,7 @@ export class Store {
 
   /**
    * Iterates over entries in bytewise key order, fetching pages on demand. `timeoutMs` applies to each page. Within a
-   * page, each partition is read at one point in time, but the scan is not a single snapshot.
+   * page, each partition is read at one point in time, but the scan is a snapshot only with `consistency`.
    *
    * With `delimiter`, it yields the folders under the prefix, in order among the keys, and skips their contents.
    */
@@ -242,8 +255,26 @@ export class Store {
   scan(prefix: Key, options?: ScanOptions & { readonly keysOnly?: false }): AsyncIterable<ScanEntry>;
   scan(prefix: Key, options: AnyScanOptions): AsyncIterable<ScanKey | ScanEntry>;
   scan(first: Key | AnyScanOptions = {}, second?: AnyScanOptions): AsyncIterable<ScanKey | ScanEntry | ScanFolder> {
-    const options = this.#keys.range(withPrefix(optionCheckers.scan, first, second));
+    this.#connection.nestedCalls.check('scan');
+    const options = this.#keys.range(withoutAfter(withPrefix(optionCheckers.scan, first, second)));
     return this.#keys.strip(scanPages(this.#connection.caller, options, this.#connection.limits(options)));
+  }
+
+  /**
+   * Returns one page of a listing, and the cursor of the next. The cursor may come from an untrusted client: it cannot
+   * select keys outside the range that the other options give. `timeoutMs` applies to each request.
+   */
+  page<KeysOnly extends boolean = false, Delimiter extends Key | undefined = undefined>(
+    options?: PageOptions & ListingShape<KeysOnly, Delimiter>,
+  ): Promise<Page<Listed<KeysOnly, Delimiter>>>;
+  page<KeysOnly extends boolean = false, Delimiter extends Key | undefined = undefined>(
+    prefix: Key,
+    options?: PageOptions & ListingShape<KeysOnly, Delimiter>,
+  ): Promise<Page<Listed<KeysOnly, Delimiter>>>;
+  async page(first: Key | PageOptions = {}, second?: PageOptions): Promise<Page<ScanItem>> {
+    this.#connection.nestedCalls.check('page', 'scan');
+    const options = withPrefix(optionCheckers.page, first, second);
+    return readPage(this.#connection.caller, this.#keys, options, this.#connection.limits(options));
   }
 
   /**

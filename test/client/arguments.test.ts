@@ -39,8 +39,8 @@ async function expectInvalid(call: () => unknown, detail: string): Promise<void>
   expect(error.detail).toContain(detail);
 }
 
-/** These take no call options, or need a held lock; `locks.test.ts` and `transaction.test.ts` cover them. */
-type Untested = 'connect' | 'election' | 'resign' | 'release' | 'fencedSet' | 'txSet';
+/** These take no call options, or need a held lock; the tests of locks and transactions cover them. */
+type Untested = 'connect' | 'election' | 'resign' | 'release' | 'fencedSet' | 'txSet' | 'txScan' | 'txIncrement';
 
 const calls: Record<Exclude<keyof typeof optionCheckers, Untested>, (options: never) => unknown> = {
   get: (options) => store.get('k', options),
@@ -56,6 +56,7 @@ const calls: Record<Exclude<keyof typeof optionCheckers, Untested>, (options: ne
   batch: (options) => store.batch([put], options),
   txn: (options) => store.txn({ then: [put] }, options),
   scan: (options) => first(store.scan('k', options)),
+  page: (options) => store.page('k', options),
   watch: (options) => first(store.watch('k', options)),
   mirror: (options) => store.mirror('k', options),
   watchCursor: (options) => store.watchCursor('k', options),
@@ -183,14 +184,14 @@ it.each<[keyof typeof calls, object, string]>([
   ['set', { XX: true }, 'Use ifMatch: "*"'],
   ['set', { revision: 7 }, 'not a revision'],
   ['set', { prevValue: 'a' }, 'Call txn'],
-  ['set', { ignoreLease: true }, 'Pass the lease again'],
+  ['set', { ignoreLease: true }, 'Use keepLease.'],
   ['campaign', { ttlMs: 500 }, 'Use ttl: "500ms".'],
   ['get', { timeoutS: 5 }, 'in milliseconds'],
   ['get', { maxStalenessSeconds: 5 }, 'in milliseconds'],
   ['get', { stale: true }, 'Use consistency: "stale"'],
   ['scan', { gt: 'a' }, String.raw`Use start: key + "\0"`],
-  ['scan', { startAfter: 'a' }, String.raw`Use start: key + "\0"`],
-  ['scan', { startAfter: 'a', reverse: true }, 'Use end.'],
+  ['scan', { startAfter: 'a' }, 'Use after.'],
+  ['scan', { startAfter: 'a', reverse: true }, 'Use after.'],
   ['scan', { lte: 'a' }, String.raw`Use end: key + "\0"`],
   ['scan', { values: false }, 'Use keysOnly: true'],
   ['scan', { match: 'a*' }, 'no wildcards'],

@@ -7,6 +7,7 @@ import type { Connection } from '../../src/client/connection.ts';
 import { FlotillaError } from '../../src/client/flotilla-error.ts';
 import { KeySpace } from '../../src/client/keys/key-space.ts';
 import type { Operations } from '../../src/client/keys/operations.ts';
+import { NestedCalls } from '../../src/client/transactions/nested-calls.ts';
 import { runOptimistic, type OptimisticSource } from '../../src/client/transactions/optimistic.ts';
 import type { CallOptions, Key, TransactionFunction, Tx, Updater } from '../../src/client/options.ts';
 import { Update } from '../../src/client/transactions/update.ts';
@@ -72,7 +73,7 @@ function storeOf(cluster: Cluster) {
       return { succeeded, results: [] };
     });
   const limits = ({ timeoutMs = 5000, signal }: CallOptions): CallLimits => ({ timeoutMs, signal });
-  const connection = { operations, limits } as unknown as Connection;
+  const connection = { operations, limits, nestedCalls: new NestedCalls() } as unknown as Connection;
   return {
     update: (key: string, updater: Updater = () => 'v', options: CallOptions = {}) =>
       new Update(operations, key, options, limits(options)).run(updater),

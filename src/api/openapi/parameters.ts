@@ -55,6 +55,10 @@ export const parameters = {
   assetFile: { ...inPath('file', 'The file name.'), example: 'swagger-ui.css' },
   leaseId: { ...inPath('id', 'The lease id.'), example: '3-42' },
   lease: inQuery('lease', 'The id of a lease. The value is deleted when the lease ends.'),
+  keepLease: inQuery('keep_lease', 'An existing key stays attached to its lease. Cannot be combined with `lease`.', {
+    type: 'boolean',
+    default: false,
+  }),
   leaseKeys: inQuery('keys', 'Also lists the attached keys, at most 1,000.', { type: 'boolean', default: false }),
   leaseLimit: inQuery('limit', 'The most leases in a page.', { ...count, minimum: 1, maximum: 1000, default: 100 }),
   leaseCursor: inQuery('cursor', 'The cursor of the previous page.'),
@@ -160,6 +164,8 @@ export const parameters = {
   startBase64: inQuery('startBase64', '`start` in standard base64.'),
   end: inQuery('end', 'The upper bound of the key range, exclusive.'),
   endBase64: inQuery('endBase64', '`end` in standard base64.'),
+  after: inQuery('after', 'Continues after this key, or after its folder, in the direction of the scan.'),
+  afterBase64: inQuery('afterBase64', '`after` in standard base64.'),
   limit: inQuery('limit', 'The maximum number of keys. An NDJSON scan is unlimited by default.', {
     type: 'integer',
     minimum: 1,

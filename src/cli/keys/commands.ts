@@ -30,6 +30,7 @@ function addPut(program: Command): void {
     .option('--ttl <time>', 'time to live: 1500ms, 60s, 1h30m, 1d, or seconds')
     .addOption(new Option('--keep-ttl', 'keep the expiry time of an existing key').conflicts('ttl'))
     .option('--lease <id>', 'delete the key when this lease ends')
+    .addOption(new Option('--keep-lease', 'keep an existing key attached to its lease').conflicts('lease'))
     .option('--if-match <etag>', 'write only if the key has this ETag; * if it exists', quotedETags)
     .option('--if-none-match <etag>', '* to write only if the key does not exist', quotedETags)
     .option('--content-type <type>', 'media type of the value (default: application/octet-stream)')
@@ -106,6 +107,16 @@ function addScan(program: Command): void {
     .option('-d, --delimiter <text>', 'list folders in place of their keys, as in --delimiter /')
     .option('--limit <count>', 'maximum number of keys', countNumber)
     .option('--reverse', 'list in descending order')
+    .option('--after <key>', 'continue after this key or folder')
+    .addOption(
+      new Option('--consistency <level>', 'snapshot lists one moment, and fails beyond 10,000 keys or 8 MiB').choices([
+        'linearizable',
+        'snapshot',
+      ]),
+    )
+    .addOption(
+      new Option('--marks', 'end with a line of JSON that holds the "ranges" for txn').conflicts('consistency'),
+    )
     .action(async (argument: string | undefined, flags: ScanFlags & PrefixOption) => {
       if (flags.values === true && flags.keysOnly === true) {
         program.error('flotilla: use either --values or --keys-only, not both');

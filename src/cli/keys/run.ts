@@ -1,6 +1,8 @@
 /** Runs the client commands. Results go to stdout; a failure is one line on stderr and an exit code. */
 import { isUtf8 } from 'node:buffer';
-import type { Entry, Key, ScanEntry, ScanFolder, ScanKey } from '../../client/connect.ts';
+import { rangesMax } from '../../api/limits.ts';
+import type { Entry, Key, PageOptions, ScanEntry, ScanFolder, ScanKey, Store } from '../../client/connect.ts';
+import { invalidArgument } from '../../client/flotilla-error.ts';
 import { exitCodes, line, print, printNotice, withStore, type ClientFlags } from '../session/session.ts';
 import { statusLines } from '../cluster/status-lines.ts';
 import { escapeField } from '../terminal/escape.ts';
@@ -9,6 +11,7 @@ export interface PutFlags extends ClientFlags {
   readonly ttl?: string;
   readonly keepTtl?: boolean;
   readonly lease?: string;
+  readonly keepLease?: boolean;
   readonly ifMatch?: string;
   readonly ifNoneMatch?: string;
   readonly contentType?: string;
@@ -25,12 +28,17 @@ export interface ScanFlags extends ClientFlags {
   readonly delimiter?: string;
   readonly limit?: number;
   readonly reverse?: boolean;
+  readonly after?: string;
+  readonly consistency?: 'linearizable' | 'snapshot';
+  readonly marks?: boolean;
 }
+
+const markedPageSize = 1000;
 
 export async function runPut(key: string, value: string, flags: PutFlags): Promise<void> {
   await withStore(flags, async (store) => {
-    const { ttl, keepTtl, lease, ifMatch, ifNoneMatch, contentType } = flags;
-    const options = definedOnly({ ttl, keepTtl, lease, ifMatch, ifNoneMatch, contentType });
+    const { ttl, keepTtl, lease, keepLease, ifMatch, ifNoneMatch, contentType } = flags;
+    const options = definedOnly({ ttl, keepTtl, lease, keepLease, ifMatch, ifNoneMatch, contentType });
     const bytes = value === '-' ? await readAll(process.stdin) : Buffer.from(value);
     const { revision, etag, created, expiresAt } = await store.set(key, bytes, options);
     if (flags.json === true) return print(line({ key, revision, etag, created, expiresAt }));
@@ -88,13 +96,43 @@ export async function runTouch(key: string, ttl: string, flags: ClientFlags): Pr
 
 export async function runScan(prefix: string | undefined, flags: ScanFlags): Promise<void> {
   await withStore(flags, async (store) => {
-    const { delimiter, limit, reverse } = flags;
+    const { delimiter, limit, reverse, after, consistency } = flags;
     const wanted = flags.keysOnly !== true && (flags.values === true || flags.json === true);
-    const options = definedOnly({ prefix: prefix === '' ? undefined : prefix, delimiter, limit, reverse });
+    const options = definedOnly({
+      prefix: prefix === '' ? undefined : prefix,
+      delimiter,
+      limit,
+      reverse,
+      after,
+      consistency,
+    });
+    if (flags.marks === true) return printMarked(store, { ...options, keysOnly: !wanted }, flags);
     for await (const entry of store.scan({ ...options, keysOnly: !wanted })) {
       if (!(await print(scanLine(entry, flags)))) return;
     }
   });
+}
+
+/** Lists page by page, and ends with the marks of all pages. */
+async function printMarked(
+  store: Store,
+  options: PageOptions & { keysOnly: boolean },
+  flags: ScanFlags,
+): Promise<void> {
+  const ranges: string[] = [];
+  let left = options.limit ?? Infinity;
+  let cursor: string | undefined;
+  do {
+    const page = await store.page({ ...options, limit: Math.min(left, markedPageSize), cursor, marks: true });
+    ranges.push(...(page.marks ?? []));
+    if (ranges.length > rangesMax) {
+      throw invalidArgument(`The listing needs more than the ${rangesMax} marks that a transaction takes. Narrow it.`);
+    }
+    for (const entry of page.entries) if (!(await print(scanLine(entry, flags)))) return;
+    left -= page.entries.length;
+    cursor = page.cursor;
+  } while (cursor !== undefined && left > 0);
+  await print(line({ ranges }));
 }
 
 export async function runStatus(flags: ClientFlags): Promise<void> {

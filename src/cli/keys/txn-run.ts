@@ -55,13 +55,30 @@ function parseTransaction(text: string): Transaction {
   }
   if (!isRecord(json)) throw invalidArgument('The transaction must be an object with compare, then and else.');
   // The client ignores some unknown properties. Here a misspelled "compare" would make the writes unconditional.
-  const unknown = Object.keys(json).find((name) => !['compare', 'then', 'else'].includes(name));
-  if (unknown !== undefined) throw invalidArgument(`Unknown field "${unknown}". Use compare, then and else.`);
+  const unknown = Object.keys(json).find((name) => !['compare', 'ranges', 'then', 'else'].includes(name));
+  if (unknown !== undefined) throw invalidArgument(`Unknown field "${unknown}". Use compare, ranges, then and else.`);
+  const { ranges = [] } = json;
+  if (!Array.isArray(ranges) || ranges.some((mark) => typeof mark !== 'string')) {
+    throw invalidArgument('ranges must be an array of marks, as printed by "flotilla scan --marks".');
+  }
   const lists = Object.entries(json).map(([name, list]) => [name, Array.isArray(list) ? list.map(convert) : list]);
   return Object.fromEntries(lists) as Transaction;
 }
 
-const itemFields = ['op', 'key', 'value', 'ttl', 'keepTtl', 'contentType', 'lease', 'by', 'exists', 'etag', 'revision'];
+const itemFields = [
+  'op',
+  'key',
+  'value',
+  'ttl',
+  'keepTtl',
+  'contentType',
+  'lease',
+  'keepLease',
+  'by',
+  'exists',
+  'etag',
+  'revision',
+];
 
 function convert(item: unknown): unknown {
   if (!isRecord(item)) return item;

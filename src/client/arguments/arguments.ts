@@ -81,7 +81,8 @@ const lease = hinted(
   ),
   hints.lease,
 );
-const noLease = unsupported(lease, 'only a put can attach a key to a lease');
+const onlyPut = 'only a put can attach a key to a lease';
+const noLease = { lease: unsupported(lease, onlyPut), keepLease: unsupported(flag(), onlyPut) };
 const etag = (...aliases: string[]) =>
   rule('an ETag, or null for an absent key', (value) => value === null || typeof value === 'string', ...aliases);
 const ifMatch = hinted(etag('etag', 'cas', 'revision', 'version', 'prevIndex'), hints.ifMatch);
@@ -109,8 +110,9 @@ const write = { ...change, idempotencyKey };
 const conditions = { ifMatch, ifNoneMatch } satisfies Rules<Options.Conditions>;
 const stored = {
   ttl,
-  keepTtl: hinted(flag('preserveTtl', 'preserveExpiry'), hints.keepTtl),
+  keepTtl: flag('preserveTtl', 'preserveExpiry'),
   lease,
+  keepLease: flag('preserveLease', 'ignoreLease'),
   contentType: text('mimeType'),
 };
 const read = {
@@ -119,6 +121,23 @@ const read = {
   maxStalenessMs: hinted(number('maxStale', 'maxStalenessSeconds'), hints.staleness),
   fallback: oneOf(['stale']),
 } satisfies Rules<Options.GetOptions>;
+const listed = {
+  prefix,
+  delimiter: bytes('separator'),
+  start: hinted(bytes('gte', 'startKey', 'min'), hints.start),
+  end: hinted(bytes('lt', 'before', 'rangeEnd'), hints.end),
+  after: hinted(bytes('startAfter'), hints.after),
+  limit: hinted(number('count', 'take', 'maxKeys'), hints.limit),
+  reverse: hinted(flag('reversed', 'desc', 'descending', 'order', 'sortOrder'), hints.reverse),
+  keysOnly: hinted(flag('onlyKeys'), hints.keysOnly),
+  metadata: flag(),
+  // `stale` comes from an options object that is shared with a get. A linearizable scan satisfies it.
+  consistency: hinted(
+    rule('"linearizable" or "snapshot"', (value) => value === 'snapshot' || read.consistency.accepts(value)),
+    hints.snapshot,
+  ),
+};
+const pageSize = number('batchSize');
 const watched = { ...call, prefix, key: bytes() } satisfies Rules<WatchCursorOptions>;
 
 const waiting = {
@@ -173,6 +192,12 @@ export const optionCheckers = {
     idempotencyKey: unsupported(idempotencyKey, 'each attempt is a different write'),
   }),
   txSet: optionsOf<Options.TxSetOptions>('tx.set', { ...stored, ...noConditions('read the key with tx.get') }),
+  txIncrement: optionsOf<Options.TxIncrementOptions>('tx.increment', {
+    by,
+    ttl,
+    ...noLease,
+    ...noConditions('read the key with tx.get'),
+  }),
   set: optionsOf<Options.SetOptions>('set', { ...stored, ...conditions, ...write }),
   setJson: optionsOf<Options.SetOptions>('setJson', { ...stored, ...conditions, ...write }),
   delete: optionsOf<Options.WriteOptions>('delete', {
@@ -181,7 +206,7 @@ export const optionCheckers = {
     // Any other value comes from an options object that is shared with a scan.
     prefix: { ...unsupported(text('recursive', 'recurse'), 'call deletePrefix'), accepts: (value) => value !== true },
   }),
-  increment: optionsOf<Options.IncrementOptions>('increment', { by, ttl, lease: noLease, ...conditions, ...write }),
+  increment: optionsOf<Options.IncrementOptions>('increment', { by, ttl, ...noLease, ...conditions, ...write }),
   touch: optionsOf<Options.WriteOptions>('touch', { ...conditions, ...write }),
   update: optionsOf<Options.UpdateOptions>('update', {
     ...stored,
@@ -205,17 +230,24 @@ export const optionCheckers = {
     ...noConditions('use compare'),
     lease: unsupported(lease, 'set it on each put'),
   }),
-  scan: optionsOf<Options.FolderScanOptions & { keysOnly: boolean }>('scan', {
-    prefix,
-    delimiter: bytes('separator'),
-    start: hinted(bytes('gte', 'startKey', 'min'), hints.start),
-    end: hinted(bytes('lt', 'before', 'rangeEnd'), hints.end),
-    limit: hinted(number('count', 'take', 'maxKeys'), hints.limit),
-    reverse: hinted(flag('reversed', 'desc', 'descending', 'order', 'sortOrder'), hints.reverse),
-    keysOnly: hinted(flag('onlyKeys'), hints.keysOnly),
-    metadata: flag(),
-    pageSize: number('batchSize'),
+  scan: optionsOf<Options.FolderScanOptions & { keysOnly: boolean }>('scan', { ...listed, pageSize, ...call }),
+  page: optionsOf<Options.PageOptions>('page', {
+    ...listed,
+    after: bytes('startAfter'),
+    limit: number('count', 'take', 'maxKeys', 'pageSize', 'perPage', 'size', 'first'),
+    cursor: hinted(
+      rule('a string', (value) => value === null || typeof value === 'string', 'pageToken', 'continuationToken'),
+      hints.cursor,
+    ),
+    marks: flag(),
     ...call,
+  }),
+  txScan: optionsOf<Options.TxScanOptions>('tx.scan', {
+    ...listed,
+    pageSize,
+    consistency: unsupported(text('snapshot'), 'the commit checks that all reads show one moment'),
+    timeoutMs: misplaced(timeoutMs, 'pass it to transaction()'),
+    signal: misplaced(signal, 'pass it to transaction()'),
   }),
   watch: optionsOf<InitialWatchOptions>('watch', {
     ...watched,
@@ -307,8 +339,8 @@ function operationsOf(method: string, conditionRules: Rules<Options.Conditions>)
     get: { op, key },
     put: { op, key, value: required(bytes()), ...stored, ...conditionRules },
     delete: { op, key, ...conditionRules },
-    increment: { op, key, by, ttl, lease: noLease, ...conditionRules },
-    touch: { op, key, ttl: required(ttl), lease: noLease, ...conditionRules },
+    increment: { op, key, by, ttl, ...noLease, ...conditionRules },
+    touch: { op, key, ttl: required(ttl), lease: noLease.lease, ...conditionRules },
   };
   return new Map(
     Object.entries(tables).map(([name, rules]) => [name, new OptionChecker(`a ${method} operation "${name}"`, rules)]),
@@ -334,6 +366,7 @@ const secondArgument = (base: Rule) => misplaced(base, 'pass it in the second ar
 export const partCheckers = {
   transaction: new OptionChecker('the transaction', {
     compare: list('if', 'when', 'check', 'checks', 'condition', 'conditions', 'comparisons'),
+    ranges: list('marks', 'mark'),
     then: list('success', 'ops', 'operations'),
     else: list('failure', 'otherwise'),
     timeoutMs: secondArgument(timeoutMs),
@@ -384,8 +417,12 @@ export function withPrefix<Type extends object>(
 }
 
 /** The same for `increment(key, options)` and `increment(key, by, options)`. */
-export function withAmount(first: unknown, second: unknown): Options.IncrementOptions {
-  return merged(optionCheckers.increment, typeof first === 'object' ? undefined : 'by', first, second);
+export function withAmount(
+  first: unknown,
+  second: unknown,
+  checker = optionCheckers.increment,
+): Options.IncrementOptions {
+  return merged(checker, typeof first === 'object' ? undefined : 'by', first, second);
 }
 
 /** `name` is the option that `first` stands for, or undefined if `first` holds the options. */

@@ -32,9 +32,6 @@ export const hints = {
       instead('expires expiry expiration', `Use ttl. It is a duration, not a point in time. ${ttlUsage}`),
     ],
   },
-  keepTtl: {
-    lookalikes: [instead('ignoreLease', 'Pass the lease again as lease: a put without it detaches the key.')],
-  },
   lease: { usage: 'It takes a lease from store.lease(), or its id.' },
   ifMatch: {
     usage: etagUsage,
@@ -58,13 +55,14 @@ export const hints = {
     ],
   },
   prefix: { usage: 'It is the text that the keys begin with, and has no wildcards.' },
-  start: {
-    usage: bounds,
-    lookalikes: [
-      instead('gt', exclusiveStart),
-      instead('after startAfter', (_, { reverse }) => (reverse === true ? `Use end. ${bounds}` : exclusiveStart)),
-      instead('cursor', 'A scan fetches its pages by itself. To resume after a key, use start: key + "\\0".'),
-    ],
+  snapshot: { lookalikes: [instead('snapshot atomic consistent', 'Use consistency: "snapshot" for true.')] },
+  start: { usage: bounds, lookalikes: [instead('gt', exclusiveStart)] },
+  after: {
+    lookalikes: [instead('cursor', 'Call page, which takes and returns a cursor. A scan resumes with after: key.')],
+  },
+  cursor: {
+    usage: 'It takes the cursor of the previous page.',
+    lookalikes: [instead('offset skip page', 'Pages have no numbers. Pass the cursor of the previous page as cursor.')],
   },
   end: {
     usage: bounds,

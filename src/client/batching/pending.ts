@@ -75,7 +75,7 @@ export class Pending {
 
   /** How many operations it counts as in a shared request. */
   get size(): number {
-    return this.operation.op === 'txn' ? this.operation.keys.length : 1;
+    return this.operation.op === 'txn' ? this.operation.keys.length + this.operation.ranges : 1;
   }
 
   get bytes(): number {

@@ -1,6 +1,6 @@
 /**
- * Limits how many transactions across partitions a store has in flight on one key. They lock it one after another, so
- * more would only wait at the leader until it refuses them. The others wait here, at no cost to the cluster.
+ * Limits how many transactions across partitions or with ranges a store has in flight on one key. They lock it one after
+ * another, so more would only wait at the leader until it refuses them. The others wait here, at no cost to the cluster.
  *
  * A transaction waits at most once, for one of its keys, and holds nothing meanwhile. So there is no deadlock.
  * Transactions share a gate only if they involve the same partitions, so an unavailable one delays no others.
@@ -16,7 +16,7 @@ import type { WriteSettings } from '../calls/sender.ts';
 import type { PreparedTransaction } from '../transactions/txn.ts';
 import { WaitQueue } from './wait-queue.ts';
 
-type Gated = Pick<PreparedTransaction, 'keys' | 'writes'>;
+type Gated = Pick<PreparedTransaction, 'keys' | 'writes'> & { readonly ranges?: number };
 type Send<Result> = (settings: WriteSettings) => Promise<Result>;
 
 /** It exists only while transactions on its key are in flight. */
@@ -42,7 +42,7 @@ export class TransactionGates {
   }
 
   run<Result>(transaction: Gated, settings: WriteSettings, send: Send<Result>): Promise<Result> {
-    const partitions = this.#spanOf(transaction.keys);
+    const partitions = this.#spanOf(transaction.keys) ?? ((transaction.ranges ?? 0) > 0 ? 'ranges' : undefined);
     if (partitions === undefined) return send(settings);
     const names = [...new Set(transaction.keys.map((key) => `${partitions} ${key.toString('latin1')}`))];
     const full = names.map((name) => this.#gates.get(name)).find((gate) => (gate?.inFlight ?? 0) >= inFlightMax);

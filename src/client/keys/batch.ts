@@ -3,6 +3,7 @@ import type { Problem } from '../../api/errors.ts';
 import type { Documented } from '../../api/schemas.ts';
 import { parseSessionKey } from '../../api/session-keys.ts';
 import { abortedRefusal } from '../calls/abort.ts';
+import { explainOldNode } from '../calls/old-nodes.ts';
 import { closedRefusal, jsonOf, parseJson, refusalOf } from '../calls/responses.ts';
 import type { Caller, CallPolicy } from '../calls/caller.ts';
 import { FlotillaError, invalidArgument } from '../flotilla-error.ts';
@@ -53,7 +54,7 @@ export async function runBatch(
     if (results.length === 0) jsonOf(response, 'unknown');
     resent = response.resent === true;
   } catch (error) {
-    if (results.length === 0 || !(error instanceof FlotillaError)) throw error;
+    if (results.length === 0 || !(error instanceof FlotillaError)) explainOldNode(error);
     // Safety: an earlier response has applied writes, so the batch must not fail as `not_applied`.
     if (error.code === 'aborted') throw labelledError(abortedRefusal(writing.signal as AbortSignal), writing, true);
     if (error.code === 'closed') throw labelledError(closedRefusal, writing, true);
@@ -82,7 +83,9 @@ export async function runOperation(
   const route = isFromBatch(writing)
     ? { path: '/v1/batch', body: Buffer.from(JSON.stringify({ ops })), problemIn: undecidedProblem }
     : { path: '/v1/txn', body: Buffer.from(JSON.stringify({ then: ops })) };
-  const response = await caller.call({ method: 'POST', key: keyBytes(operation.key), headers, ...route, ...writing });
+  const response = await caller
+    .call({ method: 'POST', key: keyBytes(operation.key), headers, ...route, ...writing })
+    .catch(explainOldNode);
   const { results } = jsonOf(response, 'unknown') as BatchBody;
   const result = resultOf(operation, results[0] as JsonResult, writing, response.resent === true);
   if (result.type === 'failed') throw result.error;
@@ -117,14 +120,15 @@ export function operationInJson(operation: KeyOperation): object {
     by: op === 'increment' ? amountText(operation.by) : undefined,
     value: typeof value === 'string' ? value : undefined,
     valueBase64: typeof value === 'string' ? undefined : value?.toString('base64'),
-    // Older nodes reject the field, even if it is false.
+    // Older nodes reject these two fields, even if they are false.
+    keepLease: put?.keepLease === true ? true : undefined,
     keepTtl: put?.keepTtl === true ? true : undefined,
     lease: put?.lease,
     contentType: put?.contentType,
   };
 }
 
-function amountText(by: number | bigint = 1): string {
+export function amountText(by: number | bigint = 1): string {
   if (typeof by === 'bigint' ? BigInt.asIntN(64, by) === by : Number.isSafeInteger(by)) return String(by);
   throw invalidArgument('by must be a safe integer, or a bigint from -(2^63) to 2^63 - 1.');
 }

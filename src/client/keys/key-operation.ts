@@ -19,6 +19,7 @@ interface Put extends Write {
   readonly ttl?: Ttl | undefined;
   readonly keepTtl?: boolean | undefined;
   readonly lease?: string | undefined;
+  readonly keepLease?: boolean | undefined;
   readonly contentType?: string | undefined;
 }
 
@@ -70,9 +71,10 @@ function keyOperationOf(operation: BatchOperation, keys: KeySpace): KeyOperation
 }
 
 export function putOf(key: Key, value: Value, options: SetOptions, contentType = options.contentType): Put {
-  const { ttl, keepTtl } = options;
+  const { ttl, keepTtl, keepLease } = options;
   if (keepTtl === true && ttl !== undefined) throw invalidArgument('Pass either ttl or keepTtl, not both.');
   const lease = leaseIdOf(options.lease);
+  if (keepLease === true && lease !== undefined) throw invalidArgument('Pass either lease or keepLease, not both.');
   return {
     op: 'put',
     key,
@@ -80,6 +82,7 @@ export function putOf(key: Key, value: Value, options: SetOptions, contentType =
     ttl,
     keepTtl,
     lease,
+    keepLease,
     contentType,
     ifMatch: match(options),
     ifNoneMatch: noneMatch(options),

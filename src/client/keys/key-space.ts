@@ -65,15 +65,20 @@ export class KeySpace {
         for (;;) {
           const step = await source.next();
           if (step.done === true || !('key' in step.value)) return step;
-          const name = bytesOf(step.value.key as Key, 'key').subarray(this.#prefix.length);
-          if (name.length === 0) continue;
-          const keyText = name.toString();
-          return { done: false, value: { ...step.value, key: isUtf8(name) ? keyText : name, keyText } };
+          const value = this.stripItem(step.value as Item & { readonly key: Key });
+          if (value.key.length > 0) return { done: false, value };
         }
       },
       return: async () => (await source.return?.()) ?? { done: true, value: undefined },
     };
     return stripped;
+  }
+
+  stripItem<Item extends { readonly key: Key }>(item: Item): Item {
+    if (this === KeySpace.root) return item;
+    const name = bytesOf(item.key, 'key').subarray(this.#prefix.length);
+    const keyText = name.toString();
+    return { ...item, key: isUtf8(name) ? keyText : name, keyText };
   }
 
   #join(key: Key, what: string): Key {

@@ -96,8 +96,10 @@ function canShare(operation: Write): boolean {
   return value.length <= clientLimits.sharedValueBytesMax && (contentType === undefined || plainText.test(contentType));
 }
 
-function canShareTransaction({ reads, keys, body }: PreparedTransaction): boolean {
-  return !reads && keys.length <= clientLimits.sharedCallsMax && body.length <= clientLimits.sharedValueBytesMax;
+function canShareTransaction({ reads, keys, ranges, body }: PreparedTransaction): boolean {
+  return (
+    !reads && keys.length + ranges <= clientLimits.sharedCallsMax && body.length <= clientLimits.sharedValueBytesMax
+  );
 }
 
 const plainText = /^[!-~](?:[ -~]*[!-~])?$/;

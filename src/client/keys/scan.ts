@@ -1,65 +1,112 @@
 /** Fetches the pages of a scan, each when the consumer has finished the previous one. */
 import type { ResponseBody } from '../../api/schemas.ts';
+import { prefixEnd } from '../../base/bytes.ts';
 import { abortedRefusal } from '../calls/abort.ts';
+import { explainOldNode } from '../calls/old-nodes.ts';
 import { jsonOf } from '../calls/responses.ts';
-import type { Caller, CallLimits } from '../calls/caller.ts';
+import type { Caller, CallLimits, CallResult } from '../calls/caller.ts';
 import { FlotillaError, invalidArgument } from '../flotilla-error.ts';
 import { clientLimits } from '../limits.ts';
-import type { Key, ScanEntry, ScanFolder, ScanKey, ScanOptions } from '../options.ts';
+import type { KeyRange } from './key-range.ts';
+import type { ScanEntry, ScanFolder, ScanKey, ScanOptions } from '../options.ts';
 import { bytesOf, jsonBytes } from '../calls/request-parts.ts';
 import { keyOf, valueOf } from './values.ts';
 
 type JsonPage = ResponseBody<'scan'>;
 type JsonItem = JsonPage['items'][number];
-type Options = ScanOptions & { readonly keysOnly?: boolean; readonly delimiter?: Key };
-type Item = ScanKey | ScanEntry | ScanFolder;
+
+/** Without `after`, which `withoutAfter` has replaced. */
+export type Listing = ScanOptions & KeyRange & { readonly keysOnly?: boolean };
+export type ScanItem = ScanKey | ScanEntry | ScanFolder;
+
+export interface PageRequest {
+  readonly limit: number;
+  readonly cursor?: string | undefined;
+  readonly mark?: boolean;
+}
+
+export interface FetchedPage {
+  readonly items: readonly ScanItem[];
+  /** The node's cursor. Undefined after the last page. */
+  readonly cursor: string | undefined;
+  readonly mark: string | undefined;
+}
 
 export async function* scanPages(
   caller: Caller,
-  options: Options,
+  options: Listing,
   limits: CallLimits,
-): AsyncGenerator<Item, void, undefined> {
-  const { limit = Infinity } = options;
-  const query = rangeQuery(options);
+): AsyncGenerator<ScanItem, void, undefined> {
   const pageSize = checkedPageSize(options);
-  let left = limit;
+  let left = options.limit ?? Infinity;
   let cursor: string | undefined;
   while (left > 0) {
-    query.set('limit', String(Math.min(left, pageSize)));
-    if (cursor !== undefined) query.set('cursor', cursor);
-    const response = await caller
-      .call({ method: 'GET', path: `/v1/kv?${query.toString()}`, ...limits })
-      .catch(explainOldNode);
-    const page = jsonOf(response, 'not_applied') as JsonPage;
-    const items = itemsOf(page, options);
+    const page = await fetchPage(caller, options, { limit: Math.min(left, pageSize), cursor }, limits);
+    const { items } = page;
+    cursor = page.cursor;
+    // Safety: a second page would show another moment.
+    if (options.consistency === 'snapshot' && cursor !== undefined && items.length < left) {
+      throw snapshotTooLarge(items.length);
+    }
     for (const item of items.slice(0, left)) {
       if (limits.signal?.aborted === true) throw new FlotillaError(abortedRefusal(limits.signal));
       yield item;
     }
     left -= items.length;
-    cursor = page.cursor;
     if (cursor === undefined) return;
   }
 }
 
-/** A node of an earlier version names the query parameter that it does not know. */
-function explainOldNode(error: unknown): never {
-  const unknown = error instanceof FlotillaError && /query parameter "(delimiter|metadata)/.exec(error.message)?.[1];
-  if (typeof unknown !== 'string') throw error;
-  const detail =
-    unknown === 'delimiter'
-      ? 'The node runs an older version that cannot list folders. Upgrade it, or scan without a delimiter.'
-      : 'The node runs an older version whose scans have no metadata. Upgrade it, or read the keys with getMany.';
-  throw new FlotillaError({
-    code: 'feature_not_enabled',
-    detail,
-    outcome: 'not_applied',
-    retryable: false,
-    cause: error,
-  });
+/** Sends one request. Keys are stored keys. */
+export async function fetchPage(
+  caller: Caller,
+  options: Listing,
+  request: PageRequest,
+  limits: CallLimits,
+): Promise<FetchedPage> {
+  const query = rangeQuery(options);
+  query.set('limit', String(request.limit));
+  if (request.cursor !== undefined) query.set('cursor', request.cursor);
+  if (request.mark === true) query.set('mark', 'true');
+  let response: CallResult;
+  try {
+    response = await caller.call({ method: 'GET', path: `/v1/kv?${query.toString()}`, ...limits });
+  } catch (error) {
+    const shorter = withShorterBound(options, error);
+    return shorter === undefined ? explainOldNode(error) : fetchPage(caller, shorter, request, limits);
+  }
+  const page = jsonOf(response, 'not_applied') as JsonPage;
+  if (request.mark === true && page.mark === undefined) {
+    const detail = 'The scan returned no mark. Check that no proxy drops the query parameter "mark".';
+    throw new FlotillaError({ code: 'unexpected_answer', detail, outcome: 'not_applied', retryable: false });
+  }
+  return { items: itemsOf(page, options), cursor: page.cursor, mark: page.mark };
 }
 
-function rangeQuery(options: Options): URLSearchParams {
+export function snapshotTooLarge(items: number): FlotillaError {
+  const detail =
+    `A snapshot is a single page, and this one ended after ${items} items with more to follow. ` +
+    'Narrow the range, set a limit, or list only the keys.';
+  return new FlotillaError({ code: 'value_too_large', detail, outcome: 'not_applied', retryable: false });
+}
+
+/**
+ * The bound after a key of the greatest allowed length is one byte too long for a node. No key lies between it and the
+ * end of that key's prefix, which therefore selects the same keys. Undefined for any other error.
+ */
+function withShorterBound(options: Listing, error: unknown): Listing | undefined {
+  if (!(error instanceof FlotillaError) || error.code !== 'invalid_key') return undefined;
+  const [, name, bytesMax] = /^(start|end) has \d+ bytes; at most (\d+)/.exec(error.detail) ?? [];
+  if (name !== 'start' && name !== 'end') return undefined;
+  const { [name]: given = '', ...unbounded } = options;
+  const bound = bytesOf(given, name);
+  if (bound.length !== Number(bytesMax) + 1 || bound.at(-1) !== 0) return undefined;
+  const next = prefixEnd(bound.subarray(0, -1));
+  if (next !== undefined) return { ...options, [name]: next };
+  return name === 'end' ? unbounded : { ...unbounded, end: '' };
+}
+
+function rangeQuery(options: Listing): URLSearchParams {
   const { prefix, start, end, delimiter, reverse = false, keysOnly = false, metadata = false } = options;
   const query = new URLSearchParams();
   for (const [name, key] of Object.entries({ prefix, start, end, delimiter })) {
@@ -69,12 +116,14 @@ function rangeQuery(options: Options): URLSearchParams {
   if (reverse) query.set('reverse', 'true');
   if (keysOnly) query.set('keys_only', 'true');
   if (metadata) query.set('metadata', 'true');
+  if (options.consistency === 'snapshot') query.set('consistency', 'snapshot');
   return query;
 }
 
-function checkedPageSize({ pageSize, limit = 1, keysOnly = false }: Options): number {
+export function checkedPageSize({ pageSize, limit = 1, keysOnly = false, consistency }: Listing): number {
   const { pageSizeDefault, keysPageSizeDefault, pageSizeMax } = clientLimits;
-  const size = pageSize ?? (keysOnly ? keysPageSizeDefault : pageSizeDefault);
+  const size =
+    pageSize ?? (consistency === 'snapshot' ? pageSizeMax : keysOnly ? keysPageSizeDefault : pageSizeDefault);
   if (!Number.isInteger(size) || size < 1 || size > pageSizeMax) {
     throw invalidArgument(`pageSize must be an integer from 1 to ${pageSizeMax}.`);
   }
@@ -83,7 +132,7 @@ function checkedPageSize({ pageSize, limit = 1, keysOnly = false }: Options): nu
 }
 
 /** A page lists its keys and its folders separately. This merges them in key order. */
-function itemsOf({ items, prefixes = [] }: JsonPage, options: Options): Item[] {
+function itemsOf({ items, prefixes = [] }: JsonPage, options: Listing): ScanItem[] {
   const { reverse = false } = options;
   const entries = items.map((item) => entryOf(item, options));
   if (prefixes.length === 0) return entries;
@@ -96,7 +145,7 @@ function itemsOf({ items, prefixes = [] }: JsonPage, options: Options): Item[] {
     .map(({ item }) => item);
 }
 
-function entryOf(item: JsonItem, { keysOnly = false, metadata = false }: Options): ScanKey | ScanEntry {
+function entryOf(item: JsonItem, { keysOnly = false, metadata = false }: Listing): ScanKey | ScanEntry {
   const { revision, etag, contentType = 'application/octet-stream', ttlMs, leased = false } = item;
   const expiresAt = item.expiresAt === undefined ? undefined : new Date(item.expiresAt);
   const plain: ScanKey = { ...keyOf(item), revision, etag, expiresAt };

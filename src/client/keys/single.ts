@@ -1,5 +1,6 @@
 /** Sends one operation in a request of its own, with redirects and retries. */
 import type { ResponseBody } from '../../api/schemas.ts';
+import { explainOldNode } from '../calls/old-nodes.ts';
 import { dateHeader, jsonOf, numberHeader } from '../calls/responses.ts';
 import { isFromBatch, runOperation } from './batch.ts';
 import type { Call, Caller, CallPolicy } from '../calls/caller.ts';
@@ -30,8 +31,11 @@ export async function sendSingle(caller: Caller, operation: KeyOperation, policy
   const ttlQuery = operation.ttl === undefined ? '' : `?ttl=${encodeURIComponent(ttlText(operation.ttl))}`;
   let query = operation.keepTtl === true ? '?keep_ttl=true' : ttlQuery;
   if (operation.lease !== undefined) query += `${query === '' ? '?' : '&'}lease=${encodeURIComponent(operation.lease)}`;
+  if (operation.keepLease === true) query += `${query === '' ? '?' : '&'}keep_lease=true`;
   const body = bytesOf(operation.value, 'value');
-  const response = await caller.call({ method: 'PUT', path: path + query, key, headers, body, ...policy });
+  const response = await caller
+    .call({ method: 'PUT', path: path + query, key, headers, body, ...policy })
+    .catch(explainOldNode);
   const { revision, created, expiresAt } = jsonOf(response, 'unknown') as ResponseBody<'putResult'>;
   const expiry = expiresAt === undefined ? undefined : new Date(expiresAt);
   return { type: 'put', revision, etag: response.headers.etag ?? '', created, expiresAt: expiry };

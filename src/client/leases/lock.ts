@@ -65,8 +65,8 @@ export class Lock implements AsyncDisposable {
   /** Like `store.set`, but fails with `lock_lost` unless the lock is held when the write is applied. */
   async set(key: Key, value: Value, options: FencedSetOptions = {}): Promise<SetResult> {
     optionCheckers.fencedSet.check(options);
-    const { ttl, keepTtl, contentType, lease } = options;
-    const put = { op: 'put', key, value, ttl, keepTtl, contentType, lease };
+    const { ttl, keepTtl, contentType, lease, keepLease } = options;
+    const put = { op: 'put', key, value, ttl, keepTtl, contentType, lease, keepLease };
     const { results } = await this.#fenced({ then: [put] } as Transaction, options);
     const { revision, etag, created, expiresAt } = results[0] as SetResult;
     return { revision, etag, created, expiresAt };

@@ -1,9 +1,9 @@
 /** The deadline, the turns and the backoff of a call that starts over after a conflict: `update` and `transaction`. */
 import { performance } from 'node:perf_hooks';
-import { quoteKey } from '../../base/quote-key.ts';
 import { onAbort } from '../calls/abort.ts';
 import type { CallLimits } from '../calls/caller.ts';
 import { FlotillaError } from '../flotilla-error.ts';
+import { isRangeName, quoteName } from './key-names.ts';
 import type { KeyTurns, Ticket } from './key-turns.ts';
 import { clientLimits } from '../limits.ts';
 
@@ -15,12 +15,14 @@ export interface ConflictRetriesOptions {
   readonly turns: KeyTurns;
 }
 
-/** Keys are named as in `KeyTurns`. */
+/** Keys and ranges are named as in `key-names.ts`. */
 export interface Conflict {
-  /** The keys that the attempt read. */
+  /** The keys and ranges that the attempt read. */
   readonly read: readonly string[];
   /** Those that are known to have changed, or else all of them. */
   readonly suspects: readonly string[];
+  /** The next attempt also takes its turn on these. */
+  readonly shared?: readonly string[];
   /** The cluster's error, if it gave one for a locked key. */
   readonly cause?: FlotillaError | undefined;
 }
@@ -116,7 +118,8 @@ export class ConflictRetries {
 
     const [lost, written] = [this.#ticket, this.#written];
     // A key that calls only read needs no queue.
-    const names = [...new Set([...written, ...conflict.read.filter((name) => turns.hasQueue(name))])];
+    const queued = conflict.read.filter((name) => turns.hasQueue(name));
+    const names = [...new Set([...written, ...queued, ...(conflict.shared ?? [])])];
     this.#ticket = this.#waiting = this.#writeAtMs = undefined;
     this.#written = [];
     // Joining before leaving keeps a queue, and its count of losses, alive.
@@ -205,10 +208,13 @@ export class ConflictRetries {
   }
 
   #outOfTime(cause = this.#obstacle?.cause): FlotillaError {
-    const suspects = this.#obstacle?.suspects ?? [];
-    const keys = suspects.slice(0, keysShownMax).map((name) => quoteKey(Buffer.from(name, 'latin1')));
+    const suspects = [...new Set(this.#obstacle?.suspects)];
+    const keys = suspects.slice(0, keysShownMax).map((name, at) => {
+      const kind = isRangeName(name) ? 'the range ' : at === 0 ? 'the key ' : '';
+      return kind + quoteName(name);
+    });
     const more = suspects.length > keysShownMax ? ` or ${suspects.length - keysShownMax} more` : '';
-    const place = keys.length === 0 || cause?.code === 'txn_conflict' ? '' : `, on the key ${keys.join(' or ')}${more}`;
+    const place = keys.length === 0 || cause?.code === 'txn_conflict' ? '' : `, on ${keys.join(' or ')}${more}`;
     const reason =
       this.#conflicts === 0 && this.#obstacle !== undefined
         ? `It was queued after conflicting calls of this store${place}.`

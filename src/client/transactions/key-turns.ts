@@ -1,13 +1,14 @@
 /**
- * Lets the updates and transactions of one store take turns on a contended key. Of the attempts that read the same
+ * Lets the updates and transactions of one store take turns on a contended key or range. Of the attempts that read the same
  * version only one can succeed, so running them together wastes all the others.
  *
  * Turns affect only progress: the cluster still checks every write. They cannot deadlock. A ticket joins all its queues
- * at once, so the queues agree on the order of tickets, and a turn that takes too long lets everything after it run.
+ * at once, so the queues agree on the order of tickets, and a turn that takes too long ends by itself.
  */
 import { performance } from 'node:perf_hooks';
+import { isRangeName } from './key-names.ts';
 
-/** Keys are named by their stored bytes in Latin-1. */
+/** Keys and ranges are named as in `key-names.ts`. */
 export interface TicketRequest {
   readonly names: readonly string[];
   /** The call has already lost an attempt. A call on its first attempt may turn out only to read the keys. */
@@ -119,7 +120,10 @@ export class KeyTurns {
   #maybeGrant(ticket: Ticket | undefined): void {
     if (ticket?.state !== 'waiting' || !ticket.queues.every((queue) => firstOf(queue) === ticket)) return;
     ticket.state = 'holding';
-    ticket.timer = setTimeout(() => this.#end(ticketsOf(ticket.queues)), turnMsOf(ticket));
+    ticket.timer = setTimeout(
+      () => this.#end([ticket, ...ticketsOf(ticket.queues).filter(skipsSlowTurn)]),
+      turnMsOf(ticket),
+    );
     ticket.wake();
   }
 
@@ -142,6 +146,14 @@ export class KeyTurns {
 function turnMsOf({ isRetry, queues }: Ticket): number {
   if (isRetry) return turnMsMax;
   return Math.min(turnMsMax, Math.max(turnMsMin, ...queues.map(({ attemptMs }) => 4 * attemptMs)));
+}
+
+/**
+ * A turn that takes too long lets everything after it run, except the calls that have already lost on a range. Their
+ * scans cost so much more than gets that they would make the next turn too long as well.
+ */
+function skipsSlowTurn({ isRetry, names }: Ticket): boolean {
+  return !isRetry || !names.some(isRangeName);
 }
 
 function firstOf(queue: Queue | undefined): Ticket | undefined {

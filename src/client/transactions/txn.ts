@@ -1,5 +1,7 @@
 /** Transactions: comparisons and two lists of operations, applied atomically. */
+import { rangesMax } from '../../api/limits.ts';
 import type { ResponseBody } from '../../api/schemas.ts';
+import { explainOldNode } from '../calls/old-nodes.ts';
 import { jsonOf } from '../calls/responses.ts';
 import { partCheckers } from '../arguments/arguments.ts';
 import { operationInJson, resultOf, type JsonResult } from '../keys/batch.ts';
@@ -19,6 +21,8 @@ export interface PreparedTransaction {
   readonly body: Buffer;
   readonly onSuccess: readonly KeyOperation[];
   readonly onFailure: readonly KeyOperation[];
+  /** The number of marks. With any, it locks its keys even if they share a partition. */
+  readonly ranges: number;
   readonly reads: boolean;
   readonly writes: boolean;
 }
@@ -47,8 +51,11 @@ export function prepareTransaction(transaction: Transaction, keys: KeySpace, fen
     comparisons.push(checkedComparison(fence, KeySpace.root));
     onFailure.push({ op: 'get', key: fence.key });
   }
+  const ranges = checkedRanges(transaction);
   const json = {
     compare: comparisons.map((comparison) => comparison.json),
+    // Older nodes reject the field, even if it is empty.
+    ranges: ranges.length === 0 ? undefined : ranges,
     then: onSuccess.map(operationInJson),
     else: onFailure.map(operationInJson),
   };
@@ -60,6 +67,7 @@ export function prepareTransaction(transaction: Transaction, keys: KeySpace, fen
     body: Buffer.from(JSON.stringify(json)),
     onSuccess,
     onFailure,
+    ranges: ranges.length,
     reads: operations.some(({ op }) => op === 'get'),
     writes: operations.some(({ op }) => op !== 'get'),
   };
@@ -78,7 +86,7 @@ export async function sendTransaction(
 ): Promise<TxnResult> {
   const key = homeKey(caller, prepared);
   const call = { method: 'POST', path: '/v1/txn', headers, body: prepared.body, ...policy } as const;
-  const response = await caller.call(key === undefined ? call : { ...call, key });
+  const response = await caller.call(key === undefined ? call : { ...call, key }).catch(explainOldNode);
   const json = jsonOf(response, prepared.writes ? 'unknown' : 'not_applied') as ResponseBody<'transaction'>;
   return transactionResultOf(prepared, json, policy, response.resent === true);
 }
@@ -96,6 +104,14 @@ export function transactionResultOf(
     return result;
   });
   return { succeeded, results: outcomes };
+}
+
+function checkedRanges(transaction: Transaction): string[] {
+  // The usual cause of undefined is a page that was read without marks. The writes would then be unconditional.
+  const ranges: unknown[] = 'ranges' in transaction ? Array.from(transaction.ranges ?? [undefined]) : [];
+  if (ranges.length > rangesMax) throw invalidArgument(`A transaction may compare at most ${rangesMax} ranges.`);
+  if (ranges.every((mark) => typeof mark === 'string')) return ranges;
+  throw invalidArgument('ranges must be an array of marks. Pass the marks of page({ marks: true }), or [] for none.');
 }
 
 function checkedComparison(comparison: Comparison, keys: KeySpace): { readonly key: Buffer; readonly json: object } {

@@ -79,13 +79,14 @@ export class Update {
     // A copy, because the function may reuse its buffer while the write is queued.
     const bytes = Buffer.from(bytesOf(value, 'value'));
     const condition = entry === undefined ? { ifNoneMatch: '*' } : { ifMatch: entry.etag };
-    const lease = leaseIdOf(this.#options.lease);
-    const put = { op: 'put', key: this.#key, value: bytes, contentType, lease, ...condition } as const;
+    const keepLease = this.#options.keepLease === true && entry !== undefined;
+    const lease = keepLease ? undefined : leaseIdOf(this.#options.lease);
+    const put = { op: 'put', key: this.#key, value: bytes, contentType, lease, keepLease, ...condition } as const;
     // Also for an entry without a TTL: a touch since the read may have set one, without changing the ETag.
     const keeps = keepTtl && entry !== undefined;
     const written = this.#operations.write(keeps ? { ...put, keepTtl } : { ...put, ttl }, limits);
     const { revision, etag, expiresAt } = await written.catch((error: unknown) => {
-      if (!keeps || !lacksKeepTtl(error)) throw error;
+      if (!keeps || keepLease || !lacksKeepTtl(error)) throw error;
       // Such a cluster has no touch either, so the entry shows whether there is a TTL to keep.
       if (entry.expiresAt === undefined) return this.#operations.write(put, limits);
       const detail = 'Keeping the TTL needs feature level 2. Pass ttl, or upgrade every node and finalize the upgrade.';

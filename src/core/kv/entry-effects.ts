@@ -4,8 +4,7 @@ import { appended, emptyList } from '../../base/lists.ts';
 import type { RestoreRecord } from './restore-record.ts';
 import type { Intent, TransactionRecord } from './intents.ts';
 import type { ReadonlyTransactionTable } from './transaction-table.ts';
-import { LeaseEffects } from './lease-effects.ts';
-import type { LeaseRecord } from './leases.ts';
+import { LeaseEffects, type AttachedLease } from './lease-effects.ts';
 import {
   isExpired,
   type IdempotencyRecord,
@@ -31,7 +30,7 @@ interface Touched {
   /** `'original'` while it is unchanged. */
   current: ValueRecord | 'original' | undefined;
   /** The lease of the value that the entry wrote. */
-  lease: LeaseRecord | undefined;
+  lease: AttachedLease | undefined;
 }
 
 const linearSearchMax = 16;
@@ -96,8 +95,17 @@ export class EntryEffects {
     return (current === 'original' ? original?.valueBytes : current?.value.length) ?? 0;
   }
 
+  /** The lease that the key's current version is attached to. It may have ended. */
+  leaseOf(key: Uint8Array): AttachedLease | undefined {
+    const revision = this.header(key)?.revision;
+    if (revision === this.revision) return this.#touch(key).lease;
+    const attachment = revision === undefined ? undefined : this.leases.attachment(key);
+    if (attachment === undefined || attachment.revision !== revision) return undefined;
+    return { id: attachment.lease, revision: attachment.recordRevision };
+  }
+
   /** Stores a new value, whose version must be this entry's. */
-  put(key: Uint8Array, record: ValueRecord, lease?: LeaseRecord): void {
+  put(key: Uint8Array, record: ValueRecord, lease?: AttachedLease): void {
     const touched = this.#touch(key);
     touched.current = record;
     touched.lease = lease;

@@ -3,6 +3,9 @@ import { asBuffer } from '../../base/bytes.ts';
 import { formatLeaseId, type Attachment, type LeaseId, type LeaseRecord } from './leases.ts';
 import type { StateReader, StateWrite } from './types.ts';
 
+/** What an attachment needs to know of a lease's record. */
+export type AttachedLease = Pick<LeaseRecord, 'id' | 'revision'>;
+
 export class LeaseEffects {
   readonly #reader: StateReader;
   readonly #writes: StateWrite[] = [];
@@ -37,7 +40,7 @@ export class LeaseEffects {
   }
 
   /** Call it at most once per key, after the command has run. */
-  attach(key: Uint8Array, revision: number, record: LeaseRecord): void {
+  attach(key: Uint8Array, revision: number, record: AttachedLease): void {
     const attachment = { lease: record.id, recordRevision: record.revision, revision };
     this.#writes.push({ type: 'attachment', key, attachment, previous: this.attachment(key)?.recordRevision });
   }

@@ -269,8 +269,7 @@ export class KvService {
 
   /** Safety: a node of an earlier version stops when it finds an unknown operation or flag in its log. */
   #checkFeature(operation: Operation): Refusal | undefined {
-    const keepsTtl = operation.type === 'put' && operation.keepTtl === true;
-    const name = namesLease(operation) ? 'leases' : keepsTtl ? 'keepTtl' : operation.type;
+    const name = featureOf(operation);
     const refused = isFeature(name) ? featureRefusal(name, this.#ports.backend.activeLevel()) : undefined;
     return refused && refusal(refused.code, refused.detail);
   }
@@ -307,6 +306,13 @@ function dependsOnState(operation: Operation): boolean {
   if (operation.type !== 'put' && operation.type !== 'delete') return true;
   const { match, noneMatch } = operation.conditions;
   return match !== undefined || noneMatch !== undefined || (operation.type === 'put' && operation.keepTtl === true);
+}
+
+/** Of the features that an operation uses, one with the highest level. */
+function featureOf(operation: Operation): string {
+  if (operation.type !== 'put') return operation.type;
+  if (operation.keepLease === true) return 'keepLease';
+  return namesLease(operation) ? 'leases' : operation.keepTtl === true ? 'keepTtl' : operation.type;
 }
 
 /** Returns the first refusal. */

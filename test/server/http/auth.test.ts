@@ -167,6 +167,15 @@ describe('a token for the prefix b/', () => {
     front.node.seen.length = 0;
   });
 
+  it('cannot leave the range of a scan with a forged cursor, nor can any other token', async () => {
+    for (const token of [(await tokenWith(all)).token, admin]) {
+      for (const query of [`cursor=${cursorAt('a', false)}`, `reverse=true&cursor=${cursorAt('d', true)}`]) {
+        expectProblem(await as(token, `GET /v1/kv?prefix=b/&${query}`), 'invalid_request');
+      }
+    }
+    expect(front.node.seen).toEqual([]);
+  });
+
   it('is refused whatever reaches beyond it, before anything is sent', async () => {
     const { token } = await tokenWith(all);
     const requests: readonly (readonly [string, unknown?])[] = [
@@ -184,8 +193,6 @@ describe('a token for the prefix b/', () => {
       ['GET /v1/kv?start=b/'],
       ['GET /v1/kv?start=b/&end=c/2&keys_only=true'],
       ['GET /v1/kv?end=b/9&reverse=true'],
-      [`GET /v1/kv?prefix=b/&cursor=${cursorAt('a', false)}`],
-      [`GET /v1/kv?prefix=b/&reverse=true&cursor=${cursorAt('d', true)}`],
       ['DELETE /v1/kv?prefix=b&confirm=b'],
       ['GET /v1/watch?prefix=b'],
       ['GET /v1/watch?prefix=&initial=true'],

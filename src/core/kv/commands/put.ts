@@ -17,11 +17,14 @@ export interface PutOperation extends OperationHead {
   readonly keepTtl?: true;
   /** The value is deleted when this lease ends. Needs the feature `leases`. */
   readonly lease?: LeaseId;
+  /** Without `lease`: an existing key stays attached to its lease. Needs the feature `keepLease`. */
+  readonly keepLease?: true;
 }
 
 /** In the flags of the head. A put without them is encoded as in the first release. */
 const keepTtlFlag = 8;
 const leaseFlag = 16;
+const keepLeaseFlag = 32;
 
 export const put: OperationSpec<PutOperation> = {
   code: 1,
@@ -34,6 +37,7 @@ export const put: OperationSpec<PutOperation> = {
   write(body, from, operation) {
     let at = writeHead(body, from, operation);
     if (operation.keepTtl === true) body[from + 1] = body.readUInt8(from + 1) | keepTtlFlag;
+    if (operation.keepLease === true) body[from + 1] = body.readUInt8(from + 1) | keepLeaseFlag;
     if (operation.lease !== undefined) {
       body[from + 1] = body.readUInt8(from + 1) | leaseFlag;
       at += encodeLeaseId(operation.lease).copy(body, at);
@@ -45,24 +49,28 @@ export const put: OperationSpec<PutOperation> = {
   },
   read(reader) {
     const flags = reader.u8();
-    const { key, ttlMs, conditions } = readHead(reader, flags & ~(keepTtlFlag | leaseFlag));
+    const { key, ttlMs, conditions } = readHead(reader, flags & ~(keepTtlFlag | leaseFlag | keepLeaseFlag));
     const lease = flags & leaseFlag ? readLeaseId(reader) : undefined;
     const contentType = reader.text(reader.u16());
     const plain = { type: 'put', key, contentType, ttlMs, conditions, value: reader.rest() } as const;
-    const operation = lease === undefined ? plain : { ...plain, lease };
+    const named = lease === undefined ? plain : { ...plain, lease };
+    const operation = flags & keepLeaseFlag ? { ...named, keepLease: true as const } : named;
     return flags & keepTtlFlag ? { ...operation, keepTtl: true } : operation;
   },
   keys: ownKey,
   grows: () => true,
   implies: onOwnKey('put'),
-  apply(entry, { key, value, contentType, ttlMs, conditions, keepTtl, lease: id }) {
+  apply(entry, { key, value, contentType, ttlMs, conditions, keepTtl, keepLease, lease: id }) {
     const lease = id && entry.leases.get(id);
     if (id !== undefined && lease?.state !== 'active') return { type: 'rejected', reason: 'lease_not_found' };
     const current = entry.header(key);
     if (!conditionsHold(conditions, current)) return conditionFailed(current);
     const { revision, incarnation } = entry;
     const expiresAt = keepTtl === true && current !== undefined ? current.expiresAt : entry.expiryAfter(ttlMs);
-    entry.put(key, { value, contentType, revision, incarnation, expiresAt }, lease);
+    // Safety: a kept lease may have ended. The key's attachment is then replaced, never absent, so the cleanup cannot
+    // have missed it, and deletes the new version. The put cannot fail either, which a prepared transaction relies on.
+    const kept = keepLease === true ? entry.leaseOf(key) : undefined;
+    entry.put(key, { value, contentType, revision, incarnation, expiresAt }, lease ?? kept);
     return { type: 'put', revision, incarnation, created: current === undefined, expiresAt };
   },
 };

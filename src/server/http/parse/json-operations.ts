@@ -47,7 +47,10 @@ export function parseOperation(fields: JsonOperation, limits: Limits): ParsedOpe
   const contentType = storedContentType(fields.contentType, limits.contentTypeBytesMax);
   if (typeof contentType !== 'string') return contentType;
   const plain = { type: 'put', key, value, contentType, ttlMs, conditions } as const;
-  const operation = fields.lease === undefined ? plain : { ...plain, lease: parseLeaseId(fields.lease) };
+  const { lease, keepLease = false } = fields;
+  if (keepLease && lease !== undefined) return failure('invalid_request', 'Use either lease or keepLease, not both.');
+  const kept = keepLease ? { ...plain, keepLease } : plain;
+  const operation = lease === undefined ? kept : { ...plain, lease: parseLeaseId(lease) };
   if (fields.keepTtl !== true) return { type: 'operation', operation };
   if (ttlMs !== 0) return failure('invalid_request', 'Use either ttl or keepTtl, not both.');
   return { type: 'operation', operation: { ...operation, keepTtl: true } };

@@ -25,6 +25,7 @@ export interface KeyOptions extends RequestContext {
   readonly ttlMs: number;
   readonly keepTtl: boolean;
   readonly lease: LeaseId | undefined;
+  readonly keepLease: boolean;
   readonly consistency: Consistency;
 }
 
@@ -34,7 +35,7 @@ type Settings = Pick<Config, 'routing' | 'limits'>;
 const parametersOf: Readonly<Record<KeyMethod, readonly string[]>> = {
   GET: ['route', 'consistency', 'max_staleness', 'fallback'],
   HEAD: ['route', 'consistency', 'max_staleness', 'fallback'],
-  PUT: ['route', 'consistency', 'ttl', 'keep_ttl', 'lease'],
+  PUT: ['route', 'consistency', 'ttl', 'keep_ttl', 'lease', 'keep_lease'],
   DELETE: ['route', 'consistency'],
   POST: ['route'],
 };
@@ -56,6 +57,9 @@ export function parseKeyOptions(
   const keepTtl = values.has('keep_ttl') && parseSwitch(values, 'keep_ttl');
   if (typeof keepTtl !== 'boolean') return keepTtl;
   if (keepTtl && ttlMs !== 0) return failure('invalid_request', 'Use either ttl or keep_ttl, not both.');
+  const keepLease = values.has('keep_lease') && parseSwitch(values, 'keep_lease');
+  if (typeof keepLease !== 'boolean') return keepLease;
+  if (keepLease && values.has('lease')) return failure('invalid_request', 'Use either lease or keep_lease, not both.');
   const parsed = parseConditions(headers);
   if (parsed.type === 'failure') return parsed;
   const idempotencyKey = parseIdempotencyKey(headers);
@@ -80,6 +84,7 @@ export function parseKeyOptions(
     conditions,
     ttlMs,
     keepTtl,
+    keepLease,
     lease: lease === undefined ? undefined : parseLeaseId(lease),
     idempotencyKey,
     consistency,

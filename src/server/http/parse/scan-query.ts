@@ -7,7 +7,7 @@ import { parseQuery, parseSwitch, parseTimeout } from './key-options.ts';
 import type { Page } from '../../service/scan/delivery.ts';
 import type { ScanQuery } from '../../service/scan/merge.ts';
 import { checkScanLimit } from '../../service/limits.ts';
-import { formatPageCursor, formatScanCursor, resumeScan } from '../../service/scan/cursor.ts';
+import { formatPageCursor, formatScanCursor, resumeScan, startAfter } from '../../service/scan/cursor.ts';
 
 export interface ScanCall {
   readonly type: 'scan';
@@ -31,6 +31,8 @@ const known = [
   'startBase64',
   'end',
   'endBase64',
+  'after',
+  'afterBase64',
   'delimiter',
   'delimiterBase64',
   'limit',
@@ -75,6 +77,8 @@ export function parseScan(
   if (typeof limit === 'object') return limit;
   const delimiter = parseBytes(values, 'delimiter', limits.keyBytesMax);
   if (delimiter !== undefined && !Buffer.isBuffer(delimiter)) return delimiter;
+  const after = parseBytes(values, 'after', limits.keyBytesMax);
+  if (after !== undefined && !Buffer.isBuffer(after)) return after;
 
   const { from, to, prefixBytes } = bounds;
   // As in S3, an empty delimiter is none.
@@ -85,7 +89,7 @@ export function parseScan(
   if ('type' in rest) return refusalFailure(rest);
   return {
     type: 'scan',
-    query: rest,
+    query: after === undefined || after.length === 0 ? rest : startAfter(rest, after),
     limit,
     timeoutMs,
     marked,

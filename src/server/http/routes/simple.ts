@@ -207,6 +207,7 @@ function callFor(
     hops: 0,
     ttlMs: 0,
     keepTtl: false,
+    keepLease: false,
     lease: undefined,
     conditions: parsed.conditions,
   } as const;

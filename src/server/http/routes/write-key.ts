@@ -82,9 +82,9 @@ function putBody(call: KeyCall, contentType: string, body: BodyResult): void {
 }
 
 function putOperation(call: KeyCall, contentType: string, value: Buffer): PutOperation {
-  const { ttlMs, keepTtl, lease, conditions } = call.options;
+  const { ttlMs, keepTtl, lease, keepLease, conditions } = call.options;
   const plain = { type: 'put', key: call.key, value, contentType, ttlMs, conditions } as const;
-  const operation = lease === undefined ? plain : { ...plain, lease };
+  const operation = lease !== undefined ? { ...plain, lease } : keepLease ? { ...plain, keepLease } : plain;
   return keepTtl ? { ...operation, keepTtl } : operation;
 }
 

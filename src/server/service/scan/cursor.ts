@@ -3,7 +3,7 @@
  * works on any node and never expires.
  */
 import { createHash } from 'node:crypto';
-import { afterFolder, afterKey, folderOf } from '../../../core/kv/folders.ts';
+import { afterFolder, afterKey, folderOf, isEmptyRange } from '../../../core/kv/folders.ts';
 import { refusal, type Refusal } from '../refusal.ts';
 import type { Page } from './delivery.ts';
 import type { ScanQuery } from './merge.ts';
@@ -12,6 +12,11 @@ const cursorVersion = 1;
 /** Continues inside a folder that is not listed yet. Earlier versions reject it rather than skip the folder. */
 const withinFolderVersion = 2;
 const digestBytes = 8;
+
+const invalidCursor = refusal(
+  'invalid_request',
+  "Invalid cursor. Pass the previous page's cursor unchanged, or omit it to restart the scan.",
+);
 
 /** The cursor that continues `query` after `key`, and after its folder if it is in one. */
 export function formatScanCursor(query: ScanQuery, key: Uint8Array): string {
@@ -27,22 +32,32 @@ export function formatPageCursor(query: ScanQuery, { items, more, passed }: Page
   return last && formatScanCursor(query, last.folder ?? last.key);
 }
 
-/** The part of `query` after the cursor. The client controls the cursor, so authorize the result and not `query`. */
+/** The part of `query` after the cursor. Safety: the digest is no secret, so a cursor must not widen the range. */
 export function resumeScan(query: ScanQuery, cursor: string): ScanQuery | Refusal {
   const bytes = Buffer.from(cursor, 'base64url');
   const key = bytes.subarray(1 + digestBytes);
   const isKnown = bytes[0] === cursorVersion || (bytes[0] === withinFolderVersion && query.folding !== undefined);
-  if (bytes.toString('base64url') !== cursor || !isKnown || key.length === 0) {
-    const detail = "Invalid cursor. Pass the previous page's cursor unchanged, or omit it to restart the scan.";
-    return refusal('invalid_request', detail);
-  }
+  if (bytes.toString('base64url') !== cursor || !isKnown || key.length === 0) return invalidCursor;
   if (!bytes.subarray(1, 1 + digestBytes).equals(digestOf(query))) {
     const detail =
       'The cursor belongs to another scan: send it with the same prefix, start, end, delimiter and reverse.';
     return refusal('invalid_request', detail);
   }
   const folder = bytes[0] === cursorVersion ? folderOf(key, query.folding) : undefined;
-  return folder === undefined ? afterKey(query, key) : afterFolder(query, folder);
+  const rest = folder === undefined ? afterKey(query, key) : afterFolder(query, folder);
+  return isWithin(rest, query) ? rest : isEmptyRange(rest) ? { ...query, to: query.from } : invalidCursor;
+}
+
+/** The part of `query` after `key`, and after its folder if it is in one. The key may lie outside the range. */
+export function startAfter(query: ScanQuery, key: Buffer): ScanQuery {
+  const folder = folderOf(key, query.folding);
+  const rest = folder === undefined ? afterKey(query, key) : afterFolder(query, folder);
+  if (isEmptyRange(rest)) return { ...query, to: query.from };
+  return isWithin(rest, query) ? rest : query;
+}
+
+function isWithin({ from, to }: ScanQuery, outer: ScanQuery): boolean {
+  return from.compare(outer.from) >= 0 && (outer.to === undefined || (to !== undefined && to.compare(outer.to) <= 0));
 }
 
 function encode(version: number, query: ScanQuery, key: Uint8Array): string {

@@ -1,0 +1,67 @@
+/**
+ * One page of a listing, for an application that hands the cursor to its own clients.
+ *
+ * A cursor is `u8 version | checksum | last key`, in base64url. Safety: it is untrusted, and only ever narrows the range
+ * that the application asked for. The checksum is no signature; it catches a damaged cursor, or one of another listing.
+ * A node's cursor would not do: it shows the namespace's prefix, and released nodes let a forged one leave the range.
+ */
+import { createHash } from 'node:crypto';
+import type { Caller, CallLimits } from '../calls/caller.ts';
+import { bytesOf } from '../calls/request-parts.ts';
+import { invalidArgument } from '../flotilla-error.ts';
+import { clientLimits } from '../limits.ts';
+import type { Page, PageOptions } from '../options.ts';
+import { partAfter, withoutAfter, type KeyRange } from './key-range.ts';
+import type { KeySpace } from './key-space.ts';
+import { fetchPage, snapshotTooLarge, type ScanItem } from './scan.ts';
+
+const cursorVersion = 1;
+const headerBytes = 1 + 6;
+
+export async function readPage(
+  caller: Caller,
+  keys: KeySpace,
+  options: PageOptions & KeyRange & { readonly keysOnly?: boolean },
+  limits: CallLimits,
+): Promise<Page<ScanItem>> {
+  const { limit = clientLimits.pageSizeDefault, marks: mark = false } = options;
+  if (!Number.isInteger(limit) || limit < 1 || limit > clientLimits.pageSizeMax) {
+    throw invalidArgument(`The limit of a page must be an integer from 1 to ${clientLimits.pageSizeMax}.`);
+  }
+  const given = options.cursor ?? '';
+  const whole = withoutAfter(options);
+  const range = keys.range(given === '' ? whole : partAfter(whole, parseCursor(options, given)));
+  const entries: ScanItem[] = [];
+  const marks: string[] = [];
+  let cursor: string | undefined;
+  // A node ends a page early at its size limit, or among expired keys.
+  do {
+    const page = await fetchPage(caller, range, { limit: limit - entries.length, cursor, mark }, limits);
+    entries.push(...page.items.map((item) => keys.stripItem(item)));
+    if (page.mark !== undefined) marks.push(page.mark);
+    cursor = page.cursor;
+  } while (cursor !== undefined && entries.length < limit && options.consistency !== 'snapshot');
+
+  const last = entries.at(-1);
+  if (cursor !== undefined && last === undefined) throw snapshotTooLarge(0);
+  const next = cursor === undefined || last === undefined ? undefined : formatCursor(options, bytesOf(last.key, 'key'));
+  return mark ? { entries, cursor: next, marks } : { entries, cursor: next };
+}
+
+export function formatCursor(range: KeyRange, key: Buffer): string {
+  const { prefix = '', start = '', end, delimiter = '', reverse = false } = range;
+  const parts = [prefix, start, end, delimiter, key].map((part) => part && Buffer.from(part).toString('hex'));
+  const checksum = createHash('sha256')
+    .update(JSON.stringify([reverse, ...parts]))
+    .digest();
+  return Buffer.concat([Buffer.of(cursorVersion), checksum.subarray(0, headerBytes - 1), key]).toString('base64url');
+}
+
+/** Returns the last key of the previous page. */
+export function parseCursor(range: KeyRange, cursor: string): Buffer {
+  const key = Buffer.from(cursor, 'base64url').subarray(headerBytes);
+  if (key.length > 0 && formatCursor(range, key) === cursor) return key;
+  throw invalidArgument(
+    "Invalid cursor. Pass the previous page's cursor unchanged, with the same prefix, start, end, delimiter and reverse.",
+  );
+}

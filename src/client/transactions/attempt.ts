@@ -1,0 +1,134 @@
+/** One run of a transaction's function: what it has read, and the writes that it has buffered. */
+import { operationsMax } from '../../api/limits.ts';
+import { optionCheckers, withAmount, withPrefix } from '../arguments/arguments.ts';
+import { bytesOf, keyBytes } from '../calls/request-parts.ts';
+import type { Connection } from '../connection.ts';
+import { invalidArgument } from '../flotilla-error.ts';
+import { amountText } from '../keys/batch.ts';
+import { keyList } from '../keys/get-many.ts';
+import { incrementOf, putOf } from '../keys/key-operation.ts';
+import { withoutAfter } from '../keys/key-range.ts';
+import type { KeySpace } from '../keys/key-space.ts';
+import { checkedPageSize, fetchPage, type FetchedPage, type Listing, type PageRequest } from '../keys/scan.ts';
+import { jsonText } from '../keys/values.ts';
+import type { Entry, Key, Tx, TxIncrementOptions, TxSetOptions, Value } from '../options.ts';
+import type { ConflictRetries } from './conflict-retries.ts';
+import { bytesNamed, nameOf, rangeName, storedName } from './key-names.ts';
+import { RangeReads, type ScannedRange } from './range-reads.ts';
+import { tooManyKeys, uncommitted, WriteBuffer, type Write } from './write-buffer.ts';
+
+/** The ETag of each key that was read, by name, or null if it was absent. */
+export type Versions = ReadonlyMap<string, string | null>;
+
+export interface EndedAttempt {
+  readonly versions: Versions;
+  readonly scans: readonly ScannedRange[];
+  readonly writes: readonly Write[];
+}
+
+export class Attempt implements Tx {
+  readonly #keys: KeySpace;
+  readonly #connection: Connection;
+  readonly #retries: ConflictRetries;
+  readonly #reads = new Map<string, Promise<Entry | undefined>>();
+  readonly #buffer = new WriteBuffer();
+  #ranges: RangeReads | undefined;
+  #ended = false;
+
+  constructor(keys: KeySpace, connection: Connection, retries: ConflictRetries) {
+    this.#keys = keys;
+    this.#connection = connection;
+    this.#retries = retries;
+  }
+
+  async get(key: Key): Promise<Entry | undefined> {
+    const name = this.#nameOf(key);
+    const write = this.#buffer.writes.get(name);
+    if (write === undefined) return this.#read(name);
+    if (write.op === 'delete') return undefined;
+    return uncommitted(write, write.op === 'increment' ? await this.#read(name) : undefined);
+  }
+
+  async getMany(keys: Iterable<Key> & object): Promise<(Entry | undefined)[]> {
+    const list = keyList(keys);
+    const unseen = list
+      .map((key) => this.#nameOf(key))
+      .filter((name) => !this.#buffer.writes.has(name) && !this.#reads.has(name));
+    this.#retries.willRead(unseen.map((name) => storedName(this.#keys, name)));
+    return Promise.all(list.map((key) => this.get(key)));
+  }
+
+  /** `Tx` derives the type of the items from the options. */
+  scan(first: Key | Listing = {}, second?: Listing): AsyncIterable<never> {
+    this.#checkOpen();
+    const range = withoutAfter(withPrefix(optionCheckers.txScan, first, second));
+    checkedPageSize(range);
+    this.#ranges ??= new RangeReads({
+      writes: this.#buffer.writes,
+      fetch: (whole, part, request) => this.#fetch(whole, part, request),
+      checkOpen: () => this.#checkOpen(),
+    });
+    return this.#ranges.scan(range) as AsyncIterable<never>;
+  }
+
+  set(key: Key, value: Value, options: TxSetOptions = {}): void {
+    optionCheckers.txSet.check(options);
+    // Copies, because the caller may reuse its buffers before the commit.
+    this.#buffer.add(putOf(bytesNamed(this.#nameOf(key)), Buffer.from(bytesOf(value, 'value')), options));
+  }
+
+  setJson(key: Key, value: unknown, options: TxSetOptions = {}): void {
+    optionCheckers.txSet.check(options);
+    this.set(key, jsonText(value), { ...options, contentType: options.contentType ?? 'application/json' });
+  }
+
+  delete(key: Key): void {
+    this.#buffer.add({ op: 'delete', key: bytesNamed(this.#nameOf(key)) });
+  }
+
+  increment(key: Key, first: number | bigint | TxIncrementOptions = {}, second?: TxIncrementOptions): void {
+    const options = withAmount(first, second, optionCheckers.txIncrement);
+    const by = BigInt(amountText(options.by));
+    this.#buffer.add(incrementOf(bytesNamed(this.#nameOf(key)), { ...options, by }));
+  }
+
+  /** Rejects if a read failed, even one that the function caught: it would have acted on a key that it did not see. */
+  async end(): Promise<EndedAttempt> {
+    this.#ended = true;
+    const versions = await Promise.all(
+      [...this.#reads].map(async ([name, read]) => [name, (await read)?.etag ?? null] as const),
+    );
+    const scans = this.#ranges === undefined ? [] : await this.#ranges.end();
+    return { versions: new Map(versions), scans, writes: [...this.#buffer.writes.values()] };
+  }
+
+  #read(name: string): Promise<Entry | undefined> {
+    const earlier = this.#reads.get(name);
+    if (earlier !== undefined) return earlier;
+    if (this.#reads.size >= operationsMax) throw tooManyKeys();
+    const stored = storedName(this.#keys, name);
+    const read = this.#retries.read(stored, (limits) =>
+      this.#connection.operations.get(bytesNamed(stored), {}, limits),
+    );
+    this.#reads.set(name, read);
+    return read;
+  }
+
+  async #fetch(whole: Listing, part: Listing, request: PageRequest): Promise<FetchedPage> {
+    const keys = this.#keys;
+    const page = await this.#retries.read(rangeName(keys, whole), (limits) =>
+      fetchPage(this.#connection.caller, keys.range(part), request, limits),
+    );
+    return { ...page, items: page.items.map((item) => keys.stripItem(item)) };
+  }
+
+  #nameOf(key: Key): string {
+    this.#checkOpen();
+    keyBytes(this.#keys.key(key));
+    return nameOf(key);
+  }
+
+  #checkOpen(): void {
+    if (this.#ended) throw invalidArgument('This transaction has ended. Use tx only until its function returns.');
+  }
+}

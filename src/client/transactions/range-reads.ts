@@ -1,0 +1,181 @@
+/**
+ * The scans of one run of a transaction's function. Each page comes with a mark, which the commit compares.
+ *
+ * Safety: the marks cover every position that a scan has passed, so the commit fails if a key there was added, changed
+ * or deleted. A function that stops early has not passed the rest of its last page, and must not conflict with writes
+ * there. That mark is replaced by one for the part that was read, but only if that part still holds the same items.
+ */
+import { isUtf8 } from 'node:buffer';
+import { rangesMax } from '../../api/limits.ts';
+import { invalidArgument } from '../flotilla-error.ts';
+import { contains, folderOf, partAfter, partThrough } from '../keys/key-range.ts';
+import { checkedPageSize, type FetchedPage, type Listing, type PageRequest, type ScanItem } from '../keys/scan.ts';
+import { keyOf } from '../keys/values.ts';
+import { clientLimits } from '../limits.ts';
+import type { ScanEntry, ScanKey } from '../options.ts';
+import { bytesNamed, nameOf } from './key-names.ts';
+import { uncommitted, type Write } from './write-buffer.ts';
+
+export interface RangeSource {
+  /** The function's writes so far, by name. */
+  readonly writes: ReadonlyMap<string, Write>;
+  /** Fetches a page of `range`, which is a part of the scan `whole`. Keys are relative to the namespace. */
+  readonly fetch: (whole: Listing, range: Listing, request: PageRequest) => Promise<FetchedPage>;
+  /** Throws once the function has returned. */
+  readonly checkOpen: () => void;
+}
+
+export interface ScannedRange {
+  /** The range that the function asked for. */
+  readonly whole: Listing;
+  /** The part of it that the function has read. */
+  readonly read: Listing;
+  readonly marks: readonly string[];
+}
+
+interface Scan {
+  readonly range: Listing;
+  readonly pages: FetchedPage[];
+  /** The name of the last key or folder that the scan has passed. */
+  through: string | undefined;
+  /** The function has seen that the range has no more items. */
+  isComplete: boolean;
+}
+
+export class RangeReads {
+  readonly #source: RangeSource;
+  readonly #scans: Scan[] = [];
+  readonly #requests: Promise<unknown>[] = [];
+
+  constructor(source: RangeSource) {
+    this.#source = source;
+  }
+
+  /**
+   * Lists the stored keys and those that the function has written before the first iteration, each as it is when its
+   * turn comes. Keys that the loop itself creates are left out, or a loop that copies keys might never end.
+   */
+  async *scan(range: Listing): AsyncGenerator<ScanItem, void, undefined> {
+    this.#source.checkOpen();
+    let left = range.limit ?? Infinity;
+    const order = orderOf(range);
+    const own = this.#writesIn(range).map(({ key }) => nameOf(folderOf(range, Buffer.from(key)) ?? key));
+    own.sort(order);
+    const scan: Scan = { range, pages: [], through: undefined, isComplete: false };
+    while (left > 0 && !scan.isComplete) {
+      const { items, cursor } = await this.#nextPage(scan, left);
+      const stored = new Map(items.map((item) => [nameOf(item.key), item]));
+      const last = [...stored.keys()].at(-1);
+      const covered = cursor === undefined ? own : own.filter((name) => last !== undefined && order(name, last) <= 0);
+      for (const name of [...new Set([...stored.keys(), ...own.splice(0, covered.length)])].sort(order)) {
+        this.#source.checkOpen();
+        scan.through = name;
+        const isFolder = folderOf(range, bytesNamed(name)) !== undefined;
+        const item = isFolder
+          ? await this.#folder(range, name, stored.get(name))
+          : this.#entry(range, name, stored.get(name) as ScanKey | undefined);
+        if (item === undefined) continue;
+        yield item;
+        left -= 1;
+        if (left === 0) return;
+      }
+      this.#source.checkOpen();
+      scan.isComplete = cursor === undefined;
+    }
+  }
+
+  /** Rejects if a page failed, even if the function caught the error. */
+  async end(): Promise<ScannedRange[]> {
+    await Promise.all(this.#requests);
+    return Promise.all(this.#scans.map((scan) => this.#finish(scan)));
+  }
+
+  #nextPage(scan: Scan, left: number): Promise<FetchedPage> {
+    const { range, pages } = scan;
+    // The first page is small, because the function may stop early. Later ones are large, because marks are limited.
+    const pageSize = pages.length === 0 ? checkedPageSize(range) : (range.pageSize ?? clientLimits.txPageSizeDefault);
+    if (this.#requests.length >= rangesMax) {
+      throw invalidArgument(
+        `A transaction may scan ${rangesMax} pages, and each scan takes at least one. Split the work, or raise pageSize.`,
+      );
+    }
+    if (pages.length === 0) this.#scans.push(scan);
+    const deletes = this.#writesIn(range).filter(({ op }) => op === 'delete').length;
+    const request = { limit: Math.min(left + deletes, pageSize), cursor: pages.at(-1)?.cursor, mark: true };
+    const fetched = this.#source.fetch(range, range, request).then((page) => {
+      // Only the versions are kept, so a long scan holds the values of one page at a time.
+      pages.push({ ...page, items: page.items.map(withoutValue) });
+      return page;
+    });
+    this.#requests.push(fetched);
+    return fetched;
+  }
+
+  #entry(range: Listing, name: string, stored: ScanKey | undefined): ScanKey | ScanEntry | undefined {
+    const write = this.#source.writes.get(name);
+    if (write === undefined) return stored;
+    if (write.op === 'delete') return undefined;
+    const base = stored && { ...stored.metadata, ...stored };
+    const { revision, etag, expiresAt, contentType, stalenessMs: _, ...content } = uncommitted(write, base);
+    const leased = write.op === 'put' && (write.keepLease === true ? base?.leased === true : write.lease !== undefined);
+    return {
+      ...keyNamed(name),
+      ...{ revision, etag, expiresAt },
+      ...(range.metadata === true ? { metadata: { contentType, ttlMs: undefined, leased } } : {}),
+      ...(range.keysOnly === true ? {} : content),
+    };
+  }
+
+  /** A folder exists while it has a key. If the function has only deleted keys in it, that takes another scan. */
+  async #folder(range: Listing, name: string, stored: ScanItem | undefined): Promise<ScanItem | undefined> {
+    const { delimiter: _, ...unfolded } = range;
+    const inside = { ...unfolded, prefix: bytesNamed(name), limit: 1, keysOnly: true, metadata: false };
+    const writes = this.#writesIn(inside);
+    if (writes.some(({ op }) => op !== 'delete')) return { ...keyNamed(name), folder: true };
+    if (stored === undefined || writes.length === 0) return stored;
+    return (await this.scan(inside).next()).done === true ? undefined : stored;
+  }
+
+  #writesIn(range: Listing): Write[] {
+    return [...this.#source.writes.values()].filter(({ key }) => contains(range, key as Buffer));
+  }
+
+  async #finish({ range, pages, through, isComplete }: Scan): Promise<ScannedRange> {
+    const marks = pages.map(({ mark }) => mark as string);
+    if (isComplete || through === undefined) return { whole: range, read: range, marks };
+    const read = partThrough(range, bytesNamed(through));
+    const { items, cursor } = pages.at(-1) as FetchedPage;
+    const last = items.at(-1);
+    if (cursor !== undefined && last !== undefined && nameOf(last.key) === through)
+      return { whole: range, read, marks };
+
+    const before = pages.findLast((page, at) => at < pages.length - 1 && page.items.length > 0)?.items.at(-1);
+    const part = before === undefined ? read : partAfter(read, Buffer.from(before.key));
+    const seen = items.filter(({ key }) => orderOf(range)(nameOf(key), through) <= 0);
+    const request = { limit: Math.max(1, seen.length), mark: true };
+    const again = await this.#source.fetch(range, { ...part, keysOnly: true, metadata: false }, request);
+    if (again.cursor === undefined && versionsOf(again.items) === versionsOf(seen)) {
+      marks[marks.length - 1] = again.mark as string;
+    }
+    return { whole: range, read, marks };
+  }
+}
+
+function orderOf({ reverse = false }: Listing): (one: string, other: string) => number {
+  return (one, other) => (one === other ? 0 : one < other === reverse ? 1 : -1);
+}
+
+function keyNamed(name: string): Pick<ScanKey, 'key' | 'keyText'> {
+  const bytes = bytesNamed(name);
+  return keyOf(isUtf8(bytes) ? { key: bytes.toString() } : { keyBase64: bytes.toString('base64') });
+}
+
+function withoutValue(item: ScanItem): ScanItem {
+  if ('folder' in item) return item;
+  const { key, keyText, revision, etag, expiresAt } = item;
+  return { key, keyText, revision, etag, expiresAt };
+}
+
+function versionsOf(items: readonly ScanItem[]): string {
+  return JSON.stringify(items.map((item) => [nameOf(item.key), 'folder' in item ? '' : item.etag]));
+}
