@@ -42,6 +42,7 @@ const benches = {
   rolling: async () => (await import('./rolling.js')).rolling(args),
   idle: async () => (await import('./idle.js')).idle(args),
   'idle-nodes': async () => (await import('./idle-nodes.js')).idleNodes(args),
+  embedded: async () => (await import('./embedded.js')).embedded(args),
   level: async () => (await import('./level.js')).level(args),
   database: async () => {
     process.argv.splice(2, Infinity, ...args);

@@ -1,7 +1,7 @@
 /**
  * `node config/bundle.js <directory>` bundles the compiled program in that directory into `flotilla.js` and `bundle/`.
  * Resolving and reading three hundred modules would add a quarter of a second to every start. It also writes the
- * files of the web pages to `assets/`.
+ * files of the web pages to `assets/`. The worker of `flotilla/embedded` is a second entry, which shares the chunks.
  */
 import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { build } from 'rolldown';
@@ -26,14 +26,14 @@ const imported = {
 
 rmSync(`${directory}/bundle`, { recursive: true, force: true });
 const { output } = await build({
-  input: `${directory}/main.js`,
+  input: { flotilla: `${directory}/main.js`, 'bundle/embedded-worker': `${directory}/embedded/worker.js` },
   platform: 'node',
   // The package's main entry is UMD, whose `require` calls a bundler cannot follow.
   resolve: { alias: { 'jsonc-parser': 'jsonc-parser/lib/esm/main.js' } },
   plugins: [precompiledValidators(directory)],
   transform: { inject: imported },
   external: (id) => externalPackages.includes(id) || certificatePackages.includes(id) || externalCommands.test(id),
-  output: { dir: directory, format: 'esm', entryFileNames: 'flotilla.js', chunkFileNames: 'bundle/[name].js' },
+  output: { dir: directory, format: 'esm', entryFileNames: '[name].js', chunkFileNames: 'bundle/[name].js' },
   logLevel: 'warn',
 });
 const webConsole = await buildConsole();

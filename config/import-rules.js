@@ -14,7 +14,7 @@ const layers = [
   ['server'],
   ['testing'],
   ['cli'],
-  ['main', 'flotilla'],
+  ['main', 'flotilla', 'embedded'],
 ];
 
 /**
@@ -137,6 +137,11 @@ const modules = {
   /** Passes the code that runs a node to the command line, which does not import it. */
   main: {
     values: ['cli', 'server/node', 'server/http', 'server/metrics', 'network/sockets/certificates', ...shared],
+    packages: ['node:'],
+  },
+  /** Like `main`, it combines a node with its HTTP server. */
+  embedded: {
+    values: ['client', 'server/node', 'server/http', 'server/metrics', 'storage', 'config', 'cli/version', ...shared],
     packages: ['node:'],
   },
   /** The launcher runs before anything is built. */

@@ -21,6 +21,7 @@ const long = [
   /^cli\/(installed|launcher|client|cluster|import-export|lock|tools)$/,
   /^client\/(adapters\/.*|failures|locks|node-lost|stale-pool)$/,
   /^cluster\/placement\/planner-scale$/,
+  /^embedded\/(?!contract$|port-socket$)/,
   /^core\/raft\/random-faults$/,
   /^server\/node\/(large-records|lock-contention|move-kills|quotas|replication-factor|restore|transactions)$/,
   /^server\/(node\/quarantine\/quarantined-replicas|recovery\/unquarantine)$/,
@@ -45,7 +46,7 @@ const serial =
  * others share workers, which saves half a second of module loading per file.
  */
 const isolated =
-  /^([^/]+|(base|cli|config|process|release)\/[^/]+|testing\/(history\/cli|sim\/(simulation|short-run))|storage\/install)$/;
+  /^([^/]+|(base|cli|config|embedded|process|release)\/[^/]+|testing\/(history\/cli|sim\/(simulation|short-run))|storage\/install)$/;
 
 /** In a shared worker, a repeating timer that an earlier file left running would move onto the fake clock. */
 function usesFakeTimers(file: string): boolean {

@@ -21,6 +21,12 @@ export type ClientErrorCode =
   | 'lease_lost'
   /** A lock's lease was lost, or its key was deleted. */
   | 'lock_lost'
+  /** `open`: another store or node uses the data directory. */
+  | 'directory_in_use'
+  /** `open`: the data directory belongs to a cluster with other members. */
+  | 'cluster_member'
+  /** An embedded store could not start, or has stopped, for example after a disk error. The message says why. */
+  | 'storage_failed'
   /** The store was closed before the call or during it, or the application has ended the lease or lock. */
   | 'closed';
 

@@ -1,18 +1,10 @@
-/** Transactions, updates, namespaces, JSON values and signals, against three real nodes. */
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { connect, type Entry, type Store, type WatchChange } from '../../src/client/connect.ts';
-import { startCluster, type TestCluster } from '../../src/testing/cluster.ts';
+/** Transactions, updates, namespaces, JSON values and signals, against three real nodes or an embedded store. */
+import { describe, expect, it } from 'vitest';
+import type { Entry, Store, WatchChange } from '../../src/client/connect.ts';
+import { useStore } from './store-setup.ts';
 
-let cluster: TestCluster;
 let store: Store;
-beforeAll(async () => {
-  cluster = await startCluster({ nodes: 3, partitions: 4 });
-  store = connect(cluster.nodes.map(({ url }) => url));
-});
-afterAll(async () => {
-  await store.close();
-  await cluster.close();
-});
+const setup = useStore({ partitions: 4 }, (current) => (store = current));
 
 const textOf = async (key: string) => (await store.get(key))?.text();
 const failed = { code: 'precondition_failed', outcome: 'not_applied' };
@@ -285,7 +277,7 @@ describe('a namespace', () => {
   });
 
   it('shares the connection, so disposing of it closes the store', async () => {
-    const own = connect(cluster.nodes[0]!.url);
+    const own = setup.storeToClose();
     const space = own.namespace('x/');
     expect(space.cluster).toBe(own.cluster);
     await space[Symbol.asyncDispose]();

@@ -1,21 +1,14 @@
-/** Leases, locks and elections through the client, against three real nodes. */
+/** Leases, locks and elections through the client, against three real nodes or an embedded store. */
 import { once } from 'node:events';
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
+import { afterEach, describe, expect, it, vi } from 'vitest';
 import { connect, type Store } from '../../src/client/connect.ts';
-import { startCluster, type TestCluster } from '../../src/testing/cluster.ts';
+import { clusterOnly, useStore } from './store-setup.ts';
 import { closeAll, storeOf } from './watch-stub.ts';
 
 const waitLimits = { timeout: 30_000, interval: 20 };
 const ttl = '1m';
-let cluster: TestCluster;
 let store: Store;
-beforeAll(async () => {
-  cluster = await startCluster({ nodes: 3, partitions: 3 });
-});
-afterAll(() => cluster.close());
-beforeEach(() => {
-  store = storeOf(cluster.nodes[0]!.url);
-});
+const setup = useStore({ partitions: 3, clientPerTest: true }, (current) => (store = current));
 afterEach(closeAll);
 
 const waiters = (name: string, count: number) =>
@@ -61,8 +54,8 @@ describe('a lease', () => {
     await expect(store.lease({ ttl: '500ms' })).rejects.toMatchObject({ code: 'invalid_ttl' });
   });
 
-  it('ends when its store closes, as does a lock', async () => {
-    const other = connect(cluster.nodes[1]!.url);
+  clusterOnly.it('ends when its store closes, as does a lock', async () => {
+    const other = connect(setup.cluster.nodes[1]!.url);
     await other.set('closing', 'v', { lease: await other.lease({ ttl }) });
     await other.lock('closing', { ttl });
     await other.close();
@@ -72,8 +65,8 @@ describe('a lease', () => {
 });
 
 describe('a lock', () => {
-  it('serves waiters in order, even if they outnumber the connections', async () => {
-    const narrow = storeOf(cluster.nodes[0]!.url, { connectionsPerNode: 1 });
+  clusterOnly.it('serves waiters in order, even if they outnumber the connections', async () => {
+    const narrow = storeOf(setup.cluster.nodes[0]!.url, { connectionsPerNode: 1 });
     const first = await narrow.lock('fifo', { ttl });
     const turns: [number, number][] = [];
     const waiting = [];

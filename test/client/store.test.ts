@@ -1,24 +1,16 @@
-/** The client against three real nodes. */
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+/** The client against three real nodes or an embedded store. */
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { connect, FlotillaError, type Key, type ScanOptions, type Store } from '../../src/client/connect.ts';
-import { startCluster, type TestCluster } from '../../src/testing/cluster.ts';
 import { RequestsSeen } from './requests-seen.ts';
+import { clusterOnly, useStore } from './store-setup.ts';
 
-let cluster: TestCluster;
 let store: Store;
 let seen: RequestsSeen;
-beforeAll(async () => {
-  cluster = await startCluster({ nodes: 3, partitions: 6 });
-});
-afterAll(() => cluster.close());
+const setup = useStore({ partitions: 6, clientPerTest: true }, (current) => (store = current));
 beforeEach(() => {
-  store = connect(cluster.nodes[0]!.url);
   seen = new RequestsSeen();
 });
-afterEach(async () => {
-  seen.stop();
-  await store.close();
-});
+afterEach(() => seen.stop());
 
 async function errorOf(promise: Promise<unknown>): Promise<FlotillaError> {
   const error = await promise.then(
@@ -32,7 +24,7 @@ async function errorOf(promise: Promise<unknown>): Promise<FlotillaError> {
 /** A key whose partition is not led by the first node that the client tries. */
 async function keyLedElsewhere(): Promise<string> {
   for (let n = 0; ; n += 1) {
-    const response = await cluster.request('GET', `/v1/locate/elsewhere-${n}`);
+    const response = await setup.cluster.request('GET', `/v1/locate/elsewhere-${n}`);
     if ((response.json() as { leader: string }).leader !== 'n1') return `elsewhere-${n}`;
   }
 }
@@ -180,13 +172,13 @@ describe('a scan', () => {
   });
 });
 
-describe('a stale read', () => {
+clusterOnly.describe('a stale read', () => {
   it('reports its staleness on every node', async () => {
     await store.set('stale', 'one');
     expect((await store.get('stale'))!.stalenessMs).toBeUndefined();
     const fallback = await store.get('stale', { fallback: 'stale' });
     expect([fallback!.text(), fallback!.stalenessMs]).toEqual(['one', undefined]);
-    for (const { url } of cluster.nodes) {
+    for (const { url } of setup.cluster.nodes) {
       const one = connect(url);
       const stale = () => one.get('stale', { consistency: 'stale', maxStalenessMs: 2000 });
       await expect.poll(async () => (await stale())?.text()).toBe('one');
@@ -199,7 +191,7 @@ describe('a stale read', () => {
   });
 });
 
-describe('the route to the leader', () => {
+clusterOnly.describe('the route to the leader', () => {
   it('is learned: the second request for a partition is not redirected, nor any later one', async () => {
     const key = await keyLedElsewhere();
     await store.set(key, 'one');
@@ -223,10 +215,10 @@ describe('the route to the leader', () => {
     const lastNode = async () => (await store.set(key, 'one'), seen.takeKeyRequests().at(-1)?.node);
     await store.set(key, 'one');
     await mapFetched();
-    await expect.poll(lastNode).not.toBe(cluster.nodes[0]!.url);
-    const located = (await cluster.request('GET', `/v1/locate/${key}`)).json() as { partition: number };
+    await expect.poll(lastNode).not.toBe(setup.cluster.nodes[0]!.url);
+    const located = (await setup.cluster.request('GET', `/v1/locate/${key}`)).json() as { partition: number };
     const leader = `/v1/cluster/partitions/${located.partition}/leader`;
-    const moved = await cluster.request('POST', leader, {
+    const moved = await setup.cluster.request('POST', leader, {
       body: JSON.stringify({ nodeId: 'n1' }),
       headers: { 'content-type': 'application/json' },
     });
@@ -238,7 +230,7 @@ describe('the route to the leader', () => {
   });
 });
 
-describe('the status of the cluster', () => {
+clusterOnly.describe('the status of the cluster', () => {
   it('is returned', async () => {
     const { nodes, partitions } = await store.status();
     expect(nodes.map(({ nodeId, state }) => `${nodeId} ${state}`)).toEqual(['n1 up', 'n2 up', 'n3 up']);
@@ -248,8 +240,8 @@ describe('the status of the cluster', () => {
 });
 
 describe('a closed store', () => {
-  it('ends calls that wait for a connection, too', async () => {
-    const narrow = connect(cluster.nodes[0]!.url, { connectionsPerNode: 1 });
+  clusterOnly.it('ends calls that wait for a connection, too', async () => {
+    const narrow = connect(setup.cluster.nodes[0]!.url, { connectionsPerNode: 1 });
     const waiting = Array.from({ length: 5 }, (_, n) => errorOf(narrow.set(`narrow/${n}`, 'x')));
     await narrow.close();
     for (const error of await Promise.all(waiting)) expect(error.code).toBe('closed');

@@ -1,18 +1,10 @@
-/** Optimistic transactions and atomic reads, against three real nodes. */
-import { afterAll, beforeAll, expect, it } from 'vitest';
-import { connect, type Store, type Tx } from '../../src/client/connect.ts';
-import { startCluster, type TestCluster } from '../../src/testing/cluster.ts';
+/** Optimistic transactions and atomic reads, against three real nodes or an embedded store. */
+import { expect, it } from 'vitest';
+import type { Store, Tx } from '../../src/client/connect.ts';
+import { useStore } from './store-setup.ts';
 
-let cluster: TestCluster;
 let store: Store;
-beforeAll(async () => {
-  cluster = await startCluster({ nodes: 3, partitions: 8 });
-  store = connect(cluster.nodes.map(({ url }) => url));
-});
-afterAll(async () => {
-  await store.close();
-  await cluster.close();
-});
+useStore({ partitions: 8 }, (current) => (store = current));
 
 const keysOf = (prefix: string): string[] => Array.from('abcd').map((letter) => `${prefix}/${letter}`);
 const textsOf = async (keys: string[]) => (await store.getMany(keys, { atomic: true })).map((entry) => entry?.text());

@@ -49,6 +49,7 @@ async function expectDevClusterServes(flotilla: string) {
 
 const example = `
   import { connect } from 'flotilla';
+  import { open } from 'flotilla/embedded';
   import { KeyvFlotilla } from 'flotilla/keyv';
   import { FlotillaLevel } from 'flotilla/level';
   import { startCluster } from 'flotilla/testing';
@@ -61,6 +62,9 @@ const example = `
     console.log((await store.get('hello'))?.text(), (await level.get('hello'))?.toFixed(1), await keyv.get('hello'));
     await Promise.all([store.close(), level.close(), keyv.disconnect()]);
     await cluster.close();
+    const embedded: typeof store = await open();
+    console.log((await embedded.increment('count')).value);
+    await embedded.close();
   });
   // @ts-expect-error An address is not a number.
   export const mistyped = () => connect(7001);
@@ -97,8 +101,8 @@ describe.each([
       join(workingTree, 'node_modules/@types'),
     ];
     await run(project, join(workingTree, 'node_modules/.bin/tsc'), ...options, ...files);
-    expect(await run(project, 'node', 'example.mjs')).toBe('world 1.0 keyv');
-    expect(await run(project, 'node', 'example.cjs')).toBe('world 1.0 keyv');
+    expect(await run(project, 'node', 'example.mjs')).toBe('world 1.0 keyv\n1');
+    expect(await run(project, 'node', 'example.cjs')).toBe('world 1.0 keyv\n1');
   });
 });
 

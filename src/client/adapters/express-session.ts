@@ -52,7 +52,7 @@ export class FlotillaSessionStore extends expressSession.Store {
     checkStore(store, 'FlotillaSessionStore');
     checkOptions(options, ['prefix', 'ttl']);
     const { prefix = 'session/', ttl = '1d' } = options;
-    const ttlMs = parseTtl(typeof ttl === 'number' ? `${ttl}s` : String(ttl));
+    const ttlMs = parseTtl(typeof ttl === 'string' ? ttl : `${ttl}s`);
     if (ttlMs === undefined) throw invalidArgument(explainDuration('ttl', String(ttl)));
     this.#store = store;
     this.#prefix = prefix;

@@ -38,7 +38,7 @@ import { clientLimits } from '../limits.ts';
 import { Nodes } from '../routing/nodes.ts';
 import { changesState, labelledError } from './outcome.ts';
 import { Routing, type Target } from '../routing/routing.ts';
-import { createAgents } from '../http/tls.ts';
+import { createAgents, type Agents } from '../http/tls.ts';
 import { TokenGuard, type TokenOptions } from '../http/token-guard.ts';
 import { AdmissionControl } from '../flow-control/admission-control.ts';
 import { waitLimitsOf } from '../flow-control/wait-queue.ts';
@@ -65,6 +65,8 @@ export interface CallerOptions extends TokenOptions {
   readonly ca?: readonly string[] | undefined;
   /** Opens the connections of all calls except watches, and is destroyed on close. A joining node passes its own. */
   readonly agent?: Agent;
+  /** Replaces all agents. An embedded store passes its own. */
+  readonly agents?: Agents;
 }
 
 export class Caller {
@@ -78,12 +80,13 @@ export class Caller {
   readonly #failFast: boolean;
   readonly #sleepers = new Set<() => void>();
   #closed = false;
+  #closedWith = closedRefusal;
 
   constructor(options: CallerOptions) {
     const { servers, connectionsPerNode, failFast, clusterId, ca, agent } = options;
     const nowMs = (): number => performance.now();
     const guard = new TokenGuard(servers, options);
-    const agents = createAgents(servers.some(usesTls), ca);
+    const agents = options.agents ?? createAgents(servers.some(usesTls), ca);
     this.#exchanger = new HttpExchanger(connectionsPerNode, { ...agents, calls: agent ?? agents.calls });
     this.#admission = new AdmissionControl(this.#exchanger.connections);
     this.#nodes = new Nodes(servers, nowMs);
@@ -126,7 +129,7 @@ export class Caller {
     for (;;) {
       const wasStalled = state.isStalled;
       if (wasStalled && !this.#closed && signal?.aborted !== true) await this.#waitForKey(state);
-      if (this.#closed) throw this.#error(state, closedRefusal);
+      if (this.#closed) throw this.#error(state, this.#closedWith);
       if (signal?.aborted === true) throw this.#error(state, abortedRefusal(signal));
       if (leftMsOf(state) <= 0) throw this.#giveUp(state);
       const flow = unqueued === true ? undefined : (this.#maybeAdmit(state) ?? (await this.#admit(state)));
@@ -203,8 +206,9 @@ export class Caller {
     return { mayApply: verdict.type === 'result' || verdict.refusal.outcome === 'unknown', status: response.status };
   }
 
-  /** Calls in flight fail with `closed`. */
-  close(): void {
+  /** Calls in flight and later ones fail with the first `reason`. */
+  close(reason = closedRefusal): void {
+    if (!this.#closed) this.#closedWith = reason;
     this.#closed = true;
     this.#admission.close();
     this.#exchanger.close();
@@ -407,7 +411,7 @@ export class Caller {
   }
 
   #giveUp(state: CallState): FlotillaError {
-    if (this.#closed) return this.#error(state, closedRefusal);
+    if (this.#closed) return this.#error(state, this.#closedWith);
     const { last, call } = state;
     return this.#error(state, finalRefusal(last, { tried: this.#nodes.describe(), timeoutMs: call.timeoutMs }));
   }

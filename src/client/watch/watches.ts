@@ -31,6 +31,7 @@ export class Watches {
   readonly #open = new Set<AbortController>();
   readonly #starts = new WatchStarts();
   #closed = false;
+  #closedWith = closedRefusal;
 
   constructor(parts: WatchParts) {
     this.#parts = parts;
@@ -72,8 +73,9 @@ export class Watches {
     throw new FlotillaError({ code: 'deadline_exceeded', detail, outcome: 'not_applied', retryable: true });
   }
 
-  /** Ends every watch with the error `closed`. */
-  close(): void {
+  /** Ends every watch with the first `reason`. */
+  close(reason = closedRefusal): void {
+    if (!this.#closed) this.#closedWith = reason;
     this.#closed = true;
     for (const stop of this.#open) stop.abort();
   }
@@ -97,7 +99,7 @@ export class Watches {
       this.#open.delete(stop);
       stopListening?.();
     }
-    if (this.#closed && signal?.aborted !== true) throw new FlotillaError(closedRefusal);
+    if (this.#closed && signal?.aborted !== true) throw new FlotillaError(this.#closedWith);
   }
 }
 

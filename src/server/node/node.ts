@@ -9,6 +9,7 @@ import type { NodeAddresses } from '../../cluster/map/descriptors.ts';
 import { storedMap } from '../../cluster/map/stored-map.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { Certificates } from '../../network/sockets/certificates.ts';
+import type { AdminBackend } from '../service/admin-backend.ts';
 import type { Services } from '../service/services.ts';
 import type { StorageMeter } from '../../core/ports/meters.ts';
 import type { NodeReadings } from '../metrics/ports.ts';
@@ -43,6 +44,7 @@ import {
 import { advertisedAddresses, withListeners, type Advertised } from './lifecycle/advertised.ts';
 import { isRemoved } from './lifecycle/exclusions.ts';
 import { canRebuild, findStaleCopy } from './lifecycle/stale-copy.ts';
+import { checkStandalone, noPeers } from './lifecycle/standalone.ts';
 import { logRecoveries } from './lifecycle/recoveries.ts';
 import { planJoin, reviewQuarantined, unquarantineCommand, warnIfOnlyInitialMember } from './lifecycle/rejoin.ts';
 import { WriteAdmission } from './admission/write-admission.ts';
@@ -63,6 +65,8 @@ export interface NodeOptions {
   readonly askToJoin: (addresses: readonly string[], own: NodeAddresses) => Promise<void>;
   /** A former member cannot start until its peers or an operator act. `reason` says what to do. */
   readonly onWaiting: (reason: string) => void;
+  /** See `lifecycle/standalone.ts`. */
+  readonly isStandalone?: true;
   readonly meter?: StorageMeter;
   readonly figures?: NodeParts['figures'];
 }
@@ -71,6 +75,8 @@ export interface RunningNode {
   /** May differ from the `advertise` settings: see `lifecycle/advertised.ts`. */
   readonly advertised: NodeAddresses;
   readonly services: Services;
+  /** Unlike `services.admin`, it needs no token. */
+  readonly admin: AdminBackend;
   readings(): NodeReadings;
   /** Every partition hosted here knows its leader. */
   readonly ready: Promise<void>;
@@ -107,7 +113,9 @@ async function startOrQuarantine(options: NodeOptions, inherited: Inherited): Pr
   } catch (error) {
     if (!(error instanceof DirectoryInDoubt)) throw error;
     const { doubt: marker, joinAt } = error;
-    if (joinAt.length === 0) throw new Error(irreplaceable(config.dataDir, marker), { cause: error });
+    if (joinAt.length === 0 || options.isStandalone) {
+      throw new Error(irreplaceable(config.dataDir, marker), { cause: error });
+    }
     // If the move fails, the peer that proved the directory stale may be down at the next start.
     if (marker.kind === 'old copy') mark(config.dataDir, marker, logger);
     const { setAsideMax } = config.storage;
@@ -146,6 +154,7 @@ async function startOn(options: NodeOptions, inherited: Inherited): Promise<Runn
       logStore: config.storage.logStore,
     });
     opened.identity = identity;
+    if (options.isStandalone) checkStandalone(config.dataDir, identity);
     // Before it is a member, a node may have tried ports that were never its own.
     const earlier = identity.identity().formation.phase === 'formed' ? identity.listeners() : inherited.listeners;
     inherited.listeners = withListeners(earlier, config);
@@ -171,7 +180,9 @@ async function startOn(options: NodeOptions, inherited: Inherited): Promise<Runn
     ]);
     const tls = peerTlsOf(options);
     const listen = (binding: TransportBinding): Promise<NodeTransport> =>
-      startTransport({ ...binding, listen: config.peer, config: config.transport, tls, clock, random, logger });
+      options.isStandalone
+        ? Promise.resolve(noPeers)
+        : startTransport({ ...binding, listen: config.peer, config: config.transport, tls, clock, random, logger });
     // Storage opens before any connection, so no peer sees a start that fails on a corrupt disk.
     const storage = await opening;
     opened.storage = storage;
@@ -228,6 +239,7 @@ async function startOn(options: NodeOptions, inherited: Inherited): Promise<Runn
     return {
       advertised,
       services: node.services,
+      admin: node.admin,
       readings: () => node.readings(),
       ready: node.ready,
       failed: failure.failed,

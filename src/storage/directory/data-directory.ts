@@ -50,7 +50,12 @@ function makeDirectory(directory: string): void {
   if (fs.existsSync(directory)) return;
   const parent = path.dirname(directory);
   makeDirectory(parent);
-  fs.mkdirSync(directory, { mode: 0o700 });
+  try {
+    fs.mkdirSync(directory, { mode: 0o700 });
+  } catch (error) {
+    // Nodes that start together may share a parent.
+    if (!fs.existsSync(directory)) throw error;
+  }
   syncDirectory(parent);
 }
 

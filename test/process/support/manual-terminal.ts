@@ -21,13 +21,23 @@ const patience = { timeout: 30_000 };
 const eventuallyConsistent = /consistency=stale|\/readyz|flotilla status/;
 
 export class ManualTerminal {
-  readonly cluster: TestCluster;
+  readonly #cluster: TestCluster | undefined;
   readonly #directory: string;
   /** From documented to real port. */
   readonly #ports: Map<string, string>;
   readonly #stops: (() => Promise<unknown>)[] = [];
 
   static async open(): Promise<ManualTerminal> {
+    const directory = ManualTerminal.#makeDirectory();
+    return new ManualTerminal(directory, await startCluster({ dataRoot: join(directory, 'data') }));
+  }
+
+  /** For a page whose examples start their own nodes. */
+  static withoutCluster(): ManualTerminal {
+    return new ManualTerminal(ManualTerminal.#makeDirectory(), undefined);
+  }
+
+  static #makeDirectory(): string {
     const directory = mkdtempSync(join(tmpdir(), 'flotilla-manual-'));
     mkdirSync(join(directory, 'node_modules'));
     symlinkSync(root, join(directory, 'node_modules/flotilla'));
@@ -38,13 +48,17 @@ export class ManualTerminal {
     const launcher = '#!/bin/sh\nexec node node_modules/flotilla/dist/flotilla.js "$@"\n';
     writeFileSync(join(directory, 'flotilla'), launcher, { mode: 0o755 });
     writeFileSync(join(directory, 'variables'), '');
-    return new ManualTerminal(directory, await startCluster({ dataRoot: join(directory, 'data') }));
+    return directory;
   }
 
-  private constructor(directory: string, cluster: TestCluster) {
+  private constructor(directory: string, cluster: TestCluster | undefined) {
     this.#directory = directory;
-    this.cluster = cluster;
-    this.#ports = new Map(cluster.nodes.map(({ url }, index) => [String(7001 + index), new URL(url).port]));
+    this.#cluster = cluster;
+    this.#ports = new Map(cluster?.nodes.map(({ url }, index) => [String(7001 + index), new URL(url).port]));
+  }
+
+  get cluster(): TestCluster {
+    return this.#cluster!;
   }
 
   /** Checks the output of every example in `markdown`, and returns how many there were. */
@@ -65,7 +79,7 @@ export class ManualTerminal {
 
   async close(): Promise<void> {
     await Promise.all(this.#stops.map((stop) => stop()));
-    await this.cluster.close();
+    await this.#cluster?.close();
     rmSync(this.#directory, { recursive: true, force: true });
   }
 
@@ -98,7 +112,7 @@ export class ManualTerminal {
   #spawn(script: string) {
     const child = spawn('sh', ['-c', `. ./variables\n${script}`], {
       cwd: this.#directory,
-      env: { PATH: `${this.#directory}:${process.env['PATH']}`, FLOTILLA_SERVER: this.cluster.nodes[0]!.url },
+      env: { PATH: `${this.#directory}:${process.env['PATH']}`, FLOTILLA_SERVER: this.#cluster?.nodes[0]!.url },
       stdio: ['ignore', 'pipe', 'pipe'],
     });
     const printed = { stdout: '', stderr: '' };

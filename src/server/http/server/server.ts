@@ -71,6 +71,12 @@ export async function startHttp(options: HttpContext): Promise<HttpServer> {
   };
 }
 
+/** Serves the connections that are passed to the returned function, and listens nowhere. It lasts as long as the thread. */
+export function serveConnections(context: HttpContext): (socket: Socket) => void {
+  const { server } = new Listener(context);
+  return (socket) => void server.emit('connection', socket);
+}
+
 /** The error that Node reports for a connection on which no request arrived in time. */
 const noRequestError: NodeJS.ErrnoException = Object.assign(new Error('no request received'), {
   code: 'ERR_HTTP_REQUEST_TIMEOUT',

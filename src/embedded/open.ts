@@ -1,0 +1,67 @@
+/**
+ * A store inside the application's process:
+ *
+ *     import { open } from 'flotilla/embedded';
+ *
+ *     const store = await open('./data');
+ *     await store.set('greeting', 'hello');
+ *     await store.close();
+ *
+ * A worker thread runs an ordinary node without peers, and the ordinary client speaks HTTP to it through message ports.
+ * The store therefore behaves like one from `connect`, and `flotilla start` can serve its directory.
+ */
+import { mkdtemp } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join, resolve } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { optionCheckers } from '../client/arguments/arguments.ts';
+import { FlotillaError, invalidArgument } from '../client/flotilla-error.ts';
+import type { ConnectOptions } from '../client/options.ts';
+import type { Store } from '../client/store.ts';
+import { failureOf, type Failure } from './messages.ts';
+import { NodeThread } from './node-thread.ts';
+
+export { FlotillaError, type Store };
+
+export type OpenOptions = Pick<ConnectOptions, 'timeoutMs' | 'autoBatch' | 'token'>;
+
+/**
+ * Opens the store in `directory`, which is created if it is missing. Without one, the store is temporary, and `close`
+ * deletes it. Rejects with a FlotillaError: `directory_in_use`, `cluster_member`, `storage_failed` or
+ * `invalid_argument`.
+ */
+export async function open(directory?: string | URL, options: OpenOptions = {}): Promise<Store> {
+  optionCheckers.connect.check(options);
+  const isTemporary = directory === undefined;
+  const thread = new NodeThread({ directory: isTemporary ? await makeTemporary() : pathOf(directory), isTemporary });
+  try {
+    // The client loads while the thread starts.
+    const { storeOn } = await import('./store.ts');
+    const failure = await Promise.race([thread.failed, thread.ready]);
+    if (failure !== undefined) throw openError(failure);
+    return storeOn(thread, options);
+  } catch (error) {
+    await thread.stop();
+    throw error;
+  }
+}
+
+/** Resolved now, because the application may change its working directory later. */
+function pathOf(directory: unknown): string {
+  const path = directory instanceof URL && directory.protocol === 'file:' ? fileURLToPath(directory) : directory;
+  if (typeof path === 'string' && path !== '' && !path.includes('\0')) return resolve(path);
+  throw invalidArgument(
+    "The directory must be a path or a file URL, as in open('./data'). Omit it for a temporary store.",
+  );
+}
+
+function makeTemporary(): Promise<string> {
+  return mkdtemp(join(tmpdir(), 'flotilla-')).catch((error: unknown) => {
+    throw openError(failureOf(error));
+  });
+}
+
+function openError({ code, reason, cause }: Failure): FlotillaError {
+  const detail = `The store cannot be opened: ${reason}.`;
+  return new FlotillaError({ code, detail, cause, outcome: 'not_applied', retryable: code === 'directory_in_use' });
+}

@@ -1,0 +1,129 @@
+/**
+ * One end of a connection between two threads, with as much of `net.Socket` as HTTP needs. Unlike a TCP port or a Unix
+ * socket, a message port has no address, so no other process can reach it and a crash leaves nothing behind.
+ */
+import { Duplex } from 'node:stream';
+import type { MessagePort } from 'node:worker_threads';
+
+/** Data, the number of bytes that the reader has taken, or null for the end of the data. */
+type Message = ArrayBuffer | number | null;
+
+/** A port queues without limit, so a writer waits while the reader has not taken this much. */
+const windowBytes = 256 * 1024;
+
+export class PortSocket extends Duplex {
+  readonly #port: MessagePort;
+  #sentBytes = 0;
+  #takenByPeerBytes = 0;
+  #resumeWriting: (() => void) | undefined;
+  #unreportedBytes = 0;
+  #wantsData = false;
+
+  constructor(port: MessagePort, options: { readonly allowHalfOpen: boolean }) {
+    super(options);
+    this.#port = port;
+    port.on('message', (message: Message) => this.#receive(message));
+    port.once('close', () => this.#peerClosed());
+  }
+
+  get bytesWritten(): number {
+    return this.#sentBytes + this.writableLength;
+  }
+
+  override _writev(chunks: readonly { readonly chunk: Buffer }[], done: () => void): void {
+    // A buffer of its own, because a chunk may be a small view of a large or shared one.
+    const bytes = new Uint8Array(chunks.reduce((length, { chunk }) => length + chunk.length, 0));
+    let at = 0;
+    for (const { chunk } of chunks) {
+      bytes.set(chunk, at);
+      at += chunk.length;
+    }
+    this.#sentBytes += at;
+    if (at > 0) this.#port.postMessage(bytes.buffer, [bytes.buffer]);
+    this.#resumeWriting = done;
+    this.#maybeResumeWriting();
+  }
+
+  override _final(done: () => void): void {
+    this.#port.postMessage(null);
+    done();
+  }
+
+  override _read(): void {
+    this.#wantsData = true;
+    this.#maybeReport();
+  }
+
+  override _destroy(error: Error | null, done: (error: Error | null) => void): void {
+    this.#port.close();
+    done(error);
+  }
+
+  destroySoon(): void {
+    this.end(() => this.destroy());
+  }
+
+  resetAndDestroy(): this {
+    return this.destroy();
+  }
+
+  /** An agent calls these two, so that only a connection in use keeps the process alive. */
+  ref(): void {
+    this.#port.ref();
+  }
+
+  unref(): void {
+    this.#port.unref();
+  }
+
+  /** These have no effect: a port neither delays data nor breaks silently. */
+  setTimeout(): this {
+    return this;
+  }
+
+  setKeepAlive(): this {
+    return this;
+  }
+
+  setNoDelay(): this {
+    return this;
+  }
+
+  #receive(message: Message): void {
+    if (message === null) return this.#endReading();
+    if (typeof message === 'number') {
+      this.#takenByPeerBytes += message;
+      return this.#maybeResumeWriting();
+    }
+    this.#unreportedBytes += message.byteLength;
+    this.#wantsData = false;
+    if (this.push(Buffer.from(message))) this._read();
+  }
+
+  #maybeResumeWriting(): void {
+    if (this.#sentBytes - this.#takenByPeerBytes > windowBytes) return;
+    const resume = this.#resumeWriting;
+    this.#resumeWriting = undefined;
+    resume?.();
+  }
+
+  /** A waiting writer is always released: it has sent more than a window, and half of one triggers a report. */
+  #maybeReport(): void {
+    if (!this.#wantsData || this.#unreportedBytes < windowBytes / 2) return;
+    this.#port.postMessage(this.#unreportedBytes);
+    this.#unreportedBytes = 0;
+  }
+
+  #endReading(): void {
+    this.push(null);
+    // Emits 'end' even without a reader, as on an idle pooled connection.
+    this.read(0);
+  }
+
+  /** As with TCP, the data that has arrived can still be read. */
+  #peerClosed(): void {
+    if (this.readableEnded) return void this.destroy();
+    this.once('end', () => this.destroy());
+    this.#endReading();
+  }
+}
