@@ -13,6 +13,7 @@ import { Operations, type WriteSettings } from './keys/operations.ts';
 import type { BatchOptions, CallOptions } from './options.ts';
 import { NestedCalls } from './transactions/nested-calls.ts';
 import { Watches } from './watch/watches.ts';
+import { currentTrace } from './calls/tracing.ts';
 
 export interface StoreOptions extends CallerOptions {
   /** Undefined selects the default. */
@@ -51,12 +52,17 @@ export class Connection {
   limits({ timeoutMs = this.#timeoutMs, signal }: CallOptions): CallLimits {
     const defaultTimeout = timeoutMs === undefined;
     // JavaScript callers may pass a null signal.
-    return { timeoutMs: timeoutMs ?? clientLimits.timeoutMsDefault, defaultTimeout, signal: signal ?? undefined };
+    return {
+      timeoutMs: timeoutMs ?? clientLimits.timeoutMsDefault,
+      defaultTimeout,
+      signal: signal ?? undefined,
+      trace: currentTrace(),
+    };
   }
 
   writing(options: BatchOptions): WriteSettings {
-    const { timeoutMs, defaultTimeout = false, signal } = this.limits(options);
-    return { timeoutMs, defaultTimeout, signal, idempotencyKey: options.idempotencyKey };
+    const { timeoutMs, defaultTimeout = false, signal, trace } = this.limits(options);
+    return { timeoutMs, defaultTimeout, signal, trace, idempotencyKey: options.idempotencyKey };
   }
 
   /** Revokes a lease in the background. If that fails, the lease expires. */

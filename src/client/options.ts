@@ -130,6 +130,8 @@ export interface Content {
   /** Parses the value as JSON, or throws `invalid_json`. The result is not checked against `Type`. */
   // oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- a cast, as in other clients
   readonly json: <Type = unknown>() => Type;
+  /** Makes `JSON.stringify` write the value as text, or as `valueBase64` if it is not UTF-8. */
+  readonly toJSON?: () => object;
 }
 
 export interface Entry extends Content {
@@ -173,6 +175,8 @@ export type TxScanOptions = Omit<ScanOptions, keyof CallOptions | 'consistency'>
 export interface Tx {
   /** Reads each key once. A value that this transaction has set comes back with revision 0 and an empty `etag`. */
   get(key: Key): Promise<Entry | undefined>;
+  getJson<Type = unknown>(key: Key): Promise<Type | undefined>;
+  has(key: Key): Promise<boolean>;
   getMany(keys: Iterable<Key> & object): Promise<(Entry | undefined)[]>;
   /**
    * Like `store.scan`, with this transaction's writes applied. The function runs again if a key is added, changed or

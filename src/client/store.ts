@@ -1,7 +1,7 @@
 /** The client's public methods. Each checks its arguments, applies the namespace and delegates. */
 import { optionCheckers, withAmount, withPrefix } from './arguments/arguments.ts';
-import type { AuthCalls } from './admin/auth.ts';
-import { clusterStatus, type ClusterCalls } from './admin/cluster.ts';
+import { AuthCalls } from './admin/auth.ts';
+import { clusterStatus, ClusterCalls } from './admin/cluster.ts';
 import { Connection, type StoreOptions } from './connection.ts';
 import { deletePrefix } from './keys/delete-prefix.ts';
 import { invalidArgument } from './flotilla-error.ts';
@@ -13,7 +13,7 @@ import { grantLease, LeaseCalls } from './leases/lease-calls.ts';
 import { Lease } from './leases/lease.ts';
 import { LockCalls, takeLock, waitForLock, whileHolding } from './leases/lock-calls.ts';
 import { lockNameOf } from './leases/lock-names.ts';
-import type { Lock } from './leases/lock.ts';
+import { Lock } from './leases/lock.ts';
 import type { ElectionOptions, LeaseOptions, LockOptions, LockWork, TryLockOptions } from './leases/options.ts';
 import { Mirror } from './watch/mirror.ts';
 import type {
@@ -73,6 +73,16 @@ import type {
   WatchOptions,
   WatchSynced,
 } from './watch/options.ts';
+import { inCurrentTrace, traceMethods } from './calls/tracing.ts';
+import type {
+  BatchOf,
+  BatchResultsOf,
+  BranchResultOf,
+  OperationNames,
+  TransactionOf,
+  TxnResultOf,
+  UnconditionalOf,
+} from './typed-results.ts';
 
 type AnyScanOptions = ScanOptions & { readonly keysOnly?: boolean };
 
@@ -104,9 +114,17 @@ export class Store {
 
   /** Reads a key. Returns undefined if it does not exist. */
   async get(key: Key, options: GetOptions = {}): Promise<Entry | undefined> {
-    this.#connection.nestedCalls.check('get');
-    optionCheckers.get.check(options);
-    return this.#connection.operations.get(this.#keys.key(key), options, this.#connection.limits(options));
+    return this.#read('get', key, options);
+  }
+
+  /** Reads a key and parses its value, or fails with `invalid_json`. The result is not checked against `Type`. */
+  async getJson<Type = unknown>(key: Key, options: GetOptions = {}): Promise<Type | undefined> {
+    return (await this.#read('getJson', key, options))?.json<Type>();
+  }
+
+  /** Whether a key exists. It costs as much as `get`. */
+  async has(key: Key, options: GetOptions = {}): Promise<boolean> {
+    return (await this.#read('has', key, options)) !== undefined;
   }
 
   /**
@@ -202,7 +220,20 @@ export class Store {
    */
   async deletePrefix(prefix: Key, options: CallOptions = {}): Promise<DeletePrefixResult> {
     optionCheckers.deletePrefix.check(options);
+    if (this.#keys !== KeySpace.root && bytesOf(prefix, 'prefix').length === 0) {
+      throw invalidArgument('The prefix is empty. To delete all keys of the namespace, call clear().');
+    }
     return deletePrefix(this.#connection.caller, this.#keys.key(prefix, 'prefix'), this.#connection.limits(options));
+  }
+
+  /** Deletes all keys of a namespace, like `deletePrefix` of its prefix in the parent store. Needs a namespace. */
+  async clear(options: CallOptions = {}): Promise<DeletePrefixResult> {
+    optionCheckers.clear.check(options);
+    if (this.#keys === KeySpace.root) {
+      throw invalidArgument('Only a namespace can be cleared, as in store.namespace("cache/").clear().');
+    }
+    const { prefix } = this.#keys.target({ prefix: '' });
+    return deletePrefix(this.#connection.caller, prefix, this.#connection.limits(options));
   }
 
   /**
@@ -211,6 +242,11 @@ export class Store {
    *
    * If a response is lost, the batch is retried. Writes are not applied twice, and each key keeps its order.
    */
+  batch<const Names extends OperationNames, Results extends BatchResult[] = BatchResultsOf<Names>>(
+    operations: BatchOf<Names>,
+    options?: BatchOptions,
+  ): Promise<Results>;
+  batch(operations: readonly BatchOperation[], options?: BatchOptions): Promise<BatchResult[]>;
   async batch(operations: readonly BatchOperation[], options: BatchOptions = {}): Promise<BatchResult[]> {
     optionCheckers.batch.check(options);
     const checked = checkedOperations('batch', operations, this.#keys);
@@ -221,6 +257,16 @@ export class Store {
    * Atomically runs `then` if every comparison holds, and `else` otherwise. It may name any keys, and is fastest if
    * they share a `{tag}`. Automatic retries apply at most once.
    */
+  txn<const Then extends OperationNames, Result extends TxnResult = BranchResultOf<Then>>(
+    transaction: UnconditionalOf<Then>,
+    options?: BatchOptions,
+  ): Promise<Result>;
+  txn<
+    const Then extends OperationNames = OperationNames,
+    const Else extends OperationNames = OperationNames,
+    Result extends TxnResult = TxnResultOf<Then, Else>,
+  >(transaction: TransactionOf<Then, Else>, options?: BatchOptions): Promise<Result>;
+  txn(transaction: Transaction, options?: BatchOptions): Promise<TxnResult>;
   async txn(transaction: Transaction, options: BatchOptions = {}): Promise<TxnResult> {
     optionCheckers.txn.check(options);
     const prepared = prepareTransaction(transaction, this.#keys);
@@ -233,7 +279,11 @@ export class Store {
    * an error with outcome `unknown`, the writes of the last run may have been applied.
    */
   async transaction<Result>(run: TransactionFunction<Result>, options: CallOptions = {}): Promise<Result> {
-    return runOptimistic({ connection: this.#connection, keys: this.#keys, commit: this.txn.bind(this) }, run, options);
+    return runOptimistic(
+      { connection: this.#connection, keys: this.#keys, commit: inCurrentTrace(this.txn.bind(this)) },
+      run,
+      options,
+    );
   }
 
   /**
@@ -420,4 +470,20 @@ export class Store {
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }
+
+  #read(method: 'get' | 'getJson' | 'has', key: Key, options: GetOptions): Promise<Entry | undefined> {
+    this.#connection.nestedCalls.check(method);
+    optionCheckers[method].check(options);
+    return this.#connection.operations.get(this.#keys.key(key), options, this.#connection.limits(options));
+  }
 }
+
+// `withLock` appears as its `lock` and `lock.release`, without the time of the application's work.
+traceMethods(Store, '', ['namespace', 'election', 'withLock', 'close']);
+traceMethods(ClusterCalls, 'cluster.');
+traceMethods(AuthCalls, 'auth.', ['useToken']);
+traceMethods(LeaseCalls, 'leases.');
+traceMethods(Lease, 'lease.', ['abandon']);
+traceMethods(LockCalls, 'locks.');
+traceMethods(Lock, 'lock.');
+traceMethods(Election, 'election.');

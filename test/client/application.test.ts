@@ -1,8 +1,12 @@
 /** The client as applications and their tests use it, against a real node. */
+import { execFile } from 'node:child_process';
 import { on, once } from 'node:events';
+import { mock } from 'node:test';
+import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
 import { runInNewContext } from 'node:vm';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { connect, FlotillaError, type Store } from '../../src/client/connect.ts';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { connect, FlotillaError, type MirrorChange, type Store } from '../../src/client/connect.ts';
 import { startCluster, type TestCluster } from '../../src/testing/cluster.ts';
 
 /** The built client is a second copy, and has the real timers. */
@@ -53,13 +57,19 @@ it("takes the bytes of another realm, such as a test runner's", async () => {
 
 describe('JSON.stringify', () => {
   it('writes the value of an entry as text, or else in base64', async () => {
-    const { revision, etag, expiresAt } = await store.set('json/text', 'wörd', {
+    const { revision, etag } = await store.set('json/text', 'wörd', {
       ttl: '1h',
       contentType: 'text/plain',
     });
     await store.set('json/bytes', Buffer.of(0xff));
     const entry = await store.get('json/text');
-    const fields = { value: 'wörd', revision, etag, contentType: 'text/plain', expiresAt: expiresAt?.toISOString() };
+    const fields = {
+      value: 'wörd',
+      revision,
+      etag,
+      contentType: 'text/plain',
+      expiresAt: entry!.expiresAt!.toISOString(),
+    };
     expect(inJson(entry)).toEqual(fields);
     expect(inJson({ ...entry, id: 7 })).toEqual({ ...fields, id: 7 });
     expect(inJson({ ...entry, value: [1] })).toEqual({ ...fields, value: [1] });
@@ -69,7 +79,10 @@ describe('JSON.stringify', () => {
   it('treats every other source of entries alike', async () => {
     const space = store.namespace('sources/');
     expect(inJson(await space.update('k', () => 'v'))).toMatchObject({ value: 'v' });
+    expect(inJson(await space.batch([{ op: 'get', key: 'k' }]))).toMatchObject([{ entry: { value: 'v' } }]);
+    expect(inJson(await space.transaction((tx) => (tx.set('k', 'v'), tx.get('k'))))).toMatchObject({ value: 'v' });
     await space.set(Buffer.of(0xff), 'w');
+    expect(inJson(await space.page())).toMatchObject({ entries: [{ value: 'v' }, { keyBase64: '/w==' }] });
     await using mirror = await space.mirror('k');
     expect(inJson(mirror)).toMatchObject([{ key: 'k', value: 'v' }]);
     expect(inJson(await all(space.scan()))).toMatchObject([
@@ -109,4 +122,59 @@ it.each([
   await using election = space.election('leader');
   await election.campaign('me');
   expect((await election.observe()[Symbol.asyncIterator]().next()).value).toMatchObject({ value: 'me' });
+});
+
+it('clear deletes the keys of a namespace, and nothing else does so by accident', async () => {
+  await Promise.all(['clear/a/1', 'clear/a/b/2', 'clear/ab'].map((key) => store.set(key, 'v')));
+  const space = store.namespace('clear/').namespace('a/');
+  await expect(space.deletePrefix('')).rejects.toThrow('call clear()');
+  await expect(space.clear({ gte: 'b' } as object)).rejects.toThrow('not supported');
+  await expect(space.clear('b/' as never)).rejects.toThrow('Expected an object');
+  await expect(store.clear()).rejects.toThrow('Only a namespace');
+  expect(await space.clear()).toEqual({ deleted: 2 });
+  expect(await all(store.scan('clear/'))).toMatchObject([{ key: 'clear/ab' }]);
+});
+
+it('getJson and has tell an absent key from null and from an empty value', async () => {
+  const space = store.namespace('small/');
+  await Promise.all([space.setJson('object', { a: 1 }), space.setJson('null', null), space.set('empty', '')]);
+  const check = async (source: Pick<Store, 'getJson' | 'has'>): Promise<void> => {
+    const values = await Promise.all(['object', 'null', 'absent'].map((key) => source.getJson(key)));
+    expect(values).toStrictEqual([{ a: 1 }, null, undefined]);
+    expect([await source.has('empty'), await source.has('absent')]).toEqual([true, false]);
+    await expect(source.getJson('empty')).rejects.toMatchObject({ code: 'invalid_json' });
+  };
+  await check(space);
+  await space.transaction(check);
+  await expect(space.has('empty', { stale: true } as object)).rejects.toThrow('options of has');
+});
+
+it('the results of batch and txn have the types of their operations, and released programs compile', async () => {
+  const root = fileURLToPath(new URL('../..', import.meta.url));
+  const options = '--ignoreConfig --noEmit --strict --skipLibCheck --module nodenext --lib es2023 --types node';
+  const words = [...options.split(' '), 'test/client/typed-results.ts'];
+  const compiled = promisify(execFile)(`${root}node_modules/.bin/tsc`, words, { cwd: root });
+  expect(await compiled.catch((error: unknown) => error)).toEqual({ stdout: '', stderr: '' });
+});
+
+it.each([
+  ['node:test', () => mock.timers.enable(), (ms: number) => mock.timers.tick(ms), () => mock.timers.reset()],
+  ['Vitest', () => vi.useFakeTimers(), (ms: number) => vi.advanceTimersByTime(ms), () => vi.useRealTimers()],
+])('the client keeps real time under the fake timers of %s', async (name, enable, advance, reset) => {
+  const client = built.connect(cluster.nodes[0]!.url, { timeoutMs: 30_000 }).namespace(`${name}/`);
+  onTestFinished(() => (void reset(), client.close()));
+  enable();
+  for (let n = 0; n < 40; n += 1) await client.set('k', String(n));
+  // Conflicts wait for their turn, and a jump of the clock must time out none of the calls.
+  const updates = Array.from({ length: 5 }, () => client.update('k', (entry) => String(Number(entry?.text()) + 1)));
+  const burst = Array.from({ length: 100 }, (_, n) => client.set(`burst/${n}`, 'v'));
+  advance(3_600_000);
+  await Promise.all([...updates, ...burst]);
+  expect((await client.get('k'))?.text()).toBe('44');
+  // This lease expires later than the lock would without its renewals.
+  const lock = await client.lock('lock', { ttl: '5s' });
+  await using mirror = await client.mirror('clock');
+  await client.set('clock', '', { lease: await client.leases.grant({ ttl: '6s' }) });
+  for await (const [{ entry }] of on(mirror, 'change') as AsyncIterable<[MirrorChange]>) if (entry === undefined) break;
+  expect(lock.signal.aborted).toBe(false);
 });

@@ -2,6 +2,7 @@
  * What each call accepts. To add an option, add it to its type and add one line to its table here. An alias must mean
  * the same as its option, given the option's `usage`. Any other name belongs among the lookalikes in `option-hints.ts`.
  */
+import { isUint8Array } from 'node:util/types';
 import type { EnableAuthOptions, NewToken, RevokeOptions, Role, RotateOptions } from '../admin/auth-options.ts';
 import type { RevokeCertificateOptions } from '../admin/certificate-options.ts';
 import type { ChangeOptions, EventsOptions, NewNode } from '../admin/cluster-options.ts';
@@ -45,7 +46,7 @@ function misplaced(base: Rule, advice: string): Rule {
 }
 
 export function isBytes(value: unknown): value is string | Uint8Array {
-  return typeof value === 'string' || value instanceof Uint8Array;
+  return typeof value === 'string' || isUint8Array(value);
 }
 
 const timeoutMs = hinted(
@@ -186,6 +187,8 @@ export const optionCheckers = {
     namespace: unsupported(text('keyPrefix'), 'call namespace(prefix) on the store'),
   }),
   get: optionsOf<Options.GetOptions>('get', read),
+  getJson: optionsOf<Options.GetOptions>('getJson', read),
+  has: optionsOf<Options.GetOptions>('has', read),
   getMany: optionsOf<Options.GetManyOptions>('getMany', { ...read, atomic: flag('snapshot') }),
   transaction: optionsOf<Options.CallOptions>('transaction', {
     ...change,
@@ -218,6 +221,12 @@ export const optionCheckers = {
     ...change,
     ...noConditions('every key with the prefix is deleted'),
     limit: unsupported(number('start', 'end'), 'every key with the prefix is deleted'),
+  }),
+  clear: optionsOf<Options.CallOptions>('clear', {
+    ...change,
+    ...noConditions('every key of the namespace is deleted'),
+    prefix: unsupported(prefix, 'call deletePrefix'),
+    limit: unsupported(number('start', 'end', 'gt', 'gte', 'lt', 'lte'), 'every key of the namespace is deleted'),
   }),
   batch: optionsOf<Options.BatchOptions>('batch', {
     ...write,

@@ -1,5 +1,6 @@
 /** Sends one request with a streamed response of unlimited duration, which is read at the consumer's pace. */
 import type { Agent, ClientRequest, IncomingHttpHeaders, IncomingMessage } from 'node:http';
+import { clearTimeout, setTimeout } from '../../base/real-timers.ts';
 import { Attempt, beginRequest, reasonOf, type NodeResponse, type HttpFailure, type HttpRequest } from './exchange.ts';
 import { clientLimits } from '../limits.ts';
 

@@ -158,10 +158,10 @@ export function resultOf({ op }: KeyOperation, result: JsonResult, policy: Retry
       return { type: 'touch', touched: true, revision, etag, expiresAt };
     case 'get': {
       const { contentType = 'application/octet-stream' } = result;
-      const { value, text, json } = valueOf(result);
+      const { value, text, json, toJSON } = valueOf(result);
       return {
         type: 'get',
-        entry: { value, text, json, revision, etag, contentType, expiresAt, stalenessMs: undefined },
+        entry: { value, text, json, toJSON, revision, etag, contentType, expiresAt, stalenessMs: undefined },
       };
     }
   }

@@ -4,7 +4,7 @@ import { FlotillaError, invalidArgument } from '../flotilla-error.ts';
 import type { Content, Key } from '../options.ts';
 import { bytesOf, jsonBytes } from '../calls/request-parts.ts';
 
-export function contentOf(bytes: Buffer): Content & { readonly toJSON: () => object } {
+export function contentOf(bytes: Buffer): Required<Content> {
   return { value: bytes, text: () => bytes.toString('utf8'), json: () => parseJson(bytes) as never, toJSON };
 }
 
@@ -19,7 +19,13 @@ function toJSON(this: object): object {
 }
 
 /** The value of a result, scan item or event in a JSON response. */
-export function valueOf({ value, valueBase64 }: { readonly value?: string; readonly valueBase64?: string }): Content {
+export function valueOf({
+  value,
+  valueBase64,
+}: {
+  readonly value?: string;
+  readonly valueBase64?: string;
+}): Required<Content> {
   return contentOf(value === undefined ? Buffer.from(valueBase64 ?? '', 'base64') : Buffer.from(value));
 }
 

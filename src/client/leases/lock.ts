@@ -1,3 +1,4 @@
+import { clearInterval, setInterval } from '../../base/real-timers.ts';
 import { optionCheckers, partCheckers } from '../arguments/arguments.ts';
 import type { Connection } from '../connection.ts';
 import { FlotillaError, invalidArgument } from '../flotilla-error.ts';
@@ -19,6 +20,8 @@ import type { Contender, Grant } from './contender.ts';
 import { clockedController } from './lease-signal.ts';
 import { closedError } from './lease-state.ts';
 import type { FencedSetOptions } from './options.ts';
+import { inCurrentTrace } from '../calls/tracing.ts';
+import type { BranchResultOf, OperationNames, TransactionOf, TxnResultOf, UnconditionalOf } from '../typed-results.ts';
 
 /**
  * Created by `store.lock` or `election.campaign`. Keeps the process alive until it is released or lost.
@@ -73,6 +76,16 @@ export class Lock implements AsyncDisposable {
   }
 
   /** Like `store.txn`, but fails with `lock_lost` unless the lock is held when it is applied. `else` may only read. */
+  txn<const Then extends OperationNames, Result extends TxnResult = BranchResultOf<Then>>(
+    transaction: UnconditionalOf<Then>,
+    options?: BatchOptions,
+  ): Promise<Result>;
+  txn<
+    const Then extends OperationNames = OperationNames,
+    const Else extends OperationNames = OperationNames,
+    Result extends TxnResult = TxnResultOf<Then, Else>,
+  >(transaction: TransactionOf<Then, Else>, options?: BatchOptions): Promise<Result>;
+  txn(transaction: Transaction, options?: BatchOptions): Promise<TxnResult>;
   async txn(transaction: Transaction, options: BatchOptions = {}): Promise<TxnResult> {
     optionCheckers.txn.check(options);
     partCheckers.transaction.check(transaction);
@@ -81,7 +94,11 @@ export class Lock implements AsyncDisposable {
 
   /** Like `store.transaction`, but fails with `lock_lost` unless the lock is held when its writes are applied. */
   async transaction<Result>(run: TransactionFunction<Result>, options: CallOptions = {}): Promise<Result> {
-    return runOptimistic({ connection: this.#connection, keys: this.#keys, commit: this.txn.bind(this) }, run, options);
+    return runOptimistic(
+      { connection: this.#connection, keys: this.#keys, commit: inCurrentTrace(this.txn.bind(this)) },
+      run,
+      options,
+    );
   }
 
   /**

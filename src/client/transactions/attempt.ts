@@ -49,6 +49,14 @@ export class Attempt implements Tx {
     return uncommitted(write, write.op === 'increment' ? await this.#read(name) : undefined);
   }
 
+  async getJson<Type = unknown>(key: Key): Promise<Type | undefined> {
+    return (await this.get(key))?.json<Type>();
+  }
+
+  async has(key: Key): Promise<boolean> {
+    return (await this.get(key)) !== undefined;
+  }
+
   async getMany(keys: Iterable<Key> & object): Promise<(Entry | undefined)[]> {
     const list = keyList(keys);
     const unseen = list

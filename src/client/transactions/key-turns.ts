@@ -6,6 +6,7 @@
  * at once, so the queues agree on the order of tickets, and a turn that takes too long ends by itself.
  */
 import { performance } from 'node:perf_hooks';
+import { clearTimeout, setTimeout } from '../../base/real-timers.ts';
 import { isRangeName } from './key-names.ts';
 
 /** Keys and ranges are named as in `key-names.ts`. */
