@@ -15,6 +15,8 @@ export const leaseTable: SystemTable<LeaseRecord> = {
   name: 'lease',
   prefix: Buffer.of(4, 1),
   timeIndex: { prefix: Buffer.of(4, 2), timeOf: ({ revision }) => revision },
+  // Every put with the lease reads it.
+  isHot: () => true,
   encode: (record) => writeLeaseRecord(new ByteWriter(), record).finish(),
   decode: readLeaseRecord,
 };
@@ -24,6 +26,8 @@ export const attachmentTable: SystemTable<Attachment> = {
   name: 'attachment',
   prefix: Buffer.of(4, 3),
   timeIndex: { prefix: Buffer.of(4, 4), timeOf: ({ recordRevision }) => recordRevision },
+  // A client that takes a lock again reuses its key, and that put reads the previous attachment.
+  isHot: () => true,
   encode: ({ lease, recordRevision, revision }) =>
     writeLeaseId(new ByteWriter(), lease).u64(recordRevision).u64(revision).finish(),
   decode: (fields) => ({ lease: readLeaseId(fields), recordRevision: fields.u64(), revision: fields.u64() }),

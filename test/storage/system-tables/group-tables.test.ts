@@ -1,6 +1,6 @@
 /** Uses a table unlike the idempotency table: a longer prefix that sorts after values, no counter, and mutable rows. */
 import fs from 'node:fs';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { Scratch } from '../../../src/base/bytes.ts';
 import { areaEnd, areaKey } from '../../../src/storage/format/keys.ts';
 import { nothingCounted } from '../../../src/storage/format/record-family.ts';
@@ -8,6 +8,7 @@ import { openLevelDatabase } from '../../../src/storage/leveldb/level-database.t
 import { recordFamilies } from '../../../src/storage/state/area-records.ts';
 import { readRange } from '../../../src/storage/state/range-read.ts';
 import { encodeRowWrite, GroupTables } from '../../../src/storage/system-tables/group-tables.ts';
+import { attachmentTable, leaseTable } from '../../../src/storage/system-tables/leases.ts';
 import {
   deleteRow,
   familiesOf,
@@ -104,4 +105,16 @@ test('hot rows read the same from memory, after eviction, after a delete and aft
   expect([c, bytes('n999')].map((name) => tables.get(hot, name))).toEqual(['three', 'é'.repeat(50)]);
   tables.install({ partition: p1, area: 0 }, nothingCounted);
   expect(tables.get(hot, bytes('n999'))).toBeUndefined();
+});
+
+test('a lease and an attachment that were just written are read without the database', async () => {
+  const { database, tables, stage } = await openTables();
+  const id = { home: 1, revision: 1 };
+  const lease = { id, state: 'active', revision: 1, ttlMs: 1000, expiresAt: 2000, owner: 'o', stubs: [2] } as const;
+  const attachment = { lease: id, recordRevision: 1, revision: 2 };
+  const name = bytes('a');
+  await stage(1, putRow(leaseTable, name, lease), putRow(attachmentTable, name, attachment))();
+  const get = vi.spyOn(database, 'get');
+  expect([tables.get(leaseTable, name), tables.get(attachmentTable, name)]).toEqual([lease, attachment]);
+  expect(get).not.toHaveBeenCalled();
 });
