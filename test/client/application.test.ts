@@ -162,7 +162,10 @@ it.each([
   ['Vitest', () => vi.useFakeTimers(), (ms: number) => vi.advanceTimersByTime(ms), () => vi.useRealTimers()],
 ])('the client keeps real time under the fake timers of %s', async (name, enable, advance, reset) => {
   const client = built.connect(cluster.nodes[0]!.url, { timeoutMs: 30_000 }).namespace(`${name}/`);
-  onTestFinished(() => (void reset(), client.close()));
+  onTestFinished(() => {
+    reset();
+    return client.close();
+  });
   enable();
   for (let n = 0; n < 40; n += 1) await client.set('k', String(n));
   // Conflicts wait for their turn, and a jump of the clock must time out none of the calls.

@@ -33,7 +33,7 @@ export async function typed(): Promise<void> {
   else is<Entry | undefined>(claim.results[0].entry);
   const guarded = { compare: [{ key: 'k', exists: false }], then: [put] } as const;
   // @ts-expect-error There are no results if the comparison failed.
-  is((await store.txn(guarded)).results[0]?.created);
+  is((await store.txn(guarded)).results[0].created);
 
   const fenced = await store.withLock('lock', (lock) => lock.txn({ then: [get] }));
   is<Entry | undefined>(fenced.results[0].entry);

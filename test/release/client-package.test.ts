@@ -1,7 +1,16 @@
 /** Packs both packages, installs them outside the checkout, and uses them with the tools that applications use. */
 import { execFile } from 'node:child_process';
-import { cpSync, lstatSync, mkdirSync, mkdtempSync, readdirSync, readFileSync } from 'node:fs';
-import { rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import {
+  cpSync,
+  lstatSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
@@ -195,16 +204,14 @@ test('every copy of the client recognizes the errors of all others', async () =>
 test('Jest loads the full package with the documented setting', async () => {
   const source = `
     test('full', async () => {
-      const { startCluster } = await import('flotilla/testing');
-      const { connect } = await import('flotilla');
-      const cluster = await startCluster({ nodes: 1, partitions: 1, timeoutMs: 60000 });
-      const store = connect(cluster.nodes[0].url, { timeoutMs: 60000 });
+      jest.useFakeTimers();
+      const { open } = await import('flotilla/embedded');
+      const store = await open();
       try {
         await store.set('jest', 'full');
         expect((await store.get('jest')).text()).toBe('full');
       } finally {
         await store.close();
-        await cluster.close();
       }
     }, 100000);`;
   writeFileSync(join(project, 'full.test.js'), source);

@@ -77,9 +77,12 @@ async function packageExports(build) {
   const manifest = JSON.parse(readFileSync(join(build, 'package.json'), 'utf8'));
   const entries = Object.entries(manifest.exports).filter(([, entry]) => entry.types !== undefined);
   const options = { strict: true, module: ts.ModuleKind.NodeNext, lib: ['lib.es2023.d.ts'], types: [] };
+  // The releases were recorded without Node's types, which those of `express-session` would bring in.
+  const resolveTypeReferenceDirectiveReferences = (references) => references.map(() => ({}));
   const program = ts.createProgram(
     entries.map(([, { types }]) => join(build, types)),
     options,
+    { ...ts.createCompilerHost(options), resolveTypeReferenceDirectiveReferences },
   );
   const checker = program.getTypeChecker();
   const facts = Object.keys(manifest.bin).map((name) => `bin ${name}`);
