@@ -7,6 +7,7 @@ import type { CommandResult, RangePage, StateWrite, ValueRecord } from '../../co
 import type { LogIndex, Message, RaftLimits, ReplicaId, RoleName, Term } from '../../core/raft/types.ts';
 import type { KeyBounds } from '../../core/kv/key-bounds.ts';
 import type { ChangePoint } from './change-log.ts';
+import type { Collected } from './read/collections.ts';
 import type { CompactionLimits } from './compaction.ts';
 import type { ProposalBatchLimits } from './write/batch-proposals.ts';
 import type { SweepLimits } from './expiry/sweeper.ts';
@@ -148,6 +149,7 @@ export type ReplicaOutcome =
       readonly term: number;
       readonly result: CommandResult;
       readonly replayed: boolean;
+      readonly collected?: Collected;
       readonly logTime: number;
     }
   | { readonly type: 'not_leader' }

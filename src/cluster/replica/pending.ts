@@ -5,6 +5,7 @@ import type { LeaseQuery } from '../../core/kv/leases.ts';
 import type { UnchangedQuery } from '../../core/kv/range-comparisons.ts';
 import type { KeyRange } from '../../core/kv/types.ts';
 import type { LogIndex, Term } from '../../core/raft/types.ts';
+import type { CollectQuery } from './read/collections.ts';
 
 export interface Waiting<Outcome> {
   /** Monotonic ms. The request gets a response by then in any case. */
@@ -108,6 +109,7 @@ export type ReadQuery =
   | { readonly type: 'range'; readonly range: KeyRange }
   | { readonly type: 'leases'; readonly query: LeaseQuery }
   | UnchangedQuery
+  | CollectQuery
   | PointQuery;
 
 /**

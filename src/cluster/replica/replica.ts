@@ -29,6 +29,7 @@ import { type Components, createComponents } from './components.ts';
 import { EarlyCampaign } from './early-campaign.ts';
 import type { ReplicaLeadership } from './leadership.ts';
 import type { AppliedRead } from './read/applied-read.ts';
+import { observe, type Observation } from './read/collections.ts';
 import type { PeerStamp } from './read/confirmers.ts';
 import type { LogByteLimits } from './log-compactor.ts';
 import type { Driven, ReplicaOptions, ReplicaOutcome, ReplicaQueues, StaleRead } from './options.ts';
@@ -155,6 +156,14 @@ export class Replica implements Driven {
     const { leadership, readApplied } = this.#parts;
     const found = !this.#stopped && leadership.leads ? readApplied(key, lease) : undefined;
     return found && { ...found, term: leadership.term };
+  }
+
+  /** The versions of keys as applied here, in any role. Throws a StorageCorruption. */
+  observe(keys: readonly Uint8Array[]): Observation | undefined {
+    const { raft, applier } = this.#parts;
+    const point = { incarnation: raft.incarnation, index: applier.state.appliedIndex };
+    if (this.#stopped || point.index === 0) return undefined;
+    return observe(this.#options.storage.state(this.partition), point, keys);
   }
 
   /** See `RaftCore.changeConfiguration`. */

@@ -11,6 +11,7 @@ import type { CommandResult, KeyValue, RangePage, ValueRecord } from '../../core
 import type { PartitionId } from '../../core/ports/ids.ts';
 import { isCount, isFields, type Fields } from '../../base/shapes.ts';
 import { isBytes, isNodeId, isPartitionId, isTerm } from '../../network/rpc/shapes.ts';
+import { decodeCollect, decodeCollected, encodeCollect } from './collect-messages.ts';
 import { decodeLeaseQuery } from './lease-queries.ts';
 import { decodeUnchangedQuery, encodeUnchangedQuery, isVerdict } from './unchanged-queries.ts';
 import type { ChangePoint } from '../replica/change-log.ts';
@@ -58,6 +59,7 @@ function encodeRequest({ request, hops, remainingMs }: ForwardedRequest): Fields
   if (request.type === 'unchanged') {
     return { hops, remainingMs, partition: request.partition, ...encodeUnchangedQuery(request) };
   }
+  if (request.type === 'collect') return { hops, remainingMs, partition: request.partition, ...encodeCollect(request) };
   if (!('key' in request)) {
     if (request.type !== 'write') return { hops, remainingMs, ...request };
     return { hops, remainingMs, type: request.type, partition: request.partition, body: request.body };
@@ -74,7 +76,8 @@ function decodeForward(payload: unknown, partitionOf: (key: Uint8Array) => Parti
   if (!isCount(hops) || hops === 0 || !isCount(remainingMs)) return undefined;
   const request = decodeRequest(payload, partitionOf);
   if (request === undefined) return undefined;
-  const canFail = request.type === 'read' || request.type === 'range' || request.type === 'write';
+  const { type } = request;
+  const canFail = type === 'read' || type === 'range' || type === 'write' || type === 'collect';
   return { request: canFail && failOnStall === true ? { ...request, failOnStall } : request, hops, remainingMs };
 }
 
@@ -101,6 +104,10 @@ function decodeKeyless(payload: Fields, partitionOf: (key: Uint8Array) => Partit
   if (type === 'point') return decodePointRequest(partition, payload);
   if (type === 'unchanged') {
     const query = decodeUnchangedQuery(payload);
+    return query && { ...query, partition };
+  }
+  if (type === 'collect') {
+    const query = decodeCollect(payload, (key) => partitionOf(key) === partition);
     return query && { ...query, partition };
   }
   if (type === 'leases') {
@@ -219,7 +226,7 @@ export function decodeOutcome(payload: unknown, asked: KvRequest['type']): KvOut
       if (asked === 'unchanged') return decodeVerdict(payload);
       return asked === 'point' ? decodePoint(payload) : undefined;
     case 'done':
-      return asked === 'write' || asked === 'leases' ? decodeDone(payload) : undefined;
+      return asked === 'write' || asked === 'leases' || asked === 'collect' ? decodeDone(payload) : undefined;
     case 'not_leader':
       return decodeNotLeader(payload);
     case 'restoring':
@@ -305,12 +312,14 @@ function decodeVerdict(payload: Fields): KvOutcome | undefined {
   return outcome?.type === 'point' && isVerdict(verdict) ? { ...outcome, verdict } : undefined;
 }
 
-function decodeDone({ origin, result, logTime, replayed }: Fields): KvOutcome | undefined {
+function decodeDone({ origin, result, logTime, replayed, collected }: Fields): KvOutcome | undefined {
   const from = decodeOrigin(origin);
   const decoded = decodeBytes(result);
   if (from === undefined || decoded === undefined || decoded.type === 'wrong_epoch') return undefined;
   if (!isCount(logTime) || typeof replayed !== 'boolean') return undefined;
-  return { type: 'done', origin: from, result: decoded, logTime, replayed };
+  const done = { type: 'done', origin: from, result: decoded, logTime, replayed } as const;
+  const observation = collected === undefined ? undefined : decodeCollected(collected);
+  return observation === undefined ? done : { ...done, collected: observation };
 }
 
 function decodeBytes(bytes: unknown): CommandResult | undefined {

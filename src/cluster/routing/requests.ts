@@ -7,6 +7,7 @@ import type { LeaderHint, NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { Term } from '../../core/raft/types.ts';
 import type { ChangePoint } from '../replica/change-log.ts';
 import type { PointQuery } from '../replica/pending.ts';
+import type { Collected, CollectQuery } from '../replica/read/collections.ts';
 
 export type KvRequest =
   | ({ readonly type: 'read'; readonly key: Uint8Array } & LockWait)
@@ -18,6 +19,8 @@ export type KvRequest =
   | (PointQuery & { readonly partition: PartitionId })
   /** Compares key ranges with their state at earlier positions. The outcome is a `point` with a verdict. */
   | (UnchangedQuery & { readonly partition: PartitionId })
+  /** Evaluates a share of a read-only transaction. The outcome is `done`. Nodes below feature level 3 reject it. */
+  | (CollectQuery & { readonly partition: PartitionId } & LockWait)
   /** Reads lease records. The outcome is `done`. */
   | { readonly type: 'leases'; readonly partition: PartitionId; readonly query: LeaseQuery }
   /** `key` selects the partition. `body` is the encoded command, which is encoded only once. */
@@ -84,6 +87,8 @@ export type KvOutcome =
       readonly logTime: number;
       /** The request is a retry, and this is the stored result of the first attempt. */
       readonly replayed: boolean;
+      /** Only for a `collect`. */
+      readonly collected?: Collected;
     }
   | { readonly type: 'not_leader'; readonly partition: PartitionId; readonly hint: LeaderHint; readonly http: string }
   | { readonly type: 'no_leader'; readonly partition: PartitionId; readonly detail: string }

@@ -107,6 +107,8 @@ export interface NodeReadings {
   readonly transactions: TransactionReadings;
   /** Validations of marks and snapshot pages, by their result. */
   readonly rangeChecks: Readonly<Record<string, number>>;
+  /** Read-only transactions that were tried without locks, by their path. */
+  readonly atomicReads: Readonly<Record<string, number>>;
   readonly lockWaiters: number;
   readonly lockGrants: number;
   /** By the name of the quota. */

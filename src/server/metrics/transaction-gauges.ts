@@ -36,8 +36,15 @@ export function transactionGauges(registry: Registry): (readings: NodeReadings) 
     labelNames: ['result'],
     registers,
   });
-  return ({ transactions, lockWaits, rangeChecks }) => {
-    for (const counter of [ended, retries, conflicts, checks]) counter.reset();
+  const reads = new Counter({
+    name: 'flotilla_txn_reads_total',
+    help: 'Counter, transactions: read-only ones on this node that needed no log entry, or fell back to the log, by path.',
+    labelNames: ['path'],
+    registers,
+  });
+  return ({ transactions, lockWaits, rangeChecks, atomicReads }) => {
+    for (const counter of [ended, retries, conflicts, checks, reads]) counter.reset();
+    for (const [path, count] of Object.entries(atomicReads)) reads.inc({ path }, count);
     for (const [result, count] of Object.entries(rangeChecks)) checks.inc({ result }, count);
     for (const outcome of ['committed', 'failed', 'unknown'] as const) ended.inc({ outcome }, transactions[outcome]);
     retries.inc(transactions.retried);

@@ -1,6 +1,7 @@
 /** Connects `KvService` to this node's router and watches. */
 import { keyHash } from '../../base/key-hash.ts';
 import type { LiveMap } from '../../cluster/map/live-map.ts';
+import type { Observation } from '../../cluster/replica/read/collections.ts';
 import type { OutcomeCallbacks, KvOutcome, KvRequest, RequestOptions } from '../../cluster/routing/requests.ts';
 import type { Router } from '../../cluster/routing/router.ts';
 import type { ReadRequest, SharedOutcomes } from '../../cluster/routing/shared-read-messages.ts';
@@ -22,6 +23,7 @@ export interface NodeKvBackendOptions {
   /** The outcome of any write to the partition, if this node leads it and is certain to refuse it. */
   readonly refusal: (partition: PartitionId) => KvOutcome | undefined;
   readonly appliedRead: (partition: PartitionId, key: Uint8Array, lease: LeaseId) => LeaderState | undefined;
+  readonly observe: KvBackend['observe'];
 }
 
 export class NodeKvBackend implements KvBackend {
@@ -66,6 +68,10 @@ export class NodeKvBackend implements KvBackend {
 
   appliedRead(key: Uint8Array, lease: LeaseId): LeaderState | undefined {
     return this.#options.appliedRead(this.partitionOf(key), key, lease);
+  }
+
+  observe(partition: PartitionId, keys: readonly Uint8Array[]): Observation | undefined {
+    return this.#options.observe(partition, keys);
   }
 
   watch(call: WatchCall): Promise<WatchOutcome> {

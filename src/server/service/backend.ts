@@ -8,6 +8,7 @@ import type { LeaseId } from '../../core/kv/leases.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
 import type { AppliedRead } from '../../cluster/replica/read/applied-read.ts';
+import type { Observation } from '../../cluster/replica/read/collections.ts';
 import type { WatchCall, WatchOutcome } from './watch/hub.ts';
 
 export type LeaderState = AppliedRead & { readonly origin: Origin };
@@ -28,6 +29,8 @@ export interface KvBackend {
   partitions(): readonly PartitionId[];
   /** A key and a lease of its partition as applied here, if this node believes that it leads. It may be outdated. */
   appliedRead(key: Uint8Array, lease: LeaseId): LeaderState | undefined;
+  /** The versions of a partition's keys in this node's replica, if it has one. They may be outdated. */
+  observe(partition: PartitionId, keys: readonly Uint8Array[]): Observation | undefined;
   watch(call: WatchCall): Promise<WatchOutcome>;
   /** Ends all watches on this node and refuses new ones. */
   endWatches(): void;

@@ -23,6 +23,7 @@ import type {
   Origin,
   RequestOptions,
 } from '../../../src/cluster/routing/requests.ts';
+import { evaluate } from '../../../src/cluster/replica/read/collections.ts';
 import type { AdminBackend } from '../../../src/server/service/admin-backend.ts';
 import type { KvBackend, ServicePorts } from '../../../src/server/service/backend.ts';
 import { KvService } from '../../../src/server/service/kv-service.ts';
@@ -33,7 +34,7 @@ import { asBuffer } from '../../../src/base/bytes.ts';
 import type { WatchCall, WatchOutcome } from '../../../src/server/service/watch/hub.ts';
 import type { WatchSink } from '../../../src/server/service/watch/watcher.ts';
 import { decodeCommand } from '../../../src/core/kv/command.ts';
-import type { CommandResult, KeyRange, RangePage } from '../../../src/core/kv/types.ts';
+import type { CommandResult, KeyRange, RangePage, StateReader } from '../../../src/core/kv/types.ts';
 import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
 import type { Term } from '../../../src/core/raft/types.ts';
 import { Partition } from '../../core/kv/partition.ts';
@@ -152,6 +153,8 @@ export class FakeNode implements KvBackend, AdminBackend {
   refusal: KvBackend['refusal'] = () => undefined;
 
   appliedRead: KvBackend['appliedRead'] = () => undefined;
+
+  observe: KvBackend['observe'] = () => undefined;
 
   /** What comes of watches. */
   watchOutcome: (call: WatchCall) => WatchOutcome = (call) => {
@@ -277,6 +280,15 @@ export class FakeNode implements KvBackend, AdminBackend {
     if (request.type === 'leases') {
       const result: Extract<CommandResult, { type: 'keys' | 'leases' }> =
         request.query.type === 'keys' ? { type: 'keys', keys: [], more: false } : { type: 'leases', records: [] };
+      return { type: 'done', origin: localOrigin, result, logTime, replayed: false };
+    }
+    if (request.type === 'collect') {
+      const get = (key: Uint8Array) => this.#partition.records.get(asBuffer(key).toString('latin1'));
+      const header = (key: Uint8Array) => get(key) && { ...get(key), valueBytes: get(key)?.value.length };
+      const result = evaluate({ get, header } as StateReader, request, logTime) as Extract<
+        CommandResult,
+        { type: 'prepared' }
+      >;
       return { type: 'done', origin: localOrigin, result, logTime, replayed: false };
     }
     const { command, dedup } = decodeCommand(request.body);

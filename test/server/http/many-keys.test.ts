@@ -272,7 +272,10 @@ describe('transaction', () => {
 
   it('that reads too much is refused by its partition', async () => {
     const result = { type: 'result_too_large' } as const;
-    front.node.answerNext(() => ({ type: 'done', origin: localOrigin, result, logTime: 0, replayed: false }));
+    const refuse = () => ({ type: 'done', origin: localOrigin, result, logTime: 0, replayed: false }) as const;
+    // First as a read, and then in the log.
+    front.node.answerNext(refuse);
+    front.node.answerNext(refuse);
     const answer = await run({ then: [get('a')] });
     expect(expectProblem(answer, 'value_too_large').partition).toBe(1);
     expect(answer.headers).toMatchObject({ 'flotilla-partition': '1', 'flotilla-term': '7' });

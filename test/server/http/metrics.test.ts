@@ -236,6 +236,7 @@ function nodeWith(partitions: readonly number[]): NodeReadings {
     leasesExpired: 0,
     lockWaits: 0,
     rangeChecks: { unchanged: 0 },
+    atomicReads: { lock_free: 0 },
     transactions: { committed: 0, failed: 0, unknown: 0, retried: 0, unresolved: 0, oldestMs: 0 },
     auth: {
       required: true,

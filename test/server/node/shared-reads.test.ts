@@ -4,7 +4,7 @@ import type { PartitionId } from '../../../src/core/ports/ids.ts';
 import { readAll } from '../../../src/server/service/backend.ts';
 import { put } from '../../core/kv/partition.ts';
 import { keyIn, lead, n, started, twoLeaders, write } from './backup-world.ts';
-import { list, listPastDeposedLeader, warmUp } from './read-world.ts';
+import { costOf, list, readPastDeposedLeader, warmUp } from './read-world.ts';
 import { Nodes, type NodesOptions } from './world.ts';
 
 const digits = [...'0123456789'];
@@ -14,15 +14,6 @@ async function withTenKeys(options: NodesOptions): Promise<Nodes> {
   for (const digit of digits) await write(nodes, 'n1', put(`k/${digit}/`, digit));
   await warmUp(nodes);
   return nodes;
-}
-
-/** The requests of `work`, and the messages that could confirm its reads. The metadata group never quiesces. */
-async function costOf(nodes: Nodes, work: () => Promise<unknown>) {
-  const [asked, sent] = [nodes.asked.length, nodes.sent.length];
-  nodes.countsMessages = true;
-  await work();
-  const rounds = nodes.sent.slice(sent).filter((line) => /^(TermStampRequest|Heartbeat [1-9])/.test(line));
-  return { requests: nodes.asked.slice(asked).toSorted(), rounds };
 }
 
 test.each([12, 120])('a listing of %i partitions makes two requests and no round', async (partitions) => {
@@ -55,7 +46,7 @@ test('a node without replicas lists with one request per leader', async () => {
 });
 
 test.each(['n1', 'n2'] as const)('a deposed leader serves no listing through %s', async (at) => {
-  expect(await listPastDeposedLeader(at)).toBe('no_leader');
+  expect(await readPastDeposedLeader(at, 'listing')).toBe('no_leader');
 });
 
 test('a listing right after a transfer finds the new leader', async () => {

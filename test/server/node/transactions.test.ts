@@ -137,7 +137,8 @@ test('a coordinator that outlives its locks does not decide, even without writes
   const { nodes, client, other, keys } = await start();
   const [a, b] = keys;
   const resume = client.hold('decide 1');
-  const reading = client.txn({ then: [get(a), get(b)] }, undefined, 20_000);
+  // With an idempotency key, a read takes locks.
+  const reading = client.txn({ then: [get(a), get(b)] }, 'locking', 20_000);
   await nodes.until(() => client.steps.includes('decide 1'));
   await other.done(other.txn({ then: increments([a, b]) }));
   resume();

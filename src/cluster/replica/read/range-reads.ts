@@ -22,7 +22,7 @@ import { markLeased } from './leased-marks.ts';
 import { ReadSlots } from './read-slots.ts';
 
 type Read = WaitingRead<ReplicaOutcome>;
-type RangeQuery = Exclude<Read['query'], { readonly type: 'key' | 'point' | 'unchanged' }>;
+type RangeQuery = Exclude<Read['query'], { readonly type: 'key' | 'point' | 'unchanged' | 'collect' }>;
 
 export interface RangeReadsOptions {
   readonly partition: PartitionId;

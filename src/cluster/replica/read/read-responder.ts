@@ -12,11 +12,12 @@ import { isRestoring } from '../../../core/kv/restore-record.ts';
 import { isExpired } from '../../../core/kv/types.ts';
 import type { ReplicaOutcome } from '../options.ts';
 import type { PointQuery, WaitingRead } from '../pending.ts';
+import { collect, type CollectionsOptions } from './collections.ts';
 import { removeExpired } from './expired-keys.ts';
 import { RangeChecks, type RangeChecksOptions } from './range-checks.ts';
 import { RangeReads, type RangeReadsOptions } from './range-reads.ts';
 
-export type ReadResponderOptions = RangeReadsOptions & RangeChecksOptions;
+export type ReadResponderOptions = RangeReadsOptions & RangeChecksOptions & CollectionsOptions;
 
 const restoring: ReplicaOutcome = { type: 'restoring' };
 
@@ -36,6 +37,7 @@ export class ReadResponder {
     if (query.type === 'key') return this.#answerKey(query.key, read);
     if (query.type === 'point') return this.#answerPoint(query, read);
     if (query.type === 'unchanged') return this.#checks.answer(query, read);
+    if (query.type === 'collect') return collect(this.#options, query, read);
     this.#ranges.answer(query, read);
   }
 

@@ -9,6 +9,7 @@ import type { LeaderHint, NodeId, PartitionId } from '../../../core/ports/ids.ts
 import type { ChangePoint, ChangesOutcome } from '../../../cluster/replica/change-log.ts';
 import type { ReplicaOutcome, ReplicaQueues, TransferState } from '../../../cluster/replica/options.ts';
 import type { WaitingRead } from '../../../cluster/replica/pending.ts';
+import type { Observation } from '../../../cluster/replica/read/collections.ts';
 import type { PeerStamp } from '../../../cluster/replica/read/confirmers.ts';
 import type { Replica } from '../../../cluster/replica/replica.ts';
 import type { WriteOptions } from '../../../cluster/replica/write/lock-queue.ts';
@@ -96,6 +97,15 @@ export class HostedReplicas implements RoutedReplicas, StampedReplicas, LocalLea
     try {
       const found = replica?.appliedRead(key, lease);
       return replica && found && { ...found, origin: this.#origin(replica, found.term) };
+    } catch (error) {
+      this.#options.onFailure(error);
+      return undefined;
+    }
+  }
+
+  observe(partition: PartitionId, keys: readonly Uint8Array[]): Observation | undefined {
+    try {
+      return this.#readable(partition)?.observe(keys);
     } catch (error) {
       this.#options.onFailure(error);
       return undefined;
@@ -266,11 +276,12 @@ export class HostedReplicas implements RoutedReplicas, StampedReplicas, LocalLea
         return { type, origin, point: { incarnation, index }, ...(locked && { locked }), ...(verdict && { verdict }) };
       }
       case 'result': {
-        const { result, term, logTime, replayed } = outcome;
+        const { result, term, logTime, replayed, collected } = outcome;
         // The range changed before the command was applied, so it had no effect. A newer map names the new owner.
         if (result.type === 'wrong_epoch') return { type: 'not_leader', partition, hint: undefined };
         if (result.type === 'restoring') return { type: 'restoring', partition };
-        return { type: 'done', origin: this.#origin(replica, term), result, logTime, replayed };
+        const done = { type: 'done', origin: this.#origin(replica, term), result, logTime, replayed } as const;
+        return collected === undefined ? done : { ...done, collected };
       }
       case 'not_leader':
         return { type: 'not_leader', partition, hint: replica.leader() };

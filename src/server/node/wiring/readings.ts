@@ -20,6 +20,7 @@ export function nodeReadings(subsystems: Subsystems, { services, admin, reaper }
     leasesExpired: reaper.expired,
     transactions: { ...services.kv.transactions.coordinator.counts, ...host.replicas.unresolvedTransactions() },
     rangeChecks: services.kv.transactions.ranges.counts,
+    atomicReads: services.kv.transactions.reads,
     lockWaiters: services.kv.locks.waiters,
     quotaRefusals: quotas.refusals,
     lockGrants: services.kv.locks.grants,

@@ -41,6 +41,7 @@ export function buildServices(
     watches,
     admission: parts.admission,
     refusal: (partition) => host.replicas.refusal(partition),
+    observe: (partition, keys) => host.replicas.observe(partition, keys),
     appliedRead: (partition, key, lease) => host.replicas.appliedRead(partition, key, lease),
   });
   const clusterId = (): string | undefined => admin.clusterId();

@@ -1,4 +1,7 @@
-/** Runs a transaction: as one log entry if its keys share a partition and it has no ranges, or by two-phase commit. */
+/**
+ * Runs a transaction: as one log entry if its keys share a partition, and otherwise by two-phase commit. One that only
+ * reads usually needs neither.
+ */
 import { featureRefusal } from '../../../base/feature-levels.ts';
 import type { KvOutcome } from '../../../cluster/routing/requests.ts';
 import { encodeCommand } from '../../../core/kv/command.ts';
@@ -6,16 +9,20 @@ import { anyCommand } from '../../../core/kv/commands/table.ts';
 import { transactionReadBytesMax, type TransactionCommand } from '../../../core/kv/commands/transaction.ts';
 import type { Dedup } from '../../../core/kv/types.ts';
 import type { ServicePorts } from '../backend.ts';
-import { deadlineOf, routed, type RequestContext } from '../context.ts';
+import { deadlineOf, forwarded, routed, type RequestContext } from '../context.ts';
 import { dedupFor, withMarks } from '../idempotency.ts';
 import { isRefusal, refusal, rejections, type Refusal } from '../refusal.ts';
 import { formatMark, type Mark } from '../scan/mark.ts';
 import { Coordinator } from './coordinator.ts';
 import { RangeValidator } from './ranges.ts';
+import { isReadOnly, readWithoutLocks } from './read-only.ts';
 import { splitTransaction } from './shares.ts';
 
 /** `empty`: the transaction names no key, so it wrote no log entry. It has failed only if one of its ranges has. */
 export type TransactionOutcome = KvOutcome | Refusal | { readonly type: 'empty'; readonly hasFailed?: true };
+
+/** Runs a transaction through the log. */
+type Commit = (context: RequestContext) => Promise<KvOutcome> | Refusal;
 
 /** An upper bound for what a prepare adds to its share. */
 const prepareOverheadBytes = 400;
@@ -23,6 +30,8 @@ const prepareOverheadBytes = 400;
 export class Transactions {
   readonly coordinator: Coordinator;
   readonly ranges: RangeValidator;
+  /** Read-only transactions that were tried without locks: those that needed none, and those that did after all. */
+  readonly reads = { lock_free: 0, fallback: 0 };
   readonly #ports: ServicePorts;
 
   constructor(ports: ServicePorts) {
@@ -47,9 +56,11 @@ export class Transactions {
         : withMarks(dedupFor(idempotencyKey, principal.id)(transaction), marks.map(formatMark));
     const partition = backend.partitionOf(key);
     const spans = marks.length > 0 || keys.some((one) => backend.partitionOf(one) !== partition);
-    const outcome = await (spans
-      ? this.#span(transaction, { dedup, marks }, context)
-      : this.#send(transaction, { key, dedup }, context));
+    const commit: Commit = (within) =>
+      spans ? this.#span(transaction, { dedup, marks }, within) : this.#send(transaction, { key, dedup }, within);
+    // Safety: a request with an idempotency key stays in the log, so that its retries get the same result.
+    const isPlainRead = dedup === undefined && this.#needsNoLog(transaction);
+    const outcome = await (isPlainRead ? this.#read(transaction, { marks, commit }, context) : commit(context));
     if (isRefusal(outcome) || outcome.type !== 'done') return outcome;
     const { result, origin } = outcome;
     if (result.type === 'aborted') {
@@ -70,6 +81,33 @@ export class Transactions {
     const outcome = await this.ranges.validate(marks, { deadlineAt: deadlineOf(this.#ports, context) });
     if (outcome.type !== 'compared') return outcome;
     return outcome.holds ? { type: 'empty' } : { type: 'empty', hasFailed: true };
+  }
+
+  /** An older leader does not know the `collect` read. A transaction that may be too large is left to the usual checks. */
+  #needsNoLog(transaction: TransactionCommand): boolean {
+    if (!isReadOnly(transaction) || featureRefusal('lockFreeReads', this.#ports.backend.activeLevel())) return false;
+    return this.#checkSize(intentBytes(transaction)) === undefined;
+  }
+
+  async #read(
+    transaction: TransactionCommand,
+    { marks, commit }: { readonly marks: readonly Mark[]; readonly commit: Commit },
+    context: RequestContext,
+  ): Promise<KvOutcome | Refusal> {
+    const ports = this.#ports;
+    const options = routed(ports, context);
+    const { deadlineAt } = options;
+    const outcome = await readWithoutLocks(ports, {
+      shares: splitTransaction(transaction, (key) => ports.backend.partitionOf(key)),
+      validate: marks.length === 0 ? undefined : () => this.ranges.validate(marks, { deadlineAt }),
+      // As under two-phase commit, a transaction with ranges is never redirected.
+      options: marks.length === 0 ? options : forwarded(context, deadlineAt),
+      failOnStall: context.failOnStall,
+    });
+    if (outcome?.type === 'done') this.reads.lock_free += 1;
+    if (outcome !== undefined) return outcome;
+    this.reads.fallback += 1;
+    return commit({ ...context, timeoutMs: Math.max(1, Math.ceil(deadlineAt - ports.clock.monotonicMs())) });
   }
 
   #send(
@@ -98,10 +136,8 @@ export class Transactions {
         `hashed, so all keys with {42} share a partition. ${disabled.detail}`;
       return refusal('cross_partition', detail);
     }
-    // An intent lists its keys beside its share, and must fit into a snapshot chunk.
-    const keyBytes = anyCommand.keys(transaction).reduce((bytes, key) => bytes + 2 + key.length, 0);
     return (
-      this.#checkSize(anyCommand.bytes(transaction) + keyBytes + prepareOverheadBytes) ??
+      this.#checkSize(intentBytes(transaction)) ??
       this.coordinator.run({
         shares,
         validate: marks.length === 0 ? undefined : (validation) => this.ranges.validate(marks, validation),
@@ -120,4 +156,10 @@ export class Transactions {
       `The encoded transaction has ${bytes} bytes; at most ${commandBytesMax} are allowed.`,
     );
   }
+}
+
+/** An intent lists its keys beside its share, and must fit into a snapshot chunk. */
+function intentBytes(transaction: TransactionCommand): number {
+  const keyBytes = anyCommand.keys(transaction).reduce((bytes, key) => bytes + 2 + key.length, 0);
+  return anyCommand.bytes(transaction) + keyBytes + prepareOverheadBytes;
 }

@@ -102,6 +102,7 @@ function intercepted(ports: ServicePorts, call: ServiceCall<unknown>, scheduler:
     partitions: () => backend.partitions(),
     activeLevel: () => backend.activeLevel(),
     appliedRead: (key, lease) => backend.appliedRead(key, lease),
+    observe: (partition, keys) => backend.observe(partition, keys),
     watch: (call) => backend.watch(call),
     endWatches: () => backend.endWatches(),
   };

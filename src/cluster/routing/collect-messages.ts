@@ -1,0 +1,45 @@
+/** The wire form of a `collect` read. Its share is sent as an encoded command. */
+import { asBuffer } from '../../base/bytes.ts';
+import { fieldsOf, isCount, type Fields } from '../../base/shapes.ts';
+import { CommandFormatError, decodeCommand, encodeCommand } from '../../core/kv/command.ts';
+import { anyCommand } from '../../core/kv/commands/table.ts';
+import { transactionReadBytesMax, type TransactionCommand } from '../../core/kv/commands/transaction.ts';
+import { isBytes } from '../../network/rpc/shapes.ts';
+import type { Collected, CollectQuery, Observation } from '../replica/read/collections.ts';
+
+export function encodeCollect({ type, share, readBytesMax, previous }: CollectQuery): Fields {
+  return { type, share: encodeCommand(share), readBytesMax, previous: previous ?? null };
+}
+
+/** `isOwnKey` tells whether a key belongs to the partition that is asked. */
+export function decodeCollect(fields: Fields, isOwnKey: (key: Uint8Array) => boolean): CollectQuery | undefined {
+  const { readBytesMax } = fields;
+  const share = decodeShare(fields['share']);
+  if (share === undefined || !isCount(readBytesMax) || readBytesMax > transactionReadBytesMax) return undefined;
+  if ([...share.then, ...share.otherwise].some(({ type }) => type !== 'get')) return undefined;
+  if (!anyCommand.keys(share).every((key) => key.length > 0 && isOwnKey(key))) return undefined;
+  return { type: 'collect', share, readBytesMax, previous: decodeObservation(fields['previous']) };
+}
+
+export function decodeCollected(collected: unknown): Collected | undefined {
+  const observation = decodeObservation(collected);
+  return observation && { ...observation, isUnchanged: fieldsOf(collected)['isUnchanged'] === true };
+}
+
+/** Without a valid observation, the keys count as changed. */
+function decodeObservation(observation: unknown): Observation | undefined {
+  const { incarnation, index, versions } = fieldsOf(observation);
+  if (!isCount(incarnation) || !isCount(index) || !Array.isArray(versions)) return undefined;
+  return versions.every(isCount) ? { incarnation, index, versions } : undefined;
+}
+
+function decodeShare(body: unknown): TransactionCommand | undefined {
+  if (!isBytes(body)) return undefined;
+  try {
+    const { command } = decodeCommand(asBuffer(body));
+    return command.type === 'transaction' ? command : undefined;
+  } catch (error) {
+    if (error instanceof CommandFormatError) return undefined;
+    throw error;
+  }
+}
