@@ -31,6 +31,7 @@ const benches = {
   folders: async () => (await import('./folders.js')).folders(args),
   increments: async () => (await import('./increments.js')).increments(args),
   transfers: async () => (await import('./transfers.js')).transfers(args),
+  ranges: async () => (await import('./ranges.js')).ranges(args),
   locks: async () => (await import('./locks.js')).locks(args),
   watch: async () => (await import('./watch.js')).watch(args),
   cliffs: async () => (await import('./cliffs.js')).cliffs(args),

@@ -7,7 +7,7 @@ import type { DoctorFlags } from './doctor/run.ts';
 export function addToolCommands(program: Command): void {
   clientCommand(program, 'txn')
     .description('run a transaction; exits with code 4 if a comparison fails')
-    .argument('[file]', 'JSON with compare, then and else: a file, the text itself, or - for standard input', '-')
+    .argument('[file]', 'JSON with compare, ranges, then and else: a file, the text, or - for standard input', '-')
     .action(async (source: string, flags: ClientFlags) => {
       const { runTxn } = await import('./keys/txn-run.ts');
       await runTxn(source, flags);

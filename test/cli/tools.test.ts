@@ -55,11 +55,35 @@ describe('txn', () => {
     });
   });
 
+  it('compares the ranges that a scan has marked', async () => {
+    await Promise.all(['team/a', 'team/b', 'team/c'].map((key) => store.set(key, 'v')));
+    const [key, marks] = (await flotilla(['scan', 'team/', '--after', 'team/b', '--marks'])).stdout.split('\n');
+    expect(key).toBe('team/c');
+    const join = JSON.stringify({
+      ...(JSON.parse(marks!) as object),
+      then: [{ op: 'put', key: 'team/d', value: 'v' }],
+    });
+    expect([(await flotilla(['txn', join])).code, (await flotilla(['txn', join])).code]).toEqual([0, 4]);
+    const snapshot = await flotilla(['scan', 'team/', '--consistency', 'snapshot', '--reverse', '--after', 'team/c']);
+    expect(snapshot).toEqual({ code: 0, stdout: 'team/b\nteam/a\n', stderr: '' });
+  });
+
+  it('keeps a lease, as put does', async () => {
+    const lease = await store.lease({ ttl: '1h' });
+    await store.set('leased', 'old', { lease });
+    await flotilla(['put', 'leased', 'newer', '--keep-lease']);
+    await flotilla(['txn', '{"then":[{"op":"put","key":"leased","value":"newest","keepLease":true}]}']);
+    expect((await store.get('leased'))?.text()).toBe('newest');
+    await lease.revoke();
+    expect(await store.get('leased')).toBeUndefined();
+  });
+
   const then = '"then":[{"op":"put","key":"untouched","value":"v"}]';
   it.each([
     [`{"guard":[{"key":"untouched","exists":true}],${then}}`, 'Unknown field "guard"'],
     [`{"compare":[{"key":"untouched","exists":false,"zzz":1}],${then}}`, 'Unknown field "zzz"'],
     [`{"compare":[{"keyBase64":"?","exists":false}],${then}}`, 'standard base64'],
+    [`{"ranges":null,${then}}`, 'flotilla scan --marks'],
     [`{${then}`, 'not valid JSON'],
     ['missing.json', 'no such file'],
   ])('refuses %s', async (source, message) => {

@@ -113,6 +113,41 @@ test('the end of a lease deletes exactly the attached versions, and notifies wat
   ]);
 });
 
+test('a put with keepLease stays attached only if the current version is, even to a lease that has ended', () => {
+  const partition = withLease();
+  const keeping = (key: string) => put(key, '2', { keepLease: true });
+  const keys = ['kept', 'touched', 'late', 'detached', 'overwritten', 'same entry', 'new'];
+  for (const key of keys.slice(0, 5)) partition.apply(put(key, '1', { lease }));
+  partition.apply(put('detached', '1'));
+  for (const key of ['kept', 'kept', 'detached', 'new']) partition.apply(keeping(key));
+  partition.apply(transaction(touch('touched', 60_000), keeping('touched')));
+  partition.apply(transaction(put('overwritten', '1'), keeping('overwritten')));
+  partition.apply(transaction(put('same entry', '1', { lease }), keeping('same entry')));
+  run(partition, { step: 'end', ids: [lease], owner: undefined });
+  expect(partition.apply(keeping('late')).result).toMatchObject({ type: 'put' });
+
+  revoke(partition, ...keys);
+  expect([...partition.records.keys()].toSorted()).toEqual(['detached', 'new', 'overwritten']);
+  expect(partition.attachments.size).toBe(0);
+});
+
+test('a prepared put with keepLease does not save a key whose lease has ended since', () => {
+  const partition = withLease();
+  const id = { home: 2, revision: 7 };
+  const share = transaction(put('k', '1', { lease }), put('k', '2', { keepLease: true }), put('other', '3'));
+  const limits = { timeoutMs: 1000, readBytesMax: 0, waits: false, failsEarly: false, request: undefined };
+  partition.apply({ type: 'two_phase', step: 'prepare', id, share, ...limits });
+  revoke(partition);
+  partition.apply({ type: 'two_phase', step: 'finish', id, revision: 2, branch: 'then' });
+  expect([...partition.records.keys()]).toEqual(['other']);
+});
+
+test('keepLease is bit 5 of the flags', () => {
+  const keeping = put('k', 'v', { keepLease: true, contentType: '' });
+  expect(hex(encodeCommand(keeping).subarray(commandHeaderBytes))).toBe('012000016b000076');
+  expect(decodeCommand(encodeCommand(keeping)).command).toEqual(keeping);
+});
+
 test('detach leaves an active lease and its keys, including a key that moved to it', () => {
   const partition = withLease();
   const second = { home: 1, revision: 2 };

@@ -1,0 +1,30 @@
+/** `keep_lease` on PUT, and `keepLease` in batches and transactions. `client/ranges.test.ts` shows their effect. */
+import { expect, test } from 'vitest';
+import { expectProblem } from './expect-response.ts';
+import { put, startServer } from './json-requests.ts';
+
+test('it conflicts with a lease, and must be a boolean', async () => {
+  const { post, request } = await startServer();
+  for (const answer of [
+    await request({ method: 'PUT', path: '/v1/kv/k?keep_lease=true&lease=1-1', body: 'x' }),
+    await request({ method: 'PUT', path: '/v1/kv/k?keep_lease=perhaps', body: 'x' }),
+    await post('/v1/batch', { ops: [put('k', 'x', { keepLease: true, lease: '1-1' })] }),
+    await post('/v1/txn', { then: [put('k', 'x', { keepLease: 'yes' })] }),
+  ]) {
+    expect(expectProblem(answer, 'invalid_request').detail).toMatch(/keep_lease|keepLease/);
+  }
+});
+
+test('it needs feature level 3', async () => {
+  const { batch, post, request, node } = await startServer();
+  node.activeLevel = () => 2;
+  const keeping = put('k', 'x', { keepLease: true, keepTtl: true });
+  for (const answer of [
+    await request({ method: 'PUT', path: '/v1/kv/k?keep_lease=true', body: 'x' }),
+    await post('/v1/batch', { ops: [keeping] }),
+    await post('/v1/txn', { then: [put('k')], else: [keeping] }),
+  ]) {
+    expect(expectProblem(answer, 'feature_not_enabled').detail).toMatch(/"keepLease".*flotilla upgrade/);
+  }
+  expect(await batch([put('k', 'x', { keepLease: false })])).toMatchObject([{ status: 201 }]);
+});
