@@ -13,9 +13,10 @@ import { sleep } from '../../../base/clock.ts';
 import { featureRefusal } from '../../../base/feature-levels.ts';
 import type { KvOutcome } from '../../../cluster/routing/requests.ts';
 import type { TransactionId } from '../../../core/kv/intents.ts';
+import type { KeyBounds } from '../../../core/kv/key-bounds.ts';
 import type { ComparedRange, ScanPosition, Verdict } from '../../../core/kv/range-comparisons.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
-import type { ServicePorts } from '../backend.ts';
+import { readAll, type ServicePorts } from '../backend.ts';
 import { refusal, type Refusal } from '../refusal.ts';
 import { clusterTagOf, parseMark, partitionsOf, type Mark } from '../scan/mark.ts';
 
@@ -35,6 +36,8 @@ export type RangesOutcome = { readonly type: 'compared'; readonly holds: boolean
  */
 const contendedMsMax = 250;
 const recheckDelayMsMin = 2;
+/** An upper bound for what a range takes in a request, besides its keys. */
+const positionBytes = 64;
 
 export class RangeValidator {
   /** Validations, by their result. */
@@ -61,7 +64,7 @@ export class RangeValidator {
       marks.push(mark);
     }
     // All bounds go to a partition in one message.
-    const bytes = marks.reduce((sum, { from, to }) => sum + from.length + (to?.length ?? 0), 0);
+    const bytes = boundBytesOf(marks);
     const { commandBytesMax } = this.#ports.limits;
     if (bytes <= commandBytesMax) return marks;
     const detail = `The bounds of the ranges have ${bytes} bytes; at most ${commandBytesMax} are allowed.`;
@@ -113,30 +116,31 @@ export class RangeValidator {
     }
   }
 
-  /** Resolves at the first failure, so that a slow partition does not keep the keys of a failed transaction locked. */
-  #checkOnce(
+  async #checkOnce(
     queries: Map<PartitionId, ComparedRange[]>,
     { deadlineAt, own }: Validation,
   ): Promise<Verdict | KvOutcome> {
-    const { backend, limits } = this.#ports;
-    const options = { route: 'forward', hops: 0, deadlineAt } as const;
-    const waiting = [...queries].values();
-    return new Promise((resolve, reject) => {
-      let hasFailed = false;
-      const work = async (): Promise<void> => {
-        for (const [partition, ranges] of waiting) {
-          if (hasFailed) return;
-          const outcome = await backend.execute({ type: 'unchanged', partition, ranges, own }, options);
-          const result = outcome.type === 'point' ? (outcome.verdict ?? 'too_old') : outcome;
-          if (result === 'unchanged') queries.delete(partition);
-          else if (result !== 'contended') {
-            hasFailed = true;
-            resolve(result);
-          }
-        }
-      };
-      const workers = Array.from({ length: Math.min(limits.scanPiecesAtOnce, queries.size) }, work);
-      Promise.all(workers).then(() => resolve(queries.size === 0 ? 'unchanged' : 'contended'), reject);
-    });
+    const { backend, frameBytesMax } = this.#ports;
+    const reads = Array.from(
+      queries,
+      ([partition, ranges]) => ({ type: 'unchanged', partition, ranges, own }) as const,
+    );
+    // Each read repeats its ranges, and the reads for one node share a frame.
+    const bytesEach = Math.max(1, ...reads.map(({ ranges }) => boundBytesOf(ranges) + ranges.length * positionBytes));
+    const atOnce = Math.max(1, Math.floor(frameBytesMax / 2 / bytesEach));
+    for (let at = 0; at < reads.length; at += atOnce) {
+      let unavailable: KvOutcome | undefined;
+      for (const outcome of await readAll(backend, reads.slice(at, at + atOnce), deadlineAt)) {
+        if (outcome.type !== 'point') unavailable ??= outcome;
+        else if (outcome.verdict === 'unchanged') queries.delete(outcome.origin.partition);
+        else if (outcome.verdict !== 'contended') return outcome.verdict ?? 'too_old';
+      }
+      if (unavailable !== undefined) return unavailable;
+    }
+    return queries.size === 0 ? 'unchanged' : 'contended';
   }
+}
+
+function boundBytesOf(ranges: readonly KeyBounds[]): number {
+  return ranges.reduce((bytes, { from, to }) => bytes + from.length + (to?.length ?? 0), 0);
 }
