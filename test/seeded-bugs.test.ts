@@ -12,6 +12,7 @@ const storyFiles = [
   () => import('./seeded/backup.ts'),
   () => import('./seeded/leases.ts'),
   () => import('./seeded/transactions.ts'),
+  () => import('./seeded/ranges.ts'),
 ];
 
 for (const load of storyFiles) {

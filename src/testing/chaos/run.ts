@@ -67,7 +67,8 @@ export async function run(options: RunOptions): Promise<RunResult> {
     const history = await load.readBack();
     const { counts } = transactions.clients;
     say(
-      `checking ${history.writes.length} writes, ${history.reads.length} reads and ${counts.transactions} transactions`,
+      `checking ${history.writes.length} writes, ${history.reads.length} reads and ${counts.transactions} transactions` +
+        `, plus ${transactions.ranges.counts.commits} with ranges`,
     );
     const anomalies = await transactions.check();
     const differing = await differences(cluster, load.keys());

@@ -1,6 +1,7 @@
-/** Runs the clients of `testing/history/transaction-clients.ts` over REST, through any running node. */
+/** Runs the transaction and range clients of `testing/history/` over REST, through any running node. */
 import { performance } from 'node:perf_hooks';
 import { setTimeout as delay } from 'node:timers/promises';
+import { RangeClients } from '../history/range-clients.ts';
 import {
   TransactionClients,
   type StoreEntry,
@@ -10,17 +11,11 @@ import {
 import type { Random } from '../sim/random.ts';
 import type { TestCluster } from '../cluster.ts';
 import { HttpClient, type Response } from '../http.ts';
+import { rangeRequests, type HttpCall } from './ranges.ts';
 
 export interface TransactionLoadOptions {
   readonly cluster: TestCluster;
   readonly random: Random;
-}
-
-interface HttpCall {
-  readonly method: string;
-  readonly path: string;
-  readonly headers?: Readonly<Record<string, string>>;
-  readonly body?: string;
 }
 
 interface TransactionBody {
@@ -30,6 +25,7 @@ interface TransactionBody {
 
 const clients = 6;
 const pauseMs = 100;
+const rangeClients = 3;
 /** Some deadlines end before the coordinator's first timeout, and some after it. */
 const timeoutMsMin = 500;
 const timeoutMsMax = 4000;
@@ -40,10 +36,11 @@ const retryable = new Set([307, 409, 429, 503, 504, 507]);
 
 export class TransactionLoad {
   readonly clients: TransactionClients;
+  readonly ranges: RangeClients;
   readonly #options: TransactionLoadOptions;
   readonly #http: HttpClient;
   readonly #unexpected = new Set<string>();
-  readonly #running: Promise<void>;
+  readonly #running: Promise<unknown>;
 
   /** Starts at once. */
   constructor(options: TransactionLoadOptions) {
@@ -52,7 +49,10 @@ export class TransactionLoad {
     this.#http = new HttpClient({ ca: cluster.ca, token: cluster.token });
     const store = { send: this.#send.bind(this), sleep: (ms: number) => delay(ms), now: () => performance.now() };
     this.clients = new TransactionClients({ store, random: random.next, clients, pauseMs });
-    this.#running = this.clients.run().catch((error: unknown) => {
+    const requests = rangeRequests({ send: this.#request.bind(this), failure: this.#failureOf.bind(this) });
+    const rangeStore = { ...store, ...requests };
+    this.ranges = new RangeClients({ store: rangeStore, random: random.next, clients: rangeClients, pauseMs });
+    this.#running = Promise.all([this.clients.run(), this.ranges.run()]).catch((error: unknown) => {
       this.#unexpected.add(`a transaction client failed: ${String(error)}`);
     });
   }
@@ -60,13 +60,14 @@ export class TransactionLoad {
   /** Resolves when every request has ended. */
   async stop(): Promise<void> {
     this.clients.stop();
+    this.ranges.stop();
     await this.#running;
   }
 
   /** Reads the final state, and describes any anomalies. */
   async check(): Promise<string[]> {
     const endsAt = performance.now() + readBackWithinMs;
-    while (!(await this.clients.readBack())) {
+    while (!((await this.clients.readBack()) && (await this.ranges.readBack()))) {
       if (performance.now() > endsAt) {
         this.#unexpected.add(`keys of transactions were unreadable for ${readBackWithinMs} ms with no fault active`);
         break;
@@ -74,7 +75,7 @@ export class TransactionLoad {
       await delay(pauseMs);
     }
     this.#http.close();
-    return [...this.clients.anomalies(), ...this.#unexpected];
+    return [...this.clients.anomalies(), ...this.ranges.anomalies(), ...this.#unexpected];
   }
 
   async #send(request: StoreRequest, idempotencyKey: string | undefined): Promise<StoreReply> {
@@ -90,14 +91,19 @@ export class TransactionLoad {
   }
 
   async #sendOnce(request: StoreRequest, idempotencyKey: string | undefined): Promise<StoreReply> {
+    const response = await this.#request(callOf(request), idempotencyKey);
+    if (typeof response === 'string') return { outcome: response };
+    return replyOf(request, response) ?? this.#failure(request, response);
+  }
+
+  async #request(call: HttpCall, idempotencyKey: string | undefined): Promise<Response | 'failed' | 'unknown'> {
     const { cluster, random } = this.#options;
     const running = cluster.nodes.filter(({ state }) => state === 'running');
     const node = random.pick(running.length > 0 ? running : cluster.nodes);
     const timeoutMs = random.whole(timeoutMsMin, timeoutMsMax);
-    const { method, path, headers, body } = callOf(request);
-    let response: Response;
+    const { method, path, headers, body } = call;
     try {
-      response = await this.#http.request(method, node.url + path, {
+      return await this.#http.request(method, node.url + path, {
         headers: {
           ...headers,
           'Flotilla-Timeout-Ms': String(timeoutMs),
@@ -109,23 +115,27 @@ export class TransactionLoad {
         ...(body !== undefined && { body }),
       });
     } catch (error) {
-      return { outcome: (error as NodeJS.ErrnoException).code === 'ECONNREFUSED' ? 'failed' : 'unknown' };
+      return (error as NodeJS.ErrnoException).code === 'ECONNREFUSED' ? 'failed' : 'unknown';
     }
-    return replyOf(request, response) ?? this.#failure(request, response);
   }
 
   #failure(request: StoreRequest, response: Response): StoreReply {
     if (response.status === 307) return { outcome: 'failed' };
-    const { code, outcome } = response.json() as { readonly code?: string; readonly outcome?: string };
+    const { code } = response.json() as { readonly code?: string };
     // Before feature level 2, keys must share a partition and there are no increments. Released nodes do not know them.
     const increments =
       request.type === 'txn' && [...request.then, ...request.otherwise].some(({ op }) => op === 'increment');
     const isUnsupported =
       code === 'cross_partition' || (increments && (code === 'feature_not_enabled' || code === 'invalid_request'));
-    if (!isUnsupported && !retryable.has(response.status)) {
-      this.#unexpected.add(`a ${request.type} unexpectedly returned ${response.status}: ${response.text()}`);
+    return { outcome: isUnsupported ? 'failed' : this.#failureOf(request.type, response) };
+  }
+
+  #failureOf(what: string, response: Response): 'failed' | 'unknown' {
+    if (response.status === 307) return 'failed';
+    if (!retryable.has(response.status)) {
+      this.#unexpected.add(`a ${what} unexpectedly returned ${response.status}: ${response.text()}`);
     }
-    return { outcome: isUnsupported || outcome === 'not_applied' ? 'failed' : 'unknown' };
+    return (response.json() as { readonly outcome?: string }).outcome === 'not_applied' ? 'failed' : 'unknown';
   }
 }
 

@@ -5,12 +5,21 @@
  * Each element is appended to its key once. A read therefore shows which transactions wrote the key and in what order,
  * so dependencies are inferred without a search. The time is near-linear in the size of the history, provided that few
  * acknowledged appends to a key remain unread.
+ *
+ * A scan reads every key with its prefix. Those that it did not return were read as empty, so a phantom forms a cycle.
  */
 import { DependencyGraph, type Dependency, type DependencyKind } from './dependency-graph.ts';
 
-export type ListStep =
+export type ListStep = KeyStep | { readonly op: 'scan'; readonly prefix: string; readonly lists: readonly KeyList[] };
+
+interface KeyList {
+  readonly key: string;
+  readonly list: readonly number[];
+}
+
+type KeyStep =
   | { readonly op: 'append'; readonly key: string; readonly element: number }
-  | { readonly op: 'read'; readonly key: string; readonly list: readonly number[] };
+  | ({ readonly op: 'read' } & KeyList);
 
 export interface ListTransaction {
   readonly process: string;
@@ -73,6 +82,8 @@ export function findAnomaly(history: readonly ListTransaction[]): Anomaly | unde
 class Analysis {
   readonly #history: readonly ListTransaction[];
   readonly #keys = new Map<string, KeyHistory>();
+  /** Filled once all appends are indexed. */
+  readonly #keysByPrefix = new Map<string, readonly string[]>();
   readonly #committed: Set<ListTransaction>;
 
   constructor(history: readonly ListTransaction[]) {
@@ -114,7 +125,7 @@ class Analysis {
 
   #checkReads(by: ListTransaction): Anomaly | undefined {
     const appended = new Map<string, readonly number[]>();
-    for (const step of by.steps) {
+    for (const step of by.steps.flatMap((one) => (one.op === 'scan' ? this.#readsOf(one) : one))) {
       const { key } = step;
       const own = appended.get(key) ?? [];
       if (step.op === 'append') {
@@ -140,6 +151,17 @@ class Analysis {
       reads.push({ by, list });
     }
     return undefined;
+  }
+
+  #readsOf({ prefix, lists }: Extract<ListStep, { op: 'scan' }>): KeyStep[] {
+    let keys = this.#keysByPrefix.get(prefix);
+    if (keys === undefined) {
+      keys = [...this.#keys.keys()].filter((key) => key.startsWith(prefix));
+      this.#keysByPrefix.set(prefix, keys);
+    }
+    const returned = new Set(lists.map(({ key }) => key));
+    const absent = keys.flatMap((key) => (returned.has(key) ? [] : { key, list: [] }));
+    return [...lists, ...absent].map((read) => ({ op: 'read', ...read }));
   }
 
   /** Compares a read with the longest one so far, and checks the elements that it is the first to show. */
@@ -219,5 +241,8 @@ class Analysis {
 }
 
 function describeStep(step: ListStep): string {
+  if (step.op === 'scan') {
+    return `scan ${step.prefix} {${step.lists.map(({ key, list }) => `${key} [${list.join(' ')}]`).join(', ')}}`;
+  }
   return step.op === 'append' ? `append ${step.element} to ${step.key}` : `read ${step.key} [${step.list.join(' ')}]`;
 }

@@ -1,6 +1,7 @@
 /** Builds the nodes, network, faults, clients and checkers of one simulation. Each gets its own random stream. */
 import { keyHash } from '../../base/key-hash.ts';
 import { buildPartitionMap, type PartitionMap } from '../../cluster/map/partition-map.ts';
+import type { RangeClients } from '../history/range-clients.ts';
 import type { TransactionClients } from '../history/transaction-clients.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import { DigestChecker } from './checkers/digest-checker.ts';
@@ -20,6 +21,7 @@ import { GroupClient } from './workload/groups.ts';
 import { LeaseClients } from './workload/leases.ts';
 import { LockClients } from './workload/locks.ts';
 import { SessionClient } from './workload/sessions.ts';
+import { rangeClients } from './workload/ranges.ts';
 import { transactionClients } from './workload/transactions.ts';
 import { Watchers } from './workload/watchers.ts';
 import { Workload } from './workload/workload.ts';
@@ -50,6 +52,7 @@ export interface Simulation {
   readonly transactions: TransactionChecker;
   readonly locks: LockClients;
   readonly transactionClients: TransactionClients;
+  readonly rangeClients: RangeClients;
   readonly groups: GroupClient;
   readonly sessions: SessionClient;
   /** The first violation, which ends the run. */
@@ -134,6 +137,7 @@ export function buildWorld({ seed, swarm: overrides = {}, print }: SimulationOpt
     transactions,
     locks,
     transactionClients: listsAndBank,
+    rangeClients: rangeClients({ ...clientOptions, random: new Random(seed, 'ranges') }),
     groups,
     sessions,
     violation: () => violation,

@@ -181,22 +181,24 @@ async function checkTransactionsResolve(simulation: Simulation): Promise<void> {
   }
 }
 
-/** The history of the lists has no anomaly, and the bank's total was right in every atomic read and backup. */
+/** The histories of the lists have no anomaly, and the bank and the ranges kept their rules in every atomic read. */
 async function checkSerializability(simulation: Simulation): Promise<void> {
-  const { world, swarm, transactionClients, hasFailed, run } = simulation;
+  const { world, swarm, transactionClients, rangeClients, hasFailed, run } = simulation;
   if (!swarm.transactional) return;
-  const endsAt = world.scheduler.now() + availableWithinMs(simulation) + resolvedWithinMs;
-  for (let isRead = false; !isRead && !hasFailed();) {
-    if (world.scheduler.now() > endsAt) {
-      throw new Violation('transactions', 'their keys cannot be read after all faults have ended');
+  for (const clients of [transactionClients, rangeClients]) {
+    const endsAt = world.scheduler.now() + availableWithinMs(simulation) + resolvedWithinMs;
+    for (let isRead = false; !isRead && !hasFailed();) {
+      if (world.scheduler.now() > endsAt) {
+        throw new Violation('transactions', 'their keys cannot be read after all faults have ended');
+      }
+      const outcomes: boolean[] = [];
+      clients.readBack().then((complete) => outcomes.push(complete), world.violated);
+      while (outcomes.length === 0 && !hasFailed()) await run(pollMs);
+      isRead = outcomes[0] === true;
     }
-    const outcomes: boolean[] = [];
-    transactionClients.readBack().then((complete) => outcomes.push(complete), world.violated);
-    while (outcomes.length === 0 && !hasFailed()) await run(pollMs);
-    isRead = outcomes[0] === true;
+    const lines = clients.anomalies();
+    if (lines.length > 0) throw new Violation('serializability', lines.join('\n'));
   }
-  const lines = transactionClients.anomalies();
-  if (lines.length > 0) throw new Violation('serializability', lines.join('\n'));
 }
 
 /** The keys that transactions wrote with a TTL or a lease vanish, and the others stay. */

@@ -49,6 +49,8 @@ export const counterLabels = {
   backups: 'backups',
   locks: 'locks granted',
   transactions: 'multi-key transactions',
+  rangeCommits: 'transactions with ranges',
+  snapshotPages: 'snapshot pages',
   expiredSessions: 'requests of expired sessions',
 } as const;
 
@@ -96,6 +98,8 @@ export function buildReport(
         backups: simulation.backups.count,
         locks: simulation.locks.checker.grants,
         transactions: simulation.transactionClients.counts.transactions + simulation.groups.transactions,
+        rangeCommits: simulation.rangeClients.counts.commits,
+        snapshotPages: simulation.rangeClients.counts.snapshots,
         expiredSessions: simulation.sessions.expired,
       },
     ]),

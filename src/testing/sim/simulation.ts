@@ -55,6 +55,7 @@ async function runUnderFaults({
   locks,
   backups,
   transactionClients,
+  rangeClients,
   groups,
   sessions,
   run,
@@ -67,12 +68,14 @@ async function runUnderFaults({
   if (swarm.backedUp) backups.start();
   if (swarm.leased) locks.start();
   if (swarm.transactional) transactionClients.run().catch(world.violated);
+  if (swarm.transactional) rangeClients.run().catch(world.violated);
   if (swarm.transactional) groups.run().catch(world.violated);
   if (swarm.expiringSessions) sessions.start();
   await run(durationMs);
   sessions.stop();
   groups.stop();
   transactionClients.stop();
+  rangeClients.stop();
   backups.stop();
   leases.stop();
   locks.stop();

@@ -5,6 +5,7 @@ import type { PartitionMap } from '../../../src/cluster/map/partition-map.ts';
 import { decodeOutcome, encodeForward, encodeOutcome, forwardRpc } from '../../../src/cluster/routing/forwarding.ts';
 import type { KvOutcome, KvRequest } from '../../../src/cluster/routing/requests.ts';
 import { encodeCommand } from '../../../src/core/kv/command.ts';
+import { verdicts } from '../../../src/core/kv/range-comparisons.ts';
 import type { KeyRange, KeyValue, RangePage, ValueRecord } from '../../../src/core/kv/types.ts';
 import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
 import type { Term } from '../../../src/core/raft/types.ts';
@@ -50,6 +51,7 @@ const range = fields<KeyRange>({
   folding: maybe(fc.record({ delimiter: key, prefixBytes: count })),
   markLeased: flag,
   stopsAtLock: flag,
+  reportsPoint: flag,
 });
 
 const requests = fc.oneof(
@@ -59,6 +61,12 @@ const requests = fc.oneof(
   fields<Request<'point'>>({
     ...{ type: is('point'), partition },
     ...{ ignoresIntents: flag, reportsLocks: flag, keys: maybe(bounds) },
+  }),
+  fields<Request<'unchanged'>>({
+    ...{ type: is('unchanged'), partition, own: maybe(fc.record({ home: positive, revision: count })) },
+    ranges: fc.array(fc.record({ from: bytes, to: maybe(bytes), incarnation: count, index: count, expiresAt: count }), {
+      minLength: 1,
+    }),
   }),
   fields<Request<'leases'>>({
     type: is('leases'),
@@ -94,13 +102,14 @@ const result = fc.oneof(
   fc.record({ type: is('prepared'), revision: count, holds: fc.boolean(), then: trial, otherwise: trial }),
   fc.record({ type: is('keys'), keys: fc.array(key), more: fc.boolean() }),
 );
+const point = fc.record({ incarnation: positive, index: count });
 const page = fields<RangePage>({
   values: fc.array(fields<KeyValue>({ key, record, leased: flag })),
   moreAfter: maybe(key),
   lockedAt: maybe(key),
+  point: maybe(point),
 });
 const read = { origin, record: maybe(record), logTime: count };
-const point = fc.record({ incarnation: positive, index: count });
 
 const outcomes: [KvRequest['type'], fc.Arbitrary<KvOutcome>][] = [
   ['read', fields<Outcome<'value'>>({ type: is('value'), ...read })],
@@ -109,7 +118,11 @@ const outcomes: [KvRequest['type'], fc.Arbitrary<KvOutcome>][] = [
     fields<Outcome<'stale_value'>>({ type: is('stale_value'), ...read, stalenessMs: count, estimated: fc.boolean() }),
   ],
   ['range', fields<Outcome<'values'>>({ type: is('values'), origin, page, logTime: count })],
-  ['point', fields<Outcome<'point'>>({ type: is('point'), origin, point, locked: maybe(fc.array(bounds)) })],
+  [
+    'point',
+    fields<Omit<Outcome<'point'>, 'verdict'>>({ type: is('point'), origin, point, locked: maybe(fc.array(bounds)) }),
+  ],
+  ['unchanged', fc.record({ type: is('point'), origin, point, verdict: fc.constantFrom(...verdicts) })],
   ['write', fields<Outcome<'done'>>({ type: is('done'), origin, result, logTime: count, replayed: fc.boolean() })],
   [
     'write',

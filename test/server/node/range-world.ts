@@ -1,5 +1,6 @@
 /** Scans with marks and transactions with ranges, on whole nodes in virtual time. */
 import type { TransactionCommand } from '../../../src/core/kv/commands/transaction.ts';
+import type { KvBackend } from '../../../src/server/service/backend.ts';
 import type { MarkOptions } from '../../../src/server/service/kv-service.ts';
 import { RequestMemory } from '../../../src/server/service/memory-budget.ts';
 import type { PageOutcome } from '../../../src/server/service/scan/delivery.ts';
@@ -9,7 +10,9 @@ import type { TransactionOutcome } from '../../../src/server/service/transaction
 import { prefixQuery } from '../../../src/testing/sim/workload/client.ts';
 import { clientContext } from '../../../src/testing/sim/workload/context.ts';
 import { put } from '../../core/kv/partition.ts';
-import type { Client } from './transaction-world.ts';
+import { lead, n } from './backup-world.ts';
+import { Client, start } from './transaction-world.ts';
+import { Nodes, p1 } from './world.ts';
 
 export interface PageOptions extends Partial<ScanQuery>, MarkOptions {
   readonly limit?: number;
@@ -64,4 +67,52 @@ export function commit(client: Client, ranges: readonly string[], parts?: Commit
 export async function fill(client: Client, keys: readonly string[], value = 'v'): Promise<void> {
   const outcomes = await client.done(Promise.all(keys.map((key) => client.write(put(key, value)))));
   if (outcomes.some(({ type }) => type !== 'done')) throw new Error('a put failed');
+}
+
+/** The client's node sends each read by itself from now on, so that `Client.intercept` sees it. */
+export function unshareReads(client: Client): void {
+  const own: Partial<KvBackend> = { readShared: () => Promise.resolve([]) };
+  Object.assign(client.node.servicePorts()!.backend, own);
+}
+
+/** Delays all steps of one kind, such as `prepare`, until the returned function is called. */
+export function holdAll(client: Client, kind: string): () => Promise<void> {
+  let resume = (): void => undefined;
+  const resumed = new Promise<void>((resolve) => (resume = resolve));
+  client.intercept = (step, send) => (step.startsWith(kind) ? resumed.then(send) : send());
+  return () => client.start(Promise.resolve(resume()));
+}
+
+/** Two transactions find a range empty. The first is held up before it locks its key, and the second passes it. */
+export async function insertTwice(): Promise<(boolean | string)[]> {
+  const { nodes, client, other, keys } = await start();
+  const { mark } = await scan(client, 'k');
+  const resume = holdAll(client, 'prepare');
+  const first = startCommit(client, [mark], { then: [put(keys[0], 'v')] });
+  await nodes.run(100);
+  const second = await commit(other, [mark], { then: [put(keys[1], 'v')] });
+  await resume();
+  return [await client.done(first), second];
+}
+
+/** n1 is replaced as the leader without noticing. Its successor inserts a key, and n1 then validates an older mark. */
+export async function validateOnDeposedLeader(): Promise<boolean | string> {
+  const nodes = await Nodes.start();
+  const client = new Client(nodes);
+  await lead(nodes, p1, n(1));
+  const { mark } = await scan(client, 'k');
+  Object.assign(nodes.replica('n1'), { receive: () => undefined, tick: () => undefined });
+  for (const name of ['n2', 'n3']) nodes.replica(name).peerGone(n(1));
+  await nodes.until(() => nodes.leaders().length === 2);
+  await fill(new Client(nodes, nodes.leaders()[1]), ['k']);
+  return commit(client, [mark], { timeoutMs: 300 });
+}
+
+/** A transaction that inserts into a range is acknowledged, and one of its partitions has not finished it. */
+export async function validateBeforeFinish(): Promise<(boolean | string)[]> {
+  const { client, other, keys } = await start();
+  const marks = [(await scan(other, keys[0])).mark, (await scan(other, keys[2])).mark];
+  holdAll(client, 'finish');
+  await commit(client, [], { then: [put(keys[0], 'v'), put(keys[2], 'v')] });
+  return [await commit(other, marks.slice(0, 1)), await commit(other, marks.slice(1))].sort();
 }

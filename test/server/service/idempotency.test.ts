@@ -1,6 +1,6 @@
 /** A retry across an upgrade replays only if its name and digest are those of the release. Never change these bytes. */
 import { expect, test } from 'vitest';
-import { dedupFor } from '../../../src/server/service/idempotency.ts';
+import { dedupFor, withMarks } from '../../../src/server/service/idempotency.ts';
 
 const key = Buffer.from('key');
 const value = Buffer.from('value');
@@ -19,6 +19,13 @@ test.each([
   [transaction, '701a2213e7087391da2e197c1bc67e50'],
 ])('the digest of a $type is that of commit d795091', (request, digest) => {
   expect(Buffer.from(dedupFor('k')(request).digest).toString('hex')).toBe(digest);
+});
+
+test('marks change the digest of a transaction only if there are any', () => {
+  const dedup = dedupFor('k')(transaction);
+  expect(withMarks(dedup, [])).toEqual(dedup);
+  const digests = [[], ['ab'], ['a', 'b'], ['ac']].map((marks) => Buffer.from(withMarks(dedup, marks).digest));
+  expect(new Set(digests.map((digest) => digest.toString('hex'))).size).toBe(4);
 });
 
 test('the name is the idempotency key, followed by the position in a batch', () => {

@@ -4,6 +4,11 @@ import { Random } from '../../../src/testing/sim/random.ts';
 
 const append = (key: string, element: number): ListStep => ({ op: 'append', key, element });
 const read = (key: string, ...list: number[]): ListStep => ({ op: 'read', key, list });
+const scan = (prefix: string, lists: Record<string, number[]> = {}): ListStep => ({
+  op: 'scan',
+  prefix,
+  lists: Object.entries(lists).map(([key, list]) => ({ key, list })),
+});
 /** Concurrent with all others, unless `at` moves it. */
 const ok = (...steps: ListStep[]): ListTransaction => ({ process: 'c', call: 0, return: 100, outcome: 'ok', steps });
 const failed = (...steps: ListStep[]): ListTransaction => ({ ...ok(...steps), outcome: 'failed' });
@@ -17,6 +22,21 @@ test.each<[string, ListTransaction[], string[]]>([
     'a lost update whose survivor is read',
     [ok(read('x'), append('x', 1)), ok(read('x'), append('x', 2)), ok(read('x', 2))],
     ['read-write', 'write-write'],
+  ],
+  [
+    'two inserts into a range that both found empty',
+    [ok(scan('t/'), append('t/a', 1)), ok(scan('t/'), append('t/b', 2))],
+    ['read-write', 'read-write'],
+  ],
+  [
+    'a scan that misses an earlier insert',
+    [at(0, ok(append('t/a', 1))), at(2, ok(scan('t/')))],
+    ['read-write', 'real-time'],
+  ],
+  [
+    'a scan that sees one of two inserts',
+    [unknown(append('t/a', 1), append('t/b', 1)), ok(scan('t/', { 't/b': [1] }))],
+    ['read-write', 'write-read'],
   ],
   ['a fractured read', [ok(append('x', 1), append('y', 1)), ok(read('x', 1), read('y'))], ['read-write', 'write-read']],
   [
@@ -49,6 +69,7 @@ test.each<[string, ListTransaction[]]>([
   ['aborted read', [failed(append('x', 1)), ok(read('x', 1))]],
   ['intermediate read', [ok(append('x', 1), append('x', 2)), ok(read('x', 1))]],
   ['garbage read', [ok(read('x', 1))]],
+  ['garbage read', [ok(scan('t/', { 't/a': [1] }))]],
   ['duplicate element', [unknown(append('x', 1)), ok(read('x', 1, 1))]],
   ['incompatible order', [ok(append('x', 1)), ok(append('x', 2)), ok(read('x', 1)), ok(read('x', 2))]],
   ['incompatible order', [ok(append('x', 1), append('x', 2)), ok(read('x', 2))]],
@@ -60,6 +81,11 @@ test.each<[string, ListTransaction[]]>([
 
 test.each<[string, ListTransaction[]]>([
   ['an unknown outcome that never takes effect', [at(0, unknown(read('y', 7), append('x', 1))), at(2, ok(read('x')))]],
+  ['inserts outside the scanned ranges', [ok(scan('t/'), append('u/a', 1)), ok(scan('t/'), append('u/b', 2))]],
+  [
+    'inserts that saw each other in turn',
+    [ok(scan('t/'), append('t/a', 1)), ok(scan('t/', { 't/a': [1] }), append('t/b', 2))],
+  ],
   ['one that takes effect late', [at(0, unknown(append('x', 1))), at(2, ok(read('x'))), at(4, ok(read('x', 1)))]],
   ['a read that begins as a write ends', [at(0, ok(append('x', 1))), at(1, ok(read('x')))]],
 ])('accepts %s', (_, history) => {
@@ -106,7 +132,7 @@ test('accepts random serial histories, and rejects each once a late read misses 
     const history = serialHistory(seed, 100);
     expect(findAnomaly(history), `seed ${seed}`).toBeUndefined();
     const written = history.flatMap(({ outcome, steps }) => (outcome === 'ok' ? steps : []));
-    const key = written.find(({ op }) => op === 'append')?.key ?? '';
+    const key = written.find((step) => step.op === 'append')?.key ?? '';
     expect(findAnomaly([...history, at(1000, ok(read(key)))])?.type, `seed ${seed}`).toBe('cycle');
   }
 });

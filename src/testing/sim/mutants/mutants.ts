@@ -4,6 +4,7 @@ import { clusterMutants } from './cluster.ts';
 import { leaseMutants } from './leases.ts';
 import { lockMutants } from './locks.ts';
 import { raftMutants } from './raft.ts';
+import { rangeMutants } from './ranges.ts';
 import { replicaMutants } from './replica.ts';
 import { restoreMutants } from './restore.ts';
 import { storageMutants } from './storage.ts';
@@ -21,6 +22,7 @@ export const mutants = {
   ...leaseMutants,
   ...lockMutants,
   ...transactionMutants,
+  ...rangeMutants,
 };
 
 export type SeededBug = keyof typeof mutants;

@@ -35,6 +35,8 @@ const exactClocks: Filter = ({ clockDrift }) => clockDrift === 0;
 const lateMessages: Filter = ({ quality }) => quality.stragglerChance > 0.03 && quality.stragglerMs > 200;
 const shortLogs: Filter = (swarm) =>
   swarm.logKeepEntries < 5 && swarm.compactEntriesMin < 5 && swarm.logBytesMax < 2000;
+/** Marks outlast a delayed step. */
+const longLogs: Filter = (swarm) => swarm.logKeepEntries > 20 && swarm.logBytesMax > 4000;
 const onePartition: Filter = ({ partitions }) => partitions === 1;
 const severalPartitions: Filter = ({ partitions }) => partitions > 1;
 const spareNodes: Filter = ({ nodes, replicationFactor }) => nodes > replicationFactor;
@@ -116,6 +118,8 @@ const filters: Partial<Record<SeededBug, readonly Filter[]>> = {
   'finish-keeps-orphans': [transactional, fewFaults],
   'finish-drops-ttl': [transactional, fewFaults],
   'cut-ignores-commits': [transactional, backedUp, fewFaults],
+  'validate-before-prepare': [transactional, fewFaults, longLogs],
+  'validate-past-lock': [transactional, fewFaults, longLogs],
   'session-recreated': [({ expiringSessions }) => expiringSessions],
 };
 
