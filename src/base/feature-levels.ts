@@ -34,6 +34,7 @@ export const featureLevels = {
   roleRate: 3,
   certificateRevocation: 3,
   rangeComparisons: 3,
+  twoRoundCommit: 3,
   lockFreeReads: 3,
   keepLease: 3,
 } as const satisfies Record<string, number>;

@@ -10,6 +10,7 @@ import { clientContext } from '../../src/testing/sim/workload/context.ts';
 import { Partition, put } from '../core/kv/partition.ts';
 import { keyIn, lettersOf, startBackup, started, twoLeaders } from '../server/node/backup-world.ts';
 import { Listener } from '../server/node/listener.ts';
+import { Client } from '../server/node/transaction-world.ts';
 import type { Nodes } from '../server/node/world.ts';
 import type { Story } from './story.ts';
 
@@ -106,6 +107,24 @@ export const stories: readonly Story[] = [
     },
     without: ['absent', 'settled'],
     planted: ['absent', 'transaction'],
+  },
+  {
+    bug: 'late-commit',
+    title: 'the commit arrives after the participant has had the transaction fenced',
+    async run() {
+      const nodes = await twoLeaders();
+      const client = new Client(nodes);
+      const keys = [keyIn(nodes, 1, 'x'), keyIn(nodes, 2, 'y')];
+      const resume = client.hold('commit 1');
+      const running = client.txn({ then: keys.map((key) => put(key, 'new')) }, undefined, 20_000);
+      await nodes.until(() => client.steps.includes('commit 1'));
+      await readY(nodes);
+      resume();
+      await client.done(running);
+      return client.values(keys);
+    },
+    without: ['new', 'new'],
+    planted: ['new', undefined],
   },
   {
     bug: 'forget-early',

@@ -115,6 +115,12 @@ export function recordFamilyContract(name: string, makeHarness: () => StorageHar
       });
     });
 
+    test('the commit horizon is kept', async () => {
+      expect(storage.state(p1).transactions().horizon).toBe(0);
+      apply([expiring(0, 0), { type: 'commit_horizon', revision: 2 ** 44 + 7 }], {});
+      await inEveryPhase(() => Promise.resolve(expect(storage.state(p1).transactions().horizon).toBe(2 ** 44 + 7)));
+    });
+
     // Replicas of different versions exchange both, so these values never change.
     test('a state with every family has this snapshot and this digest', async () => {
       apply([expiring(100, 0), remember('a', 30), remember('b', 10)], { expiring: 1, remembered: 2 });

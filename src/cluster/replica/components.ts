@@ -24,6 +24,7 @@ import { LockQueue } from './write/lock-queue.ts';
 import { IdempotentRequests } from './write/idempotent-requests.ts';
 import { OwnerQuotas } from './write/owner-quotas.ts';
 import { Proposals } from './write/proposals.ts';
+import { TransactionIds } from './write/transaction-ids.ts';
 import { tryFinishing, WriteHold, type HeldState } from './write/write-hold.ts';
 
 export interface Components {
@@ -38,6 +39,7 @@ export interface Components {
   readonly leases: LeaseTimers;
   readonly locks: LockQueue;
   readonly transactions: TransactionTimers;
+  readonly transactionIds: TransactionIds;
   readonly applier: Applier;
   readonly reads: LinearizableReads;
   readonly freshness: Freshness;
@@ -107,6 +109,14 @@ export function createComponents(options: ReplicaOptions, wake: () => void): Com
   });
   const { onTransactionOverdue } = options;
   const transactions = new TransactionTimers({ partition, state: reader, now, onTransactionOverdue, onFailure });
+  const transactionIds = new TransactionIds({
+    partition,
+    state: reader,
+    machineState: () => applier.state,
+    leadership,
+    incarnation: () => raft.incarnation,
+    now,
+  });
   const propose = (body: Buffer, answer: (outcome: ReplicaOutcome) => void): void =>
     proposals.admit(body, clock.monotonicMs() + limits.sweepTimeoutMs, answer);
   const leases = new LeaseTimers({
@@ -214,6 +224,7 @@ export function createComponents(options: ReplicaOptions, wake: () => void): Com
     leases,
     locks,
     transactions,
+    transactionIds,
     applier,
     reads,
     freshness,

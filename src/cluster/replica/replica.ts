@@ -35,6 +35,7 @@ import type { LogByteLimits } from './log-compactor.ts';
 import type { Driven, ReplicaOptions, ReplicaOutcome, ReplicaQueues, StaleRead } from './options.ts';
 import type { ReadQuery, WaitingRead } from './pending.ts';
 import type { WriteOptions } from './write/lock-queue.ts';
+import type { TransactionIds } from './write/transaction-ids.ts';
 import type { WriteHold } from './write/write-hold.ts';
 
 export class Replica implements Driven {
@@ -45,6 +46,7 @@ export class Replica implements Driven {
   /** The changes made by applied entries, for watchers. */
   readonly changes: ChangeLog;
   readonly writeHold: Pick<WriteHold, 'begin'>;
+  readonly transactionIds: TransactionIds;
   readonly #options: ReplicaOptions;
   readonly #parts: Components;
   readonly #earlyCampaign: EarlyCampaign;
@@ -71,6 +73,7 @@ export class Replica implements Driven {
     this.leadership = this.#parts.leadership;
     this.changes = this.#parts.changes;
     this.writeHold = this.#parts.writeHold;
+    this.transactionIds = this.#parts.transactionIds;
     this.#earlyCampaign = new EarlyCampaign({
       raft: this.#parts.raft,
       partition,

@@ -143,7 +143,14 @@ export class EntryEffects {
     writes.push({ type: 'transaction', slot, record });
   }
 
-  /** A copy for a trial run, whose changes are discarded. Call it before accessing any key. */
+  /** At most once in an entry. Returns whether the horizon was below `revision`. */
+  maybeRaiseCommitHorizon(revision: number): boolean {
+    if (revision <= this.transactions.horizon) return false;
+    (this.#tableWrites ??= []).push({ type: 'commit_horizon', revision });
+    return true;
+  }
+
+  /** A copy for a trial run, whose changes are discarded. It sees none of this entry's changes. */
   fork(): EntryEffects {
     return new EntryEffects(this.#reader, this, this.keysBefore);
   }

@@ -5,7 +5,8 @@
  *
  * ```
  * id        u32 home | u64 revision of the home's prepare
- * decision  u8 branch | list of: u32 partition, u64 revision of its prepare
+ *           u32 2^31 + home | u64 position in the home's log | u32 serial                 (feature level 3)
+ * decision  u8 branch | participants, a list of: u32 partition, u64 revision of its prepare
  * record    u8 0 | id | u64 log time | u32 timeout | u32 generation | u64 revision | list of keys | share, to the end
  *           u8 1 | id | u64 log time | u32 timeout | decision
  * ```
@@ -17,8 +18,13 @@ import type { Version } from './types.ts';
 /** The home is the transaction's lowest partition. Revisions never repeat within a partition, so neither do ids. */
 export interface TransactionId {
   readonly home: number;
+  /** The revision of the home's prepare or, with a `serial`, of the last entry that the home had applied. */
   readonly revision: number;
+  /** Set if the home does not prepare (`commands/commit.ts`). Distinguishes the ids that have the same revision. */
+  readonly serial?: number;
 }
+
+const hasSerial = 2 ** 31;
 
 /** Stored by position. With `neither`, an operation was rejected, and nothing is written. */
 export const branches = ['then', 'otherwise', 'neither'] as const;
@@ -46,7 +52,7 @@ export interface Intent extends Timed, Version {
   readonly share: Buffer;
 }
 
-/** Replaces the home's intent at the decision, and stays until every participant has finished. */
+/** Written at the decision, in place of the home's intent if it has one. It stays until every participant has finished. */
 export interface Commit extends Timed {
   readonly type: 'commit';
   readonly decision: Decision;
@@ -54,16 +60,21 @@ export interface Commit extends Timed {
 
 export type TransactionRecord = Intent | Commit;
 
-export function formatTransactionId({ home, revision }: TransactionId): string {
-  return `${home}-${revision}`;
+export function formatTransactionId({ home, revision, serial }: TransactionId): string {
+  return serial === undefined ? `${home}-${revision}` : `${home}-${revision}-${serial}`;
 }
 
-export function writeTransactionId(writer: ByteWriter, { home, revision }: TransactionId): ByteWriter {
-  return writer.u32(home).u64(revision);
+export function writeTransactionId(writer: ByteWriter, { home, revision, serial }: TransactionId): ByteWriter {
+  if (serial === undefined) return writer.u32(home).u64(revision);
+  return writer
+    .u32(hasSerial + home)
+    .u64(revision)
+    .u32(serial);
 }
 
 export function readTransactionId(reader: ByteReader): TransactionId {
-  return { home: reader.u32(), revision: reader.u64() };
+  const [home, revision] = [reader.u32(), reader.u64()];
+  return home < hasSerial ? { home, revision } : { home: home - hasSerial, revision, serial: reader.u32() };
 }
 
 export function writeBranch(writer: ByteWriter, branch: Decision['branch']): ByteWriter {
@@ -76,15 +87,20 @@ export function readBranch(reader: ByteReader): Decision['branch'] {
   return branch;
 }
 
+export function writeParticipants(writer: ByteWriter, participants: Decision['participants']): ByteWriter {
+  return writer.list(participants, ({ partition, revision }) => writer.u32(partition).u64(revision));
+}
+
+export function readParticipants(reader: ByteReader): Decision['participants'] {
+  return reader.list(() => ({ partition: reader.u32(), revision: reader.u64() }));
+}
+
 export function writeDecision(writer: ByteWriter, { branch, participants }: Decision): ByteWriter {
-  return writeBranch(writer, branch).list(participants, ({ partition, revision }) =>
-    writer.u32(partition).u64(revision),
-  );
+  return writeParticipants(writeBranch(writer, branch), participants);
 }
 
 export function readDecision(reader: ByteReader): Decision {
-  const branch = readBranch(reader);
-  return { branch, participants: reader.list(() => ({ partition: reader.u32(), revision: reader.u64() })) };
+  return { branch: readBranch(reader), participants: readParticipants(reader) };
 }
 
 export function encodeTransactionRecord(record: TransactionRecord): Buffer {

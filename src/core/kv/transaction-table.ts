@@ -10,9 +10,11 @@ const transactionRecordsMax = 4096;
 /** A prepare is rejected once the intents of its partition hold this much. Part of the format. */
 export const intentBytesMax = 8 * 1024 * 1024;
 
-export type ReadonlyTransactionTable = Omit<TransactionTable, 'set'>;
+export type ReadonlyTransactionTable = Readonly<Omit<TransactionTable, 'set'>>;
 
 export class TransactionTable {
+  /** A commit whose id has this revision or a lower one is refused (`commands/commit.ts`). */
+  horizon: number;
   readonly #slots: (TransactionRecord | undefined)[] = [];
   readonly #slotsById = new Map<string, number>();
   /** By `lockName`. */
@@ -20,7 +22,8 @@ export class TransactionTable {
   #intentBytes = 0;
 
   /** `slots` has an element for every slot that was ever used. */
-  constructor(slots: readonly (TransactionRecord | undefined)[] = []) {
+  constructor(slots: readonly (TransactionRecord | undefined)[] = [], horizon = 0) {
+    this.horizon = horizon;
     for (const [slot, record] of slots.entries()) this.set(slot, record);
   }
 

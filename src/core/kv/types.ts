@@ -169,6 +169,7 @@ export type StateWrite =
     }
   | { readonly type: 'transaction'; readonly slot: number; readonly record: TransactionRecord | undefined }
   | { readonly type: 'slot_count'; readonly count: number }
+  | { readonly type: 'commit_horizon'; readonly revision: number }
   | { readonly type: 'lease_count'; readonly count: number }
   | { readonly type: 'horizon'; readonly issuedAt: number }
   | { readonly type: 'forget'; readonly name: RequestName; readonly at: number };
@@ -263,7 +264,7 @@ export type CommandResult =
       readonly then: Trial;
       readonly otherwise: Trial;
     }
-  /** The transaction's record in this partition: a commit, an intent that this step has removed, or none. */
+  /** The transaction has committed here, or this step has ended it in this partition, or it has no record. */
   | { readonly type: 'settled'; readonly state: 'committed'; readonly decision: Decision }
   | { readonly type: 'settled'; readonly state: 'released' | 'absent' }
   /** A transaction has locked one of the command's keys: nothing was changed. */

@@ -6,6 +6,9 @@ import type { OutcomeCallbacks, KvOutcome, KvRequest, RequestOptions } from '../
 import type { Router } from '../../cluster/routing/router.ts';
 import type { ReadRequest, SharedOutcomes } from '../../cluster/routing/shared-read-messages.ts';
 import type { SharedReadOptions, SharedReads } from '../../cluster/routing/shared-reads.ts';
+import type { IssuedId } from '../../cluster/replica/write/transaction-ids.ts';
+import type { TransactionCommand } from '../../core/kv/commands/transaction.ts';
+import type { Dedup } from '../../core/kv/types.ts';
 import type { LeaseId } from '../../core/kv/leases.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
 import type { KvBackend, LeaderState } from '../service/backend.ts';
@@ -22,6 +25,7 @@ export interface NodeKvBackendOptions {
   readonly admission: Pick<WriteAdmission, 'isFull'>;
   /** The outcome of any write to the partition, if this node leads it and is certain to refuse it. */
   readonly refusal: (partition: PartitionId) => KvOutcome | undefined;
+  readonly issueTransactionId: KvBackend['issueTransactionId'];
   readonly appliedRead: (partition: PartitionId, key: Uint8Array, lease: LeaseId) => LeaderState | undefined;
   readonly observe: KvBackend['observe'];
 }
@@ -72,6 +76,14 @@ export class NodeKvBackend implements KvBackend {
 
   observe(partition: PartitionId, keys: readonly Uint8Array[]): Observation | undefined {
     return this.#options.observe(partition, keys);
+  }
+
+  issueTransactionId(
+    partition: PartitionId,
+    share: TransactionCommand,
+    dedup: Dedup | undefined,
+  ): IssuedId | undefined {
+    return this.#options.issueTransactionId(partition, share, dedup);
   }
 
   watch(call: WatchCall): Promise<WatchOutcome> {

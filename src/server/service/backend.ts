@@ -4,6 +4,9 @@ import type { OutcomeCallbacks, KvOutcome, KvRequest, Origin, RequestOptions } f
 import type { ReadRequest, SharedOutcomes } from '../../cluster/routing/shared-read-messages.ts';
 import type { SharedReadOptions } from '../../cluster/routing/shared-reads.ts';
 import type { LimitsConfig } from '../../config/config.ts';
+import type { IssuedId } from '../../cluster/replica/write/transaction-ids.ts';
+import type { TransactionCommand } from '../../core/kv/commands/transaction.ts';
+import type { Dedup } from '../../core/kv/types.ts';
 import type { LeaseId } from '../../core/kv/leases.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
@@ -31,6 +34,8 @@ export interface KvBackend {
   appliedRead(key: Uint8Array, lease: LeaseId): LeaderState | undefined;
   /** The versions of a partition's keys in this node's replica, if it has one. They may be outdated. */
   observe(partition: PartitionId, keys: readonly Uint8Array[]): Observation | undefined;
+  /** See `TransactionIds.issue`. Undefined unless this node believes that it leads the partition. */
+  issueTransactionId(partition: PartitionId, share: TransactionCommand, dedup: Dedup | undefined): IssuedId | undefined;
   watch(call: WatchCall): Promise<WatchOutcome>;
   /** Ends all watches on this node and refuses new ones. */
   endWatches(): void;

@@ -227,6 +227,8 @@ export class GroupState implements StateReader {
       } else {
         if (write.type === 'restore') this.#restoreRecord = write.record;
         if (write.type === 'transaction') this.#transactions?.set(write.slot, write.record);
+        if (write.type === 'commit_horizon' && this.#transactions !== undefined)
+          this.#transactions.horizon = write.revision;
         const rowWrite = rowWriteOf(write);
         this.#tables.stage(ordinal, rowWrite, machineState);
         rowWrites = appended(rowWrites, rowWrite);

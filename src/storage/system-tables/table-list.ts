@@ -5,7 +5,7 @@ import { idempotencyTable, sessionHorizonName, sessionHorizonTable } from './ide
 import { attachmentTable, leaseCountName, leaseCountTable, leaseTable } from './leases.ts';
 import { restoreRowName, restoreTable } from './restore.ts';
 import { deleteRow, putRow, type RowWrite, type SystemTable } from './system-table.ts';
-import { slotCountName, slotCountTable, slotName, transactionRecordTable } from './transactions.ts';
+import { commitHorizonTable, onlyRowName, slotCountTable, slotName, transactionRecordTable } from './transactions.ts';
 
 export const systemTables: readonly SystemTable[] = [
   idempotencyTable,
@@ -16,6 +16,7 @@ export const systemTables: readonly SystemTable[] = [
   restoreTable,
   transactionRecordTable,
   slotCountTable,
+  commitHorizonTable,
 ];
 
 export function rowWriteOf(write: Exclude<StateWrite, { type: 'put' | 'delete' }>): RowWrite {
@@ -35,7 +36,9 @@ export function rowWriteOf(write: Exclude<StateWrite, { type: 'put' | 'delete' }
     case 'transaction':
       return putOrDelete(transactionRecordTable, slotName(write.slot), write.record);
     case 'slot_count':
-      return putRow(slotCountTable, slotCountName, write.count);
+      return putRow(slotCountTable, onlyRowName, write.count);
+    case 'commit_horizon':
+      return putRow(commitHorizonTable, onlyRowName, write.revision);
     case 'lease_count':
       return putRow(leaseCountTable, leaseCountName, write.count);
   }

@@ -20,7 +20,16 @@ export const slotCountTable: SystemTable<number> = {
   decode: (fields) => fields.u16(),
 };
 
-export const slotCountName = Buffer.alloc(0);
+/** Has at most one row, a u64: see `TransactionTable.horizon`. Written only at feature level 3. */
+export const commitHorizonTable: SystemTable<number> = {
+  name: 'commit horizon',
+  prefix: Buffer.of(4, 14),
+  encode: (revision) => new ByteWriter().u64(revision).finish(),
+  decode: (fields) => fields.u64(),
+};
+
+/** The name of the row in either table. */
+export const onlyRowName = Buffer.alloc(0);
 
 export function slotName(slot: number): Buffer {
   return Buffer.of(slot >> 8, slot & 0xff);
@@ -29,6 +38,7 @@ export function slotName(slot: number): Buffer {
 export function loadTransactions(rows: {
   get<Row>(table: SystemTable<Row>, name: Uint8Array): Row | undefined;
 }): TransactionTable {
-  const length = rows.get(slotCountTable, slotCountName) ?? 0;
-  return new TransactionTable(Array.from({ length }, (_, slot) => rows.get(transactionRecordTable, slotName(slot))));
+  const length = rows.get(slotCountTable, onlyRowName) ?? 0;
+  const slots = Array.from({ length }, (_, slot) => rows.get(transactionRecordTable, slotName(slot)));
+  return new TransactionTable(slots, rows.get(commitHorizonTable, onlyRowName));
 }

@@ -107,6 +107,9 @@ export class Partition {
       }
       case 'slot_count':
         break;
+      case 'commit_horizon':
+        this.transactions.horizon = write.revision;
+        break;
       case 'lease_count':
         this.leaseCount = write.count;
         break;

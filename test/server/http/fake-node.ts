@@ -152,6 +152,7 @@ export class FakeNode implements KvBackend, AdminBackend {
   /** What comes of a write whatever it says. */
   refusal: KvBackend['refusal'] = () => undefined;
 
+  issueTransactionId: KvBackend['issueTransactionId'] = () => undefined;
   appliedRead: KvBackend['appliedRead'] = () => undefined;
 
   observe: KvBackend['observe'] = () => undefined;

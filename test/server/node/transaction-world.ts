@@ -21,6 +21,8 @@ const partitions = [1, 2, 3] as PartitionId[];
 
 export class Client {
   intercept: Intercept = (_, send) => send();
+  /** Whether its transactions take three commit rounds even if its node leads their home. */
+  takesThreeRounds = false;
   readonly steps: string[] = [];
   readonly kv: KvService;
   readonly node: SimNode;
@@ -40,8 +42,12 @@ export class Client {
       const send = () => (this.node.servicePorts() === ports ? this.start(backend.execute(copy(), options)) : never);
       return this.intercept(step, send);
     };
+    const replaced: Partial<KvBackend> = {
+      execute,
+      issueTransactionId: (...request) => (this.takesThreeRounds ? undefined : backend.issueTransactionId(...request)),
+    };
     const intercepted = new Proxy(backend, {
-      get: (target, method: keyof KvBackend) => (method === 'execute' ? execute : target[method].bind(target)),
+      get: (target, method: keyof KvBackend) => replaced[method] ?? target[method].bind(target),
     });
     this.kv = new KvService({ ...ports, backend: intercepted }, allowAll);
     this.#nodes = nodes;
@@ -114,11 +120,13 @@ function stepOf(request: KvRequest): string {
     : request.type;
 }
 
+/** `client` leads partition 1 but takes three rounds, as `other` does. `two-rounds.test.ts` has the other protocol. */
 export async function start(
   options: NodesOptions = {},
 ): Promise<{ nodes: Nodes; client: Client; other: Client; keys: [string, string, string] }> {
   const nodes = await Nodes.start({ partitions: 3, ...options });
   const client = new Client(nodes);
+  client.takesThreeRounds = true;
   return { nodes, client, other: new Client(nodes, 'n2'), keys: client.keys() };
 }
 

@@ -51,6 +51,7 @@ import {
   encodeIndexEntry,
   encodeRow,
 } from '../../../src/storage/system-tables/system-table.ts';
+import { commitHorizonTable, onlyRowName } from '../../../src/storage/system-tables/transactions.ts';
 import { decodeValue, encodeValue } from '../../../src/storage/format/value-record.ts';
 import { bytes, present } from '../building.ts';
 
@@ -257,6 +258,14 @@ const written: Record<
       ),
     decode: (key, value) => decodeRow(sessionHorizonTable, key, value),
     key: '01020304 05 0400',
+    value: '01 0000000000000103',
+    content: 259,
+  },
+  'commit horizon': {
+    encode: () =>
+      encodeRow(scratch, { partition, area: 0 }, commitHorizonTable, onlyRowName, commitHorizonTable.encode(259)),
+    decode: (key, value) => decodeRow(commitHorizonTable, key, value),
+    key: '01020304 05 040e',
     value: '01 0000000000000103',
     content: 259,
   },

@@ -63,7 +63,7 @@ interface Waiter extends Request, WriteOptions, QueueMember {
   readonly range?: NameRange;
   /** The caller did not name the locked key, and may not be allowed to know it. */
   readonly hidesKey?: boolean;
-  /** Set for a prepare whose transaction holds locks in another partition: how long it may wait. */
+  /** Set for a step whose transaction holds locks in another partition: how long it may wait. */
   readonly waitMsMax?: number | undefined;
   /** The oldest of `locks`, cached for as long as it is held. */
   lock?: Lock | undefined;
@@ -173,6 +173,8 @@ export class LockQueue {
     const { clock, limits, propose } = this.#options;
     const { command, dedup } = decodeCommand(body);
     const prepare = command.type === 'two_phase' && command.step === 'prepare' ? command : undefined;
+    // A commit's transaction holds locks in higher partitions, so waiting here could deadlock.
+    const neverWaits = prepare?.waits === false || (command.type === 'two_phase' && command.step === 'commit');
     const names = anyCommand.keys(command).map(lockName).sort();
     const resume = (): void => {
       // The log may hold the body of an earlier attempt, and a proposal is stamped in place.
@@ -196,7 +198,7 @@ export class LockQueue {
       slots: slotsFor(body),
       isPrepare: prepare !== undefined,
       // The home's intent ends after the timeout, so a later turn would be wasted.
-      waitMsMax: prepare?.waits === false ? 0 : prepare?.id.revision === 0 ? undefined : prepare?.timeoutMs,
+      waitMsMax: neverWaits ? 0 : prepare?.id.revision === 0 ? undefined : prepare?.timeoutMs,
       locks: (table) => locksOn(table, names),
       resume,
     };

@@ -8,6 +8,9 @@
  * abort    id
  * finish   id | u64 revision | u8 branch
  * forget   u16 count | ids
+ * commit   id | u32 timeout | u32 read limit | participants | u8 the other comparisons hold | for `then` and for
+ *          `otherwise`: u16 count, u16 positions, u32 length, the other results | transaction, to the end
+ * fence    id
  * ```
  */
 import { CommandFormatError, type ByteReader } from '../byte-reader.ts';
@@ -16,12 +19,15 @@ import { readDedup } from '../idempotency.ts';
 import {
   readBranch,
   readDecision,
+  readParticipants,
   readTransactionId,
   writeBranch,
   writeDecision,
+  writeParticipants,
   writeTransactionId,
 } from '../intents.ts';
-import { decodeTrial, resultBytes, writeResult } from '../result-codec.ts';
+import { decodeTrial, encodeResult, resultBytes, writeResult } from '../result-codec.ts';
+import type { CommitStep } from './commit.ts';
 import type { CommandSpec } from './spec.ts';
 import type { TransactionCommand } from './transaction.ts';
 import type { TwoPhaseCommand, TwoPhaseStep } from './two-phase.ts';
@@ -29,19 +35,19 @@ import type { TwoPhaseCommand, TwoPhaseStep } from './two-phase.ts';
 type Shares = CommandSpec<TransactionCommand>;
 
 const code = 40;
-const steps = ['prepare', 'decide', 'abort', 'finish', 'forget'] as const;
+const steps = ['prepare', 'decide', 'abort', 'finish', 'forget', 'commit', 'fence'] as const;
 
 export function twoPhaseCodec(shares: Shares): Pick<CommandSpec<TwoPhaseCommand>, 'code' | 'bytes' | 'write' | 'read'> {
   return {
     code,
     bytes(command) {
       const bytes = 1 + encodeHead(command).length;
-      if (command.step === 'prepare') return bytes + shares.bytes(command.share);
+      if ('share' in command) return bytes + shares.bytes(command.share);
       return command.step === 'decide' ? bytes + resultBytes(command.result) : bytes;
     },
     write(body, from, command) {
       const at = from + 1 + encodeHead(command).copy(body, from + 1);
-      if (command.step === 'prepare') return writeShare(shares, body, at, command.share);
+      if ('share' in command) return writeShare(shares, body, at, command.share);
       return command.step === 'decide' ? writeResult(body, at, command.result) : at;
     },
     read(reader) {
@@ -52,13 +58,14 @@ export function twoPhaseCodec(shares: Shares): Pick<CommandSpec<TwoPhaseCommand>
   };
 }
 
-/** Whether the encoded command at `at` is a step after the prepare. */
+/** Whether the encoded command at `at` is a step without a share, which only ends a transaction. */
 export function isSettlement(body: Buffer, at: number): boolean {
-  return body[at] === code && steps[body.readUInt8(at + 1)] !== 'prepare';
+  const step = body[at] === code ? steps[body.readUInt8(at + 1)] : undefined;
+  return step !== undefined && step !== 'prepare' && step !== 'commit';
 }
 
 export function isPrepare(body: Buffer, at: number): boolean {
-  return body[at] === code && !isSettlement(body, at);
+  return body[at] === code && steps[body.readUInt8(at + 1)] === 'prepare';
 }
 
 export function encodeShare(shares: Shares, share: TransactionCommand): Buffer {
@@ -78,6 +85,7 @@ function encodeHead(command: TwoPhaseStep): Buffer {
   writeTransactionId(writer, command.id);
   if (command.step === 'decide') writeDecision(writer, command.decision);
   if (command.step === 'finish') writeBranch(writer.u64(command.revision), command.branch);
+  if (command.step === 'commit') writeCommit(writer, command);
   if (command.step === 'prepare') {
     const { timeoutMs, readBytesMax, waits, failsEarly, request } = command;
     writer.u32(timeoutMs).u32(readBytesMax).flag(waits).flag(failsEarly);
@@ -85,6 +93,36 @@ function encodeHead(command: TwoPhaseStep): Buffer {
     else writer.u8(request.name.length).bytes(request.name).bytes(request.digest);
   }
   return writer.finish();
+}
+
+function writeCommit(
+  writer: ByteWriter,
+  { timeoutMs, readBytesMax, participants, others, positions }: CommitStep,
+): void {
+  writeParticipants(writer.u32(timeoutMs).u32(readBytesMax), participants).flag(others.holds);
+  for (const branch of ['then', 'otherwise'] as const) {
+    const trial = encodeResult(others[branch]);
+    writer.list(positions[branch], (position) => writer.u16(position));
+    writer.u32(trial.length).bytes(trial);
+  }
+}
+
+function readCommit(shares: Shares, reader: ByteReader): Omit<CommitStep, 'step' | 'id'> {
+  const [timeoutMs, readBytesMax] = [reader.u32(), reader.u32()];
+  const [participants, holds] = [readParticipants(reader), reader.flag()];
+  const readOne = () => ({
+    positions: reader.list(() => reader.u16()),
+    trial: decodeTrial(reader.bytes(reader.u32())),
+  });
+  const [then, otherwise] = [readOne(), readOne()];
+  const others = { holds, then: then.trial, otherwise: otherwise.trial };
+  const positions = { then: then.positions, otherwise: otherwise.positions };
+  return { timeoutMs, readBytesMax, participants, others, positions, share: readShare(shares, reader) };
+}
+
+function readShare(shares: Shares, reader: ByteReader): TransactionCommand {
+  if (reader.u8() !== shares.code) throw new CommandFormatError('a prepare or commit without a transaction');
+  return shares.read(reader);
 }
 
 function readStep(shares: Shares, reader: ByteReader): TwoPhaseStep {
@@ -96,12 +134,14 @@ function readStep(shares: Shares, reader: ByteReader): TwoPhaseStep {
     case 'prepare': {
       const [timeoutMs, readBytesMax, waits, failsEarly] = [reader.u32(), reader.u32(), reader.flag(), reader.flag()];
       const request = readDedup(reader);
-      if (reader.u8() !== shares.code) throw new CommandFormatError('a prepare without a transaction');
-      return { step, id, timeoutMs, readBytesMax, waits, failsEarly, request, share: shares.read(reader) };
+      return { step, id, timeoutMs, readBytesMax, waits, failsEarly, request, share: readShare(shares, reader) };
     }
     case 'decide':
       return { step, id, decision: readDecision(reader), result: decodeTrial(reader.rest()) };
+    case 'commit':
+      return { step, id, ...readCommit(shares, reader) };
     case 'abort':
+    case 'fence':
       return { step, id };
     case 'finish':
       return { step, id, revision: reader.u64(), branch: readBranch(reader) };

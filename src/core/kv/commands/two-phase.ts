@@ -11,10 +11,12 @@ import type { EntryEffects } from '../entry-effects.ts';
 import { earlierResult, runOnce } from '../idempotency.ts';
 import type { Decision, Intent, TransactionId } from '../intents.ts';
 import { lockName } from '../transaction-table.ts';
-import type { CommandResult, Dedup, OperationResult, Trial } from '../types.ts';
+import type { CommandResult, Dedup, Trial } from '../types.ts';
+import { commit, type CommitStep } from './commit.ts';
 import type { CommandSpec } from './spec.ts';
 import type { Operation } from './table.ts';
 import type { TransactionCommand } from './transaction.ts';
+import { isTrial, noResults, readBytesOf, runOperations } from './trials.ts';
 import { encodeShare, twoPhaseCodec } from './two-phase-codec.ts';
 
 export type TwoPhaseCommand = { readonly type: 'two_phase' } & TwoPhaseStep;
@@ -25,6 +27,9 @@ export type TwoPhaseStep =
   | { readonly step: 'decide'; readonly id: TransactionId; readonly decision: Decision; readonly result: Trial }
   /** Removes the intent unless the transaction has committed, which only the home knows. */
   | { readonly step: 'abort'; readonly id: TransactionId }
+  | CommitStep
+  /** At the home, in place of `abort` for an id with a `serial`. Prevents the commit unless it has been applied. */
+  | { readonly step: 'fence'; readonly id: TransactionId }
   | Finish
   /** At the home, once every participant has finished. */
   | { readonly step: 'forget'; readonly ids: readonly TransactionId[] };
@@ -57,17 +62,17 @@ export interface Finish {
 type Shares = CommandSpec<TransactionCommand>;
 
 export function twoPhaseOf(shares: Shares): CommandSpec<TwoPhaseCommand> {
-  const keys = (command: TwoPhaseCommand): readonly Uint8Array[] =>
-    command.step === 'prepare' ? shares.keys(command.share) : [];
   return {
     ...twoPhaseCodec(shares),
-    keys,
+    keys: (command) => ('share' in command ? shares.keys(command.share) : []),
     // Safety: a full disk refuses no later step, because locks would block the deletes that free space.
-    grows: (command) => command.step === 'prepare' && shares.grows(command.share),
-    // The values are not in the finishing entry, so they go into its change record.
-    implies: () => [],
-    apply: (entry, command) =>
-      command.step === 'prepare' ? prepare(shares, entry, command) : settle(shares, entry, command),
+    grows: (command) => 'share' in command && shares.grows(command.share),
+    // The values are not in a deciding or finishing entry, so they go into its change record.
+    implies: (command) => (command.step === 'commit' ? shares.implies(command.share) : []),
+    apply(entry, command) {
+      if (command.step === 'prepare') return prepare(shares, entry, command);
+      return command.step === 'commit' ? commit(shares, entry, command) : settle(shares, entry, command);
+    },
   };
 }
 
@@ -80,17 +85,15 @@ function prepare(shares: Shares, entry: EntryEffects, command: Prepare): Command
   const slot = transactions.freeSlot();
   if (slot === undefined) return { type: 'rejected', reason: 'too_many_transactions' };
 
-  const attempt = (parts: Partial<TransactionCommand>): CommandResult =>
-    shares.apply(entry.fork(), { ...nothing, ...parts });
-  const compared = attempt({ compare: share.compare });
-  const holds = compared.type === 'transaction' && compared.succeeded;
+  const tried = shares.apply(entry.fork(), { ...share, otherwise: [] });
+  const holds = tried.type !== 'transaction' || tried.succeeded;
   if (!holds && command.failsEarly) {
     // Safety: the failure is recorded, or a delayed attempt of the same request could still succeed.
     if (request !== undefined) runOnce(entry, request, () => failed);
     return { type: 'prepared', revision: 0, holds, then: failed, otherwise: failed };
   }
-  const then = attempt({ then: holds ? share.then : [] });
-  const otherwise = attempt({ then: share.otherwise });
+  const then = holds ? tried : noResults;
+  const otherwise = runOperations(shares, entry.fork(), share.otherwise);
   if (!isTrial(then) || !isTrial(otherwise) || readBytesOf(then) + readBytesOf(otherwise) > command.readBytesMax) {
     return { type: 'result_too_large' };
   }
@@ -103,16 +106,13 @@ function prepare(shares: Shares, entry: EntryEffects, command: Prepare): Command
   return { type: 'prepared', revision, holds, then, otherwise };
 }
 
-function settle(shares: Shares, entry: EntryEffects, command: Exclude<TwoPhaseStep, Prepare>): CommandResult {
-  if (command.step === 'forget') {
-    for (const found of command.ids.map((id) => entry.transactions.find(id))) {
-      if (found?.record.type === 'commit') entry.setTransaction(found.slot, undefined);
-    }
-    return absent;
-  }
+type Settlement = Exclude<TwoPhaseStep, Prepare | CommitStep>;
+
+function settle(shares: Shares, entry: EntryEffects, command: Settlement): CommandResult {
+  if (command.step === 'forget') return forget(entry, command.ids);
   // Safety: without its intent a transaction cannot commit, even one that only reads. Its locks may have been released.
   const { slot, record } = entry.transactions.find(command.id) ?? {};
-  if (slot === undefined || record === undefined) return absent;
+  if (slot === undefined || record === undefined) return command.step === 'fence' ? fence(entry, command.id) : absent;
   if (record.type === 'commit') return { type: 'settled', state: 'committed', decision: record.decision };
   if (command.step === 'decide') {
     const { id, decision, result } = command;
@@ -124,7 +124,24 @@ function settle(shares: Shares, entry: EntryEffects, command: Exclude<TwoPhaseSt
   // Safety: a prepare that was delivered again has another revision, and must not write a second time.
   if (command.step === 'finish' && command.revision === record.revision)
     runBranch(shares, entry, record, command.branch);
-  return { type: 'settled', state: 'released' };
+  return released;
+}
+
+/** A transaction above the horizon and without a record has never committed. One at or below it may have. */
+function fence(entry: EntryEffects, id: TransactionId): CommandResult {
+  return entry.maybeRaiseCommitHorizon(id.revision) ? released : absent;
+}
+
+function forget(entry: EntryEffects, ids: readonly TransactionId[]): CommandResult {
+  let horizon = 0;
+  for (const id of ids) {
+    const found = entry.transactions.find(id);
+    if (found?.record.type !== 'commit') continue;
+    entry.setTransaction(found.slot, undefined);
+    if (id.serial !== undefined) horizon = Math.max(horizon, id.revision);
+  }
+  entry.maybeRaiseCommitHorizon(horizon);
+  return absent;
 }
 
 /**
@@ -145,21 +162,12 @@ function runBranch(shares: Shares, entry: EntryEffects, intent: Intent, branch: 
     return [unleased];
   });
   entry.asOf(intent, () => {
-    const result = shares.apply(entry, { ...nothing, then: operations });
+    const result = runOperations(shares, entry, operations);
     assert(result.type === 'transaction', 'a branch that succeeded when it was prepared succeeds again');
     for (const key of orphans.values()) entry.delete(key);
   });
 }
 
-export function readBytesOf(trial: Trial): number {
-  const results: readonly OperationResult[] = trial.type === 'transaction' ? trial.results : [];
-  return results.reduce((bytes, result) => bytes + (result.type === 'value' ? result.record.value.length : 0), 0);
-}
-
-function isTrial(result: CommandResult): result is Trial {
-  return result.type === 'transaction' || result.type === 'aborted';
-}
-
-const nothing: TransactionCommand = { type: 'transaction', compare: [], then: [], otherwise: [] };
 const failed: Trial = { type: 'transaction', succeeded: false, results: [] };
+const released: CommandResult = { type: 'settled', state: 'released' };
 const absent: CommandResult = { type: 'settled', state: 'absent' };

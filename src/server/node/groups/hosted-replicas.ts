@@ -1,6 +1,9 @@
 /** The replicas that run on this node, and the entry point for reads, writes, watches and leadership transfers. */
 import { unreachable } from '../../../base/assert.ts';
 import { IntMap } from '../../../base/lists.ts';
+import type { IssuedId } from '../../../cluster/replica/write/transaction-ids.ts';
+import type { TransactionCommand } from '../../../core/kv/commands/transaction.ts';
+import type { Dedup } from '../../../core/kv/types.ts';
 import type { LeaseId } from '../../../core/kv/leases.ts';
 import { isRestoring } from '../../../core/kv/restore-record.ts';
 import { isLeaseRenewal, settlesTransaction } from '../../../core/kv/command.ts';
@@ -106,6 +109,19 @@ export class HostedReplicas implements RoutedReplicas, StampedReplicas, LocalLea
   observe(partition: PartitionId, keys: readonly Uint8Array[]): Observation | undefined {
     try {
       return this.#readable(partition)?.observe(keys);
+    } catch (error) {
+      this.#options.onFailure(error);
+      return undefined;
+    }
+  }
+
+  issueTransactionId(
+    partition: PartitionId,
+    share: TransactionCommand,
+    dedup: Dedup | undefined,
+  ): IssuedId | undefined {
+    try {
+      return this.#readable(partition)?.transactionIds.issue(share, dedup);
     } catch (error) {
       this.#options.onFailure(error);
       return undefined;

@@ -42,6 +42,7 @@ export function buildServices(
     admission: parts.admission,
     refusal: (partition) => host.replicas.refusal(partition),
     observe: (partition, keys) => host.replicas.observe(partition, keys),
+    issueTransactionId: (partition, share, dedup) => host.replicas.issueTransactionId(partition, share, dedup),
     appliedRead: (partition, key, lease) => host.replicas.appliedRead(partition, key, lease),
   });
   const clusterId = (): string | undefined => admin.clusterId();

@@ -156,7 +156,7 @@ function areShares(shares: unknown): shares is readonly CommittedShare[] {
     Array.isArray(shares) &&
     shares.every((share) => {
       const { step, partition, id, revision, branch } = fieldsOf(share);
-      const numbers = [revision, fieldsOf(id)['revision']];
+      const numbers = [revision, fieldsOf(id)['revision'], fieldsOf(id)['serial'] ?? 0];
       const places = [partition, fieldsOf(id)['home']];
       return (
         step === 'finish' &&

@@ -53,19 +53,15 @@ export class Resolver {
   }
 
   /** For a coordinator whose decision may not have been applied. Undefined if the home did not respond. */
-  async conclude(id: TransactionId, decision: Decision, deadlineAt?: number): Promise<Settled | undefined> {
+  async conclude(id: TransactionId, partitions: readonly number[], deadlineAt?: number): Promise<Settled | undefined> {
     const settled = await this.#abortUnlessCommitted(id, deadlineAt);
-    if (settled?.result.state === 'committed') void this.finish(id, decision);
-    else if (settled !== undefined)
-      void this.release(
-        id,
-        decision.participants.map(({ partition }) => partition),
-      );
+    if (settled?.result.state === 'committed') void this.finish(id, settled.result.decision);
+    else if (settled !== undefined) void this.release(id, partitions);
     return settled;
   }
 
   async #abortUnlessCommitted(id: TransactionId, deadlineAt?: number): Promise<Settled | undefined> {
-    const outcome = await this.send(id.home, { step: 'abort', id }, { deadlineAt });
+    const outcome = await this.send(id.home, { step: id.serial === undefined ? 'abort' : 'fence', id }, { deadlineAt });
     return outcome.type === 'done' && outcome.result.type === 'settled'
       ? { ...outcome, result: outcome.result }
       : undefined;

@@ -1,5 +1,7 @@
 /** Splits a transaction by partition, and combines what the partitions' prepares report. */
 import type { TransactionCommand } from '../../../core/kv/commands/transaction.ts';
+import { noResults, readBytesOf, type Trials } from '../../../core/kv/commands/trials.ts';
+import type { Decision } from '../../../core/kv/intents.ts';
 import type { CommandResult, OperationResult, Trial } from '../../../core/kv/types.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
 
@@ -55,8 +57,19 @@ function emptyShare(partition: PartitionId) {
 /** The result that one partition with all the keys would give. Expiry times are in the log time of the first share. */
 export function combineShares(shares: readonly PreparedShare[], rangesHold = true): Trial {
   const succeeded = rangesHold && shares.every(({ result }) => result.holds);
+  return combineBranch(shares, succeeded, (shares[0] as PreparedShare).clockOffsetMs);
+}
+
+/** Both branches of all shares but the home's, for a home that has not prepared. `clockOffsetMs` is the home's. */
+export function combineOthers(shares: readonly PreparedShare[], clockOffsetMs: number): Trials {
+  const holds = shares.every(({ result }) => result.holds);
+  const then = holds ? combineBranch(shares, true, clockOffsetMs) : noResults;
+  return { holds, then, otherwise: combineBranch(shares, false, clockOffsetMs) };
+}
+
+function combineBranch(shares: readonly PreparedShare[], succeeded: boolean, clockOffsetMs: number): Trial {
   const branch = succeeded ? 'then' : 'otherwise';
-  const results: OperationResult[] = [];
+  const results: (OperationResult | undefined)[] = [];
   let aborted: Extract<Trial, { type: 'aborted' }> | undefined;
   for (const share of shares) {
     const [trial, positions] = [share.result[branch], share.positions[branch]];
@@ -65,10 +78,26 @@ export function combineShares(shares: readonly PreparedShare[], rangesHold = tru
       if (aborted === undefined || position < aborted.position) aborted = { ...trial, succeeded, position };
       continue;
     }
-    const shiftMs = Math.round((shares[0] as PreparedShare).clockOffsetMs - share.clockOffsetMs);
+    const shiftMs = Math.round(clockOffsetMs - share.clockOffsetMs);
     for (const [at, result] of trial.results.entries()) results[positions[at] as number] = shifted(result, shiftMs);
   }
-  return aborted ?? { type: 'transaction', succeeded, results };
+  return aborted ?? { type: 'transaction', succeeded, results: results.filter((result) => result !== undefined) };
+}
+
+/** Its comparison failed and no share has an `otherwise`, so it locked nothing. */
+export function hasFailedEarly({ result }: PreparedShare): boolean {
+  return result.revision === 0;
+}
+
+/** Omits the shares that hold no intent. */
+export function participantsOf(shares: readonly PreparedShare[]): Decision['participants'] {
+  return shares
+    .filter((share) => !hasFailedEarly(share))
+    .map(({ partition, result: { revision } }) => ({ partition, revision }));
+}
+
+export function readBytesOfShares(shares: readonly PreparedShare[]): number {
+  return shares.reduce((bytes, { result }) => bytes + readBytesOf(result.then) + readBytesOf(result.otherwise), 0);
 }
 
 function shifted(result: OperationResult, shiftMs: number): OperationResult {

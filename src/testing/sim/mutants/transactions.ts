@@ -22,6 +22,10 @@ export const transactionMutants = {
       },
     ],
   },
+  'late-commit': {
+    description: 'The home applies a commit that arrives after a participant has given up and released its intent.',
+    edits: [{ file: 'core/kv/commands/commit', find: 'id.revision <= transactions.horizon', replace: 'false' }],
+  },
   'forget-early': {
     description: 'The home forgets a commit before every participant has confirmed that it finished.',
     edits: [
@@ -58,8 +62,8 @@ export const transactionMutants = {
     edits: [
       {
         file: 'core/kv/commands/two-phase',
-        find: 'then: operations }',
-        replace: 'then: operations.map((operation) => ({ ...operation, ttlMs: 0 })) }',
+        find: 'entry, operations)',
+        replace: 'entry, operations.map((operation) => ({ ...operation, ttlMs: 0 })))',
       },
     ],
   },

@@ -101,6 +101,7 @@ function intercepted(ports: ServicePorts, call: ServiceCall<unknown>, scheduler:
     partitionOf: (key) => backend.partitionOf(key),
     partitions: () => backend.partitions(),
     activeLevel: () => backend.activeLevel(),
+    issueTransactionId: (partition, share, dedup) => backend.issueTransactionId(partition, share, dedup),
     appliedRead: (key, lease) => backend.appliedRead(key, lease),
     observe: (partition, keys) => backend.observe(partition, keys),
     watch: (call) => backend.watch(call),

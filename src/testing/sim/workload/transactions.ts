@@ -34,6 +34,8 @@ const pauseMs = 700;
 const disturbedShare = 0.12;
 /** On both sides of the time after which partitions give up on a coordinator. */
 const stallMsMax = 4000;
+/** A coordinator that leads the home usually commits in two rounds, and any other decides in three. */
+const decisions = ['commit', 'decide'];
 
 export function transactionClients(options: TransactionWorkloadOptions): TransactionClients {
   const { scheduler, random, trace } = options;
@@ -86,12 +88,12 @@ export function sendOnce(
   { disturbs, idempotencyKey }: { readonly disturbs: boolean; readonly idempotencyKey: string | undefined },
 ): Promise<Settled> {
   const { scheduler, random, nodes } = options;
-  const step = random.pick(['decide', 'finish', 'finish']);
-  const stalls = step === 'decide' || random.chance(0.3);
+  const steps = random.pick([decisions, ['finish'], ['finish']]);
+  const stalls = steps === decisions || random.chance(0.3);
   let isPending = disturbs;
   const selects = (request: KvRequest): boolean => {
     const command = isPending && request.type === 'write' ? decodeCommand(request.body).command : undefined;
-    if (command?.type !== 'two_phase' || command.step !== step) return false;
+    if (command?.type !== 'two_phase' || !steps.includes(command.step)) return false;
     isPending = false;
     return true;
   };

@@ -1,0 +1,62 @@
+/**
+ * Issues the ids of transactions that commit in two rounds (`server/service/transactions/two-rounds.ts`), on the leader
+ * of their home. That takes no log entry.
+ *
+ * Safety: an id is unique. Its position is an entry of this leader's term, which no other leader uses in an id, and its
+ * serial differs from the others at that position. The other checks only avoid attempts that would be wasted.
+ */
+import { anyCommand } from '../../../core/kv/commands/table.ts';
+import type { TransactionCommand } from '../../../core/kv/commands/transaction.ts';
+import { EntryEffects } from '../../../core/kv/entry-effects.ts';
+import { earlierResult } from '../../../core/kv/idempotency.ts';
+import type { TransactionId } from '../../../core/kv/intents.ts';
+import { isRestoring } from '../../../core/kv/restore-record.ts';
+import { revisionOf } from '../../../core/kv/revision.ts';
+import type { Dedup, MachineState, StateReader } from '../../../core/kv/types.ts';
+import type { PartitionId } from '../../../core/ports/ids.ts';
+import type { ReplicaLeadership } from '../leadership.ts';
+
+export interface TransactionIdsOptions {
+  readonly partition: PartitionId;
+  readonly state: StateReader;
+  readonly machineState: () => MachineState;
+  readonly leadership: Pick<ReplicaLeadership, 'leads' | 'term'>;
+  readonly incarnation: () => number;
+  /** Log time in ms. */
+  readonly now: () => number;
+}
+
+export interface IssuedId {
+  readonly id: TransactionId;
+  /** The home's log time in ms. */
+  readonly logTime: number;
+}
+
+export class TransactionIds {
+  readonly #options: TransactionIdsOptions;
+  #serial = 0;
+
+  constructor(options: TransactionIdsOptions) {
+    this.#options = options;
+  }
+
+  /**
+   * Undefined if this replica cannot issue an id, or if the home should prepare first: to wait for a lock, to return a
+   * recorded result, or to fail a comparison. `share` is the home's. Throws a StorageCorruption.
+   */
+  issue(share: TransactionCommand, dedup: Dedup | undefined): IssuedId | undefined {
+    const { partition, state, leadership } = this.#options;
+    const { appliedIndex, appliedTerm, keys } = this.#options.machineState();
+    if (!leadership.leads || appliedTerm !== leadership.term || isRestoring(state.restoreRecord())) return undefined;
+    const table = state.transactions();
+    if (table.hasLocks && anyCommand.keys(share).some((key) => table.isLocked(key))) return undefined;
+    if (dedup !== undefined && earlierResult(state, dedup) !== undefined) return undefined;
+    const [incarnation, logTime] = [this.#options.incarnation(), this.#options.now()];
+    const revision = revisionOf(incarnation, appliedIndex);
+    const trial = new EntryEffects(state, { revision, incarnation, logTime }, keys);
+    const compared = anyCommand.apply(trial, { ...share, then: [], otherwise: [] });
+    if (compared.type !== 'transaction' || !compared.succeeded) return undefined;
+    this.#serial = (this.#serial + 1) >>> 0;
+    return { id: { home: partition, revision, serial: this.#serial }, logTime };
+  }
+}
