@@ -21,6 +21,7 @@ export const helpGroups: Readonly<Record<string, Examples>> = {
       'flotilla txn transfer.json --json',
     ],
     scan: ['flotilla scan user/ --values --limit 10'],
+    count: ['flotilla count user/'],
     watch: ['flotilla watch config/ --initial'],
     cursor: ['flotilla cursor config/'],
   },

@@ -319,6 +319,9 @@ export type Listed<KeysOnly, Delimiter> =
   | (KeysOnly extends true ? ScanKey : ScanEntry)
   | (Delimiter extends Key ? ScanFolder : never);
 
+/** The range to count. Without any bound, all keys. `reverse` only sets the direction of `after`. */
+export type CountOptions = CallOptions & Pick<ScanOptions, 'prefix' | 'start' | 'end' | 'after' | 'reverse'>;
+
 export interface ScanKey {
   /** A string if the key is valid UTF-8, otherwise bytes. Other calls accept either. */
   readonly key: Key;

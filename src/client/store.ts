@@ -3,6 +3,7 @@ import { optionCheckers, withAmount, withPrefix } from './arguments/arguments.ts
 import { AuthCalls } from './admin/auth.ts';
 import { clusterStatus, ClusterCalls } from './admin/cluster.ts';
 import { Connection, type StoreOptions } from './connection.ts';
+import { countKeys } from './keys/count.ts';
 import { deletePrefix } from './keys/delete-prefix.ts';
 import { invalidArgument } from './flotilla-error.ts';
 import { getAtomically, getMany } from './keys/get-many.ts';
@@ -23,6 +24,7 @@ import type {
   BatchOptions,
   BatchResult,
   CallOptions,
+  CountOptions,
   DeletePrefixResult,
   DeleteResult,
   Entry,
@@ -325,6 +327,18 @@ export class Store {
     this.#connection.nestedCalls.check('page', 'scan');
     const options = withPrefix(optionCheckers.page, first, second);
     return readPage(this.#connection.caller, this.#keys, options, this.#connection.limits(options));
+  }
+
+  /**
+   * Counts the keys that `scan` would list, without transferring them. `timeoutMs` applies to each request, not to the
+   * whole call. Not a snapshot: a key written or deleted meanwhile may or may not be counted.
+   */
+  count(options?: CountOptions): Promise<number>;
+  count(prefix: Key, options?: CountOptions): Promise<number>;
+  async count(first: Key | CountOptions = {}, second?: CountOptions): Promise<number> {
+    this.#connection.nestedCalls.check('count', 'scan');
+    const options = this.#keys.range(withoutAfter(withPrefix(optionCheckers.count, first, second)));
+    return countKeys(this.#connection.caller, options, this.#connection.limits(options));
   }
 
   /**

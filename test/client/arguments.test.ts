@@ -57,6 +57,7 @@ const calls: Record<Exclude<keyof typeof optionCheckers, Untested>, (options: ne
   txn: (options) => store.txn({ then: [put] }, options),
   scan: (options) => first(store.scan('k', options)),
   page: (options) => store.page('k', options),
+  count: (options) => store.count('k', options),
   watch: (options) => first(store.watch('k', options)),
   mirror: (options) => store.mirror('k', options),
   watchCursor: (options) => store.watchCursor('k', options),

@@ -85,6 +85,44 @@ export const manyKeysRoutes: readonly RouteDescription[] = [
     },
   },
   {
+    path: '/v1/count',
+    operations: {
+      get: {
+        operationId: 'count',
+        tag: 'many keys',
+        summary: 'Count the keys in a range',
+        description:
+          'Counts the keys that a scan would list, without transferring them. Not a snapshot: a key written or deleted ' +
+          'meanwhile may or may not be counted. Runs until it is complete, unless `Flotilla-Timeout-Ms` or `cursor` ' +
+          'is given.',
+        parameters: [
+          'prefix',
+          'prefixBase64',
+          'start',
+          'startBase64',
+          'end',
+          'endBase64',
+          'after',
+          'afterBase64',
+          'countCursor',
+          'consistency',
+          'route',
+          'timeoutMs',
+          'failOnStall',
+          'requestId',
+        ],
+        responses: [
+          {
+            status: 200,
+            description: 'The number of keys that this request counted, with a cursor if the count is unfinished.',
+            content: { type: 'json', schema: 'count' },
+          },
+        ],
+        problems: ['invalid_key', ...readProblems],
+      },
+    },
+  },
+  {
     path: '/v1/batch',
     operations: {
       post: {

@@ -210,6 +210,10 @@ export const parameters = {
     example: 'user/',
   },
   confirmBase64: inQuery('confirmBase64', 'Must equal `prefixBase64`.'),
+  countCursor: inQuery(
+    'cursor',
+    'Counts in several requests: pass `0`, then each returned cursor until there is none, and add up the counts.',
+  ),
   deleteCursor: inQuery(
     'cursor',
     'Deletes in several requests: pass `0`, then each returned cursor until there is none.',

@@ -1,6 +1,6 @@
 /** The key commands, and the flags that all client commands share. Nodes need no client, so it is loaded on demand. */
 import { InvalidArgumentError, Option, type Command } from 'commander';
-import type { IncrementFlags, PutFlags, ScanFlags } from './run.ts';
+import type { CountFlags, IncrementFlags, PutFlags, ScanFlags } from './run.ts';
 import type { ClientFlags } from '../session/session.ts';
 import type { WatchFlags } from './watch-run.ts';
 
@@ -16,6 +16,7 @@ export function addClientCommands(program: Command): void {
   addIncrement(program);
   addTouch(program);
   addScan(program);
+  addCount(program);
   addWatch(program);
   addCursor(program);
   addStatus(program);
@@ -123,6 +124,18 @@ function addScan(program: Command): void {
       }
       const { runScan } = await import('./run.ts');
       await runScan(argumentOrPrefix(program, argument, flags), flags);
+    });
+}
+
+function addCount(program: Command): void {
+  prefixCommand(program, 'count')
+    .description('print the number of keys')
+    .option('--start <key>', 'only keys from this one on')
+    .option('--after <key>', 'only keys after this one')
+    .option('--end <key>', 'only keys before this one')
+    .action(async (argument: string | undefined, flags: CountFlags & PrefixOption) => {
+      const { runCount } = await import('./run.ts');
+      await runCount(argumentOrPrefix(program, argument, flags), flags);
     });
 }
 

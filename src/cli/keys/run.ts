@@ -22,6 +22,12 @@ export interface IncrementFlags extends ClientFlags {
   readonly ttl?: string;
 }
 
+export interface CountFlags extends ClientFlags {
+  readonly start?: string;
+  readonly after?: string;
+  readonly end?: string;
+}
+
 export interface ScanFlags extends ClientFlags {
   readonly values?: boolean;
   readonly keysOnly?: boolean;
@@ -133,6 +139,14 @@ async function printMarked(
     cursor = page.cursor;
   } while (cursor !== undefined && left > 0);
   await print(line({ ranges }));
+}
+
+export async function runCount(prefix: string | undefined, flags: CountFlags): Promise<void> {
+  await withStore(flags, async (store) => {
+    const { start, after, end } = flags;
+    const count = await store.count(definedOnly({ prefix, start, after, end }));
+    return print(flags.json === true ? line({ count }) : `${count}\n`);
+  });
 }
 
 export async function runStatus(flags: ClientFlags): Promise<void> {

@@ -258,6 +258,20 @@ export const optionCheckers = {
     timeoutMs: misplaced(timeoutMs, 'pass it to transaction()'),
     signal: misplaced(signal, 'pass it to transaction()'),
   }),
+  count: optionsOf<Options.CountOptions>('count', {
+    prefix,
+    start: listed.start,
+    end: listed.end,
+    after: listed.after,
+    reverse: listed.reverse,
+    consistency: {
+      ...unsupported(text('snapshot'), 'a count is not a snapshot, so count the entries of tx.scan'),
+      accepts: read.consistency.accepts,
+    },
+    limit: unsupported(number('take', 'maxKeys'), 'every key in the range is counted'),
+    delimiter: unsupported(bytes('separator'), 'every key in the range is counted, so scan to count folders'),
+    ...call,
+  }),
   watch: optionsOf<InitialWatchOptions>('watch', {
     ...watched,
     from: hinted(

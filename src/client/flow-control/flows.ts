@@ -32,6 +32,7 @@ const partitionCost = 16 * 1024;
 const kinds = {
   get: { name: 'get', fixedCost: 0, costPerByte: 1, guess: 64 * 1024 },
   scan: { name: 'scan', fixedCost: rangeCost, costPerByte: 1, guess: clientLimits.flowBytesMin },
+  count: { name: 'count', fixedCost: rangeCost, costPerByte: 1, guess: 0 },
   deletePrefix: { name: 'deletePrefix', fixedCost: rangeCost, costPerByte: 1, guess: 0 },
   batch: { name: 'batch', fixedCost: 0, costPerByte: jsonCost, guess: clientLimits.flowBytesMin },
   txn: { name: 'txn', fixedCost: 0, costPerByte: jsonCost, guess: 64 * 1024 },
@@ -40,6 +41,7 @@ const kinds = {
 
 function kindOf({ method, path }: Call): Kind {
   if (path.startsWith('/v1/kv?')) return method === 'GET' ? kinds.scan : kinds.deletePrefix;
+  if (path.startsWith('/v1/count?')) return kinds.count;
   if (path.startsWith('/v1/kv')) return method === 'GET' ? kinds.get : kinds.other;
   return path === '/v1/batch' ? kinds.batch : path === '/v1/txn' ? kinds.txn : kinds.other;
 }

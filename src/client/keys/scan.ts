@@ -94,7 +94,7 @@ export function snapshotTooLarge(items: number): FlotillaError {
  * The bound after a key of the greatest allowed length is one byte too long for a node. No key lies between it and the
  * end of that key's prefix, which therefore selects the same keys. Undefined for any other error.
  */
-function withShorterBound(options: Listing, error: unknown): Listing | undefined {
+export function withShorterBound(options: Listing, error: unknown): Listing | undefined {
   if (!(error instanceof FlotillaError) || error.code !== 'invalid_key') return undefined;
   const [, name, bytesMax] = /^(start|end) has \d+ bytes; at most (\d+)/.exec(error.detail) ?? [];
   if (name !== 'start' && name !== 'end') return undefined;
@@ -106,7 +106,7 @@ function withShorterBound(options: Listing, error: unknown): Listing | undefined
   return name === 'end' ? unbounded : { ...unbounded, end: '' };
 }
 
-function rangeQuery(options: Listing): URLSearchParams {
+export function rangeQuery(options: Listing): URLSearchParams {
   const { prefix, start, end, delimiter, reverse = false, keysOnly = false, metadata = false } = options;
   const query = new URLSearchParams();
   for (const [name, key] of Object.entries({ prefix, start, end, delimiter })) {

@@ -5,9 +5,10 @@
 import { asBuffer } from '../../base/bytes.ts';
 import { CommandFormatError, decodeCommand } from '../../core/kv/command.ts';
 import { anyCommand } from '../../core/kv/commands/table.ts';
+import type { CountPage } from '../../core/kv/counts.ts';
 import type { KeyBounds } from '../../core/kv/key-bounds.ts';
 import { decodeResult, encodeResult } from '../../core/kv/result-codec.ts';
-import type { CommandResult, KeyValue, RangePage, ValueRecord } from '../../core/kv/types.ts';
+import type { CommandResult, KeyValue, ValueRecord } from '../../core/kv/types.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
 import { isCount, isFields, type Fields } from '../../base/shapes.ts';
 import { isBytes, isNodeId, isPartitionId, isTerm } from '../../network/rpc/shapes.ts';
@@ -144,7 +145,7 @@ function decodeBounds(bounds: unknown): KeyBounds | undefined {
 
 function decodeRange({ partition, range }: Fields): KvRequest | undefined {
   if (!isPartitionId(partition) || !isFields(range)) return undefined;
-  const { reverse, limit, bytesMax, keysOnly, folding, markLeased, stopsAtLock, reportsPoint } = range;
+  const { reverse, limit, bytesMax, keysOnly, folding, markLeased, stopsAtLock, reportsPoint, countOnly } = range;
   const bounds = decodeBounds(range);
   if (bounds === undefined) return undefined;
   if (typeof reverse !== 'boolean' || typeof keysOnly !== 'boolean') return undefined;
@@ -152,7 +153,8 @@ function decodeRange({ partition, range }: Fields): KvRequest | undefined {
   const marks = markLeased === true && ({ markLeased } as const);
   const stops = stopsAtLock === true && ({ stopsAtLock } as const);
   const reports = reportsPoint === true && ({ reportsPoint } as const);
-  const plain = { ...bounds, reverse, limit, bytesMax, keysOnly, ...marks, ...stops, ...reports };
+  const counts = countOnly === true && ({ countOnly } as const);
+  const plain = { ...bounds, reverse, limit, bytesMax, keysOnly, ...marks, ...stops, ...counts, ...reports };
   if (folding === undefined) return { type: 'range', partition, range: plain };
   if (!isFields(folding)) return undefined;
   const { delimiter, prefixBytes } = folding;
@@ -192,7 +194,7 @@ export function encodeOutcome(outcome: KvOutcome): Fields {
   return { ...outcome, record: record === undefined ? null : encodeRecord(record) };
 }
 
-function encodePage({ values, moreAfter, lockedAt, point }: RangePage): Fields {
+function encodePage({ counted, values, moreAfter, lockedAt, point }: CountPage): Fields {
   // Encode all records in one buffer: the overhead of a separate byte string is several times the cost of a copy.
   const results = values.map(({ record }) => ({ type: 'value', record }) as const);
   const records = encodeResult({ type: 'batch', results });
@@ -201,6 +203,7 @@ function encodePage({ values, moreAfter, lockedAt, point }: RangePage): Fields {
     records,
     moreAfter: moreAfter ?? null,
     ...(lockedAt && { lockedAt }),
+    ...(counted !== undefined && { counted }),
     ...(point && { point }),
   };
   const isLeased = ({ leased }: KeyValue): boolean => leased === true;
@@ -269,11 +272,12 @@ function decodeStale(payload: Fields): KvOutcome | undefined {
 function decodeValues({ origin, page, logTime }: Fields): KvOutcome | undefined {
   const from = decodeOrigin(origin);
   if (from === undefined || !isCount(logTime) || !isFields(page)) return undefined;
-  const { keys, records, moreAfter, leased, lockedAt } = page;
+  const { keys, records, moreAfter, leased, lockedAt, counted } = page;
   const decoded = decodeBytes(records);
   if (!Array.isArray(keys) || decoded?.type !== 'batch' || keys.length !== decoded.results.length) return undefined;
   if (moreAfter !== null && !isBytes(moreAfter)) return undefined;
   if (lockedAt !== undefined && !isBytes(lockedAt)) return undefined;
+  if (counted !== undefined && !isCount(counted)) return undefined;
   const point = decodeChangePoint(page['point']);
   const values: KeyValue[] = [];
   for (const [i, key] of keys.entries()) {
@@ -285,7 +289,13 @@ function decodeValues({ origin, page, logTime }: Fields): KvOutcome | undefined 
   return {
     type: 'values',
     origin: from,
-    page: { values, moreAfter: moreAfter ?? undefined, ...(lockedAt && { lockedAt }), ...(point && { point }) },
+    page: {
+      values,
+      moreAfter: moreAfter ?? undefined,
+      ...(lockedAt && { lockedAt }),
+      ...(counted !== undefined && { counted }),
+      ...(point && { point }),
+    },
     logTime,
   };
 }

@@ -17,6 +17,7 @@ import { batchesRoute } from './routes/batches.ts';
 import { restoreRoute } from './routes/restore.ts';
 import { sessionsRoute } from './routes/sessions.ts';
 import { clusterRoutes } from './routes/cluster.ts';
+import { countRoute } from './routes/count.ts';
 import { dashboardRoute } from './routes/dashboard.ts';
 import { docsRoute } from './routes/docs.ts';
 import { keysRoute } from './routes/keys.ts';
@@ -45,6 +46,7 @@ export const routes: readonly Route[] = [
   ...authRoutes,
   backupRoute,
   keysRoute,
+  countRoute,
   batchRoute,
   batchesRoute,
   sessionsRoute,

@@ -13,6 +13,7 @@ export type Operation =
   | 'put'
   | 'delete'
   | 'scan'
+  | 'count'
   | 'delete_prefix'
   | 'batch'
   | 'batches'

@@ -14,6 +14,7 @@ const dataOperations: readonly Operation[] = [
   'put',
   'delete',
   'scan',
+  'count',
   'delete_prefix',
   'batch',
   'batches',

@@ -25,6 +25,7 @@ import { Locks } from './locks/locks.ts';
 import { MemoryBudget, type RequestMemory } from './memory-budget.ts';
 import { deletePrefix, type PrefixDeleteOutcome, type PrefixDeleteRequest } from './prefix-delete.ts';
 import { isRefusal, refusal, type Refusal } from './refusal.ts';
+import { countKeys, type CountOutcome, type CountRequest } from './scan/count.ts';
 import { readPage, streamScan, type PageOutcome, type ScanEvent, type ScanRequest } from './scan/delivery.ts';
 import { prefixBounds } from './scan/merge.ts';
 import { readSnapshot } from './scan/snapshot.ts';
@@ -180,6 +181,11 @@ export class KvService {
     if (refused !== undefined) return refused;
     const events = streamScan(this.#ports, request, context, memory);
     return { type: 'stream', events: guardScan(events, () => this.#authorize(context, 'read', request.query)) };
+  }
+
+  async count(request: CountRequest, context: RequestContext): Promise<CountOutcome> {
+    const recheck = (): Refusal | undefined => this.#authorize(context, 'read', request.range);
+    return recheck() ?? this.charge(context) ?? countKeys(this.#ports, request, context, recheck);
   }
 
   async deletePrefix(request: PrefixDeleteRequest, context: RequestContext): Promise<PrefixDeleteOutcome> {

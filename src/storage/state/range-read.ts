@@ -2,6 +2,7 @@
  * Reads values in key order by merging a database scan with the staged values, which take precedence. Both are captured
  * when the read starts, so it sees the state at one point in time.
  */
+import { isCountOnly } from '../../core/kv/counts.ts';
 import { afterFolder, afterKey, folderOf, isEmptyRange, isInFolder } from '../../core/kv/folders.ts';
 import { isExpired, type DueKey, type KeyValue, type ValueRecord } from '../../core/kv/types.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
@@ -116,6 +117,8 @@ function compare(one: Uint8Array, other: Uint8Array, { reverse }: ValueRange): n
 
 /** Each folder can cost a seek, so this bounds the duration of one read. */
 const pageFoldersMax = 100;
+/** A count returns no values but has to read them, so this bounds the duration of one step. */
+const countedBytesMax = 4 * 1024 * 1024;
 
 class Page {
   /** The folder of the last value, whose other keys are left out. */
@@ -127,6 +130,7 @@ class Page {
   readonly #expired: DueKey[] = [];
   #bytes = 0;
   #folders = 0;
+  #countedBytes = 0;
   #last: Buffer | undefined;
 
   constructor(range: ValueRange) {
@@ -158,6 +162,8 @@ class Page {
     const bytes = key.length + (keysOnly ? 0 : record.value.length);
     if (this.#values.length > 0 && (this.#values.length >= limit || this.#bytes + bytes > bytesMax)) return false;
     if (folder !== undefined && ++this.#folders > pageFoldersMax) return false;
+    if (this.#countedBytes > countedBytesMax) return false;
+    if (isCountOnly(this.#range)) this.#countedBytes += record.value.length;
     this.#values.push({ key, record: keysOnly ? { ...record, value: noBytes } : record });
     this.#bytes += bytes;
     this.folder = folder;

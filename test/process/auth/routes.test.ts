@@ -66,6 +66,7 @@ const samples: Readonly<Record<string, Sample>> = {
   'PUT /v1/kv64/': ['write', (key) => [`/v1/kv64/${key64(key)}`, 'v']],
   'DELETE /v1/kv64/': ['write', (key) => [`/v1/kv64/${key64(key)}`]],
   'GET /v1/kv': ['read', (key) => [`/v1/kv?prefix=${key}`]],
+  'GET /v1/count': ['read', (key) => [`/v1/count?prefix=${key}`]],
   'DELETE /v1/kv': ['write', (key) => [`/v1/kv?prefix=${key}&confirm=${key}`]],
   'POST /v1/batch': ['read', (key) => ['/v1/batch', { ops: [read(key)] }]],
   'POST /v1/batches': ['read', (key) => ['/v1/batches', { batches: [{ ops: [read(key)] }] }]],

@@ -82,6 +82,7 @@ describe('counters', () => {
       { method: 'PUT', path: '/v1/kv/a?ttl=never', body: 'x', operation: 'put', outcome: 'refused' },
       { method: 'DELETE', path: '/v1/kv/a', operation: 'delete', outcome: 'ok' },
       { method: 'GET', path: '/v1/kv?limit=1', operation: 'scan', outcome: 'ok' },
+      { method: 'GET', path: '/v1/count?prefix=a', operation: 'count', outcome: 'ok' },
       { method: 'DELETE', path: '/v1/kv?prefix=a&confirm=a', operation: 'delete_prefix', outcome: 'ok' },
       { method: 'GET', path: '/v1/cluster', operation: 'cluster', outcome: 'ok' },
       { method: 'GET', path: '/nowhere', operation: 'none', outcome: 'not_found' },

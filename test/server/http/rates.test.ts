@@ -77,6 +77,7 @@ it('limits every request for data, but no renewal or release', async () => {
   front.node.activeLevel = () => 1;
   const limited = [
     'GET /v1/kv?prefix=k',
+    'GET /v1/count?prefix=k',
     'DELETE /v1/kv?prefix=k&confirm=k',
     'GET /v1/watch?prefix=k',
     'GET /v1/leases',

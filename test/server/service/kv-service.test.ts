@@ -106,6 +106,11 @@ describe.each<[string, Call, string[]]>([
   ],
   ['a scan page', scan('scanPage'), ['read a..c']],
   ['a scan stream', scan('scanStream'), ['read a..c']],
+  [
+    'a count',
+    (kv) => kv.count({ range: query, cursor: undefined, mayBeAbandoned: () => false }, context),
+    ['read a..c'],
+  ],
   ['a prefix delete', deletePrefix('ab'), ['write ab..ac']],
   ['a watch of a key', watch('key', 'ab'), ['read ab']],
   ['a watch of a prefix', watch('prefix', 'ab'), ['read ab..ac']],

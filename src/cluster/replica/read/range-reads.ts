@@ -5,6 +5,7 @@
  * removal of expired keys. A read that runs out of time says why, shortly before the router would report `no_leader`.
  */
 import { successor } from '../../../base/bytes.ts';
+import { isCountOnly, withoutKeys } from '../../../core/kv/counts.ts';
 import { isRestoring } from '../../../core/kv/restore-record.ts';
 import type { LeaseQuery } from '../../../core/kv/leases.ts';
 import { lockName } from '../../../core/kv/transaction-table.ts';
@@ -136,6 +137,7 @@ export class RangeReads {
       else return { type: 'locked', range: through(whole, lockedAt), isStalled: true };
     }
     if (needsMarks) page = markLeased(state, page, range);
+    if (isCountOnly(range)) page = withoutKeys(page);
     return { type: 'values', term: term(), page: point === undefined ? page : { ...page, point }, logTime };
   }
 

@@ -24,13 +24,11 @@ export interface ScanCall {
 
 type Limits = Config['limits'];
 
+/** The parameters of `parseBounds`. */
+export const boundParameters = ['prefix', 'prefixBase64', 'start', 'startBase64', 'end', 'endBase64'];
+
 const known = [
-  'prefix',
-  'prefixBase64',
-  'start',
-  'startBase64',
-  'end',
-  'endBase64',
+  ...boundParameters,
   'after',
   'afterBase64',
   'delimiter',
@@ -107,7 +105,7 @@ interface Bounds {
 }
 
 /** The intersection of the prefix with the range from `start` to `end`. */
-function parseBounds(values: ReadonlyMap<string, string>, keyBytesMax: number): Bounds | Failure {
+export function parseBounds(values: ReadonlyMap<string, string>, keyBytesMax: number): Bounds | Failure {
   const [prefix, start, end] = ['prefix', 'start', 'end'].map((name) => parseBytes(values, name, keyBytesMax));
   for (const one of [prefix, start, end]) if (one !== undefined && !Buffer.isBuffer(one)) return one;
   const [low, high] = [prefix, end] as (Buffer | undefined)[];

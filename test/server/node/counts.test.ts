@@ -1,0 +1,91 @@
+/** Counts on whole nodes. */
+import { describe, expect, test, vi } from 'vitest';
+import { prefixEnd } from '../../../src/base/bytes.ts';
+import type { Operation } from '../../../src/core/kv/commands/table.ts';
+import { RequestMemory } from '../../../src/server/service/memory-budget.ts';
+import type { CountOutcome } from '../../../src/server/service/scan/count.ts';
+import { clientContext } from '../../../src/testing/sim/workload/context.ts';
+import { put } from '../../core/kv/partition.ts';
+import { Client, increments } from './transaction-world.ts';
+import { Nodes, type NodesOptions } from './world.ts';
+
+const numbered = (prefix: string, count: number, options = {}): Operation[] =>
+  Array.from({ length: count }, (_, number) => put(`${prefix}${number}`, 'v', options));
+
+async function start(settings: NodesOptions['settings'] = {}) {
+  const nodes = await Nodes.start({ partitions: 6, settings });
+  const client = new Client(nodes);
+  const { kv } = client;
+  const write = (operations: readonly Operation[]) =>
+    client.done(client.start(kv.batch(operations, clientContext(5000), new RequestMemory(kv.memory))));
+  const count = (prefix: string, cursor?: string, timeoutMs = 5000): Promise<CountOutcome> => {
+    const range = { from: Buffer.from(prefix), to: prefixEnd(Buffer.from(prefix)) };
+    return client.done(
+      client.start(kv.count({ range, cursor, mayBeAbandoned: () => false }, clientContext(timeoutMs))),
+    );
+  };
+  /** The count of each request. */
+  const countInParts = async (prefix: string, timeoutMs: number): Promise<number[]> => {
+    const parts: number[] = [];
+    for (let cursor: string | undefined = '0'; cursor !== undefined;) {
+      const outcome: CountOutcome = await count(prefix, cursor, timeoutMs);
+      if (outcome.type !== 'counted') return expect.unreachable(JSON.stringify(outcome));
+      parts.push(outcome.count);
+      ({ cursor } = outcome);
+    }
+    return parts;
+  };
+  /** Collects the pages that the leaders return. */
+  const observe = () => {
+    const { backend } = client.node.servicePorts()!;
+    const [shared, single] = [vi.spyOn(backend, 'readShared'), vi.spyOn(backend, 'execute')];
+    return () =>
+      [...shared.mock.settledResults, ...single.mock.settledResults]
+        .flatMap((result) => (result.type === 'fulfilled' ? [result.value].flat() : []))
+        .flatMap((outcome) => (outcome?.type === 'values' ? outcome.page : []));
+  };
+  return { nodes, client, write, count, countInParts, observe };
+}
+
+const sum = (numbers: readonly number[]): number => numbers.reduce((one, other) => one + other, 0);
+
+describe('a count', () => {
+  test('takes bounded steps, in which the leaders send no keys', async () => {
+    const { write, count, observe } = await start({ limits: { scanPieceKeysMax: 10, scanPiecesAtOnce: 4 } });
+    await write([...numbered('k/', 300), ...numbered('j', 5), ...numbered('k0', 5)]);
+    const pages = observe();
+    expect(await count('k/')).toEqual({ type: 'counted', count: 300, cursor: undefined });
+    expect(pages().length).toBeGreaterThanOrEqual(30);
+    expect(pages().flatMap(({ values }) => values)).toEqual([]);
+  });
+
+  test('of one tag asks only its partition', async () => {
+    const { write, count, observe } = await start();
+    await write([...numbered('{a}/', 7), ...numbered('{b}/', 3)]);
+    const pages = observe();
+    expect(await count('{a}/')).toMatchObject({ count: 7 });
+    expect(pages()).toHaveLength(1);
+  });
+
+  test('omits expired keys, and continues among many of them', async () => {
+    const state = { sweepItemsMax: 2, sweepItemsUnhurried: 1, sweepPercent: 1 };
+    const { nodes, write, countInParts } = await start({ state });
+    await write([...numbered('k/', 20), ...numbered('k/1x', 400, { ttlMs: 2000 })]);
+    await nodes.run(2100);
+    const parts = await countInParts('k/', 300);
+    expect(sum(parts)).toBe(20);
+    expect(parts.length).toBeGreaterThan(1);
+  });
+
+  test('fails while a stalled transaction holds a key of its range, and then counts all its writes', async () => {
+    const { nodes, client, count } = await start();
+    const keys = client.keys('k/');
+    const release = client.hold('finish 2');
+    await client.done(client.txn({ then: increments(keys) }));
+    expect(await count('k/', undefined, 500)).toMatchObject({ type: 'failed', outcome: { type: 'conflict' } });
+    expect(await count('other/', undefined, 500)).toMatchObject({ count: 0 });
+    release();
+    await nodes.run(100);
+    expect(await count('k/')).toMatchObject({ count: keys.length });
+  });
+});
