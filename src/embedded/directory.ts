@@ -1,7 +1,6 @@
 /** Keeps other stores of this process, and other users of the machine, out of a data directory. */
 import fs from 'node:fs';
 import path from 'node:path';
-import { databaseNames } from '../storage/database.ts';
 import { DataDirectoryError, prepareDirectory } from '../storage/directory/data-directory.ts';
 import { lockDirectory } from '../storage/directory/directory-lock.ts';
 import { isOwn } from '../storage/directory/layout.ts';
@@ -37,15 +36,12 @@ export async function claimDirectory(directory: string): Promise<ClaimedDirector
 }
 
 /**
- * The application may have created the directory with the usual mode, and LevelDB's files are readable by all. A
- * directory that also has files of the application keeps its mode.
+ * The application may have created the directory with the usual mode. One that also has files of the application keeps
+ * it: the node creates its own entries without access for others.
  */
 export function keepPrivate(directory: string): void {
-  const isDedicated = fs.readdirSync(directory).every((name) => isOwn(name) || name === guardName);
-  for (const name of isDedicated ? ['.', ...databaseNames] : databaseNames) {
-    const entry = path.join(directory, name);
-    const { mode, uid } = fs.statSync(entry);
-    // Only the owner may change the mode. A volume often belongs to root.
-    if (uid === process.geteuid?.() && (mode & 0o077) !== 0) fs.chmodSync(entry, mode & ~0o077);
-  }
+  if (!fs.readdirSync(directory).every((name) => isOwn(name) || name === guardName)) return;
+  const { mode, uid } = fs.statSync(directory);
+  // Only the owner may change the mode. A volume often belongs to root.
+  if (uid === process.geteuid?.() && (mode & 0o077) !== 0) fs.chmodSync(directory, mode & ~0o077);
 }
