@@ -13,6 +13,7 @@ const storyFiles = [
   () => import('./seeded/leases.ts'),
   () => import('./seeded/transactions.ts'),
   () => import('./seeded/ranges.ts'),
+  () => import('./seeded/reads.ts'),
 ];
 
 for (const load of storyFiles) {

@@ -17,7 +17,7 @@ const { version } = JSON.parse(readFileSync(join(workingTree, 'package.json'), '
 const accounts = ['bank/a', 'bank/b', 'bank/c', 'bank/d'];
 const numberIn = (entry: Entry | undefined) => Number(entry?.text() ?? 0);
 
-/** Each round makes a transfer, checks the total, counts under a lock, and revokes a lease with keys. */
+/** Each round makes a transfer, checks the total, counts under a lock, and lists and revokes a lease's keys. */
 function startUser(store: Store, name: string) {
   const user = { rounds: 0, stopped: false, errors: [] as unknown[] };
   const run = async () => {
@@ -37,6 +37,9 @@ function startUser(store: Store, name: string) {
       const lease = await store.lease({ ttl: '1m' });
       const keys = [0, 1, 2].map((index) => `leased/${name}/${user.rounds}/${index}`);
       await Promise.all(keys.map((key) => store.set(key, name, { lease })));
+      const listed = [];
+      for await (const { key } of store.scan(`leased/${name}/${user.rounds}/`)) listed.push(key);
+      expect(listed).toEqual(keys);
       await lease.revoke();
     }
   };

@@ -23,7 +23,7 @@ export function decodeCollect(fields: Fields, isOwnKey: (key: Uint8Array) => boo
 
 export function decodeCollected(collected: unknown): Collected | undefined {
   const observation = decodeObservation(collected);
-  return observation && { ...observation, isUnchanged: fieldsOf(collected)['isUnchanged'] === true };
+  return observation && { isUnchanged: fieldsOf(collected)['isUnchanged'] === true, ...observation };
 }
 
 /** Without a valid observation, the keys count as changed. */

@@ -1,8 +1,8 @@
-/** The wire form of `read.many`. Each read and outcome has the form that it has in `forward`. */
+/** The wire form of `read.many`. Except for empty pages, each read and outcome has the form that it has in `forward`. */
 import { fieldsOf, isCount, type Fields } from '../../base/shapes.ts';
-import type { PartitionId } from '../../core/ports/ids.ts';
+import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { Rpc } from '../../network/rpc/rpc.ts';
-import { isPartitionId } from '../../network/rpc/shapes.ts';
+import { isNodeId, isPartitionId, isTerm } from '../../network/rpc/shapes.ts';
 import type { PartitionMap } from '../map/partition-map.ts';
 import { decodeOutcome, encodeForward, encodeOutcome, forwardRpc } from './forwarding.ts';
 import type { KvOutcome, LeaderRequest } from './requests.ts';
@@ -22,12 +22,13 @@ export interface SharedRequest {
 }
 
 export interface SharedResponse {
+  readonly nodeId: NodeId;
   readonly outcomes: SharedOutcomes;
   /** The sender's term stamp, sampled after the request arrived. 0 means none. */
   readonly termStamp: number;
 }
 
-export function readManyRpc(map: Pick<PartitionMap, 'partitionOf'>): Rpc<SharedRequest, SharedResponse> {
+export function readManyRpc(self: NodeId, map: Pick<PartitionMap, 'partitionOf'>): Rpc<SharedRequest, SharedResponse> {
   const forward = forwardRpc(map);
   return {
     name: 'read.many',
@@ -49,17 +50,36 @@ export function readManyRpc(map: Pick<PartitionMap, 'partitionOf'>): Rpc<SharedR
       }
       return { reads, termStamp, remainingMs, bytesMax };
     },
-    encodeResponse: ({ outcomes, termStamp }) => ({
-      outcomes: outcomes.map((outcome) => (outcome === undefined ? null : encodeOutcome(outcome))),
-      termStamp,
-    }),
+    encodeResponse: ({ nodeId, outcomes, termStamp }) => ({ nodeId, outcomes: outcomes.map(encodeShared), termStamp }),
     decodeResponse(payload, { reads }) {
-      const { outcomes, termStamp } = fieldsOf(payload);
+      const { nodeId, outcomes, termStamp } = fieldsOf(payload);
       if (!Array.isArray(outcomes) || outcomes.length !== reads.length || !isCount(termStamp)) return undefined;
-      return { outcomes: reads.map(({ type }, at) => decodeOutcome(outcomes[at], type)), termStamp };
+      if (!isNodeId(nodeId)) return undefined;
+      return { nodeId, outcomes: reads.map((read, at) => decodeShared(outcomes[at], read, nodeId)), termStamp };
     },
-    shutdownReply: ({ reads }) => ({ outcomes: reads.map(() => undefined), termStamp: 0 }),
+    shutdownReply: ({ reads }) => ({ nodeId: self, outcomes: reads.map(() => undefined), termStamp: 0 }),
   };
+}
+
+/** Most pages of a short listing are empty. Such a page is sent as its term, its log time, and its position if any. */
+function encodeShared(outcome: KvOutcome | undefined): unknown {
+  if (outcome === undefined) return null;
+  if (outcome.type !== 'values') return encodeOutcome(outcome);
+  const { origin, logTime, page } = outcome;
+  const { values, moreAfter, lockedAt, point } = page;
+  if (values.length > 0 || moreAfter !== undefined || lockedAt !== undefined) return encodeOutcome(outcome);
+  return point === undefined ? [origin.term, logTime] : [origin.term, logTime, point.incarnation, point.index];
+}
+
+function decodeShared(encoded: unknown, read: ReadRequest, nodeId: NodeId): KvOutcome | undefined {
+  if (!Array.isArray(encoded)) return decodeOutcome(encoded, read.type);
+  const [term, logTime, incarnation, index] = encoded as unknown[];
+  if (read.type !== 'range' || !isTerm(term) || !isCount(logTime)) return undefined;
+  const page =
+    isCount(incarnation) && isCount(index)
+      ? { values: [], moreAfter: undefined, point: { incarnation, index } }
+      : { values: [], moreAfter: undefined };
+  return { type: 'values', origin: { partition: read.partition, term, nodeId }, page, logTime };
 }
 
 /** A run of reads that differ only in their partition is sent once, with the further partitions in `repeatIn`. */
@@ -70,7 +90,7 @@ function encodeReads(reads: readonly ReadRequest[]): Fields[] {
     if (run !== undefined && 'partition' in read && isRepeat(read, run.request)) run.repeatIn.push(read.partition);
     else runs.push({ request: read, repeatIn: [] });
   }
-  return runs.map(({ request, repeatIn }) => ({ ...encodeForward({ request, hops: 1, remainingMs: 0 }), repeatIn }));
+  return runs.map(({ request, repeatIn }) => ({ repeatIn, ...encodeForward({ request, hops: 1, remainingMs: 0 }) }));
 }
 
 function isRepeat(read: object, first: object): boolean {

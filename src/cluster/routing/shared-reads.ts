@@ -70,7 +70,7 @@ export class SharedReads {
 
   constructor(ports: SharedReadsPorts) {
     this.#ports = ports;
-    this.#rpc = readManyRpc(ports.map);
+    this.#rpc = readManyRpc(ports.nodeId, ports.map);
     this.#deadlines = new Deadlines(ports.clock, ports.limits.deadlineSweepMs);
   }
 
@@ -79,7 +79,7 @@ export class SharedReads {
     reads: readonly ReadRequest[],
     { deadlineAt, bytesEach = Infinity }: SharedReadOptions,
   ): Promise<SharedOutcomes> {
-    const { nodeId, clock, replicas } = this.#ports;
+    const { nodeId, clock } = this.#ports;
     const nowMs = clock.monotonicMs();
     if (nowMs >= deadlineAt) return Promise.resolve([]);
     const byNode = this.#byLeader(reads);
@@ -91,10 +91,8 @@ export class SharedReads {
     const asked = new Set(byNode.keys());
     /** Starts the local reads that `stamp` may confirm, and those that no outstanding response can. */
     const startLocal = (stamp?: PeerStamp): void => {
-      const peers = [...asked];
       held = held.filter((item) => {
-        const isConfirmable = (peer: NodeId): boolean => replicas.isConfirmableBy(item.partition, peer);
-        if ((stamp === undefined || !isConfirmable(stamp.nodeId)) && peers.some(isConfirmable)) return true;
+        if (this.#awaitsStamp(item.partition, asked, stamp)) return true;
         this.#readLocally(item, results, stamp);
         return false;
       });
@@ -118,16 +116,16 @@ export class SharedReads {
   }
 
   register(server: RpcRegistry): void {
-    const { clock, limits, frameBytesMax } = this.#ports;
+    const { nodeId, clock, limits, frameBytesMax } = this.#ports;
     server.register(this.#rpc, async ({ reads, termStamp, remainingMs, bytesMax }, from) => {
       const deadlineAt = clock.monotonicMs() + Math.min(remainingMs, limits.requestTimeoutMsMax);
       const counts = { reads: reads.length, expected: reads.length };
-      const results = new ReadResults(this.#deadlines, { ...counts, deadlineAt, bytesMax, frameBytesMax });
+      const results = new ReadResults(this.#deadlines, { deadlineAt, bytesMax, frameBytesMax, ...counts });
       const stamp = { nodeId: from, termStamp };
       for (const [at, read] of reads.entries()) {
         this.#readLocally({ at, partition: this.#partitionOf(read), read }, results, stamp);
       }
-      return { outcomes: await results.done, termStamp: this.#ports.termStamp() };
+      return { nodeId, outcomes: await results.done, termStamp: this.#ports.termStamp() };
     });
   }
 
@@ -152,6 +150,13 @@ export class SharedReads {
       }
     }
     return byNode;
+  }
+
+  #awaitsStamp(partition: PartitionId, asked: ReadonlySet<NodeId>, stamp: PeerStamp | undefined): boolean {
+    const { replicas } = this.#ports;
+    if (stamp !== undefined && replicas.isConfirmableBy(partition, stamp.nodeId)) return false;
+    for (const peer of asked) if (replicas.isConfirmableBy(partition, peer)) return true;
+    return false;
   }
 
   #partitionOf(read: ReadRequest): PartitionId {

@@ -64,7 +64,8 @@ export const limits = section(description, {
   scanPiecesAtOnce: integer({
     default: 32,
     range: [1, 4096],
-    description: 'Partitions that one scan reads concurrently.',
+    description:
+      'Partitions that one scan reads concurrently where it cannot use one request per node, such as for large values.',
   }),
   streamStallTimeoutMs: milliseconds({
     default: 30_000,

@@ -17,6 +17,7 @@ import { drawSwarm, type Swarm } from './swarm.ts';
 import { Trace } from './trace.ts';
 import { Violation } from './violation.ts';
 import { BackupClients } from './workload/backups.ts';
+import { BatonClients } from './workload/baton.ts';
 import { GroupClient } from './workload/groups.ts';
 import { LeaseClients } from './workload/leases.ts';
 import { LockClients } from './workload/locks.ts';
@@ -54,6 +55,7 @@ export interface Simulation {
   readonly transactionClients: TransactionClients;
   readonly rangeClients: RangeClients;
   readonly groups: GroupClient;
+  readonly baton: BatonClients;
   readonly sessions: SessionClient;
   /** The first violation, which ends the run. */
   readonly violation: () => Violation | undefined;
@@ -139,6 +141,7 @@ export function buildWorld({ seed, swarm: overrides = {}, print }: SimulationOpt
     transactionClients: listsAndBank,
     rangeClients: rangeClients({ ...clientOptions, random: new Random(seed, 'ranges') }),
     groups,
+    baton: new BatonClients({ ...clientOptions, random: new Random(seed, 'baton') }),
     sessions,
     violation: () => violation,
     hasFailed,

@@ -57,6 +57,7 @@ async function runUnderFaults({
   transactionClients,
   rangeClients,
   groups,
+  baton,
   sessions,
   run,
 }: Simulation): Promise<void> {
@@ -70,10 +71,12 @@ async function runUnderFaults({
   if (swarm.transactional) transactionClients.run().catch(world.violated);
   if (swarm.transactional) rangeClients.run().catch(world.violated);
   if (swarm.transactional) groups.run().catch(world.violated);
+  if (swarm.transactional) baton.run().catch(world.violated);
   if (swarm.expiringSessions) sessions.start();
   await run(durationMs);
   sessions.stop();
   groups.stop();
+  baton.stop();
   transactionClients.stop();
   rangeClients.stop();
   backups.stop();

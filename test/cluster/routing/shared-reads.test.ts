@@ -173,7 +173,7 @@ describe('reads that are left to the caller', () => {
 });
 
 describe('the wire form', () => {
-  const rpc = readManyRpc(map);
+  const rpc = readManyRpc('n2' as NodeId, map);
   const request = { reads, termStamp: 1, remainingMs: 1, bytesMax: 1 };
   const sent = (changes: object): unknown => overTheWire(rpc.encodeRequest!({ ...request, ...changes }));
 
@@ -205,7 +205,21 @@ describe('the wire form', () => {
     expect(rpc.decodeRequest(payload)).toBeUndefined();
   });
 
+  test('an empty page is sent as numbers, and keeps all that it says', () => {
+    const key = Uint8Array.of(1);
+    const ends = [{}, { point: { incarnation: 2, index: 9 } }, { moreAfter: key }, { lockedAt: key }];
+    const outcomes = reads.map((_, at) => {
+      const origin = { partition: (at + 1) as PartitionId, ...hint('n2', 3) };
+      const page = { values: [], moreAfter: undefined, ...ends[at] };
+      return at > 3 ? undefined : ({ type: 'values', origin, page, logTime: 5 } as const);
+    });
+    const response = { nodeId: 'n2' as NodeId, outcomes, termStamp: 1 };
+    const encoded = overTheWire(rpc.encodeResponse!(response)) as { outcomes: unknown[] };
+    expect(encoded.outcomes[0]).toEqual([3, 5]);
+    expect(rpc.decodeResponse(encoded, request)).toEqual(response);
+  });
+
   test('a response with too few outcomes is malformed', () => {
-    expect(rpc.decodeResponse({ outcomes: [null], termStamp: 1 }, request)).toBeUndefined();
+    expect(rpc.decodeResponse({ nodeId: 'n2', outcomes: [null], termStamp: 1 }, request)).toBeUndefined();
   });
 });

@@ -80,7 +80,7 @@ export function collect(
   if (result.type !== 'prepared') return read.answer(done(result));
   const current = observe(state, point(), keys);
   const isUnchanged = query.previous !== undefined && !hasChanged(options, keys, { previous: query.previous, current });
-  read.answer({ ...done(result), collected: { ...current, isUnchanged } });
+  read.answer({ collected: { isUnchanged, ...current }, ...done(result) });
 }
 
 /** `state` is applied up to `point`. It may be outdated, and its keys may be locked or expired. */

@@ -189,10 +189,10 @@ function firstRange(query: ScanQuery, { ports, limit, bytesMax }: StreamOptions)
 
 /** Partitions run dry at about the same time, so all that are low are read together. */
 async function readAhead(streams: readonly Stream[], { ports, oversized, bytesMax }: StreamOptions): Promise<void> {
-  const { scanBytesMax, scanPiecesAtOnce: atOnce } = ports.limits;
+  const atOnce = ports.limits.scanPiecesAtOnce;
   let low = streams.filter((stream) => stream.isLow());
-  if (ports.readShared !== undefined && oversized.bytes < scanBytesMax) {
-    // Twice the size of a page allows for some oversized values.
+  if (ports.readShared !== undefined && oversized.bytes === 0 && low.length > 0) {
+    // A second page for each partition adds up to the allowance for oversized values.
     const outcomes = await ports.readShared(low, 2 * bytesMax);
     low = low.filter((stream, at) => {
       const outcome = outcomes[at];

@@ -59,7 +59,7 @@ export async function readWithoutLocks(
     const prepared: PreparedShare[] = [];
     for (const [at, { result, logTime }] of done.entries()) {
       if (result.type !== 'prepared') return undefined;
-      prepared.push({ ...(shares[at] as Share), result, clockOffsetMs: logTime });
+      prepared.push({ result, clockOffsetMs: logTime, ...(shares[at] as Share) });
     }
     if (isAlone || done.every(({ collected }) => collected?.isUnchanged === true)) {
       const { origin, logTime } = done[0] as (typeof done)[number];

@@ -5,6 +5,7 @@ import { leaseMutants } from './leases.ts';
 import { lockMutants } from './locks.ts';
 import { raftMutants } from './raft.ts';
 import { rangeMutants } from './ranges.ts';
+import { readMutants } from './reads.ts';
 import { replicaMutants } from './replica.ts';
 import { restoreMutants } from './restore.ts';
 import { storageMutants } from './storage.ts';
@@ -23,6 +24,7 @@ export const mutants = {
   ...lockMutants,
   ...transactionMutants,
   ...rangeMutants,
+  ...readMutants,
 };
 
 export type SeededBug = keyof typeof mutants;

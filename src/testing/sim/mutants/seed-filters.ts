@@ -120,6 +120,14 @@ const filters: Partial<Record<SeededBug, readonly Filter[]>> = {
   'cut-ignores-commits': [transactional, backedUp, fewFaults],
   'validate-before-prepare': [transactional, fewFaults, longLogs],
   'validate-past-lock': [transactional, fewFaults, longLogs],
+  'stale-term-stamp': [
+    ({ nodes, data }) => nodes === 3 && data.scanEveryMs > 0,
+    severalPartitions,
+    often('isolate silent leader'),
+  ],
+  'overlapping-collections': [transactional, fewFaults],
+  'absent-unchecked': [transactional, fewFaults],
+  'collect-past-lock': [transactional, fewFaults],
   'session-recreated': [({ expiringSessions }) => expiringSessions],
 };
 

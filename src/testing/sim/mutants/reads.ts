@@ -1,0 +1,44 @@
+/** Seeded bugs in shared reads, and in atomic reads without locks. */
+import type { Mutant } from './patch.ts';
+
+export const readMutants = {
+  'stale-term-stamp': {
+    description: "Local reads use the term stamp of an earlier call's response, which confirms a deposed leader.",
+    edits: [
+      {
+        file: 'cluster/routing/shared-reads',
+        find: 'asked.delete(peer);',
+        replace: '$& if (response) this.lastStamp = { nodeId: peer, termStamp: response.termStamp };',
+      },
+      {
+        file: 'cluster/routing/shared-reads',
+        find: 'startLocal(); return results.done;',
+        replace: 'startLocal(this.lastStamp); return results.done;',
+      },
+    ],
+  },
+  'overlapping-collections': {
+    description: 'Each partition of an atomic read collects again by itself, so their values have no common instant.',
+    edits: [
+      {
+        file: 'server/service/transactions/read-only',
+        find: 'readAll(backend, reads, options.deadlineAt)',
+        replace: `
+          Promise.all(reads.map(async (read) => {
+            const collect = (previous) => backend.execute({ ...read, previous }, { ...options, route: 'forward' });
+            let outcome = await collect(read.previous);
+            while (outcome.collected?.isUnchanged === false) outcome = await collect(outcome.collected);
+            return outcome;
+          }))`,
+      },
+    ],
+  },
+  'absent-unchecked': {
+    description: 'A key that is absent in two collections counts as unchanged, although it existed in between.',
+    edits: [{ file: 'cluster/replica/read/collections', find: 'absent.size === 0', replace: 'true' }],
+  },
+  'collect-past-lock': {
+    description: 'An atomic read returns the old value of a locked key, although its transaction may have committed.',
+    edits: [{ file: 'cluster/replica/read/collections', find: 'state.transactions().isLocked(key)', replace: 'false' }],
+  },
+} satisfies Record<string, Mutant>;

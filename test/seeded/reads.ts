@@ -1,0 +1,39 @@
+/** Stories for the seeded bugs in shared and atomic reads. Each returns the values that were read. */
+import {
+  readAroundWrite,
+  readBeforeFinish,
+  readMovingToken,
+  readPastDeposedLeader,
+} from '../server/node/read-world.ts';
+import type { Story } from './story.ts';
+
+export const stories: readonly Story[] = [
+  {
+    bug: 'stale-term-stamp',
+    title: 'a listing gets an overwritten value from a deposed leader',
+    run: () => readPastDeposedLeader('n1', 'listing'),
+    without: 'no_leader',
+    planted: 'old',
+  },
+  {
+    bug: 'overlapping-collections',
+    title: 'an atomic read sees half of a transaction',
+    run: readAroundWrite,
+    without: 'new new',
+    planted: 'old new',
+  },
+  {
+    bug: 'absent-unchecked',
+    title: 'an atomic read misses a token that moves between two keys',
+    run: () => readMovingToken(),
+    without: 'token -',
+    planted: '- -',
+  },
+  {
+    bug: 'collect-past-lock',
+    title: 'an atomic read misses the unfinished share of an acknowledged transaction',
+    run: readBeforeFinish,
+    without: 'new new',
+    planted: '- new',
+  },
+];
