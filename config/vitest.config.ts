@@ -18,7 +18,7 @@ const long = [
   /^process\/(?!(smoke|takeover)$)/,
   /^release\/(?!surface$)/,
   /^(lint$|seeded-)/,
-  /^cli\/(installed|launcher|client|cluster|import-export|lock|tools)$/,
+  /^cli\/(installed|launcher|client|cluster|delete|import-export|lock|tools)$/,
   /^client\/(adapters\/.*|failures|locks|node-lost|stale-pool)$/,
   /^cluster\/placement\/planner-scale$/,
   /^embedded\/(?!contract$|port-socket$)/,

@@ -13,7 +13,7 @@ export const helpGroups: Readonly<Record<string, Examples>> = {
   'Read and write keys': {
     put: ['flotilla put greeting hello --ttl 1h', 'flotilla put logo - --content-type image/png < logo.png'],
     get: ['flotilla get greeting'],
-    del: ['flotilla del greeting', 'flotilla del --prefix session/'],
+    del: ['flotilla del greeting visits', 'flotilla del --prefix session/ --dry-run'],
     increment: ['flotilla increment visits', 'flotilla increment stock -3'],
     touch: ['flotilla touch session/42 30m'],
     txn: [

@@ -3,6 +3,7 @@ import { InvalidArgumentError, Option, type Command } from 'commander';
 import type { CountFlags, IncrementFlags, PutFlags, ScanFlags } from './run.ts';
 import type { ClientFlags } from '../session/session.ts';
 import type { WatchFlags } from './watch-run.ts';
+import type { DelFlags } from './delete-run.ts';
 
 export interface PrefixOption {
   /** True if `--prefix` has no value, as in etcdctl's `del user/ --prefix`. */
@@ -55,15 +56,20 @@ function addGet(program: Command): void {
 function addDel(program: Command): void {
   clientCommand(program, 'del')
     .aliases(['delete', 'rm'])
-    .description('delete a key, or all keys with a prefix')
-    .argument('[key]')
+    .description('delete keys, or all keys with a prefix')
+    .argument('[keys...]')
     .addOption(new Option('--prefix [prefix]', 'delete all keys with this prefix').conflicts('ifMatch'))
     .option('--if-match <etag>', 'delete only if the key has this ETag', quotedETags)
-    .action(async (key: string | undefined, flags: ClientFlags & PrefixOption & { readonly ifMatch?: string }) => {
-      const target = argumentOrPrefix(program, key, flags);
+    .addOption(new Option('--dry-run', 'only count the keys that would be deleted').conflicts('ifMatch'))
+    .option('-y, --yes', 'delete a prefix without asking; only a terminal is asked')
+    .action(async (keys: string[], flags: DelFlags & PrefixOption) => {
+      const target = argumentOrPrefix(program, keys[0], flags);
       if (target === undefined) program.error("flotilla: missing required argument 'key'");
-      const { runDel, runDelPrefix } = await import('./run.ts');
-      await (flags.prefix === undefined ? runDel : runDelPrefix)(target, flags);
+      if (keys.length > 1 && (flags.prefix ?? flags.ifMatch) !== undefined) {
+        program.error('flotilla: --prefix and --if-match cannot be used with several arguments');
+      }
+      const { runDel, runDelPrefix } = await import('./delete-run.ts');
+      await (flags.prefix === undefined ? runDel(keys, flags) : runDelPrefix(target, flags));
     });
 }
 

@@ -67,22 +67,6 @@ export async function runGet(key: string, flags: ClientFlags & { readonly stale?
   });
 }
 
-export async function runDel(key: string, flags: ClientFlags & { readonly ifMatch?: string }): Promise<void> {
-  await withStore(flags, async (store) => {
-    const { deleted, revision } = await store.delete(key, definedOnly({ ifMatch: flags.ifMatch }));
-    if (!deleted) return notFound(key);
-    return print(flags.json === true ? line({ key, revision, deleted }) : 'deleted\n');
-  });
-}
-
-export async function runDelPrefix(prefix: string, flags: ClientFlags): Promise<void> {
-  await withStore(flags, async (store) => {
-    const { deleted } = await store.deletePrefix(prefix);
-    if (flags.json === true) return print(line({ prefix, deleted }));
-    return print(`deleted ${deleted} ${deleted === 1 ? 'key' : 'keys'}\n`);
-  });
-}
-
 export async function runIncrement(key: string, flags: IncrementFlags): Promise<void> {
   await withStore(flags, async (store) => {
     const result = await store.increment(key, definedOnly({ by: flags.by, ttl: flags.ttl }));
@@ -156,8 +140,16 @@ export async function runStatus(flags: ClientFlags): Promise<void> {
   });
 }
 
-function notFound(key: string): void {
-  printNotice(`nothing is stored under ${JSON.stringify(key)}`);
+/** A key that looks like a folder or a pattern was probably meant as a prefix. On a terminal, any key may have been. */
+export function notFound(key: string): void {
+  const prefix = key.replace(/\*+$/, '');
+  const word = /^[\w./:@-]+$/.test(prefix) ? prefix : `'${prefix.replaceAll("'", "'\\''")}'`;
+  const scan = `flotilla scan ${prefix.startsWith('-') ? '-- ' : ''}${word}`;
+  printNotice(
+    process.stderr.isTTY || /[/:*]$/.test(key)
+      ? `there is no key ${JSON.stringify(key)}. To list the keys with a prefix, run: ${scan}`
+      : `nothing is stored under ${JSON.stringify(key)}`,
+  );
   process.exitCode = exitCodes.notFound;
 }
 

@@ -84,6 +84,9 @@ function convert(item: unknown): unknown {
   if (!isRecord(item)) return item;
   const fields = Object.entries(item).map(([name, value]): [string, unknown] => {
     if (name === 'by' && typeof value === 'string' && /^[+-]?\d+$/.test(value)) return [name, BigInt(value)];
+    if (name === 'by' && !Number.isSafeInteger(value)) {
+      throw invalidArgument('by must be an integer. Write one beyond 2^53 as a string of digits.');
+    }
     if (itemFields.includes(name)) return [name, value];
     const plain = /^(key|value)Base64$/.exec(name)?.[1];
     if (plain === undefined) throw invalidArgument(`Unknown field "${name}". Expected ${itemFields.join(', ')}.`);

@@ -50,6 +50,14 @@ const rewordings = [
   ['use insecure', 'pass --insecure'],
   ['set allowTokenOverHttp', 'pass --allow-token-over-http'],
   ['as tls.ca or --ca', 'with --ca or FLOTILLA_CA'],
+  [' Make fewer concurrent calls, or omit timeoutMs.', ' Raise --timeout.'],
+  [' Make fewer concurrent calls, or raise connectionsPerNode.', ' Raise --timeout.'],
+  ['raise timeoutMs', 'raise --timeout'],
+  ['a safe integer, or a bigint from', 'an integer from'],
+  // Only the JSON of `txn` can cause the remaining errors.
+  ['a string or a Uint8Array', 'a JSON string. For other bytes, use keyBase64 or valueBase64'],
+  ['Unicode or a Uint8Array', 'Unicode, or use keyBase64 or valueBase64'],
+  ['a lease from store.lease(), or its id', 'the id of a lease, as a string'],
 ] as const;
 
 function refuse(error: FlotillaError): void {
