@@ -73,7 +73,7 @@ describe('a directory', () => {
   it.each([[''], [null], [{ directory: 'data' }], [new URL('http://localhost:7001')], [undefined, { timeoutMs: 0 }]])(
     'or option of the wrong kind is refused: %j',
     async (...args) => {
-      const error: unknown = await open(...(args as [])).catch((caught: unknown) => caught);
+      const error: unknown = await open(...(args as unknown as [])).catch((caught: unknown) => caught);
       expect(error).toBeInstanceOf(FlotillaError);
       expect(error).toMatchObject({ code: 'invalid_argument' });
     },

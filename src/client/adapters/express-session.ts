@@ -23,7 +23,7 @@ export interface FlotillaSessionStoreOptions {
 }
 
 /** Structural, so that a store from `flotilla` fits the adapter of `flotilla-client`. */
-type Calls = Pick<Store, 'get' | 'touch' | 'txn' | 'scan'>;
+type Calls = Pick<Store, 'get' | 'touch' | 'txn' | 'scan' | 'count'>;
 type Callback<Result = void> = (error: FlotillaError | null, result?: Result) => void;
 type Request = Parameters<expressSession.Store['createSession']>[0];
 
@@ -111,11 +111,7 @@ export class FlotillaSessionStore extends expressSession.Store {
   }
 
   override length(callback: Callback<number>): void {
-    report(callback, async () => {
-      let length = 0;
-      for await (const _ of this.#store.scan(this.#livePrefix, { keysOnly: true })) length += 1;
-      return length;
-    });
+    report(callback, () => this.#store.count(this.#livePrefix));
   }
 
   /** Destroys every session. Not atomic: a session that is created meanwhile may survive. */

@@ -3,7 +3,7 @@ import { fork, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { promisify } from 'node:util';
 import type { SessionData } from 'express-session';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { FlotillaRateLimitStore } from '../../../src/client/adapters/express-rate-limit.ts';
 import { FlotillaSessionStore } from '../../../src/client/adapters/express-session.ts';
 import { connect, type Store } from '../../../src/client/connect.ts';
@@ -209,7 +209,8 @@ describe('the middleware in two application processes', () => {
 
   it('loses no session write and counts each request once while a node is killed', async () => {
     const cookies = await Promise.all(Array.from({ length: 6 }, logIn));
-    const leader = await cluster.leaderOf((await store.cluster.locate('rate-limit/127.0.0.1')).partition);
+    const { partition } = await store.cluster.locate('rate-limit/127.0.0.1');
+    const leader = await vi.waitUntil(() => cluster.leaderOf(partition), { timeout: 30_000 });
     const statuses: number[] = [];
     const used = new Set<unknown>();
     let killed: Promise<void> | undefined;
