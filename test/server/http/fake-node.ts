@@ -278,6 +278,7 @@ export class FakeNode implements KvBackend, AdminBackend {
       return { type: 'values', origin: localOrigin, page: this.#page(request.range), logTime };
     }
     if (request.type === 'point') return { type: 'point', origin: localOrigin, point: { incarnation: 1, index: 1 } };
+    if (request.type === 'unchanged') throw new Error('there is no log: answer this read with answerNext');
     if (request.type === 'leases') {
       const result: Extract<CommandResult, { type: 'keys' | 'leases' }> =
         request.query.type === 'keys' ? { type: 'keys', keys: [], more: false } : { type: 'leases', records: [] };

@@ -299,6 +299,17 @@ describe('beside transactions in three rounds', () => {
   });
 });
 
+test('the transactions of several homes are forgotten in the same turn', async () => {
+  const { nodes, client, keys, pair } = await start();
+  for (const some of [pair, keys.slice(1)]) {
+    await client.done(client.txn({ then: increments(some) }));
+    await nodes.run(50);
+  }
+  await nodes.until(() => client.steps.includes('forget 1'));
+  expect(client.steps.slice(-2)).toEqual(['forget 1', 'forget 2']);
+  await nodes.until(() => unresolved(nodes) === 0, 100);
+});
+
 test('ids differ across leaders, because only a leader that has applied an entry of its term issues one', async () => {
   const { nodes } = await start();
   const share = { type: 'transaction', compare: [], then: [], otherwise: [] } as const;
@@ -321,7 +332,7 @@ test('ids differ across leaders, because only a leader that has applied an entry
 });
 
 test('a stuck participant leaves the keys of the home and of other participants free', async () => {
-  const { nodes, client, other, keys } = await start({ replicationFactor: 3 });
+  const { nodes, client, other, keys } = await start();
   client.intercept = (step, send) =>
     step === 'prepare 3' ? Promise.resolve({ type: 'no_leader', partition: 3 as PartitionId, detail: '' }) : send();
   expect(await client.done(client.txn({ then: increments(keys) }))).toMatchObject({ type: 'no_leader' });

@@ -19,13 +19,14 @@ interface StepOptions {
   readonly failOnStall?: boolean | undefined;
 }
 
-/** Finished transactions of one home are collected for this long and forgotten in one entry. No client waits for it. */
+/** Finished transactions are collected for this long, and forgotten in one entry per home. No client waits for it. */
 const forgetDelayMs = 250;
 const forgetIdsMax = 1000;
 
 export class Resolver {
   readonly #ports: ServicePorts;
-  readonly #finished = new Map<number, TransactionId[]>();
+  /** The batch that is being collected. */
+  #finished: TransactionId[] = [];
 
   constructor(ports: ServicePorts) {
     this.#ports = ports;
@@ -80,15 +81,17 @@ export class Resolver {
     if (outcomes.every(({ type }) => type === 'done')) await this.#forget(id);
   }
 
-  /** The first transaction of a batch waits and then sends it. */
+  /** The first transaction of a batch waits and then sends it. The entries of all homes thus share a disk sync. */
   async #forget(id: TransactionId): Promise<void> {
-    const batch = this.#finished.get(id.home);
-    if (batch !== undefined && batch.length < forgetIdsMax) return void batch.push(id);
-    const ids = [id];
-    this.#finished.set(id.home, ids);
+    if (this.#finished.length >= forgetIdsMax) this.#finished = [];
+    const batch = this.#finished;
+    if (batch.push(id) > 1) return;
     await sleep(this.#ports.clock, forgetDelayMs);
-    if (this.#finished.get(id.home) === ids) this.#finished.delete(id.home);
-    await this.send(id.home, { step: 'forget', ids });
+    if (this.#finished === batch) this.#finished = [];
+    const homes = [...new Set(batch.map(({ home }) => home))];
+    await Promise.all(
+      homes.map((home) => this.send(home, { step: 'forget', ids: batch.filter((one) => one.home === home) })),
+    );
   }
 
   #deadline(): number {
