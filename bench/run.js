@@ -28,6 +28,7 @@ const benches = {
   expiry: async () => (await import('./expiry.js')).expiry(args),
   leases: async () => (await import('./leases.js')).leases(args),
   scan: async () => (await import('./scan.js')).scan(args),
+  count: async () => (await import('./count.js')).count(args),
   folders: async () => (await import('./folders.js')).folders(args),
   increments: async () => (await import('./increments.js')).increments(args),
   transfers: async () => (await import('./transfers.js')).transfers(args),

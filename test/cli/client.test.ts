@@ -131,6 +131,18 @@ describe('scan of a cluster', () => {
   });
 });
 
+describe('count', () => {
+  it('prints the number of keys in a range', async () => {
+    await Promise.all(['a', 'b', 'c'].map((key) => flotilla(['put', `counted/${key}`, 'v'])));
+    const [all, some] = await Promise.all([
+      flotilla(['count', 'counted/']),
+      flotilla(['count', '--after', 'counted/a', '--end', 'counted/c', '--json']),
+    ]);
+    expect(all).toMatchObject({ ...done, stdout: '3\n' });
+    expect(some).toMatchObject({ ...done, stdout: '{"count":1}\n' });
+  });
+});
+
 describe('status', () => {
   it('shows the nodes', async () => {
     const { code, stdout } = await flotilla(['status', '--server', cluster.nodes[2]!.url], { server: '127.0.0.1:1' });

@@ -60,7 +60,19 @@ describe.skipIf(spawnSync('promtool', ['--version']).error !== undefined)('with 
     ['Requests', 'flotilla_http_request_duration_seconds_count', ['metrics', 'health', 'cluster']],
     ['Operations', 'flotilla_operations_total', []],
   ])('the panel %s counts every kind of work on data', (title, metric, others) => {
-    const kinds = ['get', 'put', 'delete', 'scan', 'delete_prefix', 'batch', 'batches', 'txn', 'lease', 'lock'];
+    const kinds = [
+      'get',
+      'put',
+      'delete',
+      'scan',
+      'count',
+      'delete_prefix',
+      'batch',
+      'batches',
+      'txn',
+      'lease',
+      'lock',
+    ];
     const series = [...kinds, ...others].map((operation) => ({
       series: `${metric}{job="flotilla",instance="n1",operation="${operation}",outcome="ok"}`,
       values: '0+60x5',

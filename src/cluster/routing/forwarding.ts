@@ -5,10 +5,9 @@
 import { asBuffer } from '../../base/bytes.ts';
 import { CommandFormatError, decodeCommand } from '../../core/kv/command.ts';
 import { anyCommand } from '../../core/kv/commands/table.ts';
-import type { CountPage } from '../../core/kv/counts.ts';
 import type { KeyBounds } from '../../core/kv/key-bounds.ts';
 import { decodeResult, encodeResult } from '../../core/kv/result-codec.ts';
-import type { CommandResult, KeyValue, ValueRecord } from '../../core/kv/types.ts';
+import type { CommandResult, KeyValue, RangePage, ValueRecord } from '../../core/kv/types.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
 import { isCount, isFields, type Fields } from '../../base/shapes.ts';
 import { isBytes, isNodeId, isPartitionId, isTerm } from '../../network/rpc/shapes.ts';
@@ -194,7 +193,7 @@ export function encodeOutcome(outcome: KvOutcome): Fields {
   return { ...outcome, record: record === undefined ? null : encodeRecord(record) };
 }
 
-function encodePage({ counted, values, moreAfter, lockedAt, point }: CountPage): Fields {
+function encodePage({ counted, values, moreAfter, lockedAt, point }: RangePage): Fields {
   // Encode all records in one buffer: the overhead of a separate byte string is several times the cost of a copy.
   const results = values.map(({ record }) => ({ type: 'value', record }) as const);
   const records = encodeResult({ type: 'batch', results });

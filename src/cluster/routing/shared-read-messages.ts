@@ -66,8 +66,8 @@ function encodeShared(outcome: KvOutcome | undefined): unknown {
   if (outcome === undefined) return null;
   if (outcome.type !== 'values') return encodeOutcome(outcome);
   const { origin, logTime, page } = outcome;
-  const { values, moreAfter, lockedAt, point } = page;
-  if (values.length > 0 || moreAfter !== undefined || lockedAt !== undefined) return encodeOutcome(outcome);
+  const { values, counted = values.length, moreAfter, lockedAt, point } = page;
+  if (counted > 0 || moreAfter !== undefined || lockedAt !== undefined) return encodeOutcome(outcome);
   return point === undefined ? [origin.term, logTime] : [origin.term, logTime, point.incarnation, point.index];
 }
 

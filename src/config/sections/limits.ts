@@ -108,8 +108,8 @@ export const limits = section(description, {
     range: [1, 10 * minuteMs],
     public: true,
     description:
-      'Timeout of a request that does not specify one. It restarts with each step of a prefix delete without a ' +
-      'cursor, and with each commit of a batch up to `limits.requestTimeoutMsMax`.',
+      'Timeout of a request that does not specify one. It restarts with each step of a count or prefix delete ' +
+      'without a cursor, and with each commit of a batch up to `limits.requestTimeoutMsMax`.',
   }),
   requestTimeoutMsMax: milliseconds({
     default: 60_000,

@@ -91,6 +91,8 @@ export interface KeyRange {
   readonly markLeased?: true;
   /** The page ends before a locked key instead of waiting for it. A node of an earlier version waits anyway. */
   readonly stopsAtLock?: true;
+  /** With `keysOnly`: returns `counted` instead of the values. A node of an earlier version returns the values. */
+  readonly countOnly?: true;
   /** Sets `point` on the page. Nodes below feature level 3 ignore it. */
   readonly reportsPoint?: true;
 }
@@ -117,6 +119,8 @@ export interface RangePage {
   readonly moreAfter: Uint8Array | undefined;
   /** With `stopsAtLock`: the locked key at which the page ends and the range continues. `moreAfter` is unset. */
   readonly lockedAt?: Uint8Array | undefined;
+  /** With `countOnly`: the number of keys in the page. `values` is empty. */
+  readonly counted?: number | undefined;
   /** With `reportsPoint`: the partition's generation, and an index up to which the page shows every entry. */
   readonly point?: { readonly incarnation: number; readonly index: number } | undefined;
 }

@@ -2,7 +2,6 @@
  * Reads values in key order by merging a database scan with the staged values, which take precedence. Both are captured
  * when the read starts, so it sees the state at one point in time.
  */
-import { isCountOnly } from '../../core/kv/counts.ts';
 import { afterFolder, afterKey, folderOf, isEmptyRange, isInFolder } from '../../core/kv/folders.ts';
 import { isExpired, type DueKey, type KeyValue, type ValueRecord } from '../../core/kv/types.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
@@ -163,7 +162,7 @@ class Page {
     if (this.#values.length > 0 && (this.#values.length >= limit || this.#bytes + bytes > bytesMax)) return false;
     if (folder !== undefined && ++this.#folders > pageFoldersMax) return false;
     if (this.#countedBytes > countedBytesMax) return false;
-    if (isCountOnly(this.#range)) this.#countedBytes += record.value.length;
+    if (this.#range.countOnly === true) this.#countedBytes += record.value.length;
     this.#values.push({ key, record: keysOnly ? { ...record, value: noBytes } : record });
     this.#bytes += bytes;
     this.folder = folder;

@@ -5,7 +5,6 @@
  * removal of expired keys. A read that runs out of time says why, shortly before the router would report `no_leader`.
  */
 import { successor } from '../../../base/bytes.ts';
-import { isCountOnly, withoutKeys } from '../../../core/kv/counts.ts';
 import { isRestoring } from '../../../core/kv/restore-record.ts';
 import type { LeaseQuery } from '../../../core/kv/leases.ts';
 import { lockName } from '../../../core/kv/transaction-table.ts';
@@ -75,7 +74,7 @@ export class RangeReads {
   answer(query: RangeQuery, request: Read): void {
     const { clock, limits, onFailure } = this.#options;
     const marginMs = Math.min(2 * limits.tickMs, (request.deadlineAt - clock.monotonicMs()) / 4);
-    const read = { ...request, giveUpAt: request.deadlineAt - marginMs };
+    const read = { giveUpAt: request.deadlineAt - marginMs, ...request };
     const reading = query.type === 'range' ? this.#readRange(query.range, read) : this.#readLeases(query.query, read);
     void reading
       .catch((error: unknown) => {
@@ -127,7 +126,7 @@ export class RangeReads {
     const needsMarks = range.markLeased === true && state.leaseCount() > 0;
     // Safety: a position taken after the snapshot could include a change that is neither in the page nor checked later.
     const point = range.reportsPoint && this.#options.point();
-    const found = await storage.values(partition, { ...range, dueBy: logTime, dueMax: limits.sweepItemsMax });
+    const found = await storage.values(partition, { dueBy: logTime, dueMax: limits.sweepItemsMax, ...range });
     const { values, due } = found;
     if (due.length > 0) return { type: 'expired', due, moreAfter: found.moreAfter ?? last };
     let page: RangePage = { values, moreAfter: found.moreAfter ?? last };
@@ -137,7 +136,7 @@ export class RangeReads {
       else return { type: 'locked', range: through(whole, lockedAt), isStalled: true };
     }
     if (needsMarks) page = markLeased(state, page, range);
-    if (isCountOnly(range)) page = withoutKeys(page);
+    if (range.countOnly === true) page = { ...page, values: [], counted: page.values.length };
     return { type: 'values', term: term(), page: point === undefined ? page : { ...page, point }, logTime };
   }
 

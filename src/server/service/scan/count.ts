@@ -10,7 +10,6 @@
  */
 import { successor } from '../../../base/bytes.ts';
 import type { KvOutcome } from '../../../cluster/routing/requests.ts';
-import { keysIn } from '../../../core/kv/counts.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
 import type { Recheck } from '../auth/streams.ts';
 import { readAll, type ServicePorts } from '../backend.ts';
@@ -75,8 +74,8 @@ export async function countKeys(
     // The caller may have lost access, and a count of many keys takes long.
     const refused = recheck();
     if (refused !== undefined) return refused;
-    const { moreAfter } = outcome.page;
-    count += keysIn(outcome.page);
+    const { counted, values, moreAfter } = outcome.page;
+    count += counted ?? values.length;
     isFirst = moreAfter === undefined;
     if (moreAfter === undefined) [at, from] = [at + 1, query.from];
     else from = successor(moreAfter);
