@@ -26,7 +26,10 @@ export interface DatabaseReader {
   get(key: Buffer): Buffer | undefined;
   /** The records with from <= key <= to as of the start of the scan, in ascending or descending key order. */
   scan(range: ScanRange): AsyncIterable<DatabaseRecord>;
-  /** Like `scan`, but yields chunks. In a long scan, awaiting each record costs more than reading it. */
+  /**
+   * Like `scan`, but yields chunks. In a long scan, awaiting each record costs more than reading it. The scan starts
+   * no later than the first call of its iterator's `next`, before that call returns.
+   */
   scanChunks(range: ScanRange): AsyncIterable<readonly DatabaseRecord[]>;
 }
 
@@ -91,4 +94,6 @@ export interface ScanRange {
   readonly atOnce?: number;
   /** The caller does not need the values, which may be returned empty. */
   readonly keysOnly?: boolean;
+  /** A client is listing the range, so it is worth a compaction if deleted records make the scan slow. */
+  readonly isListing?: boolean;
 }

@@ -32,6 +32,7 @@ import type { SharedState } from './state/group-state.ts';
 import { HeaderCache } from './state/header-cache.ts';
 import { HeaderCacheWarmer } from './state/header-cache-warmer.ts';
 import type { HighWaterMark, Mark } from './high-water.ts';
+import { KeyIndexBudget } from './state/key-index.ts';
 import type { HashSecret } from './state/keyed-hash.ts';
 import { indexKeyBytes, nodePartition } from './format/keys.ts';
 import { emptyGroup, recoverGroups, type StoredGroup } from './recovery.ts';
@@ -123,6 +124,7 @@ export class GroupCommit implements OfflineStorage {
     this.#shared = {
       headers: new HeaderCache(config.headerCacheBytes, options.hashSecret ?? [1, 2]),
       values: new ValueCache(config.valueCacheBytes),
+      keys: new KeyIndexBudget(config.valueCacheBytes / 4),
       stateHeaders: new StateHeaders(recovered.stateHeaders),
     };
     const { batchBytesMax } = config;

@@ -129,7 +129,7 @@ interface InFlightBatch {
   readonly reject: (error: Error) => void;
 }
 
-class MemoryDatabase implements StateDatabase {
+export class MemoryDatabase implements StateDatabase {
   readonly #records: Map<string, Buffer>;
   readonly #automatic: boolean;
   #inFlight: InFlightBatch | undefined;

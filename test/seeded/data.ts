@@ -191,6 +191,26 @@ export const stories: readonly Story[] = [
     planted: 'abd',
   },
   {
+    bug: 'index-misses-writes',
+    title: 'a range that was listed before does not show a new key',
+    run: async () => {
+      const world = await ledByN1();
+      let found = '';
+      for (const key of ['a', 'b', 'c']) {
+        world.put('n1', key, 'v');
+        await world.settle();
+        const asked = world.range('n1', { from: Buffer.alloc(0), limit: 10 });
+        for (let turns = 0; turns < 20 && asked.outcomes.length === 0; turns += 1) await world.settle();
+        const outcome = outcomeOf(asked);
+        if (outcome.type !== 'values') throw new Error(outcome.type);
+        found = outcome.page.values.map((value) => Buffer.from(value.key).toString()).join('');
+      }
+      return found;
+    },
+    without: 'abc',
+    planted: 'ab',
+  },
+  {
     bug: 'digest-of-places',
     title: 'a replica that installed a snapshot has a different digest than its sender',
     run: async () => {

@@ -132,7 +132,8 @@ export const storage = section(description, {
     range: [0, 2 * GiB],
     public: true,
     description:
-      'Cache of recently read values up to 4 KiB, shared by the partitions that this node leads. 0 disables it.',
+      'Cache of recently read values up to 4 KiB, shared by the partitions that this node leads. The index ' +
+      'of listed keys takes up to a quarter as much again. 0 disables both.',
   }),
   setAsideMax: integer({
     default: 3,

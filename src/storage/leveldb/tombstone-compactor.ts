@@ -71,13 +71,15 @@ export class TombstoneCompactor {
     this.#options = options;
   }
 
-  /** The same database, with its writes and the scans of its snapshots observed. Range reads use snapshots. */
+  /** The same database, with its writes, its listings and the scans of its snapshots observed. */
   observing<Observed extends StateDatabase>(database: Observed): Observed {
     const snapshot = (): DatabaseSnapshot => {
       const opened = database.snapshot();
       return { ...opened, scanChunks: (range) => this.#observeScan(range, opened.scanChunks(range)) };
     };
-    return { ...database, snapshot, batch: () => this.#observeBatch(database.batch()) };
+    const scanChunks: StateDatabase['scanChunks'] = (range) =>
+      range.isListing === true ? this.#observeScan(range, database.scanChunks(range)) : database.scanChunks(range);
+    return { ...database, snapshot, scanChunks, batch: () => this.#observeBatch(database.batch()) };
   }
 
   /** Resolves once the database may be closed. */

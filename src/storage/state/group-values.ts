@@ -9,10 +9,12 @@ import { areaPrefixBytes, expiryPrefix, timedKey, valueKey, valuesEnd, type Area
 import { putRecord } from '../format/sealing.ts';
 import { decodeValue, encodeValue, valueRecordBytes } from '../format/value-record.ts';
 import type { HeaderCache, CachedHeader } from './header-cache.ts';
+import { KeyIndex, type KeyIndexBudget } from './key-index.ts';
 import { keyOfOverlay, overlayKey, type Overlay } from './overlay.ts';
-import { readRange, type StagedValue } from './range-read.ts';
+import type { StagedValue } from './range-read.ts';
 import { readTimeOrder, type TimeOrder } from './time-order.ts';
 import type { ValueCache } from './value-cache.ts';
+import { readValues } from './value-ranges.ts';
 
 export type ValueWrite = Extract<StateWrite, { type: 'put' | 'delete' }>;
 
@@ -20,6 +22,7 @@ export type ValueWrite = Extract<StateWrite, { type: 'put' | 'delete' }>;
 export interface ValueCaches {
   readonly headers: HeaderCache;
   readonly values: ValueCache;
+  readonly keys: KeyIndexBudget;
 }
 
 /** The value writes of one applied entry. */
@@ -44,6 +47,9 @@ export class GroupValues {
   readonly #partition: PartitionId;
   readonly #headers: HeaderCache;
   readonly #values: ValueCache;
+  readonly #indexBudget: KeyIndexBudget;
+  /** Undefined until the first range read. */
+  #index: KeyIndex | undefined;
   #area: Area;
   /** Identifies the live state in the caches. */
   #cacheGroup: number;
@@ -58,6 +64,7 @@ export class GroupValues {
     this.#partition = partition;
     this.#headers = caches.headers;
     this.#values = caches.values;
+    this.#indexBudget = caches.keys;
     this.#area = area;
     this.#cacheGroup = caches.headers.newGroup(isEmpty);
   }
@@ -85,16 +92,10 @@ export class GroupValues {
     return known === 'absent' ? undefined : known;
   }
 
-  async range(range: ValueRange): Promise<ValuePage> {
-    const [partition, area] = [this.#partition, this.#area];
-    const staged = this.staged();
-    // Taken in the same turn as the overlay, so together they are the whole state of one moment.
-    const database = this.#database.snapshot();
-    try {
-      return await readRange({ database, partition, area, staged }, range);
-    } finally {
-      await database.close();
-    }
+  range(range: ValueRange): Promise<ValuePage> {
+    const [database, partition, area] = [this.#database, this.#partition, this.#area];
+    const index = (this.#index ??= new KeyIndex(this.#indexBudget));
+    return readValues({ database, partition, area, index, overlay: this.#overlay, reader: this }, range);
   }
 
   /** A copy of the overlay. */
@@ -142,6 +143,7 @@ export class GroupValues {
     overlay.set(name, { ordinal, record });
     if (overlay.size === keysBefore) this.#overwritingOrdinal = ordinal;
     this.#headers.put(this.#cacheGroup, write.key, headerOf(record));
+    this.#index?.write(name, record !== undefined);
     return name;
   }
 
@@ -184,6 +186,8 @@ export class GroupValues {
   install(area: Area): void {
     this.#overlay = undefined;
     this.#cacheGroup = this.#headers.newGroup(false);
+    this.#index?.close();
+    this.#index = undefined;
     this.#area = area;
   }
 

@@ -14,7 +14,7 @@ import { decodeValue } from '../format/value-record.ts';
 export type StagedValue = readonly [key: Buffer, record: ValueRecord | undefined];
 
 export interface RangeSource {
-  /** A snapshot taken when the read starts. */
+  /** With folders, a snapshot taken when the read starts. Any other read is one scan, which starts in the call. */
   readonly database: DatabaseReader;
   readonly partition: PartitionId;
   readonly area: Area;
@@ -22,9 +22,9 @@ export interface RangeSource {
   readonly staged: Iterable<StagedValue>;
 }
 
-export async function readRange(source: RangeSource, range: ValueRange): Promise<ValuePage> {
+/** `page` may already hold the values before `range`. */
+export async function readRange(source: RangeSource, range: ValueRange, page = new Page(range)): Promise<ValuePage> {
   const staged = stagedWithin(source.staged, range);
-  const page = new Page(range);
   let next = 0;
   // Usually enough for the page. Reading further ahead would be wasted work.
   const atOnce = range.limit + 1 + staged.length;
@@ -59,7 +59,7 @@ function storedWithin(
   size: Pick<ScanRange, 'atOnce' | 'limit'>,
 ): AsyncIterable<readonly DatabaseRecord[]> {
   const [from, to] = scanEnds(source, range);
-  return source.database.scanChunks({ from, to, reverse: range.reverse, ...size });
+  return source.database.scanChunks({ from, to, reverse: range.reverse, isListing: true, ...size });
 }
 
 /**
@@ -86,7 +86,8 @@ async function* skipFolders(
     // The database includes the upper bound, which a reverse read has already passed.
     const { to } = rest;
     yield run.filter(([key]) => to === undefined || key.subarray(areaPrefixBytes).compare(to) < 0);
-    if (run.length < limit && bytes <= range.bytesMax) return;
+    // A run of one record is never cut short, however large it is.
+    if (run.length < limit && (bytes <= range.bytesMax || run.length === 1)) return;
     const { folder } = page;
     rest = folder !== undefined && isInFolder(last, folder) ? afterFolder(rest, folder) : afterKey(rest, last);
     limit = Math.min(runRecordsMax, Math.max(2, 2 * (run.length - (page.skipped - skippedBefore))));
@@ -119,7 +120,7 @@ const pageFoldersMax = 100;
 /** A count returns no values but has to read them, so this bounds the duration of one step. */
 const countedBytesMax = 4 * 1024 * 1024;
 
-class Page {
+export class Page {
   /** The folder of the last value, whose other keys are left out. */
   folder: Buffer | undefined;
   /** How many keys were left out for that reason. */

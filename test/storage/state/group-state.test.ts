@@ -6,6 +6,7 @@ import { GroupState } from '../../../src/storage/state/group-state.ts';
 import { HeaderCache } from '../../../src/storage/state/header-cache.ts';
 import { emptyGroup } from '../../../src/storage/recovery.ts';
 import { StateHeaders } from '../../../src/storage/state/state-headers.ts';
+import { KeyIndexBudget } from '../../../src/storage/state/key-index.ts';
 import { ValueCache } from '../../../src/storage/state/value-cache.ts';
 import { decodeValue } from '../../../src/storage/format/value-record.ts';
 import { machineState, p1, put } from '../building.ts';
@@ -19,6 +20,7 @@ test.each([
   const shared = {
     headers: new HeaderCache(0, [1, 2]),
     values: new ValueCache(0),
+    keys: new KeyIndexBudget(0),
     stateHeaders: new StateHeaders(new Map()),
   };
   const state = new GroupState({} as StateDatabase, emptyGroup(p1), shared);

@@ -55,6 +55,19 @@ async function read(range: Partial<ValueRange> = {}): Promise<string> {
 }
 
 describe('a range', () => {
+  test('of folders in reverse ends if its lowest value is larger than a page', async () => {
+    const folding = { delimiter: bytes('/'), prefixBytes: 0 };
+    const page = await storage.values(p2, { ...all, folding, reverse: true, keysOnly: true, bytesMax: 5 });
+    expect(page.values.map(({ key }) => Buffer.from(key).toString())).toEqual(['z', 'a']);
+  });
+
+  test('that is only counted ends once it has read a few large values', async () => {
+    const large = ['1', '2', '3', '4'].map((key) => put(key, 'v'.repeat(3 << 20)));
+    storage.stageState(p1, large, stateOf({}, 3));
+    const range = { ...all, keysOnly: true, countOnly: true };
+    expect((await storage.values(p1, range)).moreAfter).toEqual(bytes('2'));
+  });
+
   test('returns staged values in place of durable ones, in key order', async () => {
     expect(await read()).toBe('b1 c2 d2 g2');
     expect(await read({ reverse: true })).toBe('g2 d2 c2 b1');

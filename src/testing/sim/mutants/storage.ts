@@ -67,6 +67,12 @@ export const storageMutants = {
       'A range scan resumes after the first key that did not fit in the previous page, so that key is skipped.',
     edits: [{ file: 'storage/state/range-read', find: 'if (taken) this.#last = key;', replace: 'this.#last = key;' }],
   },
+  'index-misses-writes': {
+    description: 'Writes do not update the index of listed keys, so a later listing omits new keys.',
+    edits: [
+      { file: 'storage/state/group-values', find: 'this.#index?.write(name, record !== undefined);', replace: '' },
+    ],
+  },
   'destroyed-without-tombstone': {
     description: "A removed replica's data is deleted without writing a tombstone.",
     edits: [

@@ -1,0 +1,226 @@
+/**
+ * The keys of the ranges that clients list, in order. With it a short listing needs no iterator, no round trip to a
+ * worker thread and no block verification, and a partition with no key in the range reads nothing at all.
+ *
+ * The index is a set of disjoint spans of the key space, each with all keys that it contains. Only listings load spans,
+ * so the index costs nothing on followers, and little for writes outside the listed ranges.
+ *
+ * Safety: a span always equals the applied state. It is loaded by a verified scan, amended with every write that the
+ * scan may have missed, and then updated by every write. A state that replaces the group's gets a new index.
+ */
+import { lowest } from '../binary-search.ts';
+
+/** The keys with from <= key < to, as overlay keys. */
+export interface NameRange {
+  readonly from: string;
+  readonly to: string;
+  readonly reverse: boolean;
+}
+
+/** Sorts after every overlay key, whose characters are bytes. */
+export const afterAllNames = '\u0100';
+
+/** Yields the stored keys of a range in the direction of reading: all, or at least `loadKeysMax`. */
+export type StoredNames = (range: NameRange) => AsyncIterable<readonly StoredName[]>;
+export type StoredName = readonly [name: string, recordBytes: number];
+
+/** What the index knows about the start of a range. */
+export type FirstKey =
+  | { readonly type: 'key'; readonly name: string }
+  | { readonly type: 'none' }
+  /** The range has no key before `gap`, which no span covers. */
+  | { readonly type: 'unknown'; readonly gap: NameRange };
+
+interface Span {
+  readonly from: string;
+  readonly to: string;
+  /** Ascending. */
+  readonly names: string[];
+  bytes: number;
+}
+
+/** A load ends at either limit, so it takes about as long as three short listings. */
+export const loadKeysMax = 256;
+const loadBytesMax = 256 * 1024;
+/** A span that writes have grown beyond this is dropped. That keeps inserts cheap, and ends them if listings have. */
+const spanKeysMax = 2 * loadKeysMax;
+/** The heap taken by a span without its keys and bounds, and by a key without its characters. */
+const spanHeapBytes = 192;
+const nameHeapBytes = 32;
+/** Once the budget is used up, a load evicts a span that may be as useful, so loads become rare. */
+const missesPerLoad = { withRoom: 2, whenFull: 64 } as const;
+
+const none: FirstKey = { type: 'none' };
+
+/** One group's index. */
+export class KeyIndex {
+  readonly #budget: KeyIndexBudget;
+  /** Disjoint and ascending. */
+  readonly #spans: Span[] = [];
+  /** During a load: whether each key that its scan may show out of date exists now. */
+  #changed: Map<string, boolean> | undefined;
+  #misses = 0;
+  #closed = false;
+
+  constructor(budget: KeyIndexBudget) {
+    this.#budget = budget;
+  }
+
+  /** `range` must not be empty. */
+  first({ from, to, reverse }: NameRange): FirstKey {
+    const spans = this.#spans;
+    if (reverse) {
+      let end = to;
+      for (let at = lowest(0, spans.length, (one) => (spans[one] as Span).from >= to) - 1; end > from; at -= 1) {
+        const span = spans[at];
+        if (span === undefined || span.to < end) return unknown(span?.to ?? '', end, reverse);
+        const name = span.names[positionOf(span.names, end) - 1];
+        if (name !== undefined) return name >= from ? { type: 'key', name } : none;
+        end = span.from;
+      }
+      return none;
+    }
+    for (let [start, at] = [from, this.#firstEndingAfter(from)]; start < to; at += 1) {
+      const span = spans[at];
+      if (span === undefined || span.from > start) return unknown(start, span?.from ?? afterAllNames, reverse);
+      const name = span.names[positionOf(span.names, start)];
+      if (name !== undefined) return name < to ? { type: 'key', name } : none;
+      start = span.to;
+    }
+    return none;
+  }
+
+  /** Call for every put and delete. */
+  write(name: string, exists: boolean): void {
+    this.#changed?.set(name, exists);
+    const span = this.#spans[this.#firstEndingAfter(name)];
+    if (span === undefined || span.from > name) return;
+    const at = positionOf(span.names, name);
+    if ((span.names[at] === name) === exists) return;
+    if (exists) span.names.splice(at, 0, name);
+    else span.names.splice(at, 1);
+    if (span.names.length > spanKeysMax) this.#budget.evict(span);
+    else this.#budget.resize(span, exists ? bytesOf(name) : -bytesOf(name));
+  }
+
+  /** Counts a read that met a gap, and returns whether to call `load` for it, in this turn. */
+  missed(): boolean {
+    if (this.#changed !== undefined || this.#budget.bytesMax === 0) return false;
+    this.#misses += 1;
+    return this.#misses >= (this.#budget.isFull ? missesPerLoad.whenFull : missesPerLoad.withRoom);
+  }
+
+  /**
+   * Covers the start of a gap with a new span. `staged` says whether each key that is not durable yet exists. Only one
+   * load runs at a time, so the gap stays one.
+   */
+  async load(gap: NameRange, staged: Map<string, boolean>, stored: StoredNames): Promise<void> {
+    this.#misses = 0;
+    this.#changed = staged;
+    try {
+      const { from, to, names } = await readStart(gap, stored, this.#budget.spanBytesMax);
+      for (const [name, exists] of staged) {
+        if (!exists) names.delete(name);
+        else if (name >= from && name < to) names.add(name);
+      }
+      if (!this.#closed && names.size <= spanKeysMax) this.#add({ from, to, names: [...names].sort(), bytes: 0 });
+    } finally {
+      this.#changed = undefined;
+    }
+  }
+
+  /** Returns the memory to the budget. */
+  close(): void {
+    this.#closed = true;
+    for (const span of this.#spans.toReversed()) this.#budget.evict(span);
+  }
+
+  #add(span: Span): void {
+    const { from, to, names } = span;
+    this.#spans.splice(this.#firstEndingAfter(from), 0, span);
+    this.#budget.add(span, () => this.#spans.splice(this.#firstEndingAfter(from), 1));
+    const bytes = names.reduce((sum, name) => sum + bytesOf(name), spanHeapBytes + from.length + to.length);
+    this.#budget.resize(span, bytes);
+  }
+
+  #firstEndingAfter(name: string): number {
+    return lowest(0, this.#spans.length, (at) => (this.#spans[at] as Span).to > name);
+  }
+}
+
+/** The memory that the indexes of all groups share. The span that was loaded first is evicted first. */
+export class KeyIndexBudget {
+  /** 0 disables the indexes. */
+  readonly bytesMax: number;
+  /** Where a load ends, so that one span cannot evict most others. */
+  readonly spanBytesMax: number;
+  /** Each span, and the function that removes it from its index. */
+  readonly #spans = new Map<Span, () => void>();
+  #bytes = 0;
+
+  constructor(bytesMax: number) {
+    this.bytesMax = bytesMax;
+    this.spanBytesMax = bytesMax / 16;
+  }
+
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  get isFull(): boolean {
+    return this.#bytes > this.bytesMax - 2 * this.spanBytesMax;
+  }
+
+  add(span: Span, remove: () => void): void {
+    this.#spans.set(span, remove);
+  }
+
+  resize(span: Span, byBytes: number): void {
+    span.bytes += byBytes;
+    this.#bytes += byBytes;
+    if (this.#bytes <= this.bytesMax) return;
+    for (const oldest of this.#spans.keys()) {
+      this.evict(oldest);
+      if (this.#bytes <= this.bytesMax) break;
+    }
+  }
+
+  evict(span: Span): void {
+    this.#spans.get(span)?.();
+    this.#spans.delete(span);
+    this.#bytes -= span.bytes;
+  }
+}
+
+/** The stored keys at the start of a gap, and the part of the gap that they cover. */
+async function readStart(
+  gap: NameRange,
+  stored: StoredNames,
+  heapBytesMax: number,
+): Promise<NameRange & { readonly names: Set<string> }> {
+  const names = new Set<string>();
+  let [readBytes, heapBytes] = [0, 0];
+  for await (const chunk of stored(gap)) {
+    for (const [name, recordBytes] of chunk) {
+      names.add(name);
+      readBytes += recordBytes;
+      heapBytes += bytesOf(name);
+      if (names.size < loadKeysMax && readBytes < loadBytesMax && heapBytes < heapBytesMax) continue;
+      return gap.reverse ? { ...gap, from: name, names } : { ...gap, to: `${name}\0`, names };
+    }
+  }
+  return { ...gap, names };
+}
+
+function unknown(from: string, to: string, reverse: boolean): FirstKey {
+  return { type: 'unknown', gap: { from, to, reverse } };
+}
+
+/** The position of `name` in `names`, or its insertion point. */
+function positionOf(names: readonly string[], name: string): number {
+  return lowest(0, names.length, (at) => (names[at] as string) >= name);
+}
+
+function bytesOf(name: string): number {
+  return nameHeapBytes + name.length;
+}

@@ -1,0 +1,102 @@
+/** Serves one state's range reads: from its key index as far as that reaches, and the rest with a database scan. */
+import { afterFolder, afterKey, isEmptyRange, isInFolder } from '../../core/kv/folders.ts';
+import type { StateReader, ValueRecord } from '../../core/kv/types.ts';
+import type { ValuePage, ValueRange } from '../../core/ports/storage.ts';
+import type { DatabaseReader, StateDatabase } from '../database.ts';
+import { areaPrefixBytes, valueKey, valuesEnd, type Place } from '../format/keys.ts';
+import { decodeValue } from '../format/value-record.ts';
+import { afterAllNames, loadKeysMax, type KeyIndex, type NameRange, type StoredName } from './key-index.ts';
+import { keyOfOverlay, overlayKey, type Overlay } from './overlay.ts';
+import { Page, readRange, type StagedValue } from './range-read.ts';
+
+/** A group's values as of this turn of the event loop. */
+export interface LiveValues extends Place {
+  readonly database: StateDatabase;
+  readonly overlay: Overlay<ValueRecord> | undefined;
+  readonly index: KeyIndex;
+  readonly reader: Pick<StateReader, 'get' | 'header'>;
+}
+
+/** Gets block the event loop. Beyond either limit, a scan on a worker thread reads the rest of the page. */
+const getsMax = 64;
+const getBytesMax = 256 * 1024;
+
+/**
+ * Safety: the index, its keys' records, and the overlay are read in the step that starts the scan, so the page shows
+ * one state. A key that corruption hides from the database is still in the index, and its get then fails.
+ */
+export async function readValues(live: LiveValues, range: ValueRange): Promise<ValuePage> {
+  const { index, reader } = live;
+  const page = new Page(range);
+  let [gets, bytes] = [0, 0];
+  for (let rest = range; !isEmptyRange(rest);) {
+    const first = index.first(namesOf(rest));
+    if (first.type === 'none') break;
+    if (first.type === 'unknown') return scanRest(live, rest, page, index.missed() ? first.gap : undefined);
+    const key = keyOfOverlay(first.name);
+    gets += 1;
+    bytes += reader.header(key)?.valueBytes ?? 0;
+    if (gets > getsMax || bytes > getBytesMax) return scanRest(live, rest, page, undefined);
+    if (!page.add(key, reader.get(key))) return page.partial();
+    const { folder } = page;
+    rest = folder !== undefined && isInFolder(key, folder) ? afterFolder(rest, folder) : afterKey(rest, key);
+  }
+  return page.complete();
+}
+
+/** The read waits for the load of `gap`, so that the load's errors are reported and a closing storage waits for it. */
+async function scanRest(
+  { database, partition, area, overlay, index }: LiveValues,
+  rest: ValueRange,
+  page: Page,
+  gap: NameRange | undefined,
+): Promise<ValuePage> {
+  // A single scan is a snapshot by itself.
+  const snapshot = rest.folding && database.snapshot();
+  try {
+    const source = { database: snapshot ?? database, partition, area, staged: stagedWithin(overlay, namesOf(rest)) };
+    if (gap === undefined) return await readRange(source, rest, page);
+    const staged = new Map([...(overlay ?? [])].map(([name, { record }]) => [name, record !== undefined]));
+    const [read, load] = await Promise.allSettled([
+      readRange(source, rest, page),
+      index.load(gap, staged, (range) => storedNames(database, source, range)),
+    ]);
+    if (read.status === 'rejected') throw read.reason;
+    if (load.status === 'rejected') throw load.reason;
+    return read.value;
+  } finally {
+    await snapshot?.close();
+  }
+}
+
+/** Compares the names first, because under heavy writes the overlay is far larger than a page. */
+function stagedWithin(overlay: Overlay<ValueRecord> | undefined, { from, to }: NameRange): StagedValue[] {
+  const within: StagedValue[] = [];
+  overlay?.forEach(({ record }, name) => {
+    if (name >= from && name < to) within.push([keyOfOverlay(name), record]);
+  });
+  return within;
+}
+
+async function* storedNames(
+  database: DatabaseReader,
+  { partition, area }: Place,
+  { from, to, reverse }: NameRange,
+): AsyncGenerator<readonly StoredName[]> {
+  const keyOf = (name: string): Buffer => valueKey(partition, area, keyOfOverlay(name));
+  const end = to === afterAllNames ? valuesEnd(partition, area) : keyOf(to);
+  // A scan includes its upper bound, but a range does not.
+  const range = { from: keyOf(from), to: end, reverse, limit: loadKeysMax + 1, isListing: true };
+  for await (const chunk of database.scanChunks(range)) {
+    yield chunk
+      .map(([key, value]): StoredName => [
+        key.toString('latin1', areaPrefixBytes),
+        decodeValue(key, value).value.length,
+      ])
+      .filter(([name]) => name < to);
+  }
+}
+
+function namesOf({ from, to, reverse }: ValueRange): NameRange {
+  return { from: overlayKey(from), to: to === undefined ? afterAllNames : overlayKey(to), reverse };
+}

@@ -1,0 +1,254 @@
+/** Range reads through the key index, compared with reads that scan the database. */
+import fc from 'fast-check';
+import { describe, expect, test, vi } from 'vitest';
+import { Scratch } from '../../../src/base/bytes.ts';
+import type { ValuePage, ValueRange } from '../../../src/core/ports/storage.ts';
+import type { StateDatabase } from '../../../src/storage/database.ts';
+import { valueKey, type Area } from '../../../src/storage/format/keys.ts';
+import { MemoryDatabase } from '../../../src/storage/memory-storage.ts';
+import { GroupValues, type StagedValues, type ValueWrite } from '../../../src/storage/state/group-values.ts';
+import { HeaderCache } from '../../../src/storage/state/header-cache.ts';
+import { KeyIndexBudget } from '../../../src/storage/state/key-index.ts';
+import { readRange } from '../../../src/storage/state/range-read.ts';
+import { ValueCache } from '../../../src/storage/state/value-cache.ts';
+import { p1, record } from '../building.ts';
+
+const bytes = (text: string): Buffer => Buffer.from(text, 'latin1');
+const all: ValueRange = {
+  from: bytes(''),
+  to: undefined,
+  reverse: false,
+  limit: 1000,
+  bytesMax: 1e9,
+  keysOnly: false,
+  dueBy: 0,
+  dueMax: 100,
+};
+const between = (from: string, to: string): Partial<ValueRange> => ({ from: bytes(from), to: bytes(to) });
+const keysOf = ({ values }: ValuePage): string[] => values.map(({ key }) => Buffer.from(key).toString('latin1'));
+const numbered = (prefix: string, count: number): string[] =>
+  Array.from({ length: count }, (_, number) => `${prefix}${String(number).padStart(4, '0')}`);
+
+/** One group's values, whose flushes and snapshot installs the test drives. */
+class Group {
+  readonly database: StateDatabase = new MemoryDatabase(new Map(), true);
+  readonly scanned = vi.spyOn(this.database, 'scanChunks');
+  readonly snapshots = vi.spyOn(this.database, 'snapshot');
+  readonly budget: KeyIndexBudget;
+  readonly values: GroupValues;
+  #area: Area = 0;
+  #staged: StagedValues[] = [];
+  #ordinal = 0;
+
+  constructor({ indexBytes = 1 << 20, headerBytes = 1 << 16 } = {}) {
+    this.budget = new KeyIndexBudget(indexBytes);
+    const caches = { headers: new HeaderCache(headerBytes, [1, 2]), values: new ValueCache(0), keys: this.budget };
+    this.values = new GroupValues(this.database, { partition: p1, area: 0 }, caches, true);
+  }
+
+  put(keys: readonly string[], { value = 'v', expiresAt = 0 } = {}): void {
+    for (const key of keys) {
+      const stored = { ...record(value, this.#ordinal + 1), expiresAt };
+      this.#stage({ type: 'put', key: bytes(key), record: stored, expiresBefore: 0 });
+    }
+  }
+
+  delete(keys: readonly string[]): void {
+    for (const key of keys) this.#stage({ type: 'delete', key: bytes(key), expiresBefore: 0 });
+  }
+
+  /** Makes the oldest staged writes durable. */
+  async flush(count = Infinity): Promise<void> {
+    const changes = this.#staged.splice(0, count);
+    const batch = this.database.batch();
+    for (const change of changes) this.values.encode(change, changes.at(-1)!.ordinal, batch, new Scratch());
+    await batch.write();
+    for (const change of changes) this.values.durable(change);
+  }
+
+  /** Replaces the state with one that has these keys. */
+  async install(keys: readonly string[]): Promise<void> {
+    const area = (1 - this.#area) as Area;
+    const caches = { headers: new HeaderCache(0, [1, 2]), values: new ValueCache(0), keys: new KeyIndexBudget(0) };
+    const other = new GroupValues(this.database, { partition: p1, area }, caches, false);
+    const writes: ValueWrite[] = [
+      ...(await other.range(all)).values.map(({ key }) => ({ type: 'delete', key, expiresBefore: 0 }) as const),
+      ...keys.map((key) => ({ type: 'put', key: bytes(key), record: record('new'), expiresBefore: 0 }) as const),
+    ];
+    const batch = this.database.batch();
+    other.encode({ ordinal: 1, area, writes, overlayKeys: [] }, 1, batch, new Scratch());
+    await batch.write();
+    this.values.install(area);
+    [this.#area, this.#staged] = [area, []];
+  }
+
+  read(range: Partial<ValueRange> = {}): Promise<ValuePage> {
+    return this.values.range({ ...all, ...range });
+  }
+
+  /** The same read without the index. */
+  scan(range: Partial<ValueRange>): Promise<ValuePage> {
+    const source = { database: this.database.snapshot(), partition: p1, area: this.#area };
+    return readRange({ ...source, staged: this.values.staged() }, { ...all, ...range });
+  }
+
+  /** Whether the read needs a database scan. */
+  async scans(range: Partial<ValueRange> = {}): Promise<boolean> {
+    const before = this.opened;
+    await this.read(range);
+    return this.opened > before;
+  }
+
+  /** The number of scans and snapshots so far. */
+  get opened(): number {
+    return this.scanned.mock.calls.length + this.snapshots.mock.calls.length;
+  }
+
+  async warm(range: Partial<ValueRange> = {}): Promise<void> {
+    await this.read(range);
+    await this.read(range);
+  }
+
+  #stage(write: ValueWrite): void {
+    const ordinal = ++this.#ordinal;
+    this.#staged.push({ ordinal, area: this.#area, writes: [write], overlayKeys: [this.values.stage(ordinal, write)] });
+  }
+}
+
+async function groupWith(keys: readonly string[], options?: ConstructorParameters<typeof Group>[0]): Promise<Group> {
+  const group = new Group(options);
+  group.put(keys);
+  await group.flush();
+  return group;
+}
+
+test('every read equals a scan, whatever happens while it and the loads of the index are in flight', async () => {
+  const key = fc.string({ unit: fc.constantFrom('\0', '/', 'a', '\xff'), minLength: 1, maxLength: 3 });
+  const keys = fc.array(key, { maxLength: 6 });
+  const range = fc.record({
+    from: fc.oneof(key, fc.constant('')).map(bytes),
+    to: fc.option(key.map(bytes), { nil: undefined }),
+    reverse: fc.boolean(),
+    limit: fc.constantFrom(1, 3, 100),
+    bytesMax: fc.constantFrom(5, 1000),
+    keysOnly: fc.boolean(),
+    dueBy: fc.constantFrom(0, 10),
+    dueMax: fc.constantFrom(1, 100),
+    folding: fc.option(fc.constant({ delimiter: bytes('/'), prefixBytes: 0 }), { nil: undefined, freq: 2 }),
+  });
+  const step = fc.oneof(
+    { weight: 8, arbitrary: fc.record({ read: range }) },
+    { weight: 5, arbitrary: fc.record({ put: keys, expiresAt: fc.constantFrom(0, 0, 5) }) },
+    { weight: 3, arbitrary: fc.record({ remove: keys }) },
+    { weight: 3, arbitrary: fc.record({ flush: fc.nat(12) }) },
+    { weight: 5, arbitrary: fc.record({ settle: fc.constant(true) }) },
+    { weight: 1, arbitrary: fc.record({ install: keys }) },
+  );
+  const sizes = fc.record({
+    indexBytes: fc.constantFrom(900, 2000, 1 << 20),
+    headerBytes: fc.constantFrom(0, 1 << 14),
+  });
+  let [reads, unscanned] = [0, 0];
+  const property = fc.asyncProperty(sizes, fc.array(step, { minLength: 60, maxLength: 120 }), async (size, steps) => {
+    const group = new Group(size);
+    const pairs: Promise<ValuePage[]>[] = [];
+    for (const one of steps) {
+      if ('read' in one) {
+        const before = group.opened;
+        const reading = group.read(one.read);
+        if (group.opened === before) unscanned += 1;
+        pairs.push(Promise.all([reading, group.scan(one.read)]));
+      } else if ('put' in one) group.put(one.put, one);
+      else if ('remove' in one) group.delete(one.remove);
+      else if ('flush' in one) await group.flush(one.flush);
+      else if ('install' in one) await group.install(one.install);
+      else await Promise.all(pairs);
+      expect(group.budget.bytes).toBeLessThanOrEqual(size.indexBytes);
+    }
+    for (const [read, scanned] of await Promise.all(pairs)) expect(read).toEqual(scanned);
+    reads += pairs.length;
+    await group.install([]);
+    expect(group.budget.bytes).toBe(0);
+  });
+  await fc.assert(property, { seed: 1, numRuns: 80, endOnFailure: true });
+  expect(unscanned / reads).toBeGreaterThan(0.3);
+});
+
+describe('a range that has been listed twice', () => {
+  test.each([false, true])('needs no scan, and shows later writes (reverse: %s)', async (reverse) => {
+    const group = await groupWith(['a/1', 'b/1', 'b/2', 'c/1']);
+    const range = { ...between('b/', 'b0'), reverse };
+    await group.warm(range);
+    group.put(['b/3']);
+    group.delete(['b/1']);
+    await group.flush();
+    expect(await group.scans(range)).toBe(false);
+    expect(keysOf(await group.read(range)).sort()).toEqual(['b/2', 'b/3']);
+  });
+
+  test('is listed by folders without a scan', async () => {
+    const group = await groupWith([...numbered('a/', 100), 'b', ...numbered('c/', 100)]);
+    const range = { folding: { delimiter: bytes('/'), prefixBytes: 0 } };
+    await group.warm(range);
+    expect(await group.scans(range)).toBe(false);
+    expect(keysOf(await group.read(range))).toEqual(['a/0000', 'b', 'c/0000']);
+  });
+
+  test('reads nothing at all if it is empty', async () => {
+    const group = await groupWith(['a', 'c']);
+    await group.warm(between('b', 'bb'));
+    const gets = vi.spyOn(group.database, 'get');
+    expect(await group.scans(between('b', 'bb'))).toBe(false);
+    expect(gets).not.toHaveBeenCalled();
+  });
+
+  test('reports a key that the database has lost', async () => {
+    const group = await groupWith(['a', 'b']);
+    await group.warm();
+    const batch = group.database.batch();
+    batch.delete(valueKey(p1, 0, bytes('a')));
+    await batch.write();
+    await expect(group.read()).rejects.toThrow(/a read found the key absent/);
+  });
+
+  test.each([
+    ['many keys', 200, 1, 64],
+    ['large values', 4, 100_000, 2],
+  ])('leaves %s to a scan, which does not block the event loop', async (_, count, valueBytes, getsMax) => {
+    const group = new Group();
+    await group.warm();
+    group.put(numbered('k', count), { value: 'v'.repeat(valueBytes) });
+    await group.flush();
+    const gets = vi.spyOn(group.database, 'get');
+    expect(keysOf(await group.read())).toEqual(numbered('k', count));
+    expect(gets).toHaveBeenCalledTimes(getsMax);
+  });
+});
+
+describe('the memory of the index', () => {
+  test('is not used by writes, or by a single listing', async () => {
+    const group = await groupWith(numbered('k', 10));
+    await group.read();
+    expect(group.budget.bytes).toBe(0);
+  });
+
+  test('is released when writes outgrow a listed range', async () => {
+    const group = new Group();
+    await group.warm();
+    group.put(numbered('k', 512));
+    expect(group.budget.bytes).toBeGreaterThan(512 * 5);
+    group.put(['l']);
+    expect(group.budget.bytes).toBe(0);
+  });
+
+  test.each([false, true])('covers a long range part by part (reverse: %s)', async (reverse) => {
+    const keys = numbered('k', 600);
+    const group = await groupWith(keys);
+    const tenAt = (at: number) => ({ ...between(keys[at]!, `${keys[at + 9]}\0`), reverse });
+    const starts = Array.from({ length: 60 }, (_, part) => 10 * (reverse ? 59 - part : part));
+    for (const at of starts) await group.warm(tenAt(at));
+    // Two misses and a load for each of three spans.
+    expect(group.scanned).toHaveBeenCalledTimes(3 * 3);
+    for (const at of starts) expect(keysOf(await group.read(tenAt(at))).sort()).toEqual(keys.slice(at, at + 10));
+  });
+});
