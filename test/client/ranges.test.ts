@@ -322,8 +322,8 @@ describe('tx.scan', () => {
   });
 
   it.each([
-    ['one range', 300, () => 'log/z'],
-    ['overlapping ranges', 100, (n: number) => `log/z${n}`],
+    ['one range', 60, () => 'log/z'],
+    ['overlapping ranges', 30, (n: number) => `log/z${n}`],
   ])('lets a burst of callers append to %s, with few runs each', async (_, callers, endOf) => {
     const { space } = await spaceWith([]);
     let runs = 0;

@@ -33,6 +33,11 @@ const backOffMsMax = 1000;
 const requestMsMin = 1000;
 const slackMsMax = 250;
 const keysShownMax = 5;
+/**
+ * On a range, the waits for this many turns are free. Its queue can take minutes, and a call that loses its turn to
+ * another client joins it again at the end.
+ */
+const rangeTurns = 16;
 
 export class ConflictRetries {
   readonly #options: ConflictRetriesOptions;
@@ -40,7 +45,7 @@ export class ConflictRetries {
   readonly #totalMs: number;
   #deadlineAtMs: number;
   #conflicts = 0;
-  #hadTurn = false;
+  #turns = 0;
   /** The conflict to report at the deadline. Undefined until the call has met another writer. */
   #obstacle: Omit<Conflict, 'read'> | undefined;
   #shortestAttemptMs = Infinity;
@@ -180,7 +185,7 @@ export class ConflictRetries {
     const isLate = this.#spareMs() <= 0 && limits.signal?.aborted !== true;
     if (ticket !== undefined && (isLate || ticket.state === 'waiting')) turns.leave(ticket);
     if (isLate) throw this.#outOfTime();
-    this.#hadTurn ||= ticket?.state !== 'ended';
+    if (ticket?.state !== 'ended') this.#turns += 1;
     this.#attemptAtMs = performance.now();
   }
 
@@ -201,7 +206,7 @@ export class ConflictRetries {
     let attemptMs = this.#conflicts === 0 ? 0 : this.#shortestAttemptMs;
     for (const queue of this.#ticket?.queues ?? []) {
       attemptMs = Math.max(attemptMs, queue.attemptMs);
-      if (this.#options.timeoutMs !== undefined || this.#hadTurn) continue;
+      if (this.#options.timeoutMs !== undefined || this.#turns >= (isRangeName(queue.name) ? rangeTurns : 1)) continue;
       this.#deadlineAtMs = Math.max(this.#deadlineAtMs, queue.succeededAtMs + this.#totalMs);
     }
     const neededMs = Math.min(this.#totalMs / 2, 1.5 * attemptMs + Math.min(this.#totalMs / 10, slackMsMax));
