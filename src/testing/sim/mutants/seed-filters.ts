@@ -122,9 +122,9 @@ const filters: Partial<Record<SeededBug, readonly Filter[]>> = {
   'validate-before-prepare': [transactional, fewFaults, longLogs],
   'validate-past-lock': [transactional, fewFaults, longLogs],
   'stale-term-stamp': [
-    ({ nodes, data }) => nodes === 3 && data.scanEveryMs > 0,
-    severalPartitions,
+    quiesces,
     often('isolate silent leader'),
+    ({ partitions, backedUp, data }) => partitions > 2 && !backedUp && data.timed === 0 && data.scanEveryMs > 0,
   ],
   'overlapping-collections': [transactional, fewFaults],
   'absent-unchecked': [transactional, fewFaults],

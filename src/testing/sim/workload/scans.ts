@@ -138,7 +138,11 @@ async function readPages(
   }
 }
 
-function readOf(key: string, item: ScanItem | undefined, interval: Pick<Operation, 'call' | 'return'>): Operation {
+export function readOf(
+  key: string,
+  item: Pick<ScanItem, 'record' | 'logTime'> | undefined,
+  interval: Pick<Operation, 'call' | 'return'>,
+): Operation {
   const read = { process: 'scan', op: 'get', key, input: null, outcome: 'ok', ...interval } as const;
   if (item === undefined) return { ...read, output: null };
   const { value, revision, expiresAt } = item.record;

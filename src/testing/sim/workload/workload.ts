@@ -14,6 +14,7 @@ import { Requests, type ClientRequest, type ClientBatch } from './requests.ts';
 import { Counters } from './counters.ts';
 import { PrefixDeletes } from './prefix-deletes.ts';
 import { Scans } from './scans.ts';
+import { SharedGets } from './shared-gets.ts';
 import type { Scheduler } from '../world/scheduler.ts';
 import type { SimNode } from '../world/sim-node.ts';
 import { drawFocus, focusesForIsolatedLeader, type Focus } from './focus.ts';
@@ -44,6 +45,8 @@ const renewShare = 0.5;
 const renewBeforeMs = 10;
 const renewAfterMs = 60;
 const scansPerPrefixDelete = 4;
+/** Often enough to fall into the short time in which clients read from an isolated leader. */
+const sharedGetEveryMs = 300;
 
 export class Workload {
   readonly operations: Operation[] = [];
@@ -54,6 +57,7 @@ export class Workload {
   readonly #coldKeys: readonly string[];
   readonly #requests: Requests;
   readonly #scans: Scans;
+  readonly #sharedGets: SharedGets;
   readonly #prefixDeletes: PrefixDeletes;
   readonly #counters: Counters;
   #stopped = false;
@@ -69,13 +73,18 @@ export class Workload {
     const { random, swarm, map } = options;
     const keys = [...this.#hotKeys, ...this.#coldKeys];
     this.#requests = new Requests(random, swarm, map, keys);
-    this.#scans = new Scans({
+    const readers = {
       ...options,
       keys: this.#hotKeys,
-      everyMs: swarm.data.scanEveryMs,
       timeoutMs: swarm.requestTimeoutMs,
       now: () => this.#now(),
-      done: (operations) => this.operations.push(...operations),
+      done: (operations: readonly Operation[]) => this.operations.push(...operations),
+    };
+    this.#scans = new Scans({ ...readers, everyMs: swarm.data.scanEveryMs });
+    this.#sharedGets = new SharedGets({
+      ...readers,
+      everyMs: swarm.data.scanEveryMs === 0 ? 0 : sharedGetEveryMs,
+      focus: () => this.#currentFocus(),
     });
     this.#counters = new Counters({ ...options, timeoutMs: swarm.requestTimeoutMs });
     this.#prefixDeletes = new PrefixDeletes({
@@ -98,6 +107,7 @@ export class Workload {
     const { swarm } = this.#options;
     for (let client = 1; client <= swarm.clients; client += 1) this.#think(client);
     this.#scans.start();
+    this.#sharedGets.start();
     this.#prefixDeletes.start();
     this.#counters.start();
   }
@@ -105,6 +115,7 @@ export class Workload {
   /** No client begins another operation. */
   stop(): void {
     this.#scans.stop();
+    this.#sharedGets.stop();
     this.#prefixDeletes.stop();
     this.#counters.stop();
     this.#stopped = true;
