@@ -246,7 +246,7 @@ describe('tx.scan', () => {
       if (how === 'throws') throw new Error(seen.at(-1));
       return seen.at(-1);
     });
-    expect(await result.catch((error: Error) => error.message)).toBe('new new');
+    expect(await result.catch((error: unknown) => (error as Error).message)).toBe('new new');
     expect(seen).toEqual(['k new', 'new new']);
   });
 
