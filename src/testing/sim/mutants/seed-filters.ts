@@ -113,6 +113,7 @@ const filters: Partial<Record<SeededBug, readonly Filter[]>> = {
   'grant-unchecked': [leased, fewFaults],
   'abort-alone': [transactional, fewFaults],
   'decide-without-record': [transactional, fewFaults],
+  'late-commit': [transactional, fewFaults],
   'forget-early': [transactional, fewFaults],
   'read-past-lock': [transactional, fewFaults],
   'scan-past-lock': [transactional, fewFaults],
