@@ -23,6 +23,8 @@ export interface PageRequest {
   readonly cursor: string | undefined;
   /** Otherwise the page has a mark. */
   readonly snapshot: boolean;
+  /** The clients have stopped, and the store should add no difficulty of its own. */
+  readonly isFinal?: boolean;
 }
 
 export interface RangePage {
@@ -84,6 +86,8 @@ export class RangeClients {
   /** Transactions whose ranges held, and snapshot pages. */
   readonly counts = { commits: 0, snapshots: 0 };
   readonly #options: RangeClientsOptions;
+  /** The families that still need their final read. */
+  readonly #unread = new Set(families);
   #violation: string | undefined;
   /** When the token was first known to exist. */
   #tokenSince = Infinity;
@@ -108,7 +112,10 @@ export class RangeClients {
   async readBack(): Promise<boolean> {
     // A cluster below feature level 3 serves none of these requests.
     if (this.counts.commits === 0) return true;
-    for (const family of families) if (!(await this.#snapshot('last', family, family))) return false;
+    for (const family of this.#unread) {
+      if (!(await this.#snapshot('last', family, family))) return false;
+      this.#unread.delete(family);
+    }
     return true;
   }
 
@@ -213,7 +220,8 @@ export class RangeClients {
     const { store } = this.#options;
     const call = store.now();
     const reverse = this.#chance(0.3);
-    const page = await store.page({ prefix, limit: snapshotLimit, reverse, cursor: undefined, snapshot: true });
+    const request = { prefix, limit: snapshotLimit, reverse, cursor: undefined, snapshot: true };
+    const page = await store.page({ ...request, isFinal: this.#stopped });
     if (page === undefined) return false;
     this.counts.snapshots += 1;
     if (page.cursor !== undefined) return true;

@@ -43,15 +43,15 @@ export function rangeClients(options: TransactionWorkloadOptions): RangeClients 
 
 async function readPage(options: TransactionWorkloadOptions, request: PageRequest): Promise<RangePage | undefined> {
   const { random, nodes, trace } = options;
-  const { prefix, reverse, cursor, limit, snapshot } = request;
+  const { prefix, reverse, cursor, limit, snapshot, isFinal = false } = request;
   const whole = prefixQuery(Buffer.from(prefix), reverse);
   const query = cursor === undefined ? whole : resumeScan(whole, cursor);
   if ('type' in query) throw new Violation('transactions', `a cursor of ${prefix} was refused: ${query.detail}`);
   const page = await call(options, {
     node: pickReady(random, nodes),
     // A partition is often read several times for one page.
-    limits: random.chance(0.5) ? { scanPieceKeysMax: 2 } : {},
-    ...delayOfOne(random, snapshot ? ['range', 'unchanged'] : []),
+    limits: !isFinal && random.chance(0.5) ? { scanPieceKeysMax: 2 } : {},
+    ...delayOfOne(random, snapshot && !isFinal ? ['range', 'unchanged'] : []),
     waitMs: 2 * timeoutMs,
     run: (kv, memory) => kv.scanPage({ query, limit, snapshot, marked: true }, clientContext(timeoutMs), memory),
   });
