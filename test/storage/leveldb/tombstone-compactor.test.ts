@@ -98,10 +98,19 @@ describe('a compaction', () => {
     };
     const database = compactor.observing({
       batch: () => ({ put: () => undefined, write: () => Promise.resolve() }),
+      scanChunks,
       snapshot: () => ({ scanChunks, close: () => Promise.resolve() }),
     } as unknown as StateDatabase);
     return { clock, compacted, load, database };
   }
+
+  test.each([true, false])('follows a scan without a snapshot only if it is a listing: %s', async (isListing) => {
+    const { clock, compacted, database } = start(1024 * 1024);
+    for await (const chunk of database.scanChunks({ from: key('a'), to: key('c'), isListing }))
+      expect(chunk).toEqual([]);
+    await clock.advance(60_000);
+    expect(compacted.length > 0).toBe(isListing);
+  });
 
   test('needs more than a slow scan', async () => {
     const { clock, compacted, database } = start(1000);
