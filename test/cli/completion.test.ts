@@ -66,5 +66,13 @@ it('works in bash, and never evaluates the line', async () => {
   ];
   const env = { PATH: directory + delimiter + process.env['PATH']!, NODE: process.execPath, PROGRAM: built };
   const { stdout } = await promisify(execFile)('bash', ['-c', script, 'bash', ...lines], { env, cwd: directory });
-  expect(stdout.split('\n')).toEqual(['status finalize help', 'drain', 'consul', '', '--keep-ttl', 'flotilla', '']);
+  expect(stdout.split('\n')).toEqual([
+    'status finalize help',
+    'drain',
+    'consul',
+    '',
+    '--keep-ttl --keep-lease',
+    'flotilla',
+    '',
+  ]);
 });
