@@ -40,6 +40,7 @@ function startUser(store: Store, name: string) {
       const listed = [];
       for await (const { key } of store.scan(`leased/${name}/${user.rounds}/`)) listed.push(key);
       expect(listed).toEqual(keys);
+      if (name === 'current') expect(await store.count(`leased/${name}/${user.rounds}/`)).toBe(keys.length);
       await lease.revoke();
     }
   };
