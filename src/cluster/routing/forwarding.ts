@@ -45,7 +45,7 @@ export function forwardRpc(map: Pick<PartitionMap, 'partitionOf'>): Rpc<Forwarde
 export function encodeForward(forwarded: ForwardedRequest): Fields {
   const { request } = forwarded;
   const fields = encodeRequest(forwarded);
-  return 'failOnStall' in request && request.failOnStall === true ? { ...fields, failOnStall: true } : fields;
+  return 'failOnStall' in request && request.failOnStall === true ? { failOnStall: true, ...fields } : fields;
 }
 
 function encodeRequest({ request, hops, remainingMs }: ForwardedRequest): Fields {
@@ -78,7 +78,7 @@ function decodeForward(payload: unknown, partitionOf: (key: Uint8Array) => Parti
   if (request === undefined) return undefined;
   const { type } = request;
   const canFail = type === 'read' || type === 'range' || type === 'write' || type === 'collect';
-  return { request: canFail && failOnStall === true ? { ...request, failOnStall } : request, hops, remainingMs };
+  return { request: canFail && failOnStall === true ? { failOnStall, ...request } : request, hops, remainingMs };
 }
 
 /**
@@ -108,7 +108,7 @@ function decodeKeyless(payload: Fields, partitionOf: (key: Uint8Array) => Partit
   }
   if (type === 'collect') {
     const query = decodeCollect(payload, (key) => partitionOf(key) === partition);
-    return query && { ...query, partition };
+    return query && { partition, ...query };
   }
   if (type === 'leases') {
     const query = decodeLeaseQuery(payload.query);
@@ -328,7 +328,7 @@ function decodeDone({ origin, result, logTime, replayed, collected }: Fields): K
   if (!isCount(logTime) || typeof replayed !== 'boolean') return undefined;
   const done = { type: 'done', origin: from, result: decoded, logTime, replayed } as const;
   const observation = collected === undefined ? undefined : decodeCollected(collected);
-  return observation === undefined ? done : { ...done, collected: observation };
+  return observation === undefined ? done : { collected: observation, ...done };
 }
 
 function decodeBytes(bytes: unknown): CommandResult | undefined {

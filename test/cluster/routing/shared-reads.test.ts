@@ -62,8 +62,8 @@ class World {
     const request = async (to: NodeId, kind: string, payload: unknown): Promise<unknown> => {
       this.asked.push(to);
       const serving = this.servers.get(to)!.onRequest(nodeId, kind, overTheWire(payload), 'main');
-      const response = await serving.catch((error: Error) => {
-        throw requestFailure({ sent: true, reason: error.message });
+      const response = await serving.catch((error: unknown) => {
+        throw requestFailure({ sent: true, reason: (error as Error).message });
       });
       this.responseBytes.push(encode(response).length);
       return overTheWire(response);

@@ -7,7 +7,7 @@ import { keyIn, lead, n, started, twoLeaders, write } from './backup-world.ts';
 import { costOf, list, readPastDeposedLeader, warmUp } from './read-world.ts';
 import { Nodes, type NodesOptions } from './world.ts';
 
-const digits = [...'0123456789'];
+const digits = Array.from({ length: 10 }, (_, digit) => String(digit));
 
 async function withTenKeys(options: NodesOptions): Promise<Nodes> {
   const nodes = await Nodes.start(options);

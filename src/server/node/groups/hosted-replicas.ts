@@ -297,7 +297,7 @@ export class HostedReplicas implements RoutedReplicas, StampedReplicas, LocalLea
         if (result.type === 'wrong_epoch') return { type: 'not_leader', partition, hint: undefined };
         if (result.type === 'restoring') return { type: 'restoring', partition };
         const done = { type: 'done', origin: this.#origin(replica, term), result, logTime, replayed } as const;
-        return collected === undefined ? done : { ...done, collected };
+        return collected === undefined ? done : { collected, ...done };
       }
       case 'not_leader':
         return { type: 'not_leader', partition, hint: replica.leader() };

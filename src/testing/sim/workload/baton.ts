@@ -56,7 +56,10 @@ export class BatonClients {
   }
 
   async #keepReading(): Promise<void> {
-    for (let reads = 0; reads < readsPerBurstMax && this.#isPassing; reads += 1) await this.#read();
+    for (let reads = 0; reads < readsPerBurstMax; reads += 1) {
+      if (!this.#isPassing) return;
+      await this.#read();
+    }
   }
 
   async #read(): Promise<void> {
