@@ -172,7 +172,7 @@ describe('JSON values', () => {
     const entries = [
       await store.get('json/1'),
       ...(await store.getMany(['json/1', 'json/1'])),
-      batched?.type === 'get' ? batched.entry : undefined,
+      batched.type === 'get' ? batched.entry : undefined,
       ...(await all(store.scan('json/'))),
       event?.type === 'put' ? event : undefined,
     ];

@@ -134,8 +134,8 @@ describe('many keys', () => {
       { type: 'delete', deleted: false },
       { type: 'get', entry: undefined },
     ]);
-    const put = results[0]!;
-    const failed = results[4]!;
+    const put = results[0];
+    const failed = results[4];
     expect(put.type === 'put' && failed.type === 'failed' && failed.error.etag === put.etag).toBe(true);
   });
 });
