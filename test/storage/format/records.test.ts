@@ -428,6 +428,7 @@ test('the checksums have these fixed values', () => {
       "fd56384e",
       "34fd43ed",
       "e99e5432",
+      "f7576481",
       "700d8c82",
       "df6c7e80",
       "d01f3fdf",
