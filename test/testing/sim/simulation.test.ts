@@ -18,6 +18,8 @@ const program = fileURLToPath(new URL('../../../dist/main.js', import.meta.url))
 function flotilla(...words: readonly string[]): { readonly status: number | null; readonly output: string } {
   const { status, stdout, stderr, signal } = spawnSync(process.execPath, [program, ...words], {
     encoding: 'utf8',
+    // A trace can exceed the default of 1 MiB.
+    maxBuffer: Infinity,
     timeout: programMsMax,
     killSignal: 'SIGKILL',
   });
