@@ -1,4 +1,4 @@
-/** Entry point of `npm run bench`. docs/benchmarks.md explains the method and the results. */
+/** Entry point of `npm run bench`. docs/reference/benchmarks.md explains the method and the results. */
 import { readFileSync } from 'node:fs';
 import { constants } from 'node:os';
 

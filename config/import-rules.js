@@ -1,6 +1,6 @@
 /**
- * What each part of `src/` may import, and the lint rule that enforces it. `docs/contributing.md` gives the reasons.
- * An import must pass both tables: the layers, and the finer rules of the modules.
+ * What each part of `src/` may import, and the lint rule that enforces it. `docs/internals/contributing.md` gives the
+ * reasons. An import must pass both tables: the layers, and the finer rules of the modules.
  */
 
 /** From the bottom up. A folder imports only itself and the folders of lower layers. */

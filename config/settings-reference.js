@@ -1,11 +1,11 @@
 /**
- * Regenerates the tables in docs/configuration.md (`npm run docs`) from the declarations in src/config/. The text above
- * the marker is edited in the page itself.
+ * Regenerates the tables in docs/reference/configuration.md (`npm run docs`) from the declarations in src/config/. The
+ * text above the marker is edited in the page itself.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 
-export const pageFile = new URL('../docs/configuration.md', import.meta.url);
+export const pageFile = new URL('../docs/reference/configuration.md', import.meta.url);
 const marker = '<!-- The rest of this page is generated from src/config/ by `npm run docs`. -->';
 
 /** The public settings that describe the node and its cluster. The other public settings are for tuning. */
@@ -23,7 +23,7 @@ const units = {
  * @returns {string}
  */
 export function renderPage({ page, configSchema, configKeys }) {
-  if (!page.includes(marker)) throw new Error(`docs/configuration.md must contain the line ${marker}`);
+  if (!page.includes(marker)) throw new Error(`docs/reference/configuration.md must contain the line ${marker}`);
   const publicSettings = [...configKeys].filter(([, setting]) => setting.public);
   const internalSettings = [...configKeys].filter(([, setting]) => !setting.public);
   const sectionOf = ([path]) => path.split('.')[0];

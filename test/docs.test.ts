@@ -53,11 +53,11 @@ test('errors.md lists every server code with its status, outcome and retryabilit
     ([code, { status, outcome, retryable }]) =>
       `\`${code}\` | ${status} | \`${outcome}\` | ${retryable ? 'yes' : 'no'}`,
   );
-  expect(captures(read('docs/errors.md'), /^\| (\S+ \| \d+ \| \S+ \| \w+)/gm).sort()).toEqual(rows.sort());
+  expect(captures(read('docs/reference/errors.md'), /^\| (\S+ \| \d+ \| \S+ \| \w+)/gm).sort()).toEqual(rows.sort());
 });
 
 test('errors.md lists every client code', () => {
-  const [, section] = read('docs/errors.md').split('## Client codes');
+  const [, section] = read('docs/reference/errors.md').split('## Client codes');
   const codes = captures(read('src/client/flotilla-error.ts'), /^ +\| '(\w+)'/gm);
   expect(captures(section!, /^\| `(\w+)`/gm).sort()).toEqual(codes.sort());
 });
@@ -66,12 +66,14 @@ test('monitoring.md lists every metric', async () => {
   const metrics = new Metrics(defaults.metrics);
   onTestFinished(() => metrics.close());
   const names = captures((await metrics.scrape()).text, /^# TYPE (\w+)/gm);
-  expect(captures(read('docs/monitoring.md'), /^\| `(\w+)`/gm).sort()).toEqual(names.sort());
+  expect(captures(read('docs/operations/monitoring.md'), /^\| `(\w+)`/gm).sort()).toEqual(names.sort());
 });
 
 test('command-line.md lists every command', () => {
   const names = commandNames(buildProgram(() => Promise.resolve()));
-  expect(captures(read('docs/command-line.md'), /^\| `(flotilla(?: [a-z-]+)+)/gm).sort()).toEqual(names.sort());
+  expect(captures(read('docs/reference/command-line.md'), /^\| `(flotilla(?: [a-z-]+)+)/gm).sort()).toEqual(
+    names.sort(),
+  );
 });
 
 function commandNames(command: Command): string[] {

@@ -1,4 +1,4 @@
-/** Puts to etcd over gRPC with its own load generator, `benchmark`. docs/benchmarks.md says how to build it. */
+/** Puts to etcd over gRPC with its own load generator, `benchmark`. docs/reference/benchmarks.md says how to build it. */
 import { spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { spawnTied } from './processes.js';

@@ -1,6 +1,6 @@
 /**
  * The functions that declare settings. A declaration is the only source of a setting's type, default, validation and
- * entry in docs/configuration.md. The function gives the type and unit.
+ * entry in docs/reference/configuration.md. The function gives the type and unit.
  */
 
 export const KiB = 1024;

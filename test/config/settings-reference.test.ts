@@ -1,4 +1,4 @@
-/** docs/configuration.md matches the source. */
+/** docs/reference/configuration.md matches the source. */
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

@@ -105,8 +105,8 @@ it("opens a single server's directory under its own names, and raises an older f
   expect(await store.status()).toMatchObject({ name: 'shop', nodes: [{ nodeId: 'solo' }] });
 });
 
-it('the examples in docs/embedded.md work', async () => {
-  const page = readFileSync(join(root, 'docs/embedded.md'), 'utf8');
+it('the examples in docs/guides/embedded.md work', async () => {
+  const page = readFileSync(join(root, 'docs/guides/embedded.md'), 'utf8');
   const terminal = ManualTerminal.withoutCluster();
   onTestFinished(() => terminal.close());
   // The programs write the directory that the commands serve.

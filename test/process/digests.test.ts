@@ -121,7 +121,7 @@ async function tamper(change: (state: State, stored: Buffer) => Promise<void>): 
   await victim.restart();
 }
 
-/** One of the values in area 0 of the partition (docs/storage-format.md). */
+/** One of the values in area 0 of the partition (docs/internals/storage-format.md). */
 async function tamperStopped(
   node: TestNode,
   partition: number,

@@ -1,4 +1,4 @@
-/** The procedures of docs/authentication.md, as they are written and one after the other, on real processes. */
+/** The procedures of docs/operations/authentication.md, as they are written and one after the other, on real processes. */
 import { mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
@@ -7,7 +7,7 @@ import { connect } from '../../src/client/connect.ts';
 import { startCluster, type SecureTestCluster } from '../../src/testing/cluster.ts';
 import { ManualPage, PageShell } from './support/page-shell.ts';
 
-const page = new ManualPage('docs/authentication.md');
+const page = new ManualPage('docs/operations/authentication.md');
 const patience = { timeout: 60_000, interval: 50 };
 const settings: Record<string, string> = { FLOTILLA_AUTH_REQUIRED: 'false' };
 let cluster: SecureTestCluster;

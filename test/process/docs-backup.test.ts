@@ -1,4 +1,4 @@
-/** The procedures of docs/backup.md and the shipped nightly jobs, as they are written, on real processes. */
+/** The procedures of docs/operations/backup.md and the shipped nightly jobs, as they are written, on real processes. */
 import { copyFileSync, mkdirSync, readdirSync, readFileSync, symlinkSync, utimesSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -16,7 +16,7 @@ interface Job {
   environment(directory: string): Record<string, string>;
 }
 
-const page = new ManualPage('docs/backup.md');
+const page = new ManualPage('docs/operations/backup.md');
 const config = fileURLToPath(new URL('../../config', import.meta.url));
 const deployFile = (name: string): string => readFileSync(join(config, 'deploy', name), 'utf8');
 const installCommands = (text: string): string => text.match(/(?<=^# {3}).*/gm)!.join('\n');

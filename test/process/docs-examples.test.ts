@@ -11,21 +11,21 @@ afterAll(() => terminal.close());
 
 test.each([
   ['README.md', 4],
-  ['docs/http-api.md', 36],
-  ['docs/adapters.md', 2],
-  ['docs/errors.md', 1],
-  ['docs/command-line.md', 12],
-  ['docs/migration.md', 4],
-  ['docs/monitoring.md', 3],
-  ['docs/client.md', 11],
-  ['docs/backup.md', 5],
+  ['docs/reference/http-api.md', 36],
+  ['docs/guides/adapters.md', 2],
+  ['docs/reference/errors.md', 1],
+  ['docs/reference/command-line.md', 12],
+  ['docs/guides/migration.md', 4],
+  ['docs/operations/monitoring.md', 3],
+  ['docs/guides/client.md', 11],
+  ['docs/operations/backup.md', 5],
 ])('the examples in %s work', async (page, examplesMin) => {
   const markdown = readFileSync(new URL(`../../${page}`, import.meta.url), 'utf8');
   expect(await terminal.runExamples(markdown)).toBeGreaterThanOrEqual(examplesMin);
 });
 
 test('each recipe is a complete program', async () => {
-  const recipes = readFileSync(new URL('../../docs/recipes.md', import.meta.url), 'utf8').split(/^## /m);
+  const recipes = readFileSync(new URL('../../docs/guides/recipes.md', import.meta.url), 'utf8').split(/^## /m);
   let examples = 0;
   for (const recipe of recipes) examples += await terminal.runExamples(recipe);
   expect(examples).toBeGreaterThanOrEqual(6);

@@ -1,9 +1,9 @@
-/** The examples in docs/operations.md. They change the membership, so each test has its own cluster. */
+/** The examples in docs/operations/cluster.md. They change the membership, so each test has its own cluster. */
 import { readFileSync } from 'node:fs';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { ManualTerminal } from './support/manual-terminal.ts';
 
-const page = readFileSync(new URL('../../docs/operations.md', import.meta.url), 'utf8');
+const page = readFileSync(new URL('../../docs/operations/cluster.md', import.meta.url), 'utf8');
 const [routine = '', recovery = ''] = page.split('\n## Recover from a lost majority\n');
 
 let terminal: ManualTerminal;

@@ -1,6 +1,7 @@
 /**
- * Follows docs/security.md and docs/tls.md on real nodes. The machine 10.0.0.N of the pages is the address 127.0.0.N and
- * a directory, to which a stand-in for scp copies. `tls-migration.test.ts` follows "Move a running cluster to TLS".
+ * Follows docs/operations/security.md and docs/operations/tls.md on real nodes. The machine 10.0.0.N of the pages is
+ * the address 127.0.0.N and a directory, to which a stand-in for scp copies. `tls-migration.test.ts` follows "Move a
+ * running cluster to TLS".
  */
 import { spawnSync } from 'node:child_process';
 import { X509Certificate } from 'node:crypto';
@@ -14,7 +15,7 @@ import type { StoreStatus } from '../../src/client/connect.ts';
 import { freePortBlock } from '../../src/testing/ports.ts';
 import { ManualPage, PageShell, type Background } from './support/page-shell.ts';
 
-const [security, tls] = [new ManualPage('docs/security.md'), new ManualPage('docs/tls.md')];
+const [security, tls] = [new ManualPage('docs/operations/security.md'), new ManualPage('docs/operations/tls.md')];
 const hasOpenssl = /^OpenSSL [3-9]/.test(String(spawnSync('openssl', ['version']).stdout));
 const patiently = { timeout: 60_000, interval: 250 };
 const scp = `

@@ -1,4 +1,4 @@
-/** Follows the migrations in docs/tls.md and docs/authentication.md, under load. */
+/** Follows the migrations in docs/operations/tls.md and docs/operations/authentication.md, under load. */
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
@@ -12,7 +12,7 @@ import { ManualPage } from './support/page-shell.ts';
 const writers = 4;
 /** The rows of the page's table of passes. */
 const passes = Array.from(
-  new ManualPage('docs/tls.md').markdown.matchAll(/^\| \d \| `(\w+)` \| `(\w+)` \|/gm),
+  new ManualPage('docs/operations/tls.md').markdown.matchAll(/^\| \d \| `(\w+)` \| `(\w+)` \|/gm),
   ([, peer, http]) => ({ peer, http }),
 );
 

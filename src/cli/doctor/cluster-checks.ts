@@ -79,7 +79,7 @@ export const redundancy: Check = ({ status: { nodes, partitions, replication } }
       leaderless !== undefined &&
         fail(
           [`no leader in ${leaderless}`, ...missingNodes(partitions)].join('; '),
-          `Bring back a majority of their nodes. If they are lost, see docs/forced-recovery.md. ${listReplicas}`,
+          `Bring back a majority of their nodes. If they are lost, see docs/internals/forced-recovery.md. ${listReplicas}`,
         ),
       restoring !== undefined &&
         fail(`an unfinished restore has closed ${restoring}`, 'Let it finish, or run "flotilla restore" again.'),

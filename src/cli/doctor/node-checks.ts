@@ -48,7 +48,10 @@ function checkNodes<Figure>(stats: readonly NodeStats[] | FlotillaError, rule: N
 
 export const certificates: Check = ({ status, stats, nowMs }) => {
   const exposed = status.nodes.filter(({ http }) => !usesTls(http) && !isLoopback(http)).map(({ nodeId }) => nodeId);
-  const plaintext = warn(`no TLS on ${exposed.join(', ')}`, 'Traffic can be read and altered. See docs/tls.md.');
+  const plaintext = warn(
+    `no TLS on ${exposed.join(', ')}`,
+    'Traffic can be read and altered. See docs/operations/tls.md.',
+  );
   const hasCertificates = !(stats instanceof FlotillaError) && stats.some((node) => node.certificate !== undefined);
   if (!hasCertificates && !status.nodes.some(({ http }) => usesTls(http))) {
     return [exposed.length > 0 ? plaintext : ok('no TLS, and all addresses are loopback')];

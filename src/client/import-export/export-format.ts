@@ -1,5 +1,5 @@
 /**
- * Writes the export format, version 1, which `docs/migration.md` describes. It is JSON Lines in UTF-8:
+ * Writes the export format, version 1, which `docs/guides/migration.md` describes. It is JSON Lines in UTF-8:
  *
  *     {"format":"flotilla-export","version":1}
  *     {"key":…,"value":…,"contentType":…,"ttlMs":…}      one line per key, in key order

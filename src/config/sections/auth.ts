@@ -7,7 +7,7 @@ const sha256: Format = {
   check: { type: 'string', pattern: '^[0-9A-Fa-f]{64}$' },
 };
 
-export const auth = section('Tokens and roles. See [Authentication](authentication.md).', {
+export const auth = section('Tokens and roles. See [Authentication](../operations/authentication.md).', {
   required: boolean({
     default: false,
     public: true,

@@ -1,6 +1,6 @@
 /**
  * The wire format of Raft messages. It has its own codec because they are nearly all of the traffic. A Raft frame's
- * payload is a sequence of messages, with entry bodies unchanged. docs/peer-protocol.md has the layouts.
+ * payload is a sequence of messages, with entry bodies unchanged. docs/internals/peer-protocol.md has the layouts.
  */
 import { assert, unreachable } from '../../base/assert.ts';
 import { writeBytes, writeU32, writeU64 } from '../../base/bytes.ts';

@@ -1,5 +1,5 @@
 /**
- * The framing of all connections between nodes. docs/peer-protocol.md has every layout.
+ * The framing of all connections between nodes. docs/internals/peer-protocol.md has every layout.
  *
  *     u32 length | u32 crc32 of the next `length` bytes | u8 type | payload (length - 1 bytes)
  */

@@ -1,4 +1,4 @@
-/** Decides whether and how one partition is recovered. Pure; docs/forced-recovery.md has the safety argument. */
+/** Decides whether and how one partition is recovered. Pure; docs/internals/forced-recovery.md has the safety argument. */
 import { compareText } from '../../cluster/placement/ring.ts';
 import type { PartitionDescriptor } from '../../cluster/map/descriptors.ts';
 import { isQuorum } from '../../core/raft/quorum.ts';

@@ -6,7 +6,7 @@ import { describe, expect, it } from 'vitest';
 import { openCertificates, temporaryDirectory } from './pki.ts';
 
 const hasOpenssl = /^OpenSSL [3-9]/.test(String(spawnSync('openssl', ['version']).stdout));
-const manual = readFileSync(new URL('../../../docs/tls.md', import.meta.url), 'utf8');
+const manual = readFileSync(new URL('../../../docs/operations/tls.md', import.meta.url), 'utf8');
 const documented = /```sh\n(openssl .*?)```/s.exec(manual)?.[1] ?? 'false';
 
 const signKey = (issuer: string, subject = '/CN=n1'): string => `

@@ -22,7 +22,7 @@ export class ManualPage {
   readonly #blocks: Block[] = [];
   readonly #used = new Set<Block>();
 
-  /** `path` is relative to the repository, like `docs/tls.md`. */
+  /** `path` is relative to the repository, like `docs/operations/tls.md`. */
   constructor(path: string) {
     this.markdown = readFileSync(new URL(`../../../${path}`, import.meta.url), 'utf8');
     let heading = '';

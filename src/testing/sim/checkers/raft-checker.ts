@@ -15,7 +15,7 @@
  * - `applied in order`: between restarts, each index is applied once, and only a snapshot skips any.
  * - `applied uncommitted`, `commit quorum` (5.3, 5.4.2, 6): an entry is committed only if a quorum of the leader's
  *   configuration durably holds it, and it or a later one is of the leader's term.
- * - `commit index`: a leader's never decreases, and a heartbeat's is durable at its receiver (docs/raft.md).
+ * - `commit index`: a leader's never decreases, and a heartbeat's is durable at its receiver (docs/internals/raft.md).
  * - `freshness`: heartbeats and command timestamps correctly bound what was committed by a given log time
  *   (cluster/replica/read/freshness.ts).
  * - `durable term and vote`, `durable log` (figure 2): writes that were reported durable survive every crash.

@@ -1,6 +1,6 @@
 /**
  * A simulated node's disk, which persists across restarts. It reproduces LevelDB's measured failure modes
- * (`docs/data-integrity.md`) at moments that the seed selects.
+ * (`docs/internals/data-integrity.md`) at moments that the seed selects.
  *
  * It injects only faults that the guarantees cover:
  * - A kill keeps all data given to the operating system. The batch in flight may survive, and HIGHWATER is exact.
