@@ -1,10 +1,11 @@
-/** The examples in docs/operations/cluster.md. They change the membership, so each test has its own cluster. */
+/** The examples of cluster.md, upgrade.md and recovery.md. They change the membership, so each test has its own cluster. */
 import { readFileSync } from 'node:fs';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { ManualTerminal } from './support/manual-terminal.ts';
 
-const page = readFileSync(new URL('../../docs/operations/cluster.md', import.meta.url), 'utf8');
-const [routine = '', recovery = ''] = page.split('\n## Recover from a lost majority\n');
+const read = (page: string) => readFileSync(new URL(`../../docs/operations/${page}`, import.meta.url), 'utf8');
+const routine = read('cluster.md') + read('upgrade.md');
+const recovery = read('recovery.md');
 
 let terminal: ManualTerminal;
 beforeEach(async () => {

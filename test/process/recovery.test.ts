@@ -1,5 +1,5 @@
 /**
- * Follows docs/operations/cluster.md on real nodes after a majority is lost permanently. A survivor's data is served
+ * Follows docs/operations/recovery.md on real nodes after a majority is lost permanently. A survivor's data is served
  * again in a new generation. Writes that only the lost nodes held are gone and cannot be confused with later ones, and
  * a lost node that returns does no harm.
  */
