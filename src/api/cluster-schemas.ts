@@ -19,7 +19,11 @@ export const partition = object(
         nodeId: name,
         role: { enum: ['leader', 'follower', 'learner'] },
         matchIndex: count,
-        lag: count,
+        lag: {
+          ...count,
+          description:
+            'Log entries that the replica lacks. Only an upper bound if `state` is not `ok` or `matchIndex` is 0.',
+        },
         state: { enum: ['ok', 'snapshot', 'in_doubt', 'stopped', 'unreachable'] },
       }),
     ),

@@ -2,11 +2,12 @@
  * The console's URLs. They are fragments, because a browser resolves `.` and `..` in a path but not there, and because
  * a fragment keeps key names out of the access logs of proxies.
  */
-import { percentDecode, percentEncode, type Key } from './keys/key.ts';
+import { keyLabel, percentDecode, percentEncode, type Key } from './keys/key.ts';
 
 export type Route =
   | { readonly view: 'overview' | 'operations' | 'leases' | 'access' | 'unknown' }
   | { readonly view: 'keys'; readonly prefix: Key; readonly flat: boolean; readonly cursor: string | undefined }
+  | { readonly view: 'node'; readonly id: string }
   | { readonly view: 'key'; readonly key: Key }
   | { readonly view: 'new'; readonly folder: Key };
 
@@ -18,11 +19,13 @@ export function parseRoute(hash: string): Route {
     return { view, prefix: key, flat: options.has('flat'), cursor: options.get('cursor') ?? undefined };
   }
   if (view === 'key' && key !== '') return { view, key };
+  if (view === 'node' && key !== '') return { view, id: keyLabel(key) };
   if (view === 'new') return { view, folder: key };
   if (view === 'operations' || view === 'leases' || view === 'access') return { view };
   return { view: view === '' ? 'overview' : 'unknown' };
 }
 
+export const nodeHref = (id: string): string => `#/node/${encodeURIComponent(id)}`;
 export const keyHref = (key: Key): string => `#/key/${percentEncode(key)}`;
 export const newKeyHref = (folder: Key): string => `#/new/${percentEncode(folder)}`;
 

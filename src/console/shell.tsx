@@ -4,11 +4,13 @@ import type { SelfBody } from '../api/auth-schemas.ts';
 import { AccessView } from './access/access-view.tsx';
 import { ApiError, connectedNode } from './api/http.ts';
 import { ClusterContext, useCluster, useClusterState } from './cluster/cluster-state.ts';
+import { NodeLink } from './cluster/node-link.tsx';
 import { discardDrafts } from './keys/drafts.ts';
 import { FolderView } from './keys/folder-view.tsx';
 import { KeyView, NewKeyView } from './keys/key-view.tsx';
 import { keyLabel } from './keys/key.ts';
 import { LeasesView } from './leases/leases-view.tsx';
+import { NodeView } from './node/node-view.tsx';
 import { OperationsView } from './operations/operations-view.tsx';
 import { OverviewView } from './overview/overview-view.tsx';
 import { parseRoute, type Route } from './route.ts';
@@ -20,7 +22,7 @@ import { Button, Logo, PageHead, Status } from './ui/parts.tsx';
 const hasKeys = ({ read, write }: Access): boolean => read.length + write.length > 0;
 
 const sections = [
-  { title: 'Overview', href: '#/', views: ['overview'], isAllowed: () => true },
+  { title: 'Overview', href: '#/', views: ['overview', 'node'], isAllowed: () => true },
   { title: 'Keys', href: '#/keys/', views: ['keys', 'key', 'new'], isAllowed: hasKeys },
   { title: 'Leases', href: '#/leases', views: ['leases'], isAllowed: hasKeys },
   { title: 'Operations', href: '#/operations', views: ['operations'], isAllowed: (access: Access) => access.isMonitor },
@@ -33,7 +35,8 @@ export function Shell({ self }: { readonly self: SelfBody }) {
   const route = useRoute();
   const section = sections.find(({ views }) => views.includes(route.view));
   const { health, cluster } = state;
-  const name = route.view === 'key' ? keyLabel(route.key) : (section?.title ?? 'Not found');
+  const name = subjectOf(route) ?? section?.title ?? 'Not found';
+  const servedBy = connectedNode();
   const alert = health.tone === 'warn' || health.tone === 'bad' ? `${health.label} · ` : '';
   useEffect(() => void (document.title = `${alert}${name} · Flotilla`), [alert, name]);
 
@@ -62,7 +65,11 @@ export function Shell({ self }: { readonly self: SelfBody }) {
           <a href="docs">API</a>
         </nav>
         <span class="where muted">
-          {cluster && `${cluster.name} · through ${connectedNode() ?? 'an unknown node'}`}
+          {cluster && (
+            <>
+              {cluster.name} · through {servedBy === undefined ? 'an unknown node' : <NodeLink id={servedBy} />}
+            </>
+          )}
         </span>
         <span class="health-badge" role="status" title={health.reason}>
           <Status tone={health.tone}>{health.label}</Status>
@@ -86,10 +93,18 @@ export function Shell({ self }: { readonly self: SelfBody }) {
   );
 }
 
+/** The key or node that the page shows. */
+function subjectOf(route: Route): string | undefined {
+  if (route.view === 'node') return `Node ${route.id}`;
+  return route.view === 'key' ? keyLabel(route.key) : undefined;
+}
+
 function viewOf(route: Route) {
   switch (route.view) {
     case 'overview':
       return <OverviewView />;
+    case 'node':
+      return <NodeView key={route.id} id={route.id} />;
     case 'keys':
       return <FolderView {...route} />;
     case 'key':

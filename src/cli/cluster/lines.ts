@@ -25,11 +25,12 @@ export function partitionLines(partitions: readonly PartitionStatus[]): string[]
   return table([['partition', 'leader', 'term', 'keys', 'bytes', 'replicas'], ...rows]);
 }
 
-function describeReplica({ nodeId, role, state, lag }: PartitionStatus['replicas'][number]): string {
+/** Until a replica answers the current leader, its `matchIndex` is 0 and its `lag` is the length of the whole log. */
+function describeReplica({ nodeId, role, state, matchIndex, lag }: PartitionStatus['replicas'][number]): string {
   const notes = [
     ...(role === 'learner' ? ['learner'] : []),
     ...(state === 'ok' ? [] : [state.replace('_', ' ')]),
-    ...(state === 'ok' && lag > 0 ? [`${lag} behind`] : []),
+    ...(state === 'ok' && lag > 0 ? [matchIndex === 0 ? 'lag unknown' : `${lag} behind`] : []),
   ];
   return notes.length === 0 ? nodeId : `${nodeId} (${notes.join(', ')})`;
 }
@@ -69,7 +70,7 @@ export function operationLines(operations: readonly Operation[]): string[] {
     to.join(', '),
     step.replace('_', ' '),
     `${Math.floor(progress * 100)}%`,
-    String(lag),
+    lag > 0 && progress === 0 ? 'unknown' : String(lag),
     since.toISOString(),
     blockedBy,
   ]);

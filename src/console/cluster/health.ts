@@ -27,6 +27,14 @@ const certificateWarningMs = 14 * 86_400_000;
 export const isFailed = ({ state }: Replica): boolean => state !== 'ok' && state !== 'snapshot';
 export const isLagging = ({ state, lag }: Replica): boolean => state === 'snapshot' || lag > lagEntriesMax;
 
+/**
+ * Undefined unless the replica is running and has answered the current leader. A new leader starts each follower's
+ * `matchIndex` at 0, so until then `lag` is the length of the whole log.
+ */
+export function knownLag({ leader }: Partition, { state, matchIndex, lag }: Replica): number | undefined {
+  return leader !== null && state === 'ok' && (matchIndex > 0 || lag === 0) ? lag : undefined;
+}
+
 /** A leader that has just lost its followers still reports itself for an election timeout. */
 export function isUnavailable({ leader, replicas }: Partition): boolean {
   const voters = replicas.filter(({ role }) => role !== 'learner');

@@ -5,6 +5,7 @@ import { useAccess } from '../session/access.ts';
 import { Panel, Status, Table, type Tone } from '../ui/parts.tsx';
 import { useCluster } from './cluster-state.ts';
 import { diskFreeBytesLow } from './health.ts';
+import { NodeLink } from './node-link.tsx';
 
 const tones: Record<Member['state'], Tone> = {
   up: 'good',
@@ -43,11 +44,14 @@ export function NodesPanel({ rowAction }: NodesPanelProps) {
           return (
             <tr key={node.nodeId}>
               <th scope="row">
-                <strong>{node.nodeId}</strong> <small>{[node.http.split('//').at(-1), ...labels].join(' · ')}</small>
+                <strong>
+                  <NodeLink id={node.nodeId} />
+                </strong>{' '}
+                <small>{[node.http.split('//').at(-1), ...labels].join(' · ')}</small>
                 <small class="narrow">{own && resourceSummary(own)}</small>
               </th>
               <td>
-                <Status tone={tones[node.state]}>{node.state}</Status>
+                <NodeState state={node.state} />
               </td>
               <td class="number">{formatCount(node.leads)}</td>
               <td class="number wide">{formatCount(node.replicas)}</td>
@@ -60,6 +64,10 @@ export function NodesPanel({ rowAction }: NodesPanelProps) {
       <TransactionSummary stats={stats} />
     </Panel>
   );
+}
+
+export function NodeState({ state }: Pick<Member, 'state'>) {
+  return <Status tone={tones[state]}>{state}</Status>;
 }
 
 function TransactionSummary({ stats }: { readonly stats: readonly NodeStats[] }) {
@@ -94,7 +102,7 @@ function ResourceCells({ stats }: { readonly stats: NodeStats | undefined }) {
   );
 }
 
-function Disk({ freeBytes, totalBytes }: NonNullable<NodeStats['disk']>) {
+export function Disk({ freeBytes, totalBytes }: NonNullable<NodeStats['disk']>) {
   const used = totalBytes === 0 ? 0 : 1 - freeBytes / totalBytes;
   const label = `${Math.round(100 * used)}% of ${formatBytes(totalBytes)} used`;
   return (

@@ -3,6 +3,7 @@ import { useEffect, useState } from 'preact/hooks';
 import type { ResponseBody } from '../../api/schemas.ts';
 import { requestJson } from '../api/http.ts';
 import type { Plan } from '../api/types.ts';
+import { NodeLink } from '../cluster/node-link.tsx';
 import { formatBytes, formatCount, plural } from '../format.ts';
 import { FormDialog } from '../ui/dialog.tsx';
 import { ErrorNote, Note, Table } from '../ui/parts.tsx';
@@ -62,8 +63,8 @@ export function PlanDialog({ change, onStarted, onClose }: PlanDialogProps) {
             {plan.moves.slice(0, rowsMax).map(({ partition, from, to, bytes }, index) => (
               <tr key={index}>
                 <th scope="row">{partition === 0 ? '0 (metadata)' : partition}</th>
-                <td>{from ?? 'new replica'}</td>
-                <td>{to ?? 'dropped'}</td>
+                <td>{from === null ? 'new replica' : <NodeLink id={from} />}</td>
+                <td>{to === null ? 'dropped' : <NodeLink id={to} />}</td>
                 <td class="number">{formatBytes(bytes)}</td>
               </tr>
             ))}

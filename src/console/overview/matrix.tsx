@@ -3,9 +3,11 @@
  * and for screen readers it is one list box, with a partition per option.
  */
 import { useRef } from 'preact/hooks';
-import type { Partition, Replica } from '../api/types.ts';
-import { isFailed, isLagging, isUnavailable } from '../cluster/health.ts';
+import type { Partition } from '../api/types.ts';
+import { isFailed, isLagging, isUnavailable, knownLag } from '../cluster/health.ts';
+import { replicaState } from '../cluster/replica-cells.tsx';
 import { formatCount } from '../format.ts';
+import { nodeHref } from '../route.ts';
 import { useWidth } from '../ui/use-width.ts';
 
 interface MatrixProps {
@@ -21,16 +23,6 @@ const labelWidth = 44;
 const columnWidthMin = { roomy: 36, compact: 11 };
 const roomyPartitionsMax = 48;
 const compactLabelEvery = 8;
-
-const stateNames: Record<Replica['state'], string> = {
-  ok: 'ok',
-  snapshot: 'receiving a snapshot',
-  in_doubt: 'quarantined',
-  stopped: 'stopped',
-  unreachable: 'unreachable',
-};
-
-export const replicaState = ({ state }: Replica): string => stateNames[state];
 
 export function Matrix({ nodes, partitions, selected, onSelect }: MatrixProps) {
   const frame = useRef<HTMLDivElement>(null);
@@ -59,9 +51,7 @@ export function Matrix({ nodes, partitions, selected, onSelect }: MatrixProps) {
     if (target === undefined || event.altKey || event.metaKey) return;
     event.preventDefault();
     const next = partitions[at === -1 && event.key !== 'End' ? 0 : target];
-    if (next === undefined || next === selected) return;
-    onSelect(next.id);
-    document.getElementById(optionId(next))?.scrollIntoView({ block: 'nearest' });
+    if (next !== undefined && next !== selected) onSelect(next.id);
   }
 
   return (
@@ -80,9 +70,10 @@ export function Matrix({ nodes, partitions, selected, onSelect }: MatrixProps) {
           <div class="column names" aria-hidden="true">
             <span />
             {nodes.map((node) => (
-              <span key={node} title={node}>
+              // The keyboard reaches the same links in the table of nodes.
+              <a key={node} href={nodeHref(node)} title={node} tabIndex={-1}>
                 {node}
-              </span>
+              </a>
             ))}
           </div>
           {band.map((partition, place) => (
@@ -97,7 +88,7 @@ export function Matrix({ nodes, partitions, selected, onSelect }: MatrixProps) {
               onClick={() => onSelect(partition.id)}
             >
               <span class="id" data-text={density === 'roomy' || place % compactLabelEvery === 0 ? partition.id : ''} />
-              {nodes.map((node) => cell(partition.replicas.find(({ nodeId }) => nodeId === node)))}
+              {nodes.map((node) => cell(partition, node))}
             </div>
           ))}
         </div>
@@ -109,21 +100,23 @@ export function Matrix({ nodes, partitions, selected, onSelect }: MatrixProps) {
 const optionId = ({ id }: Partition): string => `partition-${id}`;
 const compactNumber = new Intl.NumberFormat('en', { notation: 'compact' });
 
-function cell(replica: Replica | undefined) {
+function cell(partition: Partition, node: string) {
+  const replica = partition.replicas.find(({ nodeId }) => nodeId === node);
   if (replica === undefined) return <span class="cell" />;
   const kind = isFailed(replica)
     ? 'failed'
     : isLagging(replica) && replica.role !== 'learner'
       ? 'lagging'
       : replica.role;
-  const lag = replica.lag > 0 && kind !== 'failed' ? `−${compactNumber.format(replica.lag)}` : undefined;
-  return <span class={`cell ${kind}`} data-lag={lag} />;
+  const lag = knownLag(partition, replica) ?? 0;
+  return <span class={`cell ${kind}`} data-lag={lag > 0 ? `−${compactNumber.format(lag)}` : undefined} />;
 }
 
 function describe(partition: Partition): string {
   const replicas = partition.replicas.map((replica) => {
-    const lag = replica.lag > 0 ? ` ${formatCount(replica.lag)} behind` : '';
-    return `${replica.nodeId} ${replica.state === 'ok' ? replica.role + lag : replicaState(replica)}`;
+    const lag = knownLag(partition, replica) ?? 0;
+    const behind = lag > 0 ? ` ${formatCount(lag)} behind` : '';
+    return `${replica.nodeId} ${replica.state === 'ok' ? replica.role + behind : replicaState(replica)}`;
   });
   return `Partition ${partition.id}${isUnavailable(partition) ? ', unavailable' : ''}: ${replicas.join(', ')}`;
 }

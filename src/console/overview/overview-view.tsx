@@ -1,5 +1,6 @@
 import { useCluster } from '../cluster/cluster-state.ts';
 import { MovesPanel, useMoves } from '../cluster/moves-panel.tsx';
+import { NodeText } from '../cluster/node-link.tsx';
 import { NodesPanel } from '../cluster/nodes-panel.tsx';
 import { formatBytes, plural } from '../format.ts';
 import { useAccess } from '../session/access.ts';
@@ -39,7 +40,9 @@ function HealthLine() {
   return (
     <div class={`health-line ${health.tone}`}>
       <Status tone={health.tone}>{health.label}</Status>
-      <span class="grow">{health.reason}</span>
+      <span class="grow">
+        <NodeText text={health.reason} />
+      </span>
       {hasSizes && (
         <span class="muted">
           {plural(total('keys'), 'key')} · {formatBytes(total('bytes'))}

@@ -1,12 +1,14 @@
-import { useState } from 'preact/hooks';
+import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import type { Partition } from '../api/types.ts';
 import { useCluster } from '../cluster/cluster-state.ts';
-import { isFailed, isLagging, isUnavailable, needsAttention } from '../cluster/health.ts';
+import { isUnavailable, needsAttention } from '../cluster/health.ts';
+import { NodeLink } from '../cluster/node-link.tsx';
+import { ReplicaCells, replicaColumns } from '../cluster/replica-cells.tsx';
 import { formatBytes, formatCount } from '../format.ts';
 import { TransferDialog } from '../operations/transfer-dialog.tsx';
 import { useAccess } from '../session/access.ts';
-import { Button, Check, Empty, Facts, Panel, Status, Table } from '../ui/parts.tsx';
-import { Matrix, MatrixLegend, replicaState } from './matrix.tsx';
+import { Button, Check, Empty, Facts, Panel, Table } from '../ui/parts.tsx';
+import { Matrix, MatrixLegend } from './matrix.tsx';
 
 /** A cluster can have 4,096 partitions, too many to redraw every two seconds. */
 const pagePartitions = 256;
@@ -70,8 +72,14 @@ function PartitionDetail({ partition }: { readonly partition: Partition }) {
   const { isAdmin } = useAccess();
   const [isTransferring, setTransferring] = useState(false);
   const { id, leader, term, commitIndex, keys, bytes, replicas } = partition;
+  const frame = useRef<HTMLDivElement>(null);
+  // The details open below the matrix, often out of sight. The selected column comes last, so it wins on a small screen.
+  useLayoutEffect(() => {
+    const column = frame.current?.parentElement?.querySelector('[aria-selected="true"]');
+    for (const element of [frame.current, column]) element?.scrollIntoView({ block: 'nearest' });
+  }, [id]);
   return (
-    <div class="partition-detail">
+    <div class="partition-detail" ref={frame}>
       <div class="padded stack">
         <div class="row">
           <h3 class="grow">Partition {id}</h3>
@@ -83,7 +91,7 @@ function PartitionDetail({ partition }: { readonly partition: Partition }) {
         </div>
         <Facts
           rows={{
-            Leader: leader ?? 'none',
+            Leader: leader === null ? 'none' : <NodeLink id={leader} />,
             Term: formatCount(term),
             'Commit index': formatCount(commitIndex),
             Keys: keys === undefined ? undefined : formatCount(keys),
@@ -91,17 +99,13 @@ function PartitionDetail({ partition }: { readonly partition: Partition }) {
           }}
         />
       </div>
-      <Table label={`Replicas of partition ${id}`} columns={['Node', 'Role', 'State', ['Entries behind', 'number']]}>
+      <Table label={`Replicas of partition ${id}`} columns={['Node', ...replicaColumns]}>
         {replicas.map((replica) => (
           <tr key={replica.nodeId}>
-            <th scope="row">{replica.nodeId}</th>
-            <td>{replica.role}</td>
-            <td>
-              <Status tone={isFailed(replica) ? 'bad' : isLagging(replica) ? 'warn' : 'good'}>
-                {replicaState(replica)}
-              </Status>
-            </td>
-            <td class="number">{formatCount(replica.lag)}</td>
+            <th scope="row">
+              <NodeLink id={replica.nodeId} />
+            </th>
+            <ReplicaCells partition={partition} replica={replica} />
           </tr>
         ))}
       </Table>

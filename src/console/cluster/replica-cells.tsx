@@ -1,0 +1,30 @@
+/** Describes a replica, for the tables of a partition and of a node. */
+import type { Partition, Replica } from '../api/types.ts';
+import { formatCount } from '../format.ts';
+import { Status } from '../ui/parts.tsx';
+import { isFailed, isLagging, knownLag } from './health.ts';
+
+const stateNames: Record<Replica['state'], string> = {
+  ok: 'ok',
+  snapshot: 'receiving a snapshot',
+  in_doubt: 'quarantined',
+  stopped: 'stopped',
+  unreachable: 'unreachable',
+};
+
+export const replicaState = ({ state }: Replica): string => stateNames[state];
+
+export const replicaColumns = ['Role', 'State', ['Entries behind', 'number']] as const;
+
+export function ReplicaCells({ partition, replica }: { readonly partition: Partition; readonly replica: Replica }) {
+  const lag = knownLag(partition, replica);
+  return (
+    <>
+      <td>{replica.state === 'unreachable' ? <span class="muted">unknown</span> : replica.role}</td>
+      <td>
+        <Status tone={isFailed(replica) ? 'bad' : isLagging(replica) ? 'warn' : 'good'}>{replicaState(replica)}</Status>
+      </td>
+      <td class="number">{lag === undefined ? <span class="muted">unknown</span> : formatCount(lag)}</td>
+    </>
+  );
+}

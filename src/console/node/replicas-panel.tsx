@@ -1,0 +1,67 @@
+import { useState } from 'preact/hooks';
+import type { Partition, Replica } from '../api/types.ts';
+import { useCluster } from '../cluster/cluster-state.ts';
+import { isFailed, isLagging, isUnavailable } from '../cluster/health.ts';
+import { NodeLink } from '../cluster/node-link.tsx';
+import { ReplicaCells, replicaColumns } from '../cluster/replica-cells.tsx';
+import { formatBytes, formatCount, plural } from '../format.ts';
+import { useAccess } from '../session/access.ts';
+import { Button, Empty, Panel, Status, Table } from '../ui/parts.tsx';
+
+interface Held {
+  readonly partition: Partition;
+  readonly replica: Replica;
+}
+
+const rowsMax = 50;
+
+const severity = ({ partition, replica }: Held): number =>
+  isUnavailable(partition) ? 2 : Number(isFailed(replica) || isLagging(replica));
+
+/** The replicas on one node, those with a problem first. */
+export function ReplicasPanel({ nodeId }: { readonly nodeId: string }) {
+  const { partitions } = useCluster();
+  const { isMonitor } = useAccess();
+  const [showsAll, setShowsAll] = useState(false);
+  const held = partitions
+    .flatMap((partition) =>
+      partition.replicas.filter((replica) => replica.nodeId === nodeId).map((replica) => ({ partition, replica })),
+    )
+    .toSorted((one, other) => severity(other) - severity(one));
+  const leads = held.filter(({ partition }) => partition.leader === nodeId).length;
+  return (
+    <Panel
+      title="Replicas"
+      summary={held.length > 0 && `${plural(held.length, 'partition')}, leads ${formatCount(leads)}`}
+    >
+      {held.length === 0 ? (
+        <Empty>{partitions.length === 0 ? 'Loading…' : 'This node holds no replicas.'}</Empty>
+      ) : (
+        <Table
+          label={`Replicas on ${nodeId}`}
+          columns={['Partition', ...replicaColumns, 'Leader', isMonitor && ['Size', 'number wide']]}
+        >
+          {held.slice(0, showsAll ? undefined : rowsMax).map(({ partition, replica }) => (
+            <tr key={partition.id}>
+              <th scope="row">{partition.id}</th>
+              <ReplicaCells partition={partition} replica={replica} />
+              <td>
+                {partition.leader === null ? <Status tone="bad">none</Status> : <NodeLink id={partition.leader} />}
+              </td>
+              {isMonitor && (
+                <td class="number wide">{partition.bytes === undefined ? '–' : formatBytes(partition.bytes)}</td>
+              )}
+            </tr>
+          ))}
+        </Table>
+      )}
+      {held.length > rowsMax && (
+        <div class="panel-foot">
+          <Button kind="small" onClick={() => setShowsAll(!showsAll)}>
+            {showsAll ? `Show the first ${rowsMax}` : `Show all ${formatCount(held.length)}`}
+          </Button>
+        </div>
+      )}
+    </Panel>
+  );
+}
