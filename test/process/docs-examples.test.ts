@@ -17,7 +17,8 @@ test.each([
   ['docs/reference/command-line.md', 12],
   ['docs/guides/migration.md', 4],
   ['docs/operations/monitoring.md', 3],
-  ['docs/guides/client.md', 11],
+  ['docs/guides/client.md', 15],
+  ['docs/reference/client.md', 4],
   ['docs/operations/backup.md', 5],
 ])('the examples in %s work', async (page, examplesMin) => {
   const markdown = readFileSync(new URL(`../../${page}`, import.meta.url), 'utf8');

@@ -152,7 +152,7 @@ describe.each(['flotilla-client', 'flotilla'])('%s', (name) => {
 
   test('has a Level adapter that runs in an ESM bundle with the documented setting', async () => {
     const [, banner = ''] =
-      /`(--banner:js=.*?)`/.exec(readFileSync(join(workingTree, 'docs/guides/client.md'), 'utf8')) ?? [];
+      /`(--banner:js=.*?)`/.exec(readFileSync(join(workingTree, 'docs/reference/client.md'), 'utf8')) ?? [];
     const file = program(join(project, 'level.mjs'), { FlotillaLevel: `${name}/level` }, writeAndReadLevel(name));
     const bundle = join(root, 'level.mjs');
     const flags = ['--bundle', '--platform=node', '--format=esm', banner.replaceAll('"', ''), `--outfile=${bundle}`];
