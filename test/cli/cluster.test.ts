@@ -162,6 +162,19 @@ describe('the lists', () => {
     expect(JSON.parse((await flotilla(['partition', 'ls', '--json'], cluster)).stdout)).toEqual(partitions);
   });
 
+  it('show the lag of a replica that has not answered its leader as unknown, not as the whole log', async () => {
+    const silent = { role: 'follower', matchIndex: 0, lag: 9 };
+    const followers = [
+      { ...silent, nodeId: 'n2', state: 'ok' },
+      { ...silent, nodeId: 'n3', state: 'unreachable' },
+    ];
+    const listed = await flotilla(['partition', 'ls'], () => ok([{ ...partitions[0], replicas: followers }]));
+    expect(listed.stdout).toContain('n2 (lag unknown), n3 (unreachable)\n');
+    const move = { partition: 3, reason: 'join', from: ['n1'], to: ['n4'], step: 'catch_up', progress: 0, lag: 9 };
+    const moving = await flotilla(['ops'], () => ok({ operations: [{ ...move, since: '2026-01-02T03:04:05.006Z' }] }));
+    expect(moving.stdout).toMatch(/catch up +0% +unknown /);
+  });
+
   it('show replica moves and what blocks them', async () => {
     const since = '2026-01-02T03:04:05.006Z';
     const move = { partition: 3, reason: 'join', from: ['n1'], to: ['n4'], step: 'catch_up', progress: 0.999, lag: 12 };

@@ -70,7 +70,7 @@ export function operationLines(operations: readonly Operation[]): string[] {
     to.join(', '),
     step.replace('_', ' '),
     `${Math.floor(progress * 100)}%`,
-    lag > 0 && progress === 0 ? 'unknown' : String(lag),
+    step === 'catch_up' && progress === 0 ? 'unknown' : String(lag),
     since.toISOString(),
     blockedBy,
   ]);
