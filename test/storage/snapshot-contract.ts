@@ -176,6 +176,24 @@ export function snapshotContract(name: string, makeHarness: () => StorageHarness
       expect((await transferFrom(source, p1)).machineState.appliedIndex).toBe(10);
     });
 
+    // A sender does this when a chunk was lost. The last chunk holds rows that the receiver's totals do not cover.
+    test('reading a chunk again gives the same records, including the last chunk', async () => {
+      await transferOf(40);
+      const snapshot = source.openSnapshot(p1);
+      const readAfter = async (after: Uint8Array | undefined) => {
+        const { records, last, done } = await snapshot.read(after, 400, memory);
+        return { records: Buffer.from(records), last, done };
+      };
+      const chunks = [];
+      while (chunks.at(-1)?.done !== true) {
+        const after: Uint8Array | undefined = chunks.at(-1)?.last;
+        chunks.push(await readAfter(after));
+        expect(await readAfter(after)).toEqual(chunks.at(-1));
+      }
+      expect(chunks.length).toBeGreaterThan(2);
+      snapshot.close();
+    });
+
     test('a snapshot is read in chunks of the requested size, and a larger record gets its own', async () => {
       source.stageState(p1, [put('big', 'x'.repeat(5000))], stateOf({ a: 'one', b: 'two', big: 'x'.repeat(5000) }, 8));
       await settled(source);

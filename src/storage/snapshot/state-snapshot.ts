@@ -26,6 +26,8 @@ export class DurableSnapshot implements StateSnapshot {
   readonly #onClose: (closed: Promise<void>) => void;
   readonly #onCorruption: (error: StorageCorruption) => void;
   #scan: StateScan | undefined;
+  /** The last key that was taken from `#scan`, if any was. */
+  #scannedThrough: Buffer | undefined;
   #closed = false;
   #reading = false;
 
@@ -78,19 +80,25 @@ export class DurableSnapshot implements StateSnapshot {
       chunk.add(name, value, this.#area);
       scan.take();
       last = name;
+      this.#scannedThrough = name;
     }
-    scan.last = last;
     return { records: chunk.finish(), last, done: false };
   }
 
-  /** Reuses the open scan and its read-ahead if the caller continues where the last chunk ended. */
+  /**
+   * Reuses the open scan and its read-ahead if the caller continues where the scan stands.
+   *
+   * Safety: a caller reads a chunk again if it was lost. A scan that has passed `after` would omit records, and the
+   * receiver could not always tell: the totals in the machine state do not count leases or transaction records.
+   */
   async #scanAfter(after: Uint8Array | undefined): Promise<StateScan> {
     const open = this.#scan;
     this.#scan = undefined;
     if (open !== undefined) {
-      if (after !== undefined && open.last?.equals(after) === true) return (this.#scan = open);
+      if (after !== undefined && this.#scannedThrough?.equals(after) === true) return (this.#scan = open);
       await open.close();
     }
+    this.#scannedThrough = undefined;
     const from = areaKey(this.#partition, this.#area, after === undefined ? noKey : successorKey(after));
     this.#scan = new StateScan(this.#snapshot.scanChunks({ from, to: areaEnd(this.#partition, this.#area) }));
     return this.#scan;

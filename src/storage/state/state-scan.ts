@@ -1,8 +1,6 @@
 import type { DatabaseRecord } from '../database.ts';
 
 export class StateScan {
-  /** The last key of the previous snapshot chunk, if there was one. */
-  last: Buffer | undefined;
   readonly #chunks: AsyncIterator<readonly DatabaseRecord[]>;
   #chunk: readonly DatabaseRecord[] = [];
   #at = 0;
