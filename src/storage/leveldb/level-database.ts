@@ -121,6 +121,8 @@ function databaseOf(opened: Opened, config: StorageConfig): LevelDatabase {
  * LevelDB compacts by key range, and includes every level-0 table that overlaps a selected one. A tombstone at
  * `afterAllKeys` extends the next flushed table to a key that no other table reaches. Compacting that single key
  * selects this table and those that overlap it, but no later ones. The compaction drops the tombstone.
+ *
+ * A wide range would not do: under steady writes its compaction never finishes, and blocks automatic ones meanwhile.
  */
 async function compactLevel0(level: Opened['level']): Promise<void> {
   await level.del(afterAllKeys);
