@@ -11,7 +11,7 @@ const read = (path) => readFileSync(path, 'utf8');
 /** In the order of the cascade. */
 const styleSheets = [
   createRequire(import.meta.url).resolve('uplot/dist/uPlot.min.css'),
-  ...['base', 'components', 'overview', 'keys'].map((name) => source(`styles/${name}.css`)),
+  ...['base', 'components', 'overview', 'plots', 'keys'].map((name) => source(`styles/${name}.css`)),
 ];
 
 /** Returns the console's files by name, and the paths of the modules in its script. */

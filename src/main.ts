@@ -60,6 +60,7 @@ async function runNode({ config, advertiseOrigins, notices }: NodeStart): Promis
         onWaiting,
         meter,
         figures: processFigures({ version: version(), certificates, counters: () => metrics?.counters() }),
+        activity: () => metrics?.activity(),
       }),
     );
   const { createLogger } = await import('./base/logger.ts');

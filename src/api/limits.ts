@@ -33,6 +33,15 @@ export const authLimits = {
 export const eventsMax = 1000;
 export const eventsDefault = 100;
 
+export const historyLimits = {
+  /** The length of one sample. */
+  intervalMs: 5000,
+  /** How long a node keeps its samples. */
+  spanMs: 30 * 60_000,
+  /** The load of a partition is an average over this time. */
+  loadSpanMs: 15_000,
+} as const;
+
 /** The range of a lease's TTL. */
 export const leaseTtlMsMin = 1000;
 export const leaseTtlMsMax = 24 * 3_600_000;

@@ -1,4 +1,4 @@
-/** The schemas of the cluster's statistics and events. */
+/** The schemas of the cluster's statistics, history and events. */
 import { count, flag, list, name, object, text, time } from './schema-parts.ts';
 
 const histogram = {
@@ -39,7 +39,39 @@ const event = object(
   { partition: count, node: name },
 );
 
+const amount = { type: 'number', minimum: 0 } as const;
+const figures = {
+  operationsPerSecond: { ...amount, description: 'Operations on data. Those in a batch count one by one.' },
+  errorsPerSecond: { ...amount, description: 'The operations that failed with 429 or a 5xx status.' },
+  memoryBytes: count,
+} as const;
+const percentiles = {
+  requestP99Ms: { ...amount, description: 'Estimated from a histogram. Absent without requests.' },
+  fsyncP99Ms: { ...amount, description: 'Synced writes to the Raft log. Absent without any.' },
+} as const;
+
+const sample = object({
+  at: { ...time, description: 'The end of the interval, on the clock of the node that responds.' },
+  total: { ...object(figures, percentiles), description: 'The sums over `nodes`, and their highest percentiles.' },
+  nodes: list(object({ id: name, ...figures }, percentiles)),
+  unreachable: { ...list(name), description: 'The nodes that their peers had lost at any time in the interval.' },
+});
+
+const history = object({
+  intervalMs: count,
+  samples: { ...list(sample), description: 'Oldest first. An interval that no node has a sample of is omitted.' },
+  partitions: {
+    ...list(object({ id: count, readsPerSecond: amount, writesPerSecond: amount })),
+    description:
+      'The load of the last 15 seconds, busiest first, without idle partitions. An operation counts when it reaches ' +
+      'the leader, even if it then fails, and a stale read on any replica. A page of a scan and a step of a ' +
+      'transaction count once in each partition that they reach.',
+  },
+  missing: { ...list(name), description: 'Members that are unreachable, still joining or of an earlier release.' },
+});
+
 export const monitorSchemas = {
   clusterStats: object({ nodes: list(nodeStats) }),
+  clusterHistory: history,
   clusterEvents: object({ events: list(event) }),
 };

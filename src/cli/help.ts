@@ -52,6 +52,7 @@ export const helpGroups: Readonly<Record<string, Examples>> = {
     status: ['flotilla status --server db1:7001'],
     doctor: ['flotilla doctor', 'flotilla doctor --strict --json'],
     events: ['flotilla events'],
+    history: ['flotilla history', 'flotilla history --last 30m --json'],
     ops: ['flotilla ops'],
     locate: [`flotilla locate user/1 '{user/1}/cart'`],
   },

@@ -41,6 +41,7 @@ export async function startEmbeddedNode({ directory, isTemporary }: ThreadData):
     onWaiting: (reason) => logger.warn(reason),
     meter: metrics.storage,
     figures: processFigures({ version: version(), certificates: undefined, counters: () => metrics.counters() }),
+    activity: () => metrics.activity(),
   });
   // The HTTP server loads while the node waits for its disk.
   const [node, { serveConnections }] = await Promise.all([starting, import('../server/http/server/server.ts')]);

@@ -89,6 +89,7 @@ const calls: Record<Exclude<keyof typeof optionCheckers, Untested>, (options: ne
   locate: (options) => store.cluster.locate('k', options),
   operations: (options) => store.cluster.operations(options),
   stats: (options) => store.cluster.stats(options),
+  history: (options) => store.cluster.history(options),
   events: (options) => store.cluster.events(options),
   upgradeStatus: (options) => store.cluster.upgradeStatus(options),
   finalizeUpgrade: (options) => store.cluster.finalizeUpgrade(options),

@@ -25,6 +25,7 @@ export function clusterCases(way: Way): void {
     ['/v1/cluster/partitions/0', 'partition'],
     ['/v1/cluster/operations', 'operations'],
     ['/v1/cluster/stats', 'clusterStats'],
+    ['/v1/cluster/history', 'clusterHistory'],
     ['/v1/cluster/events', 'clusterEvents'],
     ['/v1/cluster/upgrade', 'upgrade'],
     ['/v1/locate/some%2Fkey', 'locate'],

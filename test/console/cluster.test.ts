@@ -1,8 +1,8 @@
-/** What the console concludes from the cluster's state and counters. */
+/** What the console concludes from the cluster's state and history. */
 import { describe, expect, it } from 'vitest';
-import type { ClusterEvent, Member, NodeStats, Partition, Replica } from '../../src/console/api/types.ts';
+import type { ClusterEvent, Member, NodeStats, Partition, Replica, Sample } from '../../src/console/api/types.ts';
 import { healthOf } from '../../src/console/cluster/health.ts';
-import { sampleBetween } from '../../src/console/cluster/samples.ts';
+import { joinSamples, outagesOf, pointsOf } from '../../src/console/cluster/samples.ts';
 import { burstsOf } from '../../src/console/overview/bursts.ts';
 
 describe('health', () => {
@@ -67,26 +67,39 @@ it('folds a burst of elections into one row, but not their cause or an earlier e
   expect(burstsOf([...all, ...events('move', [9, 8])]).map(({ length }) => length)).toEqual([1, 4, 1, 1, 1, 1, 1, 1]);
 });
 
-describe('a sample', () => {
-  function node(id: string, uptimeMs: number, counts: number[]): NodeStats {
-    const seconds = { bounds: [0.001, 0.011], counts };
-    const total = counts.reduce((sum, count) => sum + count);
-    return { id, reachable: true, uptimeMs, requests: { total, errors: 0, seconds }, fsync: { seconds } };
+describe('samples', () => {
+  function sample(seconds: number, ids: string[], unreachable: string[] = []): Sample {
+    const total = { operationsPerSecond: 0, errorsPerSecond: 0, memoryBytes: 0 };
+    return {
+      at: new Date(1000 * seconds).toISOString(),
+      total,
+      nodes: ids.map((id) => ({ id, ...total })),
+      unreachable,
+    };
   }
 
-  it('covers only its interval, and merges histograms for the cluster’s percentile', () => {
-    const before = [node('n1', 1000, [0, 0, 500]), node('n2', 1000, [0, 0, 0])];
-    const { total, nodes } = sampleBetween(before, [node('n1', 3000, [98, 0, 500]), node('n2', 3000, [0, 2, 0])], 0);
-    expect(total.requestsPerSecond).toBe(50);
-    expect(total.requestP99Ms).toBeCloseTo(6);
-    expect(nodes.get('n1')?.requestP99Ms).toBeCloseTo(0.99);
+  it('are joined in order, and keep the figures of a node that has since died', () => {
+    const [full, partial, completed] = [sample(10, ['n1', 'n2']), sample(15, ['n1']), sample(15, ['n1', 'n2'])];
+    const joined = joinSamples([partial, full, sample(10, ['n1']), completed], 20_000);
+    expect(joined).toEqual([full, completed]);
   });
 
-  it('has no figures for a node that restarted or is unreachable, and no percentile for an idle one', () => {
-    const before = ['n1', 'n2', 'n3', 'n4'].map((id) => node(id, 5000, [9, 0, 0]));
-    const after = [node('n1', 100, [9, 0, 0]), node('n2', 9000, [1, 0, 0]), { id: 'n3', reachable: false }];
-    expect([...sampleBetween(before, [...after, node('n4', 7000, [9, 0, 0])], 0).nodes]).toEqual([
-      ['n4', { requestsPerSecond: 0, errorsPerSecond: 0, requestP99Ms: null, fsyncP99Ms: null }],
+  it('are dropped after half an hour, and if the clock was set back', () => {
+    const [old, current, future] = [sample(5, ['n1']), sample(1000, ['n1']), sample(2000, ['n1'])];
+    expect(joinSamples([old, current, future], 1_810_000)).toEqual([current]);
+  });
+
+  it('leave a gap in a plot where they are missing', () => {
+    const points = pointsOf([sample(5, ['n1']), sample(10, ['n1']), sample(60, ['n1'])], 5000);
+    expect(points.map((point) => point.sample && point.atMs)).toEqual([5000, 10_000, undefined, 60_000]);
+  });
+
+  it('show each outage once', () => {
+    const samples = [['n3'], ['n2', 'n3'], [], ['n3']].map((lost, index) => sample(5 + 5 * index, ['n1'], lost));
+    expect(outagesOf(samples, 5000)).toEqual([
+      { node: 'n3', fromMs: 0, toMs: 10_000 },
+      { node: 'n2', fromMs: 5000, toMs: 10_000 },
+      { node: 'n3', fromMs: 15_000, toMs: 20_000 },
     ]);
   });
 });

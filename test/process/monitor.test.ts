@@ -1,4 +1,4 @@
-/** Statistics and events of real nodes with TLS and tokens, through the API, the client and the command line. */
+/** Statistics, history and events of real nodes with TLS and tokens, through the API, the client and the command line. */
 import { join } from 'node:path';
 import { Ajv } from 'ajv';
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -44,6 +44,30 @@ test('every node reports all its figures, and polling does not count as requests
   expect(syncsOf(after)).toBeGreaterThan(syncsOf(before));
 });
 
+test('the history names the hot partition, and counts batched operations', async () => {
+  const { partition } = await store.cluster.locate('{hot}');
+  const keys = Array.from({ length: 200 }, (_, index) => `{hot}${index}`);
+  await Promise.all(keys.map((key) => store.set(key, 'v')));
+  await Promise.all(keys.slice(100).map((key) => store.get(key)));
+  // The load is an average over up to 17.5 seconds.
+  const hottest = async () => {
+    const [load] = (await store.cluster.history({ last: 10 })).partitions;
+    return (
+      load && [load.id, load.writesPerSecond > 10, load.readsPerSecond > 5, load.readsPerSecond < load.writesPerSecond]
+    );
+  };
+  await expect.poll(hottest, { timeout: 60_000, interval: 250 }).toEqual([partition, true, true, true]);
+  const access = ['--ca', join(cluster.dataRoot, 'ca.pem'), '--token-file', join(cluster.dataRoot, 'admin.token')];
+  const { stdout } = await run(['history', '--server', cluster.nodes[1]!.url, ...access]);
+  expect(stdout).toMatch(/^time +operations\/s .*\n\d{4}-\S+Z +\d+\.\d /);
+  expect(stdout).toMatch(new RegExp(`\\npartition +reads/s +writes/s\\n${partition} `));
+  const operations = async () => {
+    const { samples } = await store.cluster.history({ last: '5 min' });
+    return sum([0, ...samples.map(({ total }) => 5 * total.operationsPerSecond)]);
+  };
+  await expect.poll(operations, { timeout: 60_000, interval: 250 }).toBeGreaterThan(150);
+});
+
 test('a killed node is unreachable, and the events show it go and return', async () => {
   const [first, , third] = cluster.nodes;
   const killedAt = Date.now();
@@ -57,7 +81,8 @@ test('a killed node is unreachable, and the events show it go and return', async
   const types = async () => [...new Set((await changes()).map(({ type }) => type))];
   await expect.poll(types, { timeout: 60_000 }).toEqual(['node_up', 'node_down']);
 
-  for (const [path, schema] of Object.entries({ stats: schemas.clusterStats, events: schemas.clusterEvents })) {
+  const bodies = { stats: schemas.clusterStats, history: schemas.clusterHistory, events: schemas.clusterEvents };
+  for (const [path, schema] of Object.entries(bodies)) {
     const check = new Ajv().compile(schema);
     check((await cluster.request('GET', `/v1/cluster/${path}`)).json());
     expect(check.errors).toBeNull();

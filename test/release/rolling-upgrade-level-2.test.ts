@@ -75,6 +75,7 @@ test('a rolling upgrade, a rollback and finalizing disturb no write, watch, tran
   await replace(second, workingTree);
   expect(version).not.toBe('0.1.0');
   await expect.poll(versions).toEqual([version, version, '0.1.0']);
+  await expect.poll(() => store.cluster.history(), { timeout: 60_000 }).toMatchObject({ missing: ['n3'] });
   await replace(third, workingTree);
   await replace(second, release);
   await replace(second, workingTree);

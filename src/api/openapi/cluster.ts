@@ -5,7 +5,13 @@ import type { ParameterName } from './parameters.ts';
 import type { OperationDescription, RouteDescription, TagName } from './types.ts';
 
 const nodeSchemas: readonly SchemaName[] = ['livez', 'readyz', 'openApi'];
-const monitorSchemas: readonly SchemaName[] = ['partition', 'dashboard', 'clusterStats', 'clusterEvents'];
+const monitorSchemas: readonly SchemaName[] = [
+  'partition',
+  'dashboard',
+  'clusterStats',
+  'clusterHistory',
+  'clusterEvents',
+];
 
 export const clusterRouteDescriptions: readonly RouteDescription[] = [
   { path: '/v1/cluster', operations: { get: jsonGet('getCluster', 'cluster', 'Get the cluster and its nodes') } },
@@ -29,6 +35,18 @@ export const clusterRouteDescriptions: readonly RouteDescription[] = [
         description:
           'Counters start at zero when a node starts, so take the difference of two responses. A node that is ' +
           'unreachable or runs an earlier release has only `id` and `reachable`.',
+      },
+    },
+  },
+  {
+    path: '/v1/cluster/history',
+    operations: {
+      get: {
+        ...jsonGet('getClusterHistory', 'clusterHistory', 'Get recent rates and latencies, and the load per partition'),
+        description:
+          'Every node keeps a sample of each 5 seconds in memory for 30 minutes. Its samples are lost when it stops, ' +
+          'but its peers record that it was unreachable. Needs no leader.',
+        parameters: ['historyLast', 'requestId'],
       },
     },
   },

@@ -86,6 +86,10 @@ export const parameters = {
     maximum: eventsMax,
     default: eventsDefault,
   }),
+  historyLast: {
+    ...inQuery('last', 'How far to look back: a duration such as `90s`, or whole seconds. Default and maximum: `30m`.'),
+    example: '5m',
+  },
   restoreGeneration: inQuery(
     'generation',
     'The lowest generation in which revisions continue. It must exceed the backup’s. Default: the backup’s plus one.',

@@ -5,7 +5,7 @@ import { isReplicationFactor } from '../../base/replication.ts';
 import type { RevokeFlags } from './certificates-run.ts';
 import { clientCommand } from '../keys/commands.ts';
 import type { ClientFlags } from '../session/session.ts';
-import type { AddFlags, ChangeFlags, EventsFlags } from './run.ts';
+import type { AddFlags, ChangeFlags, EventsFlags, HistoryFlags } from './run.ts';
 import type { ReplicasFlags } from './replicas-run.ts';
 
 export function addClusterCommands(program: Command): void {
@@ -21,6 +21,7 @@ export function addClusterCommands(program: Command): void {
   addReplicas(program);
   addOperations(program);
   addEvents(program);
+  addHistory(program);
   const upgrade = program.command('upgrade').description('inspect and finalize a rolling upgrade');
   addUpgradeStatus(upgrade);
   addUpgradeFinalize(upgrade);
@@ -150,6 +151,16 @@ function addEvents(program: Command): void {
     .action(async (flags: EventsFlags) => {
       const { runEvents } = await import('./run.ts');
       await runEvents(flags);
+    });
+}
+
+function addHistory(program: Command): void {
+  clientCommand(program, 'history')
+    .description('show recent rates, latencies and outages, and the busiest partitions')
+    .option('--last <time>', 'how far to look back, up to 30m', '2m')
+    .action(async (flags: HistoryFlags) => {
+      const { runHistory } = await import('./run.ts');
+      await runHistory(flags);
     });
 }
 

@@ -2,6 +2,7 @@
 import type { ClusterCalls, Plan, UpgradeStatus } from '../../client/connect.ts';
 import { FlotillaError } from '../../client/flotilla-error.ts';
 import { printLines, printNotice, withStore, type ClientFlags } from '../session/session.ts';
+import { historyLines } from './history-lines.ts';
 import { eventLines, nodeLines, operationLines, partitionLines, planLines } from './lines.ts';
 import { upgradeLines } from './upgrade-lines.ts';
 
@@ -18,6 +19,10 @@ export interface AddFlags extends ChangeFlags {
 
 export interface EventsFlags extends ClientFlags {
   readonly limit: number;
+}
+
+export interface HistoryFlags extends ClientFlags {
+  readonly last: string;
 }
 
 export const oldNodeAdvice = 'That node has not been upgraded yet. Pass an upgraded node with --server.';
@@ -90,6 +95,13 @@ export async function runEvents(flags: EventsFlags): Promise<void> {
   await withStore(flags, async ({ cluster }) => {
     const events = await cluster.events({ limit: flags.limit }).catch(explainOldNode);
     return printLines(flags, events, eventLines(events));
+  });
+}
+
+export async function runHistory(flags: HistoryFlags): Promise<void> {
+  await withStore(flags, async ({ cluster }) => {
+    const history = await cluster.history({ last: flags.last }).catch(explainOldNode);
+    return printLines(flags, history, historyLines(history));
   });
 }
 

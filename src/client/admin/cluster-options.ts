@@ -133,6 +133,50 @@ export interface NodeStats {
   readonly transactions?: { readonly conflicts: number; readonly unresolved: number; readonly oldestMs: number };
 }
 
+export interface HistoryOptions extends CallOptions {
+  /** How far to look back: a number of seconds or a duration such as `"5m"`. Default and maximum: 30 minutes. */
+  readonly last?: number | string;
+}
+
+export interface HistoryFigures {
+  /** Operations on data. Those in a batch count one by one. */
+  readonly operationsPerSecond: number;
+  /** The operations that failed with 429 or a 5xx status. */
+  readonly errorsPerSecond: number;
+  readonly memoryBytes: number;
+  /** Absent without requests. */
+  readonly requestP99Ms?: number;
+  /** Absent without synced writes to the Raft log. */
+  readonly fsyncP99Ms?: number;
+}
+
+export interface HistorySample {
+  /** The end of the interval. */
+  readonly at: Date;
+  /** The sums over `nodes`, and their highest percentiles. */
+  readonly total: HistoryFigures;
+  /** A node's samples are lost when it stops. */
+  readonly nodes: readonly (HistoryFigures & { readonly id: string })[];
+  /** The nodes that their peers had lost at any time in the interval. */
+  readonly unreachable: readonly string[];
+}
+
+export interface PartitionLoad {
+  readonly id: number;
+  readonly readsPerSecond: number;
+  readonly writesPerSecond: number;
+}
+
+export interface ClusterHistory {
+  readonly intervalMs: number;
+  /** Oldest first. */
+  readonly samples: readonly HistorySample[];
+  /** The load of the last 15 seconds, busiest first, without idle partitions. */
+  readonly partitions: readonly PartitionLoad[];
+  /** Members that are not included, because they are unreachable, still joining or of an earlier release. */
+  readonly missing: readonly string[];
+}
+
 export interface EventsOptions extends CallOptions {
   /** The maximum number of events, from 1 to 1,000. Default 100. */
   readonly limit?: number;

@@ -7,7 +7,9 @@ import type { CertificateStatus, RevokeCertificateOptions } from './certificate-
 import type {
   ChangeOptions,
   ClusterEvent,
+  ClusterHistory,
   EventsOptions,
+  HistoryOptions,
   KeyLocation,
   LeaderMoved,
   NewNode,
@@ -142,6 +144,16 @@ export class ClusterCalls {
     }));
   }
 
+  /** Reports recent rates, latencies and outages, and the load per partition. Fails like `stats`. */
+  async history(options: HistoryOptions = {}): Promise<ClusterHistory> {
+    optionCheckers.history.check(options);
+    const last = typeof options.last === 'number' ? `${Math.ceil(1000 * options.last)}ms` : options.last;
+    const path = `/v1/cluster/history${last === undefined ? '' : `?last=${encodeURIComponent(last)}`}`;
+    const call = { method: 'GET', path, newRoute: true, ...this.#limitsOf(options) } as const;
+    const history = jsonOf(await this.#caller.call(call), 'not_applied') as HistoryBody;
+    return { ...history, samples: history.samples.map((sample) => ({ ...sample, at: new Date(sample.at) })) };
+  }
+
   /** Lists recent elections, replica moves and node changes, newest first. Fails like `stats`. */
   async events(options: EventsOptions = {}): Promise<ClusterEvent[]> {
     optionCheckers.events.check(options);
@@ -206,6 +218,7 @@ type ClusterBody = Documented<'cluster', Omit<StoreStatus, 'partitions'>, 'parti
 type PartitionsBody = Documented<'partitions', PartitionStatus, 'epoch' | 'incarnation'>;
 type LocateBody = Documented<'locate', KeyLocation, 'key' | 'keyBase64'>;
 type StatsBody = Documented<'clusterStats', { nodes: NodeStats[] }>;
+type HistoryBody = Documented<'clusterHistory', ClusterHistory>;
 type EventsBody = Documented<'clusterEvents', { events: ClusterEvent[] }>;
 type UpgradeBody = Documented<'upgrade', UpgradeStatus>;
 type Expiring = { readonly expiresAt: string };

@@ -5,7 +5,7 @@
 import { isUint8Array } from 'node:util/types';
 import type { EnableAuthOptions, NewToken, RevokeOptions, Role, RotateOptions } from '../admin/auth-options.ts';
 import type { RevokeCertificateOptions } from '../admin/certificate-options.ts';
-import type { ChangeOptions, EventsOptions, NewNode } from '../admin/cluster-options.ts';
+import type { ChangeOptions, EventsOptions, HistoryOptions, NewNode } from '../admin/cluster-options.ts';
 import { invalidArgument } from '../flotilla-error.ts';
 import type * as Leases from '../leases/options.ts';
 import { clientLimits } from '../limits.ts';
@@ -321,6 +321,10 @@ export const optionCheckers = {
   locate: optionsOf<Options.CallOptions>('locate', call),
   operations: optionsOf<Options.CallOptions>('operations', call),
   stats: optionsOf<Options.CallOptions>('stats', call),
+  history: optionsOf<HistoryOptions>('history', {
+    last: rule('a number of seconds or a duration such as "5m"', ttl.accepts, 'span', 'duration'),
+    ...call,
+  }),
   events: optionsOf<EventsOptions>('events', { limit: number('count', 'take'), ...call }),
   restore: optionsOf<Options.RestoreOptions>('restore', {
     generation: number('incarnation'),

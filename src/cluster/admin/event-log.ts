@@ -2,13 +2,12 @@
  * The recent events that this node has observed, kept in memory. Several nodes observe each event, so it outlives the
  * restart of any one of them. `events.ts` merges their observations.
  */
-import { eventsMax } from '../../api/limits.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { LeaderHint, NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { PartitionDescriptor } from '../map/descriptors.ts';
 import type { LiveMap } from '../map/live-map.ts';
 import type { NodeStanding } from '../map/records.ts';
-import type { Observation } from './events.ts';
+import { trimEvents, type Observation } from './events.ts';
 
 const standingDetails: Readonly<Record<NodeStanding, string>> = {
   joining: 'is joining the cluster',
@@ -20,6 +19,12 @@ const standingDetails: Readonly<Record<NodeStanding, string>> = {
 /** Nodes reconnect when they bootstrap or join. A connection that returns within this time is no outage. */
 const reconnectMsMax = 2000;
 
+interface LostPeer {
+  readonly loss: Observation;
+  /** The peer has refused a connection, so its process had ended. */
+  isGone: boolean;
+}
+
 export class EventLog {
   readonly #nodeId: NodeId;
   readonly #map: LiveMap;
@@ -28,8 +33,7 @@ export class EventLog {
   #observations: Observation[] = [];
   /** The newest term in which this node has known a leader. */
   readonly #terms = new Map<PartitionId, number>();
-  /** `isGone`: the peer has refused a connection, so its process had ended. */
-  readonly #lostPeers = new Map<NodeId, { readonly loss: Observation; isGone: boolean }>();
+  readonly #lostPeers = new Map<NodeId, LostPeer>();
   #groups: readonly PartitionDescriptor[];
   #nodes: LiveMap['nodes'];
 
@@ -51,6 +55,13 @@ export class EventLog {
     return this.#observations.slice(-limit);
   }
 
+  /** The peers that have been unreachable at any time since `wallMs`. */
+  lostSince(wallMs: number): NodeId[] {
+    const lost = [...this.#lostPeers].filter(([node, peer]) => this.#isExpected(node) && this.#isOutage(peer));
+    const returned = this.#observations.filter(({ type, atMs }) => type === 'node_up' && atMs >= wallMs);
+    return [...new Set([...lost.map(([node]) => node), ...returned.flatMap(({ node }) => node ?? [])])];
+  }
+
   /** `replica` is the local one, or undefined if it has just ended. */
   leaderChanged(partition: PartitionId, replica: { leader(): LeaderHint | undefined } | undefined): void {
     if (replica === undefined) this.#terms.delete(partition);
@@ -66,9 +77,7 @@ export class EventLog {
   }
 
   peerDown(node: NodeId): void {
-    // Connections to joining and removed nodes come and go as part of the change.
-    const standing = this.#map.node(node)?.standing;
-    if (standing !== 'up' && standing !== 'draining') return;
+    if (!this.#isExpected(node)) return;
     const loss = this.#record({ type: 'node_down', node, detail: `${node} became unreachable` });
     this.#lostPeers.set(node, { loss, isGone: false });
   }
@@ -82,11 +91,21 @@ export class EventLog {
     const lost = this.#lostPeers.get(node);
     if (lost === undefined) return;
     this.#lostPeers.delete(node);
-    if (lost.isGone || this.#clock.wallMs() - lost.loss.atMs > reconnectMsMax) {
+    if (this.#isOutage(lost)) {
       this.#record({ type: 'node_up', node, detail: `${node} is reachable again` });
     } else {
       this.#observations = this.#observations.filter((observation) => observation !== lost.loss);
     }
+  }
+
+  /** Connections to joining and removed nodes come and go as part of the change. */
+  #isExpected(node: NodeId): boolean {
+    const standing = this.#map.node(node)?.standing;
+    return standing === 'up' || standing === 'draining';
+  }
+
+  #isOutage({ loss, isGone }: LostPeer): boolean {
+    return isGone || this.#clock.wallMs() - loss.atMs > reconnectMsMax;
   }
 
   #recordMembers(): void {
@@ -115,7 +134,8 @@ export class EventLog {
 
   #record(event: Omit<Observation, 'atMs'>): Observation {
     const observation = { ...event, atMs: Math.floor(this.#clock.wallMs()) };
-    if (this.#observations.push(observation) > eventsMax) this.#observations.shift();
+    this.#observations.push(observation);
+    trimEvents(this.#observations);
     return observation;
   }
 }

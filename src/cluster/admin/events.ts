@@ -1,4 +1,5 @@
 /** The peer call that fetches a node's observations of cluster events, and how those of all nodes are merged. */
+import { eventsMax } from '../../api/limits.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { Rpc } from '../../network/rpc/rpc.ts';
 import { fieldsOf, isCount } from '../../base/shapes.ts';
@@ -9,7 +10,7 @@ import { isWallMs } from './node-stats.ts';
 const eventTypes = ['election', 'move', 'member', 'node_down', 'node_up'] as const;
 
 export interface ClusterEvent {
-  /** The wall clock of the first node that observed it. */
+  /** The wall clock of the first node that observed it, corrected as in `onLocalClock`. */
   readonly atMs: number;
   readonly type: (typeof eventTypes)[number];
   readonly partition?: PartitionId | undefined;
@@ -22,7 +23,12 @@ export interface Observation extends ClusterEvent {
   readonly id?: string | undefined;
 }
 
-export const eventsRpc: Rpc<{ readonly limit: number }, readonly Observation[]> = {
+interface ReportedObservation extends Observation {
+  /** The observer's wall clock when it responded. Nodes below feature level 3 omit it. */
+  readonly reportedAtMs?: number | undefined;
+}
+
+export const eventsRpc: Rpc<{ readonly limit: number }, readonly ReportedObservation[]> = {
   name: 'monitor.events',
   decodeRequest(payload) {
     const { limit } = fieldsOf(payload);
@@ -32,13 +38,42 @@ export const eventsRpc: Rpc<{ readonly limit: number }, readonly Observation[]> 
   decodeResponse: (payload) => (Array.isArray(payload) ? payload.flatMap(decodeObservation) : undefined),
 };
 
-function decodeObservation(payload: unknown): Observation[] {
-  const { id, atMs, type: sentType, partition, node, detail } = fieldsOf(payload);
+function decodeObservation(payload: unknown): ReportedObservation[] {
+  const { id, atMs, type: sentType, partition, node, detail, reportedAtMs } = fieldsOf(payload);
   const type = eventTypes.find((known) => known === sentType);
   if (type === undefined || !isWallMs(atMs) || typeof detail !== 'string') return [];
   if (id !== undefined && typeof id !== 'string') return [];
   if ((partition !== undefined && !isPartitionId(partition)) || (node !== undefined && !isNodeId(node))) return [];
-  return [{ id, atMs, type, partition, node, detail }];
+  if (reportedAtMs !== undefined && !isWallMs(reportedAtMs)) return [];
+  return [{ id, atMs, type, partition, node, detail, reportedAtMs }];
+}
+
+/**
+ * Converts a peer's times to this node's clock, on which the peer responded between `sentAtMs` and `receivedAtMs`. The
+ * correction is in whole seconds, so that nodes whose clocks nearly agree list the same times.
+ */
+export function onLocalClock(
+  observations: readonly ReportedObservation[],
+  { sentAtMs, receivedAtMs }: { readonly sentAtMs: number; readonly receivedAtMs: number },
+): Observation[] {
+  return observations.flatMap(({ reportedAtMs = sentAtMs, ...observation }) => {
+    const aheadMs = reportedAtMs - Math.min(Math.max(reportedAtMs, sentAtMs), receivedAtMs);
+    const atMs = observation.atMs - 1000 * Math.round(aheadMs / 1000);
+    return isWallMs(atMs) ? [{ ...observation, atMs }] : [];
+  });
+}
+
+const oldNodeEventsMax = 200;
+
+/**
+ * Drops the oldest events beyond `eventsMax`, but spares some that concern nodes. With thousands of partitions, the
+ * elections that a failure causes would otherwise push out the failure itself.
+ */
+export function trimEvents(oldestFirst: ClusterEvent[]): void {
+  while (oldestFirst.length > eventsMax) {
+    const at = oldestFirst.findIndex(({ partition }) => partition !== undefined);
+    oldestFirst.splice(at >= 0 && at <= oldNodeEventsMax ? at : 0, 1);
+  }
 }
 
 /** Nodes that lose or regain the same peer within this time are taken to report one event. */
@@ -67,7 +102,9 @@ export function mergeEvents(reports: ReadonlyMap<NodeId, readonly Observation[]>
       events.push(event);
     }
   }
-  return events.slice(-limit).map(toEvent).toReversed();
+  const merged = events.map(toEvent);
+  trimEvents(merged);
+  return merged.slice(-limit).toReversed();
 }
 
 function isSameEvent({ first, observers }: Merged, observer: NodeId, { id, atMs }: Observation): boolean {

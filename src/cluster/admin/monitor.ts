@@ -1,7 +1,8 @@
 /**
- * Collects statistics and events from all members. Each node responds from memory without involving a Raft group, so
+ * Collects statistics, history and events from all members. Each responds from memory without involving a Raft group, so
  * polling needs no leader and wakes no quiesced partition. A call takes at most `statusTimeoutMs`.
  */
+import { historyLimits } from '../../api/limits.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
 import type { Transport } from '../../core/ports/transport.ts';
@@ -10,18 +11,21 @@ import type { RpcRegistry } from '../../network/rpc/server.ts';
 import { memberNodes, type PartitionMap } from '../map/partition-map.ts';
 import { joinStateRpc } from '../metadata/join-messages.ts';
 import type { EventLog } from './event-log.ts';
-import { eventsRpc, mergeEvents, type ClusterEvent } from './events.ts';
+import { eventsRpc, mergeEvents, onLocalClock, type ClusterEvent } from './events.ts';
+import type { HistoryBuffer } from './history-buffer.ts';
+import { historyRpc, mergeHistories, type ClusterHistory } from './history.ts';
 import { statsRpc, type NodeMeasurements, type NodeStats } from './node-stats.ts';
 
 export interface MonitorPorts {
   readonly nodeId: NodeId;
   readonly map: Pick<PartitionMap, 'nodes'>;
   readonly transport: Pick<Transport, 'request'>;
-  readonly clock: Pick<Clock, 'monotonicMs'>;
+  readonly clock: Pick<Clock, 'monotonicMs' | 'wallMs'>;
   readonly statusTimeoutMs: number;
   readonly events: Pick<EventLog, 'recent'>;
-  /** Undefined where nothing is measured, as in the simulator. */
+  /** These two are undefined where nothing is measured, as in the simulator. */
   readonly figures: () => NodeMeasurements | undefined;
+  readonly samples: Pick<HistoryBuffer, 'recent'> | undefined;
 }
 
 export class ClusterMonitor {
@@ -33,18 +37,39 @@ export class ClusterMonitor {
 
   register(server: RpcRegistry): void {
     server.register(statsRpc, () => this.#ports.figures() ?? null);
-    server.register(eventsRpc, ({ limit }) => this.#ports.events.recent(limit));
+    server.register(historyRpc, ({ lastMs }) => this.#ports.samples?.recent(lastMs) ?? null);
+    server.register(eventsRpc, ({ limit }) => {
+      const reportedAtMs = Math.floor(this.#ports.clock.wallMs());
+      return this.#ports.events.recent(limit).map((observation) => ({ ...observation, reportedAtMs }));
+    });
   }
 
   stats(): Promise<readonly NodeStats[]> {
     return Promise.all(memberNodes(this.#ports.map).map(({ nodeId }) => this.#statsOf(nodeId)));
   }
 
+  async history(lastMs: number): Promise<ClusterHistory> {
+    const { nodeId, map, transport, clock, statusTimeoutMs, samples } = this.#ports;
+    const nowMs = clock.wallMs();
+    // The oldest interval may start up to two intervals earlier, because both ends of the period are rounded.
+    const request = { lastMs: lastMs + 2 * historyLimits.intervalMs };
+    const reports = memberNodes(map).map(async ({ nodeId: id }) => {
+      const history =
+        id === nodeId
+          ? samples?.recent(request.lastMs)
+          : await tryCall(transport, id, historyRpc, request, statusTimeoutMs);
+      return { id, history: history ?? undefined, receivedAtMs: clock.wallMs() };
+    });
+    return mergeHistories(await Promise.all(reports), nowMs, lastMs);
+  }
+
   async events(limit: number): Promise<readonly ClusterEvent[]> {
-    const { nodeId: self, map, transport, statusTimeoutMs, events } = this.#ports;
+    const { nodeId: self, map, transport, clock, statusTimeoutMs, events } = this.#ports;
+    const sentAtMs = clock.wallMs();
     const reports = memberNodes(map).map(async ({ nodeId }) => {
       if (nodeId === self) return [nodeId, events.recent(limit)] as const;
-      return [nodeId, (await tryCall(transport, nodeId, eventsRpc, { limit }, statusTimeoutMs)) ?? []] as const;
+      const reported = await tryCall(transport, nodeId, eventsRpc, { limit }, statusTimeoutMs);
+      return [nodeId, onLocalClock(reported ?? [], { sentAtMs, receivedAtMs: clock.wallMs() })] as const;
     });
     return mergeEvents(new Map(await Promise.all(reports)), limit);
   }

@@ -1,28 +1,35 @@
-/** Polls the cluster's state once for all views, so that the plots keep their history while the user browses keys. */
+/** Polls the cluster's state once for all views. */
 import { createContext } from 'preact';
 import { useContext, useMemo, useRef } from 'preact/hooks';
 import type { ResponseBody } from '../../api/schemas.ts';
 import { nodeNow } from '../api/http.ts';
-import type { Cluster, NodeStats, Partition } from '../api/types.ts';
+import type { Cluster, History, NodeStats, Partition, PartitionLoad, Sample } from '../api/types.ts';
 import type { Access } from '../session/access.ts';
-import { usePoll, type Polled } from '../ui/use-poll.ts';
+import { usePoll } from '../ui/use-poll.ts';
 import { healthOf, type Health } from './health.ts';
-import { sampleBetween, type Sample } from './samples.ts';
+import { joinSamples } from './samples.ts';
 
-export interface ClusterState {
+interface HistoryState {
+  /** The last half hour, oldest first. */
+  readonly samples: readonly Sample[];
+  readonly intervalMs: number;
+  /** By partition. An idle partition has no entry. Undefined while the load is unknown. */
+  readonly load: ReadonlyMap<number, PartitionLoad> | undefined;
+  /** The members that are missing from `samples` and `load`: they are down, or run an earlier release. */
+  readonly withoutHistory: readonly string[];
+  readonly historyError: Error | undefined;
+}
+
+export interface ClusterState extends HistoryState {
   readonly cluster: Cluster | undefined;
   readonly partitions: readonly Partition[];
   readonly stats: readonly NodeStats[];
-  /** Oldest first. */
-  readonly samples: readonly Sample[];
   readonly health: Health;
   /** Why the state above is outdated. */
   readonly error: Error | undefined;
   readonly updatedAt: number | undefined;
   readonly refresh: () => void;
 }
-
-const historyMs = 10 * 60_000;
 
 export function useClusterState({ isMonitor }: Access): ClusterState {
   // A hidden tab's title shows the health, so these keep polling.
@@ -42,7 +49,7 @@ export function useClusterState({ isMonitor }: Access): ClusterState {
     cluster: cluster.data,
     partitions: partitions.data ?? [],
     stats,
-    samples: useSamples(polledStats),
+    ...useHistory(isMonitor),
     health,
     error,
     updatedAt: cluster.updatedAt,
@@ -50,16 +57,21 @@ export function useClusterState({ isMonitor }: Access): ClusterState {
   };
 }
 
-function useSamples({ data, error, updatedAt = 0 }: Polled<ResponseBody<'clusterStats'>>): readonly Sample[] {
-  const history = useRef<{ nodes: readonly NodeStats[]; samples: readonly Sample[] }>({ nodes: [], samples: [] });
+/** The whole history is large, so it is fetched rarely. Frequent requests for its end cover the time in between. */
+function useHistory(isMonitor: boolean): HistoryState {
+  const { data: whole } = usePoll<History>(isMonitor ? '/v1/cluster/history' : undefined, { intervalMs: 60_000 });
+  const { data, error } = usePoll<History>(isMonitor ? '/v1/cluster/history?last=75s' : undefined);
+  const kept = useRef<readonly Sample[]>([]);
   return useMemo(() => {
-    const { nodes: before, samples: all } = history.current;
-    // A failed poll becomes a gap in the plots.
-    const [nodes, atMs] = error === undefined ? [data?.nodes ?? [], updatedAt] : [[], Date.now()];
-    const kept = all.filter((sample) => sample.atMs > atMs - historyMs && sample.atMs < atMs);
-    history.current = { nodes, samples: before.length === 0 ? kept : [...kept, sampleBetween(before, nodes, atMs)] };
-    return history.current.samples;
-  }, [data, error]);
+    kept.current = joinSamples([...kept.current, ...(whole?.samples ?? []), ...(data?.samples ?? [])], nodeNow());
+    return {
+      samples: kept.current,
+      intervalMs: (data ?? whole)?.intervalMs ?? 0,
+      load: data && error === undefined ? new Map(data.partitions.map((load) => [load.id, load])) : undefined,
+      withoutHistory: data?.missing ?? [],
+      historyError: error,
+    };
+  }, [whole, data, error]);
 }
 
 export const ClusterContext = createContext<ClusterState | undefined>(undefined);

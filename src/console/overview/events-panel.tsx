@@ -1,4 +1,5 @@
 import type { ResponseBody } from '../../api/schemas.ts';
+import { NodeText } from '../cluster/node-link.tsx';
 import { plural } from '../format.ts';
 import { Empty, Panel, Scroll, Status, type Tone } from '../ui/parts.tsx';
 import { RelativeTime } from '../ui/time.tsx';
@@ -8,9 +9,11 @@ import { burstsOf, type Burst } from './bursts.ts';
 const tones: Readonly<Record<string, Tone>> = { node_down: 'bad', node_up: 'good', member: 'warn' };
 const rowsMax = 100;
 
-export function EventsPanel() {
-  const { data, error } = usePoll<ResponseBody<'clusterEvents'>>('/v1/cluster/events?limit=500', { intervalMs: 4000 });
-  const bursts = burstsOf(data?.events ?? []).slice(0, rowsMax);
+/** With `node`, lists only the events that concern that node. */
+export function EventsPanel({ node }: { readonly node?: string }) {
+  const { data, error } = usePoll<ResponseBody<'clusterEvents'>>('/v1/cluster/events?limit=1000', { intervalMs: 4000 });
+  const events = (data?.events ?? []).filter((event) => node === undefined || event.node === node);
+  const bursts = burstsOf(events).slice(0, rowsMax);
   return (
     <Panel title="Recent events" class="events">
       {bursts.length === 0 ? (
@@ -35,13 +38,15 @@ function EventRow({ burst }: { readonly burst: Burst }) {
     <li>
       <Status tone={tones[type] ?? 'neutral'} />
       {burst.length === 1 ? (
-        <span class="grow">{detail}</span>
+        <span class="grow">
+          <NodeText text={detail} />
+        </span>
       ) : (
         <details class="grow">
           <summary>{plural(burst.length, type)}</summary>
           {burst.map((event) => (
             <p key={event.detail} class="muted">
-              {event.detail}
+              <NodeText text={event.detail} />
             </p>
           ))}
         </details>

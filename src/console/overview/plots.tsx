@@ -1,50 +1,141 @@
-/** Live plots with one line per node. Each shows the cluster's figure as text too. */
-import { useEffect, useRef, useState } from 'preact/hooks';
+/** The last half hour, with one line per node and outages shaded. Figures and outages are shown as text too. */
+import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
 import uPlot from 'uplot';
+import type { Sample } from '../api/types.ts';
 import { useCluster } from '../cluster/cluster-state.ts';
-import type { Figures } from '../cluster/samples.ts';
-import { formatLatency, formatNumber } from '../format.ts';
+import { NodeLink } from '../cluster/node-link.tsx';
+import { outagesOf, pointsOf, type Outage, type Point } from '../cluster/samples.ts';
+import { formatBytes, formatLatency, formatNames, formatNumber, plural } from '../format.ts';
 import { useWidth } from '../ui/use-width.ts';
 
 const height = 112;
 /** `--series-0` and so on in the style sheet. */
 const seriesColors = 7;
 const spanSecondsMin = 60;
+const namedOutagesMax = 4;
 
-export function Plots() {
-  const errors = useCluster().samples.at(-1)?.total.errorsPerSecond ?? 0;
-  const note = errors > 0 ? `${formatNumber(errors)} failed` : undefined;
+const clockTime = (atMs: number): string => new Date(atMs).toTimeString().slice(0, 8);
+
+/** With `node`, shows only that node. */
+export function Plots({ node }: { readonly node?: string }) {
+  const { samples, intervalMs } = useCluster();
+  const shown = useMemo(() => {
+    const outages = outagesOf(samples, intervalMs).filter((outage) => node === undefined || outage.node === node);
+    return { node, outages, points: pointsOf(samples, intervalMs) };
+  }, [samples, node]);
   return (
-    <div class="plots">
-      <Plot title="Requests per second" figure="requestsPerSecond" format={formatNumber} note={note} />
-      <Plot title="Request latency, p99" figure="requestP99Ms" format={formatLatency} />
-      <Plot title="Log fsync time, p99" figure="fsyncP99Ms" format={formatLatency} />
+    <div>
+      <div class="plots">
+        <Plot title="Operations per second" figure="operationsPerSecond" format={formatNumber} {...shown} />
+        <Plot title="Request latency, p99" figure="requestP99Ms" format={formatLatency} {...shown} />
+        <Plot title="Log fsync time, p99" figure="fsyncP99Ms" format={formatLatency} {...shown} />
+        {node !== undefined && <Plot title="Memory" figure="memoryBytes" format={formatBytes} {...shown} />}
+      </div>
+      <Notes {...shown} />
     </div>
   );
 }
 
-interface PlotProps {
-  readonly title: string;
-  readonly figure: keyof Figures;
-  readonly format: (value: number) => string;
-  readonly note?: string | undefined;
+interface Shown {
+  readonly node: string | undefined;
+  readonly points: readonly Point[];
+  readonly outages: readonly Outage[];
 }
 
-function Plot({ title, figure, format, note }: PlotProps) {
-  const { cluster, samples } = useCluster();
-  const nodes = cluster?.nodes.filter(({ state }) => state !== 'removed').map(({ nodeId }) => nodeId) ?? [];
+function Notes({ node, points, outages }: Shown) {
+  const { stats, withoutHistory, historyError } = useCluster();
+  const isOld = (id: string): boolean => stats.some((one) => one.id === id && one.reachable && one.version);
+  const old = withoutHistory.filter((id) => (node ?? id) === id && isOld(id));
+  if (outages.length + old.length === 0 && historyError === undefined) return null;
+  return (
+    <ul class="plot-notes" aria-label="Notes on the plots">
+      {outages.length > namedOutagesMax && <li>{plural(outages.length - namedOutagesMax, 'earlier outage')}</li>}
+      {outages.slice(-namedOutagesMax).map(({ node: id, fromMs, toMs }) => (
+        <li key={`${id} ${fromMs}`} class="outage">
+          {toMs === points.at(-1)?.atMs
+            ? `${id} unreachable since ${clockTime(fromMs)}`
+            : `${id} unreachable from ${clockTime(fromMs)} to ${clockTime(toMs)}`}
+        </li>
+      ))}
+      {old.length > 0 && <li>No history from {formatNames(old)}, which may run an earlier release.</li>}
+      {historyError && <li>The plots are not current. {historyError.message}</li>}
+    </ul>
+  );
+}
+
+interface PlotProps extends Shown {
+  readonly title: string;
+  readonly figure: keyof Sample['total'];
+  readonly format: (value: number) => string;
+}
+
+interface Line {
+  /** A CSS variable. */
+  readonly color: string;
+  readonly isDashed?: true;
+  readonly valueOf: (sample: Sample | undefined) => number | undefined;
+}
+
+function Plot({ title, figure, format, node, points, outages }: PlotProps) {
+  const { cluster, historyError } = useCluster();
+  const figuresOf = (sample: Sample | undefined, id = node): Sample['total'] | undefined =>
+    id === undefined ? sample?.total : sample?.nodes.find((one) => one.id === id);
+  const nodeLines = (cluster?.nodes ?? [])
+    .filter(({ state }) => state !== 'removed')
+    .map(({ nodeId: id }, index): Line & { id: string } => {
+      return { id, color: `--series-${index % seriesColors}`, valueOf: (sample) => figuresOf(sample, id)?.[figure] };
+    })
+    .filter(({ id }) => (node ?? id) === id);
+  const errors: Line = { color: '--bad', isDashed: true, valueOf: (sample) => figuresOf(sample)?.errorsPerSecond };
+  const hasErrors = figure === 'operationsPerSecond' && points.some(({ sample }) => errors.valueOf(sample));
+  const lines = hasErrors ? [...nodeLines, errors] : nodeLines;
+  const [hovered, setHovered] = useState<number>();
+
+  const point = hovered === undefined && historyError !== undefined ? undefined : points.at(hovered ?? -1);
+  const text = (value: number | undefined): string => (value === undefined ? '–' : format(value));
+  return (
+    <section class="panel plot" aria-label={title}>
+      <div class="row">
+        <h2 class="grow">{title}</h2>
+        {hovered !== undefined && point && <small>{clockTime(point.atMs)}</small>}
+      </div>
+      <p class="figure">{text(figuresOf(point?.sample)?.[figure])}</p>
+      <Canvas lines={lines} points={points} outages={outages} format={format} onHover={setHovered} />
+      <ul class="legend">
+        {nodeLines.map(({ id, color, valueOf }) => (
+          <li key={id}>
+            <span class="swatch" style={{ background: `var(${color})` }} />
+            {node ?? <NodeLink id={id} />} <span class="value">{text(valueOf(point?.sample))}</span>
+          </li>
+        ))}
+        {hasErrors && (
+          <li>
+            <span class="swatch" style={{ background: 'var(--bad)' }} />
+            failed <span class="value">{text(errors.valueOf(point?.sample))}</span>
+          </li>
+        )}
+      </ul>
+    </section>
+  );
+}
+
+interface CanvasProps extends Pick<PlotProps, 'points' | 'outages' | 'format'> {
+  readonly lines: readonly Line[];
+  readonly onHover: (index?: number) => void;
+}
+
+function Canvas(props: CanvasProps) {
+  const { lines, points } = props;
   const frame = useRef<HTMLDivElement>(null);
   const width = useWidth(frame);
   const [plot, setPlot] = useState<uPlot>();
-  const [hovered, setHovered] = useState<number>();
+  const outages = useRef(props.outages);
+  outages.current = props.outages;
 
   useEffect(() => {
     if (frame.current === null) return undefined;
-    const created = new uPlot(
-      plotOptions(nodes.length, format, setHovered),
-      [[], ...nodes.map(() => [])],
-      frame.current,
-    );
+    const options = plotOptions(props, (drawn) => shade(drawn, outages.current));
+    const created = new uPlot(options, [[], ...lines.map(() => [])], frame.current);
     const scheme = matchMedia('(prefers-color-scheme: dark)');
     const redraw = (): void => created.redraw();
     scheme.addEventListener('change', redraw);
@@ -53,39 +144,35 @@ function Plot({ title, figure, format, note }: PlotProps) {
       scheme.removeEventListener('change', redraw);
       created.destroy();
     };
-  }, [nodes.length]);
+  }, [lines.map(({ color }) => color).join()]);
   useEffect(() => plot?.setSize({ width, height }), [plot, width]);
   useEffect(() => {
-    if (plot?.series.length !== nodes.length + 1) return;
-    const lines = nodes.map((node) => samples.map((sample) => sample.nodes.get(node)?.[figure] ?? null));
-    plot.setData([samples.map(({ atMs }) => atMs / 1000), ...lines]);
-  }, [plot, samples]);
-
-  const sample = samples.at(hovered ?? -1);
-  const text = (value: number | null = null): string => (value === null ? '–' : format(value));
-  const time = hovered === undefined || sample === undefined ? undefined : new Date(sample.atMs).toLocaleTimeString();
-  return (
-    <section class="panel plot" aria-label={title}>
-      <div class="row">
-        <h2 class="grow">{title}</h2>
-        {time === undefined ? <small class="bad">{note}</small> : <small>{time}</small>}
-      </div>
-      <p class="figure">{text(sample?.total[figure])}</p>
-      <div class="canvas" ref={frame} aria-hidden="true" />
-      <ul class="legend">
-        {nodes.map((node, index) => (
-          <li key={node}>
-            <span class="swatch" style={{ background: `var(--series-${index % seriesColors})` }} />
-            {node} <span class="value">{text(sample?.nodes.get(node)?.[figure])}</span>
-          </li>
-        ))}
-      </ul>
-    </section>
-  );
+    if (plot?.series.length !== lines.length + 1) return;
+    const values = lines.map(({ valueOf }) => points.map(({ sample }) => valueOf(sample) ?? null));
+    plot.setData([points.map(({ atMs }) => atMs / 1000), ...values]);
+  }, [plot, points]);
+  return <div class="canvas" ref={frame} aria-hidden="true" />;
 }
 
-function plotOptions(lines: number, format: PlotProps['format'], onHover: (index?: number) => void): uPlot.Options {
-  const color = (name: string) => (): string => getComputedStyle(document.body).getPropertyValue(name);
+const color = (name: string) => (): string => getComputedStyle(document.body).getPropertyValue(name);
+
+/** A short outage is widened, so that it stays visible in half an hour. */
+function shade(plot: uPlot, outages: readonly Outage[]): void {
+  const { ctx, bbox } = plot;
+  const xOf = (atMs: number): number => Math.max(bbox.left, plot.valToPos(atMs / 1000, 'x', true));
+  ctx.save();
+  ctx.fillStyle = color('--bad')();
+  ctx.globalAlpha = 0.18;
+  ctx.beginPath();
+  for (const { fromMs, toMs } of outages) {
+    const width = Math.max(4 * devicePixelRatio, xOf(toMs) - xOf(fromMs));
+    ctx.rect(xOf(toMs) - width, bbox.top, width, bbox.height);
+  }
+  ctx.fill();
+  ctx.restore();
+}
+
+function plotOptions({ lines, format, onHover }: CanvasProps, drawBackground: (plot: uPlot) => void): uPlot.Options {
   const axis = { stroke: color('--muted'), font: '10px system-ui, sans-serif', ticks: { show: false }, gap: 4 };
   const timeRange = ({ data: [times] }: uPlot): uPlot.Range.MinMax => {
     const last = times[times.length - 1] ?? Date.now() / 1000;
@@ -97,7 +184,7 @@ function plotOptions(lines: number, format: PlotProps['format'], onHover: (index
     padding: [8, 6, 0, 0],
     legend: { show: false },
     cursor: { y: false, drag: { x: false, y: false }, sync: { key: 'overview' }, points: { size: 6 } },
-    hooks: { setCursor: [({ cursor }) => onHover(cursor.idx ?? undefined)] },
+    hooks: { drawClear: [drawBackground], setCursor: [({ cursor }) => onHover(cursor.idx ?? undefined)] },
     scales: { x: { range: timeRange }, y: { range: (_, __, max) => [0, max > 0 ? 1.1 * max : 1] } },
     axes: [
       { ...axis, size: 20, space: 60, grid: { show: false }, values: timeLabels },
@@ -111,9 +198,10 @@ function plotOptions(lines: number, format: PlotProps['format'], onHover: (index
     ],
     series: [
       {},
-      ...Array.from({ length: lines }, (_, index): uPlot.Series => {
-        const stroke = color(`--series-${index % seriesColors}`);
-        return { stroke, width: 1.5, points: { show: false, size: 3, fill: stroke, filter: isolatedPoints } };
+      ...lines.map((line): uPlot.Series => {
+        const stroke = color(line.color);
+        const points = { show: false, size: 3, fill: stroke, filter: isolatedPoints };
+        return { stroke, width: 1.5, dash: line.isDashed ? [4, 3] : [], points };
       }),
     ],
   };

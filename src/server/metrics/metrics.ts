@@ -3,6 +3,7 @@
  * only this process's memory and waits for nothing, so it works during an overload.
  */
 import { Registry } from 'prom-client';
+import type { Activity } from '../../cluster/admin/history-buffer.ts';
 import type { Counters } from '../../cluster/admin/node-stats.ts';
 import type { MetricsConfig } from '../../config/config.ts';
 import type { Certificates } from '../../network/sockets/certificates.ts';
@@ -48,6 +49,16 @@ export class Metrics implements HttpMetrics {
   /** The few figures that `GET /v1/cluster/stats` reports. Much cheaper than a scrape. */
   counters(): Counters {
     return { requests: this.requests.summary(), fsync: { seconds: this.storage.fsyncSeconds() } };
+  }
+
+  /** The counters that the node samples for `GET /v1/cluster/history`. */
+  activity(): Activity {
+    return {
+      ...this.requests.operations(),
+      requestSeconds: this.requests.summary().seconds,
+      fsyncSeconds: this.storage.fsyncSeconds(),
+      memoryBytes: process.memoryUsage.rss(),
+    };
   }
 
   async scrape(): Promise<Exposition> {

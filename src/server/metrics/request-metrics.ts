@@ -50,7 +50,10 @@ export class RequestMetrics implements RequestMeter {
       help: 'Counter, operations: on data, by operation and outcome. Those in a batch count one by one.',
       labelNames: ['operation', 'outcome'],
       registers,
-      collect: () => this.#collectOperations(operations),
+      collect: () => {
+        operations.reset();
+        for (const { count, ...labels } of this.#operations()) operations.inc(labels, count);
+      },
     });
     const refusals = new Counter({
       name: 'flotilla_http_refusals_total',
@@ -90,16 +93,24 @@ export class RequestMetrics implements RequestMeter {
     outcomes.set(outcome, (outcomes.get(outcome) ?? 0) + 1);
   }
 
-  /** Derived at a scrape, so single-key requests cost nothing extra. A batch itself counts only if it is refused. */
-  #collectOperations(counter: Counter<Labels>): void {
-    counter.reset();
+  /** Derived when read, so single-key requests cost nothing extra. A batch itself counts only if it is refused. */
+  *#operations(): Generator<{ operation: Operation | BatchedOperation; outcome: RequestOutcome; count: number }> {
     for (const { operation, outcome, count } of this.#dataRequests()) {
       const isBatch = operation === 'batch' || operation === 'batches';
-      if (!isBatch || outcome !== 'ok') counter.inc({ operation, outcome }, count);
+      if (!isBatch || outcome !== 'ok') yield { operation, outcome, count };
     }
     for (const [operation, outcomes] of this.#batched) {
-      for (const [outcome, count] of outcomes) counter.inc({ operation, outcome }, count);
+      for (const [outcome, count] of outcomes) yield { operation, outcome, count };
     }
+  }
+
+  operations(): { readonly operations: number; readonly errors: number } {
+    let [operations, errors] = [0, 0];
+    for (const { outcome, count } of this.#operations()) {
+      operations += count;
+      if (errorOutcomes.includes(outcome)) errors += count;
+    }
+    return { operations, errors };
   }
 
   summary(): Counters['requests'] {

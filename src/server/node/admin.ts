@@ -7,6 +7,7 @@ import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { LeaderHints } from '../../cluster/routing/hints.ts';
 import type { LeaderTransfers } from '../../cluster/admin/leader-transfer.ts';
 import type { ClusterEvent } from '../../cluster/admin/events.ts';
+import type { ClusterHistory } from '../../cluster/admin/history.ts';
 import type { ClusterMonitor } from '../../cluster/admin/monitor.ts';
 import type { NodeStats } from '../../cluster/admin/node-stats.ts';
 import type { LiveMap } from '../../cluster/map/live-map.ts';
@@ -99,6 +100,10 @@ export class NodeAdmin implements AdminBackend {
 
   stats(): Promise<readonly NodeStats[]> {
     return this.#options.monitor.stats();
+  }
+
+  history(lastMs: number): Promise<ClusterHistory> {
+    return this.#options.monitor.history(lastMs);
   }
 
   events(limit: number): Promise<readonly ClusterEvent[]> {

@@ -9,6 +9,7 @@ import type { Clock } from '../../base/clock.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { DialTarget } from '../../cluster/addresses/dial-list.ts';
 import { EventLog } from '../../cluster/admin/event-log.ts';
+import type { Activity } from '../../cluster/admin/history-buffer.ts';
 import type { NodeMeasurements } from '../../cluster/admin/node-stats.ts';
 import { statusRpc } from '../../cluster/admin/status.ts';
 import type { FormationResult } from '../../cluster/bootstrap/formation.ts';
@@ -95,6 +96,8 @@ export interface NodeParts {
   readonly compactionCycle?: CompactionCycle;
   /** Measures the process. Absent in the simulator. */
   readonly figures?: (() => NodeMeasurements | undefined) | undefined;
+  /** The counters that the node samples for its history. Absent in the simulator. */
+  readonly activity?: (() => Activity | undefined) | undefined;
   /** The owner must report each flush of the log to it. */
   readonly admission: WriteAdmission;
   /** The disk has become low on space, or has recovered. While it is low, storage should reclaim space eagerly. */

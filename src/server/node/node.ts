@@ -69,6 +69,7 @@ export interface NodeOptions {
   readonly isStandalone?: true;
   readonly meter?: StorageMeter;
   readonly figures?: NodeParts['figures'];
+  readonly activity?: NodeParts['activity'];
 }
 
 export interface RunningNode {
@@ -213,6 +214,7 @@ async function startOn(options: NodeOptions, inherited: Inherited): Promise<Runn
         const measured = options.figures?.();
         return measured && { ...measured, storage: storage.capacity() };
       },
+      activity: options.activity,
       admission,
       onDiskChange: (isLow) => storage.saveSpace(isLow),
       onDiskFull: full.report,

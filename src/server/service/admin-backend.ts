@@ -7,6 +7,7 @@ import type {
   OperationsOutcome,
 } from '../../cluster/admin/change-types.ts';
 import type { ClusterEvent } from '../../cluster/admin/events.ts';
+import type { ClusterHistory } from '../../cluster/admin/history.ts';
 import type { NodeStats } from '../../cluster/admin/node-stats.ts';
 import type { ClusterStatus, KeyLocation, PartitionStatus, Readiness } from '../../cluster/admin/status-types.ts';
 import type { TransferOutcome } from '../../cluster/admin/transfer-types.ts';
@@ -26,6 +27,8 @@ export interface AdminBackend {
   partitionStatus(): Promise<readonly PartitionStatus[]>;
   /** The statistics of every member. Needs no leader. */
   stats(): Promise<readonly NodeStats[]>;
+  /** The recent samples of the reachable members, and the load per partition. Needs no leader. */
+  history(lastMs: number): Promise<ClusterHistory>;
   /** The newest events of the reachable members, newest first. Needs no leader. */
   events(limit: number): Promise<readonly ClusterEvent[]>;
   readiness(): Readiness;

@@ -11,6 +11,7 @@ import type {
   OperationsOutcome,
 } from '../../cluster/admin/change-types.ts';
 import type { ClusterEvent } from '../../cluster/admin/events.ts';
+import type { ClusterHistory } from '../../cluster/admin/history.ts';
 import type { NodeStats } from '../../cluster/admin/node-stats.ts';
 import type { ClusterStatus, KeyLocation, PartitionStatus, Readiness } from '../../cluster/admin/status-types.ts';
 import type { TransferOutcome } from '../../cluster/admin/transfer-types.ts';
@@ -84,6 +85,10 @@ export class AdminService {
 
   async stats(principal: Principal): Promise<readonly NodeStats[] | Refusal> {
     return this.#access.check(principal, 'monitor', 'cluster.read') ?? this.#backend.stats();
+  }
+
+  async history(principal: Principal, lastMs: number): Promise<ClusterHistory | Refusal> {
+    return this.#access.check(principal, 'monitor', 'cluster.read') ?? this.#backend.history(lastMs);
   }
 
   async events(principal: Principal, limit: number): Promise<readonly ClusterEvent[] | Refusal> {

@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import { eventsMax } from '../../../src/api/limits.ts';
 import { EventLog } from '../../../src/cluster/admin/event-log.ts';
-import { eventsRpc, mergeEvents, type Observation } from '../../../src/cluster/admin/events.ts';
+import { eventsRpc, mergeEvents, onLocalClock, type Observation } from '../../../src/cluster/admin/events.ts';
 import { LiveMap } from '../../../src/cluster/map/live-map.ts';
 import { buildPartitionMap } from '../../../src/cluster/map/partition-map.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
@@ -115,6 +115,30 @@ describe('the log of one node', () => {
     for (let term = 1; term <= eventsMax + 5; term += 1) log.leaderChanged(p1, ledBy(n1, term));
     expect(log.recent(2 * eventsMax)[0]?.id).toBe('election 1 6');
   });
+
+  test('keeps a failure that caused more elections than it holds, and so does the merge', () => {
+    const log = newLog();
+    log.peerDown(n3);
+    for (let term = 1; term <= 2 * eventsMax; term += 1) log.leaderChanged(p1, ledBy(n1, term));
+    const other: Observation = { id: 'move 1 2', atMs: 1, type: 'move', partition: p1, detail: '' };
+    const merged = mergeEvents(
+      new Map([
+        [n1, log.recent(eventsMax)],
+        [n2, [other]],
+      ]),
+      eventsMax,
+    );
+    expect([merged.length, merged.at(-1)?.type]).toEqual([eventsMax, 'node_down']);
+  });
+
+  test('counts a peer as lost from its refusal until it has returned, but not for a quick reconnect', () => {
+    const log = newLog();
+    for (const peer of [n2, n3]) log.peerDown(peer);
+    log.peerRefused(n3);
+    expect(log.lostSince(0)).toEqual([n3]);
+    for (const peer of [n2, n3]) log.peerUp(peer);
+    expect([log.lostSince(0), log.lostSince(1)]).toEqual([[n3], []]);
+  });
 });
 
 test('merging keeps separate outages apart', () => {
@@ -128,6 +152,16 @@ test('merging keeps separate outages apart', () => {
     '2000 lost from n1, n2',
     '999 lost from n1, n2',
   ]);
+});
+
+test('the times of a peer are corrected by whole seconds if its clock differs, and not for a slow response', () => {
+  const timeOf = (reportedAtMs: number | undefined) =>
+    onLocalClock([{ atMs: 500_000, type: 'move', detail: '', reportedAtMs }], {
+      sentAtMs: 600_000,
+      receivedAtMs: 603_000,
+    })[0]?.atMs;
+  expect([undefined, 599_800, 602_900].map(timeOf)).toEqual([500_000, 500_000, 500_000]);
+  expect([540_100, 663_100].map(timeOf)).toEqual([560_000, 440_000]);
 });
 
 test('an event of an unknown type or with a bad time is skipped', () => {

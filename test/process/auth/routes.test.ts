@@ -29,6 +29,7 @@ const samples: Readonly<Record<string, Sample>> = {
   'GET /v1/cluster/partitions/': ['monitor', () => ['/v1/cluster/partitions/1']],
   'GET /v1/cluster/operations': ['monitor'],
   'GET /v1/cluster/stats': ['monitor'],
+  'GET /v1/cluster/history': ['monitor'],
   'GET /v1/cluster/events': ['monitor'],
   'GET /v1/cluster/upgrade': ['monitor'],
   'GET /v1/locate/': ['token', (key) => [`/v1/locate/${key}`]],

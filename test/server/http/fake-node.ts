@@ -87,6 +87,8 @@ export class FakeNode implements KvBackend, AdminBackend {
   });
   activeLevel: () => number = () => supportedLevel;
   stats: AdminBackend['stats'] = () => Promise.resolve([{ id: this.nodeId, reachable: true, figures: undefined }]);
+  history: AdminBackend['history'] = () =>
+    Promise.resolve({ intervalMs: 5000, samples: [], partitions: [], missing: [] });
   events: AdminBackend['events'] = () => Promise.resolve([]);
   certificates: AdminBackend['certificates'] = () => Promise.resolve({ nodes: [], revoked: [] });
   upgradeStatus: AdminBackend['upgradeStatus'] = () => Promise.resolve(finalized);

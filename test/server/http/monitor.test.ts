@@ -1,4 +1,4 @@
-/** The query of `/v1/cluster/events`, and which requests the statistics count. */
+/** The queries of `/v1/cluster/events` and `/v1/cluster/history`, and which requests the statistics count. */
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { expectProblem } from './expect-response.ts';
 import { send } from './http-client.ts';
@@ -25,6 +25,22 @@ it.each(['limit=0', 'limit=1001', 'limit=', 'limit=1.5', 'limit=1&limit=2', 'typ
   },
 );
 
+it('passes on the period of the history, which is 30 minutes by default', async () => {
+  const periods: number[] = [];
+  const { history } = front.node;
+  front.node.history = (lastMs) => (periods.push(lastMs), history(lastMs));
+  for (const query of ['', '?last=90', '?last=5%20min', '?last=30m'])
+    await send(front.baseUrl, { path: `/v1/cluster/history${query}` });
+  expect(periods).toEqual([1_800_000, 90_000, 300_000, 1_800_000]);
+});
+
+it.each(['last=0', 'last=1801', 'last=', 'last=soon', 'last=1&last=2', 'limit=1'])(
+  'refuses a history with ?%s',
+  async (query) => {
+    expectProblem(await send(front.baseUrl, { path: `/v1/cluster/history?${query}` }), 'invalid_request');
+  },
+);
+
 it('counts requests for data and shed requests, but no monitoring, watches or redirects', () => {
   const { requests } = front.metrics;
   for (const operation of ['cluster', 'watch', 'metrics', 'page', 'health'] as const) {
@@ -42,4 +58,12 @@ it('counts requests for data and shed requests, but no monitoring, watches or re
   const { total, errors, seconds } = front.metrics.counters().requests;
   expect({ total, errors }).toEqual({ total: 6, errors: 2 });
   expect(seconds.counts).toEqual([3, ...Array<number>(seconds.bounds.length - 1).fill(0), 1]);
+});
+
+it('counts the operations of a batch one by one for the history', () => {
+  const { requests } = front.metrics;
+  const before = requests.operations();
+  requests.responded('batch', 'ok', 1);
+  for (const outcome of ['ok', 'ok', 'unavailable'] as const) requests.batched('put', outcome);
+  expect(front.metrics.activity()).toMatchObject({ operations: before.operations + 3, errors: before.errors + 1 });
 });

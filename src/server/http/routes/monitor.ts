@@ -1,5 +1,6 @@
-/** The statistics and recent events of all nodes. */
-import { eventsDefault, eventsMax } from '../../../api/limits.ts';
+/** The statistics, history and recent events of all nodes. */
+import { eventsDefault, eventsMax, historyLimits } from '../../../api/limits.ts';
+import { explainDuration, parseTtl } from '../../../api/ttl.ts';
 import type { ClusterEvent } from '../../../cluster/admin/events.ts';
 import type { NodeStats } from '../../../cluster/admin/node-stats.ts';
 import { isRefusal } from '../../service/refusal.ts';
@@ -23,6 +24,17 @@ export const monitorRoutes: readonly Route[] = [
     },
   },
   {
+    path: '/v1/cluster/history',
+    access: 'monitor',
+    operation: 'cluster',
+    methods: reading,
+    serve: async ({ admin }, exchange) => {
+      const lastMs = parseLast(splitTarget(exchange.request.url ?? '').query);
+      if (typeof lastMs !== 'number') return exchange.problem(lastMs);
+      sendStatus(exchange, 'clusterHistory', await admin.history(exchange.principal, lastMs));
+    },
+  },
+  {
     path: '/v1/cluster/events',
     access: 'monitor',
     operation: 'cluster',
@@ -36,14 +48,27 @@ export const monitorRoutes: readonly Route[] = [
   },
 ];
 
-function parseLimit(query: string): number | Failure {
+/** The value of the only parameter that a route accepts. */
+function onlyParameter(query: string, name: string): string | undefined | Failure {
   const parameters = parseQuery(query);
   if (parameters.type === 'failure') return parameters;
-  const unknown = [...parameters.values.keys()].find((name) => name !== 'limit');
-  if (unknown !== undefined) {
-    return failure('invalid_request', `Unknown query parameter ${JSON.stringify(unknown)}. This route accepts limit.`);
-  }
-  const text = parameters.values.get('limit') ?? String(eventsDefault);
+  const unknown = [...parameters.values.keys()].find((other) => other !== name);
+  if (unknown === undefined) return parameters.values.get(name);
+  return failure('invalid_request', `Unknown query parameter ${JSON.stringify(unknown)}. This route accepts ${name}.`);
+}
+
+function parseLast(query: string): number | Failure {
+  const text = onlyParameter(query, 'last');
+  if (typeof text !== 'string') return text ?? historyLimits.spanMs;
+  const lastMs = parseTtl(text);
+  if (lastMs !== undefined && lastMs <= historyLimits.spanMs) return lastMs;
+  const help = `Use a duration such as 90s or 5m, of at most ${historyLimits.spanMs / 60_000}m.`;
+  return failure('invalid_request', explainDuration('last', text, help));
+}
+
+function parseLimit(query: string): number | Failure {
+  const text = onlyParameter(query, 'limit') ?? String(eventsDefault);
+  if (typeof text !== 'string') return text;
   if (/^[1-9]\d*$/.test(text) && Number(text) <= eventsMax) return Number(text);
   return failure('invalid_request', `limit must be a whole number from 1 to ${eventsMax}.`);
 }

@@ -26,6 +26,7 @@ import type { LeaderState } from '../../service/backend.ts';
 import type { LocalChanges } from '../../service/watch/change-source.ts';
 import type { StalledWrites } from '../admission/stalled-writes.ts';
 import type { WriteAdmission } from '../admission/write-admission.ts';
+import { PartitionCounters } from './partition-counters.ts';
 
 interface Write extends WriteOptions {
   readonly body: Buffer;
@@ -49,6 +50,7 @@ export interface HostedReplicasOptions {
 }
 
 export class HostedReplicas implements RoutedReplicas, StampedReplicas, LocalLeaderships, LocalChanges {
+  readonly counters = new PartitionCounters();
   readonly #options: HostedReplicasOptions;
   readonly #replicas = new IntMap<Replica>();
 
@@ -87,6 +89,7 @@ export class HostedReplicas implements RoutedReplicas, StampedReplicas, LocalLea
       const found = replica?.staleRead(key);
       if (replica === undefined || found === undefined) return undefined;
       if (isRestoring(replica.restoreRecord())) return { type: 'restoring', partition };
+      this.counters.of(partition).reads += 1;
       const { term, ...value } = found;
       return { type: 'stale_value', origin: this.#origin(replica, term), ...value };
     } catch (error) {
@@ -154,6 +157,7 @@ export class HostedReplicas implements RoutedReplicas, StampedReplicas, LocalLea
     const replica = this.#replicas.get(partition);
     if (replica === undefined) return respond({ type: 'not_leader', partition, hint: undefined });
     const settle = (outcome: ReplicaOutcome): void => respond(this.#local(replica, outcome));
+    this.#count(replica, request);
     if (request.type === 'write') {
       const { body, failOnStall } = request;
       return this.#write(replica, { body, deadlineAt, respond: settle, failOnStall, load: this.#options.admission });
@@ -170,6 +174,7 @@ export class HostedReplicas implements RoutedReplicas, StampedReplicas, LocalLea
     const replica = this.#readable(partition);
     if (replica === undefined) return respond({ type: 'not_leader', partition, hint: undefined });
     const settle = (outcome: ReplicaOutcome): void => respond(this.#local(replica, outcome));
+    this.#count(replica, request);
     try {
       replica.readWithStamp(waitingRead(request, deadlineAt, settle), stamp);
     } catch (error) {
@@ -251,6 +256,15 @@ export class HostedReplicas implements RoutedReplicas, StampedReplicas, LocalLea
     return replica?.removed === false && !this.#options.isHalted() ? replica : undefined;
   }
 
+  /** Counts on arrival, so that a partition that is overloaded or stuck still shows its load. */
+  #count(replica: Replica, { type }: LeaderRequest): void {
+    // Watches ask for log positions even when nothing happens.
+    if (!replica.leads || type === 'point') return;
+    const counters = this.counters.of(replica.partition);
+    if (type === 'write') counters.writes += 1;
+    else counters.reads += 1;
+  }
+
   #write(replica: Replica, write: Write): void {
     const { admission, stalled } = this.#options;
     const { body, deadlineAt, respond } = write;
@@ -296,6 +310,8 @@ export class HostedReplicas implements RoutedReplicas, StampedReplicas, LocalLea
         // The range changed before the command was applied, so it had no effect. A newer map names the new owner.
         if (result.type === 'wrong_epoch') return { type: 'not_leader', partition, hint: undefined };
         if (result.type === 'restoring') return { type: 'restoring', partition };
+        // On arrival, a batch was counted as one write.
+        if (result.type === 'batch') this.counters.of(partition).writes += result.results.length - 1;
         const done = { type: 'done', origin: this.#origin(replica, term), result, logTime, replayed } as const;
         return collected === undefined ? done : { collected, ...done };
       }

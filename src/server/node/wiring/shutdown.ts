@@ -66,11 +66,12 @@ export class NodeShutdown {
   }
 
   #stopServices(): void {
-    const { admin, backend, services, cuts } = this.#options;
+    const { admin, backend, services, cuts, samples } = this.#options;
     admin.shutDown();
     backend.shutDown();
     services.backups.stop();
     cuts.stop();
+    samples?.stop();
   }
 }
 

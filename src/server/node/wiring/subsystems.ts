@@ -2,6 +2,7 @@
 import { Quotas } from '../../../base/quotas.ts';
 import { Announcements } from '../../../cluster/addresses/announcements.ts';
 import type { EventLog } from '../../../cluster/admin/event-log.ts';
+import { HistoryBuffer } from '../../../cluster/admin/history-buffer.ts';
 import { LeaderTransfers } from '../../../cluster/admin/leader-transfer.ts';
 import { ClusterMonitor } from '../../../cluster/admin/monitor.ts';
 import type { NodeMeasurements } from '../../../cluster/admin/node-stats.ts';
@@ -146,7 +147,10 @@ export function buildControl(base: Routing) {
     const transactions = { conflicts: host.lockWaits, ...host.replicas.unresolvedTransactions() };
     return measured && { ...measured, disk: disks.space, transactions, auth: metadata.auth.figures() };
   };
-  const monitor = new ClusterMonitor({ ...ports, statusTimeoutMs, events, figures });
+  const { activity } = parts;
+  const samples =
+    activity && new HistoryBuffer({ clock, events, activity, partitionCounts: () => host.replicas.counters.counts() });
+  const monitor = new ClusterMonitor({ ...ports, statusTimeoutMs, events, figures, samples });
   const dialer = new Dialer(base);
   const audit = new AuditLog({ logger: parts.auditLogger ?? logger, clock, linesMax: config.auth.auditLinesMax });
   const metadata: MetadataHost = new MetadataHost({
@@ -189,7 +193,7 @@ export function buildControl(base: Routing) {
     limits: config.limits,
     onWaiting: (reason) => logger.info(`bootstrap: ${reason}`),
   });
-  return { ...base, reports, monitor, dialer, audit, metadata, formation };
+  return { ...base, reports, samples, monitor, dialer, audit, metadata, formation };
 }
 
 export function buildBackups(control: ReturnType<typeof buildControl>) {
