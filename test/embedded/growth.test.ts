@@ -109,7 +109,7 @@ it('the examples in docs/guides/embedded.md work', async () => {
   const page = readFileSync(join(root, 'docs/guides/embedded.md'), 'utf8');
   const terminal = ManualTerminal.withoutCluster();
   onTestFinished(() => terminal.close());
-  // The programs write the directory that the commands serve.
+  // The program writes the directory that the commands serve.
   const [programs = '', commands = ''] = page.split('\n## Grow into a cluster\n');
-  expect([await terminal.runExamples(programs), await terminal.runExamples(commands)]).toEqual([2, 5]);
+  expect([await terminal.runExamples(programs), await terminal.runExamples(commands)]).toEqual([1, 5]);
 });
