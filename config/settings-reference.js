@@ -1,47 +1,70 @@
 /**
- * Regenerates the tables in docs/reference/configuration.md (`npm run docs`) from the declarations in src/config/. The
- * text above the marker is edited in the page itself.
+ * Regenerates the tables of the two configuration pages (`npm run docs`) from the declarations in src/config/. The text
+ * above the marker is edited in each page itself.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 
-export const pageFile = new URL('../docs/reference/configuration.md', import.meta.url);
+export const pageFiles = {
+  common: new URL('../docs/reference/configuration.md', import.meta.url),
+  advanced: new URL('../docs/reference/advanced-settings.md', import.meta.url),
+};
 const marker = '<!-- The rest of this page is generated from src/config/ by `npm run docs`. -->';
 
-/** The public settings that describe the node and its cluster. The other public settings are for tuning. */
-const essential = /^(\w+$|http\.|peer\.|tls\.|auth\.|bootstrap\.)/;
+/** The headings of the public settings, with their sections. The first one also takes all that are not listed. */
+const topics = {
+  'Node and cluster': [],
+  'TLS and tokens': ['tls', 'auth', 'insecure'],
+  Limits: ['limits', 'watch', 'state', 'metrics'],
+  Storage: ['storage', 'backup', 'scrub'],
+  Replication: ['raft', 'placement', 'snapshots', 'transport'],
+};
 
 const units = {
   bytes: { GiB: 2 ** 30, MiB: 2 ** 20, KiB: 2 ** 10, B: 1 },
   milliseconds: { d: 86_400_000, h: 3_600_000, min: 60_000, s: 1000, ms: 1 },
 };
 
+/** @typedef {{ common: string, advanced: string }} Pages */
+
+/** @returns {Pages} */
+export function readPages() {
+  return { common: readFileSync(pageFiles.common, 'utf8'), advanced: readFileSync(pageFiles.advanced, 'utf8') };
+}
+
 /**
- * Returns the page with fresh tables. Throws if a setting has no description.
+ * Returns the pages with fresh tables. Throws if a setting has no description.
  *
- * @param {{ page: string, configSchema: object, configKeys: ReadonlyMap<string, object> }} input
- * @returns {string}
+ * @param {{ pages: Pages, configSchema: object, configKeys: ReadonlyMap<string, object> }} input
+ * @returns {Pages}
  */
-export function renderPage({ page, configSchema, configKeys }) {
-  if (!page.includes(marker)) throw new Error(`docs/reference/configuration.md must contain the line ${marker}`);
-  const publicSettings = [...configKeys].filter(([, setting]) => setting.public);
-  const internalSettings = [...configKeys].filter(([, setting]) => !setting.public);
-  const sectionOf = ([path]) => path.split('.')[0];
-  const blocks = [
-    page.slice(0, page.indexOf(marker)) + marker,
-    '## Essential settings',
-    table(publicSettings.filter(([path]) => essential.test(path))),
-    '## Commonly tuned settings',
-    table(publicSettings.filter(([path]) => !essential.test(path))),
-    '## Advanced settings',
-    'These rarely need changing. Settings listed above are not repeated.',
-    ...[...new Set(internalSettings.map(sectionOf))].flatMap((section) => [
-      `### ${section}`,
-      configSchema.properties[section].description,
-      table(internalSettings.filter((entry) => sectionOf(entry) === section)),
-    ]),
-  ];
-  return `${blocks.join('\n\n')}\n`;
+export function renderPages({ pages, configSchema, configKeys }) {
+  const common = [...configKeys].filter(([, setting]) => setting.public);
+  const advanced = [...configKeys].filter(([, setting]) => !setting.public);
+  const byTopic = Object.entries(topics).flatMap(([topic, sections]) => {
+    const rank = (entry) => sections.indexOf(sectionOf(entry));
+    return [`## ${topic}`, table(common.filter((entry) => topicOf(entry) === topic).sort((a, b) => rank(a) - rank(b)))];
+  });
+  const bySection = [...new Set(advanced.map(sectionOf))].flatMap((section) => [
+    `## ${section}`,
+    configSchema.properties[section].description,
+    table(advanced.filter((entry) => sectionOf(entry) === section)),
+  ]);
+  return { common: withBlocks(pages.common, byTopic), advanced: withBlocks(pages.advanced, bySection) };
+}
+
+function sectionOf([path]) {
+  return path.split('.')[0];
+}
+
+function topicOf(entry) {
+  const names = Object.keys(topics);
+  return names.find((name) => topics[name].includes(sectionOf(entry))) ?? names[0];
+}
+
+function withBlocks(page, blocks) {
+  if (!page.includes(marker)) throw new Error(`Both configuration pages must contain the line ${marker}`);
+  return `${[page.slice(0, page.indexOf(marker)) + marker, ...blocks].join('\n\n')}\n`;
 }
 
 function table(settings) {
@@ -53,24 +76,24 @@ function row([path, setting]) {
   const cells = [
     `\`${path}\``,
     setting.defaultText ?? formatDefault(setting),
-    formatRange(setting),
+    setting.rangeText ?? formatRange(setting),
     setting.description,
   ];
   return `| ${cells.map((cell) => cell.replaceAll('|', '\\|')).join(' | ')} |`;
 }
 
-/** The value as it is typed, followed by a more readable form if there is one. */
-function formatDefault({ default: value, unit }) {
+/** Operators copy the defaults of public settings, so those also appear as they are typed. */
+function formatDefault({ default: value, unit, public: isPublic }) {
   const typed = `\`${typeof value === 'string' ? value : JSON.stringify(value)}\``;
   if (typeof value !== 'number') return typed;
   const readable = withUnit(value, unit);
+  if (!isPublic) return readable;
   return Number.parseFloat(readable) === value ? typed : `${typed} (${readable})`;
 }
 
 function formatRange({ check, expected, unit }) {
-  const { type, minimum, maximum } = check;
-  if (type === 'integer') return `${withUnit(minimum, unit)} to ${withUnit(maximum, unit)}`;
-  return expected.replaceAll(/\{.*\}|\[.*\]|http:[^,]+/g, '`$&`');
+  if (check.type === 'integer') return `${withUnit(check.minimum, unit)} to ${withUnit(check.maximum, unit)}`;
+  return check.enum?.map((value) => `\`${value}\``).join(', ') ?? expected;
 }
 
 function withUnit(value, unit) {
@@ -80,5 +103,6 @@ function withUnit(value, unit) {
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
   const { configSchema, configKeys } = await import(new URL('../dist/config/schema.js', import.meta.url).href);
-  writeFileSync(pageFile, renderPage({ page: readFileSync(pageFile, 'utf8'), configSchema, configKeys }));
+  const rendered = renderPages({ pages: readPages(), configSchema, configKeys });
+  for (const [name, file] of Object.entries(pageFiles)) writeFileSync(file, rendered[name]);
 }

@@ -1,6 +1,6 @@
 /**
  * The functions that declare settings. A declaration is the only source of a setting's type, default, validation and
- * entry in docs/reference/configuration.md. The function gives the type and unit.
+ * row in the manual (config/settings-reference.js). The function gives the type and unit.
  */
 
 export const KiB = 1024;
@@ -13,7 +13,7 @@ export const dayMs = 24 * hourMs;
 type Options<Value> = Default<Value> & {
   /** Markdown for the reference. */
   readonly description: string;
-  /** Operators need this setting, so the reference lists it first. Other settings are internal. */
+  /** Operators use this setting, so it is in configuration.md. The others are in advanced-settings.md. */
   readonly public?: true;
 };
 
@@ -35,6 +35,8 @@ export interface Format {
   readonly reads: 'text' | 'path' | 'file' | 'choice' | 'number' | 'boolean' | 'list' | 'json';
   /** Completes "expected …" in an error. */
   readonly expected: string;
+  /** A short form of `expected` for the reference. Without it, the reference shows the bounds or values of `check`. */
+  readonly rangeText?: string;
   /** The JSON schema of the value. */
   readonly check: Readonly<Record<string, unknown>>;
   readonly unit?: 'bytes' | 'milliseconds';
@@ -104,7 +106,8 @@ export function positiveNumber({ max, ...options }: Options<number> & { readonly
 }
 
 export function boolean(options: Options<boolean>): Declaration<boolean> {
-  return setting<boolean>({ reads: 'boolean', expected: 'true or false', check: { type: 'boolean' } }, options);
+  const check = { type: 'boolean' };
+  return setting<boolean>({ reads: 'boolean', rangeText: 'boolean', expected: 'true or false', check }, options);
 }
 
 /** Words must be lower case, because input is converted to lower case before it is checked. */

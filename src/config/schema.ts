@@ -29,18 +29,20 @@ import { watch } from './sections/watch.ts';
 
 const directory: Format = {
   reads: 'path',
+  rangeText: 'directory',
   expected: 'a directory',
   check: { type: 'string', minLength: 1, maxLength: 4096 },
 };
 const memberUrls: Format = {
   reads: 'list',
+  rangeText: 'URLs',
   expected: 'a list of member URLs, like ["http://127.0.0.1:7001"]',
   check: { type: 'array', maxItems: 64, items: httpUrl.check },
 };
 
 export const configSchema = section('The settings of a node.', {
   nodeId: setting(name, {
-    defaultText: 'required, or `n1` in a single-node store',
+    defaultText: '`n1` in a single-node store',
     required: true,
     public: true,
     description: 'Name of this node, unique in the cluster.',
@@ -48,48 +50,41 @@ export const configSchema = section('The settings of a node.', {
   clusterName: setting(name, {
     default: 'dev',
     public: true,
-    description: 'Name of the cluster. A data directory or a joining node with a different name is rejected.',
+    description: 'Name of the cluster. A data directory or joining node with another name is rejected.',
   }),
   dataDir: setting(directory, {
-    defaultText: 'required, or `data/<nodeId>` in a quick start',
+    defaultText: '`data/<nodeId>` in a quick start',
     required: true,
     public: true,
     description:
-      "Directory for this node's data. A relative path is resolved against the working directory. In a configuration " +
-      "file, a leading `${configDir}` stands for that file's directory.",
+      'Directory for the data, relative to the working directory. In a configuration file, a leading `${configDir}` ' +
+      "stands for that file's directory.",
   }),
   http,
   peer,
   labels: setting<Readonly<Record<string, string>>>(labels, {
     default: {},
     public: true,
-    description:
-      'Location of this node. Replicas of a partition are spread over different `zone` and `host` values where ' +
-      'possible.',
+    description: 'Location of this node. Replicas are spread over different `zone` and `host` values where possible.',
   }),
   bootstrap,
   join: setting<readonly string[]>(memberUrls, {
     defaultText: 'none',
     public: true,
-    description:
-      'Members of an existing cluster to join, instead of `bootstrap`. With an empty list, the node waits for ' +
-      '`flotilla node add`.',
+    description: 'Members of an existing cluster. With an empty list, the node waits for `flotilla node add`.',
   }),
   tls,
   auth,
   insecure: boolean({
     default: false,
     public: true,
-    description:
-      'Allows binding to addresses other than loopback without requiring TLS and tokens. Use it only on a trusted ' +
-      'network.',
+    description: 'Allows binding beyond loopback without TLS and tokens. Use it only on a trusted network.',
   }),
   routing: oneOf(['redirect', 'forward'], {
     default: 'redirect',
     public: true,
     description:
-      'How a node handles a request for a partition it does not lead: redirect the client with 307, or forward the ' +
-      'request to the leader. A request can override it.',
+      'Whether a request for a partition led elsewhere is redirected (307) or forwarded. A request can override it.',
   }),
   raft,
   state,

@@ -1,36 +1,40 @@
-/** docs/reference/configuration.md matches the source. */
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+/** docs/reference/configuration.md and advanced-settings.md match the source. */
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { pageFile, renderPage } from '../../config/settings-reference.js';
+import { readPages, renderPages } from '../../config/settings-reference.js';
 import { configKeys, configSchema } from '../../src/config/schema.ts';
 import { loadConfiguration } from '../../src/config/configuration.ts';
 import { milliseconds, type Declaration } from '../../src/config/declaration.ts';
 
-const page = readFileSync(pageFile, 'utf8');
-const input = { page, configSchema, configKeys };
-const renderWith = (path: string, declaration: Declaration): string =>
-  renderPage({ ...input, configKeys: new Map(configKeys).set(path, declaration) });
+const pages = readPages();
+const input = { pages, configSchema, configKeys };
+const renderWith = (path: string, declaration: Declaration) =>
+  renderPages({ ...input, configKeys: new Map(configKeys).set(path, declaration) });
 
 it('is up to date', () => {
-  expect(page, 'run `npm run docs`').toBe(renderPage(input));
+  expect(pages, 'run `npm run docs`').toEqual(renderPages(input));
 });
 
 it('follows a changed default', () => {
   const changed = { ...configKeys.get('scrub.everyMs')!, default: 120_000 };
-  expect(renderWith('scrub.everyMs', changed)).toContain('| `scrub.everyMs` | `120000` (2 min) | 0 to 30 d |');
+  expect(renderWith('scrub.everyMs', changed).common).toContain('| `scrub.everyMs` | `120000` (2 min) | 0 to 30 d |');
 });
 
-it('lists a new setting under its section, or before all sections if it is public', () => {
+it('lists a new setting as advanced, or under its topic on the first page if it is public', () => {
   const added = milliseconds({ default: 5, range: [1, 2000], description: 'New.' });
-  const headingAbove = (declaration: Declaration): string | undefined => {
-    const rendered = renderWith('scrub.newMs', declaration);
-    const before = rendered.slice(0, rendered.indexOf('| `scrub.newMs` | `5` | 1 ms to 2 s | New. |'));
-    return before.match(/^#.*/gm)?.at(-1);
-  };
-  expect(headingAbove(added)).toBe('### scrub');
-  expect(headingAbove({ ...added, public: true })).toBe('## Commonly tuned settings');
+  const headingAbove = (page: string, row: string) =>
+    page
+      .split(/^## /m)
+      .find((part) => part.includes(row))
+      ?.split('\n')[0];
+  const internal = renderWith('scrub.newMs', added);
+  expect(headingAbove(internal.advanced, '| `scrub.newMs` | 5 ms | 1 ms to 2 s | New. |')).toBe('scrub');
+  expect(internal.common).toBe(pages.common);
+  const promoted = renderWith('scrub.newMs', { ...added, public: true });
+  expect(headingAbove(promoted.common, '| `scrub.newMs` | `5` | 1 ms to 2 s | New. |')).toBe('Storage');
+  expect(promoted.advanced).toBe(pages.advanced);
 });
 
 it('requires a description for every setting', () => {
@@ -39,10 +43,10 @@ it('requires a description for every setting', () => {
 });
 
 it('lists every setting once, and mentions only settings that exist', () => {
-  const tables = page.slice(page.indexOf('## Essential settings'));
-  const listed = [...tables.matchAll(/^\| `([\w.]+)` /gm)].map(([, path]) => path);
+  const text = pages.common + pages.advanced;
+  const listed = [...text.matchAll(/^\| `([\w.]+)` /gm)].map(([, path]) => path);
   expect(listed.toSorted()).toEqual([...configKeys.keys()].toSorted());
-  const mentioned = [...page.matchAll(/`([a-z]+\.\w+)`/g)].map(([, path]) => path!);
+  const mentioned = [...text.matchAll(/`([a-z]+\.\w+)`/g)].map(([, path]) => path!);
   expect(mentioned.filter((path) => !configKeys.has(path))).toEqual([]);
 });
 
@@ -50,6 +54,6 @@ it('has a valid example', () => {
   const directory = mkdtempSync(join(tmpdir(), 'flotilla-reference-'));
   onTestFinished(() => rmSync(directory, { recursive: true }));
   const file = join(directory, 'node.json');
-  writeFileSync(file, /```jsonc\n([^`]+)```/.exec(page)![1]!);
+  writeFileSync(file, /```jsonc\n([^`]+)```/.exec(pages.common)![1]!);
   expect(loadConfiguration({ file, flags: [], environment: {} })).toMatchObject({ type: 'ok', notices: [] });
 });

@@ -5,12 +5,12 @@ export const backup = section('Limits on the backups that this node serves.', {
     default: 64 * MiB,
     range: [MiB, 64 * GiB],
     public: true,
-    description: 'Data that one backup reads per second, before compression. Each key counts 64 bytes extra.',
+    description: 'Read rate of one backup, before compression. Each key counts 64 bytes extra.',
   }),
   timeoutMs: milliseconds({
     default: 6 * hourMs,
     range: [100, 7 * dayMs],
     public: true,
-    description: 'Time limit for one backup, during which LevelDB retains overwritten data on every leader.',
+    description: 'Time limit for one backup, during which leaders retain overwritten data.',
   }),
 });

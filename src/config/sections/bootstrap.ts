@@ -17,6 +17,7 @@ export const memberFields: Readonly<Record<string, Format>> = { nodeId: name, pe
 
 const members: Format = {
   reads: 'json',
+  rangeText: '1 to 256 members',
   expected: '1 to 256 initial members, each { "nodeId", "peer": "host:port", "http": "http://host:port", "labels"? }',
   check: {
     type: 'array',
@@ -37,20 +38,22 @@ export const bootstrap = section('Creates a new cluster. A node has either this 
     required: true,
     range: [1, 4096],
     public: true,
-    description: 'Number of partitions. It cannot be changed after the cluster is created.',
+    description: 'Number of partitions. It cannot be changed later.',
   }),
   replicationFactor: oneOf<number>(replicationFactors, {
     defaultText: '1 in a single-node store',
     required: true,
     public: true,
     description:
-      'Replicas per partition in a new cluster, at most the number of initial members. To change it later, run ' +
-      '`flotilla replicas` and leave this setting as it is.',
+      'Initial replicas per partition, at most the number of initial members. Change it with `flotilla replicas`, ' +
+      'not here.',
   }),
   nodes: setting<readonly InitialMemberConfig[]>(members, {
     defaultText: 'this node in a single-node store',
     required: true,
     public: true,
-    description: 'The initial members, including this node. Give every initial member the same `bootstrap` section.',
+    description:
+      'The initial members, including this node, each with `nodeId`, `http`, `peer` and optionally `labels`. Give ' +
+      'all of them the same `bootstrap` section.',
   }),
 });

@@ -6,19 +6,18 @@ export const http = section('The listener for clients.', {
     defaultText: '`127.0.0.1`',
     required: true,
     public: true,
-    description: 'Address that the HTTP API binds to. Anything but loopback requires TLS and tokens, or `insecure`.',
+    description: 'Address that the HTTP API binds to.',
   }),
   port: integer({
-    defaultText: 'required, or 7001 in a quick start',
+    defaultText: '7001 in a quick start',
     required: true,
     range: [1, 65_535],
     public: true,
     description: 'Port of the HTTP API.',
   }),
   advertise: setting(httpUrl, {
-    defaultText: 'from `bootstrap.nodes`, else host and port',
+    defaultText: 'derived',
     public: true,
-    description:
-      'URL at which clients reach this node, used in redirects. It cannot be derived from a wildcard `http.host`.',
+    description: 'Where clients and redirects reach this node. It cannot be derived from a wildcard host.',
   }),
 });

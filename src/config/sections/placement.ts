@@ -20,58 +20,56 @@ export const placement = section(description, {
     default: 1,
     max: 1000,
     public: true,
-    description: "This node's share of replicas relative to other nodes. It is read when the node joins.",
+    description: "This node's relative share of replicas, read when it joins.",
   }),
   virtualNodes: integer({
     default: 64,
     range: [1, 4096],
-    description:
-      'Points on the placement ring for a node of weight 1. More points give a more even first placement but take ' +
-      'longer.',
+    description: 'Points on the placement ring per unit of weight. More are more even, but slower.',
   }),
   replaceDownAfterMs: milliseconds({
     default: 300_000,
     range: [1000, 30 * dayMs],
     public: true,
     description:
-      "Downtime after which a node's replicas are rebuilt on other nodes. That copies all its data, so allow " +
-      'enough time for a reboot or kernel upgrade.',
+      "Downtime before a node's replicas are rebuilt elsewhere. That copies all its data, so allow time for a reboot.",
   }),
   evenLeadersAfterMs: milliseconds({
+    // The balance is checked again every five such periods.
     default: 60_000,
     range: [0, dayMs],
+    public: true,
     description:
-      'Leaders are balanced after this long with no election and no member down, and checked again every five such ' +
-      'periods. Keep it above the gap between two nodes in a rolling restart. With 0, leaders are balanced only at ' +
-      'the end of a rebalance.',
+      'Time without an election or a down member before leaders are balanced. Keep it above the gap between nodes ' +
+      'in a rolling restart. With 0, only a rebalance does it.',
   }),
   movesMax: integer({
     default: 2,
     range: [1, 1024],
+    public: true,
     description: 'Concurrent replica moves in the cluster.',
   }),
   moveBytesPerSecondMax: bytes({
+    // The limit leaves bandwidth for client requests.
     default: 16 * MiB,
     range: [64 * KiB, 64 * GiB],
     public: true,
-    description:
-      'Snapshot data that this node sends per second, for moves and lagging followers together. The limit leaves ' +
-      'bandwidth for client requests.',
+    description: 'Rate at which this node sends Raft snapshots, for moves and lagging followers together.',
   }),
   stepMs: milliseconds({
     default: 50,
     range: [1, minuteMs],
-    description: 'Interval between controller passes while there is work in progress.',
+    description: 'Interval between controller passes while busy.',
   }),
   idleStepMs: milliseconds({
     default: 1000,
     range: [1, minuteMs],
-    description: 'Interval between controller passes while it is idle.',
+    description: 'Interval between controller passes while idle.',
   }),
   stepTimeoutMs: milliseconds({
     default: 2000,
     range: [10, minuteMs],
-    description: "Time for a partition's leader to respond to one step of a move before the step is retried.",
+    description: 'Timeout of one step of a move.',
   }),
   contactTimeoutMs: milliseconds({
     default: 3000,
@@ -81,7 +79,7 @@ export const placement = section(description, {
   mapPollMs: milliseconds({
     default: 5000,
     range: [10, 10 * minuteMs],
-    description: 'Interval at which a node polls for a newer partition map, in addition to being notified.',
+    description: 'Interval between polls for the partition map, besides notifications.',
   }),
   mapTimeoutMs: milliseconds({
     default: 2000,
@@ -89,10 +87,9 @@ export const placement = section(description, {
     description: 'Timeout of a request for the partition map.',
   }),
   mapSaveDelayMs: milliseconds({
+    // Several changes then share one write.
     default: 500,
     range: [0, minuteMs],
-    description:
-      'Delay before a changed partition map is saved for the next start, so that several changes share one write. ' +
-      'New members and replication factors are saved at once.',
+    description: 'Delay before a changed map is saved. New members and replication factors are saved at once.',
   }),
 });

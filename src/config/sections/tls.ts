@@ -8,50 +8,48 @@ export const tls = section('TLS for clients, and mutual TLS between nodes.', {
     defaultText: 'none',
     public: true,
     description:
-      "PEM file with this node's certificate, followed by any intermediates. It must name the node id as its common " +
-      'name or as a DNS name.',
+      "This node's PEM certificate, then any intermediates. Its common name or a DNS name must be the node id.",
   }),
   keyFile: setting<string | undefined>(file, {
     defaultText: 'none',
     public: true,
-    description: 'PEM file with the private key of `tls.certFile`, without a passphrase.',
+    description: 'The PEM private key, without a passphrase.',
   }),
   caFile: setting<string | undefined>(file, {
     defaultText: 'none',
     public: true,
-    description: 'PEM file with the CA certificates that sign the nodes of this cluster. Peer TLS requires it.',
+    description: "The PEM certificates of the cluster's CAs. Peer TLS requires it.",
   }),
   http: oneOf(['off', 'optional', 'required'], {
     ...modeDefault,
     public: true,
-    description: 'TLS on the client port. `optional` serves both HTTP and HTTPS there.',
+    description: 'TLS for clients. `optional` serves both HTTP and HTTPS.',
   }),
   peer: oneOf(['off', 'accept', 'dial', 'required'], {
     ...modeDefault,
     public: true,
     description:
-      'Mutual TLS between nodes. `accept` accepts TLS and plaintext, `dial` also connects with TLS, and `required` ' +
-      'also refuses plaintext. A running cluster takes these steps one rolling restart at a time.',
+      'Mutual TLS between nodes. `accept` accepts it, `dial` also connects with it, and `required` also refuses ' +
+      'plaintext. Take one step per rolling restart.',
   }),
   reloadIntervalMs: milliseconds({
     default: 5000,
     range: [10, hourMs],
-    description: 'Interval between checks of the certificate, key and CA files for changes.',
+    description: 'Interval between checks for changed certificate, key and CA files.',
   }),
   expiryWarningMs: milliseconds({
     default: 14 * dayMs,
     range: [0, 3650 * dayMs],
-    description:
-      'A warning is logged once a certificate expires within this time and is in the last quarter of its lifetime.',
+    description: 'Warning period before a certificate expires, at most a quarter of its lifetime.',
   }),
   handshakeTimeoutMs: milliseconds({
     default: 10_000,
     range: [10, 10 * minuteMs],
-    description: 'Timeout for the TLS handshake of a client. Peers have `transport.handshakeTimeoutMs`.',
+    description: "Timeout of a client's handshake.",
   }),
   handshakesMax: integer({
     default: 1024,
     range: [1, 1_048_576],
-    description: 'Client connections that have not completed the TLS handshake. Beyond it, the oldest is closed.',
+    description: 'Unfinished client handshakes. Beyond it, the oldest is closed.',
   }),
 });
