@@ -1,4 +1,4 @@
-/** The procedures of docs/operations/authentication.md, as they are written and one after the other, on real processes. */
+/** The procedures of authentication.md and quotas.md, as they are written and one after the other, on real processes. */
 import { mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
@@ -8,6 +8,7 @@ import { startCluster, type SecureTestCluster } from '../../src/testing/cluster.
 import { ManualPage, PageShell } from './support/page-shell.ts';
 
 const page = new ManualPage('docs/operations/authentication.md');
+const quotas = new ManualPage('docs/operations/quotas.md');
 const patience = { timeout: 60_000, interval: 50 };
 const settings: Record<string, string> = { FLOTILLA_AUTH_REQUIRED: 'false' };
 let cluster: SecureTestCluster;
@@ -41,6 +42,22 @@ test('create and revoke a token', async () => {
     await shell.run(page.block('Authentication').replace('5d41402abc4b2a76', idOfSecret(spare))),
   );
   expect([await read(created![0]), await read(spare)]).toEqual([404, 401]);
+  const example = JSON.parse(/```json\n(.*?)```/s.exec(page.markdown)![1]!) as object;
+  const logged = () => /^.*"action":"token\.revoke".*/m.exec(cluster.nodes.map((node) => node.stderr()).join('\n'))![0];
+  await expect.poll(() => Object.keys(JSON.parse(logged()) as object), patience).toEqual(Object.keys(example));
+});
+
+test('limit the rate of a role, and end the leases of its revoked token', async () => {
+  await shell.run(quotas.block('Request rates'));
+  expect((await cluster.request('GET', '/v1/auth/roles/reports')).json()).toMatchObject({ rate: 500 });
+  const token = (await shell.run('flotilla token create reports --role reports')).trim();
+  const { id } = (await cluster.request('POST', '/v1/leases', { token, body: '{"ttl":3600}' })).json() as {
+    id: string;
+  };
+  const leaseStatus = async () => (await cluster.request('GET', `/v1/leases/${id}`)).status;
+  expect(await leaseStatus()).toBe(200);
+  await shell.run(quotas.block('Revoke the leases of a token').replaceAll('5d41402abc4b2a76', idOfSecret(token)));
+  expect([await read(token), await leaseStatus()]).toEqual([401, 404]);
 });
 
 test('rotate a token while a client and a command hold locks and watch', async () => {
@@ -101,6 +118,6 @@ test('replace a lost admin token', async () => {
   expect([await read(secretIn('admin.token')), await read(lost)]).toEqual([404, 401]);
 });
 
-test('every procedure of the page has run', () => {
-  expect(page.unused()).toEqual([]);
+test('every procedure of the pages has run', () => {
+  expect([...page.unused(), ...quotas.unused()]).toEqual([]);
 });

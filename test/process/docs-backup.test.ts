@@ -1,4 +1,5 @@
 /** The procedures of docs/operations/backup.md and the shipped nightly jobs, as they are written, on real processes. */
+import { createHash } from 'node:crypto';
 import { copyFileSync, mkdirSync, readdirSync, readFileSync, symlinkSync, utimesSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -166,6 +167,14 @@ test('a restore reads a pipe or an upload, and an interrupted one can be repeate
     await operator.run(command);
     expect(await status('DELETE')).toBeLessThan(300);
   }
+});
+
+test('the example of the file format is a valid backup once its checksum is filled in', async () => {
+  const [, lines, last] = /```json\n(.*?)(\{"sha256".*?)```/s.exec(page.markdown)!;
+  const content = lines!.replaceAll('…', 'example');
+  const checksum = createHash('sha256').update(content).digest('hex');
+  writeFileSync(join(shell.directory, 'example.ndjson'), content + last!.replace('…', checksum));
+  expect(await shell.run('flotilla backup --verify example.ndjson')).toMatch(/^verified .*2 keys/);
 });
 
 test('every procedure of the page has run', () => {

@@ -1,5 +1,5 @@
 /**
- * Follows docs/operations/security.md and docs/operations/tls.md on real nodes. The machine 10.0.0.N of the pages is
+ * Follows security.md, tls.md and cluster.md of docs/operations on real nodes. The machine 10.0.0.N of the pages is
  * the address 127.0.0.N and a directory, to which a stand-in for scp copies. `tls-migration.test.ts` follows "Move a
  * running cluster to TLS".
  */
@@ -15,7 +15,9 @@ import type { StoreStatus } from '../../src/client/connect.ts';
 import { freePortBlock } from '../../src/testing/ports.ts';
 import { ManualPage, PageShell, type Background } from './support/page-shell.ts';
 
-const [security, tls] = [new ManualPage('docs/operations/security.md'), new ManualPage('docs/operations/tls.md')];
+const security = new ManualPage('docs/operations/security.md');
+const tls = new ManualPage('docs/operations/tls.md');
+const cluster = new ManualPage('docs/operations/cluster.md');
 const hasOpenssl = /^OpenSSL [3-9]/.test(String(spawnSync('openssl', ['version']).stdout));
 const patiently = { timeout: 60_000, interval: 250 };
 const scp = `
@@ -116,7 +118,7 @@ class Site {
 describe('a cluster from the quick start', () => {
   let site: Site;
   const run = (script: string) => site.shell.run(script);
-  const renewAndCopy = () => run(security.block('Renew certificates'));
+  const renewAndCopy = () => run(tls.block('Renew certificates'));
 
   beforeAll(async () => {
     site = await Site.open();
@@ -133,15 +135,15 @@ describe('a cluster from the quick start', () => {
   });
 
   test('adds a node, removes it, and reuses its address', async () => {
-    await run(security.block('Add a node'));
+    await run(cluster.block('Add a node'));
     await site.start('n4');
     await site.expectWrites(4);
     await run('flotilla node drain n4');
     await site.expectState('n4', 'removed');
     await site.stop('n4');
-    await run(security.block('Remove a node'));
+    await run(cluster.block('Remove a node'));
     expect(await run('flotilla cert issue n5=10.0.0.4 --dir cluster')).toContain('Created n5');
-    await run(security.block('Remove a node').replaceAll('n4', 'n5'));
+    await run(cluster.block('Remove a node').replaceAll('n4', 'n5'));
   });
 
   // Before any renewal, so that the open connections of n2 use the certificate in its directory.
@@ -165,7 +167,7 @@ describe('a cluster from the quick start', () => {
   test('replaces its CA, and can restart a node after every step', async () => {
     const oldCa = new X509Certificate(site.read('cluster/ca.pem'));
     for (const step of [0, 1, 2]) {
-      await run(security.block('Replace the CA', step));
+      await run(tls.block('Rotate the CA', step));
       await site.expectWrites(1);
       // The files have not been copied yet.
       await run('flotilla cert renew --dir cluster');
@@ -266,5 +268,5 @@ test('the cert-manager example fits kubernetes.yaml', async ({ onTestFinished })
 });
 
 test('every shell block of the pages has been run', () => {
-  expect([...security.unused(), ...tls.unused()]).toEqual([]);
+  expect([...security.unused(), ...tls.unused(), ...cluster.unused()]).toEqual([]);
 });
