@@ -12,6 +12,7 @@ groups:
         annotations:
           summary: 'Prometheus can scrape only {{ $value | humanizePercentage }} of the nodes of {{ $labels.job }}.'
           description: Run "flotilla doctor". If the nodes are up, check the token and the CA of the scrape job.
+          runbook: docs/operations/recovery.md#a-partition-has-no-leader
 
       # Service discovery drops the targets of deleted pods and machines, which leaves no "up" to be 0.
       - alert: FlotillaTargetsMissing
@@ -23,6 +24,7 @@ groups:
         annotations:
           summary: 'Prometheus has no targets for {{ or $labels.job "Flotilla" }}.'
           description: Check that the nodes exist, and that the name of their scrape job contains "flotilla".
+          runbook: docs/operations/monitoring.md#alerts-and-dashboard
 
       - alert: FlotillaNodeDown
         expr: up{job=~".*flotilla.*"} == 0
@@ -31,6 +33,7 @@ groups:
         annotations:
           summary: 'Prometheus cannot scrape {{ $labels.instance }}.'
           description: Check the process and its log. Three replicas tolerate one failed node.
+          runbook: docs/operations/recovery.md#a-node-is-down-or-not-ready
 
       - alert: FlotillaNodeNotReady
         expr: flotilla_ready == 0
@@ -39,6 +42,7 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} is not ready.'
           description: GET /readyz on the node gives the reason.
+          runbook: docs/operations/recovery.md#a-node-is-down-or-not-ready
 
       # The second part finds partitions without series: all their replicas are down or quarantined, or the nodes have
       # more than metrics.partitionsMax. It is off while a running node, which may lead them, is not scraped.
@@ -55,6 +59,7 @@ groups:
         annotations:
           summary: '{{ $value }} partitions have no leader.'
           description: Their keys are unavailable. Bring back a majority of their nodes.
+          runbook: docs/operations/recovery.md#a-partition-has-no-leader
 
       - alert: FlotillaReplicaQuarantined
         expr: flotilla_replicas{state="in_doubt"} > 0
@@ -63,6 +68,7 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} has quarantined a replica.'
           description: The replica is rebuilt from its peers. Check the disk for errors.
+          runbook: docs/operations/recovery.md#quarantined-data
 
       - alert: FlotillaSnapshotFailing
         expr: flotilla_snapshots_failing > 0
@@ -71,6 +77,7 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} keeps failing to send {{ $value }} snapshots.'
           description: A replica cannot be rebuilt. The log of this node and "flotilla ops" give the reason.
+          runbook: docs/operations/recovery.md#requests-are-slow-or-fail
 
       - alert: FlotillaDiskFull
         expr: increase(flotilla_http_refusals_total{reason="disk_full"}[5m]) > 0
@@ -78,6 +85,7 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} rejects writes because a disk is nearly full.'
           description: GET /readyz names the node. Free disk space or delete keys.
+          runbook: docs/operations/recovery.md#free-disk-space
 
       - alert: FlotillaOperationsFailing
         expr: >-
@@ -88,6 +96,7 @@ groups:
         annotations:
           summary: '{{ $value | humanizePercentage }} of operations fail with a server error.'
           description: flotilla_http_refusals_total gives the error codes. Run "flotilla doctor".
+          runbook: docs/operations/recovery.md#requests-are-slow-or-fail
 
       - alert: FlotillaOverloaded
         expr: rate(flotilla_http_refusals_total{reason="overloaded"}[5m]) > 1
@@ -96,6 +105,7 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} rejects requests with status 429.'
           description: Reduce the load, use faster disks or add nodes.
+          runbook: docs/operations/recovery.md#requests-are-slow-or-fail
 
       - alert: FlotillaSlowDisk
         expr: histogram_quantile(0.99, rate(flotilla_storage_batch_duration_seconds_bucket{database="log"}[5m])) > 0.25
@@ -104,6 +114,7 @@ groups:
         annotations:
           summary: 'The p99 fsync time of {{ $labels.instance }} exceeds 250 ms.'
           description: Every write waits for an fsync. Look for other users of the disk.
+          runbook: docs/operations/recovery.md#requests-are-slow-or-fail
 
       - alert: FlotillaFrequentElections
         expr: sum by (job) (increase(flotilla_elections_won_total[5m])) > 0
@@ -112,6 +123,7 @@ groups:
         annotations:
           summary: 'Leaders have kept changing for 30 minutes.'
           description: Look for packet loss, CPU throttling and restarting nodes.
+          runbook: docs/operations/recovery.md#requests-are-slow-or-fail
 
       - alert: FlotillaFollowerLagging
         expr: max by (job, peer) (flotilla_partition_follower_lag_entries) > 10000
@@ -120,6 +132,7 @@ groups:
         annotations:
           summary: 'Node {{ $labels.peer }} lags by {{ $value }} entries.'
           description: Check its disk and network.
+          runbook: docs/operations/recovery.md#requests-are-slow-or-fail
 
       - alert: FlotillaCertificateExpiring
         expr: flotilla_tls_certificate_expiry_timestamp_seconds - time() < 14 * 86400
@@ -128,6 +141,7 @@ groups:
         annotations:
           summary: 'The {{ $labels.certificate }} certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}.'
           description: Renew it. Clients and other nodes refuse an expired certificate.
+          runbook: docs/operations/tls.md#renew-certificates
 
       - alert: FlotillaCertificateReloadFailed
         expr: flotilla_tls_reload_failed == 1
@@ -136,6 +150,7 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} cannot load its TLS files.'
           description: It still uses the previous ones, but would not start again. Its log gives the reason.
+          runbook: docs/operations/tls.md#renew-certificates
 
       - alert: FlotillaTokenExpiring
         expr: max by (job, token_id) (flotilla_auth_token_expiry_timestamp_seconds) - time() < 7 * 86400
@@ -144,6 +159,7 @@ groups:
         annotations:
           summary: 'Token {{ $labels.token_id }} expires in {{ $value | humanizeDuration }}.'
           description: Find it with "flotilla token ls". Run "flotilla token rotate", or revoke it if it is unused.
+          runbook: docs/operations/authentication.md#rotate-a-token
 
       # A node forgets the time when it restarts, hence the range. A cluster that reports no backup at all counts only
       # once it has been scraped for 26 hours. Remove this rule if you take no backups.
@@ -159,6 +175,7 @@ groups:
         annotations:
           summary: 'No backup has succeeded in the last 26 hours.'
           description: Check the backup job, and the audit log for failed backups.
+          runbook: docs/operations/backup.md#schedule-backups
 
       - alert: FlotillaTransactionStalled
         expr: flotilla_txn_oldest_unresolved_seconds > 30
@@ -167,3 +184,4 @@ groups:
         annotations:
           summary: 'A transaction on {{ $labels.instance }} has been unresolved for {{ $value | humanizeDuration }}.'
           description: Its keys may be locked. It resolves once all its partitions are available.
+          runbook: docs/operations/recovery.md#a-partition-has-no-leader

@@ -87,7 +87,7 @@ it.each<[Changes, RegExp]>([
   [{ node: { state: 'joining' }, ...dead }, /^warn reachability: n2 is joining and down .*node drain n2/],
   [{ probe: { ...ready, nodeId: 'n3' } }, /^fail reachability: .*but n3 responds there/],
   [{ probe: { ...ready, reasons: ['a', 'b'] } }, /^warn reachability: n2 is not ready: a \(and 1 more\)/],
-  [{ partition: { leader: null } }, /^fail redundancy: no leader in 1 of 1 partition/],
+  [{ partition: { leader: null } }, /^fail redundancy: no leader in 1 of 1 partition.*recovery\.md#a-partition-has-no/],
   [{ partition: { leader: null }, replica: { state: 'unreachable' } }, /^fail redundancy: .*; n2 is unreachable/],
   [{ partition: { restoring: true } }, /^fail redundancy: an unfinished restore/],
   [{ partition: { replicas: alone } }, /^warn redundancy: data has one copy.*\| Run: flotilla replicas 3/],

@@ -17,6 +17,7 @@ tests:
             exp_annotations:
               summary: Prometheus can scrape only 33.33% of the nodes of flotilla.
               description: Run "flotilla doctor". If the nodes are up, check the token and the CA of the scrape job.
+              runbook: docs/operations/recovery.md#a-partition-has-no-leader
 
   - name: all nodes are down or refuse the scrape
     interval: 1m
@@ -32,6 +33,7 @@ tests:
             exp_annotations:
               summary: Prometheus can scrape only 0% of the nodes of flotilla.
               description: Run "flotilla doctor". If the nodes are up, check the token and the CA of the scrape job.
+              runbook: docs/operations/recovery.md#a-partition-has-no-leader
 
   - name: one node is down, and so is another job
     interval: 1m
@@ -57,6 +59,7 @@ tests:
             exp_annotations:
               summary: Prometheus has no targets for flotilla.
               description: Check that the nodes exist, and that the name of their scrape job contains "flotilla".
+              runbook: docs/operations/monitoring.md#alerts-and-dashboard
 
   - name: no job has "flotilla" in its name
     interval: 1m
@@ -70,6 +73,7 @@ tests:
             exp_annotations:
               summary: Prometheus has no targets for Flotilla.
               description: Check that the nodes exist, and that the name of their scrape job contains "flotilla".
+              runbook: docs/operations/monitoring.md#alerts-and-dashboard
 
   - name: one node is down
     interval: 1m
@@ -85,6 +89,7 @@ tests:
             exp_annotations:
               summary: Prometheus cannot scrape n1.
               description: Check the process and its log. Three replicas tolerate one failed node.
+              runbook: docs/operations/recovery.md#a-node-is-down-or-not-ready
 
   - name: one node stays unready
     interval: 1m
@@ -100,6 +105,7 @@ tests:
             exp_annotations:
               summary: n1 is not ready.
               description: GET /readyz on the node gives the reason.
+              runbook: docs/operations/recovery.md#a-node-is-down-or-not-ready
 
   - name: one partition loses its leader
     interval: 1m
@@ -117,6 +123,7 @@ tests:
             exp_annotations:
               summary: 1 partitions have no leader.
               description: Their keys are unavailable. Bring back a majority of their nodes.
+              runbook: docs/operations/recovery.md#a-partition-has-no-leader
 
   - name: one node is cut off
     interval: 1m
@@ -147,6 +154,7 @@ tests:
             exp_annotations:
               summary: 4 partitions have no leader.
               description: Their keys are unavailable. Bring back a majority of their nodes.
+              runbook: docs/operations/recovery.md#a-partition-has-no-leader
 
   - name: a running leader is not scraped
     interval: 1m
@@ -173,6 +181,7 @@ tests:
             exp_annotations:
               summary: 1 partitions have no leader.
               description: Their keys are unavailable. Bring back a majority of their nodes.
+              runbook: docs/operations/recovery.md#a-partition-has-no-leader
 
   - name: a replica is quarantined
     interval: 1m
@@ -188,6 +197,7 @@ tests:
             exp_annotations:
               summary: n1 has quarantined a replica.
               description: The replica is rebuilt from its peers. Check the disk for errors.
+              runbook: docs/operations/recovery.md#quarantined-data
 
   - name: snapshots keep failing
     interval: 1m
@@ -203,6 +213,7 @@ tests:
             exp_annotations:
               summary: n1 keeps failing to send 2 snapshots.
               description: A replica cannot be rebuilt. The log of this node and "flotilla ops" give the reason.
+              runbook: docs/operations/recovery.md#requests-are-slow-or-fail
 
   - name: writes are refused once
     interval: 1m
@@ -217,6 +228,7 @@ tests:
             exp_annotations:
               summary: n1 rejects writes because a disk is nearly full.
               description: GET /readyz names the node. Free disk space or delete keys.
+              runbook: docs/operations/recovery.md#free-disk-space
       - { alertname: FlotillaDiskFull, eval_time: 12m, exp_alerts: [] }
 
   - name: a tenth of the operations fail
@@ -239,6 +251,7 @@ tests:
             exp_annotations:
               summary: 10% of operations fail with a server error.
               description: flotilla_http_refusals_total gives the error codes. Run "flotilla doctor".
+              runbook: docs/operations/recovery.md#requests-are-slow-or-fail
 
   - name: few operations fail, and many keys are missing
     interval: 1m
@@ -268,6 +281,7 @@ tests:
             exp_annotations:
               summary: n1 rejects requests with status 429.
               description: Reduce the load, use faster disks or add nodes.
+              runbook: docs/operations/recovery.md#requests-are-slow-or-fail
 
   - name: a tenth of the fsyncs of one node are slow
     interval: 1m
@@ -301,6 +315,7 @@ tests:
             exp_annotations:
               summary: The p99 fsync time of n1 exceeds 250 ms.
               description: Every write waits for an fsync. Look for other users of the disk.
+              runbook: docs/operations/recovery.md#requests-are-slow-or-fail
 
   - name: elections go on, and then stop
     interval: 1m
@@ -315,6 +330,7 @@ tests:
             exp_annotations:
               summary: Leaders have kept changing for 30 minutes.
               description: Look for packet loss, CPU throttling and restarting nodes.
+              runbook: docs/operations/recovery.md#requests-are-slow-or-fail
       - { alertname: FlotillaFrequentElections, eval_time: 45m, exp_alerts: [] }
 
   - name: one follower lags
@@ -337,6 +353,7 @@ tests:
             exp_annotations:
               summary: Node n2 lags by 20000 entries.
               description: Check its disk and network.
+              runbook: docs/operations/recovery.md#requests-are-slow-or-fail
 
   - name: one certificate lasts 10 more days, another 20
     interval: 1m
@@ -358,6 +375,7 @@ tests:
             exp_annotations:
               summary: The node certificate of n1 expires in 10d 0h 0m 0s.
               description: Renew it. Clients and other nodes refuse an expired certificate.
+              runbook: docs/operations/tls.md#renew-certificates
 
   - name: one node cannot reload
     interval: 1m
@@ -373,6 +391,7 @@ tests:
             exp_annotations:
               summary: n1 cannot load its TLS files.
               description: It still uses the previous ones, but would not start again. Its log gives the reason.
+              runbook: docs/operations/tls.md#renew-certificates
 
   - name: one token lasts 6 more days, another 8
     interval: 1m
@@ -398,6 +417,7 @@ tests:
             exp_annotations:
               summary: Token a expires in 6d 0h 0m 0s.
               description: Find it with "flotilla token ls". Run "flotilla token rotate", or revoke it if it is unused.
+              runbook: docs/operations/authentication.md#rotate-a-token
 
   - name: a transaction stays unresolved
     interval: 1m
@@ -413,3 +433,4 @@ tests:
             exp_annotations:
               summary: A transaction on n1 has been unresolved for 2m 0s.
               description: Its keys may be locked. It resolves once all its partitions are available.
+              runbook: docs/operations/recovery.md#a-partition-has-no-leader

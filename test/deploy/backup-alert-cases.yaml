@@ -16,6 +16,7 @@ tests:
             exp_annotations:
               summary: No backup has succeeded in the last 26 hours.
               description: Check the backup job, and the audit log for failed backups.
+              runbook: docs/operations/backup.md#schedule-backups
 
   - name: a backup succeeds at 10 h, and then the node restarts
     interval: 5m
@@ -33,6 +34,7 @@ tests:
             exp_annotations:
               summary: No backup has succeeded in the last 26 hours.
               description: Check the backup job, and the audit log for failed backups.
+              runbook: docs/operations/backup.md#schedule-backups
 
   - name: scraping starts long after the last backup
     interval: 5m
@@ -46,3 +48,4 @@ tests:
             exp_annotations:
               summary: No backup has succeeded in the last 26 hours.
               description: Check the backup job, and the audit log for failed backups.
+              runbook: docs/operations/backup.md#schedule-backups

@@ -11,7 +11,9 @@ const pathOf = (relative: string): string => fileURLToPath(new URL(relative, imp
 const read = (relative: string): unknown => parse(readFileSync(pathOf(relative), 'utf8'));
 
 const caseFiles = ['alert-cases.yaml', 'backup-alert-cases.yaml'];
-const { groups } = read('../../config/deploy/prometheus-alerts.yaml') as { groups: { rules: { alert: string }[] }[] };
+const { groups } = read('../../config/deploy/prometheus-alerts.yaml') as {
+  groups: { rules: { alert: string; annotations: { runbook?: string } }[] }[];
+};
 const { panels } = read('../../config/deploy/grafana-dashboard.json') as {
   panels: { title: string; targets: { expr: string }[] }[];
 };
@@ -46,9 +48,22 @@ test('every alert has a case in which it fires and one in which it does not', ()
   }
 });
 
+test('every alert names a section of the manual', () => {
+  for (const { alert, annotations } of groups.flatMap(({ rules }) => rules)) {
+    expect(annotations.runbook, alert).toMatch(/^docs\/operations\/[a-z]+\.md#[a-z-]+$/);
+  }
+});
+
 describe.skipIf(spawnSync('promtool', ['--version']).error !== undefined)('with promtool', () => {
   test('the alerts pass their cases', () => {
     expectPromtoolToPass('test', 'rules', ...caseFiles.map(pathOf));
+  });
+
+  test('the scrape configuration in the manual is valid', () => {
+    const manual = readFileSync(pathOf('../../docs/operations/monitoring.md'), 'utf8');
+    const config = parse(/```yaml\n(.*?)```/s.exec(manual)![1]!) as { rule_files: string[] };
+    const ruleFiles = config.rule_files.map((name) => pathOf(`../../config/deploy/${name}`));
+    expectPromtoolToPass('check', 'config', temporaryFile({ ...config, rule_files: ruleFiles }));
   });
 
   test('every query of the dashboard is valid', () => {

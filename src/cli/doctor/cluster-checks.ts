@@ -54,7 +54,8 @@ function nodeProblem(node: NodeStatus, probe: Probe, isSeenByPeers: boolean): Fi
   const more = probe.reasons.length > 1 ? ` (and ${probe.reasons.length - 1} more)` : '';
   return warn(
     `${nodeId} is not ready: ${probe.reasons[0] ?? ''}${more}`,
-    "This is normal for a moment after a start. If it lasts, read the node's log.",
+    'This is normal for a moment after a start. ' +
+      'If it lasts, see docs/operations/recovery.md#a-node-is-down-or-not-ready.',
   );
 }
 
@@ -79,10 +80,14 @@ export const redundancy: Check = ({ status: { nodes, partitions, replication } }
       leaderless !== undefined &&
         fail(
           [`no leader in ${leaderless}`, ...missingNodes(partitions)].join('; '),
-          `Bring back a majority of their nodes. If they are lost, see docs/internals/forced-recovery.md. ${listReplicas}`,
+          'Bring back a majority of their nodes. See docs/operations/recovery.md#a-partition-has-no-leader. ' +
+            listReplicas,
         ),
       restoring !== undefined &&
-        fail(`an unfinished restore has closed ${restoring}`, 'Let it finish, or run "flotilla restore" again.'),
+        fail(
+          `an unfinished restore has closed ${restoring}`,
+          'Let it finish, or run "flotilla restore" again. See docs/operations/backup.md#if-a-restore-is-interrupted.',
+        ),
       degraded !== undefined &&
         warn(
           `a replica is unavailable in ${degraded}${tolerated > 0 ? '' : '; one more failure stops service'}`,
@@ -109,7 +114,8 @@ export const versions: Check = ({ stats, upgrade }) => {
     if (reachable) byVersion.set(version, [...(byVersion.get(version) ?? []), id]);
   }
   const summary = Array.from(byVersion, ([version, ids]) => `${version} on ${ids.join(', ')}`).join('; ');
-  if (byVersion.size > 1) return [warn(summary, 'Upgrade the remaining nodes, one at a time.')];
+  const advice = 'Upgrade the remaining nodes, one at a time. See docs/operations/upgrade.md#restart-and-upgrade.';
+  if (byVersion.size > 1) return [warn(summary, advice)];
   return orOk(
     [
       !(upgrade instanceof FlotillaError) &&

@@ -50,7 +50,7 @@ export const certificates: Check = ({ status, stats, nowMs }) => {
   const exposed = status.nodes.filter(({ http }) => !usesTls(http) && !isLoopback(http)).map(({ nodeId }) => nodeId);
   const plaintext = warn(
     `no TLS on ${exposed.join(', ')}`,
-    'Traffic can be read and altered. See docs/operations/tls.md.',
+    'Traffic can be read and altered. See docs/operations/tls.md#move-a-running-cluster-to-tls.',
   );
   const hasCertificates = !(stats instanceof FlotillaError) && stats.some((node) => node.certificate !== undefined);
   if (!hasCertificates && !status.nodes.some(({ http }) => usesTls(http))) {
@@ -70,7 +70,7 @@ export const certificates: Check = ({ status, stats, nowMs }) => {
 };
 
 export const disk: Check = ({ stats, probes }) => {
-  const advice = 'Enlarge the disk, delete keys, or add a node.';
+  const advice = 'Enlarge the disk, delete keys, or add a node. See docs/operations/recovery.md#free-disk-space.';
   // Nodes apply their own threshold, and report it to each other.
   const full = new Set([...probes.values()].flatMap((probe) => ('error' in probe ? [] : probe.warnings)));
   if (full.size > 0) return Array.from(full, (warning) => fail(warning, advice));

@@ -22,11 +22,12 @@ export const tokens: Check = ({ status, stats, nowMs }) => {
       open.length > 0 &&
         warn(
           `no token is required on ${open.join(', ')}`,
-          'Any client that connects can read, change and delete everything. See docs/operations/authentication.md.',
+          'Any client that connects can read, change and delete everything. ' +
+            'See docs/operations/authentication.md#enable-tokens-on-a-running-cluster.',
         ),
       open.length === 0 &&
         nodes.every(({ adminTokens }) => adminTokens === 0) &&
-        warn('there is no valid admin token', 'See "Lost admin token" in docs/operations/authentication.md.'),
+        warn('there is no valid admin token', 'See docs/operations/authentication.md#lost-admin-token.'),
       ...Array.from(expiring.values(), ({ id, admin, expiresAt }) => {
         const leftMs = expiresAt.getTime() - nowMs;
         return (

@@ -44,7 +44,7 @@ const defaultPartitions = { perNode: 4, min: 12 } as const;
 
 const caChanged = [
   'Warning: the CA has changed, and the previous files of some nodes do not fit the new ones. Such nodes cannot connect',
-  'until all have the new files. To replace the CA without an outage, see docs/operations/security.md#replace-the-ca.',
+  'until all have the new files. To replace the CA without an outage, see docs/operations/tls.md#rotate-the-ca.',
 ];
 
 export function runInit(options: InitOptions): Promise<void> {

@@ -42,8 +42,10 @@ export function planJoin(options: {
   const remedy =
     quarantined.length > 0
       ? `Its data is quarantined in ${quarantined.join(', ')}. If a majority of the nodes is in this state, stop them ` +
-        `and run "${unquarantineCommand(config.dataDir)}" on each, with that node's data directory`
-      : 'If a majority of the nodes has lost its data, restore a backup or run "flotilla recover" on the others';
+        `and run "${unquarantineCommand(config.dataDir)}" on each, with that node's data directory. ` +
+        'See docs/operations/recovery.md#restore-a-quarantined-majority'
+      : 'If a majority of the nodes has lost its data, restore a backup or run "flotilla recover" on the others. ' +
+        'See docs/operations/recovery.md#recover-from-a-lost-majority';
   return {
     addresses: [...new Set([...known, ...addressesOfOthers({ config, identity, joinAt })])],
     advice: `waiting to rejoin the cluster: this node was a member and will not bootstrap a new one. ${remedy}`,
