@@ -23,7 +23,7 @@ export async function buildConsole() {
     output: {
       format: 'esm',
       minify: true,
-      banner: '/*! Includes Preact and uPlot. See LICENSES.txt in the package. */',
+      banner: '/*! Includes Preact, uPlot, CodeMirror and jsonc-parser. See LICENSES.txt in the package. */',
     },
     write: false,
     logLevel: 'warn',

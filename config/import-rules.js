@@ -49,7 +49,17 @@ const modules = {
   },
   'client/import-export': { values: ['api/backup', 'client/connect', 'api/ttl', ...shared], packages: ['node:'] },
   /** Runs in the browser, and reaches the node only through the public API. */
-  console: { values: ['base/errors', 'base/key-hash'], types: ['api'], packages: ['preact', 'uplot'] },
+  console: {
+    values: ['base/errors', 'base/key-hash'],
+    types: ['api'],
+    packages: [
+      'preact',
+      'uplot',
+      'jsonc-parser',
+      '@lezer/highlight',
+      ...['commands', 'lang-json', 'language', 'state', 'view'].map((name) => `@codemirror/${name}`),
+    ],
+  },
   'console/api-viewer': { values: [] },
   config: { values: ['base', 'api/member-fields'], packages: ['node:', 'ajv', 'jsonc-parser'] },
 

@@ -8,12 +8,12 @@ import { NodeLink } from './cluster/node-link.tsx';
 import { discardDrafts } from './keys/drafts.ts';
 import { FolderView } from './keys/folder-view.tsx';
 import { KeyView, NewKeyView } from './keys/key-view.tsx';
-import { keyLabel } from './keys/key.ts';
+import { keyLabel, type Key } from './keys/key.ts';
 import { LeasesView } from './leases/leases-view.tsx';
 import { NodeView } from './node/node-view.tsx';
 import { OperationsView } from './operations/operations-view.tsx';
 import { OverviewView } from './overview/overview-view.tsx';
-import { parseRoute, type Route } from './route.ts';
+import { folderHref, parseRoute, type Route } from './route.ts';
 import { useAccess, type Access } from './session/access.ts';
 import { setToken } from './session/token.ts';
 import { focusTitle } from './ui/dialog.tsx';
@@ -58,7 +58,11 @@ export function Shell({ self }: { readonly self: SelfBody }) {
           {sections
             .filter(({ isAllowed }) => isAllowed(access))
             .map(({ title, href }) => (
-              <a key={href} href={href} aria-current={href === section?.href ? 'page' : undefined}>
+              <a
+                key={href}
+                href={href === section?.href ? (keysRootOf(route) ?? href) : href}
+                aria-current={href === section?.href ? 'page' : undefined}
+              >
                 {title}
               </a>
             ))}
@@ -99,6 +103,11 @@ function subjectOf(route: Route): string | undefined {
   return route.view === 'key' ? keyLabel(route.key) : undefined;
 }
 
+/** Among the views of keys, the link to the section keeps the chosen delimiter. */
+function keysRootOf(route: Route): string | undefined {
+  return 'delimiter' in route ? folderHref('' as Key, { delimiter: route.delimiter }) : undefined;
+}
+
 function viewOf(route: Route) {
   switch (route.view) {
     case 'overview':
@@ -108,9 +117,9 @@ function viewOf(route: Route) {
     case 'keys':
       return <FolderView {...route} />;
     case 'key':
-      return <KeyView key={route.key} name={route.key} />;
+      return <KeyView key={route.key} name={route.key} delimiter={route.delimiter} />;
     case 'new':
-      return <NewKeyView key={route.folder} folder={route.folder} />;
+      return <NewKeyView key={route.folder} folder={route.folder} delimiter={route.delimiter} />;
     case 'leases':
       return <LeasesView />;
     case 'operations':

@@ -1,10 +1,20 @@
 /** The console's conversions of keys and values lose no byte. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import { findJsonError, jsonProblem } from '../../src/console/keys/json-check.ts';
 import { formatJson } from '../../src/console/keys/json-format.ts';
-import { binaryOf, keyFromText, keyLabel, keyPath, type Key } from '../../src/console/keys/key.ts';
-import { editedBytes, valueText, withLineFeeds } from '../../src/console/keys/value.ts';
-import { folderHref, keyHref, parseRoute } from '../../src/console/route.ts';
+import {
+  binaryOf,
+  folderOf,
+  keyFromText,
+  keyLabel,
+  keyPath,
+  parentOf,
+  slash,
+  type Key,
+} from '../../src/console/keys/key.ts';
+import { editableText, editedBytes, valueText } from '../../src/console/keys/value.ts';
+import { folderHref, keyHref, newKeyHref, parseRoute } from '../../src/console/route.ts';
 import { parseBase64UrlKey, parsePathKey } from '../../src/server/http/parse/key.ts';
 
 const runs = { seed: 52, numRuns: 300 };
@@ -19,8 +29,8 @@ const resolved = (reference: string): URL => new URL(reference, 'http://node/');
 describe('a key', () => {
   it('comes back from its URL in the console', () => {
     const property = fc.property(keys, (key) => {
-      expect(parseRoute(resolved(keyHref(key)).hash)).toEqual({ view: 'key', key });
-      const options = { flat: true, cursor: 'a+b&c' };
+      expect(parseRoute(resolved(keyHref(key)).hash)).toEqual({ view: 'key', key, delimiter: '/' });
+      const options = { delimiter: slash, flat: true, cursor: 'a+b&c' };
       expect(parseRoute(resolved(folderHref(key, options)).hash)).toEqual({ view: 'keys', prefix: key, ...options });
     });
     fc.assert(property, runs);
@@ -36,7 +46,11 @@ describe('a key', () => {
   });
 
   it('may be typed into the address bar unencoded', () => {
-    expect(parseRoute(resolved('#/key/100% é').hash)).toEqual({ view: 'key', key: keyFromText('100% é') });
+    expect(parseRoute(resolved('#/key/100% é').hash)).toEqual({
+      view: 'key',
+      key: keyFromText('100% é'),
+      delimiter: '/',
+    });
   });
 
   it('is shown with escapes for what cannot be seen', () => {
@@ -45,14 +59,72 @@ describe('a key', () => {
   });
 });
 
+describe('a delimiter', () => {
+  it('comes back from the URL of every view of keys', () => {
+    const parts = fc.constantFrom(':', '&', '+', '#', '?', '%', '=', ' ', '/', 'é');
+    const delimiters = fc.array(parts, { minLength: 1, maxLength: 3 }).map((some) => keyFromText(some.join('')));
+    const property = fc.property(keys, delimiters, (key, delimiter) => {
+      for (const href of [keyHref(key, delimiter), newKeyHref(key, delimiter), folderHref(key, { delimiter })]) {
+        expect(parseRoute(resolved(href).hash)).toMatchObject({ delimiter });
+      }
+    });
+    fc.assert(property, runs);
+    expect(parseRoute('#/keys/a?delimiter=')).toMatchObject({ delimiter: '/' });
+  });
+
+  it('of several characters is matched from the left, as in a scan', () => {
+    const delimiter = '::' as Key;
+    expect(folderOf('a:::b' as Key, delimiter)).toBe('a::');
+    expect(parentOf('a::::' as Key, delimiter)).toBe('a::');
+    expect(parentOf('a::' as Key, delimiter)).toBe('');
+  });
+});
+
+describe('checking JSON', () => {
+  it.each([
+    ['{"a":10,', 'Line 1, column 9: expected a property name in double quotes.'],
+    ['{\n  "a": 1\n  "b": 2\n}', 'Line 3, column 3: expected a comma.'],
+    ['[1,]', 'Line 1, column 4: expected a value.'],
+    ['["a]', 'Line 1, column 2: the string has no closing quote.'],
+    ['{} // note', 'Line 1, column 4: JSON has no comments.'],
+    ['', 'Line 1, column 1: expected a value.'],
+  ])('locates the error in %j', (text, message) => expect(findJsonError(text)?.message).toBe(message));
+
+  it('locates an error in exactly the texts that JSON.parse refuses', () => {
+    const inserted = fc.constantFrom('', ',', '"', '\\', '}', '0', '-', '.', '\n', '\t', '\u00a0', '\u2028', '/');
+    const property = fc.property(fc.json(), fc.nat(), inserted, (json, at, insert) => {
+      const text = json.slice(0, at % json.length) + insert + json.slice((at % json.length) + 1);
+      const error = findJsonError(text);
+      if (error === undefined) return void JSON.parse(text);
+      expect(() => void JSON.parse(text)).toThrow(SyntaxError);
+      expect(error.message).not.toContain('nested');
+    });
+    fc.assert(property, runs);
+    expect(findJsonError('['.repeat(1_000_000))?.message).toContain('nested too deeply');
+  });
+
+  it('objects only where the content type or the replaced value is JSON', () => {
+    const value = (text: string, contentType = 'text/plain') => ({ bytes: Buffer.from(text, 'latin1'), contentType });
+    const objects = (...args: Parameters<typeof jsonProblem>): boolean => jsonProblem(...args) !== undefined;
+    expect(objects(value('x', 'Application/LD+JSON; charset=utf-8'), null)).toBe(true);
+    expect(objects(value('x'), value(' {"a":1}'))).toBe(true);
+    expect(objects(value('x'), value('5', 'application/json'))).toBe(true);
+    expect(objects(value('"\xff"'), value('[]'))).toBe(true);
+    expect(objects(value('x'), value('5'))).toBe(false);
+    expect(objects(value('x'), value('{"a":'))).toBe(false);
+    expect(objects(value('1\n2', 'application/x-ndjson'), undefined)).toBe(false);
+    expect(objects(value('null'), value('[]'))).toBe(false);
+  });
+});
+
 describe('an edited value', () => {
   it.each([
     ['\ufeffa\r\nb\r\n', '\ufeffa\r\nb\r\nc'],
     ['a\nb\n', 'a\nb\nc'],
-    ['a\r\nb\rb\n', 'a\nb\nb\nc'],
-  ])('%j keeps its bytes until it is changed, and uniform line endings afterwards', (text, appended) => {
+    ['a\r\nb\rb\n', 'a\r\nb\rb\nc'],
+  ])('%j keeps its bytes, also around a change', (text, appended) => {
     const original = new TextEncoder().encode(text);
-    const shown = withLineFeeds(valueText(original)!);
+    const shown = editableText(valueText(original)!);
     expect(editedBytes(original, shown)).toEqual(original);
     expect(Buffer.from(editedBytes(original, `${shown}c`)).toString()).toBe(appended);
   });

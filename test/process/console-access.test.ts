@@ -143,6 +143,22 @@ describe.skipIf(browserMissing() !== undefined)('the console', () => {
     expect([await link('pushed').count(), await storage()]).toEqual([0, '[{},{}]']);
   });
 
+  it('offers to delete only a folder that the token may count and delete', async () => {
+    await admin.auth.putRole('parts', { read: ['both/', 'read/'], write: ['both/', 'write/', 'read/sub/'] });
+    await admin.set('both/key', 'v');
+    await open('');
+    await signIn((await admin.auth.createToken({ name: 'parts', roles: ['parts'] })).token);
+    for (const folder of ['read/', 'write/']) {
+      await open(`#/keys/${folder}`);
+      await tab.page.locator('h1', { hasText: folder }).waitFor();
+      expect(await tab.button('Delete folder…').count()).toBe(0);
+    }
+    await open('#/keys/both/');
+    await press('Delete folder…');
+    await press('Delete 1 key');
+    await sees('Deleted 1 key.');
+  });
+
   it('shows a monitor the cluster, but no keys and nothing to change', async () => {
     await open('');
     await signIn((await admin.auth.createToken({ name: 'monitor', roles: ['monitor'] })).token);

@@ -23,7 +23,7 @@ describe.skipIf(browserMissing() !== undefined)('the console', () => {
   const open = (hash: string) => tab.page.goto(`${cluster.nodes[0]!.url}/${hash}`);
   const openKey = (key: string | Buffer) => open(keyHref(binaryOf(Buffer.from(key)) as Key));
   const stored = async (key: string | Buffer) => (await store.get(key))?.text();
-  const shown = () => field('Value').inputValue();
+  const shown = () => field('Value').innerText();
   const save = () => press('Save').then(() => sees(/^Saved$/));
   const expectSameExpiry = (one: Date | undefined, other: Date | undefined) =>
     expect(Math.abs(Number(one) - Number(other))).toBeLessThan(60_000);
@@ -121,7 +121,9 @@ describe.skipIf(browserMissing() !== undefined)('the console', () => {
     await press('Format JSON');
     await sees('not valid JSON');
     await tab.expectAccessible();
-    await save();
+    await press('Save');
+    await press('Save anyway');
+    await sees(/^Saved$/);
     expect(await store.get('edit')).toMatchObject({ value: Buffer.alloc(0), expiresAt: undefined });
   });
 
@@ -312,6 +314,6 @@ describe.skipIf(browserMissing() !== undefined)('the console', () => {
     }
     await field('Value').fill('two');
     await save();
-    for (const other of others) await expect.poll(() => other.getByLabel('Value').inputValue()).toBe('two');
+    for (const other of others) await expect.poll(() => other.getByLabel('Value').innerText()).toBe('two');
   });
 });

@@ -1,7 +1,7 @@
 import type { ResponseBody } from '../../api/schemas.ts';
 import { bytesOf, encodeUtf8, keyFromBase64, keyFromJson, keyFromText, keyPath, type Key } from '../keys/key.ts';
 import type { Bytes } from '../keys/value.ts';
-import { ApiError, errorCode, nodeNow, requestJson } from './http.ts';
+import { ApiError, errorCode, nodeNow, request, requestJson } from './http.ts';
 
 type ScanPage = ResponseBody<'scan'>;
 export type Version = Pick<ScanPage['items'][number], 'revision' | 'etag' | 'expiresAt'>;
@@ -11,6 +11,8 @@ export interface Entry extends Version {
   /** Empty if none is stored. */
   readonly contentType: string;
 }
+
+const noContentType = 'application/octet-stream';
 
 /** `null` stands for an absent key. A batch reports it with status 200, so the browser logs no failed request. */
 export async function readEntries(keys: readonly Key[], signal?: AbortSignal): Promise<(Entry | null | ApiError)[]> {
@@ -27,6 +29,32 @@ export async function readEntry(key: Key, signal?: AbortSignal): Promise<Entry |
   const [entry = null] = await readEntries([key], signal);
   if (entry instanceof ApiError) throw entry;
   return entry;
+}
+
+export interface StaleRead {
+  readonly entry: Entry | null;
+  /** Undefined for an absent key. */
+  readonly stalenessMs: number | undefined;
+}
+
+/** Reads from any replica, which needs no quorum. A batch cannot do that. */
+export async function readStaleEntry(key: Key): Promise<StaleRead> {
+  try {
+    const response = await request(`${keyPath(key)}?consistency=stale`);
+    const header = (name: string): string => response.headers.get(name) ?? '';
+    const [contentType, expiresAt] = [header('Content-Type'), header('Flotilla-Expires-At')];
+    const entry = {
+      bytes: new Uint8Array(await response.arrayBuffer()),
+      contentType: contentType === noContentType ? '' : contentType,
+      etag: header('ETag'),
+      revision: Number(header('Flotilla-Revision')),
+      ...(expiresAt !== '' && { expiresAt }),
+    };
+    return { entry, stalenessMs: Number(header('Flotilla-Staleness-Ms')) };
+  } catch (error) {
+    if (errorCode(error) !== 'key_not_found') throw error;
+    return { entry: null, stalenessMs: undefined };
+  }
 }
 
 export type Expiry =
@@ -70,7 +98,7 @@ export function writeRequest({ key, contentType, expiry, expected }: Write) {
   }
   const ttl = expiry.type === 'after' ? `?ttl=${encodeURIComponent(expiry.ttl)}` : '';
   const headers: Record<string, string> = {
-    'Content-Type': contentType || 'application/octet-stream',
+    'Content-Type': contentType || noContentType,
     ...(expected === null && { 'If-None-Match': '*' }),
     ...(typeof expected === 'string' && { 'If-Match': expected }),
   };
@@ -82,12 +110,13 @@ export async function deleteEntry(key: Key, etag: string | undefined): Promise<v
 }
 
 /** A query parameter for a key or prefix, which may be any bytes. */
-export function keyParameter(name: 'key' | 'prefix', key: Key): string {
+export function keyParameter(name: 'key' | 'prefix' | 'delimiter', key: Key): string {
   return `${name}Base64=${encodeURIComponent(btoa(key))}`;
 }
 
 export interface ListQuery {
   readonly prefix: Key;
+  readonly delimiter: Key;
   /** Lists the keys in subfolders too, instead of the subfolders. */
   readonly flat: boolean;
   readonly cursor: string | undefined;
@@ -108,9 +137,9 @@ export async function isLeased(key: Key, signal?: AbortSignal): Promise<boolean 
 
 const pageRows = 50;
 
-export async function listKeys({ prefix, flat, cursor }: ListQuery, signal: AbortSignal): Promise<Listing> {
+export async function listKeys({ prefix, delimiter, flat, cursor }: ListQuery, signal: AbortSignal): Promise<Listing> {
   const query = [keyParameter('prefix', prefix), 'keys_only=true', `limit=${pageRows}`];
-  if (!flat) query.push('delimiter=/');
+  if (!flat) query.push(keyParameter('delimiter', delimiter));
   if (cursor !== undefined) query.push(`cursor=${encodeURIComponent(cursor)}`);
   const page = await requestJson<ScanPage>(`/v1/kv?${query.join('&')}`, { signal });
   const folders = (page.prefixes ?? []).map(({ prefix: text, prefixBase64 = '' }) =>

@@ -1,14 +1,15 @@
 /** The editor's inputs: the value, its content type and its expiry. */
-import { useRef } from 'preact/hooks';
+import { useMemo, useRef } from 'preact/hooks';
 import { formatBytes } from '../format.ts';
 import { download } from '../ui/download.ts';
 import { Button, ErrorNote, Field, Select } from '../ui/parts.tsx';
 import { useAction } from '../ui/use-action.ts';
 import { draftBytes, draftValue, type Draft } from './drafts.ts';
 import { ValuePreview } from './entry-parts.tsx';
+import { holdsJson, isJsonType, startsLikeJson } from './json-check.ts';
 import { formatJson } from './json-format.ts';
-import { folderOf, keyAfter, keyText, type Key } from './key.ts';
-import { lineEndings, valueText } from './value.ts';
+import { folderOf, keyAfter, keyText, slash, type Key } from './key.ts';
+import { ValueField } from './value-field.tsx';
 
 interface DraftFieldsProps {
   readonly name: Key;
@@ -27,6 +28,7 @@ export function DraftFields({ name, draft, canWrite, isSaving, onChange }: Draft
   const picker = useRef<HTMLInputElement>(null);
   const tool = useAction();
   const readOnly = !canWrite || isSaving;
+  const replacesJson = useMemo(() => base !== null && holdsJson(base), [base]);
   const edit = (change: Partial<Draft>): void => onChange({ ...draft, ...change });
 
   async function upload(input: HTMLInputElement): Promise<void> {
@@ -48,7 +50,12 @@ export function DraftFields({ name, draft, canWrite, isSaving, onChange }: Draft
           <ValuePreview label="Binary value" bytes={original} />
         </div>
       ) : (
-        <Field label="Value" rows={14} value={text} readOnly={readOnly} onText={(next) => edit({ text: next })} />
+        <ValueField
+          text={text}
+          isJson={replacesJson || isJsonType(draft.contentType) || startsLikeJson(text)}
+          readOnly={readOnly}
+          onText={(next) => edit({ text: next })}
+        />
       )}
       <div class="row">
         {canWrite && text !== undefined && (
@@ -68,7 +75,7 @@ export function DraftFields({ name, draft, canWrite, isSaving, onChange }: Draft
         )}
         <Button
           kind="small"
-          onClick={() => download(draftBytes(draft), keyText(keyAfter(name, folderOf(name))) || 'value')}
+          onClick={() => download(draftBytes(draft), keyText(keyAfter(name, folderOf(name, slash))) || 'value')}
         >
           Download
         </Button>
@@ -78,9 +85,6 @@ export function DraftFields({ name, draft, canWrite, isSaving, onChange }: Draft
           ref={picker}
           onChange={({ currentTarget }) => tool.run(() => upload(currentTarget))}
         />
-        {canWrite && lineEndings(valueText(original) ?? '') === 'mixed' && (
-          <small class="warn">Editing the text converts its mixed line endings to LF.</small>
-        )}
       </div>
       <ErrorNote error={tool.error} />
       {canWrite && (

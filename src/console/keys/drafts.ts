@@ -2,14 +2,14 @@
 import { useState } from 'preact/hooks';
 import { remainingExpiry, type Entry, type Expiry, type Write } from '../api/keys.ts';
 import type { Key } from './key.ts';
-import { defaultContentType, editedBytes, valueText, withLineFeeds, type Bytes } from './value.ts';
+import { defaultContentType, editableText, editedBytes, valueText, type Bytes } from './value.ts';
 
 export interface Draft {
   /** The version that the user started from, or `null` for an absent key. */
   readonly base: Entry | null;
   /** The stored value, or an uploaded file. */
   readonly original: Bytes;
-  /** The textarea's content. Undefined while the value is binary. */
+  /** The editor's content. Undefined while the value is binary. */
   readonly text: string | undefined;
   readonly contentType: string;
   readonly expiry: Expiry['type'];
@@ -28,7 +28,7 @@ export function draftOf(base: Entry | null): Draft {
 
 export function draftValue(original: Bytes): Pick<Draft, 'original' | 'text'> {
   const text = valueText(original);
-  return { original, text: text && withLineFeeds(text) };
+  return { original, text: text && editableText(text) };
 }
 
 export function draftBytes({ original, text }: Draft): Bytes {

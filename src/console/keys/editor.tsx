@@ -11,18 +11,22 @@ import { CurlDialog } from './curl-dialog.tsx';
 import { DeleteDialog } from './delete-dialog.tsx';
 import { DraftFields } from './draft-fields.tsx';
 import { draftOf, useDraft, writeOf } from './drafts.ts';
+import { useJsonGuard } from './json-guard.tsx';
 import { folderOf, type Key } from './key.ts';
 import { LeaseWarning } from './lease-warning.tsx';
 
 interface EditorProps {
   readonly name: Key;
+  readonly delimiter: Key;
   /** The stored version: `null` if the key is absent, and undefined if the token may not read it. */
   readonly entry: Entry | null | undefined;
+  /** `entry` comes from a stale read, so it is no basis for a change. */
+  readonly isStale?: boolean;
   readonly refresh: () => Promise<void>;
 }
 
-export function Editor({ name, entry, refresh }: EditorProps) {
-  const canWrite = covers(useAccess().write, name);
+export function Editor({ name, delimiter, entry, isStale = false, refresh }: EditorProps) {
+  const canWrite = covers(useAccess().write, name) && !isStale;
   const canRead = entry !== undefined;
   // Without edits the editor follows the stored version. The first edit pins the version that it was made on.
   const [edited, setEdited] = useDraft(`key ${name}`);
@@ -31,6 +35,7 @@ export function Editor({ name, entry, refresh }: EditorProps) {
   const [dialog, setDialog] = useState<'delete' | 'curl' | { readonly conflict: Entry | null }>();
   const [message, setMessage] = useState('');
   const action = useAction();
+  const jsonGuard = useJsonGuard();
   const close = (): void => setDialog(undefined);
   // A conditional write needs the read grant.
   const base = canRead ? draft.base : undefined;
@@ -39,8 +44,10 @@ export function Editor({ name, entry, refresh }: EditorProps) {
     // Even an identical write would notify watchers and detach a lease.
     if (entry && edited === undefined) return setMessage('No changes to save');
     setMessage('');
+    const write = writeOf(name, draft, replaced);
+    if (!(await jsonGuard.allows(write, replaced))) return close();
     try {
-      await writeEntry(writeOf(name, draft, replaced));
+      await writeEntry(write);
     } catch (error) {
       if (errorCode(error) !== 'precondition_failed') throw error;
       return setDialog({ conflict: await readEntry(name) });
@@ -58,7 +65,7 @@ export function Editor({ name, entry, refresh }: EditorProps) {
 
   function onDeleted(): void {
     setEdited(undefined);
-    location.hash = folderHref(folderOf(name));
+    location.hash = folderHref(folderOf(name, delimiter), { delimiter });
   }
 
   return (
@@ -96,6 +103,7 @@ export function Editor({ name, entry, refresh }: EditorProps) {
           onClose={close}
         />
       )}
+      {jsonGuard.dialog}
     </>
   );
 }

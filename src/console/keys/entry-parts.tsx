@@ -1,19 +1,14 @@
 /** The parts that the key browser and the overview share to show a key. */
 import { keyHash } from '../../base/key-hash.ts';
-import { keyParameter, readEntry, type Entry } from '../api/keys.ts';
+import type { Entry } from '../api/keys.ts';
 import { useCluster } from '../cluster/cluster-state.ts';
+import { NodeText } from '../cluster/node-link.tsx';
 import { formatBytes, formatCount } from '../format.ts';
 import { folderHref } from '../route.ts';
 import { Facts, Scroll } from '../ui/parts.tsx';
 import { RelativeTime } from '../ui/time.tsx';
-import { useLive, type Live } from '../ui/use-live.tsx';
-import { bytesOf, folderOf, keyAfter, keyParts, type Key } from './key.ts';
+import { bytesOf, folderOf, keyAfter, keyParts, parentOf, type Key } from './key.ts';
 import { hexDump, valueText, type Bytes } from './value.ts';
-
-/** Follows a key. `data` is `null` while the key is absent. */
-export function useEntry(key: Key): Live<Entry | null> {
-  return useLive(() => ({ watch: keyParameter('key', key), read: (signal) => readEntry(key, signal) }));
-}
 
 export function KeyName({ name }: { readonly name: Key }) {
   return (
@@ -23,14 +18,21 @@ export function KeyName({ name }: { readonly name: Key }) {
   );
 }
 
+interface BreadcrumbsProps {
+  readonly path: Key;
+  readonly delimiter: Key;
+  readonly isFolder?: boolean;
+}
+
 /** The path of a key or folder, with a link to each folder above it. */
-export function Breadcrumbs({ path, isFolder = false }: { readonly path: Key; readonly isFolder?: boolean }) {
-  const folders = Array.from(path.matchAll(/\//g), ({ index }) => path.slice(0, index + 1) as Key);
-  const ownName = (key: Key): Key => keyAfter(key, folderOf(key.slice(0, -1) as Key));
+export function Breadcrumbs({ path, delimiter, isFolder = false }: BreadcrumbsProps) {
+  const names = path.split(delimiter).slice(0, -1);
+  const folders = names.map((_, index) => (names.slice(0, index + 1).join(delimiter) + delimiter) as Key);
+  const ownName = (key: Key): Key => keyAfter(key, parentOf(key, delimiter));
   if (path === '') return <>Keys</>;
   return (
     <span class="breadcrumbs">
-      <a href={folderHref('' as Key)}>Keys</a>
+      <a href={folderHref('' as Key, { delimiter })}>Keys</a>
       <span class="muted" aria-hidden="true">
         {' › '}
       </span>
@@ -38,12 +40,12 @@ export function Breadcrumbs({ path, isFolder = false }: { readonly path: Key; re
         isFolder && folder === path ? (
           <KeyName key={folder} name={ownName(folder)} />
         ) : (
-          <a key={folder} href={folderHref(folder)}>
+          <a key={folder} href={folderHref(folder, { delimiter })}>
             <KeyName name={ownName(folder)} />
           </a>
         ),
       )}
-      <KeyName name={keyAfter(path, folderOf(path))} />
+      <KeyName name={keyAfter(path, folderOf(path, delimiter))} />
     </span>
   );
 }
@@ -71,9 +73,12 @@ export function EntryFacts({ name, entry }: { readonly name: Key; readonly entry
         Revision: formatCount(entry.revision),
         Size: formatBytes(entry.bytes.length),
         Expires: entry.expiresAt === undefined ? 'never' : <RelativeTime at={entry.expiresAt} />,
-        Partition:
-          partition && `${partition.id}, ${partition.leader === null ? 'no leader' : `led by ${partition.leader}`}`,
-        Replicas: partition?.replicas.map(({ nodeId }) => nodeId).join(', '),
+        Partition: partition && (
+          <NodeText
+            text={`${partition.id}, ${partition.leader === null ? 'no leader' : `led by ${partition.leader}`}`}
+          />
+        ),
+        Replicas: partition && <NodeText text={partition.replicas.map(({ nodeId }) => nodeId).join(', ')} />,
         Type: entry.contentType || 'none',
       }}
     />

@@ -1,82 +1,63 @@
-import { useEffect, useState } from 'preact/hooks';
+import { useState } from 'preact/hooks';
 import { keyParameter, listKeys, type Listing, type ListQuery } from '../api/keys.ts';
 import type { Change } from '../api/live-query.ts';
 import { formatBytes, formatCount, plural } from '../format.ts';
 import { folderHref, keyHref, newKeyHref } from '../route.ts';
 import { covers, useAccess } from '../session/access.ts';
-import { Check, Empty, ErrorNote, PageHead, Table } from '../ui/parts.tsx';
+import { Check, Empty, ErrorNote, Note, PageHead, Table } from '../ui/parts.tsx';
 import { RelativeTime } from '../ui/time.tsx';
 import { LiveStatus, useLive } from '../ui/use-live.tsx';
+import { DeleteFolder } from './delete-folder.tsx';
+import { DelimiterChoice, Filter } from './folder-controls.tsx';
 import { Breadcrumbs, KeyName } from './entry-parts.tsx';
-import { folderOf, joinKey, keyAfter, keyText, type Key } from './key.ts';
+import { folderOf, keyAfter, parentOf, type Key } from './key.ts';
 import { usePreviews, type Preview } from './previews.ts';
+import { isUnavailable } from './use-entry.tsx';
 
-/** Lists the keys that start with `prefix`. Its part after the last slash is the filter within the folder. */
-export function FolderView({ prefix, flat, cursor }: ListQuery) {
+/** Lists the keys that start with `prefix`. Its part after the last delimiter is the filter within the folder. */
+export function FolderView({ prefix, delimiter, flat, cursor }: ListQuery) {
   const { read, write } = useAccess();
-  const folder = folderOf(prefix);
+  const folder = folderOf(prefix, delimiter);
   const canCreate = write.some((grant) => folder.startsWith(grant) || grant.startsWith(folder));
+  // Not under a filter, which hides keys that would be deleted. The count needs the read grant.
+  const canDelete = folder !== '' && prefix === folder && covers(write, folder) && covers(read, folder);
+  const showParent = (): void => location.assign(folderHref(parentOf(folder, delimiter), { delimiter }));
   return (
     <>
-      <PageHead title={<Breadcrumbs path={folder} isFolder />}>
+      <PageHead title={<Breadcrumbs path={folder} delimiter={delimiter} isFolder />}>
+        {canDelete && <DeleteFolder key={folder} folder={folder} onDeleted={showParent} />}
         {canCreate && (
-          <a class="button primary" href={newKeyHref(folder)}>
+          <a class="button primary" href={newKeyHref(folder, delimiter)}>
             New key
           </a>
         )}
       </PageHead>
       <div class="panel">
         <div class="panel-head">
-          <Filter prefix={prefix} flat={flat} />
-          <Check checked={flat} onToggle={(next) => location.replace(folderHref(prefix, { flat: next }))}>
+          <Filter prefix={prefix} delimiter={delimiter} flat={flat} />
+          <DelimiterChoice prefix={prefix} delimiter={delimiter} flat={flat} />
+          <Check checked={flat} onToggle={(next) => location.replace(folderHref(prefix, { delimiter, flat: next }))}>
             Include subfolders
           </Check>
         </div>
         {covers(read, prefix) ? (
-          <Folder key={folderHref(prefix, { flat, cursor })} prefix={prefix} flat={flat} cursor={cursor} />
+          <Folder
+            key={folderHref(prefix, { delimiter, flat, cursor })}
+            prefix={prefix}
+            delimiter={delimiter}
+            flat={flat}
+            cursor={cursor}
+          />
         ) : (
-          <Grants prefix={prefix} />
+          <Grants prefix={prefix} delimiter={delimiter} />
         )}
       </div>
     </>
   );
 }
 
-const typingPauseMs = 250;
-
-function Filter({ prefix, flat }: Omit<ListQuery, 'cursor'>) {
-  const folder = folderOf(prefix);
-  const applied = keyText(keyAfter(prefix, folder)) ?? '';
-  // The typed text, until the URL reflects it. A typed slash then moves its folder to the breadcrumbs.
-  const [typed, setTyped] = useState<{ readonly folder: Key; readonly text: string }>();
-  const wanted = typed && joinKey(typed.folder, typed.text);
-  useEffect(() => {
-    if (wanted === undefined) return undefined;
-    if (wanted === prefix) return setTyped(undefined);
-    const timer = setTimeout(() => location.replace(folderHref(wanted, { flat })), typingPauseMs);
-    return () => clearTimeout(timer);
-  }, [wanted, prefix]);
-  return (
-    <input
-      type="search"
-      class="filter"
-      aria-label="Filter by prefix"
-      placeholder="Filter by prefix"
-      spellcheck={false}
-      autocapitalize="off"
-      value={typed?.text ?? applied}
-      onInput={({ currentTarget }) => setTyped({ folder: typed?.folder ?? folder, text: currentTarget.value })}
-      onBlur={() => {
-        // A pending filter must not redirect the view that the user goes to next.
-        if (wanted !== undefined) location.replace(folderHref(wanted, { flat }));
-        setTyped(undefined);
-      }}
-    />
-  );
-}
-
 /** Takes the place of a listing that the node would refuse. */
-function Grants({ prefix }: { readonly prefix: Key }) {
+function Grants({ prefix, delimiter }: Pick<ListQuery, 'prefix' | 'delimiter'>) {
   const { read, write } = useAccess();
   const grants = [...new Set([...read, ...write])].filter((grant) => grant.startsWith(prefix)).sort();
   if (grants.length === 0) return <Empty>Your token may not list these keys.</Empty>;
@@ -85,7 +66,10 @@ function Grants({ prefix }: { readonly prefix: Key }) {
       {grants.map((grant) => (
         <tr key={grant}>
           <th scope="row">
-            <a class="entry folder" href={covers(read, grant) ? folderHref(grant) : newKeyHref(grant)}>
+            <a
+              class="entry folder"
+              href={covers(read, grant) ? folderHref(grant, { delimiter }) : newKeyHref(grant, delimiter)}
+            >
               {grant === '' ? 'All keys' : <KeyName name={grant} />}
             </a>
           </th>
@@ -105,7 +89,7 @@ function affectsListing({ type, key }: Change, { rows, cursor }: Listing): boole
 }
 
 function Folder(query: ListQuery) {
-  const { prefix, flat, cursor } = query;
+  const { prefix, delimiter, flat, cursor } = query;
   const live = useLive(() => ({
     watch: keyParameter('prefix', prefix),
     read: (signal) => listKeys(query, signal),
@@ -119,9 +103,10 @@ function Folder(query: ListQuery) {
     folders > 0 && plural(folders, 'folder'),
     rows.length > folders && plural(rows.length - folders, 'key'),
   ];
-  const here = folderHref(prefix, { flat, cursor });
+  const here = folderHref(prefix, { delimiter, flat, cursor });
   const previous = previousPages.get(here);
-  const next = listing?.cursor === undefined ? undefined : folderHref(prefix, { flat, cursor: listing.cursor });
+  const next =
+    listing?.cursor === undefined ? undefined : folderHref(prefix, { delimiter, flat, cursor: listing.cursor });
   const columns = [
     'Name',
     'Value',
@@ -131,11 +116,17 @@ function Folder(query: ListQuery) {
   ] as const;
   return (
     <div class="listing">
-      <ErrorNote error={error} />
+      {error && <ListingProblem query={query} error={error} isShown={listing !== undefined} />}
       {rows.length > 0 && (
         <Table label="Keys" columns={columns}>
           {rows.map((row) => (
-            <Row key={row.key} row={row} folder={folderOf(prefix)} preview={previews.get(row.key)} />
+            <Row
+              key={row.key}
+              row={row}
+              delimiter={delimiter}
+              folder={folderOf(prefix, delimiter)}
+              preview={previews.get(row.key)}
+            />
           ))}
         </Table>
       )}
@@ -147,7 +138,7 @@ function Folder(query: ListQuery) {
           {rows.length > 0 && (cursor ?? next) !== undefined && ' on this page'}
         </span>
         {cursor !== undefined && (
-          <a class="button small" href={previous ?? folderHref(prefix, { flat })}>
+          <a class="button small" href={previous ?? folderHref(prefix, { delimiter, flat })}>
             {previous === undefined ? 'First page' : 'Previous page'}
           </a>
         )}
@@ -161,19 +152,58 @@ function Folder(query: ListQuery) {
   );
 }
 
+interface ListingProblemProps {
+  readonly query: ListQuery;
+  readonly error: Error;
+  /** Whether an earlier listing is still on the page. */
+  readonly isShown: boolean;
+}
+
+/** A scan cannot read stale data. A single key can, so the filter leads to one. */
+function ListingProblem({ query: { prefix, delimiter }, error, isShown }: ListingProblemProps) {
+  if (isShown) {
+    return (
+      <Note tone="warn">
+        <strong>Stale listing.</strong> This is what the page last read. The current keys cannot be listed:{' '}
+        {error.message}
+      </Note>
+    );
+  }
+  if (!isUnavailable(error)) return <ErrorNote error={error} />;
+  return (
+    <>
+      <ErrorNote error={error} />
+      <Empty>
+        A listing needs a quorum in every partition, but a single key can still show its stale value.{' '}
+        {prefix === folderOf(prefix, delimiter) ? (
+          'Type its name in the filter.'
+        ) : (
+          <a class="button small" href={keyHref(prefix, delimiter)}>
+            Open this key
+          </a>
+        )}
+      </Empty>
+    </>
+  );
+}
+
 interface RowProps {
   readonly row: Listing['rows'][number];
   readonly folder: Key;
+  readonly delimiter: Key;
   readonly preview: Preview | undefined;
 }
 
-function Row({ row: { key, version }, folder, preview }: RowProps) {
+function Row({ row: { key, version }, folder, delimiter, preview }: RowProps) {
   const [firstEtag] = useState(version?.etag);
   const name = keyAfter(key, folder);
   return (
     <tr>
       <th scope="row">
-        <a class={version ? 'entry' : 'entry folder'} href={version ? keyHref(key) : folderHref(key)}>
+        <a
+          class={version ? 'entry' : 'entry folder'}
+          href={version ? keyHref(key, delimiter) : folderHref(key, { delimiter })}
+        >
           {name === '' ? <em>The key named like this folder</em> : <KeyName name={name} />}
         </a>
       </th>

@@ -1,4 +1,5 @@
 /** Indents JSON by changing only whitespace. Parsing it would round large numbers and drop repeated names. */
+import { findJsonError } from './json-check.ts';
 
 const token = /"[^"\\]*(?:\\.[^"\\]*)*"|[{[]\s*[}\]]|[{}[\],:]|[^\s{}[\],:"]+/g;
 /** The output grows with the square of the depth. */
@@ -8,11 +9,8 @@ const depthMax = 100;
 export function formatJson(text: string): string {
   const mark = text.startsWith('\ufeff') ? '\ufeff' : '';
   const source = text.slice(mark.length);
-  try {
-    JSON.parse(source);
-  } catch (error) {
-    throw new Error(`The value is not valid JSON. ${(error as SyntaxError).message}`, { cause: error });
-  }
+  const error = findJsonError(text);
+  if (error !== undefined) throw new Error(`The value is not valid JSON. ${error.message}`);
   let depth = 0;
   const newLine = (change: number): string => {
     depth += change;

@@ -9,21 +9,28 @@ import { LiveStatus } from '../ui/use-live.tsx';
 import { DraftFields } from './draft-fields.tsx';
 import { draftOf, useDraft, writeOf } from './drafts.ts';
 import { Editor } from './editor.tsx';
-import { Breadcrumbs, EntryFacts, useEntry } from './entry-parts.tsx';
+import { Breadcrumbs, EntryFacts } from './entry-parts.tsx';
+import { useJsonGuard } from './json-guard.tsx';
 import { joinKey, keyLabel, type Key } from './key.ts';
+import { EntryProblem, useEntry } from './use-entry.tsx';
 
-export function KeyView({ name }: { readonly name: Key }) {
+interface KeyViewProps {
+  readonly name: Key;
+  readonly delimiter: Key;
+}
+
+export function KeyView({ name, delimiter }: KeyViewProps) {
   const { read, write } = useAccess();
   return (
     <>
-      <PageHead title={<Breadcrumbs path={name} />} />
+      <PageHead title={<Breadcrumbs path={name} delimiter={delimiter} />} />
       {covers(read, name) ? (
-        <ReadableKey name={name} />
+        <ReadableKey name={name} delimiter={delimiter} />
       ) : covers(write, name) ? (
         <>
           <Note tone="warn">Your token may write this key but not read it. Saving replaces any stored value.</Note>
           <div class="panel editor">
-            <Editor name={name} entry={undefined} refresh={() => Promise.resolve()} />
+            <Editor name={name} delimiter={delimiter} entry={undefined} refresh={() => Promise.resolve()} />
           </div>
         </>
       ) : (
@@ -33,22 +40,26 @@ export function KeyView({ name }: { readonly name: Key }) {
   );
 }
 
-function ReadableKey({ name }: { readonly name: Key }) {
-  const canWrite = covers(useAccess().write, name);
+function ReadableKey({ name, delimiter }: KeyViewProps) {
   const live = useEntry(name);
+  const isStale = live.staleRead !== undefined;
+  const canWrite = covers(useAccess().write, name) && !isStale;
   const { data: entry, error, refresh } = live;
   return (
     <>
-      <ErrorNote error={error} />
+      <EntryProblem live={live} />
       <div class="with-side">
         <div class="panel editor">
           {entry === undefined || (entry === null && !canWrite) ? (
-            <Empty>{entry === undefined ? 'Loading…' : 'No value'}</Empty>
+            <Empty>{entry === null ? 'No value' : error ? 'The value cannot be read.' : 'Loading…'}</Empty>
           ) : (
-            <Editor name={name} entry={entry} refresh={refresh} />
+            <Editor name={name} delimiter={delimiter} entry={entry} isStale={isStale} refresh={refresh} />
           )}
         </div>
-        <Panel title="Stored version" actions={<LiveStatus live={live} />}>
+        <Panel
+          title={error && entry !== undefined ? 'Stale version' : 'Stored version'}
+          actions={<LiveStatus live={live} />}
+        >
           <div class="padded">
             {entry === null && <p class="muted">Key not found. It will appear here when it is set.</p>}
             {entry && <EntryFacts name={name} entry={entry} />}
@@ -59,24 +70,27 @@ function ReadableKey({ name }: { readonly name: Key }) {
   );
 }
 
-export function NewKeyView({ folder }: { readonly folder: Key }) {
+export function NewKeyView({ folder, delimiter }: { readonly folder: Key; readonly delimiter: Key }) {
   const { read, write } = useAccess();
   const [name, setName] = useState('');
   const [edited, setEdited] = useDraft(`new ${folder}`);
   const draft = edited ?? draftOf(null);
   const action = useAction();
+  const jsonGuard = useJsonGuard();
   const key = joinKey(folder, name);
 
   async function create(): Promise<void> {
     if (!covers(write, key))
       throw new Error(`Your token may write only keys that start with ${write.map(keyLabel).join(' or ')}`);
+    const request = writeOf(key, draft, covers(read, key) ? null : undefined);
+    if (!(await jsonGuard.allows(request, null))) return;
     try {
-      await writeEntry(writeOf(key, draft, covers(read, key) ? null : undefined));
+      await writeEntry(request);
     } catch (error) {
       if (errorCode(error) !== 'precondition_failed') throw error;
       throw new Error('This key exists already and was not changed. Choose another name.', { cause: error });
     }
-    leaveFor(keyHref(key));
+    leaveFor(keyHref(key, delimiter));
   }
 
   function leaveFor(href: string): void {
@@ -89,13 +103,19 @@ export function NewKeyView({ folder }: { readonly folder: Key }) {
       <PageHead
         title={
           <>
-            <Breadcrumbs path={folder} /> <span class="muted">› New key</span>
+            <Breadcrumbs path={folder} delimiter={delimiter} /> <span class="muted">› New key</span>
           </>
         }
       />
       <div class="with-side">
         <Form class="panel padded editor" onSubmit={() => action.run(create)}>
-          <Field label="Name" required value={name} onText={setName} placeholder="Use / to create folders" />
+          <Field
+            label="Name"
+            required
+            value={name}
+            onText={setName}
+            placeholder={`Use ${keyLabel(delimiter)} to create folders`}
+          />
           <DraftFields name={key} draft={draft} canWrite isSaving={action.busy} onChange={setEdited} />
           {covers(write, key) && !covers(read, key) && (
             <Note tone="warn">Your token may not read this key. If it exists, it is replaced.</Note>
@@ -105,10 +125,11 @@ export function NewKeyView({ folder }: { readonly folder: Key }) {
             <Button type="submit" kind="primary" busy={action.busy}>
               Create
             </Button>
-            <Button onClick={() => leaveFor(folderHref(folder))}>Cancel</Button>
+            <Button onClick={() => leaveFor(folderHref(folder, { delimiter }))}>Cancel</Button>
           </div>
         </Form>
       </div>
+      {jsonGuard.dialog}
     </>
   );
 }

@@ -38,9 +38,16 @@ export function keyFromJson({ key, keyBase64 = '' }: KeyFields): Key {
   return key === undefined ? keyFromBase64(keyBase64) : keyFromText(key);
 }
 
-/** The key up to and including its last slash. */
-export function folderOf(key: Key): Key {
-  return key.slice(0, key.lastIndexOf('/') + 1) as Key;
+/** The default delimiter. */
+export const slash = '/' as Key;
+
+/** The key up to and including its last delimiter. Like a scan, it matches from the left: `a:::b` is in `a::`. */
+export function folderOf(key: Key, delimiter: Key): Key {
+  return key.slice(0, key.length - (key.split(delimiter).at(-1)?.length ?? 0)) as Key;
+}
+
+export function parentOf(folder: Key, delimiter: Key): Key {
+  return folderOf(folder.slice(0, -1) as Key, delimiter);
 }
 
 const hex = (character: string): string => character.charCodeAt(0).toString(16).toUpperCase().padStart(2, '0');

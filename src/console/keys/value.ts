@@ -9,19 +9,16 @@ export function valueText(bytes: Bytes): string | undefined {
   return text === undefined || /(?![\t\n\r])\p{Cc}/u.test(text) ? undefined : text;
 }
 
-/** A textarea turns every line break into LF. */
 export const withLineFeeds = (text: string): string => text.replaceAll(/\r\n?/g, '\n');
 
-export function lineEndings(text: string): 'lf' | 'crlf' | 'mixed' {
-  if (!text.includes('\r')) return 'lf';
-  return /\r(?!\n)|(?<!\r)\n/.test(text) ? 'mixed' : 'crlf';
-}
+const usesOnlyCrlf = (text: string): boolean => text.includes('\r') && !/\r(?!\n)|(?<!\r)\n/.test(text);
 
-/** The bytes to store for `edited`, the textarea's version of `original`. Unchanged text keeps its exact bytes. */
+/** Uniform CRLF is edited as LF. In a text with mixed line endings, each CR stays a character that the user sees. */
+export const editableText = (text: string): string => (usesOnlyCrlf(text) ? withLineFeeds(text) : text);
+
+/** The bytes to store for `edited`, the editor's version of `original`. Unchanged parts keep their exact bytes. */
 export function editedBytes(original: Bytes, edited: string): Bytes {
-  const text = valueText(original) ?? '';
-  if (text !== '' && edited === withLineFeeds(text)) return original;
-  return encodeUtf8(lineEndings(text) === 'crlf' ? edited.replaceAll('\n', '\r\n') : edited);
+  return encodeUtf8(usesOnlyCrlf(valueText(original) ?? '') ? edited.replaceAll('\n', '\r\n') : edited);
 }
 
 /** The first `rows` lines of a dump like that of `hexdump -C`. */

@@ -1,9 +1,11 @@
 /** Gets and sets a key without leaving the overview. */
 import { useEffect, useState } from 'preact/hooks';
-import { isLeased, readEntry, writeEntry, type Expiry } from '../api/keys.ts';
+import { isLeased, readEntry, writeEntry, type Expiry, type Write } from '../api/keys.ts';
 import { DeleteDialog } from '../keys/delete-dialog.tsx';
-import { EntryFacts, KeyName, useEntry, ValuePreview } from '../keys/entry-parts.tsx';
+import { EntryFacts, KeyName, ValuePreview } from '../keys/entry-parts.tsx';
+import { useJsonGuard, type JsonGuard } from '../keys/json-guard.tsx';
 import { encodeUtf8, keyFromText, keyLabel, type Key } from '../keys/key.ts';
+import { EntryProblem, useEntry } from '../keys/use-entry.tsx';
 import { defaultContentType } from '../keys/value.ts';
 import { keyHref } from '../route.ts';
 import { covers, useAccess } from '../session/access.ts';
@@ -26,6 +28,7 @@ export function QuickPanel() {
   const [outcome, setOutcome] = useState<Outcome>();
   const [isDeleting, setDeleting] = useState(false);
   const action = useAction();
+  const jsonGuard = useJsonGuard();
   const key = keyFromText(name);
 
   /** Runs `task` if the token may, and shows the message that it returns. */
@@ -40,7 +43,8 @@ export function QuickPanel() {
       setOutcome({ key, message: await task(), number: (outcome?.number ?? 0) + 1 });
     });
   const get = (): void => run('read', () => '');
-  const set = (): void => run('write', () => quickSet({ key, value, ttl: ttl.trim(), canRead: covers(read, key) }));
+  const set = (): void =>
+    run('write', () => quickSet({ key, value, ttl: ttl.trim(), canRead: covers(read, key) }, jsonGuard));
   const askToDelete = (): void =>
     run('write', () => {
       setDeleting(true);
@@ -91,34 +95,44 @@ export function QuickPanel() {
           onClose={() => setDeleting(false)}
         />
       )}
+      {jsonGuard.dialog}
     </Panel>
   );
 }
 
+interface QuickWrite {
+  readonly key: Key;
+  readonly value: string;
+  readonly ttl: string;
+  readonly canRead: boolean;
+}
+
 /** Changes only what the form shows: an existing key keeps its content type and, unless a TTL is given, its expiry. */
-async function quickSet({ key, value, ttl, canRead }: { key: Key; value: string; ttl: string; canRead: boolean }) {
+async function quickSet({ key, value, ttl, canRead }: QuickWrite, jsonGuard: JsonGuard): Promise<string> {
   const current = canRead ? await readEntry(key) : null;
   if (value === '' && (!canRead || (current?.bytes.length ?? 0) > 0)) {
     throw new Error('Enter a value. To empty a key, use the editor.');
   }
-  if (current !== null && (await isLeased(key))) {
-    throw new Error('Setting this key would detach it from its lease. To do that, use the editor.');
-  }
   const kept: Expiry =
     current?.expiresAt === undefined ? { type: 'never' } : { type: 'keep', expiresAt: current.expiresAt };
-  const { created } = await writeEntry({
+  const write: Write = {
     key,
     bytes: encodeUtf8(value),
     contentType: current?.contentType ?? defaultContentType,
     expiry: ttl === '' ? kept : { type: 'after', ttl },
     expected: undefined,
-  });
+  };
+  if (!(await jsonGuard.allows(write, current))) return '';
+  if (current !== null && (await isLeased(key))) {
+    throw new Error('Setting this key would detach it from its lease. To do that, use the editor.');
+  }
+  const { created } = await writeEntry(write);
   return created ? 'Created' : 'Replaced';
 }
 
 function QuickResult({ name }: { readonly name: Key }) {
   const live = useEntry(name);
-  const { data: entry, error } = live;
+  const { data: entry } = live;
   const [isAnnounced, setAnnounced] = useState(false);
   useEffect(() => setAnnounced(entry !== undefined), [entry]);
   return (
@@ -130,7 +144,7 @@ function QuickResult({ name }: { readonly name: Key }) {
         </a>
         <LiveStatus live={live} />
       </div>
-      <ErrorNote error={error} />
+      <EntryProblem live={live} />
       {entry === null && <p class="muted">Key not found. It will appear here when it is set.</p>}
       {entry && <ValuePreview label="Stored value" bytes={entry.bytes} />}
       {entry && <EntryFacts name={name} entry={entry} />}

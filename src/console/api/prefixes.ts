@@ -1,0 +1,31 @@
+/** Counts and deletes the keys with a prefix. Both take as many requests as they need, each within the usual timeout. */
+import type { ResponseBody } from '../../api/schemas.ts';
+import type { Key } from '../keys/key.ts';
+import { ApiError, requestJson } from './http.ts';
+
+/** Yields the number of keys that each request has counted. */
+export async function* countKeys(prefix: Key, signal: AbortSignal): AsyncGenerator<number> {
+  for (let cursor: string | undefined = '0'; cursor !== undefined;) {
+    const query = new URLSearchParams({ prefixBase64: btoa(prefix), cursor });
+    const step: ResponseBody<'count'> = await requestJson(`/v1/count?${query.toString()}`, { signal });
+    yield step.count;
+    cursor = step.cursor;
+  }
+}
+
+/** Yields the number of keys that each request has deleted. After an abort, the node finishes the request in flight. */
+export async function* deleteKeys(prefix: Key, signal: AbortSignal): AsyncGenerator<number> {
+  for (let cursor: string | undefined = '0'; cursor !== undefined;) {
+    const query = new URLSearchParams({ prefixBase64: btoa(prefix), confirmBase64: btoa(prefix), cursor });
+    const sent = requestJson<ResponseBody<'prefixDelete'>>(`/v1/kv?${query.toString()}`, { method: 'DELETE', signal });
+    const step: ResponseBody<'prefixDelete'> = await sent.catch(throwWithoutCount);
+    yield step.deleted;
+    cursor = step.cursor;
+  }
+}
+
+/** The node's error ends with the count of the failed request alone, which would contradict the caller's total. */
+function throwWithoutCount(error: unknown): never {
+  if (!(error instanceof ApiError) || error.problem === undefined) throw error;
+  throw new ApiError({ ...error.problem, detail: error.message.replace(/ 0 keys were removed;.*/, '') });
+}

@@ -1,0 +1,100 @@
+/** Deletes every key in a folder. The user can confirm only after a complete count. */
+import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
+import { asError } from '../../base/errors.ts';
+import { countKeys, deleteKeys } from '../api/prefixes.ts';
+import { plural } from '../format.ts';
+import { Dialog } from '../ui/dialog.tsx';
+import { Button, ErrorNote } from '../ui/parts.tsx';
+import { KeyName } from './entry-parts.tsx';
+import type { Key } from './key.ts';
+
+interface DeleteFolderProps {
+  readonly folder: Key;
+  /** Called when the user closes the report of a complete delete. */
+  readonly onDeleted: () => void;
+}
+
+export function DeleteFolder({ folder, onDeleted }: DeleteFolderProps) {
+  const [isOpen, setOpen] = useState(false);
+  return (
+    <>
+      <Button onClick={() => setOpen(true)}>Delete folder…</Button>
+      {isOpen && <DeleteFolderDialog folder={folder} onDeleted={onDeleted} onClose={() => setOpen(false)} />}
+    </>
+  );
+}
+
+interface Progress {
+  readonly task: 'count' | 'delete';
+  readonly state: 'running' | 'done' | 'failed';
+  /** The keys counted or deleted so far. */
+  readonly keys: number;
+  readonly error?: Error;
+}
+
+function DeleteFolderDialog({ folder, onDeleted, onClose }: DeleteFolderProps & { readonly onClose: () => void }) {
+  const [progress, setProgress] = useState<Progress>({ task: 'count', state: 'running', keys: 0 });
+  const lifetime = useMemo(() => new AbortController(), []);
+  const buttons = useRef<HTMLDivElement>(null);
+  // The button that was pressed disappears, so the focus returns to the harmless one.
+  useEffect(() => buttons.current?.querySelector('button')?.focus(), [progress.state]);
+  useEffect(() => {
+    void run('count');
+    return () => lifetime.abort();
+  }, []);
+
+  async function run(task: Progress['task']): Promise<void> {
+    let keys = 0;
+    setProgress({ task, state: 'running', keys });
+    try {
+      for await (const step of (task === 'count' ? countKeys : deleteKeys)(folder, lifetime.signal)) {
+        keys += step;
+        setProgress({ task, state: 'running', keys });
+      }
+      setProgress({ task, state: 'done', keys });
+    } catch (error) {
+      setProgress({ task, state: 'failed', keys, error: asError(error) });
+    }
+  }
+
+  const { task, state, keys, error } = progress;
+  const canDelete = task === 'count' && state === 'done' && keys > 0;
+  const close = (): void => {
+    onClose();
+    if (task === 'delete' && state === 'done') onDeleted();
+  };
+  return (
+    <Dialog title="Delete this folder?" onClose={close}>
+      <p>
+        <KeyName name={folder} />
+      </p>
+      <p role="status">
+        <strong>{describe(progress)}</strong>
+      </p>
+      {canDelete && <p class="muted">Keys written since the count are deleted too. This cannot be undone.</p>}
+      <ErrorNote error={error} />
+      <div class="row end" ref={buttons}>
+        <Button onClick={close}>{task === 'count' ? 'Cancel' : state === 'running' ? 'Stop' : 'Close'}</Button>
+        {state === 'failed' && <Button onClick={() => void run('count')}>Count again</Button>}
+        {(canDelete || (task === 'delete' && state === 'running')) && (
+          <Button kind="danger" busy={!canDelete} onClick={() => void run('delete')}>
+            {canDelete ? `Delete ${plural(keys, 'key')}` : 'Deleting…'}
+          </Button>
+        )}
+      </div>
+    </Dialog>
+  );
+}
+
+function describe({ task, state, keys }: Progress): string {
+  const count = plural(keys, 'key');
+  if (task === 'count') {
+    if (state === 'running') return keys === 0 ? 'Counting its keys…' : `Counting its keys… ${count} so far.`;
+    if (state === 'failed') return 'Its keys could not be counted, and the folder cannot be deleted without a count.';
+    return keys === 0 ? 'It has no keys.' : `It has ${count}, including those in subfolders.`;
+  }
+  if (state === 'running') return `Deleting… ${count} so far.`;
+  return state === 'done'
+    ? `Deleted ${count}.`
+    : `The delete failed after at least ${count}. Count again to see what is left.`;
+}

@@ -1,0 +1,63 @@
+/** The inputs above a listing. They keep their state in the URL. */
+import { useEffect, useId, useState } from 'preact/hooks';
+import type { ListQuery } from '../api/keys.ts';
+import { folderHref } from '../route.ts';
+import { folderOf, joinKey, keyAfter, keyLabel, keyText, type Key } from './key.ts';
+
+const typingPauseMs = 250;
+
+export function Filter({ prefix, delimiter, flat }: Omit<ListQuery, 'cursor'>) {
+  const folder = folderOf(prefix, delimiter);
+  const applied = keyText(keyAfter(prefix, folder)) ?? '';
+  // The typed text, until the URL reflects it. A typed delimiter then moves its folder to the breadcrumbs.
+  const [typed, setTyped] = useState<{ readonly folder: Key; readonly text: string }>();
+  const wanted = typed && joinKey(typed.folder, typed.text);
+  useEffect(() => {
+    if (wanted === undefined) return undefined;
+    if (wanted === prefix) return setTyped(undefined);
+    const timer = setTimeout(() => location.replace(folderHref(wanted, { delimiter, flat })), typingPauseMs);
+    return () => clearTimeout(timer);
+  }, [wanted, prefix, delimiter]);
+  return (
+    <input
+      type="search"
+      class="filter"
+      aria-label="Filter by prefix"
+      placeholder="Filter by prefix"
+      spellcheck={false}
+      autocapitalize="off"
+      value={typed?.text ?? applied}
+      onInput={({ currentTarget }) => setTyped({ folder: typed?.folder ?? folder, text: currentTarget.value })}
+      onBlur={() => {
+        // A pending filter must not redirect the view that the user goes to next.
+        if (wanted !== undefined) location.replace(folderHref(wanted, { delimiter, flat }));
+        setTyped(undefined);
+      }}
+    />
+  );
+}
+
+/** The URL may name any other. */
+const commonDelimiters = ['/', ':', '.', '-', '_', '|', '#', '!'] as Key[];
+
+export function DelimiterChoice({ prefix, delimiter, flat }: Omit<ListQuery, 'cursor'>) {
+  const id = useId();
+  return (
+    <span class="delimiter">
+      <label for={id}>Delimiter</label>
+      <select
+        id={id}
+        value={delimiter}
+        onChange={({ currentTarget }) =>
+          location.replace(folderHref(prefix, { delimiter: currentTarget.value as Key, flat }))
+        }
+      >
+        {[...new Set([...commonDelimiters, delimiter])].map((one) => (
+          <option key={one} value={one}>
+            {keyLabel(one)}
+          </option>
+        ))}
+      </select>
+    </span>
+  );
+}
