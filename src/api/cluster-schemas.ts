@@ -76,15 +76,17 @@ export const cluster = object({
 
 const share = { type: 'number', minimum: 0, maximum: 1 } as const;
 
-/** A move without `from` adds a replica, and one without `to` removes one. */
 export const plan = object({
   plan: object({
-    moves: list(object({ partition: count, from: nodeIdOrNull, to: nodeIdOrNull, bytes: count })),
+    moves: {
+      ...list(object({ partition: count, from: nodeIdOrNull, to: nodeIdOrNull, bytes: count })),
+      description: 'A null `from` adds a replica, and a null `to` drops one.',
+    },
     replicas: count,
     bytes: count,
-    fraction: share,
-    ideal: share,
-    risks: list(text),
+    fraction: { ...share, description: 'The share of all replicas that move.' },
+    ideal: { ...share, description: 'The least share that any plan must move.' },
+    risks: { ...list(text), description: 'Warnings, such as the nodes that a revoked certificate cuts off.' },
   }),
 });
 

@@ -49,8 +49,8 @@ export const errorTable = {
   request_in_progress: kind(409, 'Request still in progress', 'unknown', true),
   /** The watch cannot resume because changes after its cursor are no longer available. */
   cursor_expired: kind(410, 'Cursor expired', 'not_applied', false),
-  /** The session no longer has the result of this request, so an earlier attempt may or may not have been applied. */
-  session_expired: kind(410, 'Session expired', 'unknown', false),
+  /** The retry slot no longer has the result of this request, so an earlier attempt may have been applied. */
+  session_expired: kind(410, 'Retry slot expired', 'unknown', false),
   precondition_failed: kind(412, 'Precondition failed', 'not_applied', false),
   request_timeout: kind(408, 'Request timeout', 'not_applied', true),
   value_too_large: kind(413, 'Content too large', 'not_applied', false),

@@ -13,11 +13,20 @@ const nodeStats = object(
     version: text,
     uptimeMs: count,
     timeMs: { ...count, description: 'The node’s clock, in milliseconds since the Unix epoch.' },
-    memoryBytes: count,
-    storage: object({ cachedKeysMax: count, tables: count, openTablesMax: count }),
-    disk: object({ freeBytes: count, totalBytes: count }),
-    descriptors: object({ open: count, limit: count }),
-    certificate: object({ expiresAt: time }),
+    memoryBytes: { ...count, description: 'The resident memory of the process.' },
+    storage: {
+      ...object({ cachedKeysMax: count, tables: count, openTablesMax: count }),
+      description: 'The node’s LevelDB tables, and the numbers of keys and tables beyond which requests slow down.',
+    },
+    disk: { ...object({ freeBytes: count, totalBytes: count }), description: 'The data directory’s file system.' },
+    descriptors: {
+      ...object({ open: count, limit: count }),
+      description: 'File descriptors, up to 5 seconds old. Absent if the system reports no limit.',
+    },
+    certificate: {
+      ...object({ expiresAt: time }),
+      description: 'The earliest expiry of the certificate and its issuers. Absent without TLS.',
+    },
     tls: object({
       reloadFailed: { type: 'boolean', description: 'The TLS files on disk cannot be used.' },
       issuers: { ...list(text), description: 'Key hashes of the CAs above the certificate, lowest first.' },
@@ -26,11 +35,24 @@ const nodeStats = object(
     auth: object({
       required: flag,
       adminTokens: count,
-      expiring: list(object({ id: text, admin: flag, expiresAt: time })),
+      expiring: {
+        ...list(object({ id: text, admin: flag, expiresAt: time })),
+        description: 'Up to 50 unexpired tokens that the node last knew: admin tokens, then the next to expire.',
+      },
     }),
-    requests: object({ total: count, errors: count, seconds: histogram }),
-    fsync: object({ seconds: histogram }),
-    transactions: object({ conflicts: count, unresolved: count, oldestMs: count }),
+    requests: {
+      ...object({ total: count, errors: count, seconds: histogram }),
+      description:
+        'HTTP requests for data, without watches, redirects, monitoring and administration. `errors` counts 429 and ' +
+        '5xx responses. `seconds` omits lock requests, which may wait, and requests that are shed on arrival.',
+    },
+    fsync: { ...object({ seconds: histogram }), description: 'Synced writes to the Raft log.' },
+    transactions: {
+      ...object({ conflicts: count, unresolved: count, oldestMs: count }),
+      description:
+        'Requests that waited for a locked key, and the number and greatest age of unfinished transactions in the ' +
+        'partitions that the node leads.',
+    },
   },
 );
 

@@ -50,8 +50,8 @@ export interface Share {
 const sharedTables = {
   leases: { what: 'leases in this partition', advice: 'Revoke some, or attach more keys to each' },
   idempotency_records: {
-    what: 'idempotency records and sessions in this partition',
-    advice: 'Retry when some have expired, or reuse sessions instead of sending new idempotency keys',
+    what: 'idempotency records and retry slots in this partition',
+    advice: 'Retry when some have expired, or use retry slots instead of new idempotency keys',
   },
   lock_waiters: { what: 'requests waiting for locks on this node', advice: 'Wait for fewer, or use another node' },
   watches: { what: 'watches on this node', advice: 'Close some, watch a common prefix, or use another node' },

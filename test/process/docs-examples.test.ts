@@ -11,7 +11,7 @@ afterAll(() => terminal.close());
 
 test.each([
   ['README.md', 4],
-  ['docs/reference/http-api.md', 36],
+  ['docs/reference/http-api.md', 46],
   ['docs/guides/adapters.md', 2],
   ['docs/reference/errors.md', 1],
   ['docs/reference/command-line.md', 12],

@@ -33,8 +33,9 @@ export const clusterRouteDescriptions: readonly RouteDescription[] = [
       get: {
         ...jsonGet('getClusterStats', 'clusterStats', 'Get the resource use and counters of every node'),
         description:
-          'Counters start at zero when a node starts, so take the difference of two responses. A node that is ' +
-          'unreachable or runs an earlier release has only `id` and `reachable`.',
+          'Counters start at zero when a node starts, so take the difference of two responses. A node that ' +
+          'is waiting to join, runs an earlier release or does not respond within `limits.statusTimeoutMs` has only `id` ' +
+          'and `reachable`.',
       },
     },
   },
@@ -55,7 +56,10 @@ export const clusterRouteDescriptions: readonly RouteDescription[] = [
     operations: {
       get: {
         ...jsonGet('listClusterEvents', 'clusterEvents', 'List recent elections, replica moves and node changes'),
-        description: 'Newest first, from the memory of the reachable nodes. Later releases may add types.',
+        description:
+          'Newest first, from the memory of the reachable nodes. A node keeps 1,000 events and drops old elections ' +
+          'and moves first, sparing up to 200 older events about nodes. `at` is the time of the first observer, ' +
+          'corrected in whole seconds to the clock of the node that responds. Later releases may add types.',
         parameters: ['eventsLimit', 'requestId'],
       },
     },

@@ -58,15 +58,16 @@ export const lockRouteDescriptions: readonly RouteDescription[] = [
           'Contenders are served in order of arrival. Pass a `lease`, or a `ttl` for a lease that the node grants and ' +
           'renews while the request waits. `wait` is 30 seconds by default and at most 1 hour, and 0 only tries. A ' +
           'request that fails or loses its connection leaves the queue, unless it has `stay` and a `lease`: repeating ' +
-          'it then keeps its place. `value` is text of up to 4,096 bytes, which observers see.',
+          'it then keeps its place. `value` is text of up to 4,096 bytes, which observers see. A node that shuts down ' +
+          'ends its waiting requests with 503.',
         parameters: ['lockName', ...common],
         body: { type: 'json', schema: 'acquireLock' },
         responses: [
           {
             status: 200,
             description:
-              'The lock is held until it is released or its lease ends. `token` is the revision of `key`, and is ' +
-              'higher for each later holder. Fence a write with a transaction that compares the two.',
+              'The lock is held until it is released or its lease ends. `token`, the fencing token, is the revision of ' +
+              '`key`, and is higher for each later holder. Fence a write with a transaction that compares the two.',
             content: { type: 'json', schema: 'lockGrant' },
           },
         ],

@@ -13,7 +13,7 @@ export const manyKeysRoutes: readonly RouteDescription[] = [
         description:
           'Scans all partitions in bytewise key order. A page ends at `limit` or at a size limit of a few ' +
           'megabytes, and has a cursor if more keys may follow. With `Accept: application/x-ndjson`, the ' +
-          'response has one line per key and a final status line.',
+          'response has one line per key or folder, in order, and a final status line.',
         parameters: [
           'prefix',
           'prefixBase64',
@@ -191,12 +191,12 @@ export const manyKeysRoutes: readonly RouteDescription[] = [
       post: {
         operationId: 'createSession',
         tag: 'many keys',
-        summary: 'Get a session id',
+        summary: 'Get a client id for retry slots',
         description:
-          'For `ttlMs`, writes may use `flotilla-session:ID:SLOT:SEQUENCE` as their `Idempotency-Key`. Each slot is a ' +
-          'session with one request in flight. A higher sequence number releases the results of earlier requests.',
+          'For `ttlMs`, writes may use `flotilla-session:ID:SLOT:SEQUENCE` as their `Idempotency-Key`. Each retry slot ' +
+          'has one request in flight. A higher sequence number releases the results of earlier requests.',
         parameters: ['requestId'],
-        responses: [{ status: 200, description: 'A new session id.', content: { type: 'json', schema: 'session' } }],
+        responses: [{ status: 200, description: 'A new client id.', content: { type: 'json', schema: 'session' } }],
         problems: ['cross_site_refused', 'feature_not_enabled', 'no_leader'],
       },
     },

@@ -65,7 +65,7 @@ export const parameters = {
   leaseOwner: { ...inQuery('owner', 'The id of a token.'), required: true, example: '5d41402abc4b2a76' },
   lockName: { ...inPath('name', 'The name of the lock, without braces.'), example: 'nightly-report' },
   lockLease: { ...inQuery('lease', 'The lease of the holder or waiter.'), required: true, example: '3-42' },
-  lockToken: inQuery('token', 'Releases only this grant, and no later one of the same lease.', {
+  lockToken: inQuery('token', 'A fencing token. Releases only that grant, and no later one of the same lease.', {
     ...count,
     minimum: 1,
   }),
@@ -138,7 +138,7 @@ export const parameters = {
   mark: inQuery(
     'mark',
     'Adds a `mark` for the `ranges` of a transaction. It covers the range up to the cursor, or to its end on the ' +
-      'last page. Not for NDJSON.',
+      'last page. It has up to about ten characters per partition, plus its bounds. Not for NDJSON.',
     { type: 'boolean', default: false },
   ),
   readConsistency: inQuery('consistency', '`stale` reads from any replica and reports its staleness.', {
@@ -183,11 +183,12 @@ export const parameters = {
       'A page ends early, with a cursor, once half of the timeout has passed.',
   ),
   delimiterBase64: inQuery('delimiterBase64', 'The delimiter in base64, for bytes that are not UTF-8.'),
-  cursor: inQuery('cursor', 'The cursor from the previous page of the same scan.'),
+  cursor: inQuery('cursor', 'The cursor from the previous page of the same scan. It cannot widen the range.'),
   keysOnly: inQuery('keys_only', 'Omits values.', { type: 'boolean', default: false }),
   scanMetadata: inQuery(
     'metadata',
-    "Adds each key's `contentType` (unless it is the default), remaining `ttlMs`, and `leased` if it has a lease.",
+    "Adds each key's `contentType` (unless it is the default), remaining `ttlMs`, and `leased` if it has a lease. " +
+      'In a partition with leases, the page is then not read at one instant.',
     {
       type: 'boolean',
       default: false,
@@ -245,7 +246,7 @@ export const parameters = {
   ),
   idempotencyKey: inHeader(
     'Idempotency-Key',
-    'A retry with the same key returns the original response and is not applied again. Keys are kept for ten ' +
+    'A retry with the same idempotency key returns the original response and is not applied again, for ten ' +
       'minutes by default.',
     { type: 'string', pattern: '^[\\x21-\\x7e]{1,128}$' },
   ),

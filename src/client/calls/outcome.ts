@@ -47,7 +47,7 @@ export function labelledError(refusal: Refusal, policy: RetryPolicy, mayApply: b
   const details = { ...refusal, idempotencyKey: policy.idempotencyKey };
   if (refusal.code === 'session_expired' && !mayApply && policy.keySupplied !== true) {
     // The node cannot tell whether there was an earlier attempt, but the client knows that there was none.
-    const detail = "The cluster refused this client's session. Retry, and check that the nodes' clocks agree.";
+    const detail = "The cluster refused this client's retry slot. Retry, and check that the nodes' clocks agree.";
     return new FlotillaError({ ...details, detail, outcome: 'not_applied', retryable: true });
   }
   const undecided = changesState(policy) && !decidedByLog.has(refusal.code);

@@ -29,8 +29,8 @@ export function lockedDetailOf(key: Uint8Array | undefined): string {
 
 export const sessionExpired = refusal(
   'session_expired',
-  'The session of this Idempotency-Key has expired or moved on, so the result of an earlier attempt is lost. Read the ' +
-    'key to find out whether it was applied.',
+  'The retry slot of this Idempotency-Key has expired or moved on, so the result of an earlier attempt is lost. ' +
+    'Read the key to find out whether it was applied.',
 );
 
 /** Also works for results that have no `type`, or that use `refused` for something else. */

@@ -43,7 +43,7 @@ export function checkSession(
   if (refused?.code === 'no_leader') return refusal(refused.code, refused.detail);
   if (refused !== undefined) return refusal('session_expired', refused.detail);
   if (key.issuedAt <= clock.wallMs() + clockSkewMsMax) return undefined;
-  return refusal('session_expired', "The session id is ahead of this node's clock. Synchronize the nodes' clocks.");
+  return refusal('session_expired', "The client id is ahead of this node's clock. Synchronize the nodes' clocks.");
 }
 
 const placeholder: TransactionCommand = { type: 'transaction', compare: [], then: [], otherwise: [] };
