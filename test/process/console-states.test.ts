@@ -139,6 +139,8 @@ describe.skipIf(browserMissing() !== undefined)('the console', () => {
       /node joining.*catching up · 1,200 entries behind <b>n3<\/b> is down.*42%/s,
     );
     await tab.expectAccessible();
+    front.node.operationsOutcome = () => ({ type: 'operations', operations: [{ ...move, progress: 0 }] });
+    await row('catching up · lag unknown').waitFor();
     front.node.operationsOutcome = () => ({ type: 'operations', operations: [] });
     await tab.panel('Replica moves').waitFor({ state: 'detached' });
   });
@@ -160,5 +162,32 @@ describe.skipIf(browserMissing() !== undefined)('the console', () => {
     await tab.field('Only problems').check();
     await expect.poll(() => options.count()).toBe(1);
     expect(await options.getAttribute('aria-label')).toMatch(/^Partition 290, unavailable/);
+  });
+
+  it('finds the hot one among 300 partitions, in the matrix and on a node’s page', async () => {
+    const [first] = (await front.node.partitionStatus()) as [PartitionStatus];
+    const partitions = Array.from({ length: 300 }, (_, n) => ({ ...first, id: (n + 1) as PartitionId }));
+    front.node.partitionStatus = () => Promise.resolve(partitions);
+    const load = partitions.map(({ id }) => ({ id, readsPerSecond: id === 280 ? 2990 : 10, writesPerSecond: 0 }));
+    await tab.page.route(/\/v1\/cluster\/history/, (route) =>
+      route.fulfill({ json: { intervalMs: 5000, samples: [], partitions: load, missing: [] } }),
+    );
+    await tab.page.setViewportSize({ width: 1280, height: 800 });
+    await open('');
+    await tab.press('Partition 280, 50% of load');
+    const hot = tab.page.getByRole('option', { name: /^Partition 280: .*; hot, 2,990 operations/, selected: true });
+    await expect.poll(() => tab.isInSight(hot)).toBe(true);
+    await tab.press('Previous');
+    await tab.page.getByRole('option', { name: /^Partition 1: / }).click();
+    for (const part of [tab.page.getByRole('option', { selected: true }), tab.page.locator('.partition-detail')]) {
+      await expect.poll(() => tab.isInSight(part)).toBe(true);
+    }
+
+    await open('#/node/n1');
+    const rows = tab.panel('Replicas').locator('tbody tr');
+    await expect.poll(() => rows.first().innerText()).toMatch(/^280\s.*hot 2,990/s);
+    expect(await rows.count()).toBe(50);
+    await tab.press('Show all 300');
+    await expect.poll(() => rows.count()).toBe(300);
   });
 });

@@ -46,10 +46,10 @@ export function NodeView({ id }: { readonly id: string }) {
           </section>
           <div class="overview">
             <div class="stack cluster">
-              {isMonitor && node.state !== 'removed' && <Plots />}
+              {isMonitor && node.state !== 'removed' && <Plots node={id} />}
               <ReplicasPanel nodeId={id} />
             </div>
-            {isMonitor && <EventsPanel />}
+            {isMonitor && <EventsPanel node={id} />}
           </div>
         </>
       )}

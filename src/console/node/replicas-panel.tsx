@@ -2,6 +2,7 @@ import { useState } from 'preact/hooks';
 import type { Partition, Replica } from '../api/types.ts';
 import { useCluster } from '../cluster/cluster-state.ts';
 import { isFailed, isLagging, isUnavailable } from '../cluster/health.ts';
+import { LoadFigure, useLoadSpread } from '../cluster/load-parts.tsx';
 import { NodeLink } from '../cluster/node-link.tsx';
 import { ReplicaCells, replicaColumns } from '../cluster/replica-cells.tsx';
 import { formatBytes, formatCount, plural } from '../format.ts';
@@ -15,14 +16,16 @@ interface Held {
 
 const rowsMax = 50;
 
-const severity = ({ partition, replica }: Held): number =>
-  isUnavailable(partition) ? 2 : Number(isFailed(replica) || isLagging(replica));
-
-/** The replicas on one node, those with a problem first. */
+/** The replicas on one node, those with a problem first, and then the hot ones. */
 export function ReplicasPanel({ nodeId }: { readonly nodeId: string }) {
   const { partitions } = useCluster();
   const { isMonitor } = useAccess();
   const [showsAll, setShowsAll] = useState(false);
+  const spread = useLoadSpread();
+  const severity = ({ partition, replica }: Held): number => {
+    if (isUnavailable(partition)) return 3;
+    return isFailed(replica) || isLagging(replica) ? 2 : Number(spread?.hot.includes(partition.id) === true);
+  };
   const held = partitions
     .flatMap((partition) =>
       partition.replicas.filter((replica) => replica.nodeId === nodeId).map((replica) => ({ partition, replica })),
@@ -39,7 +42,13 @@ export function ReplicasPanel({ nodeId }: { readonly nodeId: string }) {
       ) : (
         <Table
           label={`Replicas on ${nodeId}`}
-          columns={['Partition', ...replicaColumns, 'Leader', isMonitor && ['Size', 'number wide']]}
+          columns={[
+            'Partition',
+            ...replicaColumns,
+            'Leader',
+            isMonitor && ['Size', 'number wide'],
+            !!spread && ['Ops/s', 'number'],
+          ]}
         >
           {held.slice(0, showsAll ? undefined : rowsMax).map(({ partition, replica }) => (
             <tr key={partition.id}>
@@ -50,6 +59,11 @@ export function ReplicasPanel({ nodeId }: { readonly nodeId: string }) {
               </td>
               {isMonitor && (
                 <td class="number wide">{partition.bytes === undefined ? '–' : formatBytes(partition.bytes)}</td>
+              )}
+              {spread && (
+                <td class="number">
+                  <LoadFigure id={partition.id} spread={spread} />
+                </td>
               )}
             </tr>
           ))}

@@ -5,6 +5,8 @@
 import { useRef } from 'preact/hooks';
 import type { Partition } from '../api/types.ts';
 import { isFailed, isLagging, isUnavailable, knownLag } from '../cluster/health.ts';
+import { describeLoad, LoadBar } from '../cluster/load-parts.tsx';
+import type { LoadSpread } from '../cluster/load.ts';
 import { replicaState } from '../cluster/replica-cells.tsx';
 import { formatCount } from '../format.ts';
 import { nodeHref } from '../route.ts';
@@ -13,6 +15,8 @@ import { useWidth } from '../ui/use-width.ts';
 interface MatrixProps {
   readonly nodes: readonly string[];
   readonly partitions: readonly Partition[];
+  /** Adds a row of bars above the cells. */
+  readonly spread: LoadSpread | undefined;
   readonly selected: Partition | undefined;
   /** Also called for a click on the selected partition, which deselects it. */
   readonly onSelect: (id: number) => void;
@@ -24,7 +28,7 @@ const columnWidthMin = { roomy: 36, compact: 11 };
 const roomyPartitionsMax = 48;
 const compactLabelEvery = 8;
 
-export function Matrix({ nodes, partitions, selected, onSelect }: MatrixProps) {
+export function Matrix({ nodes, partitions, spread, selected, onSelect }: MatrixProps) {
   const frame = useRef<HTMLDivElement>(null);
   const density = partitions.length > roomyPartitionsMax ? 'compact' : 'roomy';
   const fitting = Math.max(1, Math.floor((useWidth(frame) - labelWidth) / columnWidthMin[density]));
@@ -57,7 +61,7 @@ export function Matrix({ nodes, partitions, selected, onSelect }: MatrixProps) {
   return (
     <div
       ref={frame}
-      class={`matrix ${density}`}
+      class={`matrix ${density} ${spread ? 'with-load' : ''}`}
       style={{ '--columns': String(columns), '--label-width': `${labelWidth}px` }}
       role="listbox"
       aria-label="Partitions by node"
@@ -68,6 +72,7 @@ export function Matrix({ nodes, partitions, selected, onSelect }: MatrixProps) {
       {bands.map((band, index) => (
         <div key={index} class="band">
           <div class="column names" aria-hidden="true">
+            {spread && <span class="load-name">ops/s</span>}
             <span />
             {nodes.map((node) => (
               // The keyboard reaches the same links in the table of nodes.
@@ -83,10 +88,11 @@ export function Matrix({ nodes, partitions, selected, onSelect }: MatrixProps) {
               class={isUnavailable(partition) ? 'column unavailable' : 'column'}
               role="option"
               aria-selected={partition === selected}
-              title={describe(partition)}
-              aria-label={describe(partition)}
+              title={describe(partition, spread)}
+              aria-label={describe(partition, spread)}
               onClick={() => onSelect(partition.id)}
             >
+              {spread && <LoadBar id={partition.id} spread={spread} />}
               <span class="id" data-text={density === 'roomy' || place % compactLabelEvery === 0 ? partition.id : ''} />
               {nodes.map((node) => cell(partition, node))}
             </div>
@@ -112,13 +118,14 @@ function cell(partition: Partition, node: string) {
   return <span class={`cell ${kind}`} data-lag={lag > 0 ? `−${compactNumber.format(lag)}` : undefined} />;
 }
 
-function describe(partition: Partition): string {
+function describe(partition: Partition, spread: LoadSpread | undefined): string {
   const replicas = partition.replicas.map((replica) => {
     const lag = knownLag(partition, replica) ?? 0;
     const behind = lag > 0 ? ` ${formatCount(lag)} behind` : '';
     return `${replica.nodeId} ${replica.state === 'ok' ? replica.role + behind : replicaState(replica)}`;
   });
-  return `Partition ${partition.id}${isUnavailable(partition) ? ', unavailable' : ''}: ${replicas.join(', ')}`;
+  const load = spread === undefined ? '' : `; ${describeLoad({ id: partition.id, spread })}`;
+  return `Partition ${partition.id}${isUnavailable(partition) ? ', unavailable' : ''}: ${replicas.join(', ')}${load}`;
 }
 
 export function MatrixLegend() {

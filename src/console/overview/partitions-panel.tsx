@@ -2,9 +2,10 @@ import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import type { Partition } from '../api/types.ts';
 import { useCluster } from '../cluster/cluster-state.ts';
 import { isUnavailable, needsAttention } from '../cluster/health.ts';
+import { HotPartitions, useLoadSpread } from '../cluster/load-parts.tsx';
 import { NodeLink } from '../cluster/node-link.tsx';
 import { ReplicaCells, replicaColumns } from '../cluster/replica-cells.tsx';
-import { formatBytes, formatCount } from '../format.ts';
+import { formatBytes, formatCount, formatNumber } from '../format.ts';
 import { TransferDialog } from '../operations/transfer-dialog.tsx';
 import { useAccess } from '../session/access.ts';
 import { Button, Check, Empty, Facts, Panel, Table } from '../ui/parts.tsx';
@@ -15,6 +16,7 @@ const pagePartitions = 256;
 
 export function PartitionsPanel() {
   const { cluster, partitions } = useCluster();
+  const spread = useLoadSpread();
   const [selectedId, select] = useState<number>();
   const [onlyProblems, setOnlyProblems] = useState(false);
   const [wantedPage, setPage] = useState(0);
@@ -25,14 +27,24 @@ export function PartitionsPanel() {
   const shown = listed.slice(page * pagePartitions, (page + 1) * pagePartitions);
   const selected = partitions.find(({ id }) => id === selectedId);
   const available = partitions.filter((partition) => !isUnavailable(partition)).length;
+
+  function reveal(id: number): void {
+    setOnlyProblems(false);
+    setPage(Math.floor(partitions.findIndex((partition) => partition.id === id) / pagePartitions));
+    select(id);
+  }
+
   return (
     <Panel
       title="Partitions"
       summary={partitions.length > 0 && `${formatCount(available)} of ${formatCount(partitions.length)} available`}
       actions={
-        <Check checked={onlyProblems} onToggle={setOnlyProblems}>
-          Only problems
-        </Check>
+        <>
+          {spread && <HotPartitions spread={spread} onSelect={reveal} />}
+          <Check checked={onlyProblems} onToggle={setOnlyProblems}>
+            Only problems
+          </Check>
+        </>
       }
     >
       {shown.length === 0 ? (
@@ -42,6 +54,7 @@ export function PartitionsPanel() {
           <Matrix
             nodes={nodes}
             partitions={shown}
+            spread={spread}
             selected={selected}
             onSelect={(id) => select(id === selectedId ? undefined : id)}
           />
@@ -63,15 +76,16 @@ export function PartitionsPanel() {
           </div>
         </div>
       )}
-      {selected && <PartitionDetail partition={selected} />}
+      {selected && <PartitionDetail partition={selected} hasLoad={spread?.rates.has(selected.id) === true} />}
     </Panel>
   );
 }
 
-function PartitionDetail({ partition }: { readonly partition: Partition }) {
+function PartitionDetail({ partition, hasLoad }: { readonly partition: Partition; readonly hasLoad: boolean }) {
   const { isAdmin } = useAccess();
   const [isTransferring, setTransferring] = useState(false);
   const { id, leader, term, commitIndex, keys, bytes, replicas } = partition;
+  const { readsPerSecond = 0, writesPerSecond = 0 } = useCluster().load?.get(id) ?? {};
   const frame = useRef<HTMLDivElement>(null);
   // The details open below the matrix, often out of sight. The selected column comes last, so it wins on a small screen.
   useLayoutEffect(() => {
@@ -96,6 +110,8 @@ function PartitionDetail({ partition }: { readonly partition: Partition }) {
             'Commit index': formatCount(commitIndex),
             Keys: keys === undefined ? undefined : formatCount(keys),
             Size: bytes === undefined ? undefined : formatBytes(bytes),
+            'Reads/s': hasLoad ? formatNumber(readsPerSecond) : undefined,
+            'Writes/s': hasLoad ? formatNumber(writesPerSecond) : undefined,
           }}
         />
       </div>

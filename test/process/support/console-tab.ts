@@ -61,6 +61,21 @@ export class ConsoleTab {
   dialogClosed = (): Promise<void> => this.page.locator('dialog').waitFor({ state: 'detached' });
   isLive = (): Promise<void> => this.page.locator('.live', { hasText: /^Live$/ }).waitFor();
 
+  /** Whether the element's top and bottom edges are inside the window, with nothing drawn over them. */
+  async isInSight(target: Locator): Promise<boolean> {
+    const box = await target.boundingBox();
+    if (box === null) return false;
+    const points = [box.y + 2, box.y + box.height - 2].map((y) => [box.x + box.width / 2, y]);
+    const topmost = await this.page.evaluateHandle(
+      `${JSON.stringify(points)}.map(([x, y]) => document.elementFromPoint(x, y))`,
+    );
+    return target.evaluate(
+      (element: { contains(other: unknown): boolean }, found) =>
+        (found as unknown[]).every((one) => element.contains(one)),
+      topmost,
+    );
+  }
+
   /** Presses Tab until `target` has the focus. */
   async tabTo(target: Locator): Promise<void> {
     await target.waitFor();
