@@ -13,6 +13,8 @@ import { freePorts } from '../../src/testing/ports.ts';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
 const installTimeoutMs = 600_000;
+/** Repeated until the cluster has balanced its leaders or marked a node as down, as it has by the time a reader types. */
+const needsSettledCluster = /^flotilla (partition transfer|status)/;
 
 test('every step of the tutorial works as typed', { timeout: installTimeoutMs + 300_000 }, async () => {
   const page = await withFreePorts(readFileSync(join(root, 'docs/guides/tutorial.md'), 'utf8'));
@@ -34,10 +36,10 @@ test('every step of the tutorial works as typed', { timeout: installTimeoutMs + 
       expect(language).toBe('console');
       for (const step of text.split(/^\$ /m).slice(1)) {
         const [, command = '', output = ''] = /^(for .*?\bdone\b[^\n]*|[^\n]*)\n(.*)$/s.exec(step)!;
-        // A reader types more slowly than a process exits, or than the cluster marks a node as down.
+        // A reader types more slowly than a process exits.
         const typed = command.replace(/^kill (?:-9 )?(.*)/, '$& && { wait $1 || true; }');
         const check = () => type(typed, patternOf(output), 60_000);
-        await (command === 'flotilla status' ? vi.waitFor(check, { timeout: 60_000, interval: 500 }) : check());
+        await (needsSettledCluster.test(command) ? vi.waitFor(check, { timeout: 60_000, interval: 500 }) : check());
         commands += 1;
       }
     }
