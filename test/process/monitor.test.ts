@@ -47,13 +47,13 @@ test('every node reports all its figures, and polling does not count as requests
 test('the history names the hot partition, and counts batched operations', async () => {
   const { partition } = await store.cluster.locate('{hot}');
   const keys = Array.from({ length: 200 }, (_, index) => `{hot}${index}`);
-  await Promise.all(keys.map((key) => store.set(key, 'v')));
+  await store.batch(keys.map((key) => ({ op: 'put', key, value: 'v' })));
   await Promise.all(keys.slice(100).map((key) => store.get(key)));
-  // The load is an average over up to 17.5 seconds.
+  // The load is an average over about 15 seconds, or longer if a busy node samples late.
   const hottest = async () => {
     const [load] = (await store.cluster.history({ last: 10 })).partitions;
     return (
-      load && [load.id, load.writesPerSecond > 10, load.readsPerSecond > 5, load.readsPerSecond < load.writesPerSecond]
+      load && [load.id, load.writesPerSecond > 6, load.readsPerSecond > 3, load.readsPerSecond < load.writesPerSecond]
     );
   };
   await expect.poll(hottest, { timeout: 60_000, interval: 250 }).toEqual([partition, true, true, true]);

@@ -73,7 +73,7 @@ interface Line {
   /** A CSS variable. */
   readonly color: string;
   readonly isDashed?: true;
-  readonly valueOf: (sample: Sample | undefined) => number | undefined;
+  readonly read: (sample: Sample | undefined) => number | undefined;
 }
 
 function Plot({ title, figure, format, node, points, outages }: PlotProps) {
@@ -83,11 +83,11 @@ function Plot({ title, figure, format, node, points, outages }: PlotProps) {
   const nodeLines = (cluster?.nodes ?? [])
     .filter(({ state }) => state !== 'removed')
     .map(({ nodeId: id }, index): Line & { id: string } => {
-      return { id, color: `--series-${index % seriesColors}`, valueOf: (sample) => figuresOf(sample, id)?.[figure] };
+      return { id, color: `--series-${index % seriesColors}`, read: (sample) => figuresOf(sample, id)?.[figure] };
     })
     .filter(({ id }) => (node ?? id) === id);
-  const errors: Line = { color: '--bad', isDashed: true, valueOf: (sample) => figuresOf(sample)?.errorsPerSecond };
-  const hasErrors = figure === 'operationsPerSecond' && points.some(({ sample }) => errors.valueOf(sample));
+  const errors: Line = { color: '--bad', isDashed: true, read: (sample) => figuresOf(sample)?.errorsPerSecond };
+  const hasErrors = figure === 'operationsPerSecond' && points.some(({ sample }) => errors.read(sample));
   const lines = hasErrors ? [...nodeLines, errors] : nodeLines;
   const [hovered, setHovered] = useState<number>();
 
@@ -102,16 +102,16 @@ function Plot({ title, figure, format, node, points, outages }: PlotProps) {
       <p class="figure">{text(figuresOf(point?.sample)?.[figure])}</p>
       <Canvas lines={lines} points={points} outages={outages} format={format} onHover={setHovered} />
       <ul class="legend">
-        {nodeLines.map(({ id, color, valueOf }) => (
+        {nodeLines.map(({ id, color, read }) => (
           <li key={id}>
             <span class="swatch" style={{ background: `var(${color})` }} />
-            {node ?? <NodeLink id={id} />} <span class="value">{text(valueOf(point?.sample))}</span>
+            {node ?? <NodeLink id={id} />} <span class="value">{text(read(point?.sample))}</span>
           </li>
         ))}
         {hasErrors && (
           <li>
             <span class="swatch" style={{ background: 'var(--bad)' }} />
-            failed <span class="value">{text(errors.valueOf(point?.sample))}</span>
+            failed <span class="value">{text(errors.read(point?.sample))}</span>
           </li>
         )}
       </ul>
@@ -148,7 +148,7 @@ function Canvas(props: CanvasProps) {
   useEffect(() => plot?.setSize({ width, height }), [plot, width]);
   useEffect(() => {
     if (plot?.series.length !== lines.length + 1) return;
-    const values = lines.map(({ valueOf }) => points.map(({ sample }) => valueOf(sample) ?? null));
+    const values = lines.map(({ read }) => points.map(({ sample }) => read(sample) ?? null));
     plot.setData([points.map(({ atMs }) => atMs / 1000), ...values]);
   }, [plot, points]);
   return <div class="canvas" ref={frame} aria-hidden="true" />;

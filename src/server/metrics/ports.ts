@@ -2,6 +2,7 @@
  * The types through which other modules report to `/metrics` without depending on Prometheus. Every label value comes
  * from a fixed set or from the cluster's membership.
  */
+import type { PartitionCounts } from '../../cluster/admin/history-buffer.ts';
 import type { ReplicaStatus } from '../../cluster/admin/status-types.ts';
 import type { SnapshotReadings } from '../../core/ports/meters.ts';
 import type { ReplicaQueues } from '../../cluster/replica/options.ts';
@@ -87,6 +88,8 @@ export interface NodeReadings {
   readonly partitions: number;
   /** All local replicas, including the metadata group's, quarantined ones and those being removed. */
   readonly replicas: readonly ReplicaStatus[];
+  /** A partition that no operation has reached is absent. */
+  readonly partitionCounts: readonly PartitionCounts[];
   /** Summed over all groups. */
   readonly queues: ReplicaQueues;
   readonly electionsStarted: number;

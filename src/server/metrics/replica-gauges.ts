@@ -1,5 +1,6 @@
 /** The replicas of this node, read at a scrape. */
-import { Gauge, type Registry } from 'prom-client';
+import { Counter, Gauge, type Registry } from 'prom-client';
+import type { PartitionCounts } from '../../cluster/admin/history-buffer.ts';
 import type { ReplicaStatus } from '../../cluster/admin/status-types.ts';
 import type { NodeReadings } from './ports.ts';
 
@@ -52,7 +53,7 @@ export class ReplicaGauges {
     this.#each = new PartitionGauges(registry);
   }
 
-  take({ partitions, replicas }: NodeReadings): void {
+  take({ partitions, replicas, partitionCounts }: NodeReadings): void {
     this.#all.set(partitions);
     this.#hosted.set(replicas.length);
     this.#leading.set(replicas.filter(({ role }) => role === 'leader').length);
@@ -63,7 +64,7 @@ export class ReplicaGauges {
     this.#omitted.set(isOmitted ? replicas.length : 0);
     // A quarantined or stopped replica has no current values. Zeros in their place would look like an outage.
     const running = replicas.filter(({ state }) => state === 'ok' || state === 'snapshot');
-    this.#each.take(isOmitted ? [] : running);
+    this.#each.take(isOmitted ? [] : running, partitionCounts);
   }
 }
 
@@ -71,6 +72,7 @@ export class ReplicaGauges {
 class PartitionGauges {
   readonly #role: Gauge<'partition' | 'role'>;
   readonly #followerLag: Gauge<'partition' | 'peer'>;
+  readonly #operations: Counter<'partition' | 'kind'>;
   readonly #plain: readonly { readonly gauge: Gauge<'partition'>; readonly of: (replica: ReplicaStatus) => number }[];
 
   constructor(registry: Registry) {
@@ -85,6 +87,12 @@ class PartitionGauges {
       name: 'flotilla_partition_follower_lag_entries',
       help: 'Gauge, log entries: how far the peer lags behind the leader. Reported only by the leader.',
       labelNames: ['partition', 'peer'],
+      registers,
+    });
+    this.#operations = new Counter({
+      name: 'flotilla_partition_operations_total',
+      help: 'Counter, operations: reads and writes that reached the local replica as the leader, and stale reads.',
+      labelNames: ['partition', 'kind'],
       registers,
     });
     const plain = (name: string, help: string): Gauge<'partition'> =>
@@ -113,11 +121,17 @@ class PartitionGauges {
     ];
   }
 
-  take(replicas: readonly ReplicaStatus[]): void {
+  take(replicas: readonly ReplicaStatus[], counts: readonly PartitionCounts[]): void {
     this.#role.reset();
     this.#followerLag.reset();
     for (const { gauge } of this.#plain) gauge.reset();
     for (const replica of replicas) this.#takeOne(String(replica.partition), replica);
+    this.#operations.reset();
+    const hosted = new Set(replicas.map(({ partition }) => partition));
+    for (const { partition, reads, writes } of counts.filter((one) => hosted.has(one.partition))) {
+      this.#operations.inc({ partition, kind: 'read' }, reads);
+      this.#operations.inc({ partition, kind: 'write' }, writes);
+    }
   }
 
   #takeOne(partition: string, replica: ReplicaStatus): void {

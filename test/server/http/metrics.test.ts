@@ -149,6 +149,7 @@ describe('a scrape', () => {
     expect(of('role', { partition: '1', role: 'leader' })).toBe(1);
     expect(of('role', { partition: '1', role: 'follower' })).toBe(0);
     expect(of('role', { partition: '2', role: 'follower' })).toBe(1);
+    expect(['read', 'write'].map((kind) => of('operations_total', { partition: '1', kind }))).toEqual([3, 4]);
     expect(of('commit_index', { partition: '1' })).toBe(90);
     expect(of('applied_index', { partition: '1' })).toBe(85);
     expect(of('apply_lag_entries', { partition: '1' })).toBe(5);
@@ -183,6 +184,7 @@ describe('a scrape', () => {
     expect(valueOf(families, 'flotilla_partitions')).toBe(13);
     expect(families.get('flotilla_partition_term')?.samples).toEqual([]);
     expect(families.get('flotilla_partition_role')?.samples).toEqual([]);
+    expect(families.get('flotilla_partition_operations_total')?.samples).toEqual([]);
     expect(families.get('flotilla_partition_follower_lag_entries')?.samples).toEqual([]);
   });
 
@@ -235,6 +237,7 @@ function nodeWith(partitions: readonly number[]): NodeReadings {
     quotaRefusals: { leases: 0 },
     leasesActive: 0,
     leasesExpired: 0,
+    partitionCounts: [{ partition: 1 as PartitionId, reads: 3, writes: 4 }],
     lockWaits: 0,
     rangeChecks: { unchanged: 0 },
     atomicReads: { lock_free: 0 },

@@ -11,6 +11,7 @@ export function nodeReadings(subsystems: Subsystems, { services, admin, reaper }
     ready: admin.readiness().ready,
     partitions: map.partitions.length + 1,
     ...host.readings(),
+    partitionCounts: host.replicas.counters.counts(),
     pendingBytes: parts.storage.pendingBytes(),
     writesUnderWay: parts.admission.inFlight,
     writesUnderWayMax: parts.admission.inFlightMax,
