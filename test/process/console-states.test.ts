@@ -145,6 +145,17 @@ describe.skipIf(browserMissing() !== undefined)('the console', () => {
     await tab.panel('Replica moves').waitFor({ state: 'detached' });
   });
 
+  it('does not blame a proxy when the node’s error is cut off', async () => {
+    await tab.page.addInitScript(`{
+      const real = fetch;
+      const body = () => new ReadableStream({ pull: (c) => c.error(new TypeError()) });
+      const cut = () => new Response(body(), { status: 503, headers: { 'Flotilla-Node': 'n1' } });
+      fetch = async (path, options) => (String(path).includes('cluster/operations') ? cut() : real(path, options));
+    }`);
+    await open('');
+    await sees('Status unavailable. The connection to the node failed.');
+  });
+
   it('fits 256 partitions on a screen, and finds the one with a problem among more', async () => {
     const [first] = (await front.node.partitionStatus()) as [PartitionStatus];
     const partitions = Array.from({ length: 300 }, (_, n) => ({

@@ -78,7 +78,10 @@ export async function request(path: string, options: RequestOptions = {}): Promi
   noteOrigin(response.headers);
   const isProxyPage = !response.headers.has('Flotilla-Node') && /html/.test(response.headers.get('Content-Type') ?? '');
   if (response.ok && !isProxyPage) return response;
-  const problem = (await response.json().catch(() => undefined)) as Partial<Problem> | null | undefined;
+  const problem = (await response.json().catch((error: unknown) => {
+    // A body that does not arrive says nothing about a proxy, unlike one that is not JSON.
+    if (!(error instanceof SyntaxError) && response.headers.has('Flotilla-Node')) throw connectionError(error);
+  })) as Partial<Problem> | null | undefined;
   if (problem?.detail === undefined) throw proxyError(response.status);
   if (response.status === 401 && token !== undefined) tokenRefused(token);
   throw new ApiError(problem as Problem);
