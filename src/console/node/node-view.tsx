@@ -44,9 +44,9 @@ export function NodeView({ id }: { readonly id: string }) {
           <section class="panel padded" aria-label="Details">
             <NodeFacts node={node} stats={own} />
           </section>
+          {isMonitor && node.state !== 'removed' && <Plots node={id} />}
           <div class="overview">
             <div class="stack cluster">
-              {isMonitor && node.state !== 'removed' && <Plots node={id} />}
               <ReplicasPanel nodeId={id} />
             </div>
             {isMonitor && <EventsPanel node={id} />}

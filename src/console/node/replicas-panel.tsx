@@ -35,6 +35,7 @@ export function ReplicasPanel({ nodeId }: { readonly nodeId: string }) {
   return (
     <Panel
       title="Replicas"
+      class="replicas"
       summary={held.length > 0 && `${plural(held.length, 'partition')}, leads ${formatCount(leads)}`}
     >
       {held.length === 0 ? (
@@ -45,7 +46,7 @@ export function ReplicasPanel({ nodeId }: { readonly nodeId: string }) {
           columns={[
             'Partition',
             ...replicaColumns,
-            'Leader',
+            ['Leader', 'wide'],
             isMonitor && ['Size', 'number wide'],
             !!spread && ['Ops/s', 'number'],
           ]}
@@ -54,7 +55,7 @@ export function ReplicasPanel({ nodeId }: { readonly nodeId: string }) {
             <tr key={partition.id}>
               <th scope="row">{partition.id}</th>
               <ReplicaCells partition={partition} replica={replica} />
-              <td>
+              <td class="wide">
                 {partition.leader === null ? <Status tone="bad">none</Status> : <NodeLink id={partition.leader} />}
               </td>
               {isMonitor && (

@@ -61,7 +61,7 @@ export function PartitionsPanel() {
           <div class="row">
             <MatrixLegend />
             <small class="grow end">
-              {pages > 1 ? `Page ${page + 1} of ${pages}` : 'Select a partition for details'}
+              {pages > 1 ? `Page ${page + 1} of ${pages}` : !selected && 'Select a partition for details'}
             </small>
             {pages > 1 && (
               <>
@@ -93,7 +93,7 @@ function PartitionDetail({ partition, hasLoad }: { readonly partition: Partition
     for (const element of [frame.current, column]) element?.scrollIntoView({ block: 'nearest' });
   }, [id]);
   return (
-    <div class="partition-detail" ref={frame}>
+    <div class="partition-detail replicas" ref={frame}>
       <div class="padded stack">
         <div class="row">
           <h3 class="grow">Partition {id}</h3>

@@ -13,6 +13,7 @@ const height = 112;
 const seriesColors = 7;
 const spanSecondsMin = 60;
 const namedOutagesMax = 4;
+const byteSteps = Array.from({ length: 41 }, (_, power) => 2 ** power);
 
 const clockTime = (atMs: number): string => new Date(atMs).toTimeString().slice(0, 8);
 
@@ -52,9 +53,10 @@ function Notes({ node, points, outages }: Shown) {
       {outages.length > namedOutagesMax && <li>{plural(outages.length - namedOutagesMax, 'earlier outage')}</li>}
       {outages.slice(-namedOutagesMax).map(({ node: id, fromMs, toMs }) => (
         <li key={`${id} ${fromMs}`} class="outage">
+          <NodeLink id={id} />
           {toMs === points.at(-1)?.atMs
-            ? `${id} unreachable since ${clockTime(fromMs)}`
-            : `${id} unreachable from ${clockTime(fromMs)} to ${clockTime(toMs)}`}
+            ? ` unreachable since ${clockTime(fromMs)}`
+            : ` unreachable from ${clockTime(fromMs)} to ${clockTime(toMs)}`}
         </li>
       ))}
       {old.length > 0 && <li>No history from {formatNames(old)}, which may run an earlier release.</li>}
@@ -192,8 +194,9 @@ function plotOptions({ lines, format, onHover }: CanvasProps, drawBackground: (p
         ...axis,
         size: (_, labels: string[] | null) => 6 + 6.5 * Math.max(2, ...(labels ?? []).map(({ length }) => length)),
         space: 24,
+        ...(format === formatBytes && { incrs: byteSteps }),
         grid: { stroke: color('--line'), width: 1 },
-        values: (_, ticks) => ticks.map((tick) => (tick === 0 ? '0' : format(tick))),
+        values: (plot, ticks) => ticks.map((tick) => (tick === 0 ? '0' : isBlank(plot) ? '' : format(tick))),
       },
     ],
     series: [
@@ -206,6 +209,9 @@ function plotOptions({ lines, format, onHover }: CanvasProps, drawBackground: (p
     ],
   };
 }
+
+/** Without a value above 0, the plot has no scale to label. */
+const isBlank = ({ data }: uPlot): boolean => !data.slice(1).some((line) => Array.from(line).some(Boolean));
 
 /** Omits the labels that the plot's edges would cut off. */
 function timeLabels(plot: uPlot, ticks: number[], _axis: number, space: number, stepSeconds: number): string[] {
