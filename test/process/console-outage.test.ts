@@ -69,9 +69,17 @@ describe.skipIf(browserMissing() !== undefined)('the console', () => {
     expect(report).not.toContain('0 keys were removed');
     await tab.expectAccessible();
 
-    await press('Count again');
+    const staleStatus = async (key: string) =>
+      (await fetch(`${cluster.nodes[0]!.url}/v1/kv/${key}?consistency=stale`)).status;
+    const statuses = await Promise.all(ops.map(({ key }) => staleStatus(key)));
+    await open(`#/key/${ops[statuses.indexOf(503)]!.key}`);
+    await sees('The value cannot be read.');
+    expect(await tab.page.getByText('Loading…').count()).toBe(0);
+
+    await open('#/keys/logs/');
+    await press('Delete folder…');
     await sees('Its keys could not be counted');
-    expect(await tab.page.locator('dialog button').allInnerTexts()).toEqual(['Cancel', 'Count again']);
+    expect(await tab.page.locator('dialog button').allInnerTexts()).toEqual(['Count again', 'Cancel']);
     await cluster.nodes[1]!.restart();
     await cluster.waitReady();
     await press('Count again');

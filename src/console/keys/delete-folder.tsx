@@ -73,9 +73,14 @@ function DeleteFolderDialog({ folder, onDeleted, onClose }: DeleteFolderProps & 
       </p>
       {canDelete && <p class="muted">Keys written since the count are deleted too. This cannot be undone.</p>}
       <ErrorNote error={error} />
+      {/* Away from where Delete will appear, so that a double click cannot confirm an unseen count. */}
+      {state === 'failed' && (
+        <div class="row">
+          <Button onClick={() => void run('count')}>Count again</Button>
+        </div>
+      )}
       <div class="row end" ref={buttons}>
         <Button onClick={close}>{task === 'count' ? 'Cancel' : state === 'running' ? 'Stop' : 'Close'}</Button>
-        {state === 'failed' && <Button onClick={() => void run('count')}>Count again</Button>}
         {(canDelete || (task === 'delete' && state === 'running')) && (
           <Button kind="danger" busy={!canDelete} onClick={() => void run('delete')}>
             {canDelete ? `Delete ${plural(keys, 'key')}` : 'Deleting…'}

@@ -2,7 +2,7 @@
 import { keyHash } from '../../base/key-hash.ts';
 import type { Entry } from '../api/keys.ts';
 import { useCluster } from '../cluster/cluster-state.ts';
-import { NodeText } from '../cluster/node-link.tsx';
+import { NodeLink, NodeLinks } from '../cluster/node-link.tsx';
 import { formatBytes, formatCount } from '../format.ts';
 import { folderHref } from '../route.ts';
 import { Facts, Scroll } from '../ui/parts.tsx';
@@ -74,11 +74,18 @@ export function EntryFacts({ name, entry }: { readonly name: Key; readonly entry
         Size: formatBytes(entry.bytes.length),
         Expires: entry.expiresAt === undefined ? 'never' : <RelativeTime at={entry.expiresAt} />,
         Partition: partition && (
-          <NodeText
-            text={`${partition.id}, ${partition.leader === null ? 'no leader' : `led by ${partition.leader}`}`}
-          />
+          <>
+            {partition.id},{' '}
+            {partition.leader === null ? (
+              'no leader'
+            ) : (
+              <>
+                led by <NodeLink id={partition.leader} />
+              </>
+            )}
+          </>
         ),
-        Replicas: partition && <NodeText text={partition.replicas.map(({ nodeId }) => nodeId).join(', ')} />,
+        Replicas: partition && <NodeLinks ids={partition.replicas.map(({ nodeId }) => nodeId)} />,
         Type: entry.contentType || 'none',
       }}
     />

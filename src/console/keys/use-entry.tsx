@@ -37,10 +37,11 @@ export function EntryProblem({ live: { data, error, staleRead } }: { readonly li
   const age = staleRead?.stalenessMs;
   return (
     <Note tone="warn">
-      <strong>Stale value.</strong>{' '}
-      {staleRead ? 'This is the copy of one replica, and may lack recent writes' : 'This is what the page last read'}
-      {age !== undefined && <span aria-live="off"> (up to {formatDuration(Math.max(1000, age))} old)</span>}. The
-      current value cannot be read: {error.message}
+      <strong>Stale value.</strong> {staleRead ? 'This is the copy of one replica' : 'This is what the page last read'}
+      {age !== undefined && (
+        <span aria-live="off">, last known to be current about {formatDuration(Math.max(1000, age))} ago</span>
+      )}
+      . The current value cannot be read: {error.message}
     </Note>
   );
 }
