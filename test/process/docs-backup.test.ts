@@ -171,9 +171,8 @@ test('a restore reads a pipe or an upload, and an interrupted one can be repeate
 
 test('the example of the file format is a valid backup once its checksum is filled in', async () => {
   const [, lines, last] = /```json\n(.*?)(\{"sha256".*?)```/s.exec(page.markdown)!;
-  const content = lines!.replaceAll('…', 'example');
-  const checksum = createHash('sha256').update(content).digest('hex');
-  writeFileSync(join(shell.directory, 'example.ndjson'), content + last!.replace('…', checksum));
+  const checksum = createHash('sha256').update(lines!).digest('hex');
+  writeFileSync(join(shell.directory, 'example.ndjson'), lines! + last!.replace('…', checksum));
   expect(await shell.run('flotilla backup --verify example.ndjson')).toMatch(/^verified .*2 keys/);
 });
 
