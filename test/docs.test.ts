@@ -1,5 +1,5 @@
 /** The manual's links resolve and its reference tables match the code. `process/docs-*.test.ts` run its examples. */
-import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { Command } from 'commander';
@@ -10,12 +10,14 @@ import { defaults } from '../src/config/config.ts';
 import { Metrics } from '../src/server/metrics/metrics.ts';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
-const pages = [
+const files = [
   ...readdirSync(root),
   ...['bench', 'config', 'docs', 'src', 'test'].flatMap((directory) =>
     readdirSync(join(root, directory), { recursive: true, encoding: 'utf8' }).map((name) => join(directory, name)),
   ),
-].filter((path) => path.endsWith('.md'));
+].filter((path) => statSync(join(root, path)).isFile());
+const pages = files.filter((path) => path.endsWith('.md'));
+const manual = pages.filter((page) => page.startsWith('docs/') && page !== 'docs/README.md');
 
 const read = (path: string) => readFileSync(join(root, path), 'utf8');
 const prose = (page: string) => read(page).replaceAll(/^ *```.*?^ *```/gms, '');
@@ -44,8 +46,28 @@ describe.each(pages)('%s', (page) => {
   });
 });
 
-test('the README links to every page', () => {
-  expect(pages.filter((page) => page.startsWith('docs/') && !read('README.md').includes(`(${page})`))).toEqual([]);
+test('the index links to every page, and each is in one of its sections', () => {
+  const listed = captures(read('docs/README.md'), /\]\(((?:guides|operations|reference|internals)\/[\w-]+\.md)\)/g);
+  expect(manual.filter((page) => !listed.includes(page.slice('docs/'.length)))).toEqual([]);
+});
+
+test('every link in a message, an alert, a help text or a comment resolves', () => {
+  const links = files
+    .filter((path) => /^(bench|config|src|docs\/examples)\//.test(path))
+    .flatMap((path) => captures(read(path), /\b(docs\/[\w/-]+\.md(?:#[\w-]+)?)/g).map((link) => ({ path, link })));
+  expect(links.length).toBeGreaterThan(20);
+  expect(links.filter(({ link }) => !resolves('README.md', link))).toEqual([]);
+});
+
+test('the benchmarks and flags that the manual names exist', () => {
+  const commands = captures(read('docs/reference/benchmarks.md'), /npm run bench -- ([a-z][^`#\n]*)/g);
+  expect(commands.length).toBeGreaterThan(5);
+  const unknown = commands.flatMap((command) => {
+    const help = `--help --out ${read(`bench/${command.split(' ')[0]}.js`).split('*/')[0]}`;
+    const flags = captures(help, /(--[a-z-]+)/g);
+    return captures(command, /(--[a-z-]+)/g).filter((flag) => !flags.includes(flag));
+  });
+  expect(unknown).toEqual([]);
 });
 
 test('errors.md lists every server code with its status, outcome and retryability', () => {
