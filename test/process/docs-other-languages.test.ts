@@ -1,12 +1,14 @@
 /** The Python and curl programs of the manual work through a node that is not the leader, and survive lost responses. */
-import { spawn } from 'node:child_process';
+import { exec, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { readFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer, request as httpRequest, type IncomingMessage } from 'node:http';
 import type { AddressInfo } from 'node:net';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { startCluster, type TestCluster } from '../../src/testing/cluster.ts';
 import { freePorts } from '../../src/testing/ports.ts';
@@ -44,6 +46,15 @@ test('urllib refuses a redirect on PUT', async () => {
   const script = 'import sys; from urllib.request import *; urlopen(Request(sys.argv[1], b"x", method="PUT"))';
   const { finished } = start('python3', ['-c', script, `${await followerOf(cluster)}/v1/kv/refused`]);
   expect((await finished).stderr).toContain('HTTP Error 307');
+});
+
+test('the generator makes types from the OpenAPI document', { timeout: 180_000 }, async () => {
+  const directory = mkdtempSync(join(tmpdir(), 'flotilla-openapi-'));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
+  writeFileSync(join(directory, 'openapi.json'), (await cluster.request('GET', '/openapi.json')).text());
+  const env = { ...process.env, npm_config_yes: 'true', npm_config_prefer_offline: 'true' };
+  await promisify(exec)(/`(npx openapi-typescript@.*?)`/.exec(page)![1]!, { cwd: directory, env });
+  expect(readFileSync(join(directory, 'flotilla.d.ts'), 'utf8')).toContain('"/v1/txn": {');
 });
 
 describe.each(programs)('$file', ({ interpreter, file }) => {

@@ -2,6 +2,7 @@
  * The recipes do what their text claims. Each test runs a recipe's own code, up to its line `// Example`, followed by a
  * harder example. `docs-examples.test.ts` runs the recipes as printed.
  */
+import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { ManualTerminal } from './support/manual-terminal.ts';
@@ -160,3 +161,12 @@ test('the configuration keeps its last good value through bad ones, and follows 
       '1',
     ],
   ));
+
+test('the SQL statement accepts the current and later holders, and refuses an earlier one', () => {
+  const statement = /^```sql\n(.*?)^```/ms.exec(read('recipes.md'))![1]!;
+  const script = `import sqlite3, sys
+db = sqlite3.connect(":memory:")
+db.execute("CREATE TABLE invoices AS SELECT 1 AS id, 0 AS last, 0 AS token")
+print([db.execute(sys.argv[1], {"1": 17, "2": token}).rowcount for token in (5, 5, 8, 5)])`;
+  expect(execFileSync('python3', ['-c', script, statement], { encoding: 'utf8' })).toBe('[1, 1, 1, 0]\n');
+});
