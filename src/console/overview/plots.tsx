@@ -13,6 +13,8 @@ const height = 112;
 const seriesColors = 7;
 const spanSecondsMin = 60;
 const namedOutagesMax = 4;
+/** uPlot's own steps jump from one minute to five, which can leave a narrow plot without a label. */
+const secondSteps = [5, 15, 30, 60, 120, 300, 600, 900, 1800];
 const byteSteps = Array.from({ length: 41 }, (_, power) => 2 ** power);
 
 const clockTime = (atMs: number): string => new Date(atMs).toTimeString().slice(0, 8);
@@ -189,7 +191,7 @@ function plotOptions({ lines, format, onHover }: CanvasProps, drawBackground: (p
     hooks: { drawClear: [drawBackground], setCursor: [({ cursor }) => onHover(cursor.idx ?? undefined)] },
     scales: { x: { range: timeRange }, y: { range: (_, __, max) => [0, max > 0 ? 1.1 * max : 1] } },
     axes: [
-      { ...axis, size: 20, space: 60, grid: { show: false }, values: timeLabels },
+      { ...axis, size: 20, space: 60, incrs: secondSteps, grid: { show: false }, values: timeLabels },
       {
         ...axis,
         size: (_, labels: string[] | null) => 6 + 6.5 * Math.max(2, ...(labels ?? []).map(({ length }) => length)),
