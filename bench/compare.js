@@ -7,7 +7,7 @@
  *       [--grpc-benchmark PROGRAM] [--out FILE]
  *
  * The systems take turns within one run. Without --peer, etcd is included if it is on the PATH. `etcd-grpc` measures
- * puts only and needs etcd's own load generator (see docs/reference/benchmarks.md). A batch counts as the puts it
+ * puts only and needs etcd's own load generator (see bench/lib/grpc.js). A batch counts as the puts it
  * contains; etcd receives it as a transaction.
  *
  * --ways selects the request paths: `leader` sends to each key's leader, `forward` sends to any node, and `express`
@@ -160,7 +160,7 @@ function wantsEtcd({ peer, 'grpc-benchmark': grpcBenchmark }) {
     throw new Error(`--peer must be etcd, etcd-grpc or none, not "${peer}"`);
   if (peer === 'etcd-grpc' && !grpcBenchmarkAvailable(grpcBenchmark))
     throw new Error(
-      `${grpcBenchmark}, etcd's load generator, was not found: see docs/reference/benchmarks.md for how to build it`,
+      `${grpcBenchmark}, etcd's load generator, was not found: see bench/lib/grpc.js for how to build it`,
     );
   if (etcdAvailable()) return true;
   if (peer !== 'if there') throw new Error('etcd is not on the PATH: install it (Debian: apt-get install etcd-server)');

@@ -1,4 +1,10 @@
-/** Entry point of `npm run bench`. docs/reference/benchmarks.md explains the method and the results. */
+/**
+ * Entry point of `npm run bench`. docs/reference/benchmarks.md explains the method and the results.
+ *
+ * The benchmarks share three load generators in `lib/`: `closed-loop.js`, `fixed-rate.js` and `bulk-load.js`. The first
+ * two take a function that makes one call, through the client library, `node:http` or the leaner `connection-pool.js`.
+ * `compare`, `curves` and `idle` use an external tool instead: wrk, autocannon or etcd's `benchmark`.
+ */
 import { readFileSync } from 'node:fs';
 import { constants } from 'node:os';
 

@@ -8,6 +8,9 @@
  * Loads the keys, writes at full speed for --balance-seconds so that compaction reaches a steady state, then measures
  * peak throughput. An open loop then writes random keys at --share of the peak. Finally one node is killed and
  * restarted.
+ *
+ * Three replicas with a log and a state each account for a write amplification of 6; most of the rest is compaction.
+ * The kernel's counter can overstate it by up to a factor of two.
  */
 import { join } from 'node:path';
 import { build } from 'hdr-histogram-js';

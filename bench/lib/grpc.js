@@ -1,4 +1,16 @@
-/** Puts to etcd over gRPC with its own load generator, `benchmark`. docs/reference/benchmarks.md says how to build it. */
+/**
+ * Puts to etcd over gRPC with its own load generator, `benchmark`. To build it on Debian 12, enable `deb-src` and run:
+ *
+ *   apt-get install --no-install-recommends golang-go golang-etcd-server-dev golang-gopkg-cheggaaa-pb.v1-dev
+ *   apt-get source --download-only etcd
+ *   tar xf etcd_3.4.23.orig.tar.gz
+ *   mkdir -p go/src && cp -r /usr/share/gocode/src/. go/src/
+ *   mkdir go/src/go.etcd.io/etcd/tools && cp -r etcd-3.4.23/tools/benchmark go/src/go.etcd.io/etcd/tools/
+ *   export GOPATH=$PWD/go GO111MODULE=off
+ *   (cd go/src/go.etcd.io/etcd/tools/benchmark && go build -o ../../../../../../benchmark .)
+ *
+ * Then put it on the PATH, or pass `--grpc-benchmark ./benchmark`. Its clients share up to 100 connections.
+ */
 import { spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { spawnTied } from './processes.js';
