@@ -50,7 +50,13 @@ const replication = object({
 export const setReplicas = object({ factor: { enum: replicationFactors } });
 
 export const revokeCertificate = object(
-  { serial: { type: 'string', pattern: serialPattern, description: 'The serial number in hexadecimal.' } },
+  {
+    serial: {
+      type: 'string',
+      pattern: serialPattern,
+      description: 'a serial number in hexadecimal, with or without colons',
+    },
+  },
   { force: { type: 'boolean', description: 'Revoke it even if a partition loses its majority.' } },
 );
 

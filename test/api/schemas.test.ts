@@ -6,6 +6,7 @@ import { requestSchemas, schemas, type SchemaName } from '../../src/api/schemas.
 import { toJsonSchema } from '../../src/config/checks.ts';
 import { configSchema } from '../../src/config/schema.ts';
 import { schemaOptions } from '../../src/server/http/parse/validators.ts';
+import { parseJson } from '../../src/server/http/parse/json-body.ts';
 import { defaults } from '../../src/config/config.ts';
 
 test.each([
@@ -15,6 +16,22 @@ test.each([
   const ajv = new Ajv(schemaOptions);
   expect(ajv.validateSchema(schema)).toBe(true);
   expect(() => ajv.compile(schema)).not.toThrow();
+});
+
+test('a description that a validation error quotes fits into its sentence', () => {
+  const misfits: string[] = [];
+  JSON.stringify(requestSchemas, (_name, schema: Record<string, unknown> | null) => {
+    const description = schema?.['description'];
+    if (schema === null || typeof description !== 'string') return schema;
+    // It follows "must be" if a pattern fails, and a full stop if a field is unknown.
+    if ('pattern' in schema && !/^[^A-Z].*[^.]$/.test(description)) misfits.push(description);
+    if (schema['additionalProperties'] === false && !/^[A-Z].*\.$/.test(description)) misfits.push(description);
+    return schema;
+  });
+  expect(misfits).toEqual([]);
+  expect(parseJson('revokeCertificate', Buffer.from('{"serial":"xyz"}'))).toMatchObject({
+    detail: 'serial must be a serial number in hexadecimal, with or without colons.',
+  });
 });
 
 test('all defaults are valid', () => {

@@ -73,7 +73,10 @@ function parse(bytes: Buffer): { readonly type: 'parsed'; readonly value: unknow
   }
 }
 
-/** Names the field and what is wrong with it. */
+/**
+ * Names the field and what is wrong with it. The `description` beside a `pattern` must be a noun phrase that completes
+ * "must be", and that of an object must be a sentence. `test/api/schemas.test.ts` checks both.
+ */
 function explainError(error: ErrorObject | undefined): string {
   if (error === undefined) return "The body does not match this route's schema. See /docs.";
   const path = dotted(error.instancePath);
