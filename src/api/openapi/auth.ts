@@ -33,7 +33,7 @@ export const authRouteDescriptions: readonly RouteDescription[] = [
         description:
           'Needs an admin token even while none is required, and every member to be reachable. Refused while a ' +
           'member accepts plaintext, unless `insecure` is set. Safe to repeat.',
-        body: { type: 'json', schema: 'enableAuth' },
+        body: { type: 'json', schema: 'enableAuth', optional: true },
         responses: [json(200, 'authStatus', 'Every member has durably promised to require tokens.')],
         problems: withBody,
       },
@@ -125,7 +125,7 @@ export const authRouteDescriptions: readonly RouteDescription[] = [
           'The token keeps its id, roles, leases and idempotency records. Its earlier secrets work until `overlap` ' +
           'has passed (default: 1h). `ttl` defaults to the lifetime of the replaced secret. If the response is lost, ' +
           'rotate again.',
-        body: { type: 'json', schema: 'rotateToken' },
+        body: { type: 'json', schema: 'rotateToken', optional: true },
         responses: [json(200, 'createdToken', 'The token. Its new secret is shown only this once.')],
         problems: [...withBody, 'invalid_ttl', 'not_found'],
       },

@@ -120,7 +120,7 @@ function operation(one: OperationDescription, { isHead } = { isHead: false }): J
 function requestBody(body: BodyDescription): Json {
   if (body.type === 'bytes') return { required: false, content: { '*/*': { schema: {} } } };
   return {
-    required: true,
+    required: body.optional !== true,
     content: {
       'application/json': {
         schema: reference('schemas', requestName(body.schema)),

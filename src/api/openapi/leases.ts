@@ -1,7 +1,7 @@
 import type { ErrorCode } from '../errors.ts';
 import { json, type RouteDescription } from './types.ts';
 
-const common = { tag: 'leases', parameters: ['timeoutMs', 'requestId'] } as const;
+const common = { tag: 'leases', parameters: ['timeoutMs', 'requestId', 'ignoredRoute'] } as const;
 const forLease = { ...common, parameters: ['leaseId', ...common.parameters] } as const;
 const reading = [
   'feature_not_enabled',

@@ -2,7 +2,7 @@
 import type { ErrorCode } from '../errors.ts';
 import type { RouteDescription } from './types.ts';
 
-const common = ['timeoutMs', 'requestId'] as const;
+const common = ['timeoutMs', 'requestId', 'ignoredRoute'] as const;
 const reading = [
   'invalid_key',
   'feature_not_enabled',

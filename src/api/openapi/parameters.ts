@@ -128,6 +128,9 @@ export const parameters = {
       enum: ['redirect', 'forward'],
     },
   ),
+  ignoredRoute: inQuery('route', 'Has no effect, because this request is always forwarded.', {
+    enum: ['redirect', 'forward'],
+  }),
   consistency: inQuery('consistency', 'The consistency level.', { enum: ['linearizable'], default: 'linearizable' }),
   scanConsistency: inQuery(
     'consistency',

@@ -30,7 +30,7 @@ export interface OperationDescription {
 /** Bytes of any content type, or JSON that matches the named schema. */
 export type BodyDescription =
   | { readonly type: 'bytes' }
-  | { readonly type: 'json'; readonly schema: keyof RequestBodies };
+  | { readonly type: 'json'; readonly schema: keyof RequestBodies; readonly optional?: true };
 
 export interface ResponseDescription {
   readonly status: number;

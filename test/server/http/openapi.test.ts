@@ -22,6 +22,8 @@ afterAll(() => front.close());
 
 interface Operation {
   readonly operationId: string;
+  readonly parameters: readonly { readonly $ref: string }[];
+  readonly requestBody?: { readonly required: boolean };
   readonly responses: Record<string, { readonly content?: Record<string, unknown> }>;
 }
 interface Document {
@@ -71,6 +73,17 @@ describe('the document', () => {
       expect(Object.keys(responses)).toContain(String(answer.status));
     },
   );
+
+  it.each(['/v1/auth/enable', '/v1/auth/tokens/{id}/rotate'])('marks the body of %s as optional', (path) => {
+    expect(document.paths[path]?.['post']?.requestBody?.required).toBe(false);
+  });
+
+  it('lists `route` on every lease and lock operation', () => {
+    const lacking = operations
+      .filter(({ path }) => /^\/v1\/(?:leases|locks)/.test(path))
+      .filter(({ operation }) => !operation.parameters.some(({ $ref }) => /route$/i.test($ref)));
+    expect(lacking.map(({ operation }) => operation.operationId)).toEqual([]);
+  });
 
   it('uses the schemas by which bodies are checked, all of them and no others', () => {
     const named = Object.entries(requestSchemas).map(([name, schema]) => [`${name}Request`, schema] as const);
