@@ -211,7 +211,9 @@ function operationList<Conditions extends Properties>(conditions: Conditions, de
     oneOfPairs({ op: { const: 'get' } }, {}, ['key']),
     oneOfPairs({ op: { const: 'delete' } }, conditions, ['key']),
     oneOfPairs({ op: { const: 'put' } }, putOptions, ['key', 'value']),
-    oneOfPairs({ op: { const: 'increment' } }, { ...conditionFields, by: amount, ttl: duration }, ['key']),
+    oneOfPairs({ op: { const: 'increment' } }, { ...conditionFields, by: amount, ttl: duration, keepLease: flag }, [
+      'key',
+    ]),
     oneOfPairs({ op: { const: 'touch' }, ttl: duration }, conditionFields, ['key']),
   ].map((one) => (description === undefined ? one : { ...one, description }));
   const operation = { type: 'object', required: ['op'], discriminator: { propertyName: 'op' }, oneOf };

@@ -13,7 +13,7 @@ export const baseLevel = 1;
 export const unknownLevel = 0;
 
 /** The highest level that this build supports. */
-export const supportedLevel = 3;
+export const supportedLevel = 4;
 
 /** The level that enables each feature. An operation is listed under its `type`. A released entry never changes. */
 export const featureLevels = {
@@ -37,6 +37,7 @@ export const featureLevels = {
   twoRoundCommit: 3,
   lockFreeReads: 3,
   keepLease: 3,
+  incrementKeepLease: 4,
 } as const satisfies Record<string, number>;
 
 export type Feature = keyof typeof featureLevels;

@@ -104,6 +104,8 @@ export interface IncrementOptions extends WriteOptions {
   readonly by?: number | bigint;
   /** Time to live, as in `set`. Applies only if this call creates the counter. */
   readonly ttl?: number | string;
+  /** An existing counter stays attached to its lease. Default false: an increment detaches the key. */
+  readonly keepLease?: boolean;
 }
 
 export interface IncrementResult {
@@ -168,7 +170,7 @@ export interface GetManyOptions extends GetOptions {
 }
 
 export type TxSetOptions = Pick<SetOptions, 'ttl' | 'keepTtl' | 'lease' | 'keepLease' | 'contentType'>;
-export type TxIncrementOptions = Pick<IncrementOptions, 'by' | 'ttl'>;
+export type TxIncrementOptions = Pick<IncrementOptions, 'by' | 'ttl' | 'keepLease'>;
 export type TxScanOptions = Omit<ScanOptions, keyof CallOptions | 'consistency'>;
 
 /** The reads and writes of one run of `store.transaction`. Writes are buffered until the function returns. */
@@ -204,7 +206,7 @@ export type TransactionFunction<Result> = (tx: Tx) => Result | PromiseLike<Resul
 type OperationWith<Extra> =
   | { readonly op: 'get'; readonly key: Key }
   | ({ readonly op: 'delete'; readonly key: Key } & Extra)
-  | ({ readonly op: 'increment'; readonly key: Key } & Pick<IncrementOptions, 'by' | 'ttl'> & Extra)
+  | ({ readonly op: 'increment'; readonly key: Key } & TxIncrementOptions & Extra)
   | ({ readonly op: 'touch'; readonly key: Key; readonly ttl: number | string } & Extra)
   | ({
       readonly op: 'put';

@@ -71,7 +71,8 @@ describe('txn', () => {
   it('keeps a lease, as put does', async () => {
     const lease = await store.lease({ ttl: '1h' });
     await store.set('leased', 'old', { lease });
-    await flotilla(['put', 'leased', 'newer', '--keep-lease']);
+    await flotilla(['put', 'leased', '1', '--keep-lease']);
+    expect((await flotilla(['increment', 'leased', '--keep-lease'])).stdout).toBe('2\n');
     await flotilla(['txn', '{"then":[{"op":"put","key":"leased","value":"newest","keepLease":true}]}']);
     expect((await store.get('leased'))?.text()).toBe('newest');
     await lease.revoke();

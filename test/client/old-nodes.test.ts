@@ -12,6 +12,7 @@ it.each<[string, (store: Store) => Promise<unknown>]>([
   ['Unknown query parameter "keep_lease".', (store) => store.set('k', 'v', { keepLease: true })],
   ['Unknown field: ops[0].keepLease.', (store) => store.batch([put])],
   ['Unknown field: then[0].keepLease.', (store) => store.txn({ then: [put] })],
+  ['Unknown field: then[0].keepLease.', (store) => store.increment('k', { keepLease: true })],
 ])('%s points to the upgrade', async (detail, call) => {
   const refused = refusal('invalid_request');
   const body = JSON.stringify({ ...(JSON.parse(refused.body!) as object), detail });

@@ -403,6 +403,34 @@ it('warns once about a call on the store in its own transaction, and never about
   }
 });
 
+it('every kind of increment can keep the lease of its key, and by default detaches it', async () => {
+  const increments: Record<string, (key: string, options: object) => Promise<unknown>> = {
+    alone: (key, options) => space.increment(key, 1, options),
+    batch: (key, options) => space.batch([{ op: 'increment', key, ...options }]),
+    shared: (key, options) => Promise.all([0, 0, 0, 1].map((by) => space.increment(key, by, options))),
+    transaction: (key, options) =>
+      space.transaction(async (tx) => {
+        await tx.getMany(['a', 'b', 'c', 'd']);
+        tx.increment(key, options);
+        const leased = [];
+        for await (const { metadata } of tx.scan(key, { metadata: true })) leased.push(metadata?.leased);
+        expect(leased).toEqual([key.startsWith('kept')]);
+      }),
+    txn: (key, options) => space.txn({ then: [{ op: 'increment', key, ...options }] }),
+  };
+  const { space } = await spaceWith([]);
+  const lease = await space.lease({ ttl: '1h' });
+  for (const [name, increment] of Object.entries(increments)) {
+    for (const key of [`kept/${name}`, `plain/${name}`]) {
+      await space.set(key, '1', { lease });
+      await increment(key, key.startsWith('kept') ? { keepLease: true } : {});
+      expect((await space.get(key))?.text()).toBe('2');
+    }
+  }
+  await lease.revoke();
+  expect(await listed(space.scan())).toEqual(Object.keys(increments).map((name) => `plain/${name}`));
+});
+
 it('every kind of put can keep the lease and the TTL of its key, and by default keeps neither', async () => {
   const keep = { keepLease: true, keepTtl: true };
   const puts: Record<string, (space: Store, key: string, options: object) => Promise<unknown>> = {

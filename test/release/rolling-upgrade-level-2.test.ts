@@ -3,6 +3,7 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { supportedLevel } from '../../src/base/feature-levels.ts';
 import { connect, type Entry, type Store } from '../../src/client/connect.ts';
 import type { TestNode } from '../../src/testing/cluster.ts';
 import { ClientWorkload } from '../process/support/client-workload.ts';
@@ -81,9 +82,9 @@ test('a rolling upgrade, a rollback and finalizing disturb no write, watch, tran
   await replace(second, workingTree);
   expect(await store.cluster.upgradeStatus()).toMatchObject({ state: 'pending', activeLevel: 2 });
   const finalize = () => store.cluster.finalizeUpgrade().catch((error: unknown) => error);
-  await expect.poll(finalize, { timeout: 60_000 }).toMatchObject({ state: 'finalized', activeLevel: 3 });
+  await expect.poll(finalize, { timeout: 60_000 }).toMatchObject({ state: 'finalized', activeLevel: supportedLevel });
   await expect(replace(second, release)).rejects.toThrow();
-  expect(second.stderr()).toContain('is at feature level 3, but this version supports up to 2');
+  expect(second.stderr()).toContain(`is at feature level ${supportedLevel}, but this version supports up to 2`);
   await replace(second, workingTree);
 
   for (const worker of [...writers, ...users]) worker.stopped = true;

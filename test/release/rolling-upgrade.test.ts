@@ -3,6 +3,7 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { supportedLevel } from '../../src/base/feature-levels.ts';
 import { connect } from '../../src/client/connect.ts';
 import { startCluster, type TestCluster, type TestNode } from '../../src/testing/cluster.ts';
 import { freePorts } from '../../src/testing/ports.ts';
@@ -51,7 +52,7 @@ test('a rolling upgrade, a rollback and finalizing fail no write, lose none and 
   await keepWriting();
   await replace(first, workingTree);
   await replace(second, workingTree);
-  const tooOld = `${third.nodeId} supports feature level 1, but level 3 is required: upgrade that node`;
+  const tooOld = `${third.nodeId} supports feature level 1, but level ${supportedLevel} is required: upgrade that node`;
   await expect.poll(() => statusAt(first)).toMatchObject({ state: 'pending', activeLevel: 1, blockers: [tooOld] });
   expect((await finalize(cluster)).json()).toMatchObject({ code: 'change_refused' });
   const statsAt = async (node: TestNode) => (await cluster.request('GET', '/v1/cluster/stats', { node })).json();
@@ -67,11 +68,13 @@ test('a rolling upgrade, a rollback and finalizing fail no write, lose none and 
   await expect.poll(async () => (await finalize(cluster)).status, { timeout: 60_000 }).toBe(200);
   for (const [index, node] of cluster.nodes.entries()) {
     expect(await increment(node)).toMatchObject({ results: [{ value: String(index + 1) }] });
-    expect(await statusAt(node)).toMatchObject({ state: 'finalized', activeLevel: 3 });
-    expect((await cluster.request('GET', '/metrics', { node })).text()).toMatch(/^flotilla_feature_level_active 3$/m);
+    expect(await statusAt(node)).toMatchObject({ state: 'finalized', activeLevel: supportedLevel });
+    expect((await cluster.request('GET', '/metrics', { node })).text()).toContain(
+      `\nflotilla_feature_level_active ${supportedLevel}\n`,
+    );
   }
   await expect(replace(second, release)).rejects.toThrow();
-  expect(second.stderr()).toContain('is at feature level 3, and this program knows 1');
+  expect(second.stderr()).toContain(`is at feature level ${supportedLevel}, and this program knows 1`);
   await replace(second, workingTree);
 
   for (const writer of writers) writer.stopped = true;
@@ -152,7 +155,11 @@ test.each([
   const status = async () => (await fetch(`${nodes[1]!.http}/v1/cluster/upgrade`)).json();
   await expect.poll(status).toMatchObject({
     state: 'pending',
-    nodes: members.map(({ nodeId }) => ({ supportedLevel: nodeId === old ? 1 : 3, promisedLevel: 1, activeLevel: 1 })),
+    nodes: members.map(({ nodeId }) => ({
+      supportedLevel: nodeId === old ? 1 : supportedLevel,
+      promisedLevel: 1,
+      activeLevel: 1,
+    })),
   });
 
   // A mirror needs one current node, which can list the partitions that the released node leads.

@@ -136,7 +136,7 @@ export const manyKeysRoutes: readonly RouteDescription[] = [
           'One malformed operation refuses the whole batch. `increment` adds `by` (default 1) to a 64-bit decimal ' +
           'counter and returns it as `value`; its `ttl` applies only on creation. `touch` sets a new TTL and keeps the ETag. ' +
           'A `put` with `keepTtl` leaves the expiry time of an existing key unchanged, and one with `lease` is deleted ' +
-          'when that lease ends. With `keepLease`, an existing key stays attached to its lease.',
+          'when that lease ends. A `put` or `increment` with `keepLease` leaves an existing key attached to its lease.',
         parameters: ['route', 'routeHeader', 'timeoutMs', 'failOnStall', 'idempotencyKey', 'requestId'],
         body: { type: 'json', schema: 'batch' },
         responses: [

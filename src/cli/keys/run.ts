@@ -20,6 +20,7 @@ export interface PutFlags extends ClientFlags {
 export interface IncrementFlags extends ClientFlags {
   readonly by?: bigint;
   readonly ttl?: string;
+  readonly keepLease?: boolean;
 }
 
 export interface CountFlags extends ClientFlags {
@@ -69,7 +70,10 @@ export async function runGet(key: string, flags: ClientFlags & { readonly stale?
 
 export async function runIncrement(key: string, flags: IncrementFlags): Promise<void> {
   await withStore(flags, async (store) => {
-    const result = await store.increment(key, definedOnly({ by: flags.by, ttl: flags.ttl }));
+    const result = await store.increment(
+      key,
+      definedOnly({ by: flags.by, ttl: flags.ttl, keepLease: flags.keepLease }),
+    );
     return print(flags.json === true ? line({ key, ...result }) : `${result.value}\n`);
   });
 }

@@ -82,8 +82,7 @@ const lease = hinted(
   ),
   hints.lease,
 );
-const onlyPut = 'only a put can attach a key to a lease';
-const noLease = { lease: unsupported(lease, onlyPut), keepLease: unsupported(flag(), onlyPut) };
+const noLease = unsupported(lease, 'only a put can attach a key to a lease');
 const etag = (...aliases: string[]) =>
   rule('an ETag, or null for an absent key', (value) => value === null || typeof value === 'string', ...aliases);
 const ifMatch = hinted(etag('etag', 'cas', 'revision', 'version', 'prevIndex'), hints.ifMatch);
@@ -116,6 +115,7 @@ const stored = {
   keepLease: flag('preserveLease', 'ignoreLease'),
   contentType: text('mimeType'),
 };
+const counted = { by, ttl, lease: noLease, keepLease: stored.keepLease };
 const read = {
   ...call,
   consistency: hinted(oneOf(['linearizable', 'stale']), hints.consistency),
@@ -196,9 +196,7 @@ export const optionCheckers = {
   }),
   txSet: optionsOf<Options.TxSetOptions>('tx.set', { ...stored, ...noConditions('read the key with tx.get') }),
   txIncrement: optionsOf<Options.TxIncrementOptions>('tx.increment', {
-    by,
-    ttl,
-    ...noLease,
+    ...counted,
     ...noConditions('read the key with tx.get'),
   }),
   set: optionsOf<Options.SetOptions>('set', { ...stored, ...conditions, ...write }),
@@ -209,7 +207,7 @@ export const optionCheckers = {
     // Any other value comes from an options object that is shared with a scan.
     prefix: { ...unsupported(text('recursive', 'recurse'), 'call deletePrefix'), accepts: (value) => value !== true },
   }),
-  increment: optionsOf<Options.IncrementOptions>('increment', { by, ttl, ...noLease, ...conditions, ...write }),
+  increment: optionsOf<Options.IncrementOptions>('increment', { ...counted, ...conditions, ...write }),
   touch: optionsOf<Options.WriteOptions>('touch', { ...conditions, ...write }),
   update: optionsOf<Options.UpdateOptions>('update', {
     ...stored,
@@ -366,8 +364,8 @@ function operationsOf(method: string, conditionRules: Rules<Options.Conditions>)
     get: { op, key },
     put: { op, key, value: required(bytes()), ...stored, ...conditionRules },
     delete: { op, key, ...conditionRules },
-    increment: { op, key, by, ttl, ...noLease, ...conditionRules },
-    touch: { op, key, ttl: required(ttl), lease: noLease.lease, ...conditionRules },
+    increment: { op, key, ...counted, ...conditionRules },
+    touch: { op, key, ttl: required(ttl), lease: noLease, ...conditionRules },
   };
   return new Map(
     Object.entries(tables).map(([name, rules]) => [name, new OptionChecker(`a ${method} operation "${name}"`, rules)]),

@@ -121,7 +121,7 @@ export function operationInJson(operation: KeyOperation): object {
     value: typeof value === 'string' ? value : undefined,
     valueBase64: typeof value === 'string' ? undefined : value?.toString('base64'),
     // Older nodes reject these two fields, even if they are false.
-    keepLease: put?.keepLease === true ? true : undefined,
+    keepLease: (op === 'put' || op === 'increment') && operation.keepLease === true ? true : undefined,
     keepTtl: put?.keepTtl === true ? true : undefined,
     lease: put?.lease,
     contentType: put?.contentType,

@@ -31,6 +31,7 @@ interface Increment extends Write {
   readonly op: 'increment';
   readonly by?: number | bigint | undefined;
   readonly ttl?: Ttl | undefined;
+  readonly keepLease?: boolean | undefined;
 }
 
 interface Touch extends Write {
@@ -94,8 +95,8 @@ export function deleteOf(key: Key, options: Conditions): Delete {
 }
 
 export function incrementOf(key: Key, options: IncrementOptions): Increment {
-  const { by = 1, ttl } = options;
-  return { op: 'increment', key, by, ttl, ifMatch: match(options), ifNoneMatch: noneMatch(options) };
+  const { by = 1, ttl, keepLease } = options;
+  return { op: 'increment', key, by, ttl, keepLease, ifMatch: match(options), ifNoneMatch: noneMatch(options) };
 }
 
 export function touchOf(key: Key, ttl: Ttl, options: Conditions): Touch {

@@ -117,7 +117,7 @@ export class RangeReads {
     if (write.op === 'delete') return undefined;
     const base = stored && { ...stored.metadata, ...stored };
     const { revision, etag, expiresAt, contentType, stalenessMs: _, ...content } = uncommitted(write, base);
-    const leased = write.op === 'put' && (write.keepLease === true ? base?.leased === true : write.lease !== undefined);
+    const leased = write.keepLease === true ? base?.leased === true : write.op === 'put' && write.lease !== undefined;
     return {
       ...keyNamed(name),
       ...{ revision, etag, expiresAt },

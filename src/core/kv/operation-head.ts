@@ -4,7 +4,7 @@
  * ```
  * u8  code
  * u8  flags: bit 0 = a TTL follows, bit 1 = If-Match follows, bit 2 = If-None-Match follows,
- *            bits 3 to 5: see `commands/put.ts`
+ *            bits 3 to 5: see `commands/put.ts` and `commands/increment.ts`
  * u16 key length | key
  * u64 TTL in ms                                                         if bit 0
  * u8  count, 0 for "any" | count x (u32 incarnation, u64 revision)      if bit 1

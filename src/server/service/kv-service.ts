@@ -316,6 +316,7 @@ function dependsOnState(operation: Operation): boolean {
 
 /** Of the features that an operation uses, one with the highest level. */
 function featureOf(operation: Operation): string {
+  if (operation.type === 'increment' && operation.keepLease === true) return 'incrementKeepLease';
   if (operation.type !== 'put') return operation.type;
   if (operation.keepLease === true) return 'keepLease';
   return namesLease(operation) ? 'leases' : operation.keepTtl === true ? 'keepTtl' : operation.type;

@@ -1,6 +1,6 @@
 /** Feature levels on whole simulated nodes. A node that supports only level 1 stands in for the older build. */
 import { describe, expect, test } from 'vitest';
-import { featureRefusal, unknownLevel } from '../../../src/base/feature-levels.ts';
+import { featureRefusal, supportedLevel, unknownLevel } from '../../../src/base/feature-levels.ts';
 import type { ClusterChangeOutcome } from '../../../src/cluster/admin/change-types.ts';
 import type { UpgradeStatus } from '../../../src/cluster/features/upgrade-status.ts';
 import type { FinalizeOutcome } from '../../../src/cluster/features/upgrade.ts';
@@ -48,7 +48,7 @@ async function restartWith(nodes: Nodes, name: string, level: number): Promise<v
 /** Every node runs the new build, and the cluster is still at level 1. */
 async function upgraded(count = 3): Promise<Nodes> {
   const nodes = await Nodes.start({ nodes: count, replicationFactor: 3, supportedLevels: { n1: 1 } });
-  await restartWith(nodes, 'n1', 3);
+  await restartWith(nodes, 'n1', supportedLevel);
   return nodes;
 }
 
@@ -73,11 +73,11 @@ async function raiseWithoutOne(nodes: Nodes): Promise<{ readonly leader: string;
 }
 
 describe('a new cluster', () => {
-  test.each([1, 3])('of %i starts at level 3, without a raise', async (count) => {
+  test.each([1, 3])('of %i starts at the highest level, without a raise', async (count) => {
     const nodes = await Nodes.start({ nodes: count });
-    expect(activeLevels(nodes)).toEqual(Array(count).fill(3));
+    expect(activeLevels(nodes)).toEqual(Array(count).fill(supportedLevel));
     expect(nodes.asked.filter((call) => /level|join/.test(call))).toEqual([]);
-    expect(await status(nodes, 'n1')).toMatchObject({ state: 'finalized', activeLevel: 3, blockers: [] });
+    expect(await status(nodes, 'n1')).toMatchObject({ state: 'finalized', activeLevel: supportedLevel, blockers: [] });
   });
 
   test.each(names)('stays at level 1, with nothing promised, if %s runs an older build', async (old) => {
@@ -126,7 +126,7 @@ describe('finalize', () => {
     const nodes = await upgraded();
     expect(await status(nodes, at)).toMatchObject({ state: 'pending', activeLevel: 1, blockers: [] });
     const { outcome } = await nodes.done(beginFinalize(nodes, at).then(({ type }) => [type, activeLevels(nodes)]));
-    expect(outcome).toEqual(['finalized', [3, 3, 3]]);
+    expect(outcome).toEqual(['finalized', [supportedLevel, supportedLevel, supportedLevel]]);
     expect(await finalize(nodes, at)).toMatchObject({ type: 'finalized', status: { state: 'finalized' } });
   });
 
@@ -135,7 +135,7 @@ describe('finalize', () => {
     nodes.node('n4').kill();
     await nodes.run(2000);
     const blockers = [
-      'n2 supports feature level 1, but level 3 is required: upgrade that node',
+      `n2 supports feature level 1, but level ${supportedLevel} is required: upgrade that node`,
       'n4 is unreachable: start it or remove it from the cluster',
     ];
     const detail = `The upgrade cannot be finalized. ${blockers.join('. ')}.`;
@@ -156,8 +156,8 @@ describe('finalize', () => {
     await restartWith(nodes, absent, 1);
     await nodes.run(10_000);
     expect(activeLevels(nodes)).toEqual([1, 1, 1]);
-    await restartWith(nodes, absent, 3);
-    await nodes.until(() => activeLevels(nodes).every((level) => level === 3));
+    await restartWith(nodes, absent, supportedLevel);
+    await nodes.until(() => activeLevels(nodes).every((level) => level === supportedLevel));
   });
 
   test('is completed by the next controller', async () => {
@@ -169,14 +169,14 @@ describe('finalize', () => {
     expect(controller(nodes)).not.toBe(leader);
     expect(nodes.node(absent).activeLevel()).toBe(1);
     nodes.node(leader).start();
-    await nodes.until(() => activeLevels(nodes).every((level) => level === 3));
+    await nodes.until(() => activeLevels(nodes).every((level) => level === supportedLevel));
   });
 
   test('that completes in the background reaches nodes outside the metadata group', async () => {
     const nodes = await upgraded(5);
     const { absent } = await raiseWithoutOne(nodes);
     nodes.node(absent).start();
-    await nodes.until(() => activeLevels(nodes).every((level) => level === 3), 20_000);
+    await nodes.until(() => activeLevels(nodes).every((level) => level === supportedLevel), 20_000);
   });
 });
 
@@ -187,7 +187,7 @@ describe('the active level', () => {
     for (const node of nodes.all) node.kill();
     nodes.node('n2').start();
     await nodes.until(() => nodes.node('n2').activeLevel() !== undefined);
-    expect(nodes.node('n2').activeLevel()).toBe(3);
+    expect(nodes.node('n2').activeLevel()).toBe(supportedLevel);
   });
 
   test('reaches a node that missed it from any member, with no leader and no newer map', async () => {
@@ -196,14 +196,14 @@ describe('the active level', () => {
     const [late, informed] = outside as [(typeof outside)[number], (typeof outside)[number]];
     const leader = controller(nodes);
     const outcome = beginFinalize(nodes, leader);
-    await nodes.untilEvent(() => nodes.node(leader).activeLevel() === 3, 1000);
+    await nodes.untilEvent(() => nodes.node(leader).activeLevel() === supportedLevel, 1000);
     expect(late.activeLevel()).toBe(1);
     late.kill();
     expect((await nodes.done(outcome)).outcome.type).toBe('finalized');
     for (const node of nodes.all) if (node !== informed) node.kill();
     late.start();
     // Sooner than the first poll.
-    await nodes.until(() => late.activeLevel() === 3, nodes.world.config.placement.mapPollMs / 2);
+    await nodes.until(() => late.activeLevel() === supportedLevel, nodes.world.config.placement.mapPollMs / 2);
   });
 
   test('keeps out an older build that finds no promise in its directory', async () => {
@@ -232,7 +232,7 @@ describe('a joining node', () => {
   });
 
   test('has the active level from its first moment as a member', async () => {
-    expect(await joined(await Nodes.start())).toEqual([3, 3]);
+    expect(await joined(await Nodes.start())).toEqual([supportedLevel, supportedLevel]);
   });
 
   test('with an older build is refused with the reason', async () => {
@@ -240,7 +240,7 @@ describe('a joining node', () => {
     const old = nodes.addMachine('n4');
     old.supportedLevel = 1;
     old.start();
-    const detail = 'n4 supports feature level 1, but level 3 is required: upgrade that node';
+    const detail = `n4 supports feature level 1, but level ${supportedLevel} is required: upgrade that node`;
     expect(await add(nodes, 'n4')).toEqual({ type: 'refused', detail });
   });
 
@@ -251,6 +251,6 @@ describe('a joining node', () => {
     await nodes.run(2000);
     expect((await add(nodes, 'n3')).type).toBe('accepted');
     await nodes.untilEvent(() => nodes.node('n3').activeLevel() !== undefined, 30_000);
-    expect(nodes.node('n3').activeLevel()).toBe(3);
+    expect(nodes.node('n3').activeLevel()).toBe(supportedLevel);
   });
 });

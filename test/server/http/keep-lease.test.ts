@@ -28,3 +28,21 @@ test('it needs feature level 3', async () => {
   }
   expect(await batch([put('k', 'x', { keepLease: false })])).toMatchObject([{ status: 201 }]);
 });
+
+test('on an increment it needs feature level 4', async () => {
+  const { batch, post, node } = await startServer();
+  node.activeLevel = () => 3;
+  const keeping = { op: 'increment', key: 'k', keepLease: true };
+  for (const answer of [
+    await post('/v1/batch', { ops: [keeping] }),
+    await post('/v1/txn', { then: [keeping] }),
+    await post('/v1/txn', { then: [put('k')], else: [keeping] }),
+  ]) {
+    expect(expectProblem(answer, 'feature_not_enabled').detail).toMatch(/"incrementKeepLease" needs feature level 4/);
+  }
+  const shared = await post('/v1/batches', { batches: [{ ops: [keeping] }, { txn: { then: [keeping] } }] });
+  expect(String(shared.body).match(/"code":"feature_not_enabled"/g)).toHaveLength(2);
+  expect(await batch([{ ...keeping, keepLease: false }])).toMatchObject([{ value: '1' }]);
+  node.activeLevel = () => 4;
+  expect(await batch([keeping])).toMatchObject([{ value: '2' }]);
+});

@@ -54,7 +54,7 @@ test('the status lists the features and names an absent member', async () => {
       'locks',
     ]
       .map((name) => ({ name, level: 2, enabled: false }))
-      .concat(later.map(([name]) => ({ name, level: 3, enabled: false }))),
+      .concat(later.map(([name, level]) => ({ name, level, enabled: false }))),
     nodes: [
       { nodeId: 'n1', reachable: true, supportedLevel: 2, promisedLevel: 1, activeLevel: 1 },
       { nodeId: 'n2', reachable: false, supportedLevel: null, promisedLevel: null, activeLevel: null },

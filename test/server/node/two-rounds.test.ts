@@ -1,5 +1,6 @@
 /** Transactions in two commit rounds on whole nodes, in virtual time. n1 leads the home, and n2 and n3 the others. */
 import { describe, expect, test } from 'vitest';
+import { supportedLevel } from '../../../src/base/feature-levels.ts';
 import { sessionId, sessionKey } from '../../../src/api/session-keys.ts';
 import type { KvOutcome } from '../../../src/cluster/routing/requests.ts';
 import { formatTransactionId } from '../../../src/core/kv/intents.ts';
@@ -274,7 +275,7 @@ describe('beside transactions in three rounds', () => {
   test('level 2 has only three, and one that is in flight at the upgrade ends normally', async () => {
     const { nodes, client, keys, pair } = await start({ supportedLevels: { n3: 2 } });
     const resume = await heldAt('decide 1', nodes, client, { then: increments(pair) }, 'once');
-    nodes.node('n3').supportedLevel = 3;
+    nodes.node('n3').supportedLevel = supportedLevel;
     await nodes.restart('n3');
     const admin = client.node.admin()!;
     expect(await client.done(admin.finalizeUpgrade(admin.nowMs() + 3000))).toMatchObject({ type: 'finalized' });

@@ -4,6 +4,7 @@ import path from 'node:path';
 import { spawnSync } from 'node:child_process';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { crc32 } from 'node:zlib';
+import { supportedLevel } from '../../../src/base/feature-levels.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
 import { openIdentity, type OpenIdentity } from '../../../src/storage/directory/identity.ts';
 import { readChecked } from '../../../src/storage/directory/checked-file.ts';
@@ -128,7 +129,7 @@ describe('identity', () => {
         () => rewrite((content) => Object.assign(content, { formatVersion: 2, featureLevel: 9 })),
         {},
         'unsupported_format',
-        /is at feature level 9, but this version supports up to 3$/,
+        new RegExp(`is at feature level 9, but this version supports up to ${supportedLevel}$`),
       ],
     ];
     for (const [prepare, options, code, message] of refusals) {

@@ -11,7 +11,12 @@ export interface IncrementOperation extends OperationHead {
   readonly type: 'increment';
   /** A signed 64-bit integer. */
   readonly by: bigint;
+  /** An existing key stays attached to its lease. Needs the feature `incrementKeepLease`. */
+  readonly keepLease?: true;
 }
+
+/** In the flags of the head, as for a put. */
+const keepLeaseFlag = 32;
 
 /** What counts as an integer is part of the format. A value written with `echo`, which ends in a newline, does. */
 const integerPattern = /^[ \t\r\n]*[+-]?[0-9]+[ \t\r\n]*$/;
@@ -22,18 +27,24 @@ const counterContentType = 'text/plain; charset=utf-8';
 export const increment: OperationSpec<IncrementOperation> = {
   code: 4,
   bytes: (operation) => headBytes(operation) + 8,
-  write: (body, at, operation) => body.writeBigInt64BE(operation.by, writeHead(body, at, operation)),
+  write(body, from, operation) {
+    const at = writeHead(body, from, operation);
+    if (operation.keepLease === true) body[from + 1] = body.readUInt8(from + 1) | keepLeaseFlag;
+    return body.writeBigInt64BE(operation.by, at);
+  },
   read(reader) {
-    const head = readHead(reader);
+    const flags = reader.u8();
+    const head = readHead(reader, flags & ~keepLeaseFlag);
     const by = reader.bytes(8).readBigInt64BE();
     reader.end('an increment');
-    return { type: 'increment', ...head, by };
+    const operation = { type: 'increment', ...head, by } as const;
+    return flags & keepLeaseFlag ? { ...operation, keepLease: true } : operation;
   },
   keys: ownKey,
   grows: () => true,
   // The new value is not in the entry, so it goes into a change record.
   implies: onOwnKey('none'),
-  apply(entry, { key, by, ttlMs, conditions }) {
+  apply(entry, { key, by, ttlMs, conditions, keepLease }) {
     const header = entry.header(key);
     if (!conditionsHold(conditions, header)) return conditionFailed(header);
     if (entry.valueBytes(key) > integerBytesMax) return { type: 'rejected', reason: 'not_an_integer' };
@@ -49,7 +60,8 @@ export const increment: OperationSpec<IncrementOperation> = {
       incarnation: entry.incarnation,
       expiresAt: current?.expiresAt ?? entry.expiryAfter(ttlMs),
     };
-    entry.put(key, record);
+    // A kept lease may have ended, which is safe for the same reason as in a put.
+    entry.put(key, record, keepLease === true ? entry.leaseOf(key) : undefined);
     return { type: 'value', record };
   },
 };

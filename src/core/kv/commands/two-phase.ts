@@ -153,7 +153,7 @@ function runBranch(shares: Shares, entry: EntryEffects, intent: Intent, branch: 
   const orphans = new Map<string, Uint8Array>();
   const operations = shares.read(new ByteReader(intent.share, 1))[branch].flatMap((operation): Operation[] => {
     if (operation.type === 'get') return [];
-    const keepsLease = operation.type === 'touch' || (operation.type === 'put' && operation.keepLease === true);
+    const keepsLease = operation.type === 'touch' || (operation.type !== 'delete' && operation.keepLease === true);
     if (!keepsLease) orphans.delete(lockName(operation.key));
     if (operation.type !== 'put' || operation.lease === undefined) return [operation];
     const { lease, ...unleased } = operation;

@@ -38,7 +38,8 @@ export function parseOperation(fields: JsonOperation, limits: Limits): ParsedOpe
   if (fields.op === 'increment') {
     const by = parseAmount(fields.by);
     if (typeof by !== 'bigint') return by;
-    return { type: 'operation', operation: { type: 'increment', key, by, ttlMs, conditions } };
+    const operation = { type: 'increment', key, by, ttlMs, conditions } as const;
+    return { type: 'operation', operation: fields.keepLease === true ? { ...operation, keepLease: true } : operation };
   }
   const value = parseJsonValue(fields);
   if (!Buffer.isBuffer(value)) return value;

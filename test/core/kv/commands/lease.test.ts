@@ -131,15 +131,44 @@ test('a put with keepLease stays attached only if the current version is, even t
   expect(partition.attachments.size).toBe(0);
 });
 
-test('a prepared put with keepLease does not save a key whose lease has ended since', () => {
+test.each([put('k', '2', { keepLease: true }), increment('k', 1n, { keepLease: true })])(
+  'a prepared $type with keepLease does not save a key whose lease has ended since',
+  (keeping) => {
+    const partition = withLease();
+    const id = { home: 2, revision: 7 };
+    const share = transaction(put('k', '1', { lease }), keeping, put('other', '3'));
+    const limits = { timeoutMs: 1000, readBytesMax: 1, waits: false, failsEarly: false, request: undefined };
+    partition.apply({ type: 'two_phase', step: 'prepare', id, share, ...limits });
+    revoke(partition);
+    partition.apply({ type: 'two_phase', step: 'finish', id, revision: 2, branch: 'then' });
+    expect([...partition.records.keys()]).toEqual(['other']);
+  },
+);
+
+test('an increment stays attached only with keepLease', () => {
   const partition = withLease();
-  const id = { home: 2, revision: 7 };
-  const share = transaction(put('k', '1', { lease }), put('k', '2', { keepLease: true }), put('other', '3'));
-  const limits = { timeoutMs: 1000, readBytesMax: 0, waits: false, failsEarly: false, request: undefined };
-  partition.apply({ type: 'two_phase', step: 'prepare', id, share, ...limits });
-  revoke(partition);
-  partition.apply({ type: 'two_phase', step: 'finish', id, revision: 2, branch: 'then' });
-  expect([...partition.records.keys()]).toEqual(['other']);
+  const keeping = (key: string) => increment(key, 1n, { keepLease: true });
+  const keys = ['kept', 'late', 'detached', 'same entry', 'new'];
+  for (const key of keys.slice(0, 3)) partition.apply(put(key, '1', { lease }));
+  partition.apply(transaction(increment('detached')));
+  for (const key of ['kept', 'kept', 'detached', 'new']) partition.apply(transaction(keeping(key)));
+  partition.apply(transaction(put('same entry', '1', { lease }), keeping('same entry')));
+  run(partition, { step: 'end', ids: [lease], owner: undefined });
+  expect(partition.apply(transaction(keeping('late'))).result).toMatchObject({ results: [{ type: 'value' }] });
+
+  revoke(partition, ...keys);
+  expect([...partition.records.keys()].toSorted()).toEqual(['detached', 'new']);
+  expect(partition.attachments.size).toBe(0);
+});
+
+test('keepLease is bit 5 of an increment too, which is otherwise encoded as released', () => {
+  for (const [operation, flags] of [
+    [increment('k'), '00'],
+    [increment('k', 1n, { keepLease: true }), '20'],
+  ] as const) {
+    expect(hex(encodeCommand(transaction(operation)))).toContain(`04${flags}00016b0000000000000001`);
+    expect(decodeCommand(encodeCommand(transaction(operation))).command).toEqual(transaction(operation));
+  }
 });
 
 test('keepLease is bit 5 of the flags', () => {

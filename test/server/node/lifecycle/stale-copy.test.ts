@@ -1,5 +1,6 @@
 /** A restarting node first asks its peers whether they have seen a later start than its disk knows. */
 import { describe, expect, test } from 'vitest';
+import { supportedLevel } from '../../../../src/base/feature-levels.ts';
 import { hostAndPort } from '../../../../src/base/addresses.ts';
 import { encodeBootstrapList } from '../../../../src/cluster/bootstrap/bootstrap-list.ts';
 import { encodeMapChange } from '../../../../src/cluster/map/records.ts';
@@ -85,7 +86,7 @@ describe('a current directory', () => {
     ]);
     expect(world.found).toBeUndefined();
     expect(world.events).toEqual(['dials n2:7102 n3:7103', 'member.seen of n2', 'member.seen of n3', 'closed']);
-    expect(world.binding.self).toEqual({ nodeId: 'n1', ...own, clusterId: undefined, featureLevel: 3 });
+    expect(world.binding.self).toEqual({ nodeId: 'n1', ...own, clusterId: undefined, featureLevel: supportedLevel });
     expect(world.clock.pendingTimers()).toBe(0);
   });
 
