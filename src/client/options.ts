@@ -206,7 +206,9 @@ export type TransactionFunction<Result> = (tx: Tx) => Result | PromiseLike<Resul
 type OperationWith<Extra> =
   | { readonly op: 'get'; readonly key: Key }
   | ({ readonly op: 'delete'; readonly key: Key } & Extra)
-  | ({ readonly op: 'increment'; readonly key: Key } & TxIncrementOptions & Extra)
+  | ({ readonly op: 'increment'; readonly key: Key } & Pick<IncrementOptions, 'by' | 'ttl'> &
+      Pick<IncrementOptions, 'keepLease'> &
+      Extra)
   | ({ readonly op: 'touch'; readonly key: Key; readonly ttl: number | string } & Extra)
   | ({
       readonly op: 'put';
