@@ -7,6 +7,8 @@
  */
 import { appended, emptyList } from '../../base/lists.ts';
 import { changesOf, type Change } from '../../core/kv/changes.ts';
+import { revisionOf } from '../../core/kv/revision.ts';
+import { touchedKeys } from '../../core/kv/touches.ts';
 import { EntryKind } from '../../core/raft/types.ts';
 import type { Entry, LogIndex } from '../../core/raft/types.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
@@ -32,6 +34,16 @@ export type ChangesOutcome =
   /** The position precedes the log, or belongs to another generation. */
   | { readonly type: 'too_old'; readonly detail: string };
 
+/** Successive entries, from the one after the requested position on. */
+export interface KeySlice {
+  /** The keys that each entry changed. Undefined for one that finishes a transaction whose prepare is compacted. */
+  readonly entries: readonly (readonly Uint8Array[] | undefined)[];
+  /** How much of the log was decoded. */
+  readonly bytes: number;
+}
+
+type EntryVisitor = (entry: Entry, changes: readonly Change[], keptBytes: number) => void;
+
 export interface ChangeLogOptions {
   readonly partition: PartitionId;
   /** Reads at least one entry, and about `bytesMax`, including those that are still only in memory. */
@@ -51,17 +63,31 @@ export class ChangeLog {
 
   /** Returns about `bytesMax` of the changes that follow `after`. Throws a StorageCorruption. */
   read(after: ChangePoint, bytesMax: number): ChangesOutcome {
-    return this.#read(after, bytesMax, { bytes: 0 });
+    return this.#read(after, bytesMax, undefined);
   }
 
-  /** Like `read`, and reports how much of the log it decoded. */
-  readSlice(after: ChangePoint, bytesMax: number): { readonly outcome: ChangesOutcome; readonly bytes: number } {
-    const decoded = { bytes: 0 };
-    const outcome = this.#read(after, bytesMax, decoded);
-    return { outcome, bytes: decoded.bytes };
+  /** Like `read`, but returns only the keys, and includes those whose TTL may have changed. Undefined if too old. */
+  readKeys(after: ChangePoint, bytesMax: number): KeySlice | undefined {
+    const entries: (readonly Uint8Array[] | undefined)[] = [];
+    let bytes = 0;
+    const outcome = this.#read(after, bytesMax, ({ kind, body }, changes, keptBytes) => {
+      const touched = kind === EntryKind.command ? touchedKeys(body, (revision) => this.#bodyOf(revision)) : [];
+      entries.push(touched && [...changes.map(({ key }) => key), ...touched]);
+      bytes += body.length + keptBytes;
+    });
+    return outcome.type === 'changes' ? { entries, bytes } : undefined;
   }
 
-  #read(after: ChangePoint, bytesMax: number, decoded: { bytes: number }): ChangesOutcome {
+  /** The applied command with this revision. Undefined if it is compacted or of another generation. */
+  #bodyOf(revision: number): Uint8Array | undefined {
+    const { firstIndex, now, entries } = this.#options;
+    const { incarnation, index: applied } = now();
+    const index = (revision - revisionOf(incarnation, 0)) as LogIndex;
+    const [entry] = index >= firstIndex() && index <= applied ? entries(index, index, 1) : [];
+    return entry?.kind === EntryKind.command ? entry.body : undefined;
+  }
+
+  #read(after: ChangePoint, bytesMax: number, visit: EntryVisitor | undefined): ChangesOutcome {
     const { partition, firstIndex, now, entries, storage } = this.#options;
     const { incarnation, index: applied } = now();
     if (after.incarnation !== incarnation) {
@@ -85,7 +111,7 @@ export class ChangeLog {
       const changes = entry.kind === EntryKind.command ? changesOf(entry, kept) : [];
       if (changes.length > 0) changed.push({ index: entry.index, changes });
       through = entry.index;
-      decoded.bytes += entry.body.length + (kept?.length ?? 0);
+      visit?.(entry, changes, kept?.length ?? 0);
     }
     return { type: 'changes', entries: changed, through: { incarnation, index: through } };
   }

@@ -105,7 +105,7 @@ function isPlainBatch({ items }: BatchCommand, events: readonly StateEvent[]): b
 }
 
 /** The operations whose values a change record can refer to. */
-function operationsOf(command: Command): readonly Operation[] {
+export function operationsOf(command: Command): readonly Operation[] {
   if (command.type === 'batch') return command.items.map(({ operation }) => operation);
   if (command.type === 'transaction') return [...command.then, ...command.otherwise];
   if (command.type === 'two_phase' && command.step === 'commit') return operationsOf(command.share);

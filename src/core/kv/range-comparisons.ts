@@ -24,7 +24,7 @@ export interface UnchangedQuery {
 /**
  * The result of an `unchanged` read. Only the first lets the comparison hold.
  *
- * - `changed`: a key was added, changed or deleted, or has expired.
+ * - `changed`: a key was added, changed, touched or deleted, or has expired.
  * - `locked`: another transaction may be about to write a key.
  * - `contended`: the same, but `own` takes precedence over all such transactions, and may check again.
  * - `too_old`: the log does not reach back to the position, or too much of it follows.

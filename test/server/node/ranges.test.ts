@@ -172,11 +172,54 @@ describe('a mark', () => {
     expect([await commit(client, [a.mark]), await commit(client, [b.mark])]).toEqual([false, true]);
   });
 
-  test('fails when a key expires, also before the sweep, and holds across a touch', async () => {
+  test('fails after a touch that ends a key while a transaction holds it', async () => {
+    const { nodes, client, other, keys } = await start();
+    await fill(client, keys);
+    const { mark } = await scan(client, keys[1]);
+    expect(await commit(client, [], { then: [touch(keys[1], 1)] })).toBe(true);
+    // Without ticks nothing is swept.
+    for (const node of nodes.all) {
+      for (const { id } of nodes.world.map.partitions) Object.assign(node.replica(id)!, { tick: () => undefined });
+    }
+    await nodes.run(5);
+    const absent = {
+      key: Buffer.from(keys[1]),
+      exists: false,
+      revision: undefined,
+      version: undefined,
+      value: undefined,
+    };
+    const resume = holdAll(client, 'finish');
+    expect(await commit(client, [], { compare: [absent], then: [put(keys[0], 'gone')] })).toBe(true);
+    expect(await commit(other, [mark], { then: [put(keys[2], 'present')] })).toBe(false);
+    await resume();
+  });
+
+  test.each(['two', 'three'])('fails after a touch in any share of a transaction of %s rounds', async (rounds) => {
+    const { nodes, client, other, keys } = await start();
+    client.takesThreeRounds = rounds === 'three';
+    await fill(client, keys);
+    const marks: string[] = [];
+    for (const key of keys) marks.push((await scan(client, key)).mark);
+    await commit(client, [], { then: [touch(keys[0], 90_000), touch(keys[1], 90_000), get(keys[2])] });
+    expect(client.steps).toContain(rounds === 'two' ? 'commit 1' : 'decide 1');
+    await nodes.until(() => unresolved(nodes) === 0);
+    const holds: unknown[] = [];
+    for (const mark of marks) holds.push(await commit(other, [mark]));
+    expect(holds).toEqual([false, false, true]);
+  });
+
+  test('holds for a transaction that touches the keys that it has scanned', async () => {
+    const { client, keys } = await start();
+    await fill(client, keys);
+    const { mark } = await scan(client, 'k');
+    expect(await commit(client, [mark], { then: keys.map((key) => touch(key, 90_000)) })).toBe(true);
+  });
+
+  test('fails when a key expires, also before the sweep', async () => {
     const { nodes, client } = await start();
     await commit(client, [], { then: [put('k1', 'v', { ttlMs: 1000 }), put('k2', 'v', { ttlMs: 60_000 })] });
     const { mark } = await scan(client, 'k');
-    await commit(client, [], { then: [touch('k2', 90_000)] });
     expect(await commit(client, [mark])).toBe(true);
     // Without ticks nothing is swept.
     for (const node of nodes.all) {

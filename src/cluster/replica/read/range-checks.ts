@@ -1,8 +1,8 @@
 /**
  * Answers the `unchanged` read once leadership is confirmed. `server/service/transactions/ranges.ts` has the protocol.
  *
- * Safety: it compares log positions. Revisions would miss a prepared write, which has the revision of its prepare, and
- * counts or digests would miss an insert that was deleted again. Unknown history never counts as unchanged.
+ * Safety: it compares log positions. Revisions would miss a touch, and a prepared write, which has the revision of its
+ * prepare. Counts or digests would miss an insert that was deleted again. Unknown history never counts as unchanged.
  */
 import { sleep, type Clock } from '../../../base/clock.ts';
 import { textHash } from '../../../base/key-hash.ts';
@@ -21,7 +21,7 @@ import { ChangedKeys, sliceBytes } from './changed-keys.ts';
 
 export interface RangeChecksOptions {
   readonly state: Pick<StateReader, 'transactions' | 'restoreRecord'>;
-  readonly changes: Pick<ChangeLog, 'readSlice'>;
+  readonly changes: Pick<ChangeLog, 'readKeys'>;
   readonly clock: Clock;
   /** Log time now, ms. */
   readonly now: () => number;
@@ -75,7 +75,8 @@ export class RangeChecks {
     if (ranges.some(({ incarnation, index }) => incarnation !== applied.incarnation || index > applied.index)) {
       return respond('too_old');
     }
-    // The log shows an expiry only once the key is swept, which can be much later.
+    // The log shows an expiry only once the key is swept, which can be much later. It does show a touch, so the
+    // scan's expiry times are still the current ones if the rest of this check passes.
     if (ranges.some(({ expiresAt }) => expiresAt !== 0 && expiresAt <= now())) return respond('changed');
     const names = ranges.map(({ from, to, index }) => ({ from: lockName(from), to: to && lockName(to), index }));
     const locks = this.#checkLocks(names, own);

@@ -27,6 +27,8 @@ describe('the log', () => {
     ['a put of the same value', [put('r/old', '1')]],
     ['a delete', [del('r/old')]],
     ['an increment', [transaction(increment('r/old'))]],
+    ['a touch in a batch', [batch(put('x', 'v'), touch('r/old', 5000))]],
+    ['a touch in a transaction', [transaction(touch('r/old', 5000))]],
     ['one write of a batch', [batch(put('x', 'v'), del('r/old'))]],
     ['an insert that was deleted again', [put('r/new', 'v'), del('r/new')]],
   ])('shows %s', async (_, commands) => {
@@ -40,7 +42,7 @@ describe('the log', () => {
     ['the keys next to the range', [put('r.', 'v'), put('r0', 'v')]],
     ['a put whose condition failed', [put('r/old', '2', { conditions: match(99) })]],
     ['a delete of an absent key', [del('r/none')]],
-    ['a touch', [transaction(touch('r/old', 5000))]],
+    ['a touch outside the range', [batch(touch('x', 5000))]],
   ])('ignores %s', async (_, commands) => {
     const leader = withKey();
     const mark = leader.mark('r/');
@@ -55,6 +57,23 @@ describe('the log', () => {
     finish();
     expect(leader.partition.records.get('r/new')?.revision).toBeLessThanOrEqual(mark.index);
     expect(await leader.check([mark])).toBe('changed');
+  });
+
+  test('shows a prepared touch once it has finished, but not one of the other branch', async () => {
+    const leader = withKey();
+    leader.apply(put('s/old', '1'));
+    const marks = [leader.mark('r/'), leader.mark('s/')];
+    leader.prepare(other, [touch('r/old', 5000)], [touch('s/old', 5000)])();
+    expect(await Promise.all(marks.map((mark) => leader.check([mark])))).toEqual(['changed', 'unchanged']);
+  });
+
+  test('ignores a prepared touch of its own transaction, or of one that was aborted', async () => {
+    const leader = withKey();
+    const mark = leader.mark('r/');
+    leader.prepare(other, [touch('r/old', 5000)]);
+    leader.apply({ type: 'two_phase', step: 'abort', id: other });
+    leader.prepare(one, [touch('r/old', 5000)]);
+    expect(await leader.check([mark], one)).toBe('unchanged');
   });
 
   test('is compared with each range from its own position on', async () => {
@@ -82,6 +101,15 @@ describe('unknown history fails:', () => {
     leader.firstIndex = leader.apply(put('x', 'v'), put('y', 'v'));
     expect(await leader.check([mark])).toBe('too_old');
     expect(await leader.check([{ ...mark, index: leader.firstIndex - 1 }])).toBe('unchanged');
+  });
+
+  test('the compacted prepare of a transaction that has finished since', async () => {
+    const leader = withKey();
+    const finish = leader.prepare(other, [touch('r/old', 5000)]);
+    const mark = leader.mark('r/');
+    leader.firstIndex = mark.index + 1;
+    finish();
+    expect(await leader.check([mark])).toBe('too_old');
   });
 
   test('another generation', async () => {
