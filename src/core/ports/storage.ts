@@ -247,9 +247,9 @@ export interface Storage {
    */
   dueKeys(partition: PartitionId, range: TimeRange): Promise<readonly DueKey[]>;
   /**
-   * Values in key order as of the call, including staged ones. Rejects if the storage fails or closes, and with a
-   * StorageCorruption if a record fails verification. If that error names a partition, the caller must report it to the
-   * node.
+   * Values in key order and their lease marks as of the call, including staged ones. Rejects if the storage fails or
+   * closes, and with a StorageCorruption if a record fails verification. If that error names a partition, the caller
+   * must report it to the node.
    */
   values(partition: PartitionId, range: ValueRange): Promise<ValuePage>;
   /** Like `dueKeys`, for idempotency records in order of the time when they were recorded. */

@@ -4,6 +4,7 @@ import { appended, emptyList } from '../../base/lists.ts';
 import { neverRestored, type RestoreRecord } from '../../core/kv/restore-record.ts';
 import type {
   DueKey,
+  KeyValue,
   MachineState,
   RecordHeader,
   IdempotencyRecord,
@@ -155,7 +156,22 @@ export class GroupState implements StateReader {
   }
 
   values(range: ValueRange): Promise<ValuePage> {
-    return this.#values.range(range);
+    return range.markLeased === true && this.leaseCount() > 0 ? this.#markedValues(range) : this.#values.range(range);
+  }
+
+  /** Safety: the attachments are captured in the step that starts the read, so values and marks show one moment. */
+  async #markedValues(range: ValueRange): Promise<ValuePage> {
+    const attachments = this.#tables.snapshot(attachmentTable);
+    try {
+      const page = await this.#values.range(range);
+      // An attachment with another revision is left over from a value that has been replaced since.
+      const values = page.values.map((one): KeyValue =>
+        attachments.get(one.key)?.revision === one.record.revision ? { ...one, leased: true } : one,
+      );
+      return { ...page, values };
+    } finally {
+      await attachments.close();
+    }
   }
 
   staged(): StagedState {

@@ -17,6 +17,11 @@ import {
   type SystemTable,
 } from './system-table.ts';
 
+export interface TableSnapshot<Row> {
+  get(name: Uint8Array): Row | undefined;
+  close(): Promise<void>;
+}
+
 /** One group's rows in all system tables: the durable ones, overlaid with the staged ones. */
 export class GroupTables {
   readonly #database: StateDatabase;
@@ -47,6 +52,21 @@ export class GroupTables {
     if (found !== undefined && table.timeIndex?.timeOf(found) === expectedTime) return found;
     const value = this.#database.get(key);
     return value === undefined ? undefined : decodeRow(table, key, value);
+  }
+
+  /** One table's rows as they are now, whatever is staged or written later. The caller must close it. */
+  snapshot<Row>(table: SystemTable<Row>): TableSnapshot<Row> {
+    const [place, staged, stored] = [this.#place, new Map(this.#overlayOf(table)), this.#database.snapshot()];
+    return {
+      get(name) {
+        const found = staged.get(overlayKey(name));
+        if (found !== undefined) return found.record;
+        const key = namedKey(place, table.prefix, name);
+        const value = stored.get(key);
+        return value === undefined ? undefined : decodeRow(table, key, value);
+      },
+      close: () => stored.close(),
+    };
   }
 
   /** The names and times of the rows of a table that has a time index, oldest first. */

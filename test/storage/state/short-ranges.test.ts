@@ -3,6 +3,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { ClassicLevel } from 'classic-level';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
+import type { StateWrite } from '../../../src/core/kv/types.ts';
 import type { Storage, ValueRange } from '../../../src/core/ports/storage.ts';
 import { rotIntoDeletion } from '../bit-rot.ts';
 import { append, bytes, del, entries, hardState, logWrite, machineState, p1, put, settled } from '../building.ts';
@@ -45,6 +46,26 @@ afterEach(async () => {
 async function list(): Promise<string[]> {
   return (await storage.values(p1, range)).values.map(({ key }) => Buffer.from(key).toString());
 }
+
+test.each(['staged', 'durable'])('lease marks are those of the start of the read, when they were %s', async (state) => {
+  const lease = { home: 1, revision: 1 };
+  const attach = (key: string, revision: number | undefined): StateWrite => {
+    const attachment = revision === undefined ? undefined : { lease, recordRevision: 1, revision };
+    return { type: 'attachment', key: bytes(key), attachment, previous: undefined };
+  };
+  // The attachment of b/4 is left over from an earlier value.
+  const writes = [put('b/3', 'v', 2), attach('b/3', 2), put('b/4', 'v', 2), attach('b/4', 1)];
+  storage.stageState(p1, [...writes, { type: 'lease_count', count: 1 }], machineState(2));
+  if (state === 'durable') await settled(storage);
+  const marked = async (): Promise<string[]> => {
+    const { values } = await storage.values(p1, { ...range, markLeased: true });
+    return values.filter(({ leased }) => leased).map(({ key }) => Buffer.from(key).toString());
+  };
+  const during = marked();
+  storage.stageState(p1, [del('b/3'), attach('b/3', undefined), put('b/4', 'v', 3), attach('b/4', 3)], machineState(3));
+  await settled(storage);
+  expect([await during, await marked()]).toEqual([['b/3'], ['b/4']]);
+});
 
 test('a read opens one iterator, in the step that captures the staged values, and no snapshot', async () => {
   const [iterators, snapshots] = (['iterator', 'snapshot'] as const).map((name) =>

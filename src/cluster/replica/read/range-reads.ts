@@ -18,7 +18,6 @@ import type { Storage } from '../../../core/ports/storage.ts';
 import { stalledMs, type LockQueue } from '../write/lock-queue.ts';
 import { removeExpired, type Propose } from './expired-keys.ts';
 import { readLeases } from './lease-reads.ts';
-import { markLeased } from './leased-marks.ts';
 import { ReadSlots } from './read-slots.ts';
 
 type Read = WaitingRead<ReplicaOutcome>;
@@ -118,12 +117,11 @@ export class RangeReads {
     last: Uint8Array | undefined,
     logTime: number,
   ): Promise<ReplicaOutcome | Obstacle> {
-    const { partition, state, storage, limits, term } = this.#options;
+    const { partition, storage, limits, term } = this.#options;
     const whole = last === undefined ? requested : through(requested, last);
     const lockedAt = this.#firstLock(whole, stalledMs);
     const range = lockedAt === undefined ? whole : before(whole, lockedAt);
     if (this.#firstLock(range, -Infinity) !== undefined) return { type: 'locked', range, isStalled: false };
-    const needsMarks = range.markLeased === true && state.leaseCount() > 0;
     // Safety: a position taken after the snapshot could include a change that is neither in the page nor checked later.
     const point = range.reportsPoint && this.#options.point();
     const found = await storage.values(partition, { dueBy: logTime, dueMax: limits.sweepItemsMax, ...range });
@@ -135,7 +133,6 @@ export class RangeReads {
       else if (values.length >= range.limit) page = { values, moreAfter: values.at(-1)?.key };
       else return { type: 'locked', range: through(whole, lockedAt), isStalled: true };
     }
-    if (needsMarks) page = markLeased(state, page, range);
     if (range.countOnly === true) page = { ...page, values: [], counted: page.values.length };
     return { type: 'values', term: term(), page: point === undefined ? page : { ...page, point }, logTime };
   }

@@ -1,40 +1,50 @@
-import { expect, it } from 'vitest';
-import type { KeyRange, KeyValue, StateReader, ValueRecord } from '../../../../src/core/kv/types.ts';
-import { markLeased } from '../../../../src/cluster/replica/read/leased-marks.ts';
+/** A page with lease marks shows one moment, whatever is applied while storage reads it. */
+import { expect, test } from 'vitest';
+import type { Command } from '../../../../src/core/kv/commands/table.ts';
+import type { LeaseId } from '../../../../src/core/kv/leases.ts';
+import { del, put, touch, transaction } from '../../../core/kv/partition.ts';
+import { World } from '../world.ts';
 
-const range = { from: Buffer.of(), to: undefined, reverse: false, limit: 9, bytesMax: 100, keysOnly: false };
+test.each<[string, (lease: LeaseId) => Command]>([
+  ['a rename', () => transaction(del('plain'), put('renamed', 'v'))],
+  ['a transfer', () => transaction(put('leased', 'less'), put('plain', 'more'))],
+  ['a lease that moves to another key', (lease) => transaction(put('leased', 'v'), put('plain', 'v', { lease }))],
+  ['a touch', () => transaction(touch('plain', 5000))],
+])('%s during the read is not seen', async (_, change) => {
+  const world = await World.start(['n1', 'n2', 'n3']);
+  const leader = await world.elect('n1');
+  world.propose('n1', { type: 'lease', step: 'grant', home: 1, ttlMs: 60_000, owner: '' });
+  await world.settle();
+  const lease = { home: 1, revision: leader.machineState().appliedIndex };
+  world.propose('n1', transaction(put('leased', 'v', { lease }), put('plain', 'v')));
+  await world.settle();
 
-function item(key: string, revision: number, value = 'v'): KeyValue {
-  const record = { value: Buffer.from(value), contentType: '', revision, incarnation: 1, expiresAt: 0 };
-  return { key: Buffer.from(key), record };
-}
+  const storage = world.storage('n1');
+  const values = storage.values.bind(storage);
+  let resume: (() => void) | undefined;
+  storage.values = async (...read) => {
+    const page = await values(...read);
+    await new Promise<void>((resolve) => (resume = resolve));
+    return page;
+  };
+  const { outcomes } = world.range('n1', { markLeased: true });
+  await world.settle();
+  await expect.poll(() => resume).toBeDefined();
+  const changed = world.propose('n1', change(lease));
+  await world.settle();
+  expect(changed.outcomes).toMatchObject([{ type: 'result' }]);
+  resume?.();
 
-/** Marks `page` as if the state had become `now` since it was read. `attached` has the revisions of attachments. */
-function marked(page: KeyValue[], now: KeyValue[], attached: Record<string, number>, more: Partial<KeyRange> = {}) {
-  const get = (key: Uint8Array): ValueRecord | undefined => now.find((one) => String(one.key) === String(key))?.record;
-  const state = { get, header: get, attachment: (key: Uint8Array) => ({ revision: attached[String(key)] }) };
-  return markLeased(state as unknown as StateReader, { values: page, moreAfter: undefined }, { ...range, ...more });
-}
-
-it('marks a key only if its attachment names the revision of its value', () => {
-  const page = [item('a', 1), item('b', 2), item('c', 3)];
-  expect(marked(page, page, { a: 1, b: 1 }).values).toEqual([{ ...page[0], leased: true }, page[1], page[2]]);
-});
-
-it('never shows a leased value as permanent because it was deleted or replaced after the page was read', () => {
-  const page = [item('released', 1), item('renewed', 2), item('replaced', 3)];
-  const now = [item('renewed', 4), item('replaced', 5, 'new')];
-  expect(marked(page, now, { renewed: 4 }).values).toEqual([{ ...now[0], leased: true }, now[1]]);
-  expect(marked([item('replaced', 3, '')], now, {}, { keysOnly: true }).values).toEqual([item('replaced', 5, '')]);
-});
-
-it('ends the page before a value that has outgrown it', () => {
-  const page = [item('a', 1), item('b', 2)];
-  const now = [item('a', 1), item('b', 3, 'x'.repeat(100))];
-  expect(marked(page, now, {})).toEqual({ values: [page[0]], moreAfter: Buffer.from('a') });
-});
-
-it('keeps a folder whose first key was deleted', () => {
-  const folding = { delimiter: Buffer.from('/'), prefixBytes: 0 };
-  expect(marked([item('a/1', 1, '')], [], {}, { folding }).values).toHaveLength(1);
+  await expect.poll(() => outcomes[0]?.type).toBe('values');
+  const { page } = outcomes[0] as Extract<(typeof outcomes)[number], { type: 'values' }>;
+  const shown = page.values.map(({ key, record, leased }) => [
+    String(key),
+    String(record.value),
+    record.expiresAt,
+    leased,
+  ]);
+  expect(shown).toEqual([
+    ['leased', 'v', 0, true],
+    ['plain', 'v', 0, undefined],
+  ]);
 });
