@@ -92,10 +92,9 @@ export function leaseStepOf(body: Buffer): LeaseStep | undefined {
   return command?.type === 'lease' ? command : undefined;
 }
 
-/** The idempotency record that an encoded prepare writes if its transaction fails early. */
-export function preparedRequestName(body: Buffer): RequestName | undefined {
-  const command = body[1] === 0 && isPrepare(body, commandHeaderBytes) ? decodeCommand(body).command : undefined;
-  return command?.type === 'two_phase' && command.step === 'prepare' ? command.request?.name : undefined;
+/** The request that a command belongs to. A prepare replays its result, and records one if it fails early. */
+export function requestOf({ dedup, command }: DecodedCommand): Dedup | undefined {
+  return dedup ?? (command.type === 'two_phase' && command.step === 'prepare' ? command.request : undefined);
 }
 
 /** Whether an encoded command is a step that ends a transaction. Refusing one would keep keys locked. */
@@ -104,11 +103,15 @@ export function settlesTransaction(body: Buffer): boolean {
   return isSettlement(body, commandHeaderBytes + (nameLength === undefined ? 0 : 1 + nameLength + dedupDigestBytes));
 }
 
-/** The names of the idempotency records that an encoded command will use. Does not decode its operations. */
+/** The names of the idempotency records that an encoded command may use. Decodes the operations only of a prepare. */
 export function requestNames(body: Buffer): readonly RequestName[] {
   if (body[1] === dedupFlag) {
     const dedup = readDedup(new ByteReader(body, commandHeaderBytes));
     return dedup === undefined ? [] : [dedup.name];
+  }
+  if (isPrepare(body, commandHeaderBytes)) {
+    const request = requestOf(decodeCommand(body));
+    return request === undefined ? [] : [request.name];
   }
   if (body[commandHeaderBytes] !== batchCode) return [];
   const reader = new ByteReader(body, commandHeaderBytes + compoundHeadBytes);

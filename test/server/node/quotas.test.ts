@@ -84,9 +84,12 @@ describe('idempotency records', { timeout: 120_000 }, () => {
     }
   });
 
-  test('of transactions across partitions are capped, whether they commit or fail', async () => {
+  test.each([
+    ['with', true, 18],
+    ['without', false, 20],
+  ])('of transactions across partitions are capped %s tokens, whether they commit or fail', async (_, auth, stored) => {
     const limit = { state: { idempotencyEntriesMax: 20 } };
-    const { nodes, greedy, kv, done } = await start({ partitions: 2, settings: limit });
+    const { nodes, greedy, kv, done } = await start({ partitions: 2, settings: limit }, auth);
     const then = Array.from({ length: 16 }, (_, n) => put(`k${n}`, 'v'));
     const compare = then.map(({ key }) => ({
       key,
@@ -96,7 +99,7 @@ describe('idempotency records', { timeout: 120_000 }, () => {
       value: undefined,
     }));
     for (let n = 0; n < 25; n += 1) await done(kv().transaction({ ...transaction, compare, then }, as(greedy, `${n}`)));
-    expect(nodes.replica('n1').machineState().remembered).toBe(18);
+    expect(nodes.replica('n1').machineState().remembered).toBe(stored);
   });
 
   test('are not capped on a cluster without authentication, even for a caller with a token', async () => {

@@ -8,7 +8,7 @@
  * applied a second time.
  */
 import { asBuffer } from '../../../base/bytes.ts';
-import { decodeCommand, requestNames } from '../../../core/kv/command.ts';
+import { decodeCommand, requestNames, requestOf } from '../../../core/kv/command.ts';
 import { earlierResult, isReplay } from '../../../core/kv/idempotency.ts';
 import { recordNameOf } from '../../../core/kv/sessions.ts';
 import type { CommandResult, Dedup, OperationResult, RequestName, StateReader } from '../../../core/kv/types.ts';
@@ -75,8 +75,9 @@ export class IdempotentRequests {
   ): ReplicaOutcome {
     const names = requestNames(body);
     if (names.length === 0) return refusal;
-    const { dedup, command } = decodeCommand(body);
-    const result = this.#recordedResult(dedup);
+    const decoded = decodeCommand(body);
+    const { command } = decoded;
+    const result = this.#recordedResult(requestOf(decoded));
     if (result !== undefined) return { type: 'result', result, replayed: isReplay(result), ...now };
     const results = command.type === 'batch' ? command.items.map((item) => this.#recordedResult(item.dedup)) : [];
     const recorded = results.filter((one) => one !== undefined) as OperationResult[];

@@ -7,7 +7,7 @@
  */
 import { asBuffer } from '../../../base/bytes.ts';
 import { Usage, type Quotas } from '../../../base/quotas.ts';
-import { leaseStepOf, preparedRequestName, requestNames } from '../../../core/kv/command.ts';
+import { leaseStepOf, requestNames } from '../../../core/kv/command.ts';
 import { ownerOfRecord } from '../../../core/kv/idempotency.ts';
 import { leaseRecordsMax } from '../../../core/kv/leases.ts';
 import { resultBytes } from '../../../core/kv/result-codec.ts';
@@ -149,8 +149,7 @@ export class OwnerQuotas {
 
 /** The idempotency records that a command may write. The positions of a session's request share one. */
 function recordNames(body: Buffer): readonly RequestName[] {
-  const prepared = preparedRequestName(body);
-  const names = prepared === undefined ? requestNames(body) : [prepared];
+  const names = requestNames(body);
   if (names.length === 0) return names;
   const records: RequestName[] = [];
   for (const name of names) {

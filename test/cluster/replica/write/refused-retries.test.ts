@@ -1,8 +1,10 @@
 /** A leader that cannot accept writes must not report "not applied" for a request that it knows. */
 import { expect, test } from 'vitest';
 import type { Command } from '../../../../src/core/kv/commands/table.ts';
+import type { TransactionCommand } from '../../../../src/core/kv/commands/transaction.ts';
+import type { Dedup } from '../../../../src/core/kv/types.ts';
 import type { NodeId } from '../../../../src/core/ports/ids.ts';
-import { named, put } from '../../../core/kv/partition.ts';
+import { named, put, transaction } from '../../../core/kv/partition.ts';
 import { World } from '../world.ts';
 
 const dedup = named('once');
@@ -29,6 +31,20 @@ test('the retry of an applied write gets its result, without a log entry', async
   expect(world.propose('n1', put('a', 'y'), { dedup: reused }).outcomes).toMatchObject([
     { replayed: false, result: { type: 'key_reused' } },
   ]);
+});
+
+test('the retry of a transaction across partitions gets its result at the first step', async () => {
+  const { world, fillDisk } = await start();
+  const share = transaction(put('a', 'x')) as TransactionCommand;
+  world.propose('n1', share, { dedup });
+  await world.settle();
+  fillDisk();
+  const options = { id: { home: 1, revision: 0 }, timeoutMs: 1000, readBytesMax: 100, waits: true, failsEarly: true };
+  const prepare = (request: Dedup): Command => ({ type: 'two_phase', step: 'prepare', share, request, ...options });
+  expect(world.propose('n1', prepare(dedup)).outcomes).toMatchObject([
+    { type: 'result', replayed: true, result: { type: 'transaction', succeeded: true } },
+  ]);
+  expect(world.propose('n1', prepare(named('new'))).outcomes).toMatchObject([{ type: 'disk_full' }]);
 });
 
 test('the retry of a write in flight reports that', async () => {
