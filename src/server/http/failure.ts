@@ -24,6 +24,10 @@ export function failure(code: ErrorCode, detail: string, details?: FailureDetail
   return { type: 'failure', code, detail, ...details };
 }
 
+export function isFailure(value: unknown): value is Failure {
+  return typeof value === 'object' && value !== null && 'type' in value && value.type === 'failure';
+}
+
 const temporaryCodes: readonly ErrorCode[] = [
   'backup_failed',
   'overloaded',

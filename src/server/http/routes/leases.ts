@@ -4,99 +4,89 @@ import { explainDuration, parseTtl } from '../../../api/ttl.ts';
 import { asBuffer } from '../../../base/bytes.ts';
 import { formatLeaseId, parseLeaseId, type Lease, type LeaseId } from '../../service/leases/leases.ts';
 import { isRefusal, type Refusal } from '../../service/refusal.ts';
-import { checked } from '../checked-body.ts';
-import { failure, type Failure } from '../failure.ts';
-import { readJson } from '../parse/json-body.ts';
+import { failure, isFailure, type Failure } from '../failure.ts';
 import { parseJsonKey } from '../parse/json-operations.ts';
-import { parseSwitch } from '../parse/key-options.ts';
 import { keyInJson } from '../parse/key.ts';
-import { jsonRoute, metered, ok, type JsonRequest, type Reply } from './json-route.ts';
-import type { Route } from './route.ts';
+import { flag, parameter, text, type QueryTable } from '../parse/query.ts';
+import { endpoint, json, noContent, route } from './endpoint.ts';
 
-const listLimitDefault = 100;
+/** Lease and lock requests accept `route` and ignore it. Renewals and releases are not metered: that would cost locks. */
+export const forwarded = { query: { route: text }, timed: true } as const;
 
-export const leaseRoutes: readonly Route[] = [
-  jsonRoute('/v1/leases', 'lease', {
-    GET: [['limit', 'cursor'], metered(list)],
-    POST: [[], metered(grant)],
-    DELETE: [['owner', 'cursor'], metered(revokeAll)],
-  }),
-  jsonRoute('/v1/leases/keepalive', 'lease', { POST: [[], keepManyAlive] }),
-  jsonRoute('/v1/leases/{id}/keepalive', 'lease', { POST: [[], keepAlive] }),
-  jsonRoute('/v1/leases/', 'lease', { GET: [['keys'], metered(get)], DELETE: [[], revoke] }),
-];
+export function metered<Table extends QueryTable>(query: Table) {
+  return { query: { ...query, ...forwarded.query }, timed: true, metered: true } as const;
+}
 
-async function grant({ server: { kv, config }, exchange, memory, context }: JsonRequest): Promise<Reply> {
-  const body = await readJson(exchange, 'grantLease', config.limits, memory);
-  if (body.type !== 'json') return body;
-  const ttl = String(body.value.ttl);
+/** The service checks the range. */
+export const limit = parameter((sent) => Number(sent ?? 100));
+const cursor = parameter(parseCursor);
+
+const grant = endpoint({ ...metered({}), body: 'grantLease' }, async ({ kv, config, body, caller }) => {
+  const ttl = String(body.ttl);
   const ttlMs = parseTtl(ttl);
   if (ttlMs === undefined) return failure('invalid_ttl', explainDuration('ttl', ttl, 'Use 1s to 24h, such as 10s.'));
-  const key = body.value.near;
-  const near = key === undefined ? undefined : parseJsonKey({ key }, config.limits.keyBytesMax);
-  if (near !== undefined && !Buffer.isBuffer(near)) return near;
-  const lease = await kv.leases.grant({ ttlMs, near }, context);
-  return isRefusal(lease) ? lease : { type: 'reply', status: 201, body: checked('leaseGrant', grantInJson(lease)) };
-}
+  const near = body.near === undefined ? undefined : parseJsonKey({ key: body.near }, config.limits.keyBytesMax);
+  if (isFailure(near)) return near;
+  const lease = await kv.leases.grant({ ttlMs, near }, caller);
+  return isRefusal(lease) ? lease : json('leaseGrant', grantInJson(lease), { status: 201 });
+});
 
-async function keepAlive({ server, context, variable }: JsonRequest): Promise<Reply> {
-  const results = await server.kv.leases.keepAlive([parseLeaseId(variable)], context);
+const keepAlive = endpoint(forwarded, async ({ kv, variable, caller }) => {
+  const results = await kv.leases.keepAlive([parseLeaseId(variable)], caller);
   const lease = isRefusal(results) ? results : (results[0] as Lease | Refusal);
-  return isRefusal(lease) ? lease : ok(checked('leaseGrant', grantInJson(lease)));
-}
+  return isRefusal(lease) ? lease : json('leaseGrant', grantInJson(lease));
+});
 
-async function keepManyAlive({ server: { kv, config }, exchange, memory, context }: JsonRequest): Promise<Reply> {
-  const body = await readJson(exchange, 'keepLeasesAlive', config.limits, memory);
-  if (body.type !== 'json') return body;
-  const { ids } = body.value;
-  const renewed = await kv.leases.keepAlive(ids.map(parseLeaseId), context);
+const keepManyAlive = endpoint({ ...forwarded, body: 'keepLeasesAlive' }, async ({ kv, body: { ids }, caller }) => {
+  const renewed = await kv.leases.keepAlive(ids.map(parseLeaseId), caller);
   if (isRefusal(renewed)) return renewed;
   const results = renewed.map((lease, at) =>
     isRefusal(lease)
       ? { id: ids[at] as string, status: errorTable[lease.code].status, code: lease.code }
       : { id: ids[at] as string, status: 200, ttlMs: lease.ttlMs },
   );
-  return ok(checked('leaseRenewals', { results }));
-}
+  return json('leaseRenewals', { results });
+});
 
-async function get({ server: { kv }, context, query, variable }: JsonRequest): Promise<Reply> {
+const get = endpoint(metered({ keys: flag }), async ({ kv, variable, query, caller }) => {
   const id = parseLeaseId(variable);
-  const withKeys = parseSwitch(query, 'keys');
-  if (typeof withKeys !== 'boolean') return withKeys;
-  if (!withKeys) {
-    const lease = await kv.leases.get(id, context);
-    return isRefusal(lease) ? lease : ok(checked('lease', leaseInJson(lease)));
+  if (!query.keys) {
+    const lease = await kv.leases.get(id, caller);
+    return isRefusal(lease) ? lease : json('lease', leaseInJson(lease));
   }
-  const lease = await kv.leases.getWithKeys(id, context);
+  const lease = await kv.leases.getWithKeys(id, caller);
   if (isRefusal(lease)) return lease;
   const keys = lease.keys.map((key) => keyInJson(asBuffer(key)));
-  return ok(checked('lease', { ...leaseInJson(lease), keys, moreKeys: lease.moreKeys || undefined }));
-}
+  return json('lease', { ...leaseInJson(lease), keys, moreKeys: lease.moreKeys || undefined });
+});
 
-async function revoke({ server, context, variable }: JsonRequest): Promise<Reply> {
-  const revoked = await server.kv.leases.revoke(parseLeaseId(variable), context);
-  return isRefusal(revoked) ? revoked : { type: 'reply', status: 204 };
-}
+const revoke = endpoint(forwarded, async ({ kv, variable, caller }) => {
+  const revoked = await kv.leases.revoke(parseLeaseId(variable), caller);
+  return isRefusal(revoked) ? revoked : noContent;
+});
 
-async function revokeAll({ server, context, query }: JsonRequest): Promise<Reply> {
-  const after = parseCursor(query.get('cursor'));
-  if (after !== undefined && 'type' in after) return after;
-  const done = await server.kv.leases.revokeAll({ owner: query.get('owner') ?? '', after }, context);
+const revokeAll = endpoint(metered({ owner: text, cursor }), async ({ kv, query, caller }) => {
+  const done = await kv.leases.revokeAll({ owner: query.owner ?? '', after: query.cursor }, caller);
   if (isRefusal(done)) return done;
-  return ok(checked('revokedLeases', { revoked: done.count, cursor: done.last && formatLeaseId(done.last) }));
-}
+  return json('revokedLeases', { revoked: done.count, cursor: done.last && formatLeaseId(done.last) });
+});
 
-async function list({ server, context, query }: JsonRequest): Promise<Reply> {
-  const after = parseCursor(query.get('cursor'));
-  if (after !== undefined && 'type' in after) return after;
-  const page = await server.kv.leases.list({ limit: Number(query.get('limit') ?? listLimitDefault), after }, context);
+const list = endpoint(metered({ limit, cursor }), async ({ kv, query, caller }) => {
+  const page = await kv.leases.list({ limit: query.limit, after: query.cursor }, caller);
   if (isRefusal(page)) return page;
-  return ok(checked('leases', { leases: page.leases.map(leaseInJson), cursor: page.last && formatLeaseId(page.last) }));
-}
+  return json('leases', { leases: page.leases.map(leaseInJson), cursor: page.last && formatLeaseId(page.last) });
+});
 
-function parseCursor(cursor: string | undefined): LeaseId | undefined | Failure {
-  const after = cursor === undefined ? undefined : parseLeaseId(cursor);
-  if (after === undefined || formatLeaseId(after) === cursor) return after;
+export const leaseRoutes = [
+  route('/v1/leases', 'token', 'lease', { GET: list, POST: grant, DELETE: revokeAll }),
+  route('/v1/leases/keepalive', 'token', 'lease', { POST: keepManyAlive }),
+  route('/v1/leases/{id}/keepalive', 'token', 'lease', { POST: keepAlive }),
+  route('/v1/leases/', 'token', 'lease', { GET: get, DELETE: revoke }),
+];
+
+function parseCursor(sent: string | undefined): LeaseId | undefined | Failure {
+  const after = sent === undefined ? undefined : parseLeaseId(sent);
+  if (after === undefined || formatLeaseId(after) === sent) return after;
   return failure('invalid_request', "Invalid cursor. Pass the previous page's cursor unchanged, or omit it.");
 }
 

@@ -7,79 +7,73 @@ import { formatLeaseId, parseLeaseId } from '../../service/leases/leases.ts';
 import type { LockState } from '../../service/locks/inspection.ts';
 import type { AcquireRequest } from '../../service/locks/locks.ts';
 import { isRefusal } from '../../service/refusal.ts';
-import { checked } from '../checked-body.ts';
-import { failure, type Failure } from '../failure.ts';
-import { readJson } from '../parse/json-body.ts';
+import { failure, isFailure, type Failure } from '../failure.ts';
+import { parameter, text } from '../parse/query.ts';
 import { percentDecode } from '../parse/target.ts';
-import { jsonRoute, metered, ok, type JsonRequest, type Reply } from './json-route.ts';
-import type { Route } from './route.ts';
+import { endpoint, json, noContent, route } from './endpoint.ts';
+import { forwarded, limit, metered } from './leases.ts';
 
-const listLimitDefault = 100;
-
-export const lockRoute = jsonRoute('/v1/locks/', 'lock', {
-  GET: [[], metered(named(get))],
-  POST: [[], metered(named(acquire))],
-  DELETE: [['lease', 'token'], named(release)],
-});
-
-export const lockRoutes: readonly Route[] = [
-  jsonRoute('/v1/locks', 'lock', { GET: [['prefix', 'limit', 'cursor'], metered(list)] }),
-  lockRoute,
-];
-
-async function acquire({ server, exchange, memory, context }: JsonRequest, name: string): Promise<Reply> {
-  const body = await readJson(exchange, 'acquireLock', server.config.limits, memory);
-  if (body.type !== 'json') return body;
-  const terms = parseTerms(body.value);
-  if ('type' in terms) return terms;
+const acquire = endpoint({ ...metered({}), body: 'acquireLock' }, async (request) => {
+  const { kv, exchange, memory, variable, body, caller } = request;
+  const name = parseName(variable);
+  if (isFailure(name)) return name;
+  const terms = parseTerms(body);
+  if (isFailure(terms)) return terms;
   // The service limits the waiters, which must use up neither the node's requests in flight nor its memory budget.
   exchange.detach();
   memory.finish(0);
-  const grant = await server.kv.locks.acquire(
+  const grant = await kv.locks.acquire(
     {
       ...terms,
       name,
       onClientGone: (stop) => exchange.connection.whenClientEnds(stop),
       onWaited: (waitedMs) => (exchange.startedAt += waitedMs),
     },
-    context,
+    caller,
   );
   if (isRefusal(grant)) return grant;
   const { token, lease, key } = grant;
-  return ok(
-    checked('lockGrant', { name, token, lease: formatLeaseId(lease.id), ttlMs: lease.ttlMs, key: key.toString() }),
-  );
+  return json('lockGrant', { name, token, lease: formatLeaseId(lease.id), ttlMs: lease.ttlMs, key: key.toString() });
+});
+
+const contender = { lease: parameter(parseLease), token: parameter(parseToken), ...forwarded.query };
+
+const release = endpoint({ ...forwarded, query: contender }, async ({ kv, variable, query, caller }) => {
+  const name = parseName(variable);
+  if (isFailure(name)) return name;
+  return (await kv.locks.release({ name, lease: query.lease, token: query.token }, caller)) ?? noContent;
+});
+
+const get = endpoint(metered({}), async ({ kv, variable, caller }) => {
+  const name = parseName(variable);
+  if (isFailure(name)) return name;
+  const lock = await kv.locks.get(name, caller);
+  return isRefusal(lock) ? lock : json('lock', lockInJson(lock));
+});
+
+const list = endpoint(metered({ prefix: text, limit, cursor: text }), async ({ kv, query, caller }) => {
+  const page = await kv.locks.list({ prefix: query.prefix ?? '', limit: query.limit, cursor: query.cursor }, caller);
+  return isRefusal(page) ? page : json('locks', { locks: page.locks.map(lockInJson), cursor: page.cursor });
+});
+
+export const lockRoute = route('/v1/locks/', 'token', 'lock', { GET: get, POST: acquire, DELETE: release });
+export const lockRoutes = [route('/v1/locks', 'token', 'lock', { GET: list }), lockRoute];
+
+/** The name of a lock is the rest of the path. */
+function parseName(rest: string): string | Failure {
+  const bytes = rest.includes('#') ? undefined : percentDecode(rest);
+  if (bytes !== undefined && isUtf8(bytes)) return bytes.toString();
+  return failure('invalid_key', 'The name of a lock must be percent-encoded UTF-8. Send "%" as %25 and "#" as %23.');
 }
 
-async function release({ server, context, query }: JsonRequest, name: string): Promise<Reply> {
-  const [lease = '', text] = [query.get('lease'), query.get('token')];
-  if (lease === '') return failure('invalid_request', 'Pass the lease of the holder or waiter, as in ?lease=ID.');
-  const token = text === undefined ? undefined : Number(text);
-  if (text !== undefined && !(/^[1-9]\d*$/.test(text) && Number.isSafeInteger(token))) {
-    return failure('invalid_request', 'token must be the number that the lock was granted with.');
-  }
-  return (await server.kv.locks.release({ name, lease, token }, context)) ?? { type: 'reply', status: 204 };
+function parseLease(sent: string | undefined): string | Failure {
+  return sent || failure('invalid_request', 'Pass the lease of the holder or waiter, as in ?lease=ID.');
 }
 
-async function get({ server, context }: JsonRequest, name: string): Promise<Reply> {
-  const lock = await server.kv.locks.get(name, context);
-  return isRefusal(lock) ? lock : ok(checked('lock', lockInJson(lock)));
-}
-
-async function list({ server, context, query }: JsonRequest): Promise<Reply> {
-  const limit = Number(query.get('limit') ?? listLimitDefault);
-  const request = { prefix: query.get('prefix') ?? '', limit, cursor: query.get('cursor') };
-  const page = await server.kv.locks.list(request, context);
-  return isRefusal(page) ? page : ok(checked('locks', { locks: page.locks.map(lockInJson), cursor: page.cursor }));
-}
-
-/** Passes on the lock's name, which is the rest of the path. */
-function named(serve: (request: JsonRequest, name: string) => Promise<Reply>) {
-  return async (request: JsonRequest): Promise<Reply> => {
-    const bytes = request.variable.includes('#') ? undefined : percentDecode(request.variable);
-    if (bytes !== undefined && isUtf8(bytes)) return serve(request, bytes.toString());
-    return failure('invalid_key', 'The name of a lock must be percent-encoded UTF-8. Send "%" as %25 and "#" as %23.');
-  };
+function parseToken(sent: string | undefined): number | undefined | Failure {
+  if (sent === undefined) return undefined;
+  if (/^[1-9]\d*$/.test(sent) && Number.isSafeInteger(Number(sent))) return Number(sent);
+  return failure('invalid_request', 'token must be the number that the lock was granted with.');
 }
 
 function parseTerms(body: RequestBodies['acquireLock']): Omit<AcquireRequest, 'name'> | Failure {
@@ -103,8 +97,8 @@ function parseTerms(body: RequestBodies['acquireLock']): Omit<AcquireRequest, 'n
   return failure('invalid_ttl', explainDuration('ttl', String(ttl), 'Use 1s to 24h, such as 10s.'));
 }
 
-function parseWait(text: string): number | undefined {
-  return /^0+ ?(?:ms|s|m|h)?$/i.test(text) ? 0 : parseTtl(text);
+function parseWait(sent: string): number | undefined {
+  return /^0+ ?(?:ms|s|m|h)?$/i.test(sent) ? 0 : parseTtl(sent);
 }
 
 function lockInJson({ name, holder, waiters }: LockState) {

@@ -1,7 +1,9 @@
-/** The declaration of a route. Single-key requests use `handlers.ts` instead. */
+/** The declaration of a route, which `endpoint.ts` builds. Single-key requests use `handlers.ts` instead. */
+import type { RequestBodies } from '../../../api/schemas.ts';
 import type { Operation } from '../../metrics/ports.ts';
 import type { Exchange } from '../server/exchange.ts';
 import type { HttpContext } from '../http-context.ts';
+import type { QueryTable } from '../parse/query.ts';
 import type { Permission } from '../../service/access.ts';
 import type { RequestMemory } from '../../service/memory-budget.ts';
 
@@ -16,6 +18,8 @@ export interface Route {
   readonly operation: Operation | ((method: string) => Operation);
   /** Any other method gets 405. */
   readonly methods: readonly string[];
+  /** By method, for the test against the OpenAPI document. The routes of the hot path parse their own input. */
+  readonly endpoints?: ReadonlyMap<string, { readonly input: Input }>;
   /** All responses share one buffer, so unsent ones do not count against the memory budget. */
   readonly isStatic?: true;
   /** Serves the request. `variable` is the raw rest or segment, and empty for an exact path. */
@@ -25,6 +29,24 @@ export interface Route {
     variable: string,
     memory: RequestMemory,
   ) => void | Promise<void>;
+}
+
+/** What an endpoint accepts. */
+export interface Input {
+  /** The accepted parameters. By default there are none. */
+  readonly query?: QueryTable | 'ignored';
+  /** The schema of a JSON body. `none` refuses any body, and `stream` leaves it to the handler. By default it is ignored. */
+  readonly body?: keyof RequestBodies | 'none' | 'stream';
+  /** An empty body counts as `{}`. */
+  readonly mayBeEmpty?: true;
+  /** The body's `value` is any JSON, and is stored as it was sent. */
+  readonly storesValue?: true;
+  /** Reads `Flotilla-Timeout-Ms`. */
+  readonly timed?: true;
+  /** Counts the request against the caller's rate, for a service call that does not. */
+  readonly metered?: true;
+  /** By default, the endpoint of a GET also serves HEAD. */
+  readonly withoutHead?: true;
 }
 
 /** The methods of a route that changes nothing. */

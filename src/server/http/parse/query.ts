@@ -1,0 +1,88 @@
+/** Parses a query by a table from names to parsers. The table is the only list of the names that an endpoint accepts. */
+import type { Config } from '../../../config/config.ts';
+import { failure, isFailure, type Failure } from '../failure.ts';
+import { parseQuery, parseSwitch } from './key-options.ts';
+
+type Limits = Config['limits'];
+
+export interface Parameter<Result> {
+  /** It may also be sent as `NAMEBase64`. */
+  readonly hasBase64?: true;
+  readonly parse: (values: ReadonlyMap<string, string>, name: string, limits: Limits) => Result;
+}
+
+export type QueryTable = Readonly<Record<string, Parameter<unknown>>>;
+
+export type Query<Table extends QueryTable> = {
+  readonly [Name in keyof Table]: Exclude<ReturnType<Table[Name]['parse']>, Failure>;
+};
+
+/** A parameter with its own parser, which gets undefined if it is absent, and may return a `Failure`. */
+export function parameter<Result>(parse: (sent: string | undefined, limits: Limits) => Result): Parameter<Result> {
+  return { parse: (values, name, limits) => parse(values.get(name), limits) };
+}
+
+export const text = parameter((sent) => sent);
+
+/** False if absent. */
+export const flag: Parameter<boolean | Failure> = { parse: parseSwitch };
+
+/** A key or a part of one, as text or as base64. */
+export const bytes: Parameter<Buffer | undefined | Failure> = {
+  hasBase64: true,
+  parse: (values, name, { keyBytesMax }) =>
+    parseBytes(name, { text: values.get(name), base64: values.get(`${name}Base64`) }, keyBytesMax),
+};
+
+export function namesOf(table: QueryTable): string[] {
+  return Object.entries(table).flatMap(([name, { hasBase64 }]) => (hasBase64 ? [name, `${name}Base64`] : name));
+}
+
+/** Returns a parser of raw queries. It reports the first fault, in the order of the table. */
+export function queryParser<Table extends QueryTable>(
+  table: Table,
+): (query: string, limits: Limits) => Query<Table> | Failure {
+  const [known, parameters] = [namesOf(table), Object.entries(table)];
+  return (query, limits) => {
+    const sent = parseQuery(query);
+    if (isFailure(sent)) return sent;
+    const refused = checkNames(sent.values, known);
+    if (refused !== undefined) return refused;
+    const parsed: Record<string, unknown> = {};
+    for (const [name, { parse }] of parameters) {
+      const value = parse(sent.values, name, limits);
+      if (isFailure(value)) return value;
+      parsed[name] = value;
+    }
+    return parsed as Query<Table>;
+  };
+}
+
+/** Refuses an unknown parameter, because the client would expect it to have an effect. */
+export function checkNames(values: ReadonlyMap<string, string>, known: readonly string[]): Failure | undefined {
+  for (const name of values.keys()) {
+    if (known.includes(name)) continue;
+    const accepted = known.length === 0 ? '' : ` This route accepts ${known.join(', ')}.`;
+    // Released clients parse `Unknown query parameter "NAME"`.
+    return failure('invalid_request', `Unknown query parameter ${JSON.stringify(name)}.${accepted}`);
+  }
+  return undefined;
+}
+
+export function parseBytes(
+  name: string,
+  sent: { readonly text: string | undefined; readonly base64: string | undefined },
+  keyBytesMax: number,
+): Buffer | undefined | Failure {
+  if (sent.text !== undefined && sent.base64 !== undefined) {
+    return failure('invalid_request', `Pass either ${name} or ${name}Base64, not both.`);
+  }
+  if (sent.text === undefined && sent.base64 === undefined) return undefined;
+  const decoded = sent.text === undefined ? Buffer.from(sent.base64 ?? '', 'base64') : Buffer.from(sent.text);
+  if (sent.base64 !== undefined && decoded.toString('base64') !== sent.base64) {
+    return failure('invalid_request', `${name}Base64 must be standard base64 with padding (RFC 4648, section 4).`);
+  }
+  if (decoded.length <= keyBytesMax) return decoded;
+  // Released clients parse `start has N bytes; at most M`, and the same for `end`.
+  return failure('invalid_key', `${name} has ${decoded.length} bytes; at most ${keyBytesMax} are allowed.`);
+}
