@@ -6,153 +6,105 @@ import type { RequestBodies } from '../../../api/schemas.ts';
 import { explainDuration, parseTtl, ttlHelp } from '../../../api/ttl.ts';
 import { asBuffer } from '../../../base/bytes.ts';
 import { redactTokens } from '../../../base/tokens.ts';
-import type { AuthCall, AuthStatus, Grants, Role, Token } from '../../service/auth/auth-service.ts';
-import type { RequestMemory } from '../../service/memory-budget.ts';
+import type { Grants, Role, Token } from '../../service/auth/auth-service.ts';
 import { isRefusal, type Refusal } from '../../service/refusal.ts';
-import { checked, type CheckedBody } from '../checked-body.ts';
-import { failure, refusalFailure, type Failure } from '../failure.ts';
-import type { HttpContext } from '../http-context.ts';
-import { parseJson, readJsonBytes } from '../parse/json-body.ts';
-import { parseQuery, parseSwitch, parseTimeout } from '../parse/key-options.ts';
-import { percentDecode, splitTarget } from '../parse/target.ts';
-import type { Exchange } from '../server/exchange.ts';
-import { reading, type Route } from './route.ts';
+import { failure, isFailure, type Failure } from '../failure.ts';
+import { flag } from '../parse/query.ts';
+import { percentDecode } from '../parse/target.ts';
+import { endpoint, json, route, type Reply, type Request } from './endpoint.ts';
 
-interface AuthRequest {
-  readonly auth: HttpContext['auth'];
-  readonly call: AuthCall;
-  readonly method: string;
-  /** The role name or token id in the path. */
-  readonly name: string;
-  readonly body: Buffer;
-  readonly force: boolean;
-}
+const timed = { timed: true } as const;
 
-type Reply = { readonly type: 'reply'; readonly status: number; readonly body: CheckedBody } | Failure;
+const getStatus = endpoint(timed, async (request) => json('authStatus', await request.auth.status(request)));
 
-export const authRoutes: readonly Route[] = [
-  route('/v1/auth', 'monitor', reading, async ({ auth, call }) => reply(await auth.status(call), statusBody)),
-  route('/v1/auth/self', 'token', reading, self),
-  route('/v1/auth/enable', 'admin', ['POST'], enable),
-  route('/v1/auth/roles', 'admin', reading, async ({ auth, call }) =>
-    reply(await auth.roles(call), (roles) => checked('roles', { roles: roles.map(roleInJson) })),
-  ),
-  route('/v1/auth/roles/', 'admin', [...reading, 'PUT', 'DELETE'], oneRole),
-  route('/v1/auth/tokens', 'admin', [...reading, 'POST'], tokens),
-  route('/v1/auth/tokens/{id}/rotate', 'admin', ['POST'], rotateToken),
-  route('/v1/auth/tokens/', 'admin', [...reading, 'DELETE'], oneToken),
-];
+const getSelf = endpoint(timed, async (request) => {
+  const self = await request.auth.self(request);
+  if (isRefusal(self)) return self;
+  const anonymous = { id: null, name: 'anonymous', roles: ['admin'], expiresAt: undefined };
+  const { id, name, roles, expiresAt } = self.token === undefined ? anonymous : tokenInJson(self.token);
+  return json('self', { id, name, roles, expiresAt, ...grantsInJson(self), required: self.required });
+});
 
-async function self({ auth, call }: AuthRequest): Promise<Reply> {
-  return reply(await auth.self(call), ({ token, required, ...grants }) => {
-    const anonymous = { id: null, name: 'anonymous', roles: ['admin'], expiresAt: undefined };
-    const { id, name, roles, expiresAt } = token === undefined ? anonymous : tokenInJson(token);
-    return checked('self', { id, name, roles, expiresAt, ...grantsInJson(grants), required });
-  });
-}
+const enable = endpoint({ ...timed, body: 'enableAuth', mayBeEmpty: true }, async (request) =>
+  json('authStatus', await request.auth.enable({ insecure: request.body.insecure === true }, request)),
+);
 
-async function enable({ auth, call, body }: AuthRequest): Promise<Reply> {
-  const json = parseJson('enableAuth', body.length === 0 ? Buffer.from('{}') : body);
-  if (json.type === 'failure') return json;
-  return reply(await auth.enable({ insecure: json.value.insecure === true }, call), statusBody);
-}
+const listRoles = endpoint(timed, async (request) => {
+  const roles = await request.auth.roles(request);
+  return isRefusal(roles) ? roles : json('roles', { roles: roles.map(roleInJson) });
+});
 
-async function oneRole({ auth, call, method, name, body }: AuthRequest): Promise<Reply> {
-  if (method === 'DELETE')
-    return reply(await auth.deleteRole(name, call), () => checked('deletedRole', { name, deleted: true }));
-  if (method !== 'PUT') return reply(await auth.role(name, call), roleBody);
-  const json = parseJson('putRole', body);
-  if (json.type === 'failure') return json;
-  const [read, write] = [parsePrefixes(json.value, 'read'), parsePrefixes(json.value, 'write')];
-  if (!Array.isArray(read)) return read;
-  if (!Array.isArray(write)) return write;
-  const role = await auth.putRole(name, { read, write, rate: json.value.rate }, call);
-  return reply(role, roleBody, !isRefusal(role) && role.created ? 201 : 200);
-}
+const getRole = endpoint(timed, async (request) => {
+  const role = await request.auth.role(nameOf(request), request);
+  return isRefusal(role) ? role : json('role', roleInJson(role));
+});
 
-async function tokens({ auth, call, method, body }: AuthRequest): Promise<Reply> {
-  if (method !== 'POST')
-    return reply(await auth.tokens(call), (all) => checked('tokens', { tokens: all.map(tokenInJson) }));
-  const json = parseJson('createToken', body);
-  if (json.type === 'failure') return json;
-  const { name, roles, ttl } = json.value;
+const putRole = endpoint({ ...timed, body: 'putRole' }, async (request) => {
+  const { auth, body } = request;
+  const [read, write] = [parsePrefixes(body, 'read'), parsePrefixes(body, 'write')];
+  if (isFailure(read)) return read;
+  if (isFailure(write)) return write;
+  const role = await auth.putRole(nameOf(request), { read, write, rate: body.rate }, request);
+  return isRefusal(role) ? role : json('role', roleInJson(role), { status: role.created ? 201 : 200 });
+});
+
+const deleteRole = endpoint(timed, async (request) => {
+  const name = nameOf(request);
+  const deleted = await request.auth.deleteRole(name, request);
+  return isRefusal(deleted) ? deleted : json('deletedRole', { name, deleted: true });
+});
+
+const listTokens = endpoint(timed, async (request) => {
+  const tokens = await request.auth.tokens(request);
+  return isRefusal(tokens) ? tokens : json('tokens', { tokens: tokens.map(tokenInJson) });
+});
+
+const getToken = endpoint(timed, async (request) => {
+  const token = await request.auth.token(nameOf(request), request);
+  return isRefusal(token) ? token : json('token', tokenInJson(token));
+});
+
+const createToken = endpoint({ ...timed, body: 'createToken' }, async (request) => {
+  const { name, roles, ttl } = request.body;
   const ttlMs = ttl === undefined ? 0 : parseDuration('ttl', ttl);
-  if (typeof ttlMs !== 'number') return ttlMs;
-  const created = await auth.createToken({ name, roles, ttlMs }, call);
-  return reply(created, createdTokenBody, 201);
-}
+  if (isFailure(ttlMs)) return ttlMs;
+  return withSecret(await request.auth.createToken({ name, roles, ttlMs }, request), 201);
+});
 
-async function rotateToken({ auth, call, name: id, body }: AuthRequest): Promise<Reply> {
-  const json = parseJson('rotateToken', body.length === 0 ? Buffer.from('{}') : body);
-  if (json.type === 'failure') return json;
-  const { ttl, overlap = `${authLimits.overlapMsDefault}ms` } = json.value;
+const rotateToken = endpoint({ ...timed, body: 'rotateToken', mayBeEmpty: true }, async (request) => {
+  const { ttl, overlap = `${authLimits.overlapMsDefault}ms` } = request.body;
   const ttlMs = ttl === undefined ? undefined : parseDuration('ttl', ttl);
-  if (typeof ttlMs === 'object') return ttlMs;
+  if (isFailure(ttlMs)) return ttlMs;
   const isZero = /^0(?:ms|[smhdw])?$/.test(String(overlap));
   const overlapMs = isZero ? 0 : parseDuration('overlap', overlap, `${ttlHelp} Use 0 for no overlap.`);
-  if (typeof overlapMs !== 'number') return overlapMs;
-  const rotated = await auth.rotateToken(id, { ttlMs, overlapMs }, call);
-  return reply(rotated, createdTokenBody);
+  if (isFailure(overlapMs)) return overlapMs;
+  return withSecret(await request.auth.rotateToken(nameOf(request), { ttlMs, overlapMs }, request), 200);
+});
+
+const revokeToken = endpoint({ ...timed, query: { force: flag } }, async (request) => {
+  const id = nameOf(request);
+  const revoked = await request.auth.revokeToken({ id, force: request.query.force }, request);
+  return isRefusal(revoked) ? revoked : json('deletedToken', { id, deleted: true });
+});
+
+export const authRoutes = [
+  route('/v1/auth', 'monitor', 'auth', { GET: getStatus }),
+  route('/v1/auth/self', 'token', 'auth', { GET: getSelf }),
+  route('/v1/auth/enable', 'admin', 'auth', { POST: enable }),
+  route('/v1/auth/roles', 'admin', 'auth', { GET: listRoles }),
+  route('/v1/auth/roles/', 'admin', 'auth', { GET: getRole, PUT: putRole, DELETE: deleteRole }),
+  route('/v1/auth/tokens', 'admin', 'auth', { GET: listTokens, POST: createToken }),
+  route('/v1/auth/tokens/{id}/rotate', 'admin', 'auth', { POST: rotateToken }),
+  route('/v1/auth/tokens/', 'admin', 'auth', { GET: getToken, DELETE: revokeToken }),
+];
+
+/** The role name or token id in the path. */
+function nameOf({ variable }: Request): string {
+  return percentDecode(variable)?.toString() ?? '';
 }
 
 function parseDuration(field: string, value: string | number, help = ttlHelp): number | Failure {
   return parseTtl(String(value)) ?? failure('invalid_ttl', explainDuration(field, redactTokens(String(value)), help));
-}
-
-async function oneToken({ auth, call, method, name: id, force }: AuthRequest): Promise<Reply> {
-  if (method !== 'DELETE') return reply(await auth.token(id, call), (token) => checked('token', tokenInJson(token)));
-  return reply(await auth.revokeToken({ id, force }, call), () => checked('deletedToken', { id, deleted: true }));
-}
-
-function route(
-  path: string,
-  access: Route['access'],
-  methods: readonly string[],
-  serve: (request: AuthRequest) => Promise<Reply>,
-): Route {
-  return {
-    path,
-    access,
-    methods,
-    operation: 'auth',
-    serve: async (context, exchange, variable, memory) => {
-      const takesForce = path === '/v1/auth/tokens/' && exchange.request.method === 'DELETE';
-      const request = await readRequest(context, exchange, { variable, memory, takesForce });
-      const result = 'type' in request ? request : await serve(request);
-      if (result.type === 'aborted') exchange.abandon();
-      else if (result.type === 'failure') exchange.problem(result);
-      else exchange.json(result.status, result.body);
-    },
-  };
-}
-
-async function readRequest(
-  { auth, admin, config: { limits } }: HttpContext,
-  exchange: Exchange,
-  route: { readonly variable: string; readonly memory: RequestMemory; readonly takesForce: boolean },
-): Promise<AuthRequest | Failure | { readonly type: 'aborted' }> {
-  const { method = '', url = '', headers } = exchange.request;
-  const query = parseQuery(splitTarget(url).query);
-  if (query.type === 'failure') return query;
-  const unknown = [...query.values.keys()].find((name) => name !== 'force' || !route.takesForce);
-  if (unknown !== undefined) return failure('invalid_request', `Unknown query parameter ${JSON.stringify(unknown)}.`);
-  const force = parseSwitch(query.values, 'force');
-  if (typeof force !== 'boolean') return force;
-  const timeoutMs = parseTimeout(headers, limits);
-  if (typeof timeoutMs !== 'number') return timeoutMs;
-  const read = method === 'PUT' || method === 'POST' ? await readJsonBytes(exchange, limits, route.memory) : undefined;
-  if (read !== undefined && read.type !== 'body') return read;
-  const call = { principal: exchange.principal, deadlineAt: admin.nowMs() + timeoutMs };
-  const name = percentDecode(route.variable)?.toString() ?? '';
-  return { auth, call, method, name, force, body: read?.bytes ?? Buffer.alloc(0) };
-}
-
-function reply<Result extends object>(
-  result: Result | Refusal,
-  render: (result: Result) => CheckedBody,
-  status = 200,
-): Reply {
-  return isRefusal(result) ? refusalFailure(result) : { type: 'reply', status, body: render(result) };
 }
 
 /** A prefix must arrive exactly: a lenient decoding could grant other keys than the ones meant. */
@@ -181,16 +133,8 @@ function grantsInJson({ read, write }: Grants): GrantsBody {
   };
 }
 
-function statusBody(status: AuthStatus): CheckedBody {
-  return checked('authStatus', status);
-}
-
-function roleBody(role: Role): CheckedBody {
-  return checked('role', roleInJson(role));
-}
-
-function createdTokenBody(token: Token & { readonly secret: string }): CheckedBody {
-  return checked('createdToken', { ...tokenInJson(token), token: token.secret });
+function withSecret(token: (Token & { readonly secret: string }) | Refusal, status: number): Reply {
+  return isRefusal(token) ? token : json('createdToken', { ...tokenInJson(token), token: token.secret }, { status });
 }
 
 function roleInJson(role: Role): RoleBody {
