@@ -70,7 +70,7 @@ describe('imports', () => {
     ['api/errors.ts', '../server/http/server.ts'],
     ['console/shell.tsx', '../server/service/kv-service.ts'],
     ['console/api/http.ts', 'node:http'],
-    ['server/http/routes/page.ts', '../../../console/route.ts'],
+    ['server/http/routes/pages.ts', '../../../console/route.ts'],
     ['client/client.ts', '../server/http/server.ts'],
     ['client/client.ts', '../cluster/router.ts'],
     ['testing/cluster.ts', '../server/node/node.ts'],

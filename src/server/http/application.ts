@@ -9,24 +9,19 @@ import type { HttpContext } from './http-context.ts';
 import { base64KeyPrefix, handleKey, keyPrefix } from './routes/handlers.ts';
 import { routeNotFound } from './route-hints.ts';
 import { handleRouteError, serveRoute } from './serve-route.ts';
-import { assetsRoute } from './routes/assets.ts';
 import { authRoutes } from './routes/auth.ts';
 import { backupRoute } from './routes/backup.ts';
 import { batchRoute } from './routes/batch.ts';
 import { batchesRoute } from './routes/batches.ts';
 import { restoreRoute } from './routes/restore.ts';
 import { sessionsRoute } from './routes/sessions.ts';
-import { clusterRoutes } from './routes/cluster.ts';
+import { clusterChangeRoutes } from './routes/cluster-changes.ts';
+import { clusterStatusRoutes } from './routes/cluster-status.ts';
 import { countRoute } from './routes/count.ts';
-import { dashboardRoute } from './routes/dashboard.ts';
-import { docsRoute } from './routes/docs.ts';
 import { keysRoute } from './routes/keys.ts';
-import { healthRoutes } from './routes/health.ts';
 import { leaseRoutes } from './routes/leases.ts';
 import { lockRoutes } from './routes/locks.ts';
-import { metricsRoute } from './routes/metrics.ts';
-import { openApiRoute } from './routes/openapi.ts';
-import { pageRoutes } from './routes/page.ts';
+import { pageRoutes } from './routes/pages.ts';
 import { simpleRoutes } from './routes/simple.ts';
 import { routePattern, type Route } from './routes/route.ts';
 import { transactionRoute } from './routes/transaction.ts';
@@ -36,12 +31,8 @@ import { splitTarget } from './parse/target.ts';
 /** All routes except the single-key ones. */
 export const routes: readonly Route[] = [
   ...pageRoutes,
-  ...healthRoutes,
-  metricsRoute,
-  openApiRoute,
-  docsRoute,
-  assetsRoute,
-  ...clusterRoutes,
+  ...clusterStatusRoutes,
+  ...clusterChangeRoutes,
   restoreRoute,
   ...authRoutes,
   backupRoute,
@@ -53,7 +44,6 @@ export const routes: readonly Route[] = [
   transactionRoute,
   ...leaseRoutes,
   ...lockRoutes,
-  dashboardRoute,
   ...simpleRoutes,
   watchRoute,
   watchCursorRoute,
@@ -88,7 +78,8 @@ export function createApplication(context: HttpContext): Application {
       route.methods.includes(request.method) ? serveRoute(context, exchangeOf(request), route) : next(),
     );
   }
-  for (const route of routes) {
+  // For the same reason, the routes with a variable rest come last.
+  for (const route of routes.toSorted((one, other) => Number(hasRest(one)) - Number(hasRest(other)))) {
     application.all(routePattern(route), (request: Request): void | Promise<void> =>
       serveRoute(context, exchangeOf(request), route),
     );
@@ -101,6 +92,10 @@ export function createApplication(context: HttpContext): Application {
       handleUnserved(context, exchange, error);
     });
   };
+}
+
+function hasRest({ path }: Route): boolean {
+  return path.endsWith('/');
 }
 
 /**

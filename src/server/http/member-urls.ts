@@ -4,9 +4,7 @@
  * out also lets plaintext and TLS clients each stay on their own scheme while `tls.http` is `optional`.
  */
 import { withScheme } from '../../base/url-scheme.ts';
-import type { ClusterStatus } from '../../cluster/admin/status-types.ts';
 import { isTls } from '../../network/sockets/listen.ts';
-import { isRefusal, type Refusal } from '../service/refusal.ts';
 import type { HttpContext } from './http-context.ts';
 import type { Exchange } from './server/exchange.ts';
 
@@ -14,10 +12,4 @@ export function memberUrl({ config }: HttpContext, exchange: Exchange, url: stri
   // An https:// URL of a node without TLS belongs to a proxy.
   if (config.tls.http === 'off') return url;
   return withScheme(url, isTls(exchange.connection.socket) ? 'https' : 'http');
-}
-
-export async function clusterStatusFor(context: HttpContext, exchange: Exchange): Promise<ClusterStatus | Refusal> {
-  const status = await context.admin.clusterStatus(exchange.principal);
-  if (isRefusal(status)) return status;
-  return { ...status, nodes: status.nodes.map((node) => ({ ...node, http: memberUrl(context, exchange, node.http) })) };
 }

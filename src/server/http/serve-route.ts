@@ -18,8 +18,7 @@ const countedAfterwards: readonly Exchange['operation'][] = ['txn', 'cluster', '
 export async function serveRoute(context: HttpContext, exchange: Exchange, route: Route): Promise<void> {
   const { method = '', url = '' } = exchange.request;
   exchange.operation = typeof route.operation === 'string' ? route.operation : route.operation(method);
-  const permission = route.isStatus ? 'status' : route.access;
-  if (permission !== 'public' && maybeRefuseCaller(context, exchange, permission, route.path)) return;
+  if (route.access !== 'public' && maybeRefuseCaller(context, exchange, route.access, route.path)) return;
   if (!route.methods.includes(method)) {
     const refusal = methodNotAllowed(route.methods.join(', '));
     const hint = route.path === '/set/' ? ` ${setSlashHint}` : '';

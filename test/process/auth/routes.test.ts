@@ -99,7 +99,13 @@ const keyRoutes = [keyPrefix, base64KeyPrefix].map((path) => {
   return { path, access: 'token' as const, methods: keyMethods.split(', ') };
 });
 const table = [...routes, ...keyRoutes].flatMap(({ path, access, methods }) =>
-  methods.map((method) => ({ path, access, method, name: `${method === 'HEAD' ? 'GET' : method} ${path}` })),
+  methods.map((method) => ({
+    path,
+    // `status` is any token, too. It differs only while the node cannot confirm its policy.
+    access: access === 'status' ? 'token' : access,
+    method,
+    name: `${method === 'HEAD' ? 'GET' : method} ${path}`,
+  })),
 );
 
 /** Each token has one of these roles. `other` may read and write a neighbouring prefix. */

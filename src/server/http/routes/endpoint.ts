@@ -127,6 +127,6 @@ function send(exchange: Exchange, reply: Reply): void {
   if (reply === undefined) return;
   if (reply.type === 'aborted') exchange.abandon();
   else if (reply.type !== 'reply') exchange.problem(reply.type === 'refused' ? refusalFailure(reply) : reply);
-  else if (reply.body === undefined) exchange.respond(reply.status, [], '');
+  else if (reply.body === undefined) exchange.respond(reply.status, reply.headers ?? [], '');
   else exchange.json(reply.status, reply.body, reply.headers);
 }

@@ -11,9 +11,7 @@ export interface Route {
   /** An exact path. A trailing slash matches any rest, and `{id}` matches one segment. */
   readonly path: string;
   /** The role that all its methods require. The service authorizes keys, so their routes need only `token`. */
-  readonly access: Exclude<Permission, 'status'> | 'public';
-  /** A route for any token that also works without a quorum, as all `monitor` routes do. See `Permission`. */
-  readonly isStatus?: true;
+  readonly access: Permission | 'public';
   /** The label for metrics and logs, or a function that derives it from the method. */
   readonly operation: Operation | ((method: string) => Operation);
   /** Any other method gets 405. */
