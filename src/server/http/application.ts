@@ -25,7 +25,7 @@ import { pageRoutes } from './routes/pages.ts';
 import { simpleRoutes } from './routes/simple.ts';
 import { routePattern, type Route } from './routes/route.ts';
 import { transactionRoute } from './routes/transaction.ts';
-import { watchCursorRoute, watchRoute } from './routes/watch.ts';
+import { watchRoutes } from './routes/watch.ts';
 import { splitTarget } from './parse/target.ts';
 
 /** All routes except the single-key ones. */
@@ -45,8 +45,7 @@ export const routes: readonly Route[] = [
   ...leaseRoutes,
   ...lockRoutes,
   ...simpleRoutes,
-  watchRoute,
-  watchCursorRoute,
+  ...watchRoutes,
 ];
 
 export type Application = (exchange: Exchange) => void;

@@ -1,50 +1,35 @@
 /** Parses the query of a watch: its keys and its starting point. */
 import type { IncomingHttpHeaders } from 'node:http';
 import { parseCursor, type WatchCursor, type WatchTarget } from '../../service/watch/cursor.ts';
-import type { Config } from '../../../config/config.ts';
-import { failure, type Failure } from '../failure.ts';
-import { parseQuery, parseSwitch, parseTimeout } from './key-options.ts';
-import { parseBytes } from './scan-query.ts';
+import { failure, isFailure, type Failure } from '../failure.ts';
+import { bytes, flag, text, type Query } from './query.ts';
 
 export interface WatchQuery {
-  readonly type: 'watch';
   readonly target: WatchTarget;
   /** If undefined, the watch starts now. */
   readonly from: WatchCursor | undefined;
   readonly initial: boolean;
-  /** The time within which the watch must start. */
-  readonly timeoutMs: number;
 }
 
-const known = ['prefix', 'prefixBase64', 'key', 'keyBase64', 'from', 'initial', 'route'];
+export const watchParameters = { key: bytes, prefix: bytes, from: text, initial: flag, route: text };
 
 export function parseWatch(
-  { headers, query }: { readonly headers: IncomingHttpHeaders; readonly query: string },
-  limits: Config['limits'],
+  query: Query<typeof watchParameters>,
+  headers: IncomingHttpHeaders,
+  keyBytesMax: number,
 ): WatchQuery | Failure {
-  const parameters = parseQuery(query);
-  if (parameters.type === 'failure') return parameters;
-  const { values } = parameters;
-  const unknown = [...values.keys()].find((name) => !known.includes(name));
-  if (unknown !== undefined) {
-    const detail = `Unknown query parameter ${JSON.stringify(unknown)}. A watch accepts ${known.join(', ')}.`;
-    return failure('invalid_request', detail);
-  }
-  const timeoutMs = parseTimeout(headers, limits);
-  if (typeof timeoutMs !== 'number') return timeoutMs;
-  const target = parseTarget(values, limits.keyBytesMax);
-  if (target.type === 'failure') return target;
-  const initial = parseSwitch(values, 'initial');
-  if (typeof initial !== 'boolean') return initial;
+  const { initial } = query;
+  const target = parseTarget(query);
+  if (isFailure(target)) return target;
   // A reconnecting browser repeats its original URL and sends its latest cursor in the header, so the header wins.
-  const cursor = lastEventId(headers) || (values.get('from') ?? '');
-  if (cursor === '') return { type: 'watch', target, from: undefined, initial, timeoutMs };
+  const cursor = lastEventId(headers) || (query.from ?? '');
+  if (cursor === '') return { target, from: undefined, initial };
   const from = parseCursor(target, cursor);
   if (from === 'of_another') {
     return failure('invalid_request', 'The cursor belongs to another watch: send it with the same key or prefix.');
   }
   // A listing continues at its last key plus one byte.
-  if (from === 'malformed' || (from.unlistedSuffix?.length ?? 0) > limits.keyBytesMax + 1 - target.bytes.length) {
+  if (from === 'malformed' || (from.unlistedSuffix?.length ?? 0) > keyBytesMax + 1 - target.bytes.length) {
     return failure('invalid_request', 'Invalid cursor. Pass a watch cursor unchanged, or omit it to start now.');
   }
   // The header is exempt, because a browser that reconnects after `synced` still has `initial` in its address.
@@ -54,13 +39,10 @@ export function parseWatch(
       'Omit from to list the current entries, or omit initial to resume.';
     return failure('invalid_request', detail);
   }
-  return { type: 'watch', target, from, initial, timeoutMs };
+  return { target, from, initial };
 }
 
-function parseTarget(values: ReadonlyMap<string, string>, keyBytesMax: number): WatchTarget | Failure {
-  const [key, prefix] = ['key', 'prefix'].map((name) => parseBytes(values, name, keyBytesMax));
-  if (key !== undefined && !Buffer.isBuffer(key)) return key;
-  if (prefix !== undefined && !Buffer.isBuffer(prefix)) return prefix;
+function parseTarget({ key, prefix }: Query<typeof watchParameters>): WatchTarget | Failure {
   if (key !== undefined && prefix !== undefined) {
     return failure('invalid_request', 'Either key or prefix is allowed, not both. Omit both to watch all keys.');
   }

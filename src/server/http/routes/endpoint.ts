@@ -27,7 +27,9 @@ export interface Request<Declared extends Input = Input> extends HttpContext {
   readonly principal: Principal;
   /** For `kv`. It has a timeout only if the client set one. */
   readonly caller: RequestContext;
-  /** For the other services: the client's timeout or the default, counted from the end of the body. */
+  /** The client's timeout, or else the default. */
+  readonly timeoutMs: number;
+  /** When `timeoutMs` ends, counted from the end of the body. */
   readonly deadlineAt: number;
 }
 
@@ -38,10 +40,11 @@ interface Success {
   readonly headers?: string[];
 }
 
-/** `aborted`: the client has disconnected. Undefined: the handler responds by itself, such as with a stream. */
-export type Reply = Success | Failure | Refusal | { readonly type: 'aborted' } | undefined;
+/** `aborted`: the client has disconnected. Nothing: the handler responds by itself, such as with a stream. */
+// oxlint-disable-next-line typescript/no-invalid-void-type
+export type Reply = Success | Failure | Refusal | { readonly type: 'aborted' } | void;
 
-interface Endpoint {
+export interface Endpoint {
   readonly input: Input;
   readonly serve: (...request: Parameters<Route['serve']>) => Reply | Promise<Reply>;
 }
@@ -61,9 +64,10 @@ export function endpoint<const Declared extends Input>(
     const { principal, request: head } = exchange;
     const query = parse?.(splitTarget(head.url ?? '').query, limits);
     if (isFailure(query)) return query;
-    const timeoutMs = input.timed && parseClientTimeout(head.headers, limits);
-    if (isFailure(timeoutMs)) return timeoutMs;
-    const caller = { principal, timeoutMs, idempotencyKey: undefined };
+    const sentMs = input.timed && parseClientTimeout(head.headers, limits);
+    if (isFailure(sentMs)) return sentMs;
+    const timeoutMs = sentMs ?? limits.requestTimeoutMsDefault;
+    const caller = { principal, timeoutMs: sentMs, idempotencyKey: undefined };
     const refused =
       (input.metered && context.kv.charge(caller)) ??
       (input.body === 'stream' ? checkDeclaredBody(exchange, Infinity) : undefined);
@@ -72,9 +76,9 @@ export function endpoint<const Declared extends Input>(
     const handle = (bodyBytes: Buffer): Reply | Promise<Reply> => {
       const body = parseBody(input, bodyBytes, limits.valueBytesMax);
       if (isFailure(body)) return body;
-      const deadlineAt = context.admin.nowMs() + (timeoutMs ?? limits.requestTimeoutMsDefault);
-      const request = { exchange, memory, variable, query, body, bodyBytes, principal, caller, deadlineAt, ...context };
-      return handler(request as Request<Declared>);
+      const deadlineAt = context.admin.nowMs() + timeoutMs;
+      const request = { exchange, memory, variable, query, body, bodyBytes, principal, caller, timeoutMs, deadlineAt };
+      return handler(Object.assign(request, context) as Request<Declared>);
     };
     if (input.body === undefined || input.body === 'stream') return handle(noBytes);
     const read =

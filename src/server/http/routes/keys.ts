@@ -2,30 +2,25 @@
 import { formatETag } from '../../../api/etag.ts';
 import { problem } from '../../../api/errors.ts';
 import type { OutgoingBody } from '../../../api/schemas.ts';
-import type { RequestMemory } from '../../service/memory-budget.ts';
 import type { ScanEvent } from '../../service/scan/delivery.ts';
 import { formatMark } from '../../service/scan/mark.ts';
 import type { ScanItem } from '../../service/scan/merge.ts';
-import { checked } from '../checked-body.ts';
-import { failure, refusalFailure } from '../failure.ts';
+import { failure, isFailure } from '../failure.ts';
 import type { HttpContext } from '../http-context.ts';
 import { outcomeFailure } from '../outcome-failure.ts';
-import { failsOnStall, plainContext } from '../parse/key-options.ts';
-import { parseScan, type ScanCall } from '../parse/scan-query.ts';
-import { splitTarget } from '../parse/target.ts';
+import { failsOnStall } from '../parse/key-options.ts';
+import { parseScan, scanParameters, type ScanCall } from '../parse/scan-query.ts';
 import { asText } from '../parse/utf8.ts';
 import type { Exchange } from '../server/exchange.ts';
+import { endpoint, json, route, type Reply, type Request } from './endpoint.ts';
 import { deletePrefix } from './prefix-delete.ts';
-import type { Route } from './route.ts';
 
-export const keysRoute: Route = {
-  path: '/v1/kv',
-  access: 'token',
-  operation: (method) => (method === 'DELETE' ? 'delete_prefix' : 'scan'),
-  methods: ['GET', 'HEAD', 'DELETE'],
-  serve: (context, exchange, _, memory) =>
-    exchange.request.method === 'DELETE' ? deletePrefix(context, exchange) : serveScan(context, exchange, memory),
-};
+const input = { query: scanParameters, timed: true } as const;
+
+export const keysRoute = route('/v1/kv', 'token', (method) => (method === 'DELETE' ? 'delete_prefix' : 'scan'), {
+  GET: endpoint(input, serveScan),
+  DELETE: deletePrefix,
+});
 
 const ndjson = 'application/x-ndjson';
 const scanHeaders = ['Flotilla-Scan', 'per-partition', 'Flotilla-Consistency', 'linearizable', 'Vary', 'Accept'];
@@ -35,25 +30,26 @@ const onlyForPages = failure(
   `mark and consistency=snapshot apply to one page. Request it without "Accept: ${ndjson}".`,
 );
 
-async function serveScan(context: HttpContext, exchange: Exchange, memory: RequestMemory): Promise<void> {
-  const { headers, url = '' } = exchange.request;
-  const call = parseScan({ headers, query: splitTarget(url).query }, context.config.limits);
-  if (call.type === 'failure') return exchange.problem(call);
-  const requestContext = { ...plainContext(exchange, call.timeoutMs), failOnStall: failsOnStall(headers) };
-  if (exchange.request.method === 'GET' && headers.accept?.includes(ndjson) === true) {
-    if (call.marked || call.snapshot) return exchange.problem(onlyForPages);
-    const scan = context.kv.scanStream(call, requestContext, memory);
-    if (scan.type === 'refused') return exchange.problem(refusalFailure(scan));
-    return streamLines(context, exchange, call, scan.events);
+async function serveScan(request: Request<typeof input>): Promise<Reply> {
+  const { kv, exchange, memory, query, caller } = request;
+  const { method, headers } = exchange.request;
+  const call = parseScan(query);
+  if (isFailure(call)) return call;
+  const context = { ...caller, timeoutMs: request.timeoutMs, failOnStall: failsOnStall(headers) };
+  if (method === 'GET' && headers.accept?.includes(ndjson) === true) {
+    if (call.marked || call.snapshot) return onlyForPages;
+    const scan = kv.scanStream(call, context, memory);
+    if (scan.type === 'refused') return scan;
+    return streamLines(request, exchange, call, scan.events);
   }
-  const page = await context.kv.scanPage({ ...call, mayBeEmpty: true }, requestContext, memory);
-  if (page.type === 'refused') return exchange.problem(refusalFailure(page));
-  if (page.type === 'failed') return exchange.problem(outcomeFailure(page.outcome, 'read', ''));
-  const items = page.items.filter(({ folder }) => folder === undefined).map((item) => itemInJson(context, call, item));
+  const page = await kv.scanPage({ ...call, mayBeEmpty: true }, context, memory);
+  if (page.type === 'refused') return page;
+  if (page.type === 'failed') return outcomeFailure(page.outcome, 'read', '');
+  const items = page.items.filter(({ folder }) => folder === undefined).map((item) => itemInJson(request, call, item));
   const prefixes = call.query.folding && page.items.flatMap(({ folder }) => (folder ? folderInJson(folder) : []));
   const mark = call.marked ? page.mark && formatMark(page.mark) : undefined;
-  const body = checked('scan', { items, prefixes, cursor: call.cursorAfterPage(page), mark });
-  exchange.json(200, body, [...(call.snapshot ? snapshotHeaders : scanHeaders)]);
+  const body = { items, prefixes, cursor: call.cursorAfterPage(page), mark };
+  return json('scan', body, { headers: [...(call.snapshot ? snapshotHeaders : scanHeaders)] });
 }
 
 /** Lines are buffered up to this length before they are sent. */

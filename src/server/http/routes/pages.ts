@@ -18,21 +18,21 @@ const consolePolicy = [
 ];
 
 /** Its source is in `src/console/`. */
-const getConsole = endpoint(anyQuery, ({ exchange }) => void sendHtml(exchange, 'console.html', consolePolicy));
+const getConsole = endpoint(anyQuery, ({ exchange }) => sendHtml(exchange, 'console.html', consolePolicy));
 
 /** Swagger UI needs neither inline code nor `eval`. Its style sheet embeds its icons. */
 const docsPolicy = ["script-src 'self'", "style-src 'self'", "connect-src 'self'", 'img-src data:'];
 
 /** The API reference: Swagger UI, which `src/console/api-viewer/` configures. */
-const getDocs = endpoint({}, ({ exchange }): undefined => {
+const getDocs = endpoint({}, ({ exchange }) => {
   sendHtml(exchange, exchange.request.url?.includes('/docs/') ? 'docs-slash.html' : 'docs.html', docsPolicy);
 });
 
-const getAsset = endpoint(anyQuery, ({ exchange, variable }) => void sendAsset(exchange, variable));
+const getAsset = endpoint(anyQuery, ({ exchange, variable }) => sendAsset(exchange, variable));
 
 /** The document is half a megabyte, and a twenty-fifth of that compressed. */
 const sendDocument = jsonAsset(openApiDocument);
-const getDocument = endpoint({}, ({ exchange }) => void sendDocument(exchange));
+const getDocument = endpoint({}, ({ exchange }) => sendDocument(exchange));
 
 const livez = endpoint(anyQuery, ({ admin }) => json('livez', { status: 'ok', nodeId: admin.nodeId }));
 
@@ -43,7 +43,7 @@ const readyz = endpoint(anyQuery, ({ admin }) => {
 });
 
 /** Needs no other node. */
-const getMetrics = endpoint({}, async ({ metrics, exchange }): Promise<undefined> => {
+const getMetrics = endpoint({}, async ({ metrics, exchange }) => {
   const { contentType, text } = await metrics.scrape();
   exchange.respond(200, ['Content-Type', contentType, 'Cache-Control', 'no-store'], text);
 });

@@ -1,37 +1,27 @@
 /** `DELETE /v1/kv`: deletes all keys with a prefix. */
 import { asSentence } from '../../../api/errors.ts';
-import { checked } from '../checked-body.ts';
-import { failure, refusalFailure, type Failure } from '../failure.ts';
-import type { HttpContext } from '../http-context.ts';
+import { failure, isFailure, type Failure } from '../failure.ts';
 import { outcomeFailure } from '../outcome-failure.ts';
-import { parseClientTimeout, parseQuery, plainContext } from '../parse/key-options.ts';
-import { parseBytes } from '../parse/scan-query.ts';
-import { splitTarget } from '../parse/target.ts';
+import { parseBytes, text, type Query } from '../parse/query.ts';
 import type { Exchange } from '../server/exchange.ts';
+import { endpoint, json } from './endpoint.ts';
 
-export async function deletePrefix({ kv, config: { limits } }: HttpContext, exchange: Exchange): Promise<void> {
-  const { headers, url = '' } = exchange.request;
-  const timeoutMs = parseClientTimeout(headers, limits);
-  if (typeof timeoutMs === 'object') return exchange.problem(timeoutMs);
-  const refused = checkHeaders(headers);
-  if (refused !== undefined) return exchange.problem(refused);
-  const query = parseQuery(splitTarget(url).query);
-  if (query.type === 'failure') return exchange.problem(query);
-  const prefix = parsePrefix(query.values, limits.keyBytesMax);
-  if (!Buffer.isBuffer(prefix)) return exchange.problem(prefix);
+/** The prefix is not `bytes`, because the confirmation must repeat it in the same encoding. */
+const parameters = { prefix: text, prefixBase64: text, confirm: text, confirmBase64: text, cursor: text, route: text };
 
+export const deletePrefix = endpoint({ query: parameters, timed: true }, async (request) => {
+  const { kv, config, exchange, query, caller } = request;
+  const prefix = checkHeaders(exchange.request.headers) ?? parsePrefix(query, config.limits.keyBytesMax);
+  if (isFailure(prefix)) return prefix;
   // A disconnect cannot be distinguished from a half-close.
   const mayBeAbandoned = (): boolean => !exchange.connection.socket.readable;
-  const request = { prefix, cursor: query.values.get('cursor'), mayBeAbandoned };
-  const outcome = await kv.deletePrefix(request, plainContext(exchange, timeoutMs));
-  if (outcome.type === 'refused') return exchange.problem(refusalFailure(outcome));
-  if (outcome.type === 'deleted') {
-    return exchange.json(200, checked('prefixDelete', { deleted: outcome.deleted, cursor: outcome.cursor }));
-  }
+  const outcome = await kv.deletePrefix({ prefix, cursor: query.cursor, mayBeAbandoned }, caller);
+  if (outcome.type === 'refused') return outcome;
+  if (outcome.type === 'deleted') return json('prefixDelete', { deleted: outcome.deleted, cursor: outcome.cursor });
   const { cause, deleted } = outcome;
   const worst = cause && outcomeFailure(cause.outcome, cause.kind, '');
-  exchange.problem(partly(worst ?? failure('outcome_unknown', 'The request timed out.'), deleted));
-}
+  return partly(worst ?? failure('outcome_unknown', 'The request timed out.'), deleted);
+});
 
 /** These headers are refused, because the client would rely on them. */
 function checkHeaders(headers: Exchange['request']['headers']): Failure | undefined {
@@ -42,27 +32,20 @@ function checkHeaders(headers: Exchange['request']['headers']): Failure | undefi
   return undefined;
 }
 
-function parsePrefix(values: ReadonlyMap<string, string>, keyBytesMax: number): Buffer | Failure {
-  const known = ['prefix', 'prefixBase64', 'confirm', 'confirmBase64', 'cursor', 'route'];
-  const unknown = [...values.keys()].find((name) => !known.includes(name));
-  if (unknown !== undefined) {
-    const detail = `Unknown query parameter ${JSON.stringify(unknown)}. A prefix delete accepts prefix, confirm and cursor.`;
-    return failure('invalid_request', detail);
-  }
-  const name = values.has('prefixBase64') ? 'prefixBase64' : 'prefix';
-  const confirmed = values.get(name.replace('prefix', 'confirm'));
-  const prefix = values.get(name);
+function parsePrefix(query: Query<typeof parameters>, keyBytesMax: number): Buffer | Failure {
+  const prefix = query.prefixBase64 ?? query.prefix;
   if (prefix === undefined || prefix === '') {
     return failure('invalid_request', 'A prefix delete requires a non-empty ?prefix=.');
   }
-  if (confirmed !== prefix) {
-    const repeat = `${name.replace('prefix', 'confirm')}=${encodeURIComponent(prefix)}`;
+  const confirm = query.prefixBase64 === undefined ? 'confirm' : 'confirmBase64';
+  if (query[confirm] !== prefix) {
+    const repeat = `${confirm}=${encodeURIComponent(prefix)}`;
     return failure('invalid_request', `This would delete all keys with the prefix. Add ${repeat} to confirm.`);
   }
-  return parseBytes(values, 'prefix', keyBytesMax) ?? Buffer.alloc(0);
+  return parseBytes('prefix', { text: query.prefix, base64: query.prefixBase64 }, keyBytesMax) as Buffer | Failure;
 }
 
-/** Once a key was deleted, the outcome cannot be `not_applied`. The client parses "N keys were removed". */
+/** Once a key was deleted, the outcome cannot be `not_applied`. Released clients parse "N keys were removed". */
 function partly(worst: Failure, deleted: number): Failure {
   const { code, detail, headers } = worst;
   if (deleted === 0 || code === 'outcome_unknown') {

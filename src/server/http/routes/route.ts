@@ -47,9 +47,6 @@ export interface Input {
   readonly withoutHead?: true;
 }
 
-/** The methods of a route that changes nothing. */
-export const reading = ['GET', 'HEAD'] as const;
-
 /** The pattern for Express. It has no groups, because Express would decode them and the handlers do that once. */
 export function routePattern(route: Route): string | RegExp {
   const { before, after } = frame(route.path);

@@ -1,18 +1,9 @@
 /** Issues the id with which a client makes its writes exactly-once cheaply. */
-import { checked } from '../checked-body.ts';
-import { refusalFailure } from '../failure.ts';
-import { maybeRefuseQuery } from './no-query.ts';
-import type { Route } from './route.ts';
+import { endpoint, json, route } from './endpoint.ts';
 
-export const sessionsRoute: Route = {
-  path: '/v1/sessions',
-  access: 'token',
-  operation: 'session',
-  methods: ['POST'],
-  serve: ({ kv }, exchange) => {
-    if (maybeRefuseQuery(exchange)) return;
-    const session = kv.issueSession();
-    if (session.type === 'refused') exchange.problem(refusalFailure(session));
-    else exchange.json(200, checked('session', { id: session.id, ttlMs: session.ttlMs }));
-  },
-};
+const issue = endpoint({}, ({ kv }) => {
+  const session = kv.issueSession();
+  return session.type === 'refused' ? session : json('session', { id: session.id, ttlMs: session.ttlMs });
+});
+
+export const sessionsRoute = route('/v1/sessions', 'token', 'session', { POST: issue });

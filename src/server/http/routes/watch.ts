@@ -4,47 +4,30 @@ import type { WatchEnd, WatchSink } from '../../service/watch/watcher.ts';
 import type { WatchOutcome } from '../../service/watch/hub.ts';
 import type { Refusal } from '../../service/refusal.ts';
 import { checked } from '../checked-body.ts';
-import type { Exchange } from '../server/exchange.ts';
-import { failure, refusalFailure, type Failure } from '../failure.ts';
+import { failure, isFailure, refusalFailure, type Failure } from '../failure.ts';
 import type { HttpContext } from '../http-context.ts';
 import { outcomeFailure } from '../outcome-failure.ts';
-import { plainContext } from '../parse/key-options.ts';
-import { splitTarget } from '../parse/target.ts';
-import { parseWatch } from '../parse/watch-query.ts';
+import { parseWatch, watchParameters } from '../parse/watch-query.ts';
 import { eventStream, ndjson, refuse } from '../watch-resume.ts';
 import { asEvents, asLines, SharedBodies, sinkOf } from '../watch-sink.ts';
-import type { Route } from './route.ts';
+import { endpoint, route, type Reply, type Request } from './endpoint.ts';
 
-export const watchRoute: Route = {
-  path: '/v1/watch',
-  access: 'token',
-  operation: 'watch',
-  methods: ['GET'],
-  serve: serveWatch,
-};
+/** The timeout is the time within which the watch must start. */
+const input = { query: watchParameters, timed: true, withoutHead: true } as const;
 
-export const watchCursorRoute: Route = {
-  path: '/v1/watch/cursor',
-  access: 'token',
-  operation: 'watch',
-  methods: ['GET'],
-  serve: serveCursor,
-};
+export const watchRoutes = [
+  route('/v1/watch', 'token', 'watch', { GET: endpoint(input, serveWatch) }),
+  route('/v1/watch/cursor', 'token', 'watch', { GET: endpoint(input, serveCursor) }),
+];
 
 /** Returns the first bookmark of a watch that would start now. */
-async function serveCursor({ kv, config }: HttpContext, exchange: Exchange): Promise<void> {
-  const { headers, url = '' } = exchange.request;
-  const call = parseWatch({ headers, query: splitTarget(url).query }, config.limits);
-  if (call.type === 'failure') return exchange.problem(call);
-  const { target, from, timeoutMs } = call;
-  if (from !== undefined) {
-    return exchange.problem(failure('invalid_request', 'This route returns a new cursor. To resume, use /v1/watch.'));
-  }
-  if (call.initial) {
-    return exchange.problem(
-      failure('invalid_request', 'This route returns only a cursor. For initial, use /v1/watch.'),
-    );
-  }
+async function serveCursor({ kv, config, exchange, query, caller, timeoutMs }: Request<typeof input>): Promise<Reply> {
+  const call = parseWatch(query, exchange.request.headers, config.limits.keyBytesMax);
+  if (isFailure(call)) return call;
+  const { target, from, initial } = call;
+  if (from !== undefined)
+    return failure('invalid_request', 'This route returns a new cursor. To resume, use /v1/watch.');
+  if (initial) return failure('invalid_request', 'This route returns only a cursor. For initial, use /v1/watch.');
   const begin = (): WatchSink => ({
     bookmark: (cursor) => exchange.json(200, checked('watchCursor', { cursor })),
     end: (end) => exchange.problem(failureOf(end)),
@@ -53,17 +36,17 @@ async function serveCursor({ kv, config }: HttpContext, exchange: Exchange): Pro
     queuedBytes: () => 0,
     drained: () => Promise.resolve(),
   });
-  const outcome = await kv.watch({ target, from, begin, cursorOnly: true }, plainContext(exchange, timeoutMs));
-  if (outcome.type !== 'watching') exchange.problem(refusalOf(outcome));
+  const outcome = await kv.watch({ target, from, begin, cursorOnly: true }, { ...caller, timeoutMs });
+  return outcome.type === 'watching' ? undefined : refusalOf(outcome);
 }
 
-async function serveWatch(context: HttpContext, exchange: Exchange): Promise<void> {
-  const { kv, config } = context;
-  const { headers, url = '' } = exchange.request;
-  const call = parseWatch({ headers, query: splitTarget(url).query }, config.limits);
-  if (call.type === 'failure') return exchange.problem(call);
+async function serveWatch(request: Request<typeof input>): Promise<Reply> {
+  const { kv, config, exchange, query, caller, timeoutMs } = request;
+  const { headers } = exchange.request;
+  const call = parseWatch(query, headers, config.limits.keyBytesMax);
+  if (isFailure(call)) return call;
   const format = headers.accept?.includes(ndjson) === true ? asLines : asEvents;
-  const { target, from, initial, timeoutMs } = call;
+  const { target, from, initial } = call;
   const { connection } = exchange;
   // A request pipelined after the watch would have to wait for its end.
   connection.closing = true;
@@ -86,21 +69,21 @@ async function serveWatch(context: HttpContext, exchange: Exchange): Promise<voi
     if (format === asEvents) stream.send(`retry: ${retryMs}\n\n`);
     const requestId = exchange.requestId();
     const problemOf = (end: WatchEnd): object => problem({ ...failureOf(end), requestId });
-    return sinkOf({ exchange, stream, format, bodies: bodiesOf(context), problemOf });
+    return sinkOf({ exchange, stream, format, bodies: bodiesOf(kv), problemOf });
   };
-  const outcome = await kv.watch({ target, from, initial, begin }, plainContext(exchange, timeoutMs));
-  if (outcome.type !== 'watching') return refuse(context, exchange, refusalOf(outcome));
-  connection.whenClosed(outcome.close);
+  const outcome = await kv.watch({ target, from, initial, begin }, { ...caller, timeoutMs });
+  if (outcome.type === 'watching') connection.whenClosed(outcome.close);
+  else refuse(request, exchange, refusalOf(outcome));
 }
 
 /** How long a browser waits before it reconnects. */
 const retryMs = 500;
 
-const bodiesByNode = new WeakMap<HttpContext, SharedBodies>();
+const bodiesByNode = new WeakMap<HttpContext['kv'], SharedBodies>();
 
-function bodiesOf(context: HttpContext): SharedBodies {
-  const bodies = bodiesByNode.get(context) ?? new SharedBodies();
-  bodiesByNode.set(context, bodies);
+function bodiesOf(kv: HttpContext['kv']): SharedBodies {
+  const bodies = bodiesByNode.get(kv) ?? new SharedBodies();
+  bodiesByNode.set(kv, bodies);
   return bodies;
 }
 
