@@ -16,7 +16,8 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { startCluster, type TestCluster } from '../../src/testing/cluster.ts';
-import { workingTree } from './support/builds.js';
+import { releases, workingTree } from './support/builds.js';
+import { changesSince } from './support/type-changes.ts';
 
 const installTimeoutMs = 600_000;
 const tools = ['jest@30.5.2', 'esbuild@0.28.2', 'publint@0.3.25', '@arethetypeswrong/cli@0.18.5'];
@@ -148,6 +149,11 @@ describe.each(['flotilla-client', 'flotilla'])('%s', (name) => {
     expect(await run(project, tool('attw'), tarball, '--no-definitely-typed', ...claims)).toContain(
       'No problems found',
     );
+  });
+
+  test('has types that are compatible with those of every release', () => {
+    // The first two releases had no client package.
+    expect(changesSince(releases.slice(isClient ? 2 : 0), name, join(project, 'node_modules', name))).toEqual([]);
   });
 
   test('has a Level adapter that runs in an ESM bundle with the documented setting', async () => {

@@ -2,26 +2,35 @@
  * Data written by each release opens intact. In the recorded clusters every partition moved from n3 to n4, and n2 was
  * killed before the last writes (see `support/record.js`).
  */
-import { execFile } from 'node:child_process';
+import { execFile, execFileSync } from 'node:child_process';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { buffer } from 'node:stream/consumers';
 import { promisify } from 'node:util';
+import { gunzipSync } from 'node:zlib';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { connect } from '../../src/client/connect.ts';
+import type { BackupHeader } from '../../src/api/backup/format.ts';
+import { idOfSecret } from '../../src/base/tokens.ts';
+import { connect, type Store } from '../../src/client/connect.ts';
+import type { open } from '../../src/embedded/open.ts';
 import { startCluster } from '../../src/testing/cluster.ts';
-import { workingTree } from './support/builds.js';
+import { checkThroughAdapters } from './support/adapters.js';
+import { load, recordedFile, workingTree } from './support/builds.js';
 import { sendInSession } from './support/record-level-2.js';
+import { describeItem } from './support/record-level-3.js';
 import {
   expectEntry,
   hex,
   leadAllFrom,
   readRecording,
-  recordedFile,
   testKeys,
   useRecordedCluster,
   type Recording,
 } from './support/recorded-cluster.ts';
 
-const corruption = /"level":[56]0|quarantin|set aside|corrupt/i;
+/** Not the advice about "unquarantine" that an unpacked directory logs, as a copy, until it has heard from its peers. */
+const corruption = /"level":[56]0|\bquarantin|set aside|corrupt/i;
 
 describe('d795091', () => {
   const { store, logs } = useRecordedCluster('d795091');
@@ -32,7 +41,7 @@ describe('d795091', () => {
 });
 
 type Session = { id: string; key: string; latest: { status: number; etag: string } };
-const level2 = readRecording('ead60f5') as Recording & {
+type Level2 = Recording & {
   tokens: Record<'admin' | 'app' | 'revoked', string>;
   lease: { id: string; keys: string[] };
   lock: { name: string; token: number };
@@ -41,7 +50,11 @@ const level2 = readRecording('ead60f5') as Recording & {
   transactions: Record<'finished' | 'decided' | 'prepared', string[]>;
   cursor: string;
 };
-const { tokens, lease, lock, session, expiredSession, transactions } = level2;
+const level3 = readRecording('996b77d4') as Level2 & {
+  tokens: Record<'backup' | 'replaced' | 'overlapping' | 'rotated', string>;
+  revokedCertificates: object[];
+  embedded: { key: string; etag: string }[];
+};
 
 function connectWith(urls: string[], token: string) {
   const store = connect(urls, { token, timeoutMs: 30_000 });
@@ -49,13 +62,59 @@ function connectWith(urls: string[], token: string) {
   return store;
 }
 
-describe('ead60f5, where n4 keeps its log in LevelDB', () => {
-  const { store, urls, logs } = useRecordedCluster('ead60f5');
+async function statusOf(url: string, token: string | undefined) {
+  return (await fetch(url, { headers: token === undefined ? {} : { Authorization: `Bearer ${token}` } })).status;
+}
+
+/** In a cluster that was opened, or restored from a backup. */
+async function expectLevel3Credentials(store: Store) {
+  const { tokens } = level3;
+  expect(await store.auth.getRole('limited')).toMatchObject({ read: ['app/'], rate: 500 });
+  expect(await store.auth.getToken(tokens.backup)).toMatchObject({ roles: ['backup'] });
+  const rotated = await store.auth.getToken(tokens.rotated);
+  expect(rotated).toMatchObject({ id: idOfSecret(tokens.replaced), roles: ['limited'] });
+  expect(rotated!.overlapEndsAt!.getTime() - rotated!.rotatedAt!.getTime()).toBe(3000 * 86_400_000);
+
+  // Only a backup shows the revocation list.
+  const file = gunzipSync(await buffer(store.backup({ credentials: true }))).toString();
+  const { credentials } = JSON.parse(file.slice(0, file.indexOf('\n'))) as BackupHeader;
+  expect(credentials?.revoked).toContain(idOfSecret(tokens.revoked));
+}
+
+function testLevel3(store: Store, urls: string[]) {
+  const { tokens } = level3;
+
+  test('rates, rotations, the backup role and the revocation list are kept', () => expectLevel3Credentials(store));
+
+  test('every node accepts the secrets of a rotated token that have not ended', async () => {
+    for (const url of urls) {
+      const secrets = [tokens.replaced, tokens.overlapping, tokens.rotated];
+      const statuses = secrets.map((secret) => statusOf(`${url}/v1/kv/app/detached?route=forward`, secret));
+      expect(await Promise.all(statuses)).toEqual([401, 200, 200]);
+    }
+  });
+
+  test('the revoked certificates are kept', async () => {
+    const { revoked } = await store.cluster.certificates();
+    expect(JSON.parse(JSON.stringify(revoked))).toEqual(level3.revokedCertificates);
+  });
+
+  test('the adapters find their sessions, rate limits, cached values and sublevels', () =>
+    checkThroughAdapters(workingTree, urls[0], tokens.admin));
+}
+
+describe.each(['ead60f5', '996b77d4'])('%s, where n4 keeps its log in LevelDB', (commit) => {
+  const recording = readRecording(commit) as Level2;
+  const { tokens, lease, lock, session, expiredSession, transactions } = recording;
+  const { store, urls, restartAlone, logs } = useRecordedCluster(commit);
   const committed = [...transactions.finished, ...transactions.decided];
 
-  test('decided transactions are completed, and an undecided one is aborted', async () => {
+  test('decided transactions are completed, and undecided ones are aborted', async () => {
     const entries = await store.getMany([...committed, ...transactions.prepared]);
-    expect(entries.map((entry) => entry?.text())).toEqual(['after', 'after', 'after', 'after', 'before', 'before']);
+    expect(entries.map((entry) => entry?.text())).toEqual([
+      ...committed.map(() => 'after'),
+      ...transactions.prepared.map(() => 'before'),
+    ]);
     for (const url of urls) {
       const metrics = async () =>
         (await fetch(`${url}/metrics`, { headers: { Authorization: `Bearer ${tokens.admin}` } })).text();
@@ -65,45 +124,47 @@ describe('ead60f5, where n4 keeps its log in LevelDB', () => {
 
   test('a released watch cursor resumes with the writes of those transactions', async () => {
     const keys = [];
-    for await (const { keyText } of store.watch({ prefix: 'account/', from: level2.cursor })) {
+    for await (const { keyText } of store.watch({ prefix: 'account/', from: recording.cursor })) {
       if (keys.push(keyText) === committed.length) break;
     }
     expect(keys.toSorted()).toEqual(committed.toSorted());
   });
 
-  testKeys(store, level2, 'account/');
+  testKeys(store, recording, 'account/');
+
+  if (commit === '996b77d4') testLevel3(store, urls);
 
   test('the replication factor and the generation of its restore are kept', async () => {
     expect((await store.status()).replication).toMatchObject({ target: 3 });
     expect((await store.get('restored'))?.etag).toMatch(/^"2-/);
   });
 
-  test.each(level2.configs)('as the leader, $nodeId has the sessions, the lease and the lock', async ({ nodeId }) => {
-    await leadAllFrom(store, nodeId);
-    const send = (recorded: Session, sequence: number) => sendInSession(urls[0], tokens.admin, recorded, sequence);
-    expect(await send(session, 2)).toEqual(session.latest);
-    expect(await send(session, 1)).toMatchObject({ status: 410 });
-    expect(await send(expiredSession, 3)).toMatchObject({ status: 410 });
+  test.each(recording.configs)(
+    'as the leader, $nodeId has the sessions, the lease and the lock',
+    async ({ nodeId }) => {
+      await leadAllFrom(store, nodeId);
+      const send = (recorded: Session, sequence: number) => sendInSession(urls[0], tokens.admin, recorded, sequence);
+      expect(await send(session, 2)).toEqual(session.latest);
+      expect(await send(session, 1)).toMatchObject({ status: 410 });
+      expect(await send(expiredSession, 3)).toMatchObject({ status: 410 });
 
-    const app = connectWith(urls, tokens.app);
-    expect(await app.leases.keepAlive(lease.id)).toMatchObject({ ttlMs: 86_400_000 });
-    expect((await app.leases.get(lease.id, { keys: true }))?.keys?.toSorted()).toEqual(lease.keys);
-    expect(await app.locks.get(lock.name)).toMatchObject({
-      holder: { token: lock.token, value: 'holder' },
-      waiters: 1,
-    });
-  });
+      const app = connectWith(urls, tokens.app);
+      expect(await app.leases.keepAlive(lease.id)).toMatchObject({ ttlMs: 86_400_000 });
+      expect((await app.leases.get(lease.id, { keys: true }))?.keys?.toSorted()).toEqual(lease.keys);
+      expect(await app.locks.get(lock.name)).toMatchObject({
+        holder: { token: lock.token, value: 'holder' },
+        waiters: 1,
+      });
+    },
+  );
 
   test('every node requires a token, and knows the grants and the revocation', async () => {
     for (const url of urls) {
-      const statusOf = async (token: string | undefined, key: string) => {
-        const headers = token === undefined ? {} : { Authorization: `Bearer ${token}` };
-        return (await fetch(`${url}/v1/kv/${key}?route=forward`, { headers })).status;
-      };
-      expect(await statusOf(tokens.app, 'app/detached')).toBe(200);
-      expect(await statusOf(tokens.app, 'counter')).toBe(403);
-      expect(await statusOf(tokens.revoked, 'app/detached')).toBe(401);
-      expect(await statusOf(undefined, 'app/detached')).toBe(401);
+      const read = (token: string | undefined, key: string) => statusOf(`${url}/v1/kv/${key}?route=forward`, token);
+      expect(await read(tokens.app, 'app/detached')).toBe(200);
+      expect(await read(tokens.app, 'counter')).toBe(403);
+      expect(await read(tokens.revoked, 'app/detached')).toBe(401);
+      expect(await read(undefined, 'app/detached')).toBe(401);
     }
   });
 
@@ -121,23 +182,51 @@ describe('ead60f5, where n4 keeps its log in LevelDB', () => {
   });
 
   test('no node reported corruption or was rebuilt from its peers', () => expect(logs()).not.toMatch(corruption));
+
+  if (commit === '996b77d4') {
+    test('without a quorum, a node serves metrics to the tokens in its released known-tokens.json', async () => {
+      await restartAlone('known-tokens.json');
+      await expect.poll(() => statusOf(`${urls[0]}/metrics`, tokens.admin)).toBe(200);
+      expect(await statusOf(`${urls[0]}/metrics`, tokens.revoked)).toBe(503);
+    });
+  }
+});
+
+test('an embedded store of 996b77d4 opens with every key, and takes writes', async () => {
+  const parent = mkdtempSync(join(tmpdir(), 'flotilla-release-'));
+  onTestFinished(() => rmSync(parent, { recursive: true }));
+  execFileSync('tar', ['-xzf', recordedFile('996b77d4', 'embedded.tar.gz'), '-C', parent]);
+  const embedded = (await load(workingTree, 'embedded/open.js')) as { open: typeof open };
+  const store = await embedded.open(join(parent, 'embedded'), { timeoutMs: 30_000 });
+  onTestFinished(() => store.close());
+  const entries = [];
+  for await (const item of store.scan({ metadata: true })) entries.push(describeItem(item));
+  expect(entries).toEqual(level3.embedded);
+  expect(await store.increment('first/counter', { keepLease: true })).toMatchObject({ value: '43' });
 });
 
 test.each([
-  ['restore', 'backup.ndjson.gz', ['--credentials'], ['admin', 'app']],
-  ['import', 'export.ndjson', [], []],
-])('%s reads every key without a lease from the %s of ead60f5', async (command, file, flags, tokenNames) => {
+  ['restore', 'backup.ndjson.gz', 'ead60f5', ['admin', 'app']],
+  ['restore', 'backup.ndjson.gz', '996b77d4', ['admin', 'app', 'backup', 'rotated']],
+  ['import', 'export.ndjson', 'ead60f5', []],
+  ['import', 'export.ndjson', '996b77d4', []],
+])('%s reads every key without a lease from the %s of %s', async (command, file, commit, tokenNames) => {
+  const recording = readRecording(commit) as Level2;
+  const flags = command === 'restore' ? ['--credentials'] : [];
   const cluster = await startCluster({ nodes: 1, partitions: 2 });
   onTestFinished(() => cluster.close());
   const { url } = cluster.nodes[0]!;
-  const words = [command, recordedFile('ead60f5', file), ...flags, '--server', url];
+  const words = [command, recordedFile(commit, file), ...flags, '--server', url];
   await promisify(execFile)(process.execPath, [join(workingTree, 'dist/flotilla.js'), ...words]);
 
-  const store = connectWith([url], tokens.admin);
-  const entries = level2.entries.filter(({ key }) => ['app/leased/', 'locks/'].every((at) => !key.startsWith(hex(at))));
+  const store = connectWith([url], recording.tokens.admin);
+  const entries = recording.entries.filter(({ key }) =>
+    ['app/leased/', 'locks/'].every((at) => !key.startsWith(hex(at))),
+  );
   const keys = [];
   for await (const { key } of store.scan()) keys.push(hex(key));
   expect(keys).toEqual(entries.map(({ key }) => key));
   for (const entry of entries) await expectEntry(store, entry);
   expect((await store.auth.listTokens()).map(({ name }) => name).toSorted()).toEqual(tokenNames);
+  if (command === 'restore' && commit === '996b77d4') await expectLevel3Credentials(store);
 });

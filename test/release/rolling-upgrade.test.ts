@@ -2,7 +2,7 @@
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished, test } from 'vitest';
 import { supportedLevel } from '../../src/base/feature-levels.ts';
 import { connect } from '../../src/client/connect.ts';
 import { startCluster, type TestCluster, type TestNode } from '../../src/testing/cluster.ts';
@@ -10,12 +10,10 @@ import { freePorts } from '../../src/testing/ports.ts';
 import { ClientWorkload } from '../process/support/client-workload.ts';
 import { sharedRequests } from '../process/support/shared-requests.ts';
 import { readFiles } from '../storage/directories.ts';
-import { buildCommit, launch, workingTree } from './support/builds.js';
-import { replacer, startReleased, startWriter } from './support/upgrade.ts';
+import { launch, workingTree } from './support/builds.js';
+import { replacer, startReleased, startWriter, useRelease } from './support/upgrade.ts';
 
-const release = mkdtempSync(join(tmpdir(), 'flotilla-release-'));
-beforeAll(() => buildCommit('d795091', release), 600_000);
-afterAll(() => rmSync(release, { recursive: true }));
+const release = useRelease('d795091');
 
 function finalize(cluster: TestCluster) {
   return cluster.request('POST', '/v1/cluster/upgrade/finalize', {

@@ -9,6 +9,12 @@ const run = promisify(execFile);
 
 export const workingTree = fileURLToPath(new URL('../../..', import.meta.url));
 
+/** The released commits, oldest first. */
+export const releases = ['d795091', 'ead60f5', '996b77d4'];
+
+/** @type {(commit: string, name: string) => string} */
+export const recordedFile = (commit, name) => join(workingTree, 'test/release', commit, name);
+
 /** Builds a commit of this repository in `directory`, with the dependencies it was released with. */
 export async function buildCommit(commit, directory) {
   mkdirSync(directory, { recursive: true });

@@ -1,46 +1,14 @@
 /** The steps of `record.js` that create the records of feature level 2. Each returns what the data test needs. */
 import assert from 'node:assert/strict';
-import { appendFileSync, cpSync, existsSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { load } from './builds.js';
 
-async function until(condition) {
+export async function until(condition) {
   const deadline = performance.now() + 300_000;
   while (!(await condition())) {
     assert(performance.now() < deadline, `timed out waiting for ${condition}`);
     await sleep(200);
   }
-}
-
-/**
- * A copy of the build whose nodes never send the transaction steps given to `stall`, like a coordinator that has
- * crashed. The code that stores data is unchanged.
- */
-export function stallableCopy(build, directory) {
-  const copy = join(directory, 'build');
-  for (const part of ['dist', 'package.json']) cpSync(join(build, part), join(copy, part), { recursive: true });
-  symlinkSync(join(build, 'node_modules'), join(copy, 'node_modules'));
-  rmSync(join(copy, 'dist/flotilla.js'));
-  const list = join(directory, 'stalled-steps');
-  const withheld = join(directory, 'withheld-');
-  writeFileSync(list, '');
-  appendFileSync(
-    join(copy, 'dist/server/service/transactions/resolver.js'),
-    `
-    import { readFileSync, writeFileSync } from 'node:fs';
-    const { send } = Resolver.prototype;
-    Resolver.prototype.send = function (partition, step, ...rest) {
-      if (!readFileSync(${JSON.stringify(list)}, 'utf8').includes(step.step)) return send.call(this, partition, step, ...rest);
-      writeFileSync(${JSON.stringify(withheld)} + step.step, '');
-      return new Promise(() => {});
-    };`,
-  );
-  return {
-    build: copy,
-    stall: (step) => appendFileSync(list, `${step}\n`),
-    hasWithheld: (step) => existsSync(withheld + step),
-  };
 }
 
 /** Stores a restore record, a second generation and a changed replication factor. */
@@ -113,31 +81,4 @@ export async function useOperations(store) {
   await store.set('touched', 'first', { ttl: '1h' });
   await store.touch('touched', '24h');
   await store.set('touched', 'second', { keepTtl: true });
-}
-
-/** For each state in which a transaction can be left, two keys of different partitions that hold "before". */
-export async function openAccounts(store) {
-  const transactions = {};
-  for (const state of ['finished', 'decided', 'prepared']) {
-    const byPartition = new Map();
-    for (let index = 0; byPartition.size < 2; index += 1) {
-      const key = `account/${state}/${index}`;
-      byPartition.set((await store.cluster.locate(key)).partition, key);
-    }
-    transactions[state] = [...byPartition.values()];
-    for (const key of transactions[state]) await store.set(key, 'before');
-  }
-  return transactions;
-}
-
-/** Starts three transactions that write "after", and stops each before another step. */
-export async function stallTransactions(store, transactions, { stall, hasWithheld }) {
-  stall('abort');
-  for (const [state, step] of Object.entries({ finished: 'forget', decided: 'finish', prepared: 'decide' })) {
-    stall(step);
-    const running = store.txn({ then: transactions[state].map((key) => ({ op: 'put', key, value: 'after' })) });
-    if (state === 'prepared') running.catch(() => undefined);
-    else await running;
-    await until(() => hasWithheld(step));
-  }
 }

@@ -1,30 +1,39 @@
 /**
  * Pins a release: `node test/release/support/record.js BUILD OUT`, where BUILD is a built checkout of the released
- * commit. Writes its public surface, the data directories of a cluster it ran, what that cluster acknowledged, and a
- * backup and an export of it. Run it once per release; a recorded release never changes.
+ * commit. Writes its public surface and types, the data directories of a cluster it ran, what that cluster
+ * acknowledged, a backup and an export of it, and the directory of an embedded store. Run it once per release; a
+ * recorded release never changes.
  */
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { writeThroughAdapters } from './adapters.js';
 import { launch, load } from './builds.js';
 import * as level2 from './record-level-2.js';
+import * as level3 from './record-level-3.js';
+import { openAccounts, stallableCopy, stallTransactions } from './record-transactions.js';
+import { recordTypes } from './record-types.js';
 import { surfaces } from './surface.js';
 
 const [build, out] = process.argv.slice(2).map((path) => resolve(path));
 mkdirSync(out, { recursive: true });
 for (const [name, describe] of Object.entries(surfaces)) {
-  writeFileSync(join(out, `${name}.txt`), `${[...new Set(await describe(build))].sort().join('\n')}\n`);
+  // The first two recordings also spell out each type. `types.tar.gz` allows a comparison by meaning instead.
+  const facts = (await describe(build)).filter((fact) => name !== 'exports' || !fact.includes(': '));
+  writeFileSync(join(out, `${name}.txt`), `${[...new Set(facts)].sort().join('\n')}\n`);
 }
+recordTypes(build, out);
+const embedded = await level3.recordEmbedded(build, out);
 
 // Addresses are stored with the data. These ports lie below the range from which test clusters choose.
-const member = (n) => ({ nodeId: `n${n}`, http: `http://127.0.0.1:${14700 + n}`, peer: `127.0.0.1:${14800 + n}` });
+const member = (n) => ({ nodeId: `n${n}`, http: `http://127.0.0.1:${14710 + n}`, peer: `127.0.0.1:${14810 + n}` });
 const bootstrap = { partitions: 4, replicationFactor: 1, nodes: [1, 2, 3].map(member) };
 const configOf = (n) => ({
   nodeId: `n${n}`,
-  http: { port: 14700 + n },
-  peer: { port: 14800 + n },
+  http: { port: 14710 + n },
+  peer: { port: 14810 + n },
   // Short logs, so that they are compacted and the new node needs snapshots.
   raft: { logKeepEntries: 10, compactEntriesMin: 10, compactEntriesMax: 20 },
   storage: { logStore: n === 4 ? 'leveldb' : 'wal' },
@@ -32,7 +41,7 @@ const configOf = (n) => ({
 });
 
 const directory = mkdtempSync(join(tmpdir(), 'flotilla-release-'));
-const stallable = level2.stallableCopy(build, directory);
+const stallable = stallableCopy(build, directory);
 const start = async (n, settings = {}) => {
   const { node, ready } = await launch(stallable.build, directory, { ...configOf(n), ...settings });
   await ready;
@@ -42,11 +51,16 @@ const { connect } = await load(build, 'client/connect.js');
 const url = member(1).http;
 const open = (token) => connect(url, { timeoutMs: 60_000, token });
 
-// The first run forgets idempotency records early, which gives a partition a session horizon.
-const firstRun = await Promise.all([1, 2, 3].map((n) => start(n, { state: { idempotencyRetentionMs: 1000 } })));
+// The first run forgets idempotency records early, which gives a partition a session horizon. Only this run
+// has peer TLS, which revoking a certificate needs, so that the recording holds no certificate that could expire.
+const tlsOf = await level3.issueCertificates(build, directory);
+const firstRun = await Promise.all(
+  [1, 2, 3].map(async (n) => start(n, { state: { idempotencyRetentionMs: 1000 }, tls: await tlsOf(`n${n}`) })),
+);
 await level2.restoreAndReplicate(build, open());
-const tokens = await level2.createTokens(open());
+const tokens = { ...(await level2.createTokens(open())), ...(await level3.createTokens(open())) };
 const expiredSession = await level2.expireSession(url, tokens.admin);
+const revokedCertificates = await level3.revokeCertificates(open(tokens.admin));
 await Promise.all(firstRun.map((node) => node.kill('SIGTERM')));
 const [n1, n2, n3] = await Promise.all([1, 2, 3].map((n) => start(n)));
 const store = open(tokens.admin);
@@ -73,6 +87,9 @@ await writeEveryKind('before-move');
 // Written before the move, so that snapshots carry these records to n4.
 const { lease, lock } = await level2.holdLeaseAndLock(open(tokens.app));
 const session = await level2.useSession(url, tokens.admin);
+await store.set(lease.keys[0], 'kept in a snapshot', { keepLease: true });
+const transactions = await openAccounts(store);
+await writeThroughAdapters(build, url, tokens.admin);
 for (let index = 0; index < 200; index += 1) await put(`overwritten/${index % 20}`, `value ${index}`);
 
 const n4 = await start(4);
@@ -99,10 +116,10 @@ await n2.kill('SIGKILL');
 await writeEveryKind('after-crash');
 
 await level2.useOperations(store);
-const transactions = await level2.openAccounts(store);
+await store.set(lease.keys[1], 'kept in the log', { keepLease: true });
 for await (const { key } of store.scan()) {
   const { value, etag, contentType, expiresAt } = await store.get(key);
-  const options = { contentType, ...(expiresAt && { ttl: 86_400 }) };
+  const options = { contentType, ...(expiresAt && { ttl: 3600 * Math.round((expiresAt - Date.now()) / 3_600_000) }) };
   if (!entries.has(hex(key))) entries.set(hex(key), { key: hex(key), value: hex(value), etag, options });
 }
 for (const [command, ...words] of [
@@ -114,12 +131,12 @@ for (const [command, ...words] of [
   });
 }
 const cursor = await store.watchCursor({ prefix: 'account/' });
-await level2.stallTransactions(store, transactions, stallable);
+await stallTransactions(store, transactions, stallable);
 await Promise.all([n1.kill('SIGKILL'), n4.kill('SIGKILL')]);
 
 execFileSync('tar', ['--numeric-owner', '-czf', join(out, 'data.tar.gz'), '-C', directory, 'n1', 'n2', 'n4']);
 const sorted = [...entries.keys()].sort().map((key) => entries.get(key));
-const stored = { tokens, lease, lock, session, expiredSession, transactions, cursor };
+const stored = { tokens, lease, lock, session, expiredSession, transactions, cursor, revokedCertificates, embedded };
 writeFileSync(
   join(out, 'data.json'),
   JSON.stringify({ clusterId, configs: [1, 2, 4].map(configOf), batch, entries: sorted, ...stored }),

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { connect, type BatchOperation, type Store } from '../../../src/client/connect.ts';
-import { launch, workingTree } from './builds.js';
+import { launch, recordedFile, workingTree } from './builds.js';
 
 export interface Recording {
   clusterId: string;
@@ -23,8 +23,6 @@ export interface Recording {
 
 export const hex = (data: string | Uint8Array) => Buffer.from(data).toString('hex');
 export const bytes = (text: string) => Buffer.from(text, 'hex');
-
-export const recordedFile = (commit: string, name: string) => join(workingTree, 'test/release', commit, name);
 
 export function readRecording(commit: string) {
   return JSON.parse(readFileSync(recordedFile(commit, 'data.json'), 'utf8')) as Recording;
@@ -50,7 +48,14 @@ export function useRecordedCluster(commit: string) {
     rmSync(directory, { recursive: true });
   });
 
-  return { store, urls, logs: () => launched.map(({ node }) => node.stderr()).join('') };
+  /** Stops all nodes, and starts n1 with the recorded version of one file. Without a quorum, it never becomes ready. */
+  const restartAlone = async (file: string) => {
+    await Promise.all(launched.map(({ node }) => node.kill()));
+    execFileSync('tar', ['-xzf', recordedFile(commit, 'data.tar.gz'), '-C', directory, `n1/${file}`]);
+    launched[0]!.node.start().catch(() => undefined);
+  };
+
+  return { store, urls, restartAlone, logs: () => launched.map(({ node }) => node.stderr()).join('') };
 }
 
 export async function leadAllFrom(store: Store, nodeId: string) {

@@ -1,10 +1,20 @@
 /** What the rolling upgrade tests of all releases share. */
-import { readFileSync } from 'node:fs';
-import { expect, onTestFinished } from 'vitest';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, onTestFinished } from 'vitest';
 import type { connect, Store } from '../../../src/client/connect.ts';
 import type { startCluster, TestCluster, TestNode } from '../../../src/testing/cluster.ts';
 import type { NodeProcess } from '../../../src/testing/node-process.ts';
-import { launch, load } from './builds.js';
+import { buildCommit, launch, load } from './builds.js';
+
+/** Builds a release for the tests of the calling suite, and returns its directory. */
+export function useRelease(commit: string) {
+  const directory = mkdtempSync(join(tmpdir(), 'flotilla-release-'));
+  beforeAll(() => buildCommit(commit, directory), 600_000);
+  afterAll(() => rmSync(directory, { recursive: true }));
+  return directory;
+}
 
 /** Every write is conditional, so one that is lost or applied twice fails. A watch collects the counter's values. */
 export function startWriter(store: Store, name: string) {
