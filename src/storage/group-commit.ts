@@ -324,8 +324,9 @@ export class GroupCommit implements OfflineStorage {
     partition: PartitionId,
     machineState: MachineState,
     configuration: StoredConfiguration | undefined,
+    total?: number,
   ): Promise<void> {
-    return this.#group(partition).staging.complete(machineState, configuration);
+    return this.#group(partition).staging.complete(machineState, configuration, total);
   }
 
   flush(): void {

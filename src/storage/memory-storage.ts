@@ -104,8 +104,7 @@ async function open(options: MemoryStorageOptions, disk: Disk): Promise<MemorySt
     openBarrier: (partition, index) => storage.openBarrier(partition, index),
     beginSnapshot: (partition) => storage.beginSnapshot(partition),
     stageSnapshotChunk: (partition, records) => storage.stageSnapshotChunk(partition, records),
-    completeSnapshot: (partition, machineState, configuration) =>
-      storage.completeSnapshot(partition, machineState, configuration),
+    completeSnapshot: (...snapshot) => storage.completeSnapshot(...snapshot),
     flush: () => storage.flush(),
     pendingBytes: () => storage.pendingBytes(),
     stagedBytes: () => storage.stagedBytes(),

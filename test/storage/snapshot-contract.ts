@@ -1,6 +1,7 @@
 /** The contract of log compaction and of sending and installing snapshots. */
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { Scratch } from '../../src/base/bytes.ts';
+import type { StateWrite } from '../../src/core/kv/types.ts';
 import type { LogIndex } from '../../src/core/raft/types.ts';
 import type { Storage } from '../../src/core/ports/storage.ts';
 import {
@@ -320,6 +321,31 @@ export function snapshotContract(name: string, makeHarness: () => StorageHarness
       await stage(target, p1, { ...transfer, chunks: twice });
       await append(target, installOf(p1, transfer));
       expect(value(target, p1, 'k99')).toBe('v99'.repeat(9));
+    });
+
+    test('the total counts each record of every table once, wherever the reads resume', async () => {
+      const rows: StateWrite[] = [
+        { type: 'lease_count', count: 0 },
+        { type: 'slot_count', count: 1 },
+        { type: 'commit_horizon', revision: 5 },
+      ];
+      source.stageState(p1, rows, stateOf({ a: 'one', b: 'two' }, 9));
+      await settled(source);
+      const [first, resumed] = [source.openSnapshot(p1), source.openSnapshot(p1)];
+      await first.read(undefined, 1, memory);
+      const { last } = await first.read((await first.read(undefined, 1, memory)).last, 1, memory);
+      const totals = [(await first.read(last, 1e6, memory)).total, (await resumed.read(last, 1e6, memory)).total];
+      for (const snapshot of [first, resumed]) snapshot.close();
+      expect(totals).toEqual([5, 5]);
+
+      const { chunks, machineState } = await transferFrom(source, p1, 1);
+      const target = await harness.open({ stateFlushDelayMs: 5 });
+      for (const lost of [2, 3, 4, undefined]) {
+        await target.beginSnapshot(p1);
+        for (const [at, chunk] of chunks.entries()) if (at !== lost) await target.stageSnapshotChunk(p1, chunk);
+        const completed = target.completeSnapshot(p1, machineState, undefined, 5);
+        await (lost === undefined ? completed : expect(completed).rejects.toThrow('4 records in all'));
+      }
     });
 
     test('a corrupt chunk, or one from another group, is rejected whole', async () => {

@@ -54,6 +54,8 @@ export interface SnapshotEnd extends SnapshotId {
   /** The totals of the machine state. */
   readonly keys: number;
   readonly bytes: number;
+  /** The number of records in all tables. Nodes of an earlier version neither send nor check it. */
+  readonly total?: number;
 }
 
 /** The request had no effect. `reason` is human-readable. */
@@ -148,9 +150,10 @@ function decodeFragment(payload: unknown): SnapshotFragment | undefined {
 
 function decodeEnd(payload: unknown): SnapshotEnd | undefined {
   if (!isFields(payload) || !isBetweenReplicas(payload)) return undefined;
-  const { last, keys, bytes } = payload as Fields;
+  const { last, keys, bytes, total } = payload as Fields;
   if ((last !== null && !isBytes(last)) || !isCount(keys) || !isCount(bytes)) return undefined;
-  return { ...idOf(payload), last, keys, bytes };
+  if (total !== undefined && !isCount(total)) return undefined;
+  return { ...idOf(payload), last, keys, bytes, ...(total !== undefined && { total }) };
 }
 
 function decodeBeginResponse(response: unknown): BeginResponse | undefined {

@@ -190,15 +190,20 @@ export class SnapshotReceiver {
     if (reception.ending !== undefined) return reception.ending;
     if (this.#busy.has(partition)) return refused('the last chunk is not staged yet');
     if (!reception.isComplete(end)) return refused('chunks are missing: restart the transfer');
-    reception.ending = this.#complete(reception);
+    reception.ending = this.#complete(reception, end);
     return reception.ending;
   }
 
-  #complete(reception: SnapshotReception): Promise<EndResponse> {
+  #complete(reception: SnapshotReception, { total }: SnapshotEnd): Promise<EndResponse> {
     const { storage, install } = this.#options;
     const { partition, machineState, configurationIndex, configuration } = reception.begin;
     const completed = async (): Promise<EndResponse> => {
-      await storage.completeSnapshot(partition, machineState, { index: configurationIndex, body: configuration });
+      await storage.completeSnapshot(
+        partition,
+        machineState,
+        { index: configurationIndex, body: configuration },
+        total,
+      );
       const type = await install(reception.stagedSnapshot());
       // There may be no time to clear the staged data, so it is left for the next begin.
       if (type === 'stopped') return this.#fail(reception, 'the replica has stopped');

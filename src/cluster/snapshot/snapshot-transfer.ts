@@ -67,6 +67,8 @@ interface ChunkPosition {
   readonly sequence: number;
   readonly after: Uint8Array | null;
   readonly done: boolean;
+  /** With `done`: the number of records in the snapshot. */
+  readonly total?: number | undefined;
 }
 
 /** An upper bound for the fields of a chunk other than its keys and records. */
@@ -115,7 +117,7 @@ export class SnapshotTransfer {
       if (sent.type === 'over') return sent.outcome;
       position = sent.next;
     }
-    return this.#end(position.after);
+    return this.#end(position);
   }
 
   #isCancelled(): boolean {
@@ -164,17 +166,17 @@ export class SnapshotTransfer {
     } catch (error) {
       return { type: 'over', outcome: { type: 'unreadable', error } };
     }
-    const { records, last, done } = part;
+    const { records, last, done, total } = part;
     rate.correct(records.length - limits.chunkBytes);
     assert(done || last !== undefined, 'a part of a snapshot without records is the last');
-    if (last === undefined) return { type: 'next', next: { sequence, after, done: true } };
+    if (last === undefined) return { type: 'next', next: { sequence, after, done, total } };
     const response = await this.#deliver({ sequence, after, last }, records);
     if (response.type !== 'staged') return { type: 'over', outcome: response };
     this.#held.bytesSent += records.length;
     onStaged(records.length);
     this.#held.stagedAt = clock.monotonicMs();
     this.#pauseMs = Math.min(limits.pauseFactor * (this.#held.stagedAt - begunAt), limits.chunkTimeoutMs);
-    return { type: 'next', next: { sequence: sequence + 1, after: last, done } };
+    return { type: 'next', next: { sequence: sequence + 1, after: last, done, total } };
   }
 
   /** Sends a chunk whole if it fits a frame, and otherwise in fragments. */
@@ -211,9 +213,9 @@ export class SnapshotTransfer {
     });
   }
 
-  async #end(last: Uint8Array | null): Promise<SnapshotOutcome> {
+  async #end({ after: last, total }: ChunkPosition): Promise<SnapshotOutcome> {
     const { keys, bytes } = this.#held.machineState;
-    const end: SnapshotEnd = { ...this.#id, last, keys, bytes };
+    const end: SnapshotEnd = { ...this.#id, last, keys, bytes, ...(total !== undefined && { total }) };
     const response = await this.#call(snapshotEndRpc, end);
     return response.type === 'installed' ? { type: 'installed', index: this.#id.index } : response;
   }

@@ -125,6 +125,8 @@ export interface SnapshotChunk {
   /** The chunk's last key, after which the next read continues. Undefined if the chunk is empty. */
   readonly last: Uint8Array | undefined;
   readonly done: boolean;
+  /** With `done`: the number of records in the whole snapshot, in all tables and indexes. */
+  readonly total?: number;
 }
 
 /**
@@ -292,12 +294,14 @@ export interface Storage {
   stageSnapshotChunk(partition: PartitionId, records: Buffer): Promise<void>;
   /**
    * Records the state of a fully staged snapshot. Resolves once that is durable, after which `appendLog({ install })`
-   * may be called. Rejects with a SnapshotCorruption if the staged key and byte counts differ from `machineState`.
+   * may be called. Rejects with a SnapshotCorruption if the staged records differ from the counts in `machineState`, or
+   * if their number is not `total`. A sender of an earlier version states no total.
    */
   completeSnapshot(
     partition: PartitionId,
     machineState: MachineState,
     configuration: StoredConfiguration | undefined,
+    total?: number,
   ): Promise<void>;
   /**
    * Called at the end of an event loop turn. Starts a batch of the pending log writes, unless one is in flight. Staged

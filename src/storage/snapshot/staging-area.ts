@@ -49,8 +49,8 @@ export interface StagingQueue {
 type Phase =
   | { readonly type: 'idle' }
   | { readonly type: 'emptying'; readonly emptied: Promise<void> }
-  /** `last` is the highest staged key, and `counts` covers all records up to it. */
-  | { readonly type: 'staging'; last: Buffer | undefined; counts: AreaCounts }
+  /** `last` is the highest staged key, and `counts` and `records` cover all records up to it. */
+  | { readonly type: 'staging'; last: Buffer | undefined; counts: AreaCounts; records: number }
   | { readonly type: 'completing' }
   | { readonly type: 'complete'; readonly snapshot: StagedSnapshot };
 
@@ -116,6 +116,7 @@ export class StagingArea {
       // The records of a retransmitted chunk must not be counted twice.
       if (staging.last !== undefined && staging.last.compare(name) >= 0) continue;
       staging.last = name;
+      staging.records += 1;
       staging.counts = addCounts(staging.counts, counts);
     }
     // Copy the key, so that it does not retain the whole chunk.
@@ -129,10 +130,16 @@ export class StagingArea {
     });
   }
 
-  async complete(machineState: MachineState, configuration: StoredConfiguration | undefined): Promise<void> {
+  async complete(
+    machineState: MachineState,
+    configuration: StoredConfiguration | undefined,
+    total?: number,
+  ): Promise<void> {
     const staging = this.#phase;
     if (this.#destroyed || staging.type !== 'staging') throw this.#notStaging();
-    const [staged, declared] = [describeCounts(staging.counts), describeCounts(machineState)];
+    // The machine state has no counters for most system tables, so only the total covers those.
+    const staged = `${describeCounts(staging.counts)}, ${staging.records} records in all`;
+    const declared = `${describeCounts(machineState)}, ${total ?? staging.records} records in all`;
     if (staged !== declared) {
       throw new SnapshotCorruption(
         `partition ${this.#partition}: staged ${staged}, but the snapshot declares ${declared}: send it again`,
@@ -228,7 +235,7 @@ export class StagingArea {
       },
     });
     if (!this.#empty) await this.#sweep(noKey, noKey);
-    this.#phase = { type: 'staging', last: undefined, counts: nothingCounted };
+    this.#phase = { type: 'staging', last: undefined, counts: nothingCounted, records: 0 };
   }
 
   /**

@@ -28,6 +28,9 @@ export class DurableSnapshot implements StateSnapshot {
   #scan: StateScan | undefined;
   /** The last key that was taken from `#scan`, if any was. */
   #scannedThrough: Buffer | undefined;
+  /** The number of records up to and including `#countedThrough`, whether they were sent once, twice or never. */
+  #counted = 0;
+  #countedThrough: Buffer | undefined;
   #closed = false;
   #reading = false;
 
@@ -72,7 +75,7 @@ export class DurableSnapshot implements StateSnapshot {
     for (;;) {
       const record = await scan.peek();
       if (this.#closed) throw new Error('the snapshot was closed during a read');
-      if (record === undefined) return { records: chunk.finish(), last, done: true };
+      if (record === undefined) return { records: chunk.finish(), last, done: true, total: this.#counted };
       const [key, value] = record;
       const name = withinArea(key);
       if (!chunk.hasSpace(name, value)) break;
@@ -81,15 +84,36 @@ export class DurableSnapshot implements StateSnapshot {
       scan.take();
       last = name;
       this.#scannedThrough = name;
+      this.#count(name);
     }
     return { records: chunk.finish(), last, done: false };
+  }
+
+  #count(name: Buffer): void {
+    if (this.#countedThrough !== undefined && this.#countedThrough.compare(name) >= 0) return;
+    this.#counted += 1;
+    this.#countedThrough = name;
+  }
+
+  /** A transfer can resume after records that an earlier snapshot of the same index has sent. */
+  async #countThrough(last: Uint8Array): Promise<void> {
+    if (this.#countedThrough !== undefined && this.#countedThrough.compare(last) >= 0) return;
+    const range = { from: this.#keyAfter(this.#countedThrough), to: areaKey(this.#partition, this.#area, last) };
+    for await (const chunk of this.#snapshot.scanChunks({ ...range, keysOnly: true })) {
+      if (this.#closed) throw new Error('the snapshot was closed during a read');
+      for (const [key] of chunk) this.#count(withinArea(key));
+    }
+  }
+
+  #keyAfter(name: Uint8Array | undefined): Buffer {
+    return areaKey(this.#partition, this.#area, name === undefined ? noKey : successorKey(name));
   }
 
   /**
    * Reuses the open scan and its read-ahead if the caller continues where the scan stands.
    *
-   * Safety: a caller reads a chunk again if it was lost. A scan that has passed `after` would omit records, and the
-   * receiver could not always tell: the totals in the machine state do not count leases or transaction records.
+   * Safety: a caller reads a chunk again if it was lost. A scan that has passed `after` would omit records, and a
+   * receiver of an earlier version could not always tell: it does not count leases or transaction records.
    */
   async #scanAfter(after: Uint8Array | undefined): Promise<StateScan> {
     const open = this.#scan;
@@ -99,7 +123,9 @@ export class DurableSnapshot implements StateSnapshot {
       await open.close();
     }
     this.#scannedThrough = undefined;
-    const from = areaKey(this.#partition, this.#area, after === undefined ? noKey : successorKey(after));
+    if (after !== undefined) await this.#countThrough(after);
+    if (this.#closed) throw new Error('the snapshot was closed during a read');
+    const from = this.#keyAfter(after);
     this.#scan = new StateScan(this.#snapshot.scanChunks({ from, to: areaEnd(this.#partition, this.#area) }));
     return this.#scan;
   }

@@ -1,6 +1,9 @@
 /** A follower that needs compacted entries gets a snapshot, and continues as if it had never been away. */
 import { describe, expect, test } from 'vitest';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
+import { decodeChunk } from '../../../src/storage/snapshot/snapshot-chunk.ts';
+import { leaseTable } from '../../../src/storage/system-tables/leases.ts';
+import { p1 } from '../../storage/building.ts';
 import { World } from '../replica/world.ts';
 
 const [n1, n2, n3] = ['n1', 'n2', 'n3'] as NodeId[] as [NodeId, NodeId, NodeId];
@@ -34,6 +37,26 @@ function requestsOf(world: World): string[] {
 }
 
 describe('a follower that lacks compacted entries', () => {
+  test('refuses a snapshot that has lost its lease records on the way', async () => {
+    const world = await worldWithLaggard({ chunkBytes: 1 });
+    world.propose('n1', { type: 'lease', step: 'grant', home: 1, ttlMs: 600_000, owner: '' });
+    await world.ticks(aWhile);
+    const storage = world.storage('n3');
+    const stage = storage.stageSnapshotChunk.bind(storage);
+    let lost = 0;
+    storage.stageSnapshotChunk = async (partition, chunk) => {
+      const isLease = decodeChunk(partition, chunk).some(({ name }) => name.subarray(0, 2).equals(leaseTable.prefix));
+      if (!isLease || lost++ > 0) await stage(partition, chunk);
+    };
+    const kinds = requestsOf(world);
+    world.cut.delete(n3);
+    for (let tick = 0; tick < 200 && world.node('n3').machineState().keys < 50; tick += 1) await world.ticks(1);
+    const lease = { home: 1, revision: 55 };
+    expect(world.storage('n1').state(p1).lease(lease)).toBeDefined();
+    expect(storage.state(p1).lease(lease)).toBeDefined();
+    expect(kinds.filter((kind) => kind === 'end')).toHaveLength(2);
+  });
+
   test('gets a snapshot that restores its state, log and clock, and then the later entries', async () => {
     const world = await worldWithLaggard();
     const kinds = requestsOf(world);

@@ -135,8 +135,8 @@ export function observedStorage(
       return storage.beginSnapshot(partition);
     },
     stageSnapshotChunk: (partition, records) => storage.stageSnapshotChunk(partition, records),
-    completeSnapshot: async (partition, machineState, configuration) => {
-      await storage.completeSnapshot(partition, machineState, configuration);
+    completeSnapshot: async (partition, machineState, configuration, total) => {
+      await storage.completeSnapshot(partition, machineState, configuration, total);
       try {
         raftChecker.snapshotStaged(keyOf(partition), machineState, configuration);
       } catch (violation) {
