@@ -100,6 +100,11 @@ export class Admission {
       }
       const refused = this.#refusal(node, state);
       if (refused !== undefined) return { refused };
+      // An admission would undo the administrator's decision. The drain ends without this node, as for a dead one.
+      if (known?.standing === 'draining') {
+        const advice = `it can join after its removal, once an administrator has run "flotilla node readmit ${nodeId}"`;
+        return { refused: `${nodeId} is being drained: ${advice}`, mayPass: true };
+      }
       const [only] = state.phase === 'joining' ? onlyCopiesOn(map, nodeId) : [];
       if (only === undefined) return { state, revision, levelRevision: records.level?.revision ?? 0 };
       const advice = 'start it with its data directory, or run "flotilla recover" on the other nodes';
@@ -111,6 +116,11 @@ export class Admission {
       // From here on, only the map provides the node's address.
       if (isContacted) contact(nodeId, undefined);
     }
+  }
+
+  /** Whether the node is connected and waits to join, which means that it has no data. */
+  async isWaiting(nodeId: NodeId, deadlineAt: number): Promise<boolean> {
+    return this.#ports.transport.connected(nodeId) && (await this.#stateOf(nodeId, deadlineAt))?.phase === 'joining';
   }
 
   #refusal({ nodeId, peer }: NodeAddition, state: JoinState): string | undefined {

@@ -363,7 +363,7 @@ export class Controller {
 
   /**
    * Removes draining nodes that hold no replica, according to the directory and their own report. Peers do not talk
-   * to a removed node, so it must learn first that its replicas were removed. A dead node's report is not awaited.
+   * to a removed node, so it must learn first that its replicas were removed. A dead or wiped node sends no report.
    */
   async #removeDrained(): Promise<void> {
     const { map, state, writer, logger, clock } = this.#ports;
@@ -382,7 +382,8 @@ export class Controller {
       const { nodeId } = record;
       const downMs = clock.monotonicMs() - (this.#downSince.get(nodeId) ?? Infinity);
       const isDead = cluster.isLost(nodeId) || (!cluster.isUp(nodeId) && downMs >= drainedDownMsMax);
-      const isDone = reports.get(nodeId)?.length === 0 || isDead;
+      const isWiped = !reports.has(nodeId) && (await this.#admission.isWaiting(nodeId, this.#deadline()));
+      const isDone = reports.get(nodeId)?.length === 0 || isDead || isWiped;
       if (!isDone) {
         const partition = reports.get(nodeId)?.[0]?.partition;
         if (partition !== undefined) await removeUnlistedLearner(this.#ports, { partition, nodeId }, this.#deadline());

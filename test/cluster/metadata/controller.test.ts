@@ -95,6 +95,15 @@ describe('a node is removed', () => {
     expect([world.standing('n3'), world.failures]).toEqual(['removed', []]);
   });
 
+  test('a node that is wiped meanwhile is not waited for, although it is connected', async () => {
+    const world = await fourNodes();
+    await world.remove('n3');
+    world.mute.add('n3');
+    const joiner = world.join('n3', new Joiner('emptied'));
+    await world.rest();
+    expect([world.standing('n3'), world.loads(), joiner.admissions]).toEqual(['removed', { n1: 5, n2: 5, n4: 5 }, []]);
+  });
+
   test('a node that is lost meanwhile is not waited for', async () => {
     const world = await fourNodes();
     await world.remove('n3');

@@ -88,6 +88,21 @@ test('a wiped node joins only after an administrator has readmitted it', async (
   expect(await change(world, { ...readmit, nodeId: 'n9' as NodeId })).toMatchObject({ type: 'not_found' });
 });
 
+test('a node that is wiped while it drains is not admitted, and the drain continues', async () => {
+  const world = await AuthWorld.start({ required: true }, { nodes: 4 });
+  await world.put('n1', world.admin, 'k');
+  const joinToken = await world.createToken('join');
+  expect(await change(world, { type: 'remove_node', nodeId: n2 })).toMatchObject({ type: 'accepted' });
+  world.nodes.replaceMachine('n2').start();
+  world.nodes.world.raftChecker.isLost = (nodeId) => nodeId === n2;
+  expect(await change(world, { type: 'add_node', node: addition }, joinToken)).toMatchObject({
+    type: 'refused',
+    mayPass: true,
+    detail: expect.stringContaining('n2 is being drained') as string,
+  });
+  await untilState(world, 'removed');
+});
+
 test('a readmitted node does not believe a member that missed the readmission', async () => {
   const world = await withoutN2();
   world.nodes.node('n4').kill();
