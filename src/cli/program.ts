@@ -252,7 +252,7 @@ function nodeOptions(command: Command): Command {
     .option('--peer-port <port>', 'port for traffic between nodes (peer.port)')
     .option('--data <directory>', 'data directory (dataDir)')
     .option('--node-id <id>', "this node's name (nodeId)")
-    .option('--join <address>', 'URL of a member of the cluster to join; repeatable (join)', collect)
+    .option('--join <address>', 'URL or host:port of a member of the cluster to join; repeatable (join)', collect)
     .addOption(setOption());
 }
 

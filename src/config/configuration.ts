@@ -2,6 +2,7 @@
  * Merges a node's configuration: flags override the environment, which overrides the file and then the defaults. Each
  * setting records its source, for error messages and `flotilla config`.
  */
+import { hostPortPattern } from '../api/member-fields.ts';
 import { dirname, resolve } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { formatAddress, isWildcard } from '../base/addresses.ts';
@@ -190,6 +191,18 @@ function refuseAccidentalStore(draft: Draft, emptyPaths: readonly string[]): voi
   }
 }
 
+/** Accepts `host:port` and a trailing slash. A bare address uses TLS if this node or another address does. */
+function completeJoinUrls(draft: Draft): void {
+  const given = draft.get('join');
+  if (!Array.isArray(given) || !given.every((address) => typeof address === 'string')) return;
+  const usesTls = draft.get('tls.http') !== 'off' || given.some((address) => address.startsWith('https://'));
+  const urls = given.map((address) => {
+    const isBare = new RegExp(hostPortPattern).test(address);
+    return isBare ? `${usesTls ? 'https' : 'http'}://${address}` : address.replace(/(?<=[^/])\/$/, '');
+  });
+  draft.set('join', urls, draft.sourceOf('join') ?? 'derived');
+}
+
 /** Fills in defaults that depend on other settings. With no file, `bootstrap` or `join`, the node runs alone. */
 function derive(draft: Draft, file: string | undefined): void {
   const isQuickStart = file === undefined && !draft.has('bootstrap.nodes');
@@ -209,6 +222,7 @@ function derive(draft: Draft, file: string | undefined): void {
   for (const mode of ['tls.http', 'tls.peer']) {
     if (draft.has('tls.certFile') && draft.sourceOf(mode) === 'default') draft.set(mode, 'required', 'derived');
   }
+  completeJoinUrls(draft);
   const listed = ownEntry(draft);
   fill('http.advertise', listed?.['http'] ?? reachable(draft, 'http', 'http://'));
   const url = draft.get('http.advertise');

@@ -164,7 +164,22 @@ describe('environment variables', () => {
     }
   });
 
+  it.each([
+    ['a:1', {}, 'http://a:1'],
+    ['[::1]:7001', {}, 'http://[::1]:7001'],
+    ['http://a:1/', {}, 'http://a:1'],
+    ['a:1', { FLOTILLA_TLS_CERT_FILE: 'c', FLOTILLA_TLS_KEY_FILE: 'k', FLOTILLA_TLS_CA_FILE: 'ca' }, 'https://a:1'],
+  ])('accept %s as a member to join, with the scheme of the node itself', (given, more, url) => {
+    const environment = { FLOTILLA_NODE_ID: 'n4', FLOTILLA_JOIN: JSON.stringify([given]), ...more };
+    expect(accepted(undefined, environment).config.join).toEqual([url]);
+  });
+
+  it('give a bare address the scheme of the other members to join', () => {
+    const { config } = accepted(undefined, { FLOTILLA_NODE_ID: 'n4', FLOTILLA_JOIN: 'a:1,https://b:2' });
+    expect(config.join).toEqual(['https://a:1', 'https://b:2']);
+  });
+
   it('say what a member address looks like', () => {
-    expect(problems(undefined, { FLOTILLA_NODE_ID: 'n4', FLOTILLA_JOIN: '["a:1"]' })).toContain('http://127.0.0.1');
+    expect(problems(undefined, { FLOTILLA_NODE_ID: 'n4', FLOTILLA_JOIN: '["a:1/v1"]' })).toContain('http://127.0.0.1');
   });
 });
