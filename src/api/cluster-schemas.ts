@@ -22,7 +22,7 @@ export const partition = object(
         lag: {
           ...count,
           description:
-            'Log entries that the replica lacks. Only an upper bound if `state` is not `ok` or `matchIndex` is 0.',
+            'Log entries that the replica lacks. If `matchIndex` is 0, it has not responded to the leader, and may lack more.',
         },
         state: { enum: ['ok', 'snapshot', 'in_doubt', 'stopped', 'unreachable'] },
       }),

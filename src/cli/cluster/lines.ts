@@ -25,7 +25,7 @@ export function partitionLines(partitions: readonly PartitionStatus[]): string[]
   return table([['partition', 'leader', 'term', 'keys', 'bytes', 'replicas'], ...rows]);
 }
 
-/** Until a replica answers the current leader, its `matchIndex` is 0 and its `lag` is the length of the whole log. */
+/** Until a replica answers the current leader, its `matchIndex` is 0 and its `lag` is only a lower bound. */
 function describeReplica({ nodeId, role, state, matchIndex, lag }: PartitionStatus['replicas'][number]): string {
   const notes = [
     ...(role === 'learner' ? ['learner'] : []),

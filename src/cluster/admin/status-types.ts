@@ -17,7 +17,19 @@ export interface ReplicaStatus {
   readonly bytes: number;
   /** The replica is closed to clients for a restore. */
   readonly restoring?: true;
-  readonly followers: readonly { readonly nodeId: NodeId; readonly matchIndex: number }[];
+  readonly followers: readonly FollowerStatus[];
+}
+
+export interface FollowerStatus {
+  readonly nodeId: NodeId;
+  readonly matchIndex: number;
+  /** Set for a voter that has not responded to this leader: the end of the log when the leader began to probe it. */
+  readonly probedIndex?: number;
+}
+
+/** The entries that a follower lacks. For one that has not responded, only those that it certainly lacks. */
+export function lagOf({ lastIndex }: ReplicaStatus, { matchIndex, probedIndex }: FollowerStatus): number {
+  return probedIndex === undefined ? Math.max(0, lastIndex - matchIndex) : Math.max(1, lastIndex - probedIndex);
 }
 
 export type NodeState = ResponseBody<'cluster'>['nodes'][number]['state'];

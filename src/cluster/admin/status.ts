@@ -5,13 +5,15 @@ import { keyHash } from '../../base/key-hash.ts';
 import { memberNodes, type MapNode, type PartitionMap } from '../map/partition-map.ts';
 import { isCount, isFields } from '../../base/shapes.ts';
 import { isNodeId, isPartitionId } from '../../network/rpc/shapes.ts';
-import type {
-  ClusterStatus,
-  KeyLocation,
-  NodeState,
-  PartitionStatus,
-  ReplicaStatus,
-  ReplicationStatus,
+import {
+  lagOf,
+  type ClusterStatus,
+  type FollowerStatus,
+  type KeyLocation,
+  type NodeState,
+  type PartitionStatus,
+  type ReplicaStatus,
+  type ReplicationStatus,
 } from './status-types.ts';
 import type { PartitionDescriptor } from '../map/descriptors.ts';
 import { tryCall, type Rpc } from '../../network/rpc/rpc.ts';
@@ -94,8 +96,10 @@ function decodeReplica(fields: unknown): ReportedReplica | undefined {
   };
 }
 
-function isFollower(value: unknown): value is ReplicaStatus['followers'][number] {
-  return isFields(value) && isNodeId(value['nodeId']) && isCount(value['matchIndex']);
+function isFollower(value: unknown): value is FollowerStatus {
+  return (
+    isFields(value) && isNodeId(value['nodeId']) && isCount(value['matchIndex']) && isCount(value['probedIndex'] ?? 0)
+  );
 }
 
 export function metadataStatus({ metadata }: PartitionMap, reports: StatusReports): PartitionStatus {
@@ -118,16 +122,12 @@ function partitionStatus(partition: PartitionDescriptor, reports: readonly Repli
   const newest = (field: 'term' | 'commitIndex' | 'appliedIndex'): number =>
     leader?.[field] ?? Math.max(0, ...reports.map((report) => report[field]));
   const commitIndex = newest('commitIndex');
-  // Only a leader knows match indexes. Without one, each replica's commit index serves as a lower bound.
-  const target = leader?.lastIndex ?? commitIndex;
   const replicas = partition.replicas.map(({ nodeId }) => {
     const report = reports.find((candidate) => candidate.nodeId === nodeId);
-    const matchIndex = matchIndexOf(nodeId, report, leader);
     return {
       nodeId,
       role: roleOf(report, leader),
-      matchIndex,
-      lag: Math.max(0, target - matchIndex),
+      ...(leader === undefined ? ownProgress(report, commitIndex) : progressOf(nodeId, leader)),
       state: report?.state ?? ('unreachable' as const),
     };
   });
@@ -157,10 +157,21 @@ function roleOf(report: ReplicaStatus | undefined, leader: ReplicaStatus | undef
   return report.role === 'leader' && report !== leader ? 'follower' : report.role;
 }
 
-function matchIndexOf(nodeId: NodeId, report: ReplicaStatus | undefined, leader: ReplicaStatus | undefined): number {
-  if (leader === undefined) return report?.commitIndex ?? 0;
-  if (leader.nodeId === nodeId) return leader.lastIndex;
-  return leader.followers.find((follower) => follower.nodeId === nodeId)?.matchIndex ?? 0;
+type Progress = Pick<PartitionStatus['replicas'][number], 'matchIndex' | 'lag'>;
+
+function progressOf(nodeId: NodeId, leader: ReplicaStatus): Progress {
+  if (leader.nodeId === nodeId) return { matchIndex: leader.lastIndex, lag: 0 };
+  const follower = leader.followers.find((one) => one.nodeId === nodeId) ?? { nodeId, matchIndex: 0 };
+  return { matchIndex: follower.matchIndex, lag: lagOf(leader, follower) };
+}
+
+/**
+ * Only a leader knows match indexes. Without one, each replica's commit index serves as a lower bound. An unreachable
+ * replica will lack at least the next leader's first entry.
+ */
+function ownProgress(report: ReplicaStatus | undefined, commitIndex: number): Progress {
+  if (report === undefined) return { matchIndex: 0, lag: Math.min(1, commitIndex) };
+  return { matchIndex: report.commitIndex, lag: commitIndex - report.commitIndex };
 }
 
 export interface ClusterIdentity {

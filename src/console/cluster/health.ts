@@ -29,7 +29,7 @@ export const isLagging = ({ state, lag }: Replica): boolean => state === 'snapsh
 
 /**
  * Undefined unless the replica is running and has answered the current leader. A new leader starts each follower's
- * `matchIndex` at 0, so until then `lag` is the length of the whole log.
+ * `matchIndex` at 0, so until then `lag` is only a lower bound.
  */
 export function knownLag({ leader }: Partition, { state, matchIndex, lag }: Replica): number | undefined {
   return leader !== null && state === 'ok' && (matchIndex > 0 || lag === 0) ? lag : undefined;

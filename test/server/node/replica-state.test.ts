@@ -2,6 +2,8 @@
 import { expect, test } from 'vitest';
 import { Random } from '../../../src/testing/sim/random.ts';
 import { Clients } from './clients.ts';
+import { fill } from './range-world.ts';
+import { Client } from './transaction-world.ts';
 import { Nodes, p1 } from './world.ts';
 
 /** The log is short, and a snapshot takes seconds to send. */
@@ -38,4 +40,18 @@ test('a replica is in the state `snapshot` while it is sent one, and `ok` once i
 
   await nodes.until(() => leaderSends() === false);
   expect(await states()).toEqual({ n1: 'ok', n2: 'ok', n3: 'ok' });
+});
+
+test('a dead node lags by the entries of the current leader, not by the whole log', async () => {
+  const nodes = await Nodes.start({ names: ['n1', 'n2', 'n3'], replicationFactor: 3 });
+  await nodes.lead('n1');
+  for (let n = 0; n < 20; n += 1) await fill(new Client(nodes, 'n1'), ['k']);
+  const before = nodes.replica('n1').status().lastIndex;
+  nodes.node('n1').kill();
+  await nodes.run(3000);
+  await fill(new Client(nodes, 'n2'), ['k']);
+  const { outcome } = await nodes.done(nodes.node('n2').admin()!.partitionStatus());
+  const { replicas, commitIndex } = outcome.find(({ id }) => id === p1)!;
+  expect(before).toBeGreaterThan(10);
+  expect(replicas.find(({ nodeId }) => nodeId === 'n1')).toMatchObject({ matchIndex: 0, lag: commitIndex - before });
 });

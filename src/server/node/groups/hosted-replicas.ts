@@ -366,9 +366,12 @@ export class HostedReplicas implements RoutedReplicas, StampedReplicas, LocalLea
       keys: machine.keys,
       bytes: machine.bytes,
       ...(this.#isRestoring(replica) ? { restoring: true } : {}),
-      followers: status.progress.flatMap(({ replicaId, matchIndex }) => {
+      followers: status.progress.flatMap(({ replicaId, matchIndex, nextIndex, state }) => {
         const nodeId = replica.hostOf(replicaId);
-        return nodeId === undefined || nodeId === this.#options.nodeId ? [] : [{ nodeId, matchIndex }];
+        if (nodeId === undefined || nodeId === this.#options.nodeId) return [];
+        // A new learner does lack the whole log.
+        const isUnknown = matchIndex === 0 && state === 'probe' && !status.configuration.learners.includes(replicaId);
+        return { nodeId, matchIndex, ...(isUnknown && { probedIndex: nextIndex - 1 }) };
       }),
     };
   }
