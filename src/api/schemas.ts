@@ -17,6 +17,7 @@ import { errorCodes, errorTable } from './errors.ts';
 import { leaseRequestSchemas, leaseSchemas } from './lease-schemas.ts';
 import { operationsMax, rangesMax } from './limits.ts';
 import { lockRequestSchemas, lockSchemas } from './lock-schemas.ts';
+import { putOptionSchemas } from './put-options.ts';
 import {
   anyObject,
   base64,
@@ -206,7 +207,7 @@ const conditionFields = { ifMatch: text, ifNoneMatch: text };
  * `description` is appended to the error for an unknown field.
  */
 function operationList<Conditions extends Properties>(conditions: Conditions, description?: string) {
-  const putOptions = { ...conditions, ttl: duration, keepTtl: flag, lease: text, keepLease: flag, contentType: text };
+  const putOptions = { ...conditions, ttl: duration, ...putOptionSchemas, contentType: text };
   const oneOf = [
     oneOfPairs({ op: { const: 'get' } }, {}, ['key']),
     oneOfPairs({ op: { const: 'delete' } }, conditions, ['key']),

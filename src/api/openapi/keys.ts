@@ -1,6 +1,7 @@
 /** The routes for single keys. */
 import type { ResponseDescription, OperationDescription, RouteDescription } from './types.ts';
 import type { ErrorCode } from '../errors.ts';
+import { putOptionNames } from '../put-options.ts';
 import type { HeaderName, ParameterName } from './parameters.ts';
 
 /** The headers that identify the partition and leader that served a key. */
@@ -93,7 +94,7 @@ function write({ parameter, suffix, noun }: KeyEncoding): OperationDescription {
     summary: `Write ${noun}`,
     description:
       'Responds once the write is durable on a majority of replicas. The Content-Type is stored with the value.',
-    parameters: [parameter, 'ttl', 'keepTtl', 'lease', 'keepLease', ...writeParameters],
+    parameters: [parameter, 'ttl', ...putOptionNames, ...writeParameters],
     body: { type: 'bytes' },
     responses: [success(200, 'The value was replaced.'), success(201, 'The key was created.')],
     problems: [

@@ -1,5 +1,6 @@
 /** The request parameters and response headers. Routes refer to them by name. */
 import { eventsDefault, eventsMax } from '../limits.ts';
+import { putOptions, type PutOptionName } from '../put-options.ts';
 import type { JsonSchema } from '../schema-parts.ts';
 
 export interface Parameter {
@@ -31,6 +32,13 @@ const lifetime =
   '1 ms to 10 years, written as `1500ms`, `60s`, `1.5s`, `5m`, `1h30m`, `5 min`, `1d`, `1w`, `PT1H` or whole ' +
   'seconds. A write without `ttl` clears the existing TTL.';
 
+const putParameters = Object.fromEntries(
+  putOptions.map(({ name, parameter, description, excludes, schema }) => {
+    const full = excludes === undefined ? description : `${description} Cannot be combined with \`${excludes}\`.`;
+    return [name, inQuery(parameter, full, schema.type === 'boolean' ? { ...schema, default: false } : schema)];
+  }),
+) as Record<PutOptionName, Parameter>;
+
 export const parameters = {
   key: {
     ...inPath(
@@ -54,11 +62,6 @@ export const parameters = {
   nodeId: { ...inPath('id', 'The node id.'), example: 'n3' },
   assetFile: { ...inPath('file', 'The file name.'), example: 'swagger-ui.css' },
   leaseId: { ...inPath('id', 'The lease id.'), example: '3-42' },
-  lease: inQuery('lease', 'The id of a lease. The value is deleted when the lease ends.'),
-  keepLease: inQuery('keep_lease', 'An existing key stays attached to its lease. Cannot be combined with `lease`.', {
-    type: 'boolean',
-    default: false,
-  }),
   leaseKeys: inQuery('keys', 'Also lists the attached keys, at most 1,000.', { type: 'boolean', default: false }),
   leaseLimit: inQuery('limit', 'The most leases in a page.', { ...count, minimum: 1, maximum: 1000, default: 100 }),
   leaseCursor: inQuery('cursor', 'The cursor of the previous page.'),
@@ -117,10 +120,7 @@ export const parameters = {
   simpleKeyInQuery: { ...inQuery('key', 'The key.', nonEmptyText), required: true, example: 'user/1' },
   simpleValueInQuery: { ...inQuery('value', 'The value, as text.'), required: true, example: 'Ada' },
   ttl: { ...inQuery('ttl', `Time to live: ${lifetime}`), example: '60s' },
-  keepTtl: inQuery('keep_ttl', 'An existing key keeps its expiry time. Cannot be combined with `ttl`.', {
-    type: 'boolean',
-    default: false,
-  }),
+  ...putParameters,
   route: inQuery(
     'route',
     'With `forward`, the node proxies the request to the leader instead of redirecting with 307.',

@@ -1,27 +1,16 @@
 /** Runs the client commands. Results go to stdout; a failure is one line on stderr and an exit code. */
 import { isUtf8 } from 'node:buffer';
 import { rangesMax } from '../../api/limits.ts';
+import { givenPutOptions } from '../../api/put-options.ts';
 import type { Entry, Key, PageOptions, ScanEntry, ScanFolder, ScanKey, Store } from '../../client/connect.ts';
 import { invalidArgument } from '../../client/flotilla-error.ts';
+import type { IncrementOptions, SetOptions } from '../../client/options.ts';
 import { exitCodes, line, print, printNotice, withStore, type ClientFlags } from '../session/session.ts';
 import { statusLines } from '../cluster/status-lines.ts';
 import { escapeField } from '../terminal/escape.ts';
 
-export interface PutFlags extends ClientFlags {
-  readonly ttl?: string;
-  readonly keepTtl?: boolean;
-  readonly lease?: string;
-  readonly keepLease?: boolean;
-  readonly ifMatch?: string;
-  readonly ifNoneMatch?: string;
-  readonly contentType?: string;
-}
-
-export interface IncrementFlags extends ClientFlags {
-  readonly by?: bigint;
-  readonly ttl?: string;
-  readonly keepLease?: boolean;
-}
+export type PutFlags = ClientFlags & SetOptions;
+export type IncrementFlags = ClientFlags & IncrementOptions;
 
 export interface CountFlags extends ClientFlags {
   readonly start?: string;
@@ -44,8 +33,8 @@ const markedPageSize = 1000;
 
 export async function runPut(key: string, value: string, flags: PutFlags): Promise<void> {
   await withStore(flags, async (store) => {
-    const { ttl, keepTtl, lease, keepLease, ifMatch, ifNoneMatch, contentType } = flags;
-    const options = definedOnly({ ttl, keepTtl, lease, keepLease, ifMatch, ifNoneMatch, contentType });
+    const { ttl, ifMatch, ifNoneMatch, contentType } = flags;
+    const options = { ...definedOnly({ ttl, ifMatch, ifNoneMatch, contentType }), ...givenPutOptions(flags) };
     const bytes = value === '-' ? await readAll(process.stdin) : Buffer.from(value);
     const { revision, etag, created, expiresAt } = await store.set(key, bytes, options);
     if (flags.json === true) return print(line({ key, revision, etag, created, expiresAt }));

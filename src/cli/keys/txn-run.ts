@@ -1,6 +1,7 @@
 /** `flotilla txn`. A transaction is the JSON body of `POST /v1/txn`. */
 import { createReadStream } from 'node:fs';
 import { getSystemErrorMap } from 'node:util';
+import { putOptionNames } from '../../api/put-options.ts';
 import { decodeStream } from '../../base/text-encoding.ts';
 import type { Key, Transaction, TxnResult } from '../../client/connect.ts';
 import { invalidArgument } from '../../client/flotilla-error.ts';
@@ -65,20 +66,7 @@ function parseTransaction(text: string): Transaction {
   return Object.fromEntries(lists) as Transaction;
 }
 
-const itemFields = [
-  'op',
-  'key',
-  'value',
-  'ttl',
-  'keepTtl',
-  'contentType',
-  'lease',
-  'keepLease',
-  'by',
-  'exists',
-  'etag',
-  'revision',
-];
+const itemFields = ['op', 'key', 'value', 'ttl', 'contentType', ...putOptionNames, 'by', 'exists', 'etag', 'revision'];
 
 function convert(item: unknown): unknown {
   if (!isRecord(item)) return item;

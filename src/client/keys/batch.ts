@@ -1,5 +1,6 @@
 /** Operations sent as JSON: a batch of them, or a single one that has no route of its own. */
 import type { Problem } from '../../api/errors.ts';
+import { givenPutOptions } from '../../api/put-options.ts';
 import type { Documented } from '../../api/schemas.ts';
 import { parseSessionKey } from '../../api/session-keys.ts';
 import { abortedRefusal } from '../calls/abort.ts';
@@ -101,7 +102,7 @@ function undecidedProblem(response: NodeResponse): Problem | undefined {
   return error === undefined || isDecided(error.code) ? undefined : error;
 }
 
-/** `JSON.stringify` omits undefined fields. All are listed, because spreading would dominate the cost. */
+/** `JSON.stringify` omits undefined fields. The common ones are listed, because spreading would dominate the cost. */
 export function operationInJson(operation: KeyOperation): object {
   const { op } = operation;
   const key = textOrBytes(operation.key, 'key');
@@ -110,7 +111,7 @@ export function operationInJson(operation: KeyOperation): object {
   const put = op === 'put' ? operation : undefined;
   const value = put && textOrBytes(put.value, 'value');
   const ttl = write?.op === 'delete' ? undefined : write?.ttl;
-  return {
+  const json = {
     op,
     key: typeof key === 'string' ? key : undefined,
     keyBase64: typeof key === 'string' ? undefined : key.toString('base64'),
@@ -120,12 +121,12 @@ export function operationInJson(operation: KeyOperation): object {
     by: op === 'increment' ? amountText(operation.by) : undefined,
     value: typeof value === 'string' ? value : undefined,
     valueBase64: typeof value === 'string' ? undefined : value?.toString('base64'),
-    // Older nodes reject these two fields, even if they are false.
-    keepLease: (op === 'put' || op === 'increment') && operation.keepLease === true ? true : undefined,
-    keepTtl: put?.keepTtl === true ? true : undefined,
-    lease: put?.lease,
+    // Older nodes reject this field, even if it is false.
+    keepLease: op === 'increment' && operation.keepLease === true ? true : undefined,
     contentType: put?.contentType,
   };
+  const options = put && givenPutOptions(put);
+  return options === undefined ? json : Object.assign(json, options);
 }
 
 export function amountText(by: number | bigint = 1): string {

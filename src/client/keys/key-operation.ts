@@ -1,8 +1,18 @@
 /** An operation as the client sends it: with its stored key, and without shorthands or extra properties. */
+import { conflictingPutOptions, givenPutOptions } from '../../api/put-options.ts';
 import { checkOperation } from '../arguments/arguments.ts';
 import { invalidArgument } from '../flotilla-error.ts';
 import type { KeySpace } from './key-space.ts';
-import type { BatchOperation, Conditions, IncrementOptions, Key, LeaseRef, SetOptions, Value } from '../options.ts';
+import type {
+  BatchOperation,
+  Conditions,
+  IncrementOptions,
+  Key,
+  LeaseRef,
+  SetOptions,
+  Value,
+  WriteOptions,
+} from '../options.ts';
 import { ownBytes } from '../calls/request-parts.ts';
 
 interface Write {
@@ -13,14 +23,13 @@ interface Write {
 
 type Ttl = number | string;
 
-interface Put extends Write {
+/** The options of `set` that say how the value is stored. */
+type Storing = { readonly [Name in Exclude<keyof SetOptions, keyof WriteOptions>]?: SetOptions[Name] | undefined };
+
+interface Put extends Write, Storing {
   readonly op: 'put';
   readonly value: Value;
-  readonly ttl?: Ttl | undefined;
-  readonly keepTtl?: boolean | undefined;
   readonly lease?: string | undefined;
-  readonly keepLease?: boolean | undefined;
-  readonly contentType?: string | undefined;
 }
 
 interface Delete extends Write {
@@ -72,22 +81,15 @@ function keyOperationOf(operation: BatchOperation, keys: KeySpace): KeyOperation
 }
 
 export function putOf(key: Key, value: Value, options: SetOptions, contentType = options.contentType): Put {
-  const { ttl, keepTtl, keepLease } = options;
-  if (keepTtl === true && ttl !== undefined) throw invalidArgument('Pass either ttl or keepTtl, not both.');
-  const lease = leaseIdOf(options.lease);
-  if (keepLease === true && lease !== undefined) throw invalidArgument('Pass either lease or keepLease, not both.');
-  return {
-    op: 'put',
-    key,
-    value: ownBytes(value),
-    ttl,
-    keepTtl,
-    lease,
-    keepLease,
-    contentType,
-    ifMatch: match(options),
-    ifNoneMatch: noneMatch(options),
-  };
+  const { ttl } = options;
+  const ifMatch = match(options);
+  const ifNoneMatch = noneMatch(options);
+  const plain = { op: 'put', key, value: ownBytes(value), ttl, contentType, ifMatch, ifNoneMatch } as const;
+  const given = givenPutOptions(options);
+  if (given === undefined) return plain;
+  const [conflict] = conflictingPutOptions(options);
+  if (conflict !== undefined) throw invalidArgument(`Pass either ${conflict.excludes} or ${conflict.name}, not both.`);
+  return { ...plain, ...given, lease: leaseIdOf(given.lease) };
 }
 
 export function deleteOf(key: Key, options: Conditions): Delete {

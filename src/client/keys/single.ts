@@ -1,4 +1,5 @@
 /** Sends one operation in a request of its own, with redirects and retries. */
+import { putOptions } from '../../api/put-options.ts';
 import type { ResponseBody } from '../../api/schemas.ts';
 import { explainOldNode } from '../calls/old-nodes.ts';
 import { dateHeader, jsonOf, numberHeader } from '../calls/responses.ts';
@@ -28,10 +29,7 @@ export async function sendSingle(caller: Caller, operation: KeyOperation, policy
     return { type: 'delete', deleted: true, revision };
   }
   const headers = headersOf({ ...conditions, 'Content-Type': operation.contentType });
-  const ttlQuery = operation.ttl === undefined ? '' : `?ttl=${encodeURIComponent(ttlText(operation.ttl))}`;
-  let query = operation.keepTtl === true ? '?keep_ttl=true' : ttlQuery;
-  if (operation.lease !== undefined) query += `${query === '' ? '?' : '&'}lease=${encodeURIComponent(operation.lease)}`;
-  if (operation.keepLease === true) query += `${query === '' ? '?' : '&'}keep_lease=true`;
+  const query = putQuery(operation);
   const body = bytesOf(operation.value, 'value');
   const response = await caller
     .call({ method: 'PUT', path: path + query, key, headers, body, ...policy })
@@ -39,6 +37,15 @@ export async function sendSingle(caller: Caller, operation: KeyOperation, policy
   const { revision, created, expiresAt } = jsonOf(response, 'unknown') as ResponseBody<'putResult'>;
   const expiry = expiresAt === undefined ? undefined : new Date(expiresAt);
   return { type: 'put', revision, etag: response.headers.etag ?? '', created, expiresAt: expiry };
+}
+
+function putQuery(put: Extract<KeyOperation, { op: 'put' }>): string {
+  let query = put.ttl === undefined ? '' : `&ttl=${encodeURIComponent(ttlText(put.ttl))}`;
+  for (const { name, parameter } of putOptions) {
+    const value = put[name];
+    if (value !== undefined && value !== false) query += `&${parameter}=${encodeURIComponent(value)}`;
+  }
+  return query === '' ? '' : `?${query.slice(1)}`;
 }
 
 export async function readKey(

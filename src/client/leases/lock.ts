@@ -1,3 +1,4 @@
+import { givenPutOptions } from '../../api/put-options.ts';
 import { clearInterval, setInterval } from '../../base/real-timers.ts';
 import { optionCheckers, partCheckers } from '../arguments/arguments.ts';
 import type { Connection } from '../connection.ts';
@@ -68,8 +69,8 @@ export class Lock implements AsyncDisposable {
   /** Like `store.set`, but fails with `lock_lost` unless the lock is held when the write is applied. */
   async set(key: Key, value: Value, options: FencedSetOptions = {}): Promise<SetResult> {
     optionCheckers.fencedSet.check(options);
-    const { ttl, keepTtl, contentType, lease, keepLease } = options;
-    const put = { op: 'put', key, value, ttl, keepTtl, contentType, lease, keepLease };
+    const { ttl, contentType } = options;
+    const put = { op: 'put', key, value, ttl, contentType, ...givenPutOptions(options) };
     const { results } = await this.#fenced({ then: [put] } as Transaction, options);
     const { revision, etag, created, expiresAt } = results[0] as SetResult;
     return { revision, etag, created, expiresAt };

@@ -5,6 +5,7 @@
  * result for every attempt of the write (`calls/outcome.ts`), so it was not applied and never will be. Any other error
  * ends the update.
  */
+import { givenPutOptions } from '../../api/put-options.ts';
 import { isBytes } from '../arguments/arguments.ts';
 import type { CallLimits } from '../calls/caller.ts';
 import { ConflictRetries } from './conflict-retries.ts';
@@ -81,7 +82,8 @@ export class Update {
     const condition = entry === undefined ? { ifNoneMatch: '*' } : { ifMatch: entry.etag };
     const keepLease = this.#options.keepLease === true && entry !== undefined;
     const lease = keepLease ? undefined : leaseIdOf(this.#options.lease);
-    const put = { op: 'put', key: this.#key, value: bytes, contentType, lease, keepLease, ...condition } as const;
+    const options = { ...givenPutOptions(this.#options), keepTtl: undefined, lease, keepLease };
+    const put = { op: 'put', key: this.#key, value: bytes, contentType, ...options, ...condition } as const;
     // Also for an entry without a TTL: a touch since the read may have set one, without changing the ETag.
     const keeps = keepTtl && entry !== undefined;
     const written = this.#operations.write(keeps ? { ...put, keepTtl } : { ...put, ttl }, limits);

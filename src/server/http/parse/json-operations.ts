@@ -2,19 +2,20 @@
 import { isUtf8 } from 'node:buffer';
 import { errorTable, problem } from '../../../api/errors.ts';
 import { formatETag } from '../../../api/etag.ts';
+import { conflictingPutOptions, givenPutOptions } from '../../../api/put-options.ts';
 import { explainDuration, parseTtl } from '../../../api/ttl.ts';
 import type { JsonOperation, KeyFields, OutgoingBody, ValueFields } from '../../../api/schemas.ts';
 import { asBuffer } from '../../../base/bytes.ts';
 import type { Config } from '../../../config/config.ts';
 import type { Operation } from '../../../core/kv/commands/table.ts';
 import { unconditional, type Conditions, type OperationResult } from '../../../core/kv/types.ts';
-import { parseLeaseId } from '../../service/leases/leases.ts';
 import { checkValue } from '../../service/limits.ts';
 import { rejections, sessionExpired } from '../../service/refusal.ts';
 import { parseWanted } from './conditions.ts';
 import { storedContentType } from './content-type.ts';
 import { failure, refusalFailure, type Failure } from '../failure.ts';
 import { checkKeyBytes, keyInJson } from './key.ts';
+import { parsePutOptions } from './key-options.ts';
 import { notText, utf8Bytes } from './utf8.ts';
 
 export interface ParsedOperation {
@@ -48,13 +49,13 @@ export function parseOperation(fields: JsonOperation, limits: Limits): ParsedOpe
   const contentType = storedContentType(fields.contentType, limits.contentTypeBytesMax);
   if (typeof contentType !== 'string') return contentType;
   const plain = { type: 'put', key, value, contentType, ttlMs, conditions } as const;
-  const { lease, keepLease = false } = fields;
-  if (keepLease && lease !== undefined) return failure('invalid_request', 'Use either lease or keepLease, not both.');
-  const kept = keepLease ? { ...plain, keepLease } : plain;
-  const operation = lease === undefined ? kept : { ...plain, lease: parseLeaseId(lease) };
-  if (fields.keepTtl !== true) return { type: 'operation', operation };
-  if (ttlMs !== 0) return failure('invalid_request', 'Use either ttl or keepTtl, not both.');
-  return { type: 'operation', operation: { ...operation, keepTtl: true } };
+  const given = givenPutOptions(fields);
+  if (given === undefined) return { type: 'operation', operation: plain };
+  const conflict = conflictingPutOptions(fields).at(-1);
+  if (conflict !== undefined) {
+    return failure('invalid_request', `Use either ${conflict.excludes} or ${conflict.name}, not both.`);
+  }
+  return { type: 'operation', operation: { ...plain, ...parsePutOptions(given) } };
 }
 
 /** A JSON number beyond the safe range has already lost digits, so it is rejected. */

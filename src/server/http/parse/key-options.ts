@@ -4,11 +4,14 @@
  */
 import { isUtf8 } from 'node:buffer';
 import type { IncomingHttpHeaders } from 'node:http';
+import { putOptions, type Given, type PutOptionName } from '../../../api/put-options.ts';
+import type { JsonOperation } from '../../../api/schemas.ts';
 import { explainDuration, parseTtl } from '../../../api/ttl.ts';
 import type { Config } from '../../../config/config.ts';
+import type { PutOperation } from '../../../core/kv/commands/put.ts';
 import type { Conditions } from '../../../core/kv/types.ts';
 import type { RequestContext } from '../../service/context.ts';
-import { parseLeaseId, type LeaseId } from '../../service/leases/leases.ts';
+import { parseLeaseId } from '../../service/leases/leases.ts';
 import { linearizable, type Consistency } from '../../service/stale-reads.ts';
 import type { Exchange } from '../server/exchange.ts';
 import { parseConditions } from './conditions.ts';
@@ -23,19 +26,19 @@ export interface KeyOptions extends RequestContext {
   readonly conditions: Conditions;
   /** 0 for no expiry. */
   readonly ttlMs: number;
-  readonly keepTtl: boolean;
-  readonly lease: LeaseId | undefined;
-  readonly keepLease: boolean;
+  /** Undefined if the request has none. */
+  readonly putOptions?: PutOptions | undefined;
   readonly consistency: Consistency;
 }
 
+type PutOptions = Pick<PutOperation, PutOptionName>;
 type Settings = Pick<Config, 'routing' | 'limits'>;
 
 /** The query parameters that each method accepts. */
 const parametersOf: Readonly<Record<KeyMethod, readonly string[]>> = {
   GET: ['route', 'consistency', 'max_staleness', 'fallback'],
   HEAD: ['route', 'consistency', 'max_staleness', 'fallback'],
-  PUT: ['route', 'consistency', 'ttl', 'keep_ttl', 'lease', 'keep_lease'],
+  PUT: ['route', 'consistency', 'ttl', ...putOptions.map(({ parameter }) => parameter)],
   DELETE: ['route', 'consistency'],
   POST: ['route'],
 };
@@ -54,12 +57,8 @@ export function parseKeyOptions(
   if (refused !== undefined) return refused;
   const ttlMs = parseLifetime(values.get('ttl'));
   if (typeof ttlMs !== 'number') return ttlMs;
-  const keepTtl = values.has('keep_ttl') && parseSwitch(values, 'keep_ttl');
-  if (typeof keepTtl !== 'boolean') return keepTtl;
-  if (keepTtl && ttlMs !== 0) return failure('invalid_request', 'Use either ttl or keep_ttl, not both.');
-  const keepLease = values.has('keep_lease') && parseSwitch(values, 'keep_lease');
-  if (typeof keepLease !== 'boolean') return keepLease;
-  if (keepLease && values.has('lease')) return failure('invalid_request', 'Use either lease or keep_lease, not both.');
+  const ofPut = values.size === 0 ? undefined : parsePutQuery(values);
+  if (ofPut !== undefined && 'type' in ofPut) return ofPut;
   const parsed = parseConditions(headers);
   if (parsed.type === 'failure') return parsed;
   const idempotencyKey = parseIdempotencyKey(headers);
@@ -74,7 +73,6 @@ export function parseKeyOptions(
   const hops = wholeNumber(headers['flotilla-hops'], 0);
   if (hops < 0) return failure('invalid_request', 'Flotilla-Hops must be a whole number.');
   const { conditions } = parsed;
-  const lease = values.get('lease');
   return {
     type: 'options',
     principal,
@@ -83,13 +81,32 @@ export function parseKeyOptions(
     hops,
     conditions,
     ttlMs,
-    keepTtl,
-    keepLease,
-    lease: lease === undefined ? undefined : parseLeaseId(lease),
+    putOptions: ofPut,
     idempotencyKey,
     consistency,
     failOnStall: failsOnStall(headers),
   };
+}
+
+function parsePutQuery(values: ReadonlyMap<string, string>): PutOptions | undefined | Failure {
+  let given: Record<string, string | true> | undefined;
+  for (const { name, parameter, schema, excludes } of putOptions) {
+    const text = values.get(parameter);
+    if (text === undefined) continue;
+    const value = schema.type === 'boolean' ? parseSwitch(values, parameter) : text;
+    if (typeof value === 'object') return value;
+    if (value === false) continue;
+    if (excludes !== undefined && values.has(excludes)) {
+      return failure('invalid_request', `Use either ${excludes} or ${parameter}, not both.`);
+    }
+    (given ??= {})[name] = value;
+  }
+  return given && parsePutOptions(given);
+}
+
+/** Converts the options that a query or a JSON operation sets to the form that the operation has. */
+export function parsePutOptions({ lease, ...others }: Given<JsonOperation & { op: 'put' }>): PutOptions {
+  return lease === undefined ? others : { ...others, lease: parseLeaseId(lease) };
 }
 
 export function failsOnStall(headers: IncomingHttpHeaders): boolean {

@@ -158,9 +158,6 @@ function callFor(request: Request, key: Buffer): KeyCall | Failure {
     consistency: linearizable,
     hops: 0,
     ttlMs: 0,
-    keepTtl: false,
-    keepLease: false,
-    lease: undefined,
     conditions: parsed.conditions,
   } as const;
   return { context: request, exchange, key, options: { ...options, idempotencyKey } };

@@ -82,10 +82,9 @@ function putBody(call: KeyCall, contentType: string, body: BodyResult): void {
 }
 
 function putOperation(call: KeyCall, contentType: string, value: Buffer): PutOperation {
-  const { ttlMs, keepTtl, lease, keepLease, conditions } = call.options;
+  const { ttlMs, conditions, putOptions } = call.options;
   const plain = { type: 'put', key: call.key, value, contentType, ttlMs, conditions } as const;
-  const operation = lease !== undefined ? { ...plain, lease } : keepLease ? { ...plain, keepLease } : plain;
-  return keepTtl ? { ...operation, keepTtl } : operation;
+  return putOptions === undefined ? plain : { ...plain, ...putOptions };
 }
 
 function respondToPut(call: KeyCall, outcome: KeyOutcome): void {
