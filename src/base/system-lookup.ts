@@ -15,6 +15,8 @@ export type LookUp = (host: string) => Promise<readonly string[]>;
 const slowMs = 250;
 const lookupsPerChild = 32;
 const childIdleMs = 60_000;
+/** A child acknowledges each request before it looks the name up. One that takes longer has hung. */
+const acknowledgeTimeoutMs = 5000;
 
 /** For nodes and commands. `localhost` is in the hosts file, and not worth a process. */
 export function lookUpIsolated(host: string): Promise<readonly string[]> {
@@ -63,18 +65,30 @@ function lookUpDirectly(host: string): Promise<readonly string[]> {
 /** The same hints that `net.connect` uses. */
 const hints = process.platform === 'win32' ? 0 : dns.ADDRCONFIG;
 
-/** The child kills itself with SIGKILL, because any other exit would wait for its lookups. */
+/**
+ * LevelDB opens its files without close-on-exec, so the child first closes the files that it has inherited. It would
+ * otherwise keep the space of deleted ones. It kills itself with SIGKILL, because any other exit would wait for its
+ * lookups.
+ */
 const childProgram = `
+  const fs = process.getBuiltinModule('node:fs');
+  for (const fd of fs.existsSync('/dev/fd') ? fs.readdirSync('/dev/fd').map(Number) : []) {
+    try {
+      const stats = fs.fstatSync(fd);
+      if (stats.isFile() || stats.isDirectory()) fs.closeSync(fd);
+    } catch {}
+  }
+  process.chdir('/');
   process.title = 'flotilla-dns';
   const end = () => process.kill(process.pid, 'SIGKILL');
   const idle = setTimeout(end, ${childIdleMs});
   process.on('disconnect', end).on('error', end).on('message', ({ id, host, hints }) => {
     idle.refresh();
+    process.send({});
     process.getBuiltinModule('node:dns').lookup(host, { all: true, hints }, (error, records) => {
       process.send({ id, code: error?.code, addresses: records?.map(({ address }) => address) });
     });
-  });
-  process.send({});`;
+  });`;
 
 interface Reply {
   readonly id?: number;
@@ -86,6 +100,8 @@ interface Child {
   readonly process: ChildProcess;
   /** By request id. Called without a reply if the process could not start. */
   readonly waiting: Map<number, (reply: Reply | undefined) => void>;
+  /** Runs from a request until the child's next message. */
+  watchdog?: NodeJS.Timeout | undefined;
 }
 
 let current: Child | undefined;
@@ -106,7 +122,17 @@ function lookUpInChild(host: string, otherwise: () => Promise<readonly string[]>
       else reject(Object.assign(new Error(`DNS lookup of ${host} failed`), { code: reply.code }));
     });
     child.process.send({ id, host, hints });
+    child.watchdog ??= killUnlessHeard(child);
   });
+}
+
+function killUnlessHeard(child: Child): NodeJS.Timeout {
+  const kill = (): void => {
+    if (child.watchdog === timer) child.process.kill('SIGKILL');
+  };
+  // Pending messages are read first: this process may be the one that was slow.
+  const timer = setTimeout(() => setImmediate(kill), acknowledgeTimeoutMs).unref();
+  return timer;
 }
 
 function startChild(): Child | undefined {
@@ -121,6 +147,8 @@ function startChild(): Child | undefined {
   spawned.on('error', end).on('disconnect', end);
   spawned.on('message', (reply: Reply) => {
     hasStarted = true;
+    clearTimeout(child.watchdog);
+    child.watchdog = undefined;
     child.waiting.get(reply.id ?? 0)?.(reply);
   });
   spawned.unref();
