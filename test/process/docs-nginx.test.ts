@@ -1,10 +1,10 @@
-/** The nginx configuration in docs/operations/deployment.md, in front of a secure node. */
+/** The nginx configuration in docs/operations/deployment.md, in front of a secure cluster. */
 import { spawnSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { freePorts } from '../../src/testing/ports.ts';
-import { ManualPage, PageShell } from './support/page-shell.ts';
+import { ManualPage, PageShell, type Background } from './support/page-shell.ts';
 
 const patience = { timeout: 30_000 };
 const example = /^```nginx\n(.*?)^```/ms.exec(new ManualPage('docs/operations/deployment.md').markdown)![1]!;
@@ -13,19 +13,27 @@ describe.skipIf(spawnSync('nginx', ['-v']).error !== undefined)('behind nginx', 
   let shell: PageShell;
   let url: string;
   let token: string;
-  const request = (path: string, init: RequestInit = {}) =>
-    fetch(url + path, { ...init, headers: { Authorization: `Bearer ${token}` } });
+  let nodes: Background[];
+  const request = (path: string, init: Omit<RequestInit, 'headers'> & { headers?: object } = {}) =>
+    fetch(url + path, { ...init, headers: { Authorization: `Bearer ${token}`, ...init.headers } });
 
   beforeAll(async () => {
     shell = await PageShell.open();
-    const [http, peer, proxy] = await freePorts(3);
-    await shell.run(`flotilla init --nodes n1=127.0.0.1:${http!}:${peer!} --alt-names flotilla --out cluster`);
+    const [proxy, ...ports] = await freePorts(7);
+    const members = [1, 2, 3].map((n) => `n${n}=127.0.0.1:${ports[n - 1]!}:${ports[n + 2]!}`);
+    await shell.run(`flotilla init --nodes ${members.join()} --alt-names flotilla --out cluster`);
     token = readFileSync(join(shell.directory, 'cluster/admin.token'), 'utf8').trim();
-    const node = shell.start('flotilla start --config cluster/n1/config.json --data data --set routing=forward');
-    await vi.waitFor(() => expect(node.output()).toContain('ready nodeId=n1'), patience);
+    nodes = [1, 2, 3].map((n) =>
+      shell.start(`flotilla start --config cluster/n${n}/config.json --data data${n} --set routing=forward`),
+    );
+    for (const node of nodes) await vi.waitFor(() => expect(node.output()).toContain('ready nodeId='), patience);
 
     const site = example
-      .replaceAll(/\bn\d:7001/g, `127.0.0.1:${http!}`)
+      .replaceAll(/\bn(\d):7001/g, (_, n: string) => `127.0.0.1:${ports[Number(n) - 1]!}`)
+      .replaceAll(
+        /proxy_read_timeout (\w+);/g,
+        '$& add_header Read-Timeout $1 always; add_header Tried $$upstream_addr;',
+      )
       .replace('/etc/flotilla/ca.pem', join(shell.directory, 'cluster/ca.pem'))
       .replace(/# Add listen.*/, `listen 127.0.0.1:${proxy!};`);
     const paths = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map((name) => `${name}_temp_path ${name};`);
@@ -56,5 +64,32 @@ describe.skipIf(spawnSync('nginx', ['-v']).error !== undefined)('behind nginx', 
   test('the prefix without a slash leads to the console', async () => {
     const response = await fetch(url, { headers: { Accept: 'text/html' } });
     expect([response.url, response.status]).toEqual([`${url}/`, 200]);
+  });
+
+  test.each([
+    ['GET', '/v1/kv/watch', '5000', '12s'],
+    ['DELETE', '/v1/kv/k', '5000', '12s'],
+    ['GET', '/v1/kv?prefix=a', '5000', '12s'],
+    ['GET', '/v1/kv/k', '10000', '30m'],
+    ['GET', '/v1/watch?prefix=a', '5000', '30m'],
+    ['GET', '/v1/backup', '5000', '30m'],
+    ['GET', '/v1/count', '5000', '30m'],
+    ['POST', '/v1/restore', '5000', '30m'],
+    ['POST', '/v1/locks/report', '5000', '30m'],
+    ['DELETE', '/v1/kv?prefix=a&confirm=a', '5000', '30m'],
+  ])('%s %s with a timeout of %s ms may be silent for %s', async (method, path, timeoutMs, expected) => {
+    const response = await request(path, { method, headers: { 'Flotilla-Timeout-Ms': timeoutMs } });
+    await response.body?.cancel();
+    expect([response.headers.get('Read-Timeout'), response.headers.has('Flotilla-Node')]).toEqual([expected, true]);
+  });
+
+  test('a frozen node leaves the rotation, even if clients give up before nginx does', async () => {
+    nodes[2]!.child.kill('SIGSTOP');
+    await vi.waitFor(async () => {
+      for (let count = 0; count < 12; count += 1) {
+        const response = await request('/livez', { signal: AbortSignal.timeout(300) });
+        expect([response.status, response.headers.get('Tried')]).toEqual([200, expect.not.stringContaining(',')]);
+      }
+    }, patience);
   });
 });
