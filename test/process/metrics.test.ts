@@ -64,7 +64,7 @@ describe('a cluster of three processes', () => {
     await expect.poll(() => sum([node], 'flotilla_watchers'), { timeout: 4000 }).toBe(0);
   });
 
-  it('counts the elections after a leader is lost, in a new term', async () => {
+  it('counts and logs the elections after a leader is lost, in a new term', async () => {
     const victim = await cluster.mostLeading();
     const left = cluster.nodes.filter((node) => node !== victim);
     const led = (await scrape(victim)).get('flotilla_partition_role')?.samples ?? [];
@@ -82,6 +82,10 @@ describe('a cluster of three processes', () => {
     const families = await scrape(left[0] as TestNode);
     expect(valueOf(families, 'flotilla_partition_term', { partition })).toBeGreaterThan(term);
     expect(valueOf(families, 'flotilla_peer_connected', { peer: victim.nodeId })).toBe(0);
+    const elected = new RegExp(
+      `"partition":${partition},"leader":"(?!${victim.nodeId})\\w+","term":\\d+,"msg":"leader elected"`,
+    );
+    for (const node of left) await expect.poll(() => node.stderr()).toMatch(elected);
   });
 
   it('serves metrics on the last surviving node, without waiting for a quorum', async () => {

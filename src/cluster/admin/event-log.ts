@@ -25,10 +25,19 @@ interface LostPeer {
   isGone: boolean;
 }
 
+export interface EventLogPorts {
+  readonly nodeId: NodeId;
+  readonly map: LiveMap;
+  readonly clock: Pick<Clock, 'wallMs'>;
+  /** Called for each `election` event. */
+  readonly onElection?: ((partition: PartitionId, leader: LeaderHint) => void) | undefined;
+}
+
 export class EventLog {
   readonly #nodeId: NodeId;
   readonly #map: LiveMap;
   readonly #clock: Pick<Clock, 'wallMs'>;
+  readonly #onElection: EventLogPorts['onElection'];
   /** Oldest first. */
   #observations: Observation[] = [];
   /** The newest term in which this node has known a leader. */
@@ -37,11 +46,11 @@ export class EventLog {
   #groups: readonly PartitionDescriptor[];
   #nodes: LiveMap['nodes'];
 
-  constructor(ports: { readonly nodeId: NodeId; readonly map: LiveMap; readonly clock: Pick<Clock, 'wallMs'> }) {
-    const { nodeId, map, clock } = ports;
+  constructor({ nodeId, map, clock, onElection }: EventLogPorts) {
     this.#nodeId = nodeId;
     this.#map = map;
     this.#clock = clock;
+    this.#onElection = onElection;
     this.#groups = [map.metadata, ...map.partitions];
     this.#nodes = map.nodes;
     map.onChange(() => {
@@ -74,6 +83,7 @@ export class EventLog {
     if (knownTerm === undefined && node !== this.#nodeId) return;
     const detail = `${node} became the leader of partition ${partition} in term ${term}`;
     this.#record({ id: `election ${partition} ${term}`, type: 'election', partition, node, detail });
+    this.#onElection?.(partition, leader);
   }
 
   peerDown(node: NodeId): void {

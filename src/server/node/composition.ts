@@ -8,7 +8,7 @@ import { assert } from '../../base/assert.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { DialTarget } from '../../cluster/addresses/dial-list.ts';
-import { EventLog } from '../../cluster/admin/event-log.ts';
+import { EventLog, type EventLogPorts } from '../../cluster/admin/event-log.ts';
 import type { Activity } from '../../cluster/admin/history-buffer.ts';
 import type { NodeMeasurements } from '../../cluster/admin/node-stats.ts';
 import { statusRpc } from '../../cluster/admin/status.ts';
@@ -98,6 +98,8 @@ export interface NodeParts {
   readonly figures?: (() => NodeMeasurements | undefined) | undefined;
   /** The counters that the node samples for its history. Absent in the simulator. */
   readonly activity?: (() => Activity | undefined) | undefined;
+  /** Absent in the simulator. */
+  readonly onElection?: EventLogPorts['onElection'];
   /** The owner must report each flush of the log to it. */
   readonly admission: WriteAdmission;
   /** The disk has become low on space, or has recovered. While it is low, storage should reclaim space eagerly. */
@@ -200,7 +202,7 @@ function loadBase(parts: NodeParts): NodeBase {
   const map = new LiveMap(buildPartitionMap(bootstrapOf(founding)));
   map.merge(decodeMapChange(identity.map()) ?? { nodes: [], partitions: [] });
   const levels = new NodeLevels({ identity, supportedLevel, logger });
-  const events = new EventLog({ nodeId, map, clock });
+  const events = new EventLog({ nodeId, map, clock, onElection: parts.onElection });
   return { parts, nodeId, founding, map, levels, events };
 }
 

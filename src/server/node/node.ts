@@ -35,6 +35,7 @@ import {
 import type { PeerTls } from '../../network/transport/peer-tls.ts';
 import { systemClock } from './clock.ts';
 import type { NodeParts, NodeTransport, TransportBinding } from './composition.ts';
+import { ElectionLog } from './election-log.ts';
 import {
   addressesOfOthers,
   DirectoryInDoubt,
@@ -196,6 +197,7 @@ async function startOn(options: NodeOptions, inherited: Inherited): Promise<Runn
     const { addresses: advertised, warnings } = advertisedOf(options, identity);
     for (const warning of warnings) logger.warn(warning);
     identity.markRunning();
+    const elections = new ElectionLog({ logger, clock });
     const node = await composeNode({
       config,
       advertised,
@@ -215,6 +217,7 @@ async function startOn(options: NodeOptions, inherited: Inherited): Promise<Runn
         return measured && { ...measured, storage: storage.capacity() };
       },
       activity: options.activity,
+      onElection: (partition, leader) => elections.record(partition, leader),
       admission,
       onDiskChange: (isLow) => storage.saveSpace(isLow),
       onDiskFull: full.report,
@@ -233,6 +236,7 @@ async function startOn(options: NodeOptions, inherited: Inherited): Promise<Runn
     let isMarked = false;
     failure.onReport((error) => {
       node.halt();
+      elections.flush();
       const marker = quarantineCauseOf(error);
       // The only copy of the data is never quarantined.
       if (marker === undefined || rebuildSources({ config, identity, joinAt }).length === 0) return;
@@ -253,6 +257,7 @@ async function startOn(options: NodeOptions, inherited: Inherited): Promise<Runn
       handOver: () => node.handOver(),
       async close() {
         await node.close();
+        elections.flush();
         await storage.close();
         recordCleanStop(identity, logger);
         await identity.close();
