@@ -64,7 +64,8 @@ function isPageSource(source) {
 function build() {
   const tsc = compiler();
   if (tsc === undefined) fail('dist/ is missing and TypeScript is not installed: run "npm ci" first');
-  process.stderr.write('building...\n');
+  // Unlike a write to the stream, this ignores a broken output.
+  console.error('building...');
   const fresh = join(root, `.dist-building-${process.pid}`);
   const steps = [[tsc, '-p', root, '--outDir', fresh]];
   if (existsSync(bundler)) steps.push([bundler, fresh]);

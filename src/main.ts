@@ -218,7 +218,7 @@ function stopOnBugs(logger: Logger): void {
   process.on('unhandledRejection', stop);
 }
 
-/** A closed stdout or stderr is no reason to stop serving. */
+/** A command's reader may exit early, as `head` does. A node's output has more protection: see `base/output.ts`. */
 function ignoreBrokenPipes(): void {
   for (const stream of [process.stdout, process.stderr]) {
     stream.on('error', (error: NodeJS.ErrnoException) => {

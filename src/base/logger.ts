@@ -1,5 +1,6 @@
 /** Structured logs on stderr, as JSON lines or in a human-readable format. */
 import { pino } from 'pino';
+import { standardOutput } from './output.ts';
 
 /** The logger writes these fields on every line. `nodeId` is the node that logs; name another node `peer`. */
 const reservedFields = ['level', 'time', 'nodeId', 'msg'] as const;
@@ -20,8 +21,15 @@ export function createLogger(options: {
   readonly pretty: boolean;
 }): Logger {
   const settings = { level: options.level, base: { nodeId: options.nodeId }, formatters: { log: renameReserved } };
-  if (!options.pretty) return pino(settings, pino.destination({ fd: 2, sync: true }));
-  return pino(settings, { write: (line) => process.stderr.write(readable(line)) });
+  const output = standardOutput('stderr');
+  const destination = { write: (line: string): void => output.write(options.pretty ? readable(line) : line) };
+  // Reported at every log level, because the gap may include audit lines.
+  output.onRecovered = (dropped) =>
+    pino({ ...settings, level: 'warn' }, destination).warn(
+      { dropped },
+      'the log output has recovered; lines were dropped',
+    );
+  return pino(settings, destination);
 }
 
 /** Pino would write a reserved field twice. This covers the field names that the compiler cannot see. */

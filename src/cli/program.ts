@@ -79,6 +79,7 @@ function addStart(program: Command, runNode: (start: NodeStart) => Promise<void>
   nodeOptions(program.command('start'))
     .description('start one node (a single-node store unless configured otherwise)')
     .action(async (options: NodeOptions) => {
+      (await import('../base/output.ts')).protectStandardStreams();
       const loaded = configurationOf(options);
       if (loaded.type === 'ok') await runNode(loaded);
     });
@@ -112,6 +113,7 @@ function addDev(program: Command): void {
       if (options.ephemeral === true && options.data !== undefined) {
         program.error('flotilla: --ephemeral and --data cannot be used together');
       }
+      (await import('../base/output.ts')).protectStandardStreams();
       const { runDev } = await import('./dev/dev.ts');
       await runDev({
         nodes: Number(options.nodes),

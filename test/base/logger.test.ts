@@ -1,12 +1,13 @@
 /** The fields of a log call never replace the fields that the logger writes itself. */
 import { afterEach, expect, test, vi } from 'vitest';
 import { createLogger, type Logger } from '../../src/base/logger.ts';
+import { standardOutput } from '../../src/base/output.ts';
 
 afterEach(() => void vi.restoreAllMocks());
 
 /** The readable line is parsed from the JSON line, so a duplicate field would show in its prefix. */
 function lineOf(log: (logger: Logger) => void): string {
-  const write = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
+  const write = vi.spyOn(standardOutput('stderr'), 'write').mockReturnValue();
   log(createLogger({ nodeId: 'n1', level: 'info', pretty: true }));
   return String(write.mock.calls[0]?.[0]).replace(/^[\d:.]{12} /, '');
 }

@@ -3,6 +3,7 @@
  * only this process's memory and waits for nothing, so it works during an overload.
  */
 import { Registry } from 'prom-client';
+import { residentBytes } from '../../base/resident-memory.ts';
 import type { Activity } from '../../cluster/admin/history-buffer.ts';
 import type { Counters } from '../../cluster/admin/node-stats.ts';
 import type { MetricsConfig } from '../../config/config.ts';
@@ -57,7 +58,7 @@ export class Metrics implements HttpMetrics {
       ...this.requests.operations(),
       requestSeconds: this.requests.summary().seconds,
       fsyncSeconds: this.storage.fsyncSeconds(),
-      memoryBytes: process.memoryUsage.rss(),
+      memoryBytes: residentBytes(),
     };
   }
 

@@ -1,10 +1,13 @@
-/** Event loop lag, CPU time and memory. The names without a prefix are those of Prometheus's own client libraries. */
+/** The state of the process. The names without a prefix are those of Prometheus's own client libraries. */
 import { Counter, Gauge, Histogram, type Registry } from 'prom-client';
+import { droppedLogLines } from '../../base/output.ts';
+import { residentBytes } from '../../base/resident-memory.ts';
 
 export class ProcessMetrics {
   readonly #timer: NodeJS.Timeout;
   readonly #cpu: Counter;
   readonly #memory: Gauge;
+  readonly #droppedLines: Counter;
 
   /** Measures lag as the lateness of a timer. A histogram can be aggregated over nodes and time. */
   constructor(registry: Registry, loopSampleMs: number) {
@@ -32,6 +35,11 @@ export class ProcessMetrics {
       help: 'Gauge, bytes: resident memory size.',
       registers,
     });
+    this.#droppedLines = new Counter({
+      name: 'flotilla_log_lines_dropped_total',
+      help: 'Counter, lines: log lines dropped because stderr was full or had failed.',
+      registers,
+    });
     new Gauge({
       name: 'process_start_time_seconds',
       help: 'Gauge, seconds: process start time since the Unix epoch.',
@@ -43,7 +51,9 @@ export class ProcessMetrics {
     const { user, system } = process.cpuUsage();
     this.#cpu.reset();
     this.#cpu.inc((user + system) / 1e6);
-    this.#memory.set(process.memoryUsage.rss());
+    this.#memory.set(residentBytes());
+    this.#droppedLines.reset();
+    this.#droppedLines.inc(droppedLogLines());
   }
 
   close(): void {

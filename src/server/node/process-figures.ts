@@ -4,6 +4,7 @@
  */
 import { readdirSync } from 'node:fs';
 import { certificateTrust } from '../../base/certificate-trust.ts';
+import { residentBytes } from '../../base/resident-memory.ts';
 import type { Counters, NodeMeasurements, TlsStats } from '../../cluster/admin/node-stats.ts';
 import type { Certificates } from '../../network/sockets/certificates.ts';
 import { descriptorLimit } from '../../storage/leveldb/descriptor-limit.ts';
@@ -34,7 +35,7 @@ export function processFigures({ version, certificates, counters }: FigureSource
       version,
       uptimeMs: Math.floor(performance.now()),
       timeMs: Date.now(),
-      memoryBytes: process.memoryUsage.rss(),
+      memoryBytes: residentBytes(),
       descriptors,
       certificateExpiresAtMs: expiresAt && Math.min(expiresAt.node, expiresAt.ca ?? Infinity),
       tls: certificates && tlsFigures(certificates),
