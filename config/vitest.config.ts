@@ -19,7 +19,7 @@ const long = [
   /^release\/(?!surface$)/,
   /^(lint$|seeded-)/,
   /^cli\/(installed|launcher|client|cluster|delete|import-export|lock|tools)$/,
-  /^client\/(adapters\/.*|failures|locks|node-lost|stale-pool)$/,
+  /^client\/(adapters\/.*|buffered-writes|failures|locks|node-lost|stale-pool)$/,
   /^cluster\/placement\/planner-scale$/,
   /^embedded\/(?!contract$|port-socket$)/,
   /^core\/raft\/random-faults$/,

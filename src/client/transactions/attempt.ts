@@ -10,12 +10,12 @@ import { incrementOf, putOf } from '../keys/key-operation.ts';
 import { withoutAfter } from '../keys/key-range.ts';
 import type { KeySpace } from '../keys/key-space.ts';
 import { checkedPageSize, fetchPage, type FetchedPage, type Listing, type PageRequest } from '../keys/scan.ts';
-import { jsonText } from '../keys/values.ts';
+import { contentOf, jsonText } from '../keys/values.ts';
 import type { Entry, Key, Tx, TxIncrementOptions, TxSetOptions, Value } from '../options.ts';
 import type { ConflictRetries } from './conflict-retries.ts';
 import { bytesNamed, nameOf, rangeName, storedName } from './key-names.ts';
 import { RangeReads, type ScannedRange } from './range-reads.ts';
-import { tooManyKeys, uncommitted, WriteBuffer, type Write } from './write-buffer.ts';
+import { tooManyKeys, WriteBuffer, type Write } from './write-buffer.ts';
 
 /** The ETag of each key that was read, by name, or null if it was absent. */
 export type Versions = ReadonlyMap<string, string | null>;
@@ -43,10 +43,12 @@ export class Attempt implements Tx {
 
   async get(key: Key): Promise<Entry | undefined> {
     const name = this.#nameOf(key);
-    const write = this.#buffer.writes.get(name);
-    if (write === undefined) return this.#read(name);
-    if (write.op === 'delete') return undefined;
-    return uncommitted(write, write.op === 'increment' ? await this.#read(name) : undefined);
+    if (!this.#buffer.writes.has(name)) return this.#read(name);
+    const effect = this.#buffer.effectOn(name);
+    const state = effect(this.#buffer.needsStored(name) ? await this.#read(name) : undefined);
+    if (state === undefined) return undefined;
+    const { value, contentType, expiresAt } = state;
+    return { ...contentOf(Buffer.from(value)), revision: 0, etag: '', contentType, expiresAt, stalenessMs: undefined };
   }
 
   async getJson<Type = unknown>(key: Key): Promise<Type | undefined> {
@@ -61,7 +63,7 @@ export class Attempt implements Tx {
     const list = keyList(keys);
     const unseen = list
       .map((key) => this.#nameOf(key))
-      .filter((name) => !this.#buffer.writes.has(name) && !this.#reads.has(name));
+      .filter((name) => this.#buffer.needsStored(name) && !this.#reads.has(name));
     this.#retries.willRead(unseen.map((name) => storedName(this.#keys, name)));
     return Promise.all(list.map((key) => this.get(key)));
   }
@@ -72,7 +74,7 @@ export class Attempt implements Tx {
     const range = withoutAfter(withPrefix(optionCheckers.txScan, first, second));
     checkedPageSize(range);
     this.#ranges ??= new RangeReads({
-      writes: this.#buffer.writes,
+      buffer: this.#buffer,
       fetch: (whole, part, request) => this.#fetch(whole, part, request),
       checkOpen: () => this.#checkOpen(),
     });
@@ -107,7 +109,7 @@ export class Attempt implements Tx {
       [...this.#reads].map(async ([name, read]) => [name, (await read)?.etag ?? null] as const),
     );
     const scans = this.#ranges === undefined ? [] : await this.#ranges.end();
-    return { versions: new Map(versions), scans, writes: [...this.#buffer.writes.values()] };
+    return { versions: new Map(versions), scans, writes: this.#buffer.operations() };
   }
 
   #read(name: string): Promise<Entry | undefined> {

@@ -93,7 +93,7 @@ async function attemptUntilDone<Result>(
 function rewritten(keys: KeySpace, { versions, scans, writes }: EndedAttempt): string[] {
   const names = writes.map(({ key }) => nameOf(key)).filter((name) => versions.has(name));
   const ranges = scans.filter(({ read }) => writesInto(read, writes)).map(({ whole }) => rangeName(keys, whole));
-  return [...names.map((name) => storedName(keys, name)), ...new Set(ranges)];
+  return [...new Set([...names.map((name) => storedName(keys, name)), ...ranges])];
 }
 
 /**

@@ -10,15 +10,15 @@ import { rangesMax } from '../../api/limits.ts';
 import { invalidArgument } from '../flotilla-error.ts';
 import { contains, folderOf, partAfter, partThrough } from '../keys/key-range.ts';
 import { checkedPageSize, type FetchedPage, type Listing, type PageRequest, type ScanItem } from '../keys/scan.ts';
-import { keyOf } from '../keys/values.ts';
+import { contentOf, keyOf } from '../keys/values.ts';
 import { clientLimits } from '../limits.ts';
 import type { ScanEntry, ScanKey } from '../options.ts';
 import { bytesNamed, nameOf } from './key-names.ts';
-import { uncommitted, type Write } from './write-buffer.ts';
+import type { Write, WriteBuffer } from './write-buffer.ts';
 
 export interface RangeSource {
-  /** The function's writes so far, by name. */
-  readonly writes: ReadonlyMap<string, Write>;
+  /** The function's writes so far. */
+  readonly buffer: WriteBuffer;
   /** Fetches a page of `range`, which is a part of the scan `whole`. Keys are relative to the namespace. */
   readonly fetch: (whole: Listing, range: Listing, request: PageRequest) => Promise<FetchedPage>;
   /** Throws once the function has returned. */
@@ -112,17 +112,16 @@ export class RangeReads {
   }
 
   #entry(range: Listing, name: string, stored: ScanKey | undefined): ScanKey | ScanEntry | undefined {
-    const write = this.#source.writes.get(name);
-    if (write === undefined) return stored;
-    if (write.op === 'delete') return undefined;
-    const base = stored && { ...stored.metadata, ...stored };
-    const { revision, etag, expiresAt, contentType, stalenessMs: _, ...content } = uncommitted(write, base);
-    const leased = write.keepLease === true ? base?.leased === true : write.op === 'put' && write.lease !== undefined;
+    const { buffer } = this.#source;
+    if (!buffer.writes.has(name)) return stored;
+    const state = buffer.effectOn(name)(stored && { ...stored.metadata, ...stored });
+    if (state === undefined) return undefined;
+    const { value, expiresAt, contentType, ttlMs, leased } = state;
     return {
       ...keyNamed(name),
-      ...{ revision, etag, expiresAt },
-      ...(range.metadata === true ? { metadata: { contentType, ttlMs: undefined, leased } } : {}),
-      ...(range.keysOnly === true ? {} : content),
+      ...{ revision: 0, etag: '', expiresAt },
+      ...(range.metadata === true ? { metadata: { contentType, ttlMs, leased } } : {}),
+      ...(range.keysOnly === true ? {} : contentOf(Buffer.from(value))),
     };
   }
 
@@ -137,7 +136,7 @@ export class RangeReads {
   }
 
   #writesIn(range: Listing): Write[] {
-    return [...this.#source.writes.values()].filter(({ key }) => contains(range, key as Buffer));
+    return [...this.#source.buffer.writes.values()].filter(({ key }) => contains(range, key as Buffer));
   }
 
   async #finish({ range, pages, through, isComplete }: Scan): Promise<ScannedRange> {

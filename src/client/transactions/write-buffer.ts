@@ -1,25 +1,40 @@
-/** The writes of one run of a transaction's function: one operation per key, with the effect of all writes to it. */
+/**
+ * The writes of one run of a transaction's function. They have the effect of the same writes in sequence.
+ *
+ * The writes to a key combine into one operation, with one exception. The effect of an increment depends on the stored
+ * entry, which the transaction has not read. An increment that a put or delete replaces therefore still runs before it.
+ */
 import { operationsMax } from '../../api/limits.ts';
-import { bytesOf } from '../calls/request-parts.ts';
+import { parseTtl } from '../../api/ttl.ts';
+import { bytesOf, ttlText } from '../calls/request-parts.ts';
 import { FlotillaError, invalidArgument } from '../flotilla-error.ts';
 import type { KeyOperation } from '../keys/key-operation.ts';
-import { contentOf } from '../keys/values.ts';
-import type { Entry } from '../options.ts';
+import type { ScanMetadata } from '../options.ts';
 import { nameOf } from './key-names.ts';
 
 export type Write = Extract<KeyOperation, { op: 'put' | 'delete' | 'increment' }>;
 type Put = Extract<Write, { op: 'put' }>;
 type Increment = Extract<Write, { op: 'increment' }>;
 
+/** An existing key, as a get or scan shows it. */
+export interface KeyState extends ScanMetadata {
+  readonly value: Uint8Array;
+  readonly expiresAt: Date | undefined;
+}
+
 /** As in `core/kv/commands/increment.ts`. */
 const integerPattern = /^[ \t\r\n]*[+-]?[0-9]+[ \t\r\n]*$/;
 const integerBytesMax = 64;
 const counterContentType = 'text/plain; charset=utf-8';
+/** As in `server/http/parse/content-type.ts`. */
+const defaultContentTypes = /^(?:application\/(?:octet-stream|x-www-form-urlencoded))?$/i;
 
 export class WriteBuffer {
   /** By the key's name. */
   readonly #writes = new Map<string, Write>();
+  readonly #replaced = new Map<string, Increment>();
 
+  /** The last operation on each key, by name. */
   get writes(): ReadonlyMap<string, Write> {
     return this.#writes;
   }
@@ -28,7 +43,33 @@ export class WriteBuffer {
     const name = nameOf(write.key);
     const earlier = this.#writes.get(name);
     if (earlier === undefined && this.#writes.size >= operationsMax) throw tooManyKeys();
+    if (earlier?.op === 'increment' && write.op !== 'increment') this.#replaced.set(name, earlier);
     this.#writes.set(name, earlier === undefined ? write : combined(earlier, write));
+  }
+
+  /** Whether a get must read the stored entry to show the key. */
+  needsStored(name: string): boolean {
+    const write = this.#writes.get(name);
+    return write === undefined || write.op === 'increment' || (write.op === 'put' && write.keepTtl === true);
+  }
+
+  /**
+   * Returns a function from the key's stored state to the state that the writes so far leave. Undefined is an absent
+   * key. Later writes do not affect the function, so a get that awaits its read does not see them.
+   */
+  effectOn(name: string): (stored: Partial<KeyState> | undefined) => KeyState | undefined {
+    const [replaced, write] = [this.#replaced.get(name), this.#writes.get(name)];
+    return (stored) => write && applied(write, replaced === undefined ? stored : applied(replaced, stored));
+  }
+
+  /** The operations of the commit. Replaced increments that could only fail are omitted if they do not fit. */
+  operations(): Write[] {
+    const allFit = this.#replaced.size + this.#writes.size <= operationsMax;
+    const replaced = [...this.#replaced].filter(
+      ([name, { ttl }]) => allFit || (ttl !== undefined && this.needsStored(name)),
+    );
+    if (replaced.length + this.#writes.size > operationsMax) throw tooManyKeys();
+    return [...replaced.map(([, increment]) => increment), ...this.#writes.values()];
   }
 }
 
@@ -36,35 +77,50 @@ export function tooManyKeys(): FlotillaError {
   return invalidArgument(`A transaction may read ${operationsMax} keys and write ${operationsMax}. Split the work.`);
 }
 
-/** The entry that a write will leave. `stored` matters only to an increment. */
-export function uncommitted(write: Put | Increment, stored?: Partial<Pick<Entry, 'value' | 'contentType'>>): Entry {
-  const [value, contentType] =
-    write.op === 'put'
-      ? [Buffer.from(bytesOf(write.value, 'value')), write.contentType ?? 'application/octet-stream']
-      : [incremented(stored?.value, write), stored?.contentType ?? counterContentType];
-  return { ...contentOf(value), revision: 0, etag: '', contentType, expiresAt: undefined, stalenessMs: undefined };
+/** Follows the state machine's commands. A new TTL starts at the commit, so its expiry time is an estimate. */
+function applied(write: Write, before: Partial<KeyState> | undefined): KeyState | undefined {
+  if (write.op === 'delete') return undefined;
+  const keepsTtl = before !== undefined && (write.op === 'increment' || write.keepTtl === true);
+  const ttlMs = keepsTtl ? before.ttlMs : write.ttl === undefined ? undefined : parseTtl(ttlText(write.ttl));
+  const expiresAt = keepsTtl ? before.expiresAt : ttlMs === undefined ? undefined : new Date(Date.now() + ttlMs);
+  const leased = write.keepLease === true ? before?.leased === true : write.op === 'put' && write.lease !== undefined;
+  if (write.op === 'increment') {
+    const contentType = before?.contentType ?? counterContentType;
+    return { value: incremented(before?.value, write), contentType, ttlMs, expiresAt, leased };
+  }
+  const { contentType = '' } = write;
+  return {
+    value: bytesOf(write.value, 'value'),
+    contentType: defaultContentTypes.test(contentType) ? 'application/octet-stream' : contentType,
+    ttlMs,
+    expiresAt,
+    leased,
+  };
 }
 
 function combined(earlier: Write, later: Write): Write {
   if (later.op === 'delete') return later;
-  if (later.op === 'put') return earlier.op === 'increment' ? later : keeping(earlier, later);
-  if (earlier.op === 'increment') return { ...earlier, by: within64Bits(amountOf(earlier) + amountOf(later)) };
+  if (later.op === 'put') return keeping(earlier, later);
+  if (earlier.op === 'increment') {
+    const by = within64Bits(amountOf(earlier) + amountOf(later));
+    return { ...earlier, by, keepLease: earlier.keepLease === true && later.keepLease === true };
+  }
   if (earlier.op === 'delete') {
     const value = incremented(undefined, later);
     return { op: 'put', key: later.key, value, ttl: later.ttl, contentType: counterContentType };
   }
-  // An increment keeps the TTL, and detaches the key from its lease.
   const value = incremented(bytesOf(earlier.value, 'value'), later);
-  return { ...earlier, value, lease: undefined, keepLease: undefined };
+  return later.keepLease === true ? { ...earlier, value } : { ...earlier, value, lease: undefined, keepLease: false };
 }
 
 /** A put that follows another write keeps the TTL or lease that this write left, and not the stored one. */
-function keeping(earlier: Exclude<Write, Increment>, later: Put): Put {
-  const { ttl, keepTtl, lease, keepLease }: Partial<Put> = earlier.op === 'put' ? earlier : {};
+function keeping(earlier: Write, later: Put): Put {
+  const left: Partial<Put> =
+    earlier.op === 'put' ? earlier : earlier.op === 'delete' ? {} : { keepTtl: true, keepLease: earlier.keepLease };
   return {
     ...later,
-    ...(later.keepTtl === true ? { ttl, keepTtl } : {}),
-    ...(later.keepLease === true ? { lease, keepLease } : {}),
+    ...(later.keepTtl === true ? { ttl: left.ttl, keepTtl: left.keepTtl } : {}),
+    ...(later.keepLease === true ? { lease: left.lease, keepLease: left.keepLease } : {}),
   };
 }
 
