@@ -64,7 +64,7 @@ import { scanPages, type ScanItem } from './keys/scan.ts';
 import { runOptimistic } from './transactions/optimistic.ts';
 import { prepareTransaction } from './transactions/txn.ts';
 import { Update } from './transactions/update.ts';
-import { jsonText } from './keys/values.ts';
+import { jsonText } from './keys/json-text.ts';
 import type {
   InitialWatchOptions,
   MirrorOptions,
@@ -156,7 +156,10 @@ export class Store {
     return this.#connection.operations.write(operation, this.#connection.writing(options));
   }
 
-  /** Like `set`, but stores `JSON.stringify(value)`, by default as `application/json`. Read it with `entry.json()`. */
+  /**
+   * Like `set`, but stores `JSON.stringify(value)`, by default as `application/json`. Read it with `entry.json()`. A
+   * field that JSON cannot hold, such as a `Set` or `NaN`, causes one warning.
+   */
   async setJson(key: Key, value: unknown, options: SetOptions = {}): Promise<SetResult> {
     this.#connection.nestedCalls.check('setJson');
     optionCheckers.setJson.check(options);

@@ -1,6 +1,6 @@
 /** Values and keys as the application sees them: bytes, text or JSON. */
-import { isPromise, isUint8Array } from 'node:util/types';
-import { FlotillaError, invalidArgument } from '../flotilla-error.ts';
+import { isUint8Array } from 'node:util/types';
+import { FlotillaError } from '../flotilla-error.ts';
 import type { Content, Key } from '../options.ts';
 import { bytesOf, jsonBytes } from '../calls/request-parts.ts';
 
@@ -38,19 +38,6 @@ export function keyOf({ key, keyBase64 }: { readonly key?: string; readonly keyB
   if (key !== undefined) return { key, keyText: key };
   const bytes = Buffer.from(keyBase64 ?? '', 'base64');
   return { key: bytes, keyText: bytes.toString('utf8'), toJSON };
-}
-
-export function jsonText(value: unknown): string {
-  // A promise would be stored as `{}`, and is always a missing `await`.
-  if (isPromise(value)) throw invalidArgument('The value is a promise. Await it first.');
-  let text: unknown;
-  try {
-    text = JSON.stringify(value);
-  } catch (error) {
-    throw invalidArgument(`The value cannot be written as JSON: ${String(error)}`);
-  }
-  if (typeof text === 'string') return text;
-  throw invalidArgument(`A value of type ${typeof value} cannot be written as JSON. Pass null, or delete the key.`);
 }
 
 /** Drops a byte order mark, and rejects bytes that are not UTF-8. */
