@@ -8,7 +8,10 @@ export const clientLimits = {
   connectTimeoutMs: 1000,
   /** A call waits this long for the first lookup of a name before it prefers a node whose address is known. */
   nameWaitMs: 100,
-  /** The fraction of a call's time that one node gets before another is tried, because a frozen node never responds. */
+  /** If an address has not identified itself by then, up to `rivalsMax` others are asked too, and may take its calls. */
+  headStartMs: 250,
+  rivalsMax: 4,
+  /** The fraction of a call's time that one node gets before another is tried, because its disk or leader may hang. */
   attemptShare: 0.4,
   /** A write is not sent with less than this fraction of its timeout left, because it would end `unknown`. */
   attemptShareMin: 0.05,

@@ -1,7 +1,10 @@
 /** Which node a command contacts when no server is given. */
 import { afterEach, expect, it } from 'vitest';
 import { chooseServer, otherDevServers } from '../../src/cli/session/default-server.ts';
+import { addressOf } from '../client/reused-address.ts';
+import { useFakeTimersInSteps } from '../client/stepped-clock.ts';
 import { ok, startStub, type StubNode } from '../client/stub-node.ts';
+import { closeAll } from '../client/watch-stub.ts';
 
 const stubs: StubNode[] = [];
 afterEach(async () => {
@@ -16,6 +19,7 @@ async function nodeListing(...members: string[]): Promise<StubNode> {
 }
 
 it('prefers the first node, then a member of its cluster, and never another cluster', async () => {
+  useFakeTimersInSteps();
   const first = await nodeListing();
   const [stranger, member] = [await nodeListing(), await nodeListing(first.url)];
   const { host } = new URL(first.url);
@@ -28,4 +32,13 @@ it('prefers the first node, then a member of its cluster, and never another clus
 
 it('covers a development cluster of seven nodes', () => {
   expect(otherDevServers('127.0.0.1:7001')).toEqual([2, 3, 4, 5, 6, 7].map((node) => `127.0.0.1:700${node}`));
+});
+
+it('leaves a first node that is frozen', async () => {
+  const frozen = await addressOf(() => undefined);
+  const member = await nodeListing(frozen.url);
+  const { host } = new URL(frozen.url);
+  expect(await chooseServer(host, [member.url], 30_000)).toBe(member.url);
+  expect(await chooseServer(host, [], 30_000)).toBe(host);
+  await closeAll();
 });

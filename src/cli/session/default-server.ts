@@ -1,6 +1,7 @@
 /** Finds a node of the local development cluster when no server is given. */
 import { createConnection } from 'node:net';
 import { connect, FlotillaError } from '../../client/connect.ts';
+import { clientLimits } from '../../client/limits.ts';
 
 /** `flotilla dev` runs at most this many nodes, on consecutive ports. */
 const devNodesMax = 7;
@@ -12,23 +13,27 @@ export function otherDevServers(first: string): string[] {
 }
 
 /**
- * Returns `first`, unless it refuses connections and one of `others` lists it as a member. The membership check keeps
- * a command away from an unrelated store on a neighbouring port.
+ * Returns `first`, unless it is down or frozen and one of `others` lists it as a member. The membership check keeps a
+ * command away from an unrelated store on a neighbouring port.
  */
 export async function chooseServer(first: string, others: readonly string[], timeoutMs: number): Promise<string> {
   const address = new URL(`http://${first}`);
-  if (!(await refusesConnections(address, timeoutMs))) return first;
+  if (await responds(address)) return first;
   for (const other of others) {
     if (await listsMember(other, address, timeoutMs)) return other;
   }
   return first;
 }
 
-function refusesConnections({ hostname, port }: URL, timeoutMs: number): Promise<boolean> {
-  const socket = createConnection({ host: hostname, port: Number(port), timeout: timeoutMs });
+/** Any reaction counts, because the server may expect TLS. */
+function responds({ host, hostname, port }: URL): Promise<boolean> {
+  const socket = createConnection({ host: hostname, port: Number(port) });
+  socket.write(`GET /livez HTTP/1.1\r\nHost: ${host}\r\nConnection: close\r\n\r\n`);
   return new Promise<boolean>((resolve) => {
-    socket.on('error', () => resolve(true));
-    for (const event of ['connect', 'timeout']) socket.on(event, () => resolve(false));
+    socket.on('error', () => resolve(false));
+    // Pending input is read first: this process may be the one that was slow.
+    setTimeout(() => setImmediate(resolve, false), clientLimits.headStartMs).unref();
+    for (const event of ['data', 'end']) socket.on(event, () => resolve(true));
   }).finally(() => socket.destroy());
 }
 

@@ -32,7 +32,7 @@ import {
 import { attemptMsOf, attemptTimes, hasOneAttempt, waitHeaders } from './attempt-times.ts';
 import { ClusterPin } from '../routing/cluster-pin.ts';
 import type { FlotillaError } from '../flotilla-error.ts';
-import type { Flow } from '../flow-control/flows.ts';
+import { hasLargeBody, type Flow } from '../flow-control/flows.ts';
 import { HttpExchanger, type NodeResponse, type HttpFailure } from '../http/exchange.ts';
 import { clientLimits } from '../limits.ts';
 import { Nodes } from '../routing/nodes.ts';
@@ -193,6 +193,7 @@ export class Caller {
       ...times,
       connectTimeoutMs,
       onLine,
+      abandonable: true,
     });
     if (response.type === 'failure') {
       if (!response.onReusedConnection) {
@@ -307,6 +308,7 @@ export class Caller {
       silenceMs,
       connectTimeoutMs,
       unqueued,
+      abandonable: !isOnlyAttempt && unqueued !== true && !hasLargeBody(call),
     });
   }
 

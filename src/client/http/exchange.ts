@@ -37,6 +37,10 @@ export interface HttpRequest {
   readonly connectTimeoutMs: number;
   /** The sender has taken no connection from `ConnectionLimiter`, so none is given back. */
   readonly unqueued?: true | undefined;
+  /** No call waits for the response, or each that does has a timer. The request does not keep the process alive. */
+  readonly background?: true | undefined;
+  /** The request can be repeated on another node, so `abandon` may end it. */
+  readonly abandonable?: boolean | undefined;
   /** Receives each line of a successful response as it arrives, instead of the response's body. */
   readonly onLine?: ((line: string) => void) | undefined;
 }
@@ -64,6 +68,8 @@ export interface HttpFailure {
   readonly onReusedConnection: boolean;
   /** The request timed out on a reused connection, before any response. */
   readonly wasSilent?: boolean;
+  /** `abandon` ended the request. It also counts as timed out. */
+  readonly abandoned?: boolean;
   readonly cause: Error;
 }
 
@@ -74,8 +80,10 @@ export class HttpExchanger {
   /** For streams, which have connections of their own. */
   readonly streamAgent: Agent;
   readonly pooled: PooledConnections;
+  /** Called when an abandonable request has had no response for `suspectSilenceMs`. */
+  onSuspect: ((node: string) => void) | undefined;
   readonly #agents: Agents;
-  readonly #open = new Set<ClientRequest>();
+  readonly #open = new Map<ClientRequest, Attempt>();
   #closed = false;
 
   constructor(connectionsPerNode: number, agents: Agents) {
@@ -96,7 +104,12 @@ export class HttpExchanger {
 
   /** Sends without taking a connection: the calls that wait for the response may hold all of them. Never rejects. */
   probe(request: HttpRequest): Promise<NodeResponse | HttpFailure> {
-    return this.#exchange(request, false);
+    return this.#exchange({ ...request, background: true, abandonable: true }, false);
+  }
+
+  /** Makes the abandonable requests to `node` time out now, unless their response has begun. */
+  abandon(node: string): void {
+    for (const attempt of this.#open.values()) attempt.maybeAbandon(node);
   }
 
   #exchange(request: HttpRequest, givesBack: boolean): Promise<NodeResponse | HttpFailure> {
@@ -107,7 +120,11 @@ export class HttpExchanger {
       const outgoing = beginRequest(request, suitsFastPath(method, path, body?.length ?? 0) ? fastPath : calls);
       const sentAtMs = performance.now();
       // A request that bypasses the queue may be a long poll, so a late response is no sign of a dead connection.
-      const suspect = request.unqueued === true ? undefined : () => this.pooled.discardIdle(sentAtMs, request.node);
+      const suspect = (): void => {
+        if (request.unqueued === true) return;
+        if (outgoing.reusedSocket) this.pooled.discardIdle(sentAtMs, request.node);
+        if (request.abandonable === true && request.background !== true) this.onSuspect?.(request.node);
+      };
       const attempt = new Attempt(outgoing, request, suspect);
       const failed = (error: Error): HttpFailure => {
         const failure = attempt.failure(error);
@@ -115,7 +132,7 @@ export class HttpExchanger {
         if (failure.wasSilent === true || failure.onReusedConnection) this.pooled.discardIdle(Infinity, request.node);
         return failure;
       };
-      this.#open.add(outgoing);
+      this.#open.set(outgoing, attempt);
       if (!outgoing.reusedSocket) outgoing.once('socket', (socket) => this.pooled.opened(request.node, socket));
       outgoing.on('close', () => {
         this.#open.delete(outgoing);
@@ -143,7 +160,7 @@ export class HttpExchanger {
   close(): void {
     this.#closed = true;
     this.connections.close();
-    for (const outgoing of this.#open) outgoing.destroy(new Error('the store was closed'));
+    for (const outgoing of this.#open.keys()) outgoing.destroy(new Error('the store was closed'));
     this.#agents.calls.destroy();
     this.#agents.fastPath.destroy();
   }
@@ -185,7 +202,9 @@ export function beginRequest(request: HttpRequest, agent: Agent): ClientRequest 
 /** Tracks the progress of a request and enforces its timeouts. */
 export class Attempt {
   readonly #outgoing: ClientRequest;
+  readonly #request: HttpRequest;
   readonly #timers: NodeJS.Timeout[] = [];
+  #abandoned = false;
   #ended = false;
   #sent = false;
   #responded = false;
@@ -195,36 +214,28 @@ export class Attempt {
   /** The IP address, if the request opened a connection. */
   #connectedTo: string | undefined;
 
-  /** `onSuspect` is called if a pooled connection has no response within `suspectSilenceMs`. */
+  /** `onSuspect` is called if the request has no response within `suspectSilenceMs`. */
   constructor(outgoing: ClientRequest, request: HttpRequest, onSuspect?: () => void) {
     const { timeoutMs, silenceMs = timeoutMs, connectTimeoutMs } = request;
     this.#outgoing = outgoing;
-    const limit = (ms: number, reason: string, isMet: () => boolean): NodeJS.Timeout => {
-      const stop = (): void => {
-        if (isMet()) return;
-        this.#timedOut = reason;
-        outgoing.destroy(new Error(reason));
-      };
-      // Responses that have arrived are read first: this process may be the one that was slow.
-      const timer = setTimeout(() => setImmediate(stop), ms);
-      this.#timers.push(timer);
-      return timer;
-    };
+    this.#request = request;
+    const limit = (ms: number, reason: string, isMet: () => boolean): NodeJS.Timeout =>
+      this.#after(ms, () => {
+        if (!isMet()) this.#timeOut(reason);
+      });
     const hasResponse = (): boolean => this.#responded || this.#ended;
     outgoing.once('response', () => (this.#responded = true));
     outgoing.on('socket', (socket) => {
+      if (request.background === true) socket.unref();
       // The timeout starts only now, because no call of a burst is sent until the application has made the last one.
       limit(timeoutMs, `no response within ${Math.round(timeoutMs)} ms`, () => this.#ended);
-      if (outgoing.reusedSocket) {
-        const { suspectSilenceMs } = clientLimits;
-        const suspect = (): void => {
-          if (hasResponse()) return;
-          onSuspect?.();
-          const reason = `no response within ${Math.round(silenceMs)} ms`;
-          if (silenceMs < timeoutMs) limit(Math.max(1, silenceMs - suspectSilenceMs), reason, hasResponse);
-        };
-        this.#timers.push(setTimeout(() => setImmediate(suspect), suspectSilenceMs));
-      }
+      const { suspectSilenceMs } = clientLimits;
+      this.#after(suspectSilenceMs, () => {
+        if (hasResponse()) return;
+        onSuspect?.();
+        if (!outgoing.reusedSocket || silenceMs >= timeoutMs) return;
+        limit(Math.max(1, silenceMs - suspectSilenceMs), `no response within ${Math.round(silenceMs)} ms`, hasResponse);
+      });
       if (!socket.connecting) {
         this.#sent = true;
         return;
@@ -254,6 +265,12 @@ export class Attempt {
     for (const timer of this.#timers) clearTimeout(timer);
   }
 
+  maybeAbandon(node: string): void {
+    if (this.#request.node !== node || this.#request.abandonable !== true || this.#responded || this.#ended) return;
+    this.#abandoned = true;
+    this.#timeOut('no response while other nodes responded');
+  }
+
   failure(error: Error): HttpFailure {
     this.end();
     const timedOut = this.#timedOut !== undefined;
@@ -269,8 +286,21 @@ export class Attempt {
       timedOut,
       onReusedConnection: this.#outgoing.reusedSocket && !timedOut,
       wasSilent: this.#outgoing.reusedSocket && timedOut && !this.#responded,
+      abandoned: this.#abandoned,
       cause: error,
     };
+  }
+
+  #after(ms: number, run: () => void): NodeJS.Timeout {
+    // Responses that have arrived are read first: this process may be the one that was slow.
+    const timer = setTimeout(() => setImmediate(run), ms);
+    this.#timers.push(this.#request.background === true ? timer.unref() : timer);
+    return timer;
+  }
+
+  #timeOut(reason: string): void {
+    this.#timedOut = reason;
+    this.#outgoing.destroy(new Error(reason));
   }
 }
 

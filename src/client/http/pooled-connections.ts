@@ -11,6 +11,8 @@ export interface Session {
   sockets: number;
   /** The address has passed the identity check of `ClusterPin`. */
   verified: boolean;
+  /** When a response last arrived on any of the connections. */
+  respondedAtMs: number;
 }
 
 interface Tracked {
@@ -34,7 +36,7 @@ export class PooledConnections {
 
   opened(node: string, socket: Socket): void {
     if (this.#sockets.has(socket)) return;
-    const session = this.#sessions.get(node) ?? { sockets: 0, verified: false };
+    const session = this.#sessions.get(node) ?? { sockets: 0, verified: false, respondedAtMs: -Infinity };
     this.#sessions.set(node, session);
     session.sockets += 1;
     this.#sockets.set(socket, { node, session, usedAtMs: performance.now() });
@@ -44,7 +46,7 @@ export class PooledConnections {
   /** A response has arrived on the socket. */
   used(socket: Socket): void {
     const tracked = this.#sockets.get(socket);
-    if (tracked !== undefined) tracked.usedAtMs = performance.now();
+    if (tracked !== undefined) tracked.usedAtMs = tracked.session.respondedAtMs = performance.now();
   }
 
   /** Closes the idle connections to `node`, or to all nodes, that have carried no response since `sinceMs`. */

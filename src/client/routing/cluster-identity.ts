@@ -21,7 +21,7 @@ export async function identify(exchanger: HttpExchanger, node: string, timeoutMs
   if (health.type === 'failure') {
     // Such a failure discards the idle connections, so the retries end.
     const leftMs = health.wasSilent === true ? timeoutMs - silenceMs : health.onReusedConnection ? timeoutMs : 0;
-    return leftMs > 0 ? identify(exchanger, node, leftMs) : health;
+    return leftMs > 0 && health.abandoned !== true ? identify(exchanger, node, leftMs) : health;
   }
   const refused = plaintextRefused(health);
   if (refused !== undefined) return refused;

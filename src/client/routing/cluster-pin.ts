@@ -15,7 +15,7 @@ import { errorTable } from '../../api/errors.ts';
 import { hostNames } from '../../base/host-names.ts';
 import { clearTimeout, setImmediate, setTimeout } from '../../base/real-timers.ts';
 import { hostOf } from './addresses.ts';
-import { identify, mostCommonCluster, plaintextRefused } from './cluster-identity.ts';
+import { identify, mostCommonCluster, plaintextRefused, type Identity } from './cluster-identity.ts';
 import { exceedsProxyLimit, foreignReason } from '../calls/foreign-response.ts';
 import {
   failureOf,
@@ -25,6 +25,7 @@ import {
   type HttpRequest,
 } from '../http/exchange.ts';
 import { waitForAddress } from './dns-wait.ts';
+import { clientLimits } from '../limits.ts';
 import type { Nodes } from './nodes.ts';
 import { openLines, type LineStream } from '../http/stream-exchange.ts';
 import type { TokenGuard } from '../http/token-guard.ts';
@@ -37,13 +38,21 @@ const voteTimeoutMs = 500;
 /** Takes the place of the response to a request that was not sent. */
 type Rejection = NodeResponse | HttpFailure;
 
+interface Check {
+  readonly result: Promise<Rejection | undefined>;
+  /** The address has neither responded nor failed yet. */
+  isPending: boolean;
+  /** Starts the checks of other addresses. */
+  rivalsTimer?: NodeJS.Timeout;
+}
+
 export class ClusterPin {
   readonly #exchanger: HttpExchanger;
   readonly #nodes: Nodes;
   readonly #guard: TokenGuard;
   #clusterId: string | undefined;
   #vote: Promise<string> | undefined;
-  readonly #checks = new Map<string, Promise<Rejection | undefined>>();
+  readonly #checks = new Map<string, Check>();
   /** Configured addresses that have never identified themselves: they may be proxies that expose only some routes. */
   readonly #possibleProxies: Set<string>;
 
@@ -55,6 +64,7 @@ export class ClusterPin {
     this.#clusterId = clusterId;
     // A token goes only to an address that has identified itself.
     this.#possibleProxies = new Set(guard.hasToken ? [] : nodes.named);
+    exchanger.onSuspect = (node) => this.#suspect(node);
   }
 
   get tokenVersion(): number {
@@ -106,19 +116,65 @@ export class ClusterPin {
       if (failure !== undefined) return failure;
       timeoutMs = Math.max(1, timeoutMs - (performance.now() - startedAtMs));
     }
-    const check = this.#checks.get(node) ?? this.#checkAddress(request).finally(() => this.#checks.delete(node));
-    this.#checks.set(node, check);
+    const check = this.#check(node, request.timeoutMs);
     // Nothing is sent until the application yields; that time does not count against the node.
     await Promise.resolve();
     const deadlineAtMs = performance.now() + timeoutMs;
-    const rejection = await within(check, timeoutMs, signal);
+    if (request.background !== true) this.#race(node, check);
+    const rejection = await within(check.result, { timeoutMs, background: request.background }, signal);
     if (rejection?.type === 'failure') return this.#failed(node, { ...rejection, noEffect: true });
     if (rejection !== undefined) return rejection;
     return { ...request, timeoutMs: Math.max(1, deadlineAtMs - performance.now()) };
   }
 
-  async #checkAddress({ node, timeoutMs }: HttpRequest): Promise<Rejection | undefined> {
-    const identity = await identify(this.#exchanger, node, identifyTimeoutMs);
+  /** Starts the identity check of an address, or joins the one in flight. `timeoutMs` bounds only the vote. */
+  #check(node: string, timeoutMs = identifyTimeoutMs): Check {
+    const running = this.#checks.get(node);
+    if (running !== undefined) return running;
+    const result = identify(this.#exchanger, node, identifyTimeoutMs).then((identity) => {
+      check.isPending = false;
+      clearTimeout(check.rivalsTimer);
+      return this.#judge(node, identity, timeoutMs);
+    });
+    const check: Check = { result: result.finally(() => this.#checks.delete(node)), isPending: true };
+    this.#checks.set(node, check);
+    return check;
+  }
+
+  /**
+   * A frozen node accepts connections, so only a comparison tells it from a slow network or a busy client. If another
+   * address passes its check first, in spite of this one's head start, the requests to this one time out at once.
+   *
+   * Safety: only the moment of the timeout changes. A request that waits for the check has not been sent, and one that
+   * was sent counts as possibly applied, as after any timeout.
+   */
+  #race(node: string, check: Check): void {
+    if (!check.isPending) return;
+    const askRivals = (): void => {
+      if (!check.isPending) return;
+      for (const rival of this.#rivalsOf(node)) {
+        void this.#check(rival).result.then((rejection) => {
+          const isNode = rejection === undefined && !this.#possibleProxies.has(rival);
+          if (isNode && check.isPending) this.#exchanger.abandon(node);
+        });
+      }
+    };
+    check.rivalsTimer ??= setTimeout(() => setImmediate(askRivals), clientLimits.headStartMs).unref();
+  }
+
+  /** A request is slow. Unless the node is responding to others, it may have frozen since its check. */
+  #suspect(node: string): void {
+    const respondedAtMs = this.#exchanger.pooled.sessionWith(node)?.respondedAtMs ?? -Infinity;
+    const isQuiet = performance.now() - respondedAtMs >= clientLimits.headStartMs;
+    if (isQuiet && this.#rivalsOf(node).length > 0) this.#race(node, this.#check(node));
+  }
+
+  #rivalsOf(node: string): string[] {
+    const allowed = this.#nodes.alternativesTo(node).filter((other) => this.#guard.allows(other));
+    return allowed.slice(0, clientLimits.rivalsMax);
+  }
+
+  async #judge(node: string, identity: Identity, timeoutMs: number): Promise<Rejection | undefined> {
     if (identity.type === 'failure' || identity.type === 'answer') return identity;
     const session = this.#exchanger.pooled.sessionWith(node);
     if (identity.type === 'unidentified') {
@@ -184,7 +240,11 @@ export class ClusterPin {
 }
 
 /** Stops waiting for `check` after `timeoutMs` or on abort. The check continues for other calls. */
-function within(check: Promise<Rejection | undefined>, timeoutMs: number, signal?: AbortSignal): typeof check {
+function within(
+  check: Check['result'],
+  { timeoutMs, background }: Pick<HttpRequest, 'timeoutMs' | 'background'>,
+  signal?: AbortSignal,
+): typeof check {
   return new Promise((resolve) => {
     const finish = (result: Rejection | undefined): void => {
       clearTimeout(timer);
@@ -195,6 +255,7 @@ function within(check: Promise<Rejection | undefined>, timeoutMs: number, signal
       finish({ ...failureOf(`no response within ${Math.round(timeoutMs)} ms`), timedOut: true });
     // Pending input is read first: this process may be the one that was slow.
     const timer = setTimeout(() => setImmediate(giveUp), timeoutMs);
+    if (background === true) timer.unref();
     signal?.addEventListener('abort', giveUp);
     if (signal?.aborted === true) giveUp();
     void check.then(finish);

@@ -63,7 +63,7 @@ export class MapLoader {
     const request = { method: 'GET', node, path, headers: {}, body: undefined, timeoutMs, connectTimeoutMs };
     const { exchanger, pin } = this.#parts;
     if (!(await exchanger.connections.take(node, waitLimitsOf(timeoutMs)))) return undefined;
-    const response = await pin.send(request);
+    const response = await pin.send({ ...request, background: true });
     return response.type === 'answer' && response.status === 200 ? parseJson(response.body) : undefined;
   }
 }

@@ -69,6 +69,11 @@ export class Nodes {
     return preferred[this.#turn % Math.max(1, preferred.length)] ?? this.#soonest();
   }
 
+  /** The nodes that `any` could choose in place of `url`. */
+  alternativesTo(url: string): string[] {
+    return this.#preferred(new Set([url]));
+  }
+
   /** Whether some node outside `except` is not cooling down. */
   hasAvailable(except: ReadonlySet<string>): boolean {
     return this.#available(except).length > 0;

@@ -108,7 +108,7 @@ export class Routing {
     this.#probing.add(node);
     const { probeTimeoutMs: timeoutMs, connectTimeoutMs } = clientLimits;
     const request = { method: 'GET', node, path: '/livez', headers: {}, body: undefined, timeoutMs, connectTimeoutMs };
-    void pin.send(request).then((response) => {
+    void pin.send({ ...request, background: true }).then((response) => {
       this.#probing.delete(node);
       if (response.type === 'failure') nodes.failed(node, response.reason, response.tlsFailed);
       else if (response.headers['flotilla-node'] !== undefined) nodes.responded(node);
