@@ -1,9 +1,10 @@
-/** The OpenAPI document matches the application: the same routes, methods and body schemas. */
+/** The OpenAPI document matches the application: the same routes, methods, parameters and bodies. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { errorTable } from '../../../src/api/errors.ts';
 import { openApiDocument } from '../../../src/api/openapi/document.ts';
 import { requestSchemas, schemas } from '../../../src/api/schemas.ts';
 import { routes } from '../../../src/server/http/application.ts';
+import { namesOf } from '../../../src/server/http/parse/query.ts';
 import { base64KeyPrefix, keyMethods, keyPrefix } from '../../../src/server/http/routes/handlers.ts';
 import { expectJson, expectProblem } from './expect-response.ts';
 import { send } from './http-client.ts';
@@ -20,10 +21,14 @@ beforeAll(async () => {
 });
 afterAll(() => front.close());
 
+interface Parameter {
+  readonly name: string;
+  readonly in: string;
+}
 interface Operation {
   readonly operationId: string;
-  readonly parameters: readonly { readonly $ref: string }[];
-  readonly requestBody?: { readonly required: boolean };
+  readonly parameters: readonly (Parameter | { readonly $ref: string })[];
+  readonly requestBody?: { readonly required: boolean; readonly content: Record<string, { readonly schema: object }> };
   readonly responses: Record<string, { readonly content?: Record<string, unknown> }>;
 }
 interface Document {
@@ -74,17 +79,6 @@ describe('the document', () => {
     },
   );
 
-  it.each(['/v1/auth/enable', '/v1/auth/tokens/{id}/rotate'])('marks the body of %s as optional', (path) => {
-    expect(document.paths[path]?.['post']?.requestBody?.required).toBe(false);
-  });
-
-  it('lists `route` on every lease and lock operation', () => {
-    const lacking = operations
-      .filter(({ path }) => /^\/v1\/(?:leases|locks)/.test(path))
-      .filter(({ operation }) => !operation.parameters.some(({ $ref }) => /route$/i.test($ref)));
-    expect(lacking.map(({ operation }) => operation.operationId)).toEqual([]);
-  });
-
   it('uses the schemas by which bodies are checked, all of them and no others', () => {
     const named = Object.entries(requestSchemas).map(([name, schema]) => [`${name}Request`, schema] as const);
     const known: Record<string, object> = { ...schemas, ...Object.fromEntries(named) };
@@ -121,6 +115,46 @@ describe('the document', () => {
   });
 });
 
+describe('the input of an operation', () => {
+  const inputOf = ({ path, method }: (typeof operations)[number]) =>
+    routes.find((route) => route.path === registeredPath(path))?.endpoints?.get(method)?.input;
+  /** Accepted only to tell the client that they belong to `/v1/watch`. */
+  const undocumented: Record<string, readonly string[]> = { '/v1/watch/cursor': ['from', 'initial'] };
+
+  it.each(operations.filter(inputOf))('is what its endpoint declares: $method $path', (one) => {
+    const { query = {}, body, mayBeEmpty = false, timed = false } = inputOf(one) ?? {};
+    const { requestBody } = one.operation;
+    const declaredBody =
+      body === 'stream'
+        ? { required: false, schemas: [{}] }
+        : { required: !mayBeEmpty, schemas: [{ $ref: `#/components/schemas/${body}Request` }] };
+    expect({
+      query: [...namesIn('query', one.operation), ...(undocumented[one.path] ?? [])].toSorted(),
+      timed: namesIn('header', one.operation).includes('Flotilla-Timeout-Ms'),
+      body: requestBody && {
+        required: requestBody.required,
+        schemas: Object.values(requestBody.content).map(({ schema }) => schema),
+      },
+    }).toEqual({
+      query: query === 'ignored' ? [] : namesOf(query).toSorted(),
+      timed,
+      body: body === undefined || body === 'none' ? undefined : declaredBody,
+    });
+  });
+
+  // These routes declare nothing, so each documented name is tried. A response to HEAD would not show the reason.
+  const hotPath = operations.filter((one) => inputOf(one) === undefined && one.method !== 'HEAD');
+
+  it.each(hotPath)('is what the hot path accepts: $method $path', async ({ path, method, operation }) => {
+    const accepted: string[] = [];
+    for (const name of new Set(hotPath.flatMap((one) => namesIn('query', one.operation)))) {
+      const answer = await send(front.baseUrl, { method, path: `${path.replace(/\{\w+\}/, 'YQ')}?${name}=` });
+      if (!answer.body.includes('Unknown query parameter')) accepted.push(name);
+    }
+    expect(namesIn('query', operation).toSorted()).toEqual(accepted.toSorted());
+  });
+});
+
 it('is served as it is', async () => {
   const answer = await send(front.baseUrl, { path: '/openapi.json' });
   expect(answer.status).toBe(200);
@@ -130,6 +164,12 @@ it('is served as it is', async () => {
   );
   expectProblem(await send(front.baseUrl, { path: '/openapi.json?version=2' }), 'invalid_request');
 });
+
+function namesIn(place: 'query' | 'header', { parameters }: Operation): string[] {
+  const resolve = (name: string) => document.components.parameters[name.split('/').at(-1) ?? ''] as Parameter;
+  const resolved = parameters.map((one) => ('$ref' in one ? resolve(one.$ref) : one));
+  return resolved.filter((one) => one.in === place).map(({ name }) => name);
+}
 
 /** The schemas of all JSON request and response bodies. Other bodies are bytes or HTML. */
 function bodySchemas(): { readonly $ref: string }[] {
