@@ -4,7 +4,7 @@ import { serialPattern } from '../base/serial-numbers.ts';
 import { httpAddress, labels, nodeId, peerAddress } from './member-fields.ts';
 import { count, flag, hash, list, name, nodeIdOrNull, object, text, time } from './schema-parts.ts';
 
-export const partition = object(
+const partition = object(
   {
     id: count,
     range: { type: 'array', items: hash, minItems: 2, maxItems: 2 },
@@ -47,9 +47,7 @@ const replication = object({
   pending: { ...count, description: 'Partitions, including partition 0, with more or fewer replicas than the target.' },
 });
 
-export const setReplicas = object({ factor: { enum: replicationFactors } });
-
-export const revokeCertificate = object(
+const revokeCertificate = object(
   {
     serial: {
       type: 'string',
@@ -60,7 +58,7 @@ export const revokeCertificate = object(
   { force: { type: 'boolean', description: 'Revoke it even if a partition loses its majority.' } },
 );
 
-export const certificates = object({
+const certificates = object({
   nodes: list(
     object({
       nodeId: name,
@@ -71,7 +69,7 @@ export const certificates = object({
   revoked: list(object({ serial: name, nodeId: nodeIdOrNull, revokedAt: time })),
 });
 
-export const cluster = object({
+const cluster = object({
   clusterId: text,
   name,
   nodes: list(member),
@@ -82,7 +80,7 @@ export const cluster = object({
 
 const share = { type: 'number', minimum: 0, maximum: 1 } as const;
 
-export const plan = object({
+const plan = object({
   plan: object({
     moves: {
       ...list(object({ partition: count, from: nodeIdOrNull, to: nodeIdOrNull, bytes: count })),
@@ -110,9 +108,7 @@ const operation = object(
   { blockedBy: text },
 );
 
-export const operations = object({ operations: list(operation) });
-
-export const restoreSchemas = {
+const restoreSchemas = {
   restored: object(
     {
       backupId: text,
@@ -132,7 +128,7 @@ export const restoreSchemas = {
 const level = { type: 'integer', minimum: 1 } as const;
 const levelOrNull = { type: ['integer', 'null'], minimum: 1 } as const;
 
-export const upgrade = object({
+const upgrade = object({
   state: { enum: ['finalized', 'raising', 'pending'] },
   activeLevel: level,
   supportedLevel: level,
@@ -157,4 +153,22 @@ const weight = {
   description: 'The share of replicas relative to other nodes. Defaults to 1.',
 } as const;
 
-export const addNode = object({ nodeId, http: httpAddress, peer: peerAddress }, { labels, weight });
+export const clusterSchemas = {
+  cluster,
+  dashboard: object({ cluster, partitions: list(partition) }),
+  partition,
+  partitions: list(partition),
+  leader: object({ id: count, leader: name, term: count }),
+  plan,
+  operations: object({ operations: list(operation) }),
+  certificates,
+  upgrade,
+  ...restoreSchemas,
+};
+
+export const clusterRequestSchemas = {
+  moveLeader: object({ nodeId: name }),
+  addNode: object({ nodeId, http: httpAddress, peer: peerAddress }, { labels, weight }),
+  revokeCertificate,
+  setReplicas: object({ factor: { enum: replicationFactors } }),
+};

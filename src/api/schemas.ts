@@ -1,18 +1,7 @@
 /** The JSON schemas (draft 7) of all request and response bodies, and their types. Unknown fields are invalid. */
 import { authRequestSchemas, authSchemas } from './auth-schemas.ts';
 import { monitorSchemas } from './monitor-schemas.ts';
-import {
-  addNode,
-  certificates,
-  cluster,
-  operations,
-  partition,
-  plan,
-  restoreSchemas,
-  revokeCertificate,
-  setReplicas,
-  upgrade,
-} from './cluster-schemas.ts';
+import { clusterRequestSchemas, clusterSchemas } from './cluster-schemas.ts';
 import { errorCodes, errorTable } from './errors.ts';
 import { leaseRequestSchemas, leaseSchemas } from './lease-schemas.ts';
 import { operationsMax, rangesMax } from './limits.ts';
@@ -133,16 +122,7 @@ export const schemas = {
   },
   simpleDelete: withKey({ deleted: { const: true } }),
   problem,
-  cluster,
-  dashboard: object({ cluster, partitions: list(partition) }),
-  partition,
-  partitions: list(partition),
-  leader: object({ id: count, leader: name, term: count }),
-  plan,
-  operations,
-  certificates,
-  upgrade,
-  ...restoreSchemas,
+  ...clusterSchemas,
   ...monitorSchemas,
   ...authSchemas,
   ...leaseSchemas,
@@ -264,10 +244,7 @@ export const requestSchemas = {
     },
   }),
   transaction,
-  moveLeader: object({ nodeId: name }),
-  addNode,
-  revokeCertificate,
-  setReplicas,
+  ...clusterRequestSchemas,
   ...authRequestSchemas,
   ...leaseRequestSchemas,
   ...lockRequestSchemas,

@@ -1,6 +1,6 @@
 /** The routes for roles, tokens and enabling authentication. */
 import type { ErrorCode } from '../errors.ts';
-import { json, type RouteDescription } from './types.ts';
+import { json, jsonBody, type RouteDescription } from './types.ts';
 
 const common = { tag: 'auth', access: 'admin', parameters: ['timeoutMs', 'requestId'] } as const;
 const reading = ['no_leader', 'feature_not_enabled'] as const satisfies ErrorCode[];
@@ -33,7 +33,7 @@ export const authRouteDescriptions: readonly RouteDescription[] = [
         description:
           'Needs an admin token even while none is required, and every member to be reachable. Refused while a ' +
           'member accepts plaintext, unless `insecure` is set. Safe to repeat.',
-        body: { type: 'json', schema: 'enableAuth', optional: true },
+        body: { ...jsonBody('enableAuth', { insecure: false }), optional: true },
         responses: [json(200, 'authStatus', 'Every member has durably promised to require tokens.')],
         problems: withBody,
       },
@@ -81,7 +81,7 @@ export const authRouteDescriptions: readonly RouteDescription[] = [
         summary: 'Create or replace a role',
         description:
           'Grants read and write on key prefixes. Write does not include read. `""` covers all keys. `rate` limits each token of the role to that many operations per second on each node.',
-        body: { type: 'json', schema: 'putRole' },
+        body: jsonBody('putRole', { read: ['config/', 'orders/'], write: ['orders/'] }),
         responses: [json(200, 'role', 'The role was replaced.'), json(201, 'role', 'The role was created.')],
         problems: [...withBody, 'invalid_key'],
       },
@@ -108,7 +108,7 @@ export const authRouteDescriptions: readonly RouteDescription[] = [
         ...common,
         operationId: 'createToken',
         summary: 'Create a token',
-        body: { type: 'json', schema: 'createToken' },
+        body: jsonBody('createToken', { name: 'prometheus', roles: ['monitor'], ttl: '90d' }),
         responses: [json(201, 'createdToken', 'The token. Its secret is shown only this once.')],
         problems: [...withBody, 'invalid_ttl'],
       },
@@ -125,7 +125,7 @@ export const authRouteDescriptions: readonly RouteDescription[] = [
           'The token keeps its id, roles, leases and idempotency records. Its earlier secrets work until `overlap` ' +
           'has passed (default: 1h). `ttl` defaults to the lifetime of the replaced secret. If the response is lost, ' +
           'rotate again.',
-        body: { type: 'json', schema: 'rotateToken', optional: true },
+        body: { ...jsonBody('rotateToken', { overlap: '10m' }), optional: true },
         responses: [json(200, 'createdToken', 'The token. Its new secret is shown only this once.')],
         problems: [...withBody, 'invalid_ttl', 'not_found'],
       },

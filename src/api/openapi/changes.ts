@@ -1,7 +1,7 @@
 /** The routes that change the cluster, and those that report the progress of a change. */
 import type { ErrorCode } from '../errors.ts';
 import type { ParameterName } from './parameters.ts';
-import type { BodyDescription, OperationDescription, RouteDescription } from './types.ts';
+import { jsonBody, type BodyDescription, type OperationDescription, type RouteDescription } from './types.ts';
 
 export const changeRouteDescriptions: readonly RouteDescription[] = [
   {
@@ -9,7 +9,7 @@ export const changeRouteDescriptions: readonly RouteDescription[] = [
     operations: {
       post: change('addNode', 'Add a node', {
         description: 'The node joins the cluster and receives its share of replicas, a few at a time.',
-        body: { type: 'json', schema: 'addNode' },
+        body: jsonBody('addNode', { nodeId: 'n4', http: 'http://127.0.0.1:7004', peer: '127.0.0.1:7104' }),
       }),
     },
   },
@@ -55,7 +55,7 @@ export const changeRouteDescriptions: readonly RouteDescription[] = [
     operations: {
       post: change('revokeCertificate', 'Revoke a node certificate', {
         description: 'Members close and refuse peer connections that use the certificate. This cannot be undone.',
-        body: { type: 'json', schema: 'revokeCertificate' },
+        body: jsonBody('revokeCertificate', { serial: '5F0C6B1E9A7D42C8B3E1F0A2D4C69817' }),
         problem: 'feature_not_enabled',
       }),
     },
@@ -75,7 +75,7 @@ export const changeRouteDescriptions: readonly RouteDescription[] = [
         description:
           'Adds or removes replicas while the cluster serves, and needs as many nodes up as the new factor. ' +
           '`replication` in `GET /v1/cluster` reports the progress.',
-        body: { type: 'json', schema: 'setReplicas' },
+        body: jsonBody('setReplicas', { factor: 3 }),
         problem: 'feature_not_enabled',
       }),
     },
@@ -159,7 +159,7 @@ export const changeRouteDescriptions: readonly RouteDescription[] = [
         tag: 'cluster',
         summary: 'Transfer a partition’s leadership',
         parameters: ['partitionId', 'timeoutMs', 'requestId'],
-        body: { type: 'json', schema: 'moveLeader' },
+        body: jsonBody('moveLeader', { nodeId: 'n2' }),
         responses: [
           {
             status: 200,

@@ -8,7 +8,6 @@ import { lockRouteDescriptions } from './locks.ts';
 import { changeRouteDescriptions } from './changes.ts';
 import { backupRouteDescription } from './backup.ts';
 import { clusterRouteDescriptions, nodeRouteDescriptions } from './cluster.ts';
-import { requestExamples } from './examples.ts';
 import { keyRoutes } from './keys.ts';
 import { restoreRouteDescription } from './restore.ts';
 import { manyKeysRoutes } from './many-keys.ts';
@@ -108,7 +107,9 @@ function operation(one: OperationDescription, { isHead } = { isHead: false }): J
     ...(description === undefined ? {} : { description }),
     // OpenAPI 3.1 lists the required roles where OAuth has its scopes.
     ...(access === 'token' ? {} : { security: access === 'public' ? [] : [{ bearer: [access] }, {}] }),
-    parameters: [...(one.parameters ?? []), 'clusterId'].map((name) => reference('parameters', name)),
+    parameters: [...(one.parameters ?? []), 'clusterId'].map((each) =>
+      typeof each === 'string' ? reference('parameters', each) : each,
+    ),
     ...(body === undefined ? {} : { requestBody: requestBody(body) }),
     responses: {
       ...problemResponses(one, isHead),
@@ -124,7 +125,7 @@ function requestBody(body: BodyDescription): Json {
     content: {
       'application/json': {
         schema: reference('schemas', requestName(body.schema)),
-        example: requestExamples[body.schema],
+        example: body.example,
       },
     },
   };

@@ -1,7 +1,12 @@
 import type { ErrorCode } from '../errors.ts';
-import { json, type RouteDescription } from './types.ts';
+import { inQuery } from './parameters.ts';
+import { json, jsonBody, type RouteDescription } from './types.ts';
 
-const common = { tag: 'leases', parameters: ['timeoutMs', 'requestId', 'ignoredRoute'] } as const;
+export const ignoredRoute = inQuery('route', 'Has no effect, because this request is always forwarded.', {
+  enum: ['redirect', 'forward'],
+});
+
+const common = { tag: 'leases', parameters: ['timeoutMs', 'requestId', ignoredRoute] } as const;
 const forLease = { ...common, parameters: ['leaseId', ...common.parameters] } as const;
 const reading = [
   'feature_not_enabled',
@@ -33,7 +38,7 @@ export const leaseRouteDescriptions: readonly RouteDescription[] = [
         description:
           '`ttl` is 1 second to 24 hours. With `near`, the lease lives in the partition of that key, which makes the ' +
           'first put there faster. A retry grants another lease, and an unused one expires.',
-        body: { type: 'json', schema: 'grantLease' },
+        body: jsonBody('grantLease', { ttl: '10s' }),
         responses: [json(201, 'leaseGrant', 'The lease.')],
         problems: [...withBody, 'invalid_ttl', 'invalid_key', 'disk_full'],
       },
@@ -57,7 +62,7 @@ export const leaseRouteDescriptions: readonly RouteDescription[] = [
         ...common,
         operationId: 'keepLeasesAlive',
         summary: 'Renew several leases',
-        body: { type: 'json', schema: 'keepLeasesAlive' },
+        body: jsonBody('keepLeasesAlive', { ids: ['3-42', '7-15'] }),
         responses: [json(200, 'leaseRenewals', 'One result per id, in request order.')],
         problems: withBody,
       },

@@ -1,8 +1,9 @@
 /** The routes for locks and elections. */
 import type { ErrorCode } from '../errors.ts';
-import type { RouteDescription } from './types.ts';
+import { ignoredRoute } from './leases.ts';
+import { jsonBody, type RouteDescription } from './types.ts';
 
-const common = ['timeoutMs', 'requestId', 'ignoredRoute'] as const;
+const common = ['timeoutMs', 'requestId', ignoredRoute] as const;
 const reading = [
   'invalid_key',
   'feature_not_enabled',
@@ -61,7 +62,7 @@ export const lockRouteDescriptions: readonly RouteDescription[] = [
           'it then keeps its place. `value` is text of up to 4,096 bytes, which observers see. A node that shuts down ' +
           'ends its waiting requests with 503.',
         parameters: ['lockName', ...common],
-        body: { type: 'json', schema: 'acquireLock' },
+        body: jsonBody('acquireLock', { ttl: '30s', wait: '5s' }),
         responses: [
           {
             status: 200,

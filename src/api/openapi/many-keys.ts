@@ -1,6 +1,6 @@
 /** The routes that take several keys in one request. */
 import { origin, readProblems, writeProblems } from './keys.ts';
-import type { RouteDescription } from './types.ts';
+import { jsonBody, type RouteDescription } from './types.ts';
 
 export const manyKeysRoutes: readonly RouteDescription[] = [
   {
@@ -138,7 +138,13 @@ export const manyKeysRoutes: readonly RouteDescription[] = [
           'A `put` with `keepTtl` leaves the expiry time of an existing key unchanged, and one with `lease` is deleted ' +
           'when that lease ends. A `put` or `increment` with `keepLease` leaves an existing key attached to its lease.',
         parameters: ['route', 'routeHeader', 'timeoutMs', 'failOnStall', 'idempotencyKey', 'requestId'],
-        body: { type: 'json', schema: 'batch' },
+        body: jsonBody('batch', {
+          ops: [
+            { op: 'put', key: 'user/1', value: 'Ada', ttl: '60s' },
+            { op: 'get', key: 'user/2' },
+            { op: 'delete', key: 'user/3' },
+          ],
+        }),
         responses: [
           {
             status: 200,
@@ -173,7 +179,9 @@ export const manyKeysRoutes: readonly RouteDescription[] = [
           "batch's index, and its results or the error that refused it. `servedBy` lists the leaders that served it. " +
           'An item with `txn` instead of `ops` runs as in `POST /v1/txn`, but cannot contain a get.',
         parameters: ['route', 'routeHeader', 'timeoutMs', 'failOnStall', 'requestId'],
-        body: { type: 'json', schema: 'batches' },
+        body: jsonBody('batches', {
+          batches: [{ ops: [{ op: 'put', key: 'user/1', value: 'Ada' }] }, { ops: [{ op: 'get', key: 'user/2' }] }],
+        }),
         responses: [
           {
             status: 200,
@@ -217,7 +225,11 @@ export const manyKeysRoutes: readonly RouteDescription[] = [
           'A value that the transaction itself overwrites has an ETag that never matches. ' +
           'If an `increment` or `touch` is rejected, nothing is changed.',
         parameters: ['route', 'routeHeader', 'timeoutMs', 'failOnStall', 'idempotencyKey', 'requestId'],
-        body: { type: 'json', schema: 'transaction' },
+        body: jsonBody('transaction', {
+          compare: [{ key: '{user/1}/name', exists: false }],
+          then: [{ op: 'put', key: '{user/1}/name', value: 'Ada' }],
+          else: [{ op: 'get', key: '{user/1}/name' }],
+        }),
         responses: [
           {
             status: 200,

@@ -20,7 +20,7 @@ function inPath(name: string, description: string, schema: JsonSchema = nonEmpty
   return { name, in: 'path', required: true, description, schema };
 }
 
-function inQuery(name: string, description: string, schema: JsonSchema = text): Parameter {
+export function inQuery(name: string, description: string, schema: JsonSchema = text): Parameter {
   return { name, in: 'query', description, schema };
 }
 
@@ -128,9 +128,6 @@ export const parameters = {
       enum: ['redirect', 'forward'],
     },
   ),
-  ignoredRoute: inQuery('route', 'Has no effect, because this request is always forwarded.', {
-    enum: ['redirect', 'forward'],
-  }),
   consistency: inQuery('consistency', 'The consistency level.', { enum: ['linearizable'], default: 'linearizable' }),
   scanConsistency: inQuery(
     'consistency',

@@ -1,6 +1,6 @@
 import { origin, readProblems, writeProblems } from './keys.ts';
 import type { HeaderName, ParameterName } from './parameters.ts';
-import type { BodyDescription, OperationDescription, RouteDescription } from './types.ts';
+import { jsonBody, type BodyDescription, type OperationDescription, type RouteDescription } from './types.ts';
 
 const writeParameters = ['timeoutMs', 'ifMatch', 'ifNoneMatch', 'idempotencyKey', 'requestId'] as const;
 const valueHeaders: readonly HeaderName[] = [
@@ -10,17 +10,18 @@ const valueHeaders: readonly HeaderName[] = [
   'Flotilla-Consistency',
   ...origin,
 ];
+const setBody = jsonBody('simpleSet', { key: 'user/1', value: 'Ada', ttl: '60s' });
 
 export const simpleRouteDescriptions: readonly RouteDescription[] = [
   {
     path: '/set',
     withoutHead: true,
     operations: {
-      post: setOperation('setByBody', { body: { type: 'json', schema: 'simpleSet' } }),
+      post: setOperation('setByBody', { body: setBody }),
       get: setOperation('setByQuery', { parameters: ['simpleKeyInQuery', 'simpleValueInQuery', 'ttl'] }),
     },
   },
-  { path: '/put', operations: { put: setOperation('putByBody', { body: { type: 'json', schema: 'simpleSet' } }) } },
+  { path: '/put', operations: { put: setOperation('putByBody', { body: setBody }) } },
   {
     path: '/set/{key}/{value}',
     operations: { post: setOperation('setByPath', { parameters: ['simpleKeyInPath', 'simpleValueInPath'] }) },

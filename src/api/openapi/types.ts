@@ -1,7 +1,7 @@
 /** The types of the route descriptions, from which the OpenAPI document is generated. */
 import type { ErrorCode } from '../errors.ts';
 import type { RequestBodies, SchemaName } from '../schemas.ts';
-import type { HeaderName, ParameterName } from './parameters.ts';
+import type { HeaderName, Parameter, ParameterName } from './parameters.ts';
 
 export type Method = 'get' | 'put' | 'post' | 'delete';
 
@@ -20,7 +20,8 @@ export interface OperationDescription {
   readonly access?: 'public' | 'token' | 'monitor' | 'join' | 'backup' | 'admin';
   readonly summary: string;
   readonly description?: string;
-  readonly parameters?: readonly ParameterName[];
+  /** A name from `parameters.ts`, or a parameter that is described in place. */
+  readonly parameters?: readonly (ParameterName | Parameter)[];
   readonly body?: BodyDescription;
   readonly responses: readonly ResponseDescription[];
   /** Its errors, in addition to those that any route can return. */
@@ -30,7 +31,7 @@ export interface OperationDescription {
 /** Bytes of any content type, or JSON that matches the named schema. */
 export type BodyDescription =
   | { readonly type: 'bytes' }
-  | { readonly type: 'json'; readonly schema: keyof RequestBodies; readonly optional?: true };
+  | { readonly type: 'json'; readonly schema: keyof RequestBodies; readonly example: object; readonly optional?: true };
 
 export interface ResponseDescription {
   readonly status: number;
@@ -51,6 +52,10 @@ export type ContentDescription =
   | { readonly type: 'events'; readonly lines: SchemaName }
   /** With `lines`, a client that accepts `application/x-ndjson` gets NDJSON of that schema instead. */
   | { readonly type: 'json'; readonly schema: SchemaName; readonly lines?: SchemaName };
+
+export function jsonBody<Name extends keyof RequestBodies>(schema: Name, example: RequestBodies[Name]) {
+  return { type: 'json', schema, example } as const;
+}
 
 export function json(status: number, schema: SchemaName, description: string): ResponseDescription {
   return { status, description, content: { type: 'json', schema } };
