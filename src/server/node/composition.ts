@@ -28,7 +28,7 @@ import type { Exclusions, Hello, Transport, TransportHandlers } from '../../core
 import { RpcServer } from '../../network/rpc/server.ts';
 import type { PeerStatistics } from '../../network/transport/tcp-transport.ts';
 import type { NodeReadings } from '../metrics/ports.ts';
-import type { AdminBackend } from '../service/admin-backend.ts';
+import type { Admin } from '../service/admin.ts';
 import type { ServicePorts } from '../service/backend.ts';
 import type { KvService } from '../service/kv-service.ts';
 import type { Services } from '../service/services.ts';
@@ -132,7 +132,7 @@ export interface ComposedNode {
   readonly services: Services;
   /** `services.kv`, and the backends of `services.admin` and `services.kv`. For the simulator and tests. */
   readonly kv: KvService;
-  readonly admin: AdminBackend;
+  readonly admin: Admin;
   readonly servicePorts: ServicePorts;
   /** Every partition hosted here knows its leader, and tokens can be verified if they are required. */
   readonly ready: Promise<void>;

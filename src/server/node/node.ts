@@ -9,7 +9,7 @@ import type { NodeAddresses } from '../../cluster/map/descriptors.ts';
 import { storedMap } from '../../cluster/map/stored-map.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { Certificates } from '../../network/sockets/certificates.ts';
-import type { AdminBackend } from '../service/admin-backend.ts';
+import type { Admin } from '../service/admin.ts';
 import type { Services } from '../service/services.ts';
 import type { StorageMeter } from '../../core/ports/meters.ts';
 import type { NodeReadings } from '../metrics/ports.ts';
@@ -78,7 +78,7 @@ export interface RunningNode {
   readonly advertised: NodeAddresses;
   readonly services: Services;
   /** Unlike `services.admin`, it needs no token. */
-  readonly admin: AdminBackend;
+  readonly admin: Admin;
   readings(): NodeReadings;
   /** Every partition hosted here knows its leader. */
   readonly ready: Promise<void>;

@@ -1,20 +1,20 @@
 /** The services that a node offers to protocols. All of them authorize through the same `AccessControl`. */
 import { Quotas } from '../../base/quotas.ts';
 import type { Config } from '../../config/config.ts';
-import type { AdminBackend } from './admin-backend.ts';
-import { AdminService } from './admin-service.ts';
+import type { Admin } from './admin.ts';
 import { AccessControl, type AccessControlPorts } from './auth/access-control.ts';
 import { AuthService, type AuthBackend } from './auth/auth-service.ts';
 import { RequestRates } from './auth/request-rates.ts';
 import type { ServicePorts } from './backend.ts';
 import { BackupService, type BackupBackend } from './backup/backup-service.ts';
+import { guardAdmin, type GuardedAdmin } from './guarded-admin.ts';
 import { KvService } from './kv-service.ts';
 import type { RestoreBackend } from './restore/backend.ts';
 import { RestoreService } from './restore/restore-service.ts';
 
 export interface Services {
   readonly kv: KvService;
-  readonly admin: AdminService;
+  readonly admin: GuardedAdmin;
   readonly auth: AuthService;
   readonly backups: BackupService;
   readonly restores: RestoreService;
@@ -24,7 +24,7 @@ export interface Services {
 
 export interface ServiceBackends extends Pick<AccessControlPorts, 'policy' | 'audit'> {
   readonly kv: ServicePorts;
-  readonly admin: AdminBackend;
+  readonly admin: Admin;
   readonly auth: AuthBackend;
   readonly backup: { readonly backend: BackupBackend; readonly limits: Config['backup'] };
   readonly restore: RestoreBackend;
@@ -38,7 +38,7 @@ export function createServices({ kv, admin, auth, backup, restore, policy, audit
   access.onChange(() => rates.update(policy.current()));
   return {
     kv: new KvService(kv, access, rates),
-    admin: new AdminService({ backend: admin, access, audit }),
+    admin: guardAdmin(admin, access, audit),
     auth: authService,
     backups: new BackupService({ ...backup, auth, clusterId: () => admin.clusterId(), access, audit, clock }),
     restores: new RestoreService({ backend: restore, kv, auth: authService, access, audit }),

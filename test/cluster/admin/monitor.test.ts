@@ -7,12 +7,12 @@ import { LiveMap } from '../../../src/cluster/map/live-map.ts';
 import { buildPartitionMap } from '../../../src/cluster/map/partition-map.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
 import type { Term } from '../../../src/core/raft/types.ts';
-import type { AdminBackend } from '../../../src/server/service/admin-backend.ts';
+import type { Admin } from '../../../src/server/service/admin.ts';
 import { Nodes, p1 } from '../../server/node/world.ts';
 
 const [n1, n2, n3] = ['n1', 'n2', 'n3'] as [NodeId, NodeId, NodeId];
 
-function ask<T>(nodes: Nodes, at: string, call: (admin: AdminBackend) => Promise<T>) {
+function ask<T>(nodes: Nodes, at: string, call: (admin: Admin) => Promise<T>) {
   nodes.world.scheduler.maySettlePromises();
   return nodes.done(call(nodes.node(at).admin()!));
 }

@@ -6,14 +6,14 @@ import type { UpgradeStatus } from '../../../src/cluster/features/upgrade-status
 import type { FinalizeOutcome } from '../../../src/cluster/features/upgrade.ts';
 import { metadataPartition } from '../../../src/cluster/map/records.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
-import type { AdminBackend } from '../../../src/server/service/admin-backend.ts';
+import type { Admin } from '../../../src/server/service/admin.ts';
 import { Nodes } from '../../server/node/world.ts';
 import { encodeCommand } from '../../../src/core/kv/command.ts';
 import { unconditional } from '../../../src/core/kv/types.ts';
 
 const names = ['n1', 'n2', 'n3'];
 
-function ask<T>(nodes: Nodes, at: string, call: (admin: AdminBackend, deadlineAt: number) => Promise<T>): Promise<T> {
+function ask<T>(nodes: Nodes, at: string, call: (admin: Admin, deadlineAt: number) => Promise<T>): Promise<T> {
   const admin = nodes.node(at).admin() ?? expect.unreachable(`${at} is not up`);
   nodes.world.scheduler.maySettlePromises();
   return call(admin, admin.nowMs() + 3000);

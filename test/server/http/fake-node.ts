@@ -24,7 +24,7 @@ import type {
   RequestOptions,
 } from '../../../src/cluster/routing/requests.ts';
 import { evaluate } from '../../../src/cluster/replica/read/collections.ts';
-import type { AdminBackend } from '../../../src/server/service/admin-backend.ts';
+import type { Admin } from '../../../src/server/service/admin.ts';
 import type { KvBackend, ServicePorts } from '../../../src/server/service/backend.ts';
 import { KvService } from '../../../src/server/service/kv-service.ts';
 import { allowAll } from '../../../src/server/service/access.ts';
@@ -70,7 +70,7 @@ const finalized = upgradeStatus(levels, new Map([['n1' as NodeId, levels]]));
 
 type Answer = (request: KvRequest, store: () => KvOutcome) => KvOutcome | Promise<KvOutcome>;
 
-export class FakeNode implements KvBackend, AdminBackend {
+export class FakeNode implements KvBackend, Admin {
   readonly nodeId = 'n1' as NodeId;
   readonly auth = new FakePolicy(() => this.wallMs());
   readonly backups = new FakeBackups();
@@ -86,13 +86,12 @@ export class FakeNode implements KvBackend, AdminBackend {
     operations: [],
   });
   activeLevel: () => number = () => supportedLevel;
-  stats: AdminBackend['stats'] = () => Promise.resolve([{ id: this.nodeId, reachable: true, figures: undefined }]);
-  history: AdminBackend['history'] = () =>
-    Promise.resolve({ intervalMs: 5000, samples: [], partitions: [], missing: [] });
-  events: AdminBackend['events'] = () => Promise.resolve([]);
-  certificates: AdminBackend['certificates'] = () => Promise.resolve({ nodes: [], revoked: [] });
-  upgradeStatus: AdminBackend['upgradeStatus'] = () => Promise.resolve(finalized);
-  finalizeUpgrade: AdminBackend['finalizeUpgrade'] = () => Promise.resolve({ type: 'finalized', status: finalized });
+  stats: Admin['stats'] = () => Promise.resolve([{ id: this.nodeId, reachable: true, figures: undefined }]);
+  history: Admin['history'] = () => Promise.resolve({ intervalMs: 5000, samples: [], partitions: [], missing: [] });
+  events: Admin['events'] = () => Promise.resolve([]);
+  certificates: Admin['certificates'] = () => Promise.resolve({ nodes: [], revoked: [] });
+  upgradeStatus: Admin['upgradeStatus'] = () => Promise.resolve(finalized);
+  finalizeUpgrade: Admin['finalizeUpgrade'] = () => Promise.resolve({ type: 'finalized', status: finalized });
   clusterId: () => string | undefined = () => 'c'.repeat(32);
   readiness: () => Readiness = () => ({ ready: true, reasons: [] });
   readonly #partition = new Partition();

@@ -5,7 +5,7 @@ import { canonicalSerial } from '../../../base/serial-numbers.ts';
 import type { ClusterChange, ClusterChangeOutcome, PlanSummary } from '../../../cluster/admin/change-types.ts';
 import type { TransferOutcome } from '../../../cluster/admin/transfer-types.ts';
 import type { NodeId, PartitionId } from '../../../core/ports/ids.ts';
-import { metadataPartition } from '../../service/admin-service.ts';
+import { metadataPartition } from '../../service/guarded-admin.ts';
 import { isRefusal } from '../../service/refusal.ts';
 import { failure, type Failure } from '../failure.ts';
 import { unavailable, unknownOutcome } from '../outcome-failure.ts';
@@ -46,7 +46,7 @@ const moveLeader = endpoint({ timed: true, body: 'moveLeader' }, async (request)
   // Only the canonical form, so that 01 and 1.0 are not aliases of partition 1.
   if (!/^(?:0|[1-9][0-9]{0,9})$/.test(variable)) return failure('not_found', 'There is no partition with this id.');
   const partition = Number(variable) as PartitionId;
-  const outcome = await admin.transferLeadership(principal, { partition, to: body.nodeId as NodeId }, deadlineAt);
+  const outcome = await admin.transferLeadership(principal, partition, body.nodeId as NodeId, deadlineAt);
   if (isRefusal(outcome)) return outcome;
   if (outcome.type !== 'done') return transferFailure(outcome);
   const { leader, term } = outcome;

@@ -5,7 +5,7 @@ import type { OperationStatus } from '../../../cluster/admin/change-types.ts';
 import type { ClusterEvent } from '../../../cluster/admin/events.ts';
 import type { NodeStats } from '../../../cluster/admin/node-stats.ts';
 import type { ClusterStatus } from '../../../cluster/admin/status-types.ts';
-import { metadataPartition } from '../../service/admin-service.ts';
+import { metadataPartition } from '../../service/guarded-admin.ts';
 import { isRefusal, type Refusal } from '../../service/refusal.ts';
 import { failure, isFailure, type Failure } from '../failure.ts';
 import { memberUrl } from '../member-urls.ts';
@@ -30,10 +30,10 @@ const getPartition = endpoint({}, async ({ admin, principal, variable }) => {
   return partition ? json('partition', partition) : failure('not_found', 'There is no partition with this id.');
 });
 
-const locate = endpoint({}, ({ admin, config, principal, variable }) => {
+const locate = endpoint({}, async ({ admin, config, principal, variable }) => {
   const key = parsePathKey(variable, config.limits.keyBytesMax);
   if (isFailure(key)) return key;
-  const location = admin.locate(principal, key.bytes);
+  const location = await admin.locate(principal, key.bytes);
   if (isRefusal(location)) return location;
   const { hash, partition, leader, replicas } = location;
   return json('locate', { ...keyInJson(key.bytes), hash, partition, leader, replicas });

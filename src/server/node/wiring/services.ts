@@ -1,10 +1,11 @@
 /** Builds the services that the HTTP server calls, on top of a node's subsystems. */
 import type { RpcServer } from '../../../network/rpc/server.ts';
+import { createAdmin, type Admin } from '../../service/admin.ts';
 import type { ServicePorts } from '../../service/backend.ts';
 import { LeaseReaper } from '../../service/leases/reaper.ts';
 import { createServices, type Services } from '../../service/services.ts';
 import { Resolver } from '../../service/transactions/resolver.ts';
-import { NodeAdmin } from '../admin.ts';
+import { NodeHealth } from '../health.ts';
 import { NodeKvBackend } from '../kv-backend.ts';
 import { connectivityProblems } from '../lifecycle/connectivity.ts';
 import type { Rebuilding } from '../quarantine/rebuilding.ts';
@@ -15,7 +16,8 @@ export interface WiredServices {
   readonly services: Services;
   readonly servicePorts: ServicePorts;
   readonly backend: NodeKvBackend;
-  readonly admin: NodeAdmin;
+  readonly admin: Admin;
+  readonly health: NodeHealth;
   readonly resolver: Resolver;
   readonly reaper: LeaseReaper;
 }
@@ -31,7 +33,7 @@ export function buildServices(
   { server, rebuilding, isStopped }: ServiceOptions,
 ): WiredServices {
   const { parts, map, levels, transport, disks, hints, records, quotas, host } = subsystems;
-  const { ports, router, watches, transfers, reports, monitor, audit, metadata, backups } = subsystems;
+  const { ports, router, watches, audit, metadata, backups } = subsystems;
   const { config, advertised, clock, identity, storage } = parts;
   const backend = new NodeKvBackend({
     map,
@@ -51,21 +53,19 @@ export function buildServices(
   const resolver = new Resolver(servicePorts);
   const reaper = new LeaseReaper(servicePorts);
   const { auth } = metadata;
-  const admin = new NodeAdmin({
-    map,
+  const health = new NodeHealth({
     missing: () =>
       [rebuilding?.reason(), host.quarantined.reason(), auth.unreadyReason()].filter((reason) => reason !== undefined),
     connectivity: () => connectivityProblems(transport.statistics?.() ?? [], advertised?.peer ?? ''),
-    hints,
     host,
-    transfers,
-    metadata,
-    monitor,
-    levels,
-    reports,
+    disks,
+  });
+  const admin = createAdmin({
+    ...subsystems,
     identity,
     clock,
-    disks,
+    health,
+    leaderOf: (partition) => (host.replicas.leader(partition) ?? hints.get(partition))?.nodeId,
   });
   const backup = { backend: backups, limits: config.backup };
   const restore = new RestoreHost({
@@ -77,5 +77,5 @@ export function buildServices(
   });
   restore.register(server);
   const services = createServices({ kv: servicePorts, admin, auth, backup, restore, policy: auth.cache, audit });
-  return { services, servicePorts, backend, admin, resolver, reaper };
+  return { services, servicePorts, backend, admin, health, resolver, reaper };
 }

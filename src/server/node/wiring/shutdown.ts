@@ -25,9 +25,9 @@ export class NodeShutdown {
   }
 
   handOver(): Promise<void> {
-    const { parts, admin, host, stopReadinessLog } = this.#options;
+    const { parts, health, host, stopReadinessLog } = this.#options;
     stopReadinessLog?.();
-    admin.leave();
+    health.leave();
     return host.handOver(parts.identity.identity().nonce);
   }
 
@@ -41,9 +41,9 @@ export class NodeShutdown {
   }
 
   haltIfRemoved(): void {
-    const { parts, nodeId, map, admin } = this.#options;
+    const { parts, nodeId, map, health } = this.#options;
     if (this.isStopped || !isRemoved(map, parts.identity)) return;
-    admin.leave(removalAdvice(nodeId));
+    health.leave(removalAdvice(nodeId));
     this.halt();
     parts.identity.saveMap(map.changesSince(0));
     parts.onRemoved?.();
@@ -66,8 +66,8 @@ export class NodeShutdown {
   }
 
   #stopServices(): void {
-    const { admin, backend, services, cuts, samples } = this.#options;
-    admin.shutDown();
+    const { health, backend, services, cuts, samples } = this.#options;
+    health.shutDown();
     backend.shutDown();
     services.backups.stop();
     cuts.stop();

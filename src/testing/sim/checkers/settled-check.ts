@@ -1,7 +1,7 @@
 /** Every cluster change must finish once the faults have ended, and the directory must then match the groups. */
 import type { NodeId, PartitionId } from '../../../core/ports/ids.ts';
 import type { RaftStatus } from '../../../core/raft/types.ts';
-import type { AdminBackend } from '../../../server/service/admin-backend.ts';
+import type { Admin } from '../../../server/service/admin.ts';
 import { Violation } from '../violation.ts';
 import type { SimNode } from '../world/sim-node.ts';
 import type { World } from '../world/world.ts';
@@ -44,7 +44,7 @@ export async function findUnsettled(world: World, nodes: readonly SimNode[]): Pr
 }
 
 /** Skips removed nodes, which no longer receive map changes (seed 7413522). */
-async function findMember(nodes: readonly SimNode[]): Promise<{ contact: SimNode; admin: AdminBackend } | undefined> {
+async function findMember(nodes: readonly SimNode[]): Promise<{ contact: SimNode; admin: Admin } | undefined> {
   for (const contact of nodes) {
     const admin = contact.admin();
     if (admin === undefined) continue;

@@ -6,7 +6,7 @@ import type { KvOutcome, KvRequest, RequestOptions } from '../../../cluster/rout
 import type { LimitsConfig } from '../../../config/config.ts';
 import type { RequestName } from '../../../core/kv/types.ts';
 import { allowAll } from '../../../server/service/access.ts';
-import type { AdminBackend } from '../../../server/service/admin-backend.ts';
+import type { Admin } from '../../../server/service/admin.ts';
 import type { ServicePorts } from '../../../server/service/backend.ts';
 import type { RequestContext } from '../../../server/service/context.ts';
 import { KvService, type WatchRequest } from '../../../server/service/kv-service.ts';
@@ -113,7 +113,7 @@ export class SimNode {
   }
 
   /** The accessors return undefined unless the node is up. A paused node accepts requests, but does not respond. */
-  admin(): AdminBackend | undefined {
+  admin(): Admin | undefined {
     return this.#state === 'up' ? this.#start.node?.admin : undefined;
   }
 

@@ -1,0 +1,52 @@
+/** Offers `Admin` to protocols. Each call takes a principal and is authorized by its rule, and each change is audited. */
+import type { Principal } from './access.ts';
+import { adminRules, type Admin, type AdminRule, type Unguarded } from './admin.ts';
+import type { AccessControl } from './auth/access-control.ts';
+import type { AuditLog } from './auth/audit-log.ts';
+import { isRefusal, type Refusal } from './refusal.ts';
+
+/** The id of the metadata group, which protocols report when a cluster change fails. */
+export { metadataPartition } from '../../cluster/map/records.ts';
+
+type Guarded = keyof typeof adminRules;
+type GuardedCalls = {
+  readonly [Name in Guarded]: (
+    principal: Principal,
+    ...call: Parameters<Admin[Name]>
+  ) => Promise<Awaited<ReturnType<Admin[Name]>> | Refusal>;
+};
+
+export type GuardedAdmin = Pick<Admin, Unguarded> & GuardedCalls;
+
+export function guardAdmin(admin: Admin, access: AccessControl, audit: AuditLog): GuardedAdmin {
+  const guard =
+    (name: Guarded) =>
+    async (principal: Principal, ...call: unknown[]): Promise<unknown> => {
+      const rule = adminRules[name] as AdminRule<unknown[]>;
+      const run = (): unknown => Reflect.apply(admin[name], admin, call);
+      if (typeof rule === 'string') return access.check(principal, rule, 'cluster.read') ?? run();
+      const { permission, dryRun = false, ...change } = rule(...call);
+      const refused = access.check(principal, permission, change.action);
+      if (refused !== undefined) return refused;
+      const actor = access.actorOf(principal);
+      const outcome = (await run()) as { readonly type: string };
+      const isDone = outcome.type === 'accepted' || outcome.type === 'finalized';
+      if (!dryRun) audit.change({ ...change, outcome: isDone ? 'done' : outcome.type, ...actor });
+      return outcome;
+    };
+  const names = Object.keys(adminRules) as Guarded[];
+  const calls = Object.fromEntries(names.map((name) => [name, guard(name)])) as GuardedCalls;
+  return {
+    nodeId: admin.nodeId,
+    clusterId: () => admin.clusterId(),
+    nowMs: () => admin.nowMs(),
+    readiness: () => admin.readiness(),
+    ...calls,
+    // Any token may read the ranges and leaders. Key counts and sizes need `monitor`.
+    async partitionStatus(principal) {
+      const partitions = await calls.partitionStatus(principal);
+      if (isRefusal(partitions) || access.holds(principal, 'monitor')) return partitions;
+      return partitions.map(({ keys: _keys, bytes: _bytes, ...routing }) => routing);
+    },
+  };
+}
