@@ -206,6 +206,22 @@ describe('tx.scan', () => {
     return runs;
   }
 
+  it.each([
+    [Infinity, undefined],
+    [1, undefined],
+    [1, '1h'],
+  ])('runs again after a touch of a key that it read (%s items taken, TTL %s)', async (take, ttl) => {
+    const { space, outside } = await spaceWith(['r/b']);
+    await space.set('r/a', 'v', ttl === undefined ? {} : { ttl });
+    let runs = 0;
+    await space.transaction(async (tx) => {
+      let left = take;
+      for await (const _ of tx.scan('r/')) if ((left -= 1) === 0) break;
+      if ((runs += 1) === 1) await outside.touch('r/a', '2h');
+    });
+    expect(runs).toBe(2);
+  });
+
   it.each<[Query & { limit?: number; pageSize?: number }, number, string[], string[]]>([
     [{}, Infinity, ['r/a', 'r/d', '-r/d', 'r/z'], ['r', 's/a']],
     [{}, 2, ['r/a', 'r/c', 'r/d', '-r/b'], ['r/d0', 'r/h', '-r/h', 'r/z']],

@@ -153,7 +153,7 @@ export class RangeReads {
     const seen = items.filter(({ key }) => orderOf(range)(nameOf(key), through) <= 0);
     const request = { limit: Math.max(1, seen.length), mark: true };
     const again = await this.#source.fetch(range, { ...part, keysOnly: true, metadata: false }, request);
-    if (again.cursor === undefined && versionsOf(again.items) === versionsOf(seen)) {
+    if (again.cursor === undefined && areSame(again.items, seen)) {
       marks[marks.length - 1] = again.mark as string;
     }
     return { whole: range, read, marks };
@@ -175,6 +175,16 @@ function withoutValue(item: ScanItem): ScanItem {
   return { key, keyText, revision, etag, expiresAt };
 }
 
-function versionsOf(items: readonly ScanItem[]): string {
-  return JSON.stringify(items.map((item) => [nameOf(item.key), 'folder' in item ? '' : item.etag]));
+/** Two reads report one expiry time differently, because each converts it to wall time. */
+const expiryJitterMs = 50;
+
+/** A touch changes only the expiry time. */
+function areSame(items: readonly ScanItem[], others: readonly ScanItem[]): boolean {
+  const isSame = (item: ScanItem, other: ScanItem): boolean => {
+    if (nameOf(item.key) !== nameOf(other.key)) return false;
+    if ('folder' in item || 'folder' in other) return 'folder' in item && 'folder' in other;
+    const shiftMs = (item.expiresAt?.getTime() ?? 0) - (other.expiresAt?.getTime() ?? 0);
+    return item.etag === other.etag && Math.abs(shiftMs) <= expiryJitterMs;
+  };
+  return items.length === others.length && items.every((item, at) => isSame(item, others[at] as ScanItem));
 }
