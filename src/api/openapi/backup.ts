@@ -1,3 +1,4 @@
+/** The routes that take and restore a backup. */
 import type { RouteDescription } from './types.ts';
 
 export const backupRouteDescription: RouteDescription = {
@@ -16,6 +17,52 @@ export const backupRouteDescription: RouteDescription = {
       parameters: ['credentials', 'maxPause', 'timeoutMs', 'requestId'],
       responses: [{ status: 200, description: 'The backup file.', content: { type: 'gzip' } }],
       problems: ['backup_failed', 'no_leader', 'restoring', 'feature_not_enabled', 'cross_site_refused'],
+    },
+  },
+};
+
+const problems = [
+  'change_refused',
+  'restore_failed',
+  'feature_not_enabled',
+  'no_leader',
+  'cross_site_refused',
+] as const;
+
+export const restoreRouteDescription: RouteDescription = {
+  path: '/v1/restore',
+  operations: {
+    post: {
+      operationId: 'restore',
+      tag: 'cluster',
+      access: 'admin',
+      summary: 'Restore a backup into an empty cluster',
+      description:
+        'The body is a backup file of any size. Clients get `restoring` until all of it has been verified and ' +
+        'stored. If the request fails after the header of the file was accepted, they keep getting it until the ' +
+        'restore is repeated or aborted. A new restore replaces an unfinished one.',
+      parameters: ['restoreGeneration', 'restoreCredentials', 'restoreCredentialsOnly', 'requestId'],
+      body: { type: 'bytes' },
+      responses: [
+        { status: 200, description: 'The cluster serves the backup.', content: { type: 'json', schema: 'restored' } },
+      ],
+      problems: ['invalid_backup', 'value_too_large', 'unsupported_media_type', ...problems],
+    },
+    delete: {
+      operationId: 'abortRestore',
+      tag: 'cluster',
+      access: 'admin',
+      summary: 'Abort an unfinished restore',
+      description: 'Deletes the keys that it has imported, and opens the empty cluster to clients.',
+      parameters: ['requestId'],
+      responses: [
+        {
+          status: 200,
+          description: '`aborted` is false if no restore was unfinished.',
+          content: { type: 'json', schema: 'restoreAborted' },
+        },
+      ],
+      problems,
     },
   },
 };

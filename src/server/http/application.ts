@@ -14,10 +14,9 @@ import { backupRoute } from './routes/backup.ts';
 import { batchRoute } from './routes/batch.ts';
 import { batchesRoute } from './routes/batches.ts';
 import { restoreRoute } from './routes/restore.ts';
-import { sessionsRoute } from './routes/sessions.ts';
 import { clusterChangeRoutes } from './routes/cluster-changes.ts';
 import { clusterStatusRoutes } from './routes/cluster-status.ts';
-import { countRoute } from './routes/count.ts';
+import { manyKeysRoutes } from './routes/many-keys.ts';
 import { keysRoute } from './routes/keys.ts';
 import { leaseRoutes } from './routes/leases.ts';
 import { lockRoutes } from './routes/locks.ts';
@@ -37,10 +36,9 @@ export const routes: readonly Route[] = [
   ...authRoutes,
   backupRoute,
   keysRoute,
-  countRoute,
+  ...manyKeysRoutes,
   batchRoute,
   batchesRoute,
-  sessionsRoute,
   transactionRoute,
   ...leaseRoutes,
   ...lockRoutes,

@@ -125,16 +125,6 @@ export function parseRequestOptions(exchange: Exchange, settings: Settings): Key
   return parseKeyOptions(exchange, 'POST', splitTarget(url).query, settings);
 }
 
-/** The context of a scan, watch or prefix delete, which take only a timeout. */
-export function plainContext({ principal }: Exchange, timeoutMs: number | undefined): RequestContext {
-  return { principal, timeoutMs, idempotencyKey: undefined };
-}
-
-/** The timeout that the client set, or else the default. */
-export function parseTimeout(headers: IncomingHttpHeaders, limits: Config['limits']): number | Failure {
-  return parseClientTimeout(headers, limits) ?? limits.requestTimeoutMsDefault;
-}
-
 /** Undefined if the client set no timeout. */
 export function parseClientTimeout(
   headers: IncomingHttpHeaders,
@@ -175,6 +165,7 @@ function checkParameters(method: KeyMethod, parameters: ReadonlyMap<string, stri
   for (const name of parameters.keys()) {
     if (!parametersOf[method].includes(name)) {
       const known = parametersOf[method].join(', ');
+      // Released clients parse `Unknown query parameter "NAME"`.
       return failure('invalid_request', `Unknown query parameter ${JSON.stringify(name)}. ${method} accepts ${known}.`);
     }
   }

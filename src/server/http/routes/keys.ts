@@ -13,7 +13,7 @@ import { parseScan, scanParameters, type ScanCall } from '../parse/scan-query.ts
 import { asText } from '../parse/utf8.ts';
 import type { Exchange } from '../server/exchange.ts';
 import { endpoint, json, route, type Reply, type Request } from './endpoint.ts';
-import { deletePrefix } from './prefix-delete.ts';
+import { deletePrefix } from './many-keys.ts';
 
 const input = { query: scanParameters, timed: true } as const;
 

@@ -1,10 +1,13 @@
-/** `DELETE /v1/kv`: deletes all keys with a prefix. */
+/** Prefix deletes, counts and client ids. Scans, batches and transactions have files of their own. */
 import { asSentence } from '../../../api/errors.ts';
+import { startAfter } from '../../service/scan/cursor.ts';
 import { failure, isFailure, type Failure } from '../failure.ts';
 import { outcomeFailure } from '../outcome-failure.ts';
-import { parseBytes, text, type Query } from '../parse/query.ts';
+import { failsOnStall } from '../parse/key-options.ts';
+import { bytes, parameter, parseBytes, text, type Query } from '../parse/query.ts';
+import { boundParameters, boundsOf } from '../parse/scan-query.ts';
 import type { Exchange } from '../server/exchange.ts';
-import { endpoint, json } from './endpoint.ts';
+import { endpoint, json, route } from './endpoint.ts';
 
 /** The prefix is not `bytes`, because the confirmation must repeat it in the same encoding. */
 const parameters = { prefix: text, prefixBase64: text, confirm: text, confirmBase64: text, cursor: text, route: text };
@@ -22,6 +25,35 @@ export const deletePrefix = endpoint({ query: parameters, timed: true }, async (
   const worst = cause && outcomeFailure(cause.outcome, cause.kind, '');
   return partly(worst ?? failure('outcome_unknown', 'The request timed out.'), deleted);
 });
+
+const consistency = parameter((sent = 'linearizable') =>
+  sent === 'linearizable' ? sent : failure('invalid_request', 'Counts support only consistency=linearizable.'),
+);
+const countParameters = { ...boundParameters, after: bytes, cursor: text, consistency, route: text };
+
+const count = endpoint({ query: countParameters, timed: true }, async ({ kv, exchange, query, caller }) => {
+  const { after, cursor } = query;
+  const whole = { ...boundsOf(query), reverse: false, keysOnly: true };
+  const range = after === undefined || after.length === 0 ? whole : startAfter(whole, after);
+  // A disconnect cannot be distinguished from a half-close.
+  const mayBeAbandoned = (): boolean => !exchange.connection.socket.readable;
+  const failOnStall = failsOnStall(exchange.request.headers);
+  const outcome = await kv.count({ range, cursor, mayBeAbandoned }, { ...caller, failOnStall });
+  if (outcome.type === 'refused') return outcome;
+  if (outcome.type === 'failed') return outcomeFailure(outcome.outcome, 'read', '');
+  return json('count', { count: outcome.count, cursor: outcome.cursor });
+});
+
+/** Issues the id with which a client makes its writes exactly-once cheaply. */
+const issueSession = endpoint({}, ({ kv }) => {
+  const session = kv.issueSession();
+  return session.type === 'refused' ? session : json('session', { id: session.id, ttlMs: session.ttlMs });
+});
+
+export const manyKeysRoutes = [
+  route('/v1/count', 'token', 'count', { GET: count }),
+  route('/v1/sessions', 'token', 'session', { POST: issueSession }),
+];
 
 /** These headers are refused, because the client would rely on them. */
 function checkHeaders(headers: Exchange['request']['headers']): Failure | undefined {
