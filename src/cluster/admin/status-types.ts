@@ -23,13 +23,8 @@ export interface ReplicaStatus {
 export interface FollowerStatus {
   readonly nodeId: NodeId;
   readonly matchIndex: number;
-  /** Set for a voter that has not responded to this leader: the end of the log when the leader began to probe it. */
-  readonly probedIndex?: number;
-}
-
-/** The entries that a follower lacks. For one that has not responded, only those that it certainly lacks. */
-export function lagOf({ lastIndex }: ReplicaStatus, { matchIndex, probedIndex }: FollowerStatus): number {
-  return probedIndex === undefined ? Math.max(0, lastIndex - matchIndex) : Math.max(1, lastIndex - probedIndex);
+  /** Set for a voter that has not responded to this leader: the entries that it certainly lacks. */
+  readonly lagMin?: number;
 }
 
 export type NodeState = ResponseBody<'cluster'>['nodes'][number]['state'];

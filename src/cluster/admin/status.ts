@@ -5,15 +5,14 @@ import { keyHash } from '../../base/key-hash.ts';
 import { memberNodes, type MapNode, type PartitionMap } from '../map/partition-map.ts';
 import { isCount, isFields } from '../../base/shapes.ts';
 import { isNodeId, isPartitionId } from '../../network/rpc/shapes.ts';
-import {
-  lagOf,
-  type ClusterStatus,
-  type FollowerStatus,
-  type KeyLocation,
-  type NodeState,
-  type PartitionStatus,
-  type ReplicaStatus,
-  type ReplicationStatus,
+import type {
+  ClusterStatus,
+  FollowerStatus,
+  KeyLocation,
+  NodeState,
+  PartitionStatus,
+  ReplicaStatus,
+  ReplicationStatus,
 } from './status-types.ts';
 import type { PartitionDescriptor } from '../map/descriptors.ts';
 import { tryCall, type Rpc } from '../../network/rpc/rpc.ts';
@@ -97,9 +96,7 @@ function decodeReplica(fields: unknown): ReportedReplica | undefined {
 }
 
 function isFollower(value: unknown): value is FollowerStatus {
-  return (
-    isFields(value) && isNodeId(value['nodeId']) && isCount(value['matchIndex']) && isCount(value['probedIndex'] ?? 0)
-  );
+  return isFields(value) && isNodeId(value['nodeId']) && isCount(value['matchIndex']) && isCount(value['lagMin'] ?? 0);
 }
 
 export function metadataStatus({ metadata }: PartitionMap, reports: StatusReports): PartitionStatus {
@@ -161,8 +158,8 @@ type Progress = Pick<PartitionStatus['replicas'][number], 'matchIndex' | 'lag'>;
 
 function progressOf(nodeId: NodeId, leader: ReplicaStatus): Progress {
   if (leader.nodeId === nodeId) return { matchIndex: leader.lastIndex, lag: 0 };
-  const follower = leader.followers.find((one) => one.nodeId === nodeId) ?? { nodeId, matchIndex: 0 };
-  return { matchIndex: follower.matchIndex, lag: lagOf(leader, follower) };
+  const { matchIndex = 0, lagMin } = leader.followers.find((one) => one.nodeId === nodeId) ?? {};
+  return { matchIndex, lag: lagMin ?? Math.max(0, leader.lastIndex - matchIndex) };
 }
 
 /**

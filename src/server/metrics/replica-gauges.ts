@@ -1,7 +1,7 @@
 /** The replicas of this node, read at a scrape. */
 import { Counter, Gauge, type Registry } from 'prom-client';
 import type { PartitionCounts } from '../../cluster/admin/history-buffer.ts';
-import { lagOf, type ReplicaStatus } from '../../cluster/admin/status-types.ts';
+import type { ReplicaStatus } from '../../cluster/admin/status-types.ts';
 import type { NodeReadings } from './ports.ts';
 
 const roles = ['leader', 'follower', 'learner'] as const;
@@ -138,8 +138,8 @@ class PartitionGauges {
     for (const role of roles) this.#role.set({ partition, role }, replica.role === role ? 1 : 0);
     for (const { gauge, of } of this.#plain) gauge.set({ partition }, of(replica));
     if (replica.role !== 'leader') return;
-    for (const follower of replica.followers) {
-      this.#followerLag.set({ partition, peer: follower.nodeId }, lagOf(replica, follower));
+    for (const { nodeId, matchIndex, lagMin } of replica.followers) {
+      this.#followerLag.set({ partition, peer: nodeId }, lagMin ?? Math.max(0, replica.lastIndex - matchIndex));
     }
   }
 }

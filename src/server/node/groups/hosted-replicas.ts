@@ -371,7 +371,7 @@ export class HostedReplicas implements RoutedReplicas, StampedReplicas, LocalLea
         if (nodeId === undefined || nodeId === this.#options.nodeId) return [];
         // A new learner does lack the whole log.
         const isUnknown = matchIndex === 0 && state === 'probe' && !status.configuration.learners.includes(replicaId);
-        return { nodeId, matchIndex, ...(isUnknown && { probedIndex: nextIndex - 1 }) };
+        return { nodeId, matchIndex, ...(isUnknown && { lagMin: Math.max(1, status.lastIndex - nextIndex + 1) }) };
       }),
     };
   }
