@@ -23,7 +23,13 @@ import { NodeThread } from './node-thread.ts';
 
 export { FlotillaError, type Store };
 
-export type OpenOptions = Pick<ConnectOptions, 'timeoutMs' | 'autoBatch' | 'token'>;
+export type OpenOptions = Pick<ConnectOptions, 'timeoutMs' | 'autoBatch' | 'token'> & {
+  /**
+   * Whether an undefined directory may select a temporary store. If it is omitted, that causes a warning. A directory
+   * that is given is never deleted.
+   */
+  readonly temporary?: boolean;
+};
 
 /**
  * Opens the store in `directory`, which is created if it is missing. Without one, the store is temporary, and `close`
@@ -31,8 +37,10 @@ export type OpenOptions = Pick<ConnectOptions, 'timeoutMs' | 'autoBatch' | 'toke
  * `invalid_argument`.
  */
 export async function open(directory?: string | URL, options: OpenOptions = {}): Promise<Store> {
-  optionCheckers.connect.check(options);
+  optionCheckers.open.check(options);
   const isTemporary = directory === undefined;
+  // `open()` asks for a temporary store. `open(process.env.DATA_DIR)` may not mean to.
+  if (isTemporary && arguments.length > 0) checkTemporary(options);
   const thread = new NodeThread({ directory: isTemporary ? await makeTemporary() : pathOf(directory), isTemporary });
   try {
     // The client loads while the thread starts.
@@ -46,13 +54,39 @@ export async function open(directory?: string | URL, options: OpenOptions = {}):
   }
 }
 
+function checkTemporary({ temporary }: OpenOptions): void {
+  if (temporary === true) return;
+  if (temporary === false) throw invalidArgument("The directory is undefined. Pass a path, as in open('./data').");
+  warnOnce(
+    'FLOTILLA_TEMPORARY_STORE',
+    'The directory passed to open() is undefined, so the store is temporary, and close() deletes its data. ' +
+      'Pass a path, or { temporary: true } if that is intended.',
+  );
+}
+
+/** Blank, or the result of joining a missing value into a path. */
+const suspectPath = /^\s+$|^(undefined|null)([/\\]|$)/;
+
 /** Resolved now, because the application may change its working directory later. */
 function pathOf(directory: unknown): string {
   const path = directory instanceof URL && directory.protocol === 'file:' ? fileURLToPath(directory) : directory;
-  if (typeof path === 'string' && path !== '' && !path.includes('\0')) return resolve(path);
-  throw invalidArgument(
-    "The directory must be a path or a file URL, as in open('./data'). Omit it for a temporary store.",
-  );
+  if (typeof path !== 'string' || path === '' || path.includes('\0')) {
+    throw invalidArgument(
+      "The directory must be a path or a file URL, as in open('./data'). Omit it for a temporary store.",
+    );
+  }
+  if (suspectPath.test(path)) {
+    const message = `The directory passed to open() is ${JSON.stringify(path)}, which suggests a missing setting.`;
+    warnOnce('FLOTILLA_SUSPECT_DIRECTORY', `${message} The data is in ${JSON.stringify(resolve(path))}.`);
+  }
+  return resolve(path);
+}
+
+const warned = new Set<string>();
+
+function warnOnce(code: string, message: string): void {
+  if (!warned.has(code)) process.emitWarning(message, { type: 'FlotillaWarning', code });
+  warned.add(code);
 }
 
 function makeTemporary(): Promise<string> {

@@ -10,7 +10,7 @@ import { FlotillaSessionStore } from '../../src/client/adapters/express-session.
 import { open } from '../../src/embedded/open.ts';
 
 it('keeps a session and limits its requests', async () => {
-  const store = await open(undefined, { timeoutMs: 30_000 });
+  const store = await open(undefined, { temporary: true, timeoutMs: 30_000 });
   onTestFinished(() => store.close());
   const app = express();
   app.use(rateLimit({ store: new FlotillaRateLimitStore(store), windowMs: 3_600_000, limit: 2 }));

@@ -80,6 +80,26 @@ describe('a directory', () => {
   );
 });
 
+it.each([
+  ['process.env.UNSET', 'FLOTILLA_TEMPORARY_STORE'],
+  ['undefined, { timeoutMs: 5000 }', 'FLOTILLA_TEMPORARY_STORE'],
+  ["' '", 'FLOTILLA_SUSPECT_DIRECTORY'],
+  ["process.env.UNSET + '/data'", 'FLOTILLA_SUSPECT_DIRECTORY'],
+  ['undefined, { temporary: true }', undefined],
+])('open(%s) works, with the warning %s', async (words, code) => {
+  const program = `process.chdir(directory); for (const _ of [1, 2]) await (await open(${words})).close();`;
+  const { stderr, ...rest } = await runModule(program, scratchDirectory()).exited;
+  expect(rest).toEqual({ code: 0, stdout: '' });
+  expect(stderr.match(/FLOTILLA_\w+/g) ?? []).toEqual(code === undefined ? [] : [code]);
+});
+
+it('never deletes a directory that it was given, and needs one with temporary: false', async () => {
+  const directory = scratchDirectory();
+  await (await open(directory, { temporary: true })).close();
+  expect(readdirSync(directory)).toContain('identity.json');
+  await expect(open(undefined, { temporary: false })).rejects.toMatchObject({ code: 'invalid_argument' });
+});
+
 it('carries a burst, large values, a mirror and a backup', async () => {
   const [store, copy] = await Promise.all([opened(), opened()]);
   const mirror = await store.mirror('');

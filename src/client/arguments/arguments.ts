@@ -30,6 +30,11 @@ const matching = (pattern: RegExp, expected: string, ...aliases: string[]) =>
 const required = (base: Rule): Rule => ({ ...base, required: true });
 const hinted = (base: Rule, own: Hints): Rule => ({ ...base, ...own });
 
+/** A condition. If it is undefined, a write is less guarded than it looks, unless `isGuarded` says otherwise. */
+function guard(base: Rule, advice: string, isGuarded?: (options: Readonly<Record<string, unknown>>) => boolean): Rule {
+  return { ...base, ifUndefined: (options) => (isGuarded?.(options) === true ? undefined : advice) };
+}
+
 /** Rejects an option under any of its names. `false` requests nothing, so it is accepted. */
 function unsupported({ aliases = [], lookalikes = [] }: Rule, advice: string): Rule {
   const names = [...aliases, ...lookalikes.flatMap((lookalike) => lookalike.names)];
@@ -104,10 +109,14 @@ const by = hinted(
 const prefix = hinted(bytes('match', 'pattern', 'startsWith', 'keyPrefix', 'withPrefix'), hints.prefix);
 const key = required(bytes());
 
+const forAbsentKey = 'To require an absent key, pass null, as in entry?.etag ?? null.';
 const call = { timeoutMs, signal } satisfies Rules<Options.CallOptions>;
 const change = { ...call, dryRun: unsupported(dryRun, 'this call always takes effect') };
 const write = { ...change, idempotencyKey };
-const conditions = { ifMatch, ifNoneMatch } satisfies Rules<Options.Conditions>;
+const conditions = {
+  ifMatch: guard(ifMatch, forAbsentKey, (options) => options['ifNoneMatch'] !== undefined),
+  ifNoneMatch,
+} satisfies Rules<Options.Conditions>;
 const stored = {
   ttl,
   keepTtl: flag('preserveTtl', 'preserveExpiry'),
@@ -164,28 +173,31 @@ function optionsOf<Type>(method: string, rules: Rules<Type> & Readonly<Record<st
   return new OptionChecker(`the options of ${method}`, rules);
 }
 
+const connection = {
+  timeoutMs,
+  connectionsPerNode: hinted(
+    rule(
+      'a positive integer',
+      (value) => Number.isInteger(value) && (value as number) >= 1,
+      ...['maxSockets', 'maxConnections', 'poolSize'],
+    ),
+    hints.connections,
+  ),
+  failFast: flag(),
+  autoBatch: flag(),
+  tls: hinted(
+    rule('an object: { ca } for a private CA, or {}', isRecord, 'ssl', 'https', 'secure', 'credentials'),
+    hints.tls,
+  ),
+  token: hinted(text('auth', 'authToken', 'accessToken', 'bearerToken', 'apiKey', 'password'), hints.token),
+  allowTokenOverHttp: flag(),
+  clusterId: matching(/^[0-9a-f]{32}$/, '32 hexadecimal digits, as returned by status()'),
+  namespace: unsupported(text('keyPrefix'), 'call namespace(prefix) on the store'),
+};
+
 export const optionCheckers = {
-  connect: optionsOf<Options.ConnectOptions>('connect', {
-    timeoutMs,
-    connectionsPerNode: hinted(
-      rule(
-        'a positive integer',
-        (value) => Number.isInteger(value) && (value as number) >= 1,
-        ...['maxSockets', 'maxConnections', 'poolSize'],
-      ),
-      hints.connections,
-    ),
-    failFast: flag(),
-    autoBatch: flag(),
-    tls: hinted(
-      rule('an object: { ca } for a private CA, or {}', isRecord, 'ssl', 'https', 'secure', 'credentials'),
-      hints.tls,
-    ),
-    token: hinted(text('auth', 'authToken', 'accessToken', 'bearerToken', 'apiKey', 'password'), hints.token),
-    allowTokenOverHttp: flag(),
-    clusterId: matching(/^[0-9a-f]{32}$/, '32 hexadecimal digits, as returned by status()'),
-    namespace: unsupported(text('keyPrefix'), 'call namespace(prefix) on the store'),
-  }),
+  connect: optionsOf<Options.ConnectOptions>('connect', connection),
+  open: optionsOf<Options.ConnectOptions>('open', { ...connection, temporary: flag() }),
   get: optionsOf<Options.GetOptions>('get', read),
   getJson: optionsOf<Options.GetOptions>('getJson', read),
   has: optionsOf<Options.GetOptions>('has', read),
@@ -387,10 +399,17 @@ export function checkOperation(method: keyof typeof operationCheckers, operation
 }
 
 const secondArgument = (base: Rule) => misplaced(base, 'pass it in the second argument');
+/** Only beside `exists: true` does an undefined test go unnoticed. Alone, it is refused. */
+const compared = (base: Rule) =>
+  guard(
+    base,
+    'The comparison holds for any version of the key.',
+    ({ exists, etag, revision, value }) => exists !== true || (etag ?? revision ?? value) !== undefined,
+  );
 
 export const partCheckers = {
   transaction: new OptionChecker('the transaction', {
-    compare: list('if', 'when', 'check', 'checks', 'condition', 'conditions', 'comparisons'),
+    compare: guard(list('if', 'when', 'check', 'checks', 'condition', 'conditions', 'comparisons'), 'Pass an array.'),
     ranges: list('marks', 'mark'),
     then: list('success', 'ops', 'operations'),
     else: list('failure', 'otherwise'),
@@ -403,9 +422,9 @@ export const partCheckers = {
   comparison: new OptionChecker('a comparison', {
     key,
     exists: hinted(flag(), hints.exists),
-    etag: hinted(etag('ifMatch', 'version', 'versionstamp'), hints.etag),
-    revision: number('modRevision', 'rev'),
-    value: bytes('equals'),
+    etag: compared(hinted(etag('ifMatch', 'version', 'versionstamp'), hints.etag)),
+    revision: compared(number('modRevision', 'rev')),
+    value: compared(bytes('equals')),
     op: unsupported(text('operator', 'result', 'target', 'not'), 'a comparison tests only for equality'),
   } satisfies Rules<Options.Comparison> & Record<string, Rule>),
   node: new OptionChecker('the node to add', {

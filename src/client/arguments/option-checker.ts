@@ -27,6 +27,8 @@ export interface Rule extends Hints {
   /** The call lacks this option, and ignoring it would do harm. */
   readonly unsupported?: true;
   readonly required?: true;
+  /** Advice for a warning if the option is present but undefined, or undefined if that is harmless. */
+  readonly ifUndefined?: (options: Readonly<Record<string, unknown>>) => string | undefined;
   /** What other stores call the option. */
   readonly aliases?: readonly string[];
 }
@@ -58,7 +60,8 @@ export class OptionChecker {
     for (const name in options) {
       const rule = this.#rules.get(name);
       if (rule === undefined) this.#checkUnknown(name, options);
-      else if (options[name] !== undefined && !rule.accepts(options[name])) throw this.#invalid(name, rule.problem);
+      else if (options[name] === undefined) this.#checkUndefined(name, rule.ifUndefined?.(options));
+      else if (!rule.accepts(options[name])) throw this.#invalid(name, rule.problem);
     }
     for (const name of this.#required) if (options[name] === undefined) throw this.#invalid(name, 'is required');
   }
@@ -72,6 +75,15 @@ export class OptionChecker {
       if (value !== undefined) copy[name] = isUint8Array(value) ? Buffer.from(value) : value;
     }
     return copy as Options;
+  }
+
+  #checkUndefined(name: string, advice: string | undefined): void {
+    if (advice === undefined || this.#warned.has(name)) return;
+    this.#warned.add(name);
+    process.emitWarning(
+      `In ${this.#subject}, ${name} is undefined, so it is no condition. ${advice} If none is intended, omit ${name}.`,
+      { type: 'FlotillaWarning', code: 'FLOTILLA_UNDEFINED_OPTION' },
+    );
   }
 
   #checkUnknown(name: string, options: Readonly<Record<string, unknown>>): void {
