@@ -131,7 +131,7 @@ export const schemas = {
   livez: object({ status: { const: 'ok' }, nodeId: name }),
   readyz: object(
     { status: { enum: ['ready', 'not_ready'] }, nodeId: name, reasons: list(text) },
-    { warnings: list(text) },
+    { warnings: list(text), diskStalledMs: count },
   ),
   /** Only the top level. The OpenAPI specification defines the rest. */
   openApi: object({

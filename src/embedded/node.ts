@@ -33,6 +33,7 @@ export async function startEmbeddedNode({ directory, isTemporary }: ThreadData):
   const starting = startNode({
     config,
     isStandalone: true,
+    dataDirAlias: directory,
     advertiseOrigins: { http: 'derived', peer: 'derived' },
     logger,
     auditLogger: logger,

@@ -343,6 +343,11 @@ export class GroupCommit implements OfflineStorage {
     return this.#state.pendingBytes();
   }
 
+  /** Fails the storage for a cause that was found outside it. No further batch is written or acknowledged. */
+  fail(error: unknown): void {
+    this.#fail(error);
+  }
+
   async close(): Promise<void> {
     assert(this.#closing === undefined, 'storage is closed once');
     const idle = new Promise<void>((resolve) => {

@@ -47,6 +47,10 @@ export interface LevelStorageOptions {
 export interface LevelStorage extends OfflineStorage {
   /** While the disk is low, the space of deleted records is reclaimed without delay. */
   saveSpace(isLow: boolean): void;
+  /** Rejects with a FileLost if a restart would not find the files of the log or the state. */
+  checkFiles(): Promise<void>;
+  /** See `GroupCommit.fail`. */
+  fail(error: unknown): void;
   /** The compaction cycle of the state database. */
   readonly compactionCycle: CompactionCycle;
   /** The state's tables, and the numbers of keys and tables beyond which requests slow down. */
@@ -136,7 +140,8 @@ export async function openLevelStorage(options: LevelStorageOptions): Promise<Le
       tables: state.database.tableCount(),
       openTablesMax: descriptors.openMax,
     });
-    return Object.assign(storage, { saveSpace, compactionCycle, capacity });
+    const checkFiles = (): Promise<void> => log.database.checkFiles().then(() => state.database.checkFiles());
+    return Object.assign(storage, { saveSpace, checkFiles, compactionCycle, capacity });
   } catch (error) {
     compactionThread.stop();
     await trust.stop();

@@ -69,7 +69,16 @@ export const certificates: Check = ({ status, stats, nowMs }) => {
   return exposed.length > 0 ? [plaintext, ...expiry] : expiry;
 };
 
-export const disk: Check = ({ stats, probes }) => {
+export const disk: Check = (observed) => {
+  const advice = 'Check the device and the kernel log. See docs/operations/recovery.md#a-node-is-down-or-not-ready.';
+  const stalls = [...observed.probes].flatMap(([nodeId, probe]) => {
+    if ('error' in probe || probe.diskStalledMs === undefined) return [];
+    return fail(`${nodeId}: the disk has not responded for ${Math.floor(probe.diskStalledMs / 1000)} s`, advice);
+  });
+  return [...stalls, ...diskSpace(observed).filter(({ level }) => stalls.length === 0 || level !== 'ok')];
+};
+
+const diskSpace: Check = ({ stats, probes }) => {
   const advice = 'Enlarge the disk, delete keys, or add a node. See docs/operations/recovery.md#free-disk-space.';
   // Nodes apply their own threshold, and report it to each other.
   const full = new Set([...probes.values()].flatMap((probe) => ('error' in probe ? [] : probe.warnings)));

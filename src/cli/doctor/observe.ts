@@ -14,7 +14,12 @@ import { createHttpAgent, createHttpsAgent } from '../../network/sockets/dial.ts
 
 /** A node's response to `/readyz` at its advertised address, or why there was none. */
 export type Probe =
-  | { readonly nodeId: string; readonly reasons: readonly string[]; readonly warnings: readonly string[] }
+  | {
+      readonly nodeId: string;
+      readonly reasons: readonly string[];
+      readonly warnings: readonly string[];
+      readonly diskStalledMs?: number;
+    }
   | { readonly error: string };
 
 export interface Observation {
@@ -87,9 +92,10 @@ function parseReadiness(body: string): Probe | undefined {
   try {
     const fields: unknown = JSON.parse(body);
     if (!isRecord(fields)) return undefined;
-    const { nodeId, reasons, warnings = [] } = fields;
+    const { nodeId, reasons, warnings = [], diskStalledMs } = fields;
     if (typeof nodeId !== 'string' || !Array.isArray(reasons) || !Array.isArray(warnings)) return undefined;
-    return { nodeId, reasons: reasons.map(String), warnings: warnings.map(String) };
+    const stall = typeof diskStalledMs === 'number' ? { diskStalledMs } : {};
+    return { nodeId, reasons: reasons.map(String), warnings: warnings.map(String), ...stall };
   } catch {
     return undefined;
   }

@@ -70,4 +70,6 @@ export interface Readiness {
   readonly reasons: readonly string[];
   /** Problems that do not affect readiness, such as low disk space. */
   readonly warnings?: readonly string[];
+  /** How long this node's disk has not responded. Present only while that makes the node not ready. */
+  readonly diskStalledMs?: number;
 }

@@ -34,6 +34,7 @@ import type { KvService } from '../service/kv-service.ts';
 import type { Services } from '../service/services.ts';
 import type { RebuildNote } from '../../storage/directory/quarantine-directory.ts';
 import type { CompactionCycle } from '../../storage/leveldb/compaction-cycle.ts';
+import type { DiskStall } from './admission/storage-watch.ts';
 import type { WriteAdmission } from './admission/write-admission.ts';
 import { logWhileNotReady } from './lifecycle/connectivity.ts';
 import { registerLeaving } from './lifecycle/leaving.ts';
@@ -102,6 +103,8 @@ export interface NodeParts {
   readonly onElection?: EventLogPorts['onElection'];
   /** The owner must report each flush of the log to it. */
   readonly admission: WriteAdmission;
+  /** Undefined while the disk responds. Absent in the simulator. */
+  readonly diskStall?: () => DiskStall | undefined;
   /** The disk has become low on space, or has recovered. While it is low, storage should reclaim space eagerly. */
   readonly onDiskChange?: (isLow: boolean) => void;
   /** The disk is nearly full, so the node must stop before a write fails. Default: `onFailure`. */

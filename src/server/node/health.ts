@@ -1,6 +1,7 @@
 /** Decides whether the node is ready, and explains why not. */
 import type { Readiness } from '../../cluster/admin/status-types.ts';
 import type { DiskWatch } from './admission/disk-watch.ts';
+import type { DiskStall } from './admission/storage-watch.ts';
 import type { GroupHost } from './groups/group-host.ts';
 
 export interface NodeHealthOptions {
@@ -10,6 +11,7 @@ export interface NodeHealthOptions {
   readonly connectivity: () => readonly string[];
   readonly host: GroupHost;
   readonly disks: Pick<DiskWatch, 'low'>;
+  readonly diskStall?: (() => DiskStall | undefined) | undefined;
 }
 
 export class NodeHealth {
@@ -28,13 +30,15 @@ export class NodeHealth {
 
   readiness(): Readiness {
     if (this.#leaving !== undefined) return { ready: false, reasons: [this.#leaving] };
-    const { host, missing, connectivity, disks } = this.#options;
-    const reasons = [...host.readiness.check().reasons, ...missing()];
+    const { host, missing, connectivity, disks, diskStall } = this.#options;
+    const stall = diskStall?.();
+    const reasons = [...(stall === undefined ? [] : [stall.reason]), ...host.readiness.check().reasons, ...missing()];
     const warnings = [...disks.low.values()];
     return {
       ready: reasons.length === 0,
       reasons: reasons.length === 0 ? reasons : [...reasons, ...connectivity()],
       ...(warnings.length === 0 ? {} : { warnings }),
+      ...(stall === undefined ? {} : { diskStalledMs: stall.stalledMs }),
     };
   }
 

@@ -21,6 +21,7 @@ import { diskSpaceOf, checkSpaceToStart } from '../../storage/directory/disk-spa
 import { isLiveCopy, openIdentity, type Listeners, type OpenIdentity } from '../../storage/directory/identity.ts';
 import { openKnownTokens } from '../../storage/directory/known-tokens.ts';
 import { expectDatabases } from '../../storage/directory/layout.ts';
+import { PinnedFile } from '../../storage/directory/pinned-file.ts';
 import { openLevelStorage } from '../../storage/level-storage.ts';
 import { openQuarantineStore } from '../../storage/directory/quarantine-store.ts';
 import {
@@ -43,11 +44,13 @@ import {
   rebuildSources,
 } from './quarantine/quarantined-directory.ts';
 import { advertisedAddresses, withListeners, type Advertised } from './lifecycle/advertised.ts';
+import { createFailure } from './lifecycle/failure.ts';
 import { isRemoved } from './lifecycle/exclusions.ts';
 import { canRebuild, findStaleCopy } from './lifecycle/stale-copy.ts';
 import { checkStandalone, noPeers } from './lifecycle/standalone.ts';
 import { logRecoveries } from './lifecycle/recoveries.ts';
 import { planJoin, reviewQuarantined, unquarantineCommand, warnIfOnlyInitialMember } from './lifecycle/rejoin.ts';
+import { StorageWatch } from './admission/storage-watch.ts';
 import { WriteAdmission } from './admission/write-admission.ts';
 import { supportedLevel } from '../../base/feature-levels.ts';
 import { asError } from '../../base/errors.ts';
@@ -68,6 +71,8 @@ export interface NodeOptions {
   readonly onWaiting: (reason: string) => void;
   /** See `lifecycle/standalone.ts`. */
   readonly isStandalone?: true;
+  /** The path by which a restart finds `config.dataDir`, if that is not the same. */
+  readonly dataDirAlias?: string;
   readonly meter?: StorageMeter;
   readonly figures?: NodeParts['figures'];
   readonly activity?: NodeParts['activity'];
@@ -139,15 +144,17 @@ async function startOn(options: NodeOptions, inherited: Inherited): Promise<Runn
   const { config, logger, joinAt } = options;
   const clock = systemClock;
   const random = Math.random;
-  const failure = createFailure();
+  const opened: { identity?: OpenIdentity; storage?: Storage } = {};
+  // Lost files cause other errors too. Taking one for corruption would quarantine whatever is at the path now.
+  const failure = createFailure((error) => lossOf(opened.identity) ?? error);
   const full = createFailure();
   const nodeId = config.nodeId as NodeId;
   const disk = diskSpaceOf(config.dataDir);
   await checkSpaceToStart(disk, { directory: config.dataDir, freeBytesStop: config.storage.diskFreeBytesStop });
-  const opened: { identity?: OpenIdentity; storage?: Storage } = {};
   const quarantineError = (marker: QuarantineMarker): DirectoryInDoubt =>
     new DirectoryInDoubt(marker, rebuildSources({ config, identity: opened.identity, joinAt }));
   const admission = new WriteAdmission({ limits: config.limits, now: () => clock.monotonicMs() });
+  const watch = new StorageWatch({ dataDir: config.dataDir, clock });
   try {
     const identity = await openIdentity({
       directory: config.dataDir,
@@ -165,14 +172,14 @@ async function startOn(options: NodeOptions, inherited: Inherited): Promise<Runn
     if (marked !== undefined) throw quarantineError(marked);
     if (identity.identity().formation.phase === 'formed') expectDatabases(config.dataDir);
     identity.saveListeners(inherited.listeners);
-    const doubts = openQuarantineStore(config.dataDir);
+    const doubts = openQuarantineStore(config.dataDir, () => identity.checkFilesSync());
     const opening = openLevelStorage({
       directory: config.dataDir,
       config: config.storage,
       incarnation: identity.identity().incarnation,
       onFailure: failure.report,
       logger,
-      meter: meterOf(admission, options.meter),
+      meter: meterOf(admission, watch, options.meter),
     });
     // The modules load while the disk is read. A failure to open is handled below.
     opening.catch(() => undefined);
@@ -198,6 +205,14 @@ async function startOn(options: NodeOptions, inherited: Inherited): Promise<Runn
     for (const warning of warnings) logger.warn(warning);
     identity.markRunning();
     const elections = new ElectionLog({ logger, clock });
+    const alias = options.dataDirAlias === undefined ? undefined : new PinnedFile(options.dataDirAlias);
+    const checkFiles = async (): Promise<void> => {
+      await identity.checkFiles();
+      await alias?.check();
+      await storage.checkFiles();
+    };
+    watch.start(checkFiles, (error) => storage.fail(error));
+    const isInPlace = (): boolean => lossOf(identity) === undefined;
     const node = await composeNode({
       config,
       advertised,
@@ -219,19 +234,22 @@ async function startOn(options: NodeOptions, inherited: Inherited): Promise<Runn
       activity: options.activity,
       onElection: (partition, leader) => elections.record(partition, leader),
       admission,
+      diskStall: () => watch.stall(),
       onDiskChange: (isLow) => storage.saveSpace(isLow),
       onDiskFull: full.report,
       startTransport: listen,
       drawClusterId: () => randomBytes(16).toString('hex'),
       onFailure: failure.report,
       doubts,
-      knownTokens: openKnownTokens(config.dataDir, logger),
+      knownTokens: openKnownTokens(config.dataDir, logger, isInPlace),
       rebuild: rebuildNote(config.dataDir),
       onSuperseded: () =>
         failure.report(quarantineError({ kind: 'old copy', reason: 'the cluster has replaced its replicas' })),
       onRemoved: () => failure.report(new NodeRemoved(removalAdvice(nodeId))),
       ownSerial: tls && (() => canonicalSerial(tls.certificates.current.certificate.serialNumber)),
-      onRebuilt: () => forgetRebuild(config.dataDir),
+      onRebuilt: () => {
+        if (isInPlace()) forgetRebuild(config.dataDir);
+      },
     });
     let isMarked = false;
     failure.onReport((error) => {
@@ -258,6 +276,7 @@ async function startOn(options: NodeOptions, inherited: Inherited): Promise<Runn
       async close() {
         await node.close();
         elections.flush();
+        watch.stop();
         await storage.close();
         recordCleanStop(identity, logger);
         await identity.close();
@@ -268,6 +287,7 @@ async function startOn(options: NodeOptions, inherited: Inherited): Promise<Runn
       error instanceof StorageCorruption
         ? quarantineError({ kind: 'damaged', reason: error.message, atStartup: true })
         : error;
+    watch.stop();
     await opened.storage?.close();
     await opened.identity?.close();
     throw thrown;
@@ -363,13 +383,25 @@ function recordCleanStop(identity: OpenIdentity, logger: Logger): void {
   }
 }
 
-/** Reports batches both to `meter` and to write admission. */
-function meterOf(admission: WriteAdmission, meter: StorageMeter | undefined): StorageMeter {
+/** Undefined if the data directory and its identity are in place. */
+function lossOf(identity: OpenIdentity | undefined): Error | undefined {
+  try {
+    identity?.checkFilesSync();
+    return undefined;
+  } catch (error) {
+    return asError(error);
+  }
+}
+
+/** Reports batches to `meter`, to write admission and to the watch. */
+function meterOf(admission: WriteAdmission, watch: StorageWatch, meter: StorageMeter | undefined): StorageMeter {
   return {
     batchBegun(database, batch) {
       const counted = meter?.batchBegun(database, batch);
       const flushed = database === 'log' ? admission.flushBegun() : undefined;
+      watch.begun(database);
       return () => {
+        watch.ended(database);
         counted?.();
         flushed?.();
       };
@@ -386,31 +418,4 @@ function mark(directory: string, marker: QuarantineMarker, logger: Logger): bool
     logger.error({ err: error }, 'cannot write the quarantine marker; check the disk before restarting this node');
     return false;
   }
-}
-
-interface Failure {
-  readonly failed: Promise<Error>;
-  readonly report: (error: unknown) => void;
-  /** Calls `listener` synchronously with the first failure, or at once if there has been one. */
-  readonly onReport: (listener: (error: Error) => void) => void;
-}
-
-function createFailure(): Failure {
-  let first: Error | undefined;
-  let listener: (error: Error) => void = () => undefined;
-  let resolve: (error: Error) => void = () => undefined;
-  const failed = new Promise<Error>((resolveFailed) => {
-    resolve = resolveFailed;
-  });
-  const report = (reported: unknown): void => {
-    if (first !== undefined) return;
-    first = asError(reported);
-    listener(first);
-    resolve(first);
-  };
-  const onReport = (added: (error: Error) => void): void => {
-    listener = added;
-    if (first !== undefined) added(first);
-  };
-  return { failed, report, onReport };
 }

@@ -9,20 +9,19 @@ export function readChecked(file: string): unknown {
   return parse(fs.readFileSync(file, 'utf8'));
 }
 
-/** Durable on return: writes and fsyncs a temporary file, renames it, and fsyncs the directory. */
-export function writeChecked(file: string, content: object): void {
+/** Durable on return: writes and fsyncs a temporary file, renames it, and fsyncs the directory. Returns the text. */
+export function writeChecked(file: string, content: object): string {
+  const text = `${JSON.stringify({ checksum: crc32(JSON.stringify(content)), content }, undefined, 2)}\n`;
   const handle = fs.openSync(`${file}.new`, 'w', 0o600);
   try {
-    fs.writeFileSync(
-      handle,
-      `${JSON.stringify({ checksum: crc32(JSON.stringify(content)), content }, undefined, 2)}\n`,
-    );
+    fs.writeFileSync(handle, text);
     fs.fsyncSync(handle);
   } finally {
     fs.closeSync(handle);
   }
   fs.renameSync(`${file}.new`, file);
   syncDirectory(path.dirname(file));
+  return text;
 }
 
 /** The checksum covers the content's JSON text, which survives a round trip through `JSON.parse` unchanged. */

@@ -1,5 +1,6 @@
 /** The node's identity, in `identity.json`. The file is replaced atomically (`checked-file.ts`). */
 import { randomBytes } from 'node:crypto';
+import fs from 'node:fs';
 import path from 'node:path';
 import type {
   FormationState,
@@ -16,6 +17,7 @@ import { databaseNames, type LogStoreName } from '../database.ts';
 import { DataDirectoryError, exists, prepareDirectory } from './data-directory.ts';
 import { lockDirectory } from './directory-lock.ts';
 import { checkAccess, databaseFiles, identityName, journalName, markerName } from './layout.ts';
+import { FileLost, PinnedFile, throwIfMissing, unlessMissing } from './pinned-file.ts';
 import { baseLevel, supportedLevel } from '../../base/feature-levels.ts';
 
 /**
@@ -73,6 +75,10 @@ export interface OpenIdentity extends IdentityStore {
   markRunning(): void;
   /** Declares that the directory holds everything that the node ever acknowledged. */
   markStopped(): void;
+  /** Rejects with a FileLost if a restart would not find the directory, or the identity as it was last written. */
+  checkFiles(): Promise<void>;
+  /** Like `checkFiles`, but blocks. Call it before writing a file by its path, which may lead into another directory. */
+  checkFilesSync(): void;
   /** Releases the directory lock. */
   close(): Promise<void>;
 }
@@ -156,13 +162,19 @@ function isCopy(directory: string, stored: IdentityContent | undefined): boolean
 class StoredIdentity implements OpenIdentity {
   readonly #directory: string;
   readonly #unlock: () => Promise<void>;
+  readonly #pinned: PinnedFile;
+  readonly #file: string;
   #content: IdentityContent;
+  /** The file is not kept open, so it is recognized by its content. */
+  #text: string | undefined;
 
   constructor(directory: string, unlock: () => Promise<void>, content: IdentityContent) {
     this.#directory = directory;
     this.#unlock = unlock;
     this.#content = content;
-    writeIdentity(directory, content);
+    this.#pinned = new PinnedFile(directory);
+    this.#file = path.join(directory, identityName);
+    this.#text = writeChecked(this.#file, content);
   }
 
   identity(): NodeIdentity {
@@ -235,6 +247,7 @@ class StoredIdentity implements OpenIdentity {
   }
 
   saveMap(map: object): void {
+    this.checkFilesSync();
     writeChecked(path.join(this.#directory, mapFileName), map);
   }
 
@@ -249,13 +262,40 @@ class StoredIdentity implements OpenIdentity {
     });
   }
 
+  async checkFiles(): Promise<void> {
+    await this.#pinned.check();
+    const before = this.#content;
+    const text = await unlessMissing(this.#file, fs.promises.readFile(this.#file, 'utf8'));
+    // A read that overlapped a save may have seen any version.
+    if (this.#content === before) this.#compare(text);
+  }
+
+  checkFilesSync(): void {
+    this.#pinned.checkSync();
+    let text: string | undefined;
+    try {
+      text = fs.readFileSync(this.#file, 'utf8');
+    } catch (error) {
+      throwIfMissing(this.#file, error);
+    }
+    this.#compare(text);
+  }
+
   close(): Promise<void> {
     return this.#unlock();
   }
 
   #save(content: IdentityContent): void {
-    writeIdentity(this.#directory, content);
+    this.checkFilesSync();
+    // If the write fails, the file may hold either version.
+    this.#text = undefined;
+    this.#text = writeChecked(this.#file, content);
     this.#content = content;
+  }
+
+  #compare(found: string | undefined): void {
+    if (found === undefined || this.#text === undefined) return;
+    if (found !== this.#text) throw new FileLost(this.#file, 'replaced');
   }
 }
 
@@ -311,8 +351,4 @@ function check(stored: IdentityContent | undefined, options: IdentityOptions): v
   if (stored.clusterName !== clusterName) {
     refuse('wrong_cluster', `belongs to cluster ${stored.clusterName}, not to ${clusterName}`);
   }
-}
-
-function writeIdentity(directory: string, content: IdentityContent): void {
-  writeChecked(path.join(directory, identityName), content);
 }

@@ -8,11 +8,12 @@ import { exists } from './data-directory.ts';
 import { knownTokensName } from './layout.ts';
 
 /** The file is only a cache, so a corrupt one counts as empty and a failed write does not stop the node. */
-export function openKnownTokens(directory: string, logger: Logger): KnownTokensStore {
+export function openKnownTokens(directory: string, logger: Logger, mayWrite = (): boolean => true): KnownTokensStore {
   const file = path.join(directory, knownTokensName);
   return {
     load: () => (exists(file) ? readChecked(file) : undefined),
     save(tokens) {
+      if (!mayWrite()) return;
       try {
         writeChecked(file, tokens);
       } catch (error) {

@@ -10,11 +10,12 @@ import { exists } from './data-directory.ts';
 const fileName = 'replicas-in-doubt.json';
 
 /** Throws a StorageCorruption if the file is corrupt, because any replica might then be a quarantined one. */
-export function openQuarantineStore(directory: string): QuarantineStore {
+export function openQuarantineStore(directory: string, beforeWrite?: () => void): QuarantineStore {
   const file = path.join(directory, fileName);
   let records = exists(file) ? decodeRecords(readChecked(file)) : [];
   if (records === undefined) throw new StorageCorruption(`${file} is corrupt`);
   const save = (changed: readonly QuarantineRecord[]): void => {
+    beforeWrite?.();
     writeChecked(file, { doubts: changed });
     records = changed;
   };

@@ -16,6 +16,7 @@ import {
 } from '../database.ts';
 import { afterAllKeys } from '../format/keys.ts';
 import { openFailure } from './level-errors.ts';
+import { LevelFiles } from './level-files.ts';
 import { LiveTables } from './live-tables.ts';
 import { tableDescriptors, type TableDescriptors } from './table-descriptors.ts';
 import { TableLinks } from './table-links.ts';
@@ -35,6 +36,8 @@ export interface LevelDatabase extends StateDatabase {
   deleteObsolete(): Promise<void>;
   level0Tables(): number;
   tableCount(): number;
+  /** Rejects with a FileLost if a restart would not find the files that writes go to. */
+  checkFiles(): Promise<void>;
 }
 
 export interface LevelDatabaseOptions {
@@ -60,9 +63,10 @@ export async function openLevelDatabase(options: LevelDatabaseOptions): Promise<
   try {
     const recovered = await links.recover();
     level = await openLevel(options, descriptors.openMax);
+    const files = new LevelFiles(directory);
     const limits = { checkMs: config.tableCheckMs, heldMax: descriptors.heldMax };
     const tables = new LiveTables({ databaseDirectory: directory, links, recovered, ...limits, after, onFailure });
-    return databaseOf({ level, tables, links }, config);
+    return databaseOf({ level, tables, links }, files, config);
   } catch (error) {
     await level?.close();
     await links.close();
@@ -93,7 +97,7 @@ async function openLevel(options: LevelDatabaseOptions, maxOpenFiles: number): P
   return level;
 }
 
-function databaseOf(opened: Opened, config: StorageConfig): LevelDatabase {
+function databaseOf(opened: Opened, files: LevelFiles, config: StorageConfig): LevelDatabase {
   const { level, tables, links } = opened;
   return {
     ...readerOf(opened),
@@ -109,10 +113,12 @@ function databaseOf(opened: Opened, config: StorageConfig): LevelDatabase {
     },
     level0Tables: () => Number(level.getProperty('leveldb.num-files-at-level0')),
     tableCount: () => tables.count,
+    checkFiles: () => files.check(),
     close: async () => {
       await level.close();
-      tables.close();
-      await links.close();
+      const isInPlace = await files.directory.isInPlace();
+      tables.close({ isInPlace });
+      if (isInPlace) await links.close();
     },
   };
 }

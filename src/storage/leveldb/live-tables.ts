@@ -110,11 +110,11 @@ export class LiveTables {
     while (!this.#guarded(() => advance(verification, turnBytes))) await new Promise(setImmediate);
   }
 
-  /** Call after the database has closed. Verifies the inputs of its last compactions. */
-  close(): void {
+  /** Call after the database has closed. Verifies the inputs of its last compactions, if its directory is in place. */
+  close({ isInPlace } = { isInPlace: true }): void {
     if (this.#closed) return;
     try {
-      if (this.#failure !== undefined) return;
+      if (this.#failure !== undefined || !isInPlace) return;
       this.#inBackground(() => {
         this.#catchUp();
         this.#inputs.collectDeleted();

@@ -17,6 +17,7 @@ import path from 'node:path';
 import type { Clock } from '../../base/clock.ts';
 import { readChecked, writeChecked } from '../directory/checked-file.ts';
 import { syncDirectory } from '../directory/data-directory.ts';
+import { PinnedFile } from '../directory/pinned-file.ts';
 import { checkRoundMs } from './live-tables.ts';
 import type { LiveTable } from './manifest.ts';
 import { Pauses } from '../pauses.ts';
@@ -78,10 +79,12 @@ export class TableTrust {
   }
 
   async #check(trusted: readonly LiveTable[]): Promise<void> {
+    const { directory, highWaterFile, tableCheckMs } = this.#options;
+    const pinned = new PinnedFile(directory);
     const all = await checkLater(trusted, () => this.#pauses.pause(pauseMs));
     const bootId = currentBootId();
     if (!all || bootId === undefined) return;
-    const { directory, highWaterFile, tableCheckMs } = this.#options;
+    pinned.checkSync();
     const record: BootRecord = { bootId, highWaterInode: fs.statSync(highWaterFile).ino, tableCheckMs };
     writeChecked(fileIn(directory), record);
   }

@@ -6,7 +6,7 @@ import { maybeUpgradeLog } from '../wal/upgrade.ts';
 import { openWriteAheadLog } from '../wal/write-ahead-log.ts';
 
 export interface LogStore {
-  readonly database: Database;
+  readonly database: Database & { checkFiles(): Promise<void> };
   readonly checked: CheckedTables;
   /** While the disk is low, the space of deleted entries is reclaimed without delay. */
   saveSpace(isLow: boolean): void;

@@ -4,6 +4,7 @@
  * to persist its size and block map.
  */
 import fs from 'node:fs';
+import { PinnedFile } from '../directory/pinned-file.ts';
 import { releaseAlignedMemory, acquireAlignedMemory } from './aligned-memory.ts';
 import { blockBytes } from './frames.ts';
 
@@ -23,6 +24,7 @@ export interface SyncedFileOptions {
 }
 
 export class SyncedFile {
+  readonly pinned: PinnedFile;
   readonly #file: number;
   readonly #options: SyncedFileOptions;
   /** The file has been written up to here, with data or zeros. */
@@ -34,7 +36,9 @@ export class SyncedFile {
   private constructor(file: number, options: SyncedFileOptions) {
     this.#file = file;
     this.#options = options;
-    this.#length = fs.fstatSync(file).size;
+    const stats = fs.fstatSync(file, { bigint: true });
+    this.pinned = new PinnedFile(options.path, stats);
+    this.#length = Number(stats.size);
   }
 
   /** Opens or creates the file. Zeroes its first block, which tests whether direct I/O works. */

@@ -10,10 +10,12 @@
 import { viewOf, writeBytes } from '../../base/bytes.ts';
 import { randomInt } from 'node:crypto';
 import fs from 'node:fs';
+import path from 'node:path';
 import { assert } from '../../base/assert.ts';
 import type { StorageConfig } from '../../config/config.ts';
 import { readFailure, StorageCorruption } from '../corruption.ts';
 import { prepareDirectory } from '../directory/data-directory.ts';
+import { FileLost, PinnedFile, unlessMissing } from '../directory/pinned-file.ts';
 import type { Database, DatabaseBatch, DatabaseRecord, ScanRange } from '../database.ts';
 import { releaseAlignedMemory, acquireAlignedMemory } from './aligned-memory.ts';
 import { LiveRecords } from './live-records.ts';
@@ -58,6 +60,7 @@ export async function openWriteAheadLog(options: WriteAheadLogOptions): Promise<
 
 export class WriteAheadLog implements Database {
   readonly #options: WriteAheadLogOptions;
+  readonly #directory: PinnedFile;
   /** In ascending order. The last one is the active segment. */
   readonly #segments = new Map<number, Segment>();
   /** Up to date only after `#updateIndex`. */
@@ -85,6 +88,7 @@ export class WriteAheadLog implements Database {
 
   constructor(options: WriteAheadLogOptions) {
     this.#options = options;
+    this.#directory = new PinnedFile(options.directory);
     this.#index = new RecordIndex((number, bytes) => {
       const segment = this.#segments.get(number);
       assert(segment !== undefined, () => `segment ${number} is indexed but unknown`);
@@ -156,6 +160,23 @@ export class WriteAheadLog implements Database {
     this.#maybeCollectGarbage();
   }
 
+  /** Rejects with a FileLost if a restart would not find the segments that it needs. */
+  async checkFiles(): Promise<void> {
+    const { directory } = this.#options;
+    await this.#directory.check();
+    const [active, needed] = [this.#active, [...this.#segments.values()]];
+    // A segment that was dropped during the check may have been recycled or deleted.
+    const isNeeded = (segment: Segment): boolean => this.#segments.has(segment.number);
+    await active?.file.pinned.check().catch((error: unknown) => {
+      if (isNeeded(active.segment)) throw error;
+    });
+    const names = await unlessMissing(directory, fs.promises.readdir(directory));
+    if (names === undefined) return;
+    const found = new Set(names);
+    const missing = needed.find((segment) => isNeeded(segment) && !found.has(path.basename(segment.path)));
+    if (missing !== undefined) throw new FileLost(missing.path, 'missing');
+  }
+
   async close(): Promise<void> {
     this.#closed = true;
     await this.#collecting;
@@ -164,7 +185,8 @@ export class WriteAheadLog implements Database {
     await this.#unused.settled();
     const prepared = await this.#next?.catch(() => undefined);
     await prepared?.file.close();
-    if (prepared !== undefined) fs.rmSync(prepared.segment.path, { force: true });
+    if (prepared !== undefined && (await this.#directory.isInPlace()))
+      fs.rmSync(prepared.segment.path, { force: true });
     await this.#active?.file.close();
     for (const segment of this.#segments.values()) segment.close();
     for (const segment of [this.#active?.segment, this.#previous]) if (segment !== undefined) releaseMemory(segment);
@@ -224,6 +246,8 @@ export class WriteAheadLog implements Database {
   async #rotate(frameBytes: number): Promise<ActiveSegment> {
     const { logSegmentBytes } = this.#options.config;
     const bytes = Math.max(logSegmentBytes, frameBytes);
+    // This is the last chance to notice a replaced segment, and no new one may be created in another directory.
+    await this.#active?.file.pinned.check();
     let next = await (this.#next ?? this.#prepare(logSegmentBytes));
     if (bytes > logSegmentBytes) {
       await next.file.close();
@@ -353,8 +377,8 @@ function releaseMemory(segment: Segment): void {
   segment.memory = undefined;
 }
 
-async function sync(path: string): Promise<void> {
-  const handle = await fs.promises.open(path, 'r');
+async function sync(file: string): Promise<void> {
+  const handle = await fs.promises.open(file, 'r');
   try {
     await handle.sync();
   } finally {

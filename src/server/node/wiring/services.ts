@@ -59,6 +59,7 @@ export function buildServices(
     connectivity: () => connectivityProblems(transport.statistics?.() ?? [], advertised?.peer ?? ''),
     host,
     disks,
+    diskStall: parts.diskStall,
   });
   const admin = createAdmin({
     ...subsystems,
