@@ -3,7 +3,8 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { DataDirectoryError, prepareDirectory } from '../storage/directory/data-directory.ts';
 import { lockDirectory } from '../storage/directory/directory-lock.ts';
-import { isOwn } from '../storage/directory/layout.ts';
+import { isOwn, lockName } from '../storage/directory/layout.ts';
+import { claimInProcess } from './process-claim.ts';
 
 export interface ClaimedDirectory {
   /** Without symbolic links. */
@@ -16,22 +17,28 @@ const guardName = 'embedded';
 /**
  * Creates the directory if it is missing. Rejects with a DataDirectoryError.
  *
- * Safety: a second store of this process must not even try the node's lock. LevelDB would refuse it, but would close a
- * descriptor of the lock file, which drops the process's fcntl lock and admits other processes. A second lock therefore
- * guards the first. It needs only LevelDB's table of locked paths, which all threads share and which compares them as text.
+ * Safety: a second store of this process must not even try the node's lock. Closing a descriptor of the lock file drops
+ * the process's fcntl lock, and admits other processes. `claimInProcess` refuses such a store. Earlier releases make no
+ * claim but lock the guard, which refuses them if they share this LevelDB and its table of locked paths.
  */
 export async function claimDirectory(directory: string): Promise<ClaimedDirectory> {
   prepareDirectory(directory);
   const real = fs.realpathSync.native(directory);
   const guard = path.join(real, guardName);
   prepareDirectory(guard);
+  const inUse = (user: string): Error =>
+    new DataDirectoryError('locked', `data directory ${real} is in use by ${user}`);
+  const lockFiles = [guard, real].map((locked) => path.join(locked, lockName, 'LOCK'));
+  const releaseClaim = await claimInProcess(guard, lockFiles);
+  if (releaseClaim === undefined) throw inUse('another store of this process');
   try {
-    return { path: real, release: await lockDirectory(guard) };
+    const unlock = await lockDirectory(guard);
+    return { path: real, release: () => unlock().finally(releaseClaim) };
   } catch (error) {
+    releaseClaim();
     if (!(error instanceof DataDirectoryError && error.code === 'locked')) throw error;
     const isOurs = /already held by process/.test((error.cause as Error).message);
-    const user = isOurs ? 'another store of this process' : 'another process';
-    throw new DataDirectoryError('locked', `data directory ${real} is in use by ${user}`);
+    throw inUse(isOurs ? 'another store of this process' : 'another process');
   }
 }
 
