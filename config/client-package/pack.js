@@ -9,6 +9,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join, posix } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build } from 'rolldown';
+import { peers } from './peers.js';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
 const main = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
@@ -17,7 +18,6 @@ const entries = Object.entries(main.exports).flatMap(([subpath, target]) => {
   const module = /^\.\/dist\/(client\/.*)\.js$/.exec(target.default)?.[1];
   return module === undefined ? [] : { subpath, module, name: subpath === '.' ? 'index' : subpath.slice(2) };
 });
-const peers = { ...main.peerDependencies, 'abstract-level': `^${main.dependencies['abstract-level']}`, keyv: '>=5' };
 
 const directory = mkdtempSync(join(tmpdir(), 'flotilla-client-'));
 try {

@@ -1,0 +1,10 @@
+/** The peer ranges of `flotilla-client`. Each ends at the newest major version that the adapters' tests run. */
+import { readFileSync } from 'node:fs';
+
+const main = JSON.parse(readFileSync(new URL('../../package.json', import.meta.url), 'utf8'));
+
+export const peers = {
+  ...main.peerDependencies,
+  'abstract-level': `^${main.dependencies['abstract-level']}`,
+  keyv: '^5.0.0 || ^6.0.0',
+};
