@@ -44,7 +44,7 @@ const modules = {
   client: { values: ['api', ...shared], packages: ['node:'] },
   /** Uses the client's public calls. `keyv` is not a dependency, so its adapter may not import it. */
   'client/adapters': {
-    values: ['client/connect', 'client/flotilla-error', 'api/limits', 'api/ttl'],
+    values: ['client/connect', 'client/flotilla-error', 'api/limits', 'api/ttl', 'base/real-timers'],
     packages: ['node:', 'abstract-level', 'express-session'],
   },
   'client/import-export': { values: ['api/backup', 'client/connect', 'api/ttl', ...shared], packages: ['node:'] },

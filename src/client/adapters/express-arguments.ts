@@ -1,8 +1,9 @@
 /** Checks the constructor arguments of the stores for Express. */
+import type { Store } from '../connect.ts';
 import { invalidArgument } from '../flotilla-error.ts';
 
 /** Not `instanceof`: the store may come from another copy of the client. */
-export function checkStore(store: unknown, className: string): void {
+export function checkStore(store: unknown, className: string): asserts store is Pick<Store, 'txn'> {
   if (typeof (Object(store) as { txn?: unknown }).txn === 'function') return;
   throw invalidArgument(
     store instanceof Promise

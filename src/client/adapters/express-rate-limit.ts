@@ -3,14 +3,19 @@
  *
  *     app.use(rateLimit({ store: new FlotillaRateLimitStore(connect('localhost:7001')), windowMs: 60_000, limit: 100 }));
  *
- * A client's window is a counter that expires `windowMs` after its first hit. This module imports nothing from
- * `express-rate-limit`, not even types.
+ * A client's window is a counter that expires `windowMs` after its first hit. TTLs pause while the cluster is down, so
+ * the window's end is also stored in the counter's content type, which increments keep. A counter that version 0.2
+ * created has only its TTL.
+ *
+ * This module imports nothing from `express-rate-limit`, not even types.
  */
 import { createHash } from 'node:crypto';
 import { ttlMsMax } from '../../api/ttl.ts';
-import type { Store } from '../connect.ts';
+import type { Entry, Store } from '../connect.ts';
 import { invalidArgument, type FlotillaError } from '../flotilla-error.ts';
 import { checkOptions, checkStore } from './express-arguments.ts';
+import { CircuitBreaker, warn } from './outage.ts';
+import { PendingWrites } from './pending-writes.ts';
 
 export interface FlotillaRateLimitStoreOptions {
   /** The start of every key. Limiters with the same prefix share their counts. Default `rate-limit/`. */
@@ -27,13 +32,18 @@ type Calls = Pick<Store, 'get' | 'increment' | 'delete' | 'deletePrefix'>;
 
 /** A longer client key is hashed. It may come from a request, which must not be able to make the store fail. */
 const clientKeyBytesMax = 256;
+/** Stands for `resetAll` among the pending writes. No key is empty, because no prefix is. */
+const allKeys = '';
 
-/** Does not close the store that it is given. Methods reject with a FlotillaError. */
+/** Does not close the store that it is given. Methods other than `decrement` reject with a FlotillaError. */
 export class FlotillaRateLimitStore {
   /** The middleware reads these two to detect a request that is counted twice. */
   readonly prefix: string;
   readonly localKeys = false;
-  readonly #store: Calls;
+  readonly #store: Calls & Pick<Store, 'txn'>;
+  /** Decrements and resets, which the middleware and applications do not await. */
+  readonly #pending = new PendingWrites();
+  readonly #breaker = new CircuitBreaker((key) => this.#store.get(key));
   #windowMs: number | undefined;
 
   /** `store` comes from `connect` or `open`. Throws a FlotillaError (`invalid_argument`). */
@@ -51,24 +61,65 @@ export class FlotillaRateLimitStore {
   }
 
   async get(client: string): Promise<RateLimitHits | undefined> {
-    const entry = await this.#store.get(this.#key(client));
-    return entry && { totalHits: Math.max(0, Number(entry.text())), resetTime: entry.expiresAt };
+    const key = this.#key(client);
+    const entry = await this.#afterPending(key, () => this.#store.get(key));
+    if (entry === undefined || hasEnded(entry)) return undefined;
+    return { totalHits: Math.max(0, Number(entry.text())), resetTime: resetTimeOf(endOf(entry), entry.expiresAt) };
   }
 
   async increment(client: string): Promise<RateLimitHits> {
-    if (this.#windowMs === undefined) {
+    const [key, windowMs] = [this.#key(client), this.#windowMs];
+    if (windowMs === undefined) {
       throw invalidArgument('The store has no window. Pass it to rateLimit({ store }) with a valid windowMs.');
     }
-    const { value, expiresAt } = await this.#store.increment(this.#key(client), { ttl: `${this.#windowMs}ms` });
-    return { totalHits: Math.max(1, Number(value)), resetTime: expiresAt };
+    return this.#afterPending(key, () => this.#countHit(key, windowMs));
+  }
+
+  /**
+   * Never rejects: older versions of the middleware call it from an event listener, where a rejection ends the
+   * process. After a failure the hit stays counted until its window ends.
+   */
+  async decrement(client: string): Promise<void> {
+    const key = this.#key(client);
+    const done = this.#breaker.run(key, () => this.#undoHit(key)).catch(warn);
+    this.#pending.add(key, done);
+    await done;
+  }
+
+  resetKey(client: string): Promise<void> {
+    const key = this.#key(client);
+    return this.#reset(key, () => this.#store.delete(key));
+  }
+
+  /** Not atomic. */
+  resetAll(): Promise<void> {
+    return this.#reset(allKeys, () => this.#store.deletePrefix(this.prefix));
+  }
+
+  async #countHit(key: string, windowMs: number): Promise<RateLimitHits> {
+    const ttl = `${windowMs}ms`;
+    const entry = await this.#store.get(key);
+    if (entry !== undefined && !hasEnded(entry)) {
+      const { value, expiresAt } = await this.#store.increment(key, { ttl });
+      return { totalHits: Math.max(1, Number(value)), resetTime: resetTimeOf(endOf(entry), expiresAt) };
+    }
+    // Of concurrent first hits, one starts the window and the others count in it.
+    const end = Date.now() + windowMs;
+    const { results } = await this.#store.txn({
+      compare: [{ key, etag: entry?.etag ?? null }],
+      then: [{ op: 'put', key, value: '1', ttl, contentType: `text/plain; charset=utf-8; reset=${end}` }],
+      else: [{ op: 'increment', key, ttl }],
+    });
+    const [result] = results;
+    const totalHits = result.type === 'increment' ? Math.max(1, Number(result.value)) : 1;
+    return { totalHits, resetTime: resetTimeOf(end, result.expiresAt) };
   }
 
   /**
    * The hit may belong to a window that has ended or was reset, so this never starts a window, and it undoes a step
    * below zero. A compare-and-set would avoid that step, but would starve while the client keeps sending requests.
    */
-  async decrement(client: string): Promise<void> {
-    const key = this.#key(client);
+  async #undoHit(key: string): Promise<void> {
     try {
       const { value } = await this.#store.increment(key, { by: -1, ifMatch: '*' });
       if (Number(value) < 0) await this.#store.increment(key, { ifMatch: '*' });
@@ -77,13 +128,18 @@ export class FlotillaRateLimitStore {
     }
   }
 
-  async resetKey(client: string): Promise<void> {
-    await this.#store.delete(this.#key(client));
+  /**
+   * The middleware declares that `resetKey` returns nothing, so applications do not await it. The returned promise
+   * therefore already has a handler, which an `async` method's own promise would not have.
+   */
+  #reset(key: string, remove: () => Promise<unknown>): Promise<void> {
+    const done = remove().then(() => undefined);
+    this.#pending.add(key, done.catch(warn));
+    return done;
   }
 
-  /** Not atomic. */
-  async resetAll(): Promise<void> {
-    await this.#store.deletePrefix(this.prefix);
+  #afterPending<Result>(key: string, call: () => Promise<Result>): Promise<Result> {
+    return this.#pending.after([key, allKeys], () => this.#breaker.run(key, call));
   }
 
   /** A key generator may return a number, or text with a lone surrogate, which `Buffer.from` replaces. */
@@ -95,3 +151,17 @@ export class FlotillaRateLimitStore {
 }
 
 export default FlotillaRateLimitStore;
+
+/** The end of the counter's window in ms since the epoch, if it is stored. */
+function endOf({ contentType }: Entry): number {
+  return Number(/; reset=(\d+)$/.exec(contentType)?.[1] ?? Infinity);
+}
+
+function hasEnded(entry: Entry): boolean {
+  return endOf(entry) <= Date.now();
+}
+
+/** The earlier of the two. An `end` that has just passed belongs to the window before the one that counted the hit. */
+function resetTimeOf(end: number, expiresAt: Date | undefined): Date | undefined {
+  return end > Date.now() && end < (expiresAt?.getTime() ?? Infinity) ? new Date(end) : expiresAt;
+}

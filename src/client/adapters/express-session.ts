@@ -8,12 +8,18 @@
  * - A session object that was loaded or saved before is written only if its key still exists. That has no time limit.
  * - Any other object, such as a new session or a copy, is written only if its id has no tombstone. `destroy` writes the
  *   tombstone in the transaction that deletes the session.
+ *
+ * A session that expires during a request is saved, as MemoryStore would, under the second condition. That is safe only
+ * while the tombstone of any `destroy` since the object was loaded or saved must still exist.
  */
 import expressSession, { type Session, type SessionData } from 'express-session';
-import { explainDuration, parseTtl, ttlMsMax } from '../../api/ttl.ts';
+import { explainDuration, parseTtl } from '../../api/ttl.ts';
 import type { Store } from '../connect.ts';
 import { invalidArgument, type FlotillaError } from '../flotilla-error.ts';
 import { checkOptions, checkStore } from './express-arguments.ts';
+import { CircuitBreaker, warn } from './outage.ts';
+import { PendingWrites } from './pending-writes.ts';
+import { deadlineOf, SessionRecords, tombstoneTtlMs } from './session-records.ts';
 
 export interface FlotillaSessionStoreOptions {
   /** The start of every key. Default `session/`. */
@@ -23,27 +29,30 @@ export interface FlotillaSessionStoreOptions {
 }
 
 /** Structural, so that a store from `flotilla` fits the adapter of `flotilla-client`. */
-type Calls = Pick<Store, 'get' | 'touch' | 'txn' | 'scan' | 'count'>;
+type Calls = Pick<Store, 'get' | 'txn' | 'scan'>;
 type Callback<Result = void> = (error: FlotillaError | null, result?: Result) => void;
 type Request = Parameters<expressSession.Store['createSession']>[0];
 
-/** What this store knows of a session object. */
+/** The last time that a session object was loaded or saved. */
 interface Tracked {
   readonly id: string;
-  /** Resolves once the object's saves have ended: true if it was loaded or any of them succeeded. */
-  readonly wasStored: Promise<boolean>;
+  /** Taken before the call, so the session still existed after it. */
+  readonly atMs: number;
+  readonly deadline: number | undefined;
 }
 
-const tombstoneTtl = '1d';
-const contentType = 'application/json';
+/** Half of a tombstone's life, which leaves the rest for a slow save and for a clock that is set back. */
+const revivalMsMax = tombstoneTtlMs / 2;
 /** The limit for `clear`. */
 const destroysInFlightMax = 256;
 
 /** Does not close the store that it is given. Callbacks receive a FlotillaError. */
 export class FlotillaSessionStore extends expressSession.Store {
-  readonly #store: Calls;
-  readonly #prefix: string;
-  readonly #ttlMs: number;
+  readonly #records: SessionRecords;
+  /** The middleware sends the headers before it saves, so a browser's next request can overtake the save. */
+  readonly #pending = new PendingWrites();
+  /** For the calls that every request makes. A save or a logout always gets the whole timeout. */
+  readonly #breaker = new CircuitBreaker((id) => this.#records.read(id));
   readonly #tracked = new WeakMap<object, Tracked>();
 
   /** `store` comes from `connect` or `open`. Throws a FlotillaError (`invalid_argument`). */
@@ -54,15 +63,14 @@ export class FlotillaSessionStore extends expressSession.Store {
     const { prefix = 'session/', ttl = '1d' } = options;
     const ttlMs = parseTtl(typeof ttl === 'string' ? ttl : `${ttl}s`);
     if (ttlMs === undefined) throw invalidArgument(explainDuration('ttl', String(ttl)));
-    this.#store = store;
-    this.#prefix = prefix;
-    this.#ttlMs = ttlMs;
+    this.#records = new SessionRecords(store, prefix, ttlMs);
   }
 
   get(id: string, callback: Callback<SessionData | null>): void {
     report(callback, async () => {
-      const entry = await this.#store.get(this.#key('live', id));
-      return entry === undefined ? null : this.#loaded(id, entry.json<SessionData>());
+      const atMs = Date.now();
+      const stored = await this.#pending.after([id], () => this.#breaker.run(id, () => this.#records.read(id)));
+      return stored === undefined ? null : this.#loaded(id, stored.session, atMs);
     });
   }
 
@@ -74,23 +82,40 @@ export class FlotillaSessionStore extends expressSession.Store {
     return session;
   }
 
-  /** Succeeds without writing if the session has been destroyed or has expired since it was loaded. */
+  /** Succeeds without writing if the session has been destroyed. */
   set(id: string, session: SessionData, callback?: Callback): void {
     report(callback, async () => {
-      const value = JSON.stringify(session);
-      const tracked = this.#tracked.get(session);
-      // Concurrent calls have no order, so each save of an object waits for the one before it.
-      const before = tracked?.id === id ? tracked.wasStored : Promise.resolve(false);
-      const saved = before.then((wasStored) => this.#save(id, { value, ttl: this.#ttlOf(session), wasStored }));
-      this.#tracked.set(session, { id, wasStored: saved.then(() => true).catch(() => before) });
-      await saved;
+      const [value, deadline] = [JSON.stringify(session), deadlineOf(session)];
+      const save = async (): Promise<void> => {
+        const [tracked, atMs] = [this.#tracked.get(session), Date.now()];
+        const isKnown = tracked?.id === id;
+        let saved = await this.#records.write(id, value, deadline, isKnown ? 'exists' : 'not destroyed');
+        if (!saved && isKnown && hasJustExpired(tracked)) {
+          saved = await this.#records.write(id, value, deadline, 'not destroyed');
+        }
+        if (saved) this.#tracked.set(session, { id, atMs, deadline });
+        else if (!isKnown) this.#tracked.set(session, { id, atMs, deadline: undefined });
+      };
+      // Saves replace each other only under the same condition.
+      const isUpdate = this.#tracked.get(session)?.id === id;
+      await (isUpdate ? this.#pending.overwrite(id, 'update', save) : this.#pending.write([id], save));
     });
   }
 
-  /** Renews only the TTL, so it cannot undo a concurrent save. */
+  /**
+   * Replaces only the cookie. If another process writes the session meanwhile, that write stays: it has replaced the
+   * cookie too, so the result is that of this touch followed by that write.
+   */
   override touch(id: string, session: SessionData, callback?: Callback): void {
     report(callback, async () => {
-      await this.#store.touch(this.#key('live', id), this.#ttlOf(session));
+      const [copy, deadline] = [JSON.stringify({ cookie: session.cookie }), deadlineOf(session)];
+      const renew = async (): Promise<void> => {
+        const stored = await this.#records.read(id);
+        if (stored === undefined) return;
+        const value = JSON.stringify({ ...stored.session, ...(JSON.parse(copy) as object) });
+        await this.#records.write(id, value, deadline, { etag: stored.etag });
+      };
+      await this.#pending.overwrite(id, 'touch', () => this.#breaker.run(id, renew));
     });
   }
 
@@ -100,86 +125,62 @@ export class FlotillaSessionStore extends expressSession.Store {
 
   /** Returns the sessions by id, as express-session's MemoryStore does. Not a snapshot. */
   override all(callback: Callback<Record<string, SessionData>>): void {
-    report(callback, async () => {
+    this.#reportAfterWrites(callback, async () => {
+      const atMs = Date.now();
       const sessions: [string, SessionData][] = [];
-      for await (const { keyText, json } of this.#store.scan(this.#livePrefix)) {
-        const id = this.#idOf(keyText);
-        sessions.push([id, this.#loaded(id, json<SessionData>())]);
-      }
+      for await (const [id, session] of this.#records.list()) sessions.push([id, this.#loaded(id, session, atMs)]);
       return Object.fromEntries(sessions);
     });
   }
 
+  /** Reads every session, because a count of the keys would include those that expired during downtime. */
   override length(callback: Callback<number>): void {
-    report(callback, () => this.#store.count(this.#livePrefix));
+    this.#reportAfterWrites(callback, async () => {
+      let count = 0;
+      for await (const _ of this.#records.list()) count += 1;
+      return count;
+    });
   }
 
   /** Destroys every session. Not atomic: a session that is created meanwhile may survive. */
   override clear(callback?: Callback): void {
-    report(callback, async () => {
+    this.#reportAfterWrites(callback, async () => {
       const ids: string[] = [];
       const destroyListed = (): Promise<unknown> => Promise.all(ids.splice(0).map((id) => this.#destroy(id)));
-      for await (const { keyText } of this.#store.scan(this.#livePrefix, { keysOnly: true })) {
-        if (ids.push(this.#idOf(keyText)) === destroysInFlightMax) await destroyListed();
+      for await (const id of this.#records.ids()) {
+        if (ids.push(id) === destroysInFlightMax) await destroyListed();
       }
       await destroyListed();
     });
   }
 
-  async #save(
-    id: string,
-    { value, ttl, wasStored }: { value: string; ttl: string; wasStored: boolean },
-  ): Promise<void> {
-    const key = this.#key('live', id);
-    await this.#store.txn({
-      compare: [wasStored ? { key, exists: true } : { key: this.#key('destroyed', id), exists: false }],
-      then: [{ op: 'put', key, value, ttl, contentType }],
-    });
+  #reportAfterWrites<Result>(callback: Callback<Result> | undefined, call: () => Promise<Result>): void {
+    report(callback, () => this.#pending.after('all', call));
   }
 
-  async #destroy(id: string): Promise<void> {
-    await this.#store.txn({
-      then: [
-        { op: 'delete', key: this.#key('live', id) },
-        { op: 'put', key: this.#key('destroyed', id), value: '', ttl: tombstoneTtl },
-      ],
-    });
+  #destroy(id: string): Promise<void> {
+    return this.#pending.write([id], () => this.#records.destroy(id));
   }
 
-  #loaded(id: string, session: SessionData): SessionData {
-    this.#tracked.set(session, { id, wasStored: Promise.resolve(true) });
+  #loaded(id: string, session: SessionData, atMs: number): SessionData {
+    this.#tracked.set(session, { id, atMs, deadline: deadlineOf(session) });
     return session;
-  }
-
-  #ttlOf({ cookie }: Partial<SessionData>): string {
-    // A `Date`, or its text in a session that was read with `get`.
-    const leftMs = new Date(cookie?.expires ?? NaN).getTime() - Date.now();
-    return `${Number.isNaN(leftMs) ? this.#ttlMs : Math.min(Math.max(1, leftMs), ttlMsMax)}ms`;
-  }
-
-  /** The id is a hash tag, so a session and its tombstone share a partition. */
-  #key(kind: 'live' | 'destroyed', id: string): string {
-    return `${this.#prefix}${kind}/{${id.replaceAll(/[%{}]/g, encodeURIComponent)}}`;
-  }
-
-  get #livePrefix(): string {
-    return `${this.#prefix}live/{`;
-  }
-
-  #idOf(key: string): string {
-    return decodeURIComponent(key.slice(this.#livePrefix.length, -1));
   }
 }
 
 export default FlotillaSessionStore;
 
+function hasJustExpired({ atMs, deadline = Infinity }: Tracked): boolean {
+  return deadline <= Date.now() && Date.now() - atMs < revivalMsMax;
+}
+
 /** Calls back outside the promise, so that an exception in the callback is not mistaken for a failed call. */
 function report<Result>(callback: Callback<Result> | undefined, call: () => Promise<Result>): void {
   call().then(
-    (result) => callback && process.nextTick(callback, null, result),
+    (result) => typeof callback === 'function' && process.nextTick(callback, null, result),
     (error: unknown) => {
-      if (callback === undefined) process.emitWarning(error as Error);
-      else process.nextTick(callback, error);
+      if (typeof callback === 'function') process.nextTick(callback, error);
+      else warn(error);
     },
   );
 }

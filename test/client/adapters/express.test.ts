@@ -55,19 +55,30 @@ describe('the session store', () => {
     expect([await sessions.length(), await sessions.get('id7'), await others.length()]).toEqual([0, null, 1]);
   });
 
-  it('expires a session with its cookie or after ttl, and a touch renews only the TTL', async () => {
+  it('expires a session with its cookie or after ttl, and a touch renews only the cookie', async () => {
     const sessions = sessionsAt('ttl/', { ttl: 7200 });
     await sessions.set('a', data('ada'));
     expect(await hoursLeft('ttl/live/{a}')).toBe(2);
     await sessions.set('a', data('ada', inHours(5)));
     expect(await hoursLeft('ttl/live/{a}')).toBe(5);
-    await sessions.touch('a', data('stale', inHours(9)));
+    const renewed = inHours(9);
+    await sessions.touch('a', data('stale', renewed));
     expect(await hoursLeft('ttl/live/{a}')).toBe(9);
-    expect(await sessions.get('a')).toMatchObject({ user: 'ada' });
+    expect(await sessions.get('a')).toMatchObject({ user: 'ada', cookie: { expires: renewed.toISOString() } });
     await sessions.set('a', data('ada', inHours(1e6)));
     expect(await hoursLeft('ttl/live/{a}')).toBe(87_600);
     await sessions.set('a', data('ada', inHours(-1)));
     await expect.poll(() => sessions.get('a')).toBeNull();
+  });
+
+  it('ends a session at its deadline although its TTL lasts, unless only that TTL was renewed', async () => {
+    const sessions = sessionsAt('paused/');
+    await Promise.all(['a', 'b'].map((id) => sessions.set(id, data('ada', inHours(1)))));
+    await store.touch('paused/live/{b}', '3h');
+    // As after downtime, the stored deadlines have passed and the TTLs have not.
+    const overdue = JSON.stringify(data('ada', inHours(-1)));
+    for (const id of ['a', 'b']) await store.set(`paused/live/{${id}}`, overdue, { keepTtl: true });
+    expect([await sessions.get('a'), Object.keys((await sessions.all())!)]).toEqual([null, ['b']]);
   });
 
   it('does not revive a session from a copy in another process, or by a touch', async () => {
