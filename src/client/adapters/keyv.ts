@@ -1,15 +1,20 @@
 /**
- * A storage adapter for Keyv 5:
+ * A storage adapter for Keyv 5 and 6:
  *
  *     const keyv = new Keyv(new KeyvFlotilla('localhost:7001'), { namespace: 'sessions' });
+ *
+ * Keyv 6 wraps it in one bridge per Keyv instance, which passes relative TTLs and keys of the form `namespace::key`.
+ * Declaring Keyv 6's own contract instead would give all instances that share a store the same namespace.
  *
  * It imports nothing from `keyv`, not even types, so the package does not depend on it.
  */
 import { EventEmitter } from 'node:events';
 import { ttlMsMax } from '../../api/ttl.ts';
-import type { ConnectOptions } from '../connect.ts';
+import type { ConnectOptions, Store } from '../connect.ts';
 import { invalidArgument } from '../flotilla-error.ts';
 import { Connection } from './connection.ts';
+import { hasExpired, Keyv5Layout, Keyv6Layout, type Layout, type Place } from './keyv-layouts.ts';
+import { PendingWrites } from './pending-writes.ts';
 
 export type KeyvFlotillaOptions = ConnectOptions;
 
@@ -25,14 +30,15 @@ const writesInFlightMax = 256;
 
 /**
  * Methods reject with a FlotillaError. There is no `has`: Keyv's fallback also checks the expiry time inside the value,
- * so it agrees with `get`.
+ * so it agrees with `get`. With `has` and `hasMany`, the bridge of Keyv 6 would also stop prefixing the keys.
  */
 export class KeyvFlotilla extends EventEmitter {
   /** Keyv 5 offers `iterator()` only for a fixed list of dialects. It uses the name for nothing else. */
-  readonly opts: Record<string, unknown> = { dialect: 'etcd' };
+  readonly opts: Record<string, unknown> = { dialect: 'redis' };
   readonly #connection: Connection;
-  #namespace: string | undefined;
-  readonly #assignedNamespaces = new Set<string>();
+  readonly #pending = new PendingWrites();
+  readonly #keyv5 = new Keyv5Layout();
+  #layout: Layout = this.#keyv5;
 
   /** Takes the arguments of `connect`. */
   constructor(servers: string | readonly string[], options: KeyvFlotillaOptions = {}) {
@@ -43,34 +49,51 @@ export class KeyvFlotilla extends EventEmitter {
     this.#connection = new Connection(servers, options);
   }
 
-  /** Assigned by Keyv. */
+  /** Assigned by Keyv 5. */
   get namespace(): string | undefined {
-    return this.#namespace;
+    return this.#keyv5.namespace;
   }
 
   set namespace(namespace: string | undefined) {
-    this.#namespace = namespace;
-    if (namespace !== undefined) this.#assignedNamespaces.add(namespace);
+    this.#keyv5.assign(namespace);
+    this.#layout = this.#keyv5;
+  }
+
+  /**
+   * Keyv 6 reads this when it is given the store, and that is the only sign of its version. Keyv 5 always assigns
+   * `namespace`, after which reading this changes nothing.
+   */
+  get capabilities(): undefined {
+    if (this.#layout === this.#keyv5 && !this.#keyv5.isAssigned) this.#layout = new Keyv6Layout();
+    return undefined;
   }
 
   async get<Value = string>(key: string): Promise<Value | undefined> {
     try {
-      const entry = await this.#connection.run((store) => store.get(this.#storedKey(key)));
-      return entry?.text() as Value | undefined;
+      return (await this.getMany<Value>([key]))[0];
     } catch (error) {
-      // Keyv emits the errors of other methods, but turns this one into a silent miss.
-      if (this.listenerCount('error') > 0) this.emit('error', error);
+      // Keyv 5 emits the errors of other methods, but turns this one into a silent miss.
+      if (this.#layout === this.#keyv5 && this.listenerCount('error') > 0) this.emit('error', error);
       throw error;
     }
   }
 
   async getMany<Value = string>(keys: readonly string[]): Promise<(Value | undefined)[]> {
-    const entries = await this.#connection.run((store) => store.getMany(keys.map((key) => this.#storedKey(key))));
-    return entries.map((entry) => entry?.text() as Value | undefined);
+    const places = keys.map((key) => this.#layout.placeOf(key));
+    const texts = await this.#connection.run((store) =>
+      this.#pending.after(
+        places.map(({ stored }) => stored),
+        () => this.#layout.read(store, places),
+      ),
+    );
+    return texts as (Value | undefined)[];
   }
 
   async set(key: string, value: unknown, ttlMs?: number): Promise<boolean> {
-    await this.#connection.run((store) => store.set(this.#storedKey(key), serialized(value), ttlOption(ttlMs)));
+    const [place, text] = [this.#layout.placeOf(key), serialized(value)];
+    await this.#connection.run((store) =>
+      this.#pending.overwrite(place.stored, 'set', () => this.#layout.write(store, place, text, ttlOption(ttlMs))),
+    );
     return true;
   }
 
@@ -78,39 +101,35 @@ export class KeyvFlotilla extends EventEmitter {
   // oxlint-disable-next-line typescript/no-explicit-any
   async setMany(entries: readonly KeyvFlotillaEntry[]): Promise<any> {
     // Concurrent writes have no order, so only the last entry of a key is sent.
-    const last = new Map(
-      entries.map(({ key, value, ttl }) => [this.#storedKey(key), { text: serialized(value), ttl }]),
-    );
-    await this.#connection.run((store) =>
-      inSlices([...last], ([key, { text, ttl }]) => store.set(key, text, ttlOption(ttl))),
-    );
+    const last = new Map(entries.map(({ key, value, ttl }) => [key, { text: serialized(value), ttl }]));
+    const writes = [...last].map(([key, entry]) => ({ ...this.#layout.placeOf(key), ...entry }));
+    await this.#writeEach(writes, (store, write) => this.#layout.write(store, write, write.text, ttlOption(write.ttl)));
     return entries.map(() => true);
   }
 
   async delete(key: string): Promise<boolean> {
-    return (await this.#connection.run((store) => store.delete(this.#storedKey(key)))).deleted;
+    return (await this.#deleteEach([key])).size > 0;
   }
 
-  /** Returns whether all the keys existed, as Keyv does for a store without this method. */
+  /** Returns whether all the keys existed, as Keyv 5 does for a store without this method. Keyv 6 gets one per key. */
   async deleteMany(keys: readonly string[]): Promise<boolean> {
-    const distinct = [...new Set(keys.map((key) => this.#storedKey(key)))];
-    const results = await this.#connection.run((store) => inSlices(distinct, (key) => store.delete(key)));
-    return results.every(({ deleted }) => deleted);
+    const deleted = await this.#deleteEach(keys);
+    if (this.#layout === this.#keyv5) return keys.every((key) => deleted.has(key));
+    return keys.map((key) => deleted.delete(key)) as unknown as boolean;
   }
 
-  /** Deletes the keys of the current namespace. Not atomic. */
+  /** Deletes the keys of the current namespace. Not atomic. Keyv 6 calls this only if it has no namespace. */
   async clear(): Promise<void> {
-    await this.#connection.run((store) => store.deletePrefix(prefixOf(this.#namespace)));
+    const { namespace } = this;
+    await this.#connection.run((store) => this.#pending.after('all', () => this.#layout.clear(store, namespace)));
   }
 
   /** Yields `[key, value]` in key order. Not a snapshot. */
-  async *iterator(namespace = this.#namespace): AsyncGenerator<[string, string], void> {
-    const prefix = prefixOf(namespace);
-    const entries = await this.#connection.run(async (store) => store.scan({ prefix }));
-    for await (const { key, text } of entries) {
-      // Other clients can write keys that are not UTF-8. Keyv cannot name those.
-      if (typeof key === 'string') yield [key.slice(prefix.length), text()];
-    }
+  async *iterator(namespace = this.namespace): AsyncGenerator<[string, string], void> {
+    const entries = await this.#connection.run((store) =>
+      this.#pending.after('all', async () => this.#layout.list(store, namespace)),
+    );
+    for await (const entry of entries) if (!hasExpired(entry[1])) yield entry;
   }
 
   /** Waits for calls in flight and closes the connections. Later calls fail with `closed`. */
@@ -118,50 +137,41 @@ export class KeyvFlotilla extends EventEmitter {
     return this.#connection.close();
   }
 
-  #storedKey(key: string): string {
-    return prefixOf(this.#namespaceOf(key)) + key;
+  /** Returns the keys that existed. For Keyv 6, an expired key did not. */
+  async #deleteEach(keys: readonly string[]): Promise<Set<string>> {
+    const deleted = new Set<string>();
+    const places = [...new Set(keys)].map((key) => this.#layout.placeOf(key));
+    await this.#writeEach(places, async (store, place) => {
+      if (await this.#layout.delete(store, place)) deleted.add(place.given);
+    });
+    return deleted;
   }
 
-  /**
-   * Keyv instances that share a store overwrite each other's `namespace`. Each prefixes its keys with `namespace:`, so
-   * a key still identifies its owner, and is stored where an unshared store would look for it.
-   */
-  #namespaceOf(key: string): string | undefined {
-    if (this.#assignedNamespaces.size < 2) return this.#namespace;
-    for (let end = key.lastIndexOf(':'); end > 0; end = key.lastIndexOf(':', end - 1)) {
-      if (this.#assignedNamespaces.has(key.slice(0, end))) return key.slice(0, end);
-    }
-    return this.#namespace;
+  /** After a failure, waits for the rest of the slice, so that none of its writes can overtake the caller's next one. */
+  #writeEach<Item extends Place>(
+    places: readonly Item[],
+    write: (store: Store, place: Item) => Promise<void>,
+  ): Promise<void> {
+    return this.#connection.run((store) =>
+      this.#pending.write(
+        places.map(({ stored }) => stored),
+        async () => {
+          for (let at = 0; at < places.length; at += writesInFlightMax) {
+            const writes = places.slice(at, at + writesInFlightMax).map((place) => write(store, place));
+            await Promise.allSettled(writes);
+            await Promise.all(writes);
+          }
+        },
+      ),
+    );
   }
 }
 
 export default KeyvFlotilla;
 
-/**
- * Keyv's own `namespace:` does not separate namespaces: it is optional, and `a:` is a prefix of `a:b:`. The escaped
- * name has no slash, so no prefix starts with another, and no brace, so the keys spread over all partitions.
- */
-function prefixOf(namespace = ''): string {
-  return `keyv/${namespace.replaceAll(/[%/{}]/g, encodeURIComponent)}/`;
-}
-
 function serialized(value: unknown): string {
   if (typeof value === 'string') return value;
   throw invalidArgument("The value must be a string. Use Keyv's default serializer, or one that returns a string.");
-}
-
-/** After a failure, waits for the rest of the slice, so that none of its writes can overtake the caller's next one. */
-async function inSlices<Item, Result>(
-  items: readonly Item[],
-  write: (item: Item) => Promise<Result>,
-): Promise<Result[]> {
-  const results: Result[] = [];
-  for (let at = 0; at < items.length; at += writesInFlightMax) {
-    const writes = items.slice(at, at + writesInFlightMax).map(write);
-    await Promise.allSettled(writes);
-    results.push(...(await Promise.all(writes)));
-  }
-  return results;
 }
 
 /** Keyv enforces every TTL when it reads. The cluster's TTL frees the space, so it may be longer but never shorter. */

@@ -5,6 +5,7 @@ import * as vitest from 'vitest';
 import { KeyvFlotilla, type KeyvFlotillaOptions } from '../../../src/client/adapters/keyv.ts';
 import { connect, FlotillaError, type Store } from '../../../src/client/connect.ts';
 import { startCluster, type TestCluster } from '../../../src/testing/cluster.ts';
+import { loadKeyv, packageNames } from './versions.ts';
 
 const { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } = vitest;
 
@@ -80,6 +81,53 @@ describe('namespaces', () => {
 
   it('are an option of Keyv, not of the store', () => {
     expect(() => newStore({ namespace: 'a' } as KeyvFlotillaOptions)).toThrow('Pass the namespace to Keyv');
+  });
+});
+
+describe('Keyv 5 and 6', () => {
+  const Keyv6 = loadKeyv('keyv-6');
+  beforeEach(() => client.deletePrefix('keyv/'));
+
+  it.each([{}, { namespace: 'both' }, { namespace: 'b/{o}%' }])('share the keys of %j', async (options) => {
+    const all = packageNames.keyv.map((name) => new (loadKeyv(name))(newStore(), options));
+    for (const writer of all) {
+      await writer.set('a:k', Buffer.of(1), 3_600_000);
+      for (const reader of all) {
+        expect(await reader.get('a:k')).toEqual(Buffer.of(1));
+        expect(await entriesOf(reader)).toEqual([['a:k', Buffer.of(1)]]);
+      }
+      await writer.clear();
+      for (const reader of all) expect(await reader.has('a:k')).toBe(false);
+    }
+  });
+
+  it.each(['own', 'shared'])('Keyv 6 clears only its namespace, with its %s store', async (kind) => {
+    const shared = newStore();
+    const all = [{}, { namespace: 'six' }, { namespace: 'six2' }].map(
+      (options) => new Keyv6(kind === 'own' ? newStore() : shared, options),
+    );
+    await Promise.all(all.map((keyv, index) => keyv.set('k', index)));
+    for (const [index, keyv] of all.entries()) {
+      expect(await entriesOf(keyv)).toEqual([['k', index]]);
+      await keyv.clear();
+      expect(await keyv.get('k')).toBeUndefined();
+    }
+  });
+
+  it('Keyv 6 keeps using the keys that version 0.2 stored for it', async () => {
+    for (const key of ['old::a', 'old::b', 'old::c', 'plain']) await client.set(`keyv//${key}`, '{"value":1}');
+    const [keyv, plain] = [new Keyv6(newStore(), { namespace: 'old' }), new Keyv6(newStore())];
+    expect([await plain.get('plain'), await entriesOf(plain)]).toEqual([1, [['plain', 1]]]);
+    await plain.clear();
+    expect([await plain.get('plain'), await keyv.get(['a', 'b'])]).toEqual([undefined, [1, 1]]);
+    await newKeyv('old').set('c', 'hidden');
+    await keyv.set('a', 2);
+    await keyv.set('new', 3);
+    expect((await client.get('keyv//old::a'))?.text()).toBe('{"value":2}');
+    expect(await keyv.delete('b')).toBe(true);
+    expect((await entriesOf(keyv)).map(String)).toEqual(['a,2', 'c,1', 'new,3']);
+    await keyv.clear();
+    expect([await entriesOf(keyv), await client.count('keyv//old::')]).toEqual([[], 0]);
   });
 });
 

@@ -1,10 +1,10 @@
 /** Both adapters on a cluster that requires TLS and tokens, with a token for only their own namespaces. */
-import Keyv from 'keyv';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { KeyvFlotilla } from '../../../src/client/adapters/keyv.ts';
 import { FlotillaLevel } from '../../../src/client/adapters/level.ts';
 import { connect, type ConnectOptions } from '../../../src/client/connect.ts';
 import { startCluster, type SecureTestCluster } from '../../../src/testing/cluster.ts';
+import { loadKeyv } from './versions.ts';
 
 let cluster: SecureTestCluster;
 let url: string;
@@ -34,7 +34,8 @@ it('Level needs a grant for its namespace and no other', async () => {
   await expect(other.open()).rejects.toMatchObject({ code: 'LEVEL_DATABASE_NOT_OPEN', cause: { status: 403 } });
 });
 
-it('Keyv needs a grant for its namespace and no other', async () => {
+it.each(['keyv', 'keyv-6'])('%s needs a grant for its namespace and no other', async (name) => {
+  const Keyv = loadKeyv(name);
   const keyv = new Keyv(new KeyvFlotilla(url, options), { namespace: 'mine', throwOnErrors: true });
   onTestFinished(() => keyv.disconnect());
   await keyv.set('a', 1);
