@@ -1,10 +1,13 @@
 /**
  * A lint rule against import cycles at run time, where the order of loading decides what is defined. `import type` is
  * erased and `import()` runs after loading, so neither counts. `import { type X }` does: the compiler keeps it.
+ *
+ * In `src/client/`, `import type` counts too, so that the client can be read from the bottom up.
  */
 import { readFileSync, statSync } from 'node:fs';
 import { dirname, relative, resolve } from 'node:path';
 import ts from 'typescript';
+import { sourcePath } from './import-rules.js';
 
 export const importCyclesRule = {
   meta: { type: 'problem', schema: [], messages: { cycle: 'Import cycle: {{cycle}}.' } },
@@ -13,7 +16,8 @@ export const importCyclesRule = {
     const visited = new Set();
     /** @param {any} node */
     const check = (node) => {
-      if (node.importKind === 'type' || node.exportKind === 'type' || !node.source?.value.startsWith('.')) return;
+      const isErased = node.importKind === 'type' || node.exportKind === 'type';
+      if ((isErased && !countsTypes(filename)) || !node.source?.value.startsWith('.')) return;
       const path = findPath(resolve(dirname(filename), node.source.value), filename, visited);
       if (path === undefined) return;
       const cycle = [filename, ...path].map((file) => relative(cwd, file)).join(' -> ');
@@ -22,6 +26,11 @@ export const importCyclesRule = {
     return { ImportDeclaration: check, ExportNamedDeclaration: check, ExportAllDeclaration: check };
   },
 };
+
+/** @param {string} file */
+function countsTypes(file) {
+  return sourcePath(file)?.startsWith('client/') === true;
+}
 
 /** @param {string} from @param {string} to @param {Set<string>} visited @returns {string[] | undefined} */
 function findPath(from, to, visited) {
@@ -46,7 +55,7 @@ function importsOf(file) {
     const { statements } = ts.createSourceFile(file, readFileSync(file, 'utf8'), ts.ScriptTarget.Latest);
     const imports = statements
       .filter((/** @type {any} */ node) => node.moduleSpecifier?.text.startsWith('.'))
-      .filter((/** @type {any} */ node) => !node.isTypeOnly && !node.importClause?.isTypeOnly)
+      .filter((/** @type {any} */ node) => countsTypes(file) || (!node.isTypeOnly && !node.importClause?.isTypeOnly))
       .map((/** @type {any} */ node) => resolve(dirname(file), node.moduleSpecifier.text));
     cache.set(file, { modifiedAt, imports });
   }

@@ -1,6 +1,6 @@
 /**
  * What each part of `src/` may import, and the lint rule that enforces it. `docs/internals/contributing.md` gives the
- * reasons. An import must pass both tables: the layers, and the finer rules of the modules.
+ * reasons. An import must pass every table: the layers, those of the client, and the finer rules of the modules.
  */
 
 /** From the bottom up. A folder imports only itself and the folders of lower layers. */
@@ -15,6 +15,28 @@ const layers = [
   ['testing'],
   ['cli'],
   ['main', 'flotilla', 'embedded'],
+];
+
+/** The files and folders of `client/`, by the same rule. `options` is both a file and a folder. */
+const clientLayers = [
+  ['flotilla-error', 'limits'],
+  ['abort', 'options'],
+  ['typed-results'],
+  ['arguments'],
+  // The transport.
+  ['http'],
+  ['routing'],
+  // One call with its retries, the requests on keys, and their sharing between concurrent calls.
+  ['calls'],
+  ['keys'],
+  ['batching'],
+  // The features.
+  ['transactions', 'watch'],
+  ['admin', 'leases'],
+  ['connection'],
+  ['store'],
+  ['connect'],
+  ['adapters', 'import-export'],
 ];
 
 /**
@@ -195,10 +217,20 @@ function importProblem(from, source, typesOnly) {
   if (folderOf(to) !== folderOf(from) && layerOf(to) >= layerOf(from)) {
     return `"${folderOf(from)}" may not import "${folderOf(to)}", which is not in a lower layer`;
   }
+  const clientProblem = isWithin(from, 'client') && isWithin(to, 'client') ? clientLayerProblem(from, to) : undefined;
+  if (clientProblem !== undefined) return clientProblem;
   const covers = (entry) => isWithin(to, entry) && moduleOf(entry) === moduleOf(to);
   if (moduleOf(to) === name || values.some(covers)) return undefined;
   if (!types.some(covers)) return `"${name}" may not import "${to}"`;
   return typesOnly ? undefined : `"${name}" may import only types from "${to}": write "import type"`;
+}
+
+function clientLayerProblem(from, to) {
+  const [importer, imported] = [from, to].map((path) => path.split('/')[1]);
+  const [upper, lower] = [importer, imported].map((part) => clientLayers.findIndex((parts) => parts.includes(part)));
+  if (upper === -1 || lower === -1) return `"client/${upper === -1 ? importer : imported}" belongs to no layer`;
+  if (importer === imported || lower < upper) return undefined;
+  return `"client/${importer}" may not import "client/${imported}", which is not in a lower layer`;
 }
 
 /** The path below `src/` without the extension. */

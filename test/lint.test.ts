@@ -98,6 +98,12 @@ describe('imports', () => {
     // A module does not include the modules nested in it.
     ['server/service/kv-service.ts', '../../cluster/scrub/digest-host.ts'],
     ['client/store.ts', './adapters/level.ts'],
+    // The client has layers of its own.
+    ['client/http/exchange.ts', '../calls/caller.ts'],
+    ['client/keys/batch.ts', '../batching/batcher.ts'],
+    ['client/watch/mirror.ts', '../transactions/update.ts'],
+    ['client/leases/lock.ts', '../connection.ts'],
+    ['client/store.ts', './attic/old.ts'],
   ] as const) {
     check(`${path} may not import ${source}`, `src/${path}`, uses(source), ['flotilla(imports)']);
   }
@@ -127,6 +133,8 @@ describe('imports', () => {
     ['server/http/application.ts', 'express'],
     ['cli/program.ts', '../testing/cluster.ts'],
     ['client/routing/leaders.ts', '../../base/key-hash.ts'],
+    ['client/calls/caller.ts', '../http/exchange.ts'],
+    ['client/options.ts', './options/security.ts'],
     ['main.ts', './server/node/node.ts'],
     ['cli/testing/sim.ts', '../../testing/sim/mutants/load.ts'],
     ['server/metrics/metrics.ts', 'prom-client'],
@@ -156,6 +164,9 @@ describe('import cycles', () => {
     check(`are refused: ${code}`, path, code, ['flotilla(cycles)'], others);
   }
   check('are allowed for types, which are erased', path, usesType('./machine.ts'), [], others);
+  check('are refused for types in the client', 'src/client/keys/page.ts', usesType('./scan.ts'), ['flotilla(cycles)'], {
+    'src/client/keys/scan.ts': usesType('./page.ts'),
+  });
 });
 
 describe('sockets', () => {

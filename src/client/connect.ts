@@ -13,7 +13,7 @@
  *
  * One address is enough: the client discovers the other nodes. Stores share no state.
  */
-import { parseServers } from './routing/addresses.ts';
+import { parseServers } from './http/addresses.ts';
 import { optionCheckers } from './arguments/arguments.ts';
 import { clientLimits } from './limits.ts';
 import type { ConnectOptions } from './options.ts';
@@ -22,23 +22,22 @@ import { trustedCas } from './http/tls.ts';
 
 export { FlotillaError, type ClientErrorCode } from './flotilla-error.ts';
 export type { AuthCalls } from './admin/auth.ts';
-export type * from './admin/auth-options.ts';
-export type * from './admin/certificate-options.ts';
+export type * from './options/auth.ts';
 export type { ClusterCalls } from './admin/cluster.ts';
-export type * from './admin/cluster-options.ts';
+export type * from './options/cluster.ts';
 export type { CallTrace } from './calls/tracing.ts';
 export type { Election } from './leases/election.ts';
 export type { LeaseCalls } from './leases/lease-calls.ts';
 export type { Lease } from './leases/lease.ts';
 export type { LockCalls } from './leases/lock-calls.ts';
-export type { Lock } from './leases/lock.ts';
-export type * from './leases/options.ts';
+export type { Lock, LockWork } from './leases/lock.ts';
+export type * from './options/leases.ts';
 export type { Mirror } from './watch/mirror.ts';
 export type * from './options.ts';
 export type * from './typed-results.ts';
-export type * from './watch/options.ts';
+export type * from './options/watch.ts';
 export type { Store } from './store.ts';
-export type { TlsOptions } from './http/tls.ts';
+export type { TlsOptions } from './options/security.ts';
 
 /**
  * Creates a client. `servers` is an address (`localhost:7001`, `https://proxy/flotilla`), a comma-separated list or an

@@ -3,13 +3,14 @@ import { AuthCalls } from './admin/auth.ts';
 import { Backups } from './admin/backup.ts';
 import { Caller, type CallerOptions, type CallLimits } from './calls/caller.ts';
 import { ClusterCalls } from './admin/cluster.ts';
+import type { LeaseConnection } from './leases/connection.ts';
 import { LeaseKeeper } from './leases/keeper.ts';
 import type { LeaseState } from './leases/lease-state.ts';
 import { SpareLeases } from './leases/spare-leases.ts';
 import { WaitingLines } from './leases/waiting-lines.ts';
 import { leaseLimits } from './leases/limits.ts';
 import { clientLimits } from './limits.ts';
-import { Operations, type WriteSettings } from './keys/operations.ts';
+import { Operations, type WriteSettings } from './batching/operations.ts';
 import type { BatchOptions, CallOptions } from './options.ts';
 import { NestedCalls } from './transactions/nested-calls.ts';
 import { Watches } from './watch/watches.ts';
@@ -21,7 +22,7 @@ export interface StoreOptions extends CallerOptions {
   readonly autoBatch?: boolean | undefined;
 }
 
-export class Connection {
+export class Connection implements LeaseConnection {
   readonly caller: Caller;
   readonly operations: Operations;
   readonly watches: Watches;

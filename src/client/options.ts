@@ -1,7 +1,6 @@
 /** Option and result types of the client. */
 import type { FlotillaError } from './flotilla-error.ts';
-import type { TlsOptions } from './http/tls.ts';
-import type { TokenOptions } from './http/token-guard.ts';
+import type { TlsOptions, TokenOptions } from './options/security.ts';
 
 /** 1 to 1,024 bytes. Strings are encoded as UTF-8. */
 export type Key = string | Uint8Array;

@@ -14,8 +14,8 @@ import { grantLease, LeaseCalls } from './leases/lease-calls.ts';
 import { Lease } from './leases/lease.ts';
 import { LockCalls, takeLock, waitForLock, whileHolding } from './leases/lock-calls.ts';
 import { lockNameOf } from './leases/lock-names.ts';
-import { Lock } from './leases/lock.ts';
-import type { ElectionOptions, LeaseOptions, LockOptions, LockWork, TryLockOptions } from './leases/options.ts';
+import { Lock, type LockWork } from './leases/lock.ts';
+import type { ElectionOptions, LeaseOptions, LockOptions, TryLockOptions } from './options/leases.ts';
 import { Mirror } from './watch/mirror.ts';
 import type {
   BackupOptions,
@@ -62,7 +62,7 @@ import { withoutAfter } from './keys/key-range.ts';
 import { readPage } from './keys/page.ts';
 import { scanPages, type ScanItem } from './keys/scan.ts';
 import { runOptimistic } from './transactions/optimistic.ts';
-import { prepareTransaction } from './transactions/txn.ts';
+import { prepareTransaction } from './keys/txn.ts';
 import { Update } from './transactions/update.ts';
 import { jsonText } from './keys/json-text.ts';
 import type {
@@ -74,7 +74,7 @@ import type {
   WatchEvent,
   WatchOptions,
   WatchSynced,
-} from './watch/options.ts';
+} from './options/watch.ts';
 import { inCurrentTrace, traceMethods } from './calls/tracing.ts';
 import type {
   BatchOf,

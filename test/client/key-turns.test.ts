@@ -1,12 +1,12 @@
 /** Contended updates and transactions of one store, against a key-value map with a fixed latency, on fake timers. */
 import { performance } from 'node:perf_hooks';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
-import { abortedRefusal } from '../../src/client/calls/abort.ts';
+import { abortedRefusal } from '../../src/client/abort.ts';
 import type { CallLimits } from '../../src/client/calls/caller.ts';
 import type { Connection } from '../../src/client/connection.ts';
 import { FlotillaError } from '../../src/client/flotilla-error.ts';
 import { KeySpace } from '../../src/client/keys/key-space.ts';
-import type { Operations } from '../../src/client/keys/operations.ts';
+import type { Operations } from '../../src/client/batching/operations.ts';
 import { NestedCalls } from '../../src/client/transactions/nested-calls.ts';
 import { runOptimistic, type OptimisticSource } from '../../src/client/transactions/optimistic.ts';
 import type { CallOptions, Key, TransactionFunction, Tx, Updater } from '../../src/client/options.ts';

@@ -1,6 +1,6 @@
 /** The client behind a reverse proxy. */
 import { expect, it, onTestFinished } from 'vitest';
-import { parseServers } from '../../src/client/routing/addresses.ts';
+import { parseServers } from '../../src/client/http/addresses.ts';
 import { connect, type ConnectOptions, type Store } from '../../src/client/connect.ts';
 import { freePorts } from '../../src/testing/ports.ts';
 import { startPrefixProxy } from './prefix-proxy.ts';

@@ -2,7 +2,7 @@
 import { X509Certificate } from 'node:crypto';
 import { inspect } from 'node:util';
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { isLoopback, parseServers, withTls } from '../../src/client/routing/addresses.ts';
+import { isLoopback, parseServers, withTls } from '../../src/client/http/addresses.ts';
 import { connect, FlotillaError, type ConnectOptions, type Store } from '../../src/client/connect.ts';
 import { certificatesIn } from '../../src/client/http/tls.ts';
 import { TokenGuard } from '../../src/client/http/token-guard.ts';

@@ -1,8 +1,8 @@
 /** How many transactions a store sends at once on one key, on fake timers. */
 import { performance } from 'node:perf_hooks';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
-import type { WriteSettings } from '../../src/client/calls/sender.ts';
-import { TransactionGates } from '../../src/client/flow-control/transaction-gates.ts';
+import type { WriteSettings } from '../../src/client/keys/sender.ts';
+import { TransactionGates } from '../../src/client/batching/transaction-gates.ts';
 
 beforeEach(() => {
   vi.useFakeTimers();

@@ -1,7 +1,7 @@
 /** How `update` reacts to failed writes. `calls.test.ts` runs it against real nodes. */
 import { expect, it } from 'vitest';
 import { FlotillaError, type FlotillaErrorDetails } from '../../src/client/flotilla-error.ts';
-import type { Operations } from '../../src/client/keys/operations.ts';
+import type { Operations } from '../../src/client/batching/operations.ts';
 import type { UpdateOptions } from '../../src/client/options.ts';
 import { Update } from '../../src/client/transactions/update.ts';
 

@@ -1,7 +1,7 @@
 /** A new or wiped node asks the cluster to add it, as an operator could with `flotilla node add`. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { isLoopback, parseServers, usesTls, withTls } from '../../client/routing/addresses.ts';
-import type { NewNode } from '../../client/admin/cluster-options.ts';
+import { isLoopback, parseServers, usesTls, withTls } from '../../client/http/addresses.ts';
+import type { NewNode } from '../../client/options/cluster.ts';
 import { FlotillaError } from '../../client/flotilla-error.ts';
 import { clientLimits } from '../../client/limits.ts';
 import { Store } from '../../client/store.ts';

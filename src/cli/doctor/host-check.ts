@@ -1,6 +1,6 @@
 /** Whether the cluster survives the loss of a whole machine. */
 import { countsByHost, hostsOf, spansEnoughHosts } from '../../base/hosts.ts';
-import { isLoopback } from '../../client/routing/addresses.ts';
+import { isLoopback } from '../../client/http/addresses.ts';
 import type { ReplicaStatus } from '../../client/connect.ts';
 import { countOf } from '../terminal/report.ts';
 import { ok, warn, type Check } from './finding.ts';

@@ -1,5 +1,5 @@
 /** The checks on each node's statistics. Thresholds follow `config/deploy/prometheus-alerts.yaml` where it has one. */
-import { isLoopback, usesTls } from '../../client/routing/addresses.ts';
+import { isLoopback, usesTls } from '../../client/http/addresses.ts';
 import { FlotillaError, type Histogram, type NodeStats } from '../../client/connect.ts';
 import { formatBytes, formatCount } from '../terminal/progress.ts';
 import { countOf } from '../terminal/report.ts';

@@ -1,5 +1,5 @@
 /** Whether the cluster requires tokens, and whether one is about to expire. */
-import { isLoopback, usesTls } from '../../client/routing/addresses.ts';
+import { isLoopback, usesTls } from '../../client/http/addresses.ts';
 import { FlotillaError } from '../../client/connect.ts';
 import { countOf } from '../terminal/report.ts';
 import { statsMissing } from './cluster-checks.ts';

@@ -15,7 +15,7 @@ import type {
   Role,
   RotateOptions,
   TokenInfo,
-} from './auth-options.ts';
+} from '../options/auth.ts';
 import type { Call, Caller, CallLimits } from '../calls/caller.ts';
 import { FlotillaError, invalidArgument } from '../flotilla-error.ts';
 import type { CallOptions, Key } from '../options.ts';

@@ -1,7 +1,7 @@
 /** Downloads a backup. It tries each node until the download starts, and cannot resume after that. */
 import { performance } from 'node:perf_hooks';
 import { sleep } from '../../base/real-timers.ts';
-import { abortedRefusal, onAbort } from '../calls/abort.ts';
+import { abortedRefusal, onAbort } from '../abort.ts';
 import { closedRefusal, finalRefusal, classifyResponse, tlsRefusal, type Refusal } from '../calls/responses.ts';
 import type { CallLimits } from '../calls/caller.ts';
 import { FlotillaError } from '../flotilla-error.ts';

@@ -3,8 +3,8 @@ import { isReplicationFactor } from '../../base/replication.ts';
 import { jsonOf } from '../calls/responses.ts';
 import { optionCheckers, partCheckers } from '../arguments/arguments.ts';
 import type { Call, Caller, CallLimits } from '../calls/caller.ts';
-import type { CertificateStatus, RevokeCertificateOptions } from './certificate-options.ts';
 import type {
+  CertificateStatus,
   ChangeOptions,
   ClusterEvent,
   ClusterHistory,
@@ -16,8 +16,9 @@ import type {
   NodeStats,
   Operation,
   Plan,
+  RevokeCertificateOptions,
   UpgradeStatus,
-} from './cluster-options.ts';
+} from '../options/cluster.ts';
 import { invalidArgument } from '../flotilla-error.ts';
 import type { CallOptions, PartitionStatus, StoreStatus } from '../options.ts';
 import { keyBytes } from '../calls/request-parts.ts';

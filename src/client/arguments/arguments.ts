@@ -3,16 +3,21 @@
  * the same as its option, given the option's `usage`. Any other name belongs among the lookalikes in `option-hints.ts`.
  */
 import { isUint8Array } from 'node:util/types';
-import type { EnableAuthOptions, NewToken, RevokeOptions, Role, RotateOptions } from '../admin/auth-options.ts';
-import type { RevokeCertificateOptions } from '../admin/certificate-options.ts';
-import type { ChangeOptions, EventsOptions, HistoryOptions, NewNode } from '../admin/cluster-options.ts';
+import type { EnableAuthOptions, NewToken, RevokeOptions, Role, RotateOptions } from '../options/auth.ts';
+import type {
+  ChangeOptions,
+  EventsOptions,
+  HistoryOptions,
+  NewNode,
+  RevokeCertificateOptions,
+} from '../options/cluster.ts';
 import { invalidArgument } from '../flotilla-error.ts';
-import type * as Leases from '../leases/options.ts';
+import type * as Leases from '../options/leases.ts';
 import { clientLimits } from '../limits.ts';
 import { OptionChecker, isRecord, type Hints, type Rule, type Rules } from './option-checker.ts';
 import { hints } from './option-hints.ts';
 import type * as Options from '../options.ts';
-import type { InitialWatchOptions, MirrorOptions, WatchCursorOptions } from '../watch/options.ts';
+import type { InitialWatchOptions, MirrorOptions, WatchCursorOptions } from '../options/watch.ts';
 
 function rule(expected: string, accepts: Rule['accepts'], ...aliases: string[]): Rule {
   return { accepts, problem: `must be ${expected}`, aliases };

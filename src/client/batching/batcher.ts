@@ -10,7 +10,7 @@ import { clearTimeout, setImmediate, setTimeout } from '../../base/real-timers.t
 import type { Refusal } from '../calls/responses.ts';
 import { clientLimits } from '../limits.ts';
 import type { Caller, CallLimits } from '../calls/caller.ts';
-import type { Sender, WriteSettings } from '../calls/sender.ts';
+import type { Sender, WriteSettings } from '../keys/sender.ts';
 import type { Sessions } from '../calls/sessions.ts';
 import { Lane } from './lane.ts';
 import { Pending, type Burst, type SharedCall, type SharedResult } from './pending.ts';

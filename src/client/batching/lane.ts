@@ -3,7 +3,7 @@ import { performance } from 'node:perf_hooks';
 import { setImmediate, setTimeout } from '../../base/real-timers.ts';
 import { moreInformative, type Refusal } from '../calls/responses.ts';
 import { FlotillaError } from '../flotilla-error.ts';
-import { Latency } from '../flow-control/latency.ts';
+import { Latency } from '../calls/latency.ts';
 import { clientLimits } from '../limits.ts';
 import { isDecided } from '../calls/outcome.ts';
 import type { Burst, Pending, QueueProgress } from './pending.ts';

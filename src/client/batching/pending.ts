@@ -2,17 +2,17 @@
 import { randomUUID } from 'node:crypto';
 import { performance } from 'node:perf_hooks';
 import { clearTimeout, setImmediate, setTimeout } from '../../base/real-timers.ts';
-import { abortedRefusal, onAbort } from '../calls/abort.ts';
+import { abortedRefusal, onAbort } from '../abort.ts';
 import type { Refusal } from '../calls/responses.ts';
 import { operationInJson } from '../keys/batch.ts';
 import type { CallLimits } from '../calls/caller.ts';
 import type { KeyOperation } from '../keys/key-operation.ts';
 import type { TxnResult } from '../options.ts';
-import type { Latency } from '../flow-control/latency.ts';
+import type { Latency } from '../calls/latency.ts';
 import { labelledError } from '../calls/outcome.ts';
-import type { WriteSettings } from '../calls/sender.ts';
+import type { WriteSettings } from '../keys/sender.ts';
 import type { Success } from '../keys/single.ts';
-import type { PreparedTransaction } from '../transactions/txn.ts';
+import type { PreparedTransaction } from '../keys/txn.ts';
 
 export type SharedCall = KeyOperation | PreparedTransaction;
 export type SharedResult = Success | TxnResult;

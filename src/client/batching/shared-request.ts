@@ -12,7 +12,7 @@ import { refusalOf } from '../calls/responses.ts';
 import { clientLimits } from '../limits.ts';
 import { isDecided, labelledError, type RetryPolicy } from '../calls/outcome.ts';
 import type { Sessions, Ticket } from '../calls/sessions.ts';
-import { transactionResultOf, type PreparedTransaction, type TxnResponse } from '../transactions/txn.ts';
+import { transactionResultOf, type PreparedTransaction, type TxnResponse } from '../keys/txn.ts';
 import type { Lane } from './lane.ts';
 import type { Pending } from './pending.ts';
 

@@ -1,6 +1,6 @@
 /** How much of a call's time one attempt gets, in the client and at the node. */
 import type { Call } from './call.ts';
-import { hasLargeBody } from '../flow-control/flows.ts';
+import { hasLargeBody } from './flows.ts';
 import { clientLimits } from '../limits.ts';
 
 export interface AttemptTimes {

@@ -7,19 +7,19 @@
 import type { Agent } from 'node:http';
 import { performance } from 'node:perf_hooks';
 import { clearTimeout, setTimeout } from '../../base/real-timers.ts';
-import { abortedRefusal, onAbort } from './abort.ts';
-import { usesTls } from '../routing/addresses.ts';
+import { abortedRefusal, onAbort } from '../abort.ts';
+import { usesTls } from '../http/addresses.ts';
 import {
   closedRefusal,
   finalRefusal,
   classifyResponse,
   moreInformative,
-  numberHeader,
   refusedWith,
   tlsRefusal,
   type Refusal,
   type Verdict,
 } from './responses.ts';
+import { numberHeader } from '../http/response-parts.ts';
 import {
   leftMsOf,
   type Call,
@@ -32,16 +32,17 @@ import {
 import { attemptMsOf, attemptTimes, hasOneAttempt, waitHeaders } from './attempt-times.ts';
 import { ClusterPin } from '../routing/cluster-pin.ts';
 import type { FlotillaError } from '../flotilla-error.ts';
-import { hasLargeBody, type Flow } from '../flow-control/flows.ts';
+import { hasLargeBody, type Flow } from './flows.ts';
 import { HttpExchanger, type NodeResponse, type HttpFailure } from '../http/exchange.ts';
 import { clientLimits } from '../limits.ts';
 import { Nodes } from '../routing/nodes.ts';
 import { changesState, labelledError } from './outcome.ts';
 import { Routing, type Target } from '../routing/routing.ts';
 import { createAgents, type Agents } from '../http/tls.ts';
-import { TokenGuard, type TokenOptions } from '../http/token-guard.ts';
-import { AdmissionControl } from '../flow-control/admission-control.ts';
-import { waitLimitsOf } from '../flow-control/wait-queue.ts';
+import { TokenGuard } from '../http/token-guard.ts';
+import type { TokenOptions } from '../options/security.ts';
+import { AdmissionControl } from './admission-control.ts';
+import { waitLimitsOf } from '../http/wait-queue.ts';
 
 export type { Call, CallLimits, CallPolicy, CallResult };
 

@@ -2,8 +2,9 @@
 import type { IncomingHttpHeaders } from 'node:http';
 import { asSentence, type Outcome, type Problem } from '../../api/errors.ts';
 import { FlotillaError, type FlotillaErrorDetails } from '../flotilla-error.ts';
-import { exceedsProxyLimit, foreignReason, isProxyStatus } from './foreign-response.ts';
+import { exceedsProxyLimit, foreignReason, isProxyStatus } from '../http/foreign-response.ts';
 import type { NodeResponse } from '../http/exchange.ts';
+import { numberHeader, parseJson } from '../http/response-parts.ts';
 
 /** A failed attempt. It becomes the call's error, unless another attempt succeeds or fails more informatively. */
 export interface Refusal extends FlotillaErrorDetails {
@@ -95,17 +96,6 @@ export function tlsRefusal(tried: string, cause: unknown): Refusal {
   return { code: 'tls_failed', detail, outcome: 'not_applied', retryable: false, cause };
 }
 
-/** Returns undefined if the header is missing or not a non-negative integer. */
-export function numberHeader(headers: IncomingHttpHeaders, name: string): number | undefined {
-  const text = headers[name];
-  return typeof text === 'string' && /^\d{1,16}$/.test(text) ? Number(text) : undefined;
-}
-
-export function dateHeader(headers: IncomingHttpHeaders, name: string): Date | undefined {
-  const text = headers[name];
-  return typeof text === 'string' ? new Date(text) : undefined;
-}
-
 /** Parses the body. Throws a FlotillaError if it is not JSON, as when a proxy has modified it. */
 export function jsonOf(response: NodeResponse, outcome: Outcome): unknown {
   const value = parseJson(response.body);
@@ -154,13 +144,4 @@ function originOf(location: string | undefined, requested: string): string | und
   const { protocol, origin } = new URL(location, requested);
   if (origin === new URL(requested).origin) return requested;
   return protocol === 'http:' || protocol === 'https:' ? origin : undefined;
-}
-
-/** Undefined if the body is not JSON. */
-export function parseJson(body: Buffer): unknown {
-  try {
-    return JSON.parse(body.toString()) as unknown;
-  } catch {
-    return undefined;
-  }
 }

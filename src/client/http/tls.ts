@@ -5,14 +5,7 @@ import { isUint8Array } from 'node:util/types';
 import { hostNames } from '../../base/host-names.ts';
 import { invalidArgument } from '../flotilla-error.ts';
 import { clientLimits } from '../limits.ts';
-
-export interface TlsOptions {
-  /**
-   * The contents (not the path) of the CA certificates to trust, such as the `ca.pem` that `flotilla init` wrote. They
-   * replace the default, which is the CAs that Node.js trusts.
-   */
-  readonly ca?: string | Uint8Array | readonly (string | Uint8Array)[] | undefined;
-}
+import type { TlsOptions } from '../options/security.ts';
 
 export interface Agents {
   /** Keeps connections open between calls. */

@@ -7,18 +7,9 @@
  * that node, and that a later connection reaches the listed host. A redirect grants nothing. `ClusterPin` also checks
  * the cluster id of each address, without the token, in case the address was reused.
  */
-import { isLoopback, usesTls } from '../routing/addresses.ts';
+import { isLoopback, usesTls } from './addresses.ts';
 import { invalidArgument } from '../flotilla-error.ts';
-
-export interface TokenOptions {
-  /**
-   * The bearer token. Surrounding whitespace is ignored. It is sent only to the given addresses and to the members that
-   * they list.
-   */
-  readonly token?: string | undefined;
-  /** Allows sending the token unencrypted to addresses other than loopback. Default false. */
-  readonly allowTokenOverHttp?: boolean | undefined;
-}
+import type { TokenOptions } from '../options/security.ts';
 
 const tokenCharactersMax = 4096;
 

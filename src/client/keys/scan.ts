@@ -1,7 +1,7 @@
 /** Fetches the pages of a scan, each when the consumer has finished the previous one. */
 import type { ResponseBody } from '../../api/schemas.ts';
 import { prefixEnd } from '../../base/bytes.ts';
-import { abortedRefusal } from '../calls/abort.ts';
+import { abortedRefusal } from '../abort.ts';
 import { explainOldNode } from '../calls/old-nodes.ts';
 import { jsonOf } from '../calls/responses.ts';
 import type { Caller, CallLimits, CallResult } from '../calls/caller.ts';

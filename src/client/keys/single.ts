@@ -2,7 +2,8 @@
 import { putOptions } from '../../api/put-options.ts';
 import type { ResponseBody } from '../../api/schemas.ts';
 import { explainOldNode } from '../calls/old-nodes.ts';
-import { dateHeader, jsonOf, numberHeader } from '../calls/responses.ts';
+import { jsonOf } from '../calls/responses.ts';
+import { dateHeader, numberHeader } from '../http/response-parts.ts';
 import { isFromBatch, runOperation } from './batch.ts';
 import type { Call, Caller, CallPolicy } from '../calls/caller.ts';
 import { FlotillaError, invalidArgument } from '../flotilla-error.ts';

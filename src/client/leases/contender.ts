@@ -5,15 +5,15 @@
 import { performance } from 'node:perf_hooks';
 import type { ResponseBody } from '../../api/schemas.ts';
 import { setTimeout } from '../../base/real-timers.ts';
-import { abortedRefusal, onAbort } from '../calls/abort.ts';
+import { abortedRefusal, onAbort } from '../abort.ts';
 import { jsonOf } from '../calls/responses.ts';
 import type { CallLimits } from '../calls/caller.ts';
-import type { Connection } from '../connection.ts';
+import type { LeaseConnection } from './connection.ts';
 import { FlotillaError } from '../flotilla-error.ts';
 import { leaseLimits } from './limits.ts';
 import type { LeaseState } from './lease-state.ts';
 import type { LockName } from './lock-names.ts';
-import type { LockOptions } from './options.ts';
+import type { LockOptions } from '../options/leases.ts';
 import { change, hasCode } from './requests.ts';
 import type { Ticket } from './waiting-lines.ts';
 
@@ -35,14 +35,14 @@ export class Contender {
   readonly lease: LeaseState;
   /** The lease was spare, and no response has shown since that it still exists. */
   hasUnconfirmedLease = false;
-  readonly #connection: Connection;
+  readonly #connection: LeaseConnection;
   readonly #leaseKind: string;
   /** An attempt to join has no known outcome. It may still arrive, even after the release, and join the queue again. */
   #hasStrayRequest = false;
 
   /** Takes a spare lease, or grants one in the lock's partition. */
   static async create(
-    connection: Connection,
+    connection: LeaseConnection,
     name: LockName,
     ttl: LockOptions['ttl'],
     limits: CallLimits,
@@ -57,7 +57,7 @@ export class Contender {
     return contender;
   }
 
-  private constructor(connection: Connection, name: LockName, lease: LeaseState, leaseKind: string) {
+  private constructor(connection: LeaseConnection, name: LockName, lease: LeaseState, leaseKind: string) {
     this.#connection = connection;
     this.name = name;
     this.lease = lease;

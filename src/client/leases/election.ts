@@ -1,13 +1,13 @@
 /** Leader election: a lock whose holder publishes a value. */
-import { abortedRefusal, onAbort } from '../calls/abort.ts';
+import { abortedRefusal, onAbort } from '../abort.ts';
 import { closedRefusal } from '../calls/responses.ts';
 import { optionCheckers } from '../arguments/arguments.ts';
 import { FlotillaError, invalidArgument } from '../flotilla-error.ts';
 import type { Mirror } from '../watch/mirror.ts';
 import type { CallOptions } from '../options.ts';
-import type { MirrorEntry, MirrorOptions } from '../watch/options.ts';
+import type { MirrorEntry, MirrorOptions } from '../options/watch.ts';
 import type { Lock } from './lock.ts';
-import type { LockHolder, LockInfo, LockOptions, WaitOptions } from './options.ts';
+import type { LockHolder, LockInfo, LockOptions, WaitOptions } from '../options/leases.ts';
 
 /** The store's calls, bound to the election's name and TTL. */
 export interface ElectionSource {

@@ -2,7 +2,7 @@
 import type { ResponseBody } from '../../api/schemas.ts';
 import { jsonOf } from '../calls/responses.ts';
 import { isLeaseId, optionCheckers } from '../arguments/arguments.ts';
-import type { Connection } from '../connection.ts';
+import type { LeaseConnection } from './connection.ts';
 import { invalidArgument } from '../flotilla-error.ts';
 import type { KeySpace } from '../keys/key-space.ts';
 import type { CallOptions } from '../options.ts';
@@ -11,7 +11,7 @@ import { keyOf } from '../keys/values.ts';
 import { leasePath } from './keeper.ts';
 import type { LeaseState } from './lease-state.ts';
 import { Lease } from './lease.ts';
-import type { GetLeaseOptions, LeaseInfo, LeaseOptions, LeaseTerm } from './options.ts';
+import type { GetLeaseOptions, LeaseInfo, LeaseOptions, LeaseTerm } from '../options/leases.ts';
 import { change, hasCode, list, read } from './requests.ts';
 
 type ListedLease = ResponseBody<'leases'>['leases'][number];
@@ -21,11 +21,11 @@ const revokeAllTimeoutMsMin = 30_000;
 
 /** Available as `store.leases`. Only `resume` renews a lease in the background. */
 export class LeaseCalls {
-  readonly #connection: Connection;
+  readonly #connection: LeaseConnection;
   readonly #keys: KeySpace;
 
   /** Use `connect`. */
-  constructor(connection: Connection, keys: KeySpace) {
+  constructor(connection: LeaseConnection, keys: KeySpace) {
     this.#connection = connection;
     this.#keys = keys;
   }
@@ -99,7 +99,7 @@ export class LeaseCalls {
   }
 }
 
-export function grantLease(connection: Connection, keys: KeySpace, options: LeaseOptions): Promise<LeaseState> {
+export function grantLease(connection: LeaseConnection, keys: KeySpace, options: LeaseOptions): Promise<LeaseState> {
   optionCheckers.lease.check(options);
   const near = options.near === undefined ? undefined : keyBytes(keys.key(options.near));
   return connection.keeper.grant(options.ttl, near, connection.limits(options));

@@ -8,7 +8,7 @@
 import { performance } from 'node:perf_hooks';
 import { FlotillaError } from '../flotilla-error.ts';
 import { leaseLimits } from './limits.ts';
-import type { LeaseTerm } from './options.ts';
+import type { LeaseTerm } from '../options/leases.ts';
 
 export class LeaseState {
   readonly id: string;

@@ -1,6 +1,6 @@
 /** A lease that renews itself. */
 import { optionCheckers } from '../arguments/arguments.ts';
-import type { Connection } from '../connection.ts';
+import type { LeaseConnection } from './connection.ts';
 import type { CallOptions } from '../options.ts';
 import { clockedController } from './lease-signal.ts';
 import { closedError, type LeaseState } from './lease-state.ts';
@@ -14,12 +14,12 @@ export class Lease implements AsyncDisposable {
    * Aborts with `closed` when the application ends the lease.
    */
   readonly signal: AbortSignal;
-  readonly #connection: Connection;
+  readonly #connection: LeaseConnection;
   readonly #state: LeaseState;
   #needsRevoking = true;
 
   /** Use `store.lease`. */
-  constructor(connection: Connection, state: LeaseState) {
+  constructor(connection: LeaseConnection, state: LeaseState) {
     connection.keeper.keep(state);
     const controller = clockedController(() => state.check());
     state.onEnd = (reason) => controller.abort(reason);

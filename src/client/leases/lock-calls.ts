@@ -2,15 +2,15 @@
 import { performance } from 'node:perf_hooks';
 import type { ResponseBody } from '../../api/schemas.ts';
 import { optionCheckers } from '../arguments/arguments.ts';
-import type { Connection } from '../connection.ts';
+import type { LeaseConnection } from './connection.ts';
 import { FlotillaError } from '../flotilla-error.ts';
 import type { KeySpace } from '../keys/key-space.ts';
 import type { CallOptions } from '../options.ts';
 import { Contender } from './contender.ts';
 import { leaseLimits } from './limits.ts';
 import { lockNameOf, lockNamespaceOf } from './lock-names.ts';
-import { Lock } from './lock.ts';
-import type { ListLocksOptions, LockInfo, LockOptions, LockWork, TryLockOptions } from './options.ts';
+import { Lock, type LockWork } from './lock.ts';
+import type { ListLocksOptions, LockInfo, LockOptions, TryLockOptions } from '../options/leases.ts';
 import { hasCode, list, read } from './requests.ts';
 
 type LockBody = ResponseBody<'lock'>;
@@ -18,11 +18,11 @@ type ListedLock = ResponseBody<'locks'>['locks'][number];
 
 /** Available as `store.locks`. */
 export class LockCalls {
-  readonly #connection: Connection;
+  readonly #connection: LeaseConnection;
   readonly #keys: KeySpace;
 
   /** Use `connect`. */
-  constructor(connection: Connection, keys: KeySpace) {
+  constructor(connection: LeaseConnection, keys: KeySpace) {
     this.#connection = connection;
     this.#keys = keys;
   }
@@ -55,7 +55,7 @@ function infoOf(name: string, { holder, waiters }: LockBody): LockInfo {
 
 /** Waits for a lock. Each request has the store's timeout. */
 export async function waitForLock(
-  connection: Connection,
+  connection: LeaseConnection,
   keys: KeySpace,
   name: string,
   { timeoutMs: waitMs = Infinity, ...options }: LockOptions,
@@ -67,7 +67,7 @@ export async function waitForLock(
 }
 
 export async function takeLock(
-  connection: Connection,
+  connection: LeaseConnection,
   keys: KeySpace,
   name: string,
   options: TryLockOptions,

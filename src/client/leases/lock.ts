@@ -1,7 +1,7 @@
 import { givenPutOptions } from '../../api/put-options.ts';
 import { clearInterval, setInterval } from '../../base/real-timers.ts';
 import { optionCheckers, partCheckers } from '../arguments/arguments.ts';
-import type { Connection } from '../connection.ts';
+import type { LeaseConnection } from './connection.ts';
 import { FlotillaError, invalidArgument } from '../flotilla-error.ts';
 import type { KeySpace } from '../keys/key-space.ts';
 import { leaseLimits } from './limits.ts';
@@ -16,13 +16,15 @@ import type {
   Value,
 } from '../options.ts';
 import { runOptimistic } from '../transactions/optimistic.ts';
-import { prepareTransaction } from '../transactions/txn.ts';
+import { prepareTransaction } from '../keys/txn.ts';
 import type { Contender, Grant } from './contender.ts';
 import { clockedController } from './lease-signal.ts';
 import { closedError } from './lease-state.ts';
-import type { FencedSetOptions } from './options.ts';
+import type { FencedSetOptions } from '../options/leases.ts';
 import { inCurrentTrace } from '../calls/tracing.ts';
 import type { BranchResultOf, OperationNames, TransactionOf, TxnResultOf, UnconditionalOf } from '../typed-results.ts';
+
+export type LockWork<Result> = (lock: Lock) => Result | PromiseLike<Result>;
 
 /**
  * Created by `store.lock` or `election.campaign`. Keeps the process alive until it is released or lost.
@@ -41,7 +43,7 @@ export class Lock implements AsyncDisposable {
   readonly key: string;
   /** Aborts with `lock_lost` before the lock can expire, or soon after it is broken. After a release, with `closed`. */
   readonly signal: AbortSignal;
-  readonly #connection: Connection;
+  readonly #connection: LeaseConnection;
   readonly #keys: KeySpace;
   readonly #contender: Contender;
   readonly #controller: AbortController;
@@ -49,7 +51,7 @@ export class Lock implements AsyncDisposable {
   #released: Promise<void> | undefined;
 
   /** Use `store.lock`. */
-  constructor(connection: Connection, keys: KeySpace, contender: Contender, { token, key }: Grant) {
+  constructor(connection: LeaseConnection, keys: KeySpace, contender: Contender, { token, key }: Grant) {
     const { name, lease } = contender;
     this.name = name.given;
     this.token = token;

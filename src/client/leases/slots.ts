@@ -1,7 +1,7 @@
 /** A semaphore per name, which limits how many contenders run a step at once. The others wait in order of arrival. */
 import { performance } from 'node:perf_hooks';
 import { clearTimeout, setTimeout } from '../../base/real-timers.ts';
-import { onAbort } from '../calls/abort.ts';
+import { onAbort } from '../abort.ts';
 
 interface Pool {
   used: number;

@@ -1,6 +1,6 @@
 /** Asks addresses which cluster they belong to. */
 import { errorTable } from '../../api/errors.ts';
-import { prefixOf } from './addresses.ts';
+import { prefixOf } from '../http/addresses.ts';
 import { failureOf, type NodeResponse, type HttpExchanger, type HttpFailure } from '../http/exchange.ts';
 import { clientLimits } from '../limits.ts';
 

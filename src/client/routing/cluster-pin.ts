@@ -14,9 +14,9 @@ import { performance } from 'node:perf_hooks';
 import { errorTable } from '../../api/errors.ts';
 import { hostNames } from '../../base/host-names.ts';
 import { clearTimeout, setImmediate, setTimeout } from '../../base/real-timers.ts';
-import { hostOf } from './addresses.ts';
+import { hostOf } from '../http/addresses.ts';
 import { identify, mostCommonCluster, plaintextRefused, type Identity } from './cluster-identity.ts';
-import { exceedsProxyLimit, foreignReason } from '../calls/foreign-response.ts';
+import { exceedsProxyLimit, foreignReason } from '../http/foreign-response.ts';
 import {
   failureOf,
   type NodeResponse,
@@ -24,7 +24,6 @@ import {
   type HttpFailure,
   type HttpRequest,
 } from '../http/exchange.ts';
-import { waitForAddress } from './dns-wait.ts';
 import { clientLimits } from '../limits.ts';
 import type { Nodes } from './nodes.ts';
 import { openLines, type LineStream } from '../http/stream-exchange.ts';
@@ -236,6 +235,29 @@ export class ClusterPin {
 
   #wrongCluster(found: string): HttpFailure {
     return failureOf(`belongs to cluster ${found}, but this client is pinned to cluster ${this.#clusterId ?? ''}`);
+  }
+}
+
+/**
+ * Resolves with undefined once `node` has an address, but gives up early if another node already has one. After a
+ * failure, the lookup continues for a later attempt.
+ */
+async function waitForAddress(
+  node: string,
+  nodes: Nodes,
+  { timeoutMs, isCanceled }: { readonly timeoutMs: number; readonly isCanceled: () => boolean },
+): Promise<HttpFailure | undefined> {
+  const host = hostOf(node);
+  const deadlineAtMs = performance.now() + timeoutMs;
+  hostNames.refresh(host);
+  for (;;) {
+    await hostNames.settled(host, Math.min(clientLimits.nameWaitMs, deadlineAtMs - performance.now()));
+    if (hostNames.hasAddress(host)) return undefined;
+    if (!hostNames.isPending(host) || nodes.hasResolved() || isCanceled() || performance.now() >= deadlineAtMs) {
+      return { ...failureOf(hostNames.problem(host) ?? 'DNS lookup failed'), neverSent: true };
+    }
+    // Slow names are then looked up concurrently, so that their delays do not add up.
+    nodes.resolveNames();
   }
 }
 

@@ -1,5 +1,5 @@
 /** Fetches the member list and the partition map in the background. A failure costs only redirects. */
-import { parseJson } from '../calls/responses.ts';
+import { parseJson } from '../http/response-parts.ts';
 import type { ClusterPin } from './cluster-pin.ts';
 import type { HttpExchanger } from '../http/exchange.ts';
 import type { Leaders } from './leaders.ts';
@@ -7,7 +7,7 @@ import { clientLimits } from '../limits.ts';
 import type { Nodes } from './nodes.ts';
 import type { NodeStatus, PartitionStatus } from '../options.ts';
 import type { TokenGuard } from '../http/token-guard.ts';
-import { waitLimitsOf } from '../flow-control/wait-queue.ts';
+import { waitLimitsOf } from '../http/wait-queue.ts';
 
 interface Parts {
   readonly exchanger: HttpExchanger;

@@ -1,6 +1,6 @@
 /** Tracks the known nodes, configured or discovered, and their recent failures. */
 import { hostNames } from '../../base/host-names.ts';
-import { hostOf, usesTls, withTls } from './addresses.ts';
+import { hostOf, usesTls, withTls } from '../http/addresses.ts';
 import { clientLimits } from '../limits.ts';
 
 interface Health {

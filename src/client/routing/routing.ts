@@ -7,9 +7,9 @@
  */
 import type { IncomingHttpHeaders } from 'node:http';
 import { performance } from 'node:perf_hooks';
-import { numberHeader } from '../calls/responses.ts';
+import { numberHeader } from '../http/response-parts.ts';
 import type { ClusterPin } from './cluster-pin.ts';
-import { foreignReason } from '../calls/foreign-response.ts';
+import { foreignReason } from '../http/foreign-response.ts';
 import type { HttpExchanger } from '../http/exchange.ts';
 import { Leaders } from './leaders.ts';
 import { clientLimits } from '../limits.ts';

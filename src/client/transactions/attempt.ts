@@ -2,7 +2,7 @@
 import { operationsMax } from '../../api/limits.ts';
 import { optionCheckers, withAmount, withPrefix } from '../arguments/arguments.ts';
 import { bytesOf, keyBytes } from '../calls/request-parts.ts';
-import type { Connection } from '../connection.ts';
+import type { TransactionConnection } from './connection.ts';
 import { invalidArgument } from '../flotilla-error.ts';
 import { amountText } from '../keys/batch.ts';
 import { keyList } from '../keys/get-many.ts';
@@ -29,14 +29,14 @@ export interface EndedAttempt {
 
 export class Attempt implements Tx {
   readonly #keys: KeySpace;
-  readonly #connection: Connection;
+  readonly #connection: TransactionConnection;
   readonly #retries: ConflictRetries;
   readonly #reads = new Map<string, Promise<Entry | undefined>>();
   readonly #buffer = new WriteBuffer();
   #ranges: RangeReads | undefined;
   #ended = false;
 
-  constructor(keys: KeySpace, connection: Connection, retries: ConflictRetries) {
+  constructor(keys: KeySpace, connection: TransactionConnection, retries: ConflictRetries) {
     this.#keys = keys;
     this.#connection = connection;
     this.#retries = retries;

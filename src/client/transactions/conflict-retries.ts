@@ -1,7 +1,7 @@
 /** The deadline, the turns and the backoff of a call that starts over after a conflict: `update` and `transaction`. */
 import { performance } from 'node:perf_hooks';
 import { clearTimeout, setTimeout } from '../../base/real-timers.ts';
-import { onAbort } from '../calls/abort.ts';
+import { onAbort } from '../abort.ts';
 import type { CallLimits } from '../calls/caller.ts';
 import { FlotillaError } from '../flotilla-error.ts';
 import { isRangeName, quoteName } from './key-names.ts';

@@ -9,7 +9,7 @@ import { optionCheckers } from '../arguments/arguments.ts';
 import type { CallLimits } from '../calls/caller.ts';
 import { Attempt, type EndedAttempt, type Versions } from './attempt.ts';
 import { ConflictRetries } from './conflict-retries.ts';
-import type { Connection } from '../connection.ts';
+import type { TransactionConnection } from './connection.ts';
 import { FlotillaError, invalidArgument } from '../flotilla-error.ts';
 import { contains, type KeyRange } from '../keys/key-range.ts';
 import type { KeySpace } from '../keys/key-space.ts';
@@ -18,7 +18,7 @@ import { KeyTurns } from './key-turns.ts';
 import type { CallOptions, Transaction, TransactionFunction, TxnOperation, TxnResult } from '../options.ts';
 
 export interface OptimisticSource {
-  readonly connection: Connection;
+  readonly connection: TransactionConnection;
   readonly keys: KeySpace;
   readonly commit: (transaction: Transaction, options: CallOptions) => Promise<TxnResult>;
 }

@@ -12,7 +12,7 @@ import { ConflictRetries } from './conflict-retries.ts';
 import { FlotillaError, invalidArgument } from '../flotilla-error.ts';
 import { leaseIdOf } from '../keys/key-operation.ts';
 import { KeyTurns } from './key-turns.ts';
-import type { Operations } from '../keys/operations.ts';
+import type { Operations } from '../batching/operations.ts';
 import type { Entry, Key, UpdateOptions, Updater, Value } from '../options.ts';
 import { bytesOf, keyBytes } from '../calls/request-parts.ts';
 import { contentOf } from '../keys/values.ts';

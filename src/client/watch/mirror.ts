@@ -2,13 +2,13 @@
 import { EventEmitter } from 'node:events';
 import { inspect } from 'node:util';
 import { clearTimeout, setImmediate, setTimeout, sleep } from '../../base/real-timers.ts';
-import { abortedRefusal, onAbort } from '../calls/abort.ts';
+import { abortedRefusal, onAbort } from '../abort.ts';
 import { closedRefusal } from '../calls/responses.ts';
 import { FlotillaError, invalidArgument } from '../flotilla-error.ts';
 import { clientLimits } from '../limits.ts';
 import type { Key } from '../options.ts';
 import { bytesOf } from '../calls/request-parts.ts';
-import type { MirrorChange, MirrorEntry, MirrorEvents, WatchChange, WatchEvent } from './options.ts';
+import type { MirrorChange, MirrorEntry, MirrorEvents, WatchChange, WatchEvent } from '../options/watch.ts';
 
 export interface MirrorSource {
   /** Starts a watch with `initial` and `bookmarks`. */

@@ -1,14 +1,14 @@
 /** Turns the lines of a watch stream into events, at the consumer's pace. */
 import { isListingCursor } from '../../base/watch-cursor.ts';
 import { clearTimeout, setTimeout } from '../../base/real-timers.ts';
-import { abortedRefusal, onAbort } from '../calls/abort.ts';
+import { abortedRefusal, onAbort } from '../abort.ts';
 import { closedRefusal } from '../calls/responses.ts';
 import type { CallLimits } from '../calls/caller.ts';
 import { FlotillaError, invalidArgument } from '../flotilla-error.ts';
 import { bytesOf, jsonBytes, keyBytes } from '../calls/request-parts.ts';
 import { keyOf, valueOf } from '../keys/values.ts';
 import { ResumableStream, type WatchLine, type WatchParts, type WatchRequest } from './resumable-stream.ts';
-import type { InitialWatchOptions, WatchCursorOptions, WatchEvent } from './options.ts';
+import type { InitialWatchOptions, WatchCursorOptions, WatchEvent } from '../options/watch.ts';
 import { WatchStarts } from './start-limiter.ts';
 
 type Options = Partial<InitialWatchOptions>;

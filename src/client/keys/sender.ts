@@ -1,13 +1,13 @@
 /** Sends a call in a request of its own, and gives a write its idempotency key. */
 import { randomUUID } from 'node:crypto';
-import { runBatch } from '../keys/batch.ts';
-import type { Caller, CallLimits, CallPolicy } from './caller.ts';
+import { runBatch } from './batch.ts';
+import type { Caller, CallLimits, CallPolicy } from '../calls/caller.ts';
 import { FlotillaError } from '../flotilla-error.ts';
-import type { KeyOperation } from '../keys/key-operation.ts';
+import type { KeyOperation } from './key-operation.ts';
 import type { BatchResult, TxnResult } from '../options.ts';
-import type { Sessions } from './sessions.ts';
-import { sendSingle, type Success } from '../keys/single.ts';
-import { sendTransaction, type PreparedTransaction } from '../transactions/txn.ts';
+import type { Sessions } from '../calls/sessions.ts';
+import { sendSingle, type Success } from './single.ts';
+import { sendTransaction, type PreparedTransaction } from './txn.ts';
 
 export interface WriteSettings extends CallLimits {
   /** Set only if the application supplied it. */

@@ -1,5 +1,5 @@
 /** Cancellation of calls through an `AbortSignal`. */
-import type { Refusal } from './responses.ts';
+import type { FlotillaErrorDetails } from './flotilla-error.ts';
 
 const handlers = new WeakMap<AbortSignal, Set<() => void>>();
 
@@ -20,7 +20,7 @@ function listenTo(signal: AbortSignal): Set<() => void> {
   return waiting;
 }
 
-export function abortedRefusal(signal: AbortSignal): Refusal {
+export function abortedRefusal(signal: AbortSignal): FlotillaErrorDetails {
   const cause: unknown = signal.reason;
   return { code: 'aborted', detail: 'The call was aborted.', outcome: 'not_applied', retryable: false, cause };
 }

@@ -1,15 +1,15 @@
 /** Runs key operations for `Store`, which has checked their arguments. Decides which may share a request. */
-import { Batcher } from '../batching/batcher.ts';
+import { Batcher } from './batcher.ts';
 import type { Caller, CallLimits, CallPolicy } from '../calls/caller.ts';
 import { clientLimits } from '../limits.ts';
-import type { KeyOperation } from './key-operation.ts';
+import type { KeyOperation } from '../keys/key-operation.ts';
 import type { BatchResult, Entry, GetOptions, Key, TxnResult } from '../options.ts';
 import { keyBytes } from '../calls/request-parts.ts';
-import { Sender, type WriteSettings } from '../calls/sender.ts';
+import { Sender, type WriteSettings } from '../keys/sender.ts';
 import { Sessions } from '../calls/sessions.ts';
-import { readKey, type Success } from './single.ts';
-import { TransactionGates } from '../flow-control/transaction-gates.ts';
-import { homeKey, type PreparedTransaction } from '../transactions/txn.ts';
+import { readKey, type Success } from '../keys/single.ts';
+import { TransactionGates } from './transaction-gates.ts';
+import { homeKey, type PreparedTransaction } from '../keys/txn.ts';
 
 export type { WriteSettings };
 

@@ -1,14 +1,14 @@
 /** Admission control. Each attempt of a call waits for a locked key, for space in its flow, and for a connection. */
 import { performance } from 'node:perf_hooks';
-import { noFreeConnection, queuedTooLong, type Refusal } from '../calls/responses.ts';
-import { leftMsOf, type Call, type CallState } from '../calls/call.ts';
+import { noFreeConnection, queuedTooLong, type Refusal } from './responses.ts';
+import { leftMsOf, type Call, type CallState } from './call.ts';
 import { Flows, type Flow } from './flows.ts';
-import type { ConnectionLimiter } from './connection-limiter.ts';
+import type { ConnectionLimiter } from '../http/connection-limiter.ts';
 import type { NodeResponse, HttpFailure } from '../http/exchange.ts';
 import { attemptMsMin } from './latency.ts';
-import { changesState } from '../calls/outcome.ts';
+import { changesState } from './outcome.ts';
 import { StalledKeys } from './stalled-keys.ts';
-import type { WaitLimits } from './wait-queue.ts';
+import type { WaitLimits } from '../http/wait-queue.ts';
 
 interface EndedAttempt {
   readonly response: NodeResponse | HttpFailure;

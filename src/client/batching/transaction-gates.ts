@@ -9,12 +9,12 @@ import { randomUUID } from 'node:crypto';
 import { performance } from 'node:perf_hooks';
 import { quoteKey } from '../../base/quote-key.ts';
 import { keyHash } from '../../base/key-hash.ts';
-import { abortedRefusal } from '../calls/abort.ts';
+import { abortedRefusal } from '../abort.ts';
 import type { Refusal } from '../calls/responses.ts';
 import { labelledError } from '../calls/outcome.ts';
-import type { WriteSettings } from '../calls/sender.ts';
-import type { PreparedTransaction } from '../transactions/txn.ts';
-import { WaitQueue } from './wait-queue.ts';
+import type { WriteSettings } from '../keys/sender.ts';
+import type { PreparedTransaction } from '../keys/txn.ts';
+import { WaitQueue } from '../http/wait-queue.ts';
 
 type Gated = Pick<PreparedTransaction, 'keys' | 'writes'> & { readonly ranges?: number };
 type Send<Result> = (settings: WriteSettings) => Promise<Result>;

@@ -4,7 +4,7 @@
  */
 import { clearInterval, setInterval } from '../../base/real-timers.ts';
 import { clientLimits } from '../limits.ts';
-import { WaitQueue, type WaitLimits } from './wait-queue.ts';
+import { WaitQueue, type WaitLimits } from '../http/wait-queue.ts';
 
 export class StalledKeys {
   /** By key, in the order in which they are polled. */

@@ -1,6 +1,5 @@
 /** Option and result types of leases, locks and elections. */
 import type { CallOptions, Key, SetOptions } from '../options.ts';
-import type { Lock } from './lock.ts';
 
 export interface LeaseOptions extends CallOptions {
   /** How long the lease outlives its last renewal, 1 s to 24 h: seconds, or a duration such as `5s`. Default 10. */
@@ -47,8 +46,6 @@ export interface LockOptions extends ElectionOptions, WaitOptions {
 }
 
 export type TryLockOptions = Omit<LockOptions, 'timeoutMs'> & CallOptions;
-
-export type LockWork<Result> = (lock: Lock) => Result | PromiseLike<Result>;
 
 export type FencedSetOptions = Omit<SetOptions, 'ifMatch' | 'ifNoneMatch'>;
 

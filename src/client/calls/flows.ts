@@ -6,12 +6,12 @@
  * large requests go one at a time. Kinds have separate flows, so that small calls do not wait behind large ones.
  */
 import { performance } from 'node:perf_hooks';
-import type { Refusal } from '../calls/responses.ts';
-import type { Call } from '../calls/call.ts';
+import type { Refusal } from './responses.ts';
+import type { Call } from './call.ts';
 import { Latency } from './latency.ts';
 import { clientLimits } from '../limits.ts';
 import type { Target } from '../routing/routing.ts';
-import { WaitQueue, type WaitLimits } from './wait-queue.ts';
+import { WaitQueue, type WaitLimits } from '../http/wait-queue.ts';
 
 /** The cost of a request is `fixedCost + costPerByte * (body + response)`, in bytes of a raw value. */
 interface Kind {

@@ -1,7 +1,7 @@
 /** A first-in, first-out queue of waiting calls. A call can leave at any time. */
 import { performance } from 'node:perf_hooks';
 import { clearTimeout, setImmediate, setTimeout } from '../../base/real-timers.ts';
-import { onAbort } from '../calls/abort.ts';
+import { onAbort } from '../abort.ts';
 
 export interface WaitLimits {
   /** Called again when the returned time has passed, because a deadline may move. */

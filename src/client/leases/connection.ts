@@ -1,0 +1,16 @@
+/** The part of a store's shared state that leases and locks use. */
+import type { WriteSettings } from '../keys/sender.ts';
+import type { BatchOptions } from '../options.ts';
+import type { TransactionConnection } from '../transactions/connection.ts';
+import type { LeaseKeeper } from './keeper.ts';
+import type { LeaseState } from './lease-state.ts';
+import type { SpareLeases } from './spare-leases.ts';
+import type { WaitingLines } from './waiting-lines.ts';
+
+export interface LeaseConnection extends TransactionConnection {
+  readonly keeper: LeaseKeeper;
+  readonly spareLeases: SpareLeases;
+  readonly waitingLines: WaitingLines;
+  writing(options: BatchOptions): WriteSettings;
+  discardLease(lease: LeaseState): void;
+}
