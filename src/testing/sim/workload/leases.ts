@@ -1,7 +1,9 @@
 /**
- * Clients that grant a lease, attach keys of any partition, overwrite some without the lease, renew it close to its
- * deadline, and then revoke or abandon it. Each key is written by one client, so every result can be checked exactly.
+ * Clients that grant a lease, attach keys of any partition, overwrite some with `keepLease` or without the lease, renew
+ * it close to its deadline, and then revoke or abandon it. Each key is written by one client, so every result can be
+ * checked exactly.
  */
+import type { PutOperation } from '../../../core/kv/commands/put.ts';
 import { formatLeaseId, type LeaseId } from '../../../core/kv/leases.ts';
 import { unconditional } from '../../../core/kv/types.ts';
 import type { KvService } from '../../../server/service/kv-service.ts';
@@ -105,8 +107,15 @@ export class LeaseClients {
     const key = `leased-${formatLeaseId(held.id)}-${held.keys.length}`;
     held.keys.push(key);
     this.#keys.set(key, false);
-    if (!(await this.#put(key, held))) return false;
-    if (this.#options.random.chance(0.3) && (await this.#put(key, undefined))) this.#keys.set(key, true);
+    if (!(await this.#put(key, 'leased', { lease: held.id }))) return false;
+    const { random } = this.#options;
+    const detaches = random.chance(0.3);
+    // After an unknown outcome, the next write could be applied before or after this one.
+    if (detaches && !(await this.#put(key, 'detached', {}))) return true;
+    this.#keys.set(key, detaches);
+    // The key must end as it would have without this write. The condition keeps it from creating a deleted key again.
+    const keeping = { keepLease: true, conditions: { ...unconditional, match: 'any' } } as const;
+    if (random.chance(0.4)) await this.#put(key, detaches ? 'detached' : 'leased', keeping);
     return true;
   }
 
@@ -140,17 +149,16 @@ export class LeaseClients {
     return value === 'absent' || value === 'detached';
   }
 
-  async #put(key: string, held: HeldLease | undefined): Promise<boolean> {
-    const value = Buffer.from(held === undefined ? 'detached' : 'leased');
-    const put = {
+  async #put(key: string, value: 'leased' | 'detached', options: Partial<PutOperation>): Promise<boolean> {
+    const operation: PutOperation = {
       type: 'put',
       key: Buffer.from(key),
-      value,
+      value: Buffer.from(value),
       contentType: '',
       ttlMs: 0,
       conditions: unconditional,
-    } as const;
-    const operation = held === undefined ? put : { ...put, lease: held.id };
+      ...options,
+    };
     const outcome = await this.#call((kv) => outcomeOf((caller) => kv.write(operation, this.#context(), caller)));
     return outcome?.type === 'done' && outcome.result.type === 'put';
   }
