@@ -21,6 +21,7 @@ import { BatonClients } from './workload/baton.ts';
 import { GroupClient } from './workload/groups.ts';
 import { LeaseClients } from './workload/leases.ts';
 import { LockClients } from './workload/locks.ts';
+import { MetadataClients, metadataRanges } from './workload/metadata.ts';
 import { SessionClient } from './workload/sessions.ts';
 import { rangeClients } from './workload/ranges.ts';
 import { transactionClients } from './workload/transactions.ts';
@@ -56,6 +57,7 @@ export interface Simulation {
   readonly rangeClients: RangeClients;
   readonly groups: GroupClient;
   readonly baton: BatonClients;
+  readonly metadata: MetadataClients;
   readonly sessions: SessionClient;
   /** The first violation, which ends the run. */
   readonly violation: () => Violation | undefined;
@@ -74,6 +76,7 @@ export function buildWorld({ seed, swarm: overrides = {}, print }: SimulationOpt
   const violated = (error: unknown): void => {
     violation ??= Violation.of(error);
   };
+  const ranges = metadataRanges();
   const world: World = {
     seed,
     config,
@@ -91,6 +94,7 @@ export function buildWorld({ seed, swarm: overrides = {}, print }: SimulationOpt
     raftChecker: buildRaftChecker(map, swarm),
     digests: new DigestChecker(violated),
     watches: new WatchChecker(),
+    ...(swarm.transactional && { moments: [ranges.tagged, ranges.spread], rangeReadMs: slowRangeReads(seed) }),
     keyIn: probeKeys(map),
     installing: (nodeId) => injector.installing(nodeId),
     violated,
@@ -142,6 +146,7 @@ export function buildWorld({ seed, swarm: overrides = {}, print }: SimulationOpt
     rangeClients: rangeClients({ ...clientOptions, random: new Random(seed, 'ranges') }),
     groups,
     baton: new BatonClients({ ...clientOptions, random: new Random(seed, 'baton') }),
+    metadata: new MetadataClients({ ...clientOptions, random: new Random(seed, 'metadata') }, ranges),
     sessions,
     violation: () => violation,
     hasFailed,
@@ -185,6 +190,12 @@ function buildNodes(world: World, swarm: Swarm, injector: () => FaultInjector): 
     });
     return node;
   });
+}
+
+/** Half of the scans take about as long as a commit, so that entries are applied meanwhile. */
+function slowRangeReads(seed: number): () => number {
+  const random = new Random(seed, 'range reads');
+  return () => (random.chance(0.5) ? random.magnitude(0.5, 20) : 0);
 }
 
 function buildRaftChecker(map: PartitionMap, swarm: Swarm): RaftChecker {

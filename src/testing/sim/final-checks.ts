@@ -203,12 +203,13 @@ async function checkSerializability(simulation: Simulation): Promise<void> {
 
 /** The keys that transactions wrote with a TTL or a lease vanish, and the others stay. */
 async function checkGroupsExpire(simulation: Simulation): Promise<void> {
-  const { world, swarm, groups, hasFailed, run } = simulation;
+  const { world, swarm, groups, metadata, hasFailed, run } = simulation;
   const endsAt = world.scheduler.now() + availableWithinMs(simulation) + resolvedWithinMs;
+  const leftover = async (): Promise<string | undefined> => (await groups.leftover()) ?? metadata.leftover();
   while (swarm.transactional && !hasFailed()) {
     const isLate = world.scheduler.now() > endsAt;
     const found: (string | undefined)[] = [];
-    groups.leftover().then((what) => found.push(what), world.violated);
+    leftover().then((what) => found.push(what), world.violated);
     while (found.length === 0 && !hasFailed()) await run(pollMs);
     if (found[0] === undefined) return;
     if (isLate) throw new Violation('transactions', found[0]);

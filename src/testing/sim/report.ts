@@ -51,6 +51,7 @@ export const counterLabels = {
   transactions: 'multi-key transactions',
   rangeCommits: 'transactions with ranges',
   snapshotPages: 'snapshot pages',
+  metadataReads: 'reads of changing metadata',
   expiredSessions: 'requests of expired sessions',
 } as const;
 
@@ -100,6 +101,7 @@ export function buildReport(
         transactions: simulation.transactionClients.counts.transactions + simulation.groups.transactions,
         rangeCommits: simulation.rangeClients.counts.commits,
         snapshotPages: simulation.rangeClients.counts.snapshots,
+        metadataReads: simulation.metadata.reads,
         expiredSessions: simulation.sessions.expired,
       },
     ]),

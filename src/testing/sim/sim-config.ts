@@ -19,9 +19,8 @@ export function simConfig(swarm: Swarm): SimConfig {
       // Small enough to be reached on slow disks, which refuses writes and delays applying committed entries.
       pendingBytesMax: swarm.logBytes,
       headerCacheBytes: swarm.headerCacheBytes,
-      // Small enough to be overwritten many times. Watchers list rotten values too, which are left for scrubbing to
-      // find. A listing from the key index would find them first, and stop the node.
-      valueCacheBytes: swarm.rot && swarm.watched ? 0 : 8 * 1024,
+      // Small enough to be overwritten many times.
+      valueCacheBytes: swarm.keyIndex ? 8 * 1024 : 0,
     },
     raft: {
       ...defaults.raft,

@@ -58,6 +58,7 @@ async function runUnderFaults({
   rangeClients,
   groups,
   baton,
+  metadata,
   sessions,
   run,
 }: Simulation): Promise<void> {
@@ -72,11 +73,13 @@ async function runUnderFaults({
   if (swarm.transactional) rangeClients.run().catch(world.violated);
   if (swarm.transactional) groups.run().catch(world.violated);
   if (swarm.transactional) baton.run().catch(world.violated);
+  if (swarm.transactional) metadata.run().catch(world.violated);
   if (swarm.expiringSessions) sessions.start();
   await run(durationMs);
   sessions.stop();
   groups.stop();
   baton.stop();
+  metadata.stop();
   transactionClients.stop();
   rangeClients.stop();
   backups.stop();

@@ -63,6 +63,8 @@ export interface Swarm {
   readonly watched: boolean;
   /** Mostly too small for the workload's keys, so that headers are evicted and read from the database again. */
   readonly headerCacheBytes: number;
+  /** Whether nodes have a value cache and a key index. Without the index, every range read scans the database. */
+  readonly keyIndex: boolean;
   /** Whether there are clients that hold leases and locks. */
   readonly leased: boolean;
   /** Whether a client takes backups while another writes a sequence. */
@@ -160,6 +162,7 @@ export function drawSwarm(random: Random, overrides: Partial<Swarm> = {}): Swarm
     transactional: random.chance(1 / 3),
     expiringSessions: random.chance(0.3),
     outlivesSession: random.chance(0.25),
+    keyIndex: random.chance(0.7),
     ...overrides,
   };
   return {
@@ -170,6 +173,9 @@ export function drawSwarm(random: Random, overrides: Partial<Swarm> = {}): Swarm
     outlivesSession:
       overrides.outlivesSession ??
       (swarm.outlivesSession && swarm.partitions <= 4 && !swarm.watched && swarm.scrubEveryMs === 0),
+    // Watchers list rotten values too, which are left for scrubbing to find. A listing from the key index would find
+    // them first, and stop the node.
+    keyIndex: swarm.rot ? !swarm.watched : swarm.keyIndex,
     faults: toleratesCorruption(swarm) ? swarm.faults : swarm.faults.filter((kind) => kind !== 'damage'),
     factorChangeEveryMs: swarm.clusterChangeEveryMs === 0 ? 0 : swarm.factorChangeEveryMs,
   };

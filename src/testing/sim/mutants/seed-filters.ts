@@ -78,7 +78,7 @@ const filters: Partial<Record<SeededBug, readonly Filter[]>> = {
   'fsync-error-swallowed': [often('disk error')],
   'install-state-before-index': [shortLogs, often('crash at install', 'kill')],
   'scan-skips-at-border': [({ data }) => data.scanEveryMs > 0 && data.scanEveryMs < 1500],
-  'index-misses-writes': [({ data }) => data.scanEveryMs > 0 && data.scanEveryMs < 1500],
+  'index-misses-writes': [({ keyIndex, data }) => keyIndex && data.scanEveryMs > 0 && data.scanEveryMs < 1500],
   'destroyed-without-tombstone': [memberChanges, spareNodes, often('kill all')],
   'digest-of-places': [shortLogs, ({ scrubEveryMs }) => scrubEveryMs > 0 && scrubEveryMs < 10_000],
   'dedup-not-in-snapshot': [shortLogs],

@@ -85,13 +85,13 @@ async function commit(
     waitMs: random.chance(0.1) ? random.between(0, delayMsMax / 4) : 2 * timeoutMs,
     run: (kv) => kv.transaction(transaction, clientContext(timeoutMs, idempotencyKey), request.ranges),
   });
-  const outcome = outcomeOf(response);
+  const outcome = commitOutcomeOf(response);
   trace.text(outcome);
   trace.note(() => `range client receives ${outcome} for ${JSON.stringify(request.then)}`);
   return outcome;
 }
 
-function outcomeOf(response: TransactionOutcome | undefined): CommitOutcome {
+export function commitOutcomeOf(response: TransactionOutcome | undefined): CommitOutcome {
   if (response === undefined || response.type === 'unknown' || response.type === 'in_progress') return 'unknown';
   if (response.type === 'empty') return response.hasFailed === true ? 'conflict' : 'committed';
   const isInvalid = response.type === 'refused' && response.code === 'invalid_request';
@@ -103,7 +103,10 @@ function outcomeOf(response: TransactionOutcome | undefined): CommitOutcome {
 }
 
 /** May hold back the first step of one of these kinds. */
-function delayOfOne(random: Random, steps: readonly string[]): Pick<ServiceCall<unknown>, 'intercept' | 'delayMs'> {
+export function delayOfOne(
+  random: Random,
+  steps: readonly string[],
+): Pick<ServiceCall<unknown>, 'intercept' | 'delayMs'> {
   let held = steps.length > 0 && random.chance(delayedShare) ? random.pick(steps) : undefined;
   return {
     // A replaced read is sent by itself, and only then can it be held back.

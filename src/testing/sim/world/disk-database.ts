@@ -39,6 +39,8 @@ export interface DiskDatabaseOptions {
   /** Draws the number of batches that the next memtable takes before it is flushed. */
   readonly drawBatchesUntilFlush: () => number;
   readonly checksums: boolean;
+  /** How long a scan that starts now takes. A real one runs on another thread, while the node continues. */
+  readonly scanDelayMs: () => number;
 }
 
 /**
@@ -171,17 +173,22 @@ export class DiskDatabase implements StateDatabase {
     const keys =
       range.reverse === true ? sortedKeys.slice(end - count, end).reverse() : sortedKeys.slice(first, first + count);
     const values = keys.map(get);
-    let at = 0;
-    return {
-      next: () => {
-        if (this.#dead) return new Promise(() => undefined);
-        if (at === keys.length) return Promise.resolve({ done: true, value: undefined });
-        const key = Buffer.from(keys[at] as string, 'latin1');
-        const value = values[at] as Buffer;
-        at += 1;
-        return Promise.resolve({ done: false, value: [key, value] });
-      },
+    const { after, deliver, scanDelayMs } = this.#options;
+    let [at, delayMs] = [0, scanDelayMs()];
+    const next = (): Promise<IteratorResult<readonly [Buffer, Buffer]>> => {
+      if (this.#dead) return new Promise(() => undefined);
+      if (delayMs > 0) {
+        const delayed = new Promise<void>((resolve) => void after(delayMs, () => deliver(resolve)));
+        delayMs = 0;
+        return delayed.then(next);
+      }
+      if (at === keys.length) return Promise.resolve({ done: true, value: undefined });
+      const key = Buffer.from(keys[at] as string, 'latin1');
+      const value = values[at] as Buffer;
+      at += 1;
+      return Promise.resolve({ done: false, value: [key, value] });
     };
+    return { next };
   }
 }
 

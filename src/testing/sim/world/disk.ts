@@ -112,6 +112,7 @@ export class SimDisk {
   #copies: Readonly<Record<DatabaseName, RecordsCopy>> | undefined;
   #handles: readonly DiskDatabase[] = [];
   #full = false;
+  #scanDelayMs = 0;
   #freeBytes = plentyBytes;
 
   constructor(options: SimDiskOptions) {
@@ -250,6 +251,16 @@ export class SimDisk {
     return this.#identity.formation.phase === 'unformed';
   }
 
+  /** The scans that `read` starts before it returns take `delayMs`. Others take no time. */
+  delayingScans<Result>(delayMs: number, read: () => Result): Result {
+    this.#scanDelayMs = delayMs;
+    try {
+      return read();
+    } finally {
+      this.#scanDelayMs = 0;
+    }
+  }
+
   #open(records: DiskRecords, deliver: (event: () => void) => void): DiskDatabase {
     const { after, random, onEvent } = this.#options;
     return new DiskDatabase({
@@ -261,6 +272,7 @@ export class SimDisk {
       drawBatchesUntilFlush: () =>
         Math.round(batchesUntilFlushMin * (batchesUntilFlushMax / batchesUntilFlushMin) ** random()),
       checksums: onEvent !== undefined,
+      scanDelayMs: () => this.#scanDelayMs,
     });
   }
 

@@ -5,6 +5,7 @@ import type { NodeId, PartitionId, ReplicaDescriptor } from '../../../core/ports
 import type { StateDigest, StateReading, Storage } from '../../../core/ports/storage.ts';
 import type { RaftChecker, ReplicaKey } from '../checkers/raft-checker.ts';
 import { Violation } from '../violation.ts';
+import type { SimDisk } from './disk.ts';
 import type { World } from './world.ts';
 
 /** Passes an applied directory record to the Raft checker. */
@@ -41,8 +42,8 @@ export function replicaKeys(
 /** Wraps the storage so that the checkers see every write, and see it become durable before the replica does. */
 export function observedStorage(
   storage: Storage,
-  { raftChecker, digests, watches, violated, installing, scheduler }: World,
-  nodeId: NodeId,
+  { raftChecker, digests, watches, moments = [], rangeReadMs, violated, installing, scheduler }: World,
+  { nodeId, disk }: { readonly nodeId: NodeId; readonly disk: SimDisk },
   keys: ReplicaKeys,
 ): Storage {
   const keyOf = (partition: PartitionId): ReplicaKey => {
@@ -84,7 +85,7 @@ export function observedStorage(
     },
     values: (partition, range) => {
       scheduler.maySettlePromises();
-      return storage.values(partition, range);
+      return disk.delayingScans(rangeReadMs?.() ?? 0, () => storage.values(partition, range));
     },
     rememberedResults: (partition, range) => {
       scheduler.maySettlePromises();
@@ -115,6 +116,7 @@ export function observedStorage(
       if (partition === metadataPartition)
         for (const write of writes) checkRecord(raftChecker, write, machineState.appliedIndex);
       else watches.applied(partition, machineState.appliedIndex, writes);
+      for (const checker of moments) checker.applied(partition, machineState, writes);
       storage.stageState(partition, writes, machineState, configuration, kept);
     },
     keptChanges: (partition, index) => storage.keptChanges(partition, index),

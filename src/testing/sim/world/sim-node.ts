@@ -339,7 +339,7 @@ export class SimNode {
       schedule,
       supportedLevel: level,
       identity,
-      storage: observedStorage(storage, world, nodeId, this.#keys),
+      storage: observedStorage(storage, world, { nodeId, disk: this.disk }, this.#keys),
       disk: this.disk.space,
       admission,
       startTransport,

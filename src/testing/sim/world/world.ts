@@ -3,6 +3,7 @@ import type { Config } from '../../../config/config.ts';
 import type { PartitionMap } from '../../../cluster/map/partition-map.ts';
 import type { NodeId, PartitionId } from '../../../core/ports/ids.ts';
 import type { DigestChecker } from '../checkers/digest-checker.ts';
+import type { MomentChecker } from '../checkers/moment-checker.ts';
 import type { Network } from './network.ts';
 import type { RaftChecker } from '../checkers/raft-checker.ts';
 import type { Scheduler } from './scheduler.ts';
@@ -23,6 +24,9 @@ export interface World {
   readonly installing: (nodeId: NodeId) => void;
   readonly digests: DigestChecker;
   readonly watches: WatchChecker;
+  readonly moments?: readonly MomentChecker[];
+  /** Draws how long the database scan of a range read takes. The default is no time. */
+  readonly rangeReadMs?: () => number;
   /** Reports a violation. The first one ends the run. */
   readonly violated: (violation: unknown) => void;
 }
