@@ -9,10 +9,12 @@ import { named, Partition, put } from '../core/kv/partition.ts';
 import { World, type Asked } from '../cluster/replica/world.ts';
 import {
   append,
+  del,
   entries,
   hardState,
   installOf,
   logWrite,
+  machineState,
   p1,
   put as putValue,
   settled,
@@ -209,6 +211,20 @@ export const stories: readonly Story[] = [
     },
     without: 'abc',
     planted: 'ab',
+  },
+  {
+    bug: 'lease-marks-read-later',
+    title: 'a key is renamed while a page with lease marks is read',
+    run: async () => {
+      const storage = (await ledByN1()).storage('n1');
+      storage.stageState(p1, [putValue('old', 'v', 8), { type: 'lease_count', count: 1 }], machineState(8));
+      const range = { from: Buffer.alloc(0), to: undefined, reverse: false, keysOnly: false, limit: 9, bytesMax: 99 };
+      const page = storage.values(p1, { ...range, dueBy: 0, dueMax: 9, markLeased: true });
+      storage.stageState(p1, [del('old'), putValue('new', 'v', 9)], machineState(9));
+      return (await page).values.map(({ key }) => Buffer.from(key).toString());
+    },
+    without: ['old'],
+    planted: [],
   },
   {
     bug: 'digest-of-places',

@@ -1,6 +1,6 @@
 /** Stories for the seeded bugs in range comparisons. */
 import { CheckedPartition } from '../cluster/replica/read/checked-partition.ts';
-import { put } from '../core/kv/partition.ts';
+import { put, touch, transaction } from '../core/kv/partition.ts';
 import { insertTwice, validateBeforeFinish, validateOnDeposedLeader } from '../server/node/range-world.ts';
 import type { Story } from './story.ts';
 
@@ -38,5 +38,19 @@ export const stories: readonly Story[] = [
     run: validateBeforeFinish,
     without: [false, false],
     planted: [false, true],
+  },
+  {
+    bug: 'touch-unchecked',
+    title: 'a scanned key gets a TTL, which has passed when the range is validated',
+    run() {
+      const leader = new CheckedPartition();
+      leader.apply(put('r/key', 'v'));
+      const mark = leader.mark('r/');
+      leader.apply(transaction(touch('r/key', 1)));
+      leader.logTime += 5;
+      return leader.check([mark]);
+    },
+    without: 'changed',
+    planted: 'unchanged',
   },
 ];

@@ -45,4 +45,8 @@ export const rangeMutants = {
     description: 'A range check ignores the locks of other transactions, which may already have committed.',
     edits: [{ file: 'cluster/replica/read/range-checks', find: 'name === ownName ||', replace: 'true ||' }],
   },
+  'touch-unchecked': {
+    description: 'A range check ignores touches, so it holds for a key whose new TTL has already passed.',
+    edits: [{ file: 'cluster/replica/change-log', find: ', ...touched]', replace: ']' }],
+  },
 } satisfies Record<string, Mutant>;

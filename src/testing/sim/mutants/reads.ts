@@ -1,4 +1,4 @@
-/** Seeded bugs in shared reads, and in atomic reads without locks. */
+/** Seeded bugs in shared reads, pages with metadata, and atomic reads without locks. */
 import type { Mutant } from './patch.ts';
 
 export const readMutants = {
@@ -14,6 +14,22 @@ export const readMutants = {
         file: 'cluster/routing/shared-reads',
         find: 'startLocal(); return results.done;',
         replace: 'startLocal(this.lastStamp); return results.done;',
+      },
+    ],
+  },
+  'lease-marks-read-later': {
+    description: 'A page reads its keys again to mark their leases, so it misses a key that was renamed meanwhile.',
+    edits: [
+      {
+        file: 'storage/state/group-state',
+        find: 'return { ...page, values };',
+        replace: `
+          return { ...page, values: page.values.flatMap(({ key, record: found }) => {
+            const latest = this.get(key);
+            if (latest === undefined) return [];
+            const record = range.keysOnly ? { ...latest, value: found.value } : latest;
+            return this.attachment(key)?.revision === record.revision ? { key, record, leased: true } : { key, record };
+          }) };`,
       },
     ],
   },

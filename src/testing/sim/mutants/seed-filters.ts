@@ -122,6 +122,8 @@ const filters: Partial<Record<SeededBug, readonly Filter[]>> = {
   'cut-ignores-commits': [transactional, backedUp, fewFaults],
   'validate-before-prepare': [transactional, fewFaults, longLogs],
   'validate-past-lock': [transactional, fewFaults, longLogs],
+  'touch-unchecked': [transactional, fewFaults, longLogs],
+  'lease-marks-read-later': [transactional, fewFaults, ({ keyIndex }) => !keyIndex],
   'stale-term-stamp': [
     quiesces,
     often('isolate silent leader'),
