@@ -22,7 +22,7 @@ interface PendingWrite {
 }
 
 export class Durability {
-  /** Sequence numbers of the last write handed out and the last completed: #completedSequence <= #sequence. */
+  /** The numbers of the last write handed out and the last completed. They are equal when no write is pending. */
   #sequence = 0;
   #completedSequence = 0;
   /** With `#handedOut`, the fields of the newest write. Inlined to save an allocation when it is the only one. */
@@ -47,7 +47,7 @@ export class Durability {
     this.#durable = stored.hardState;
   }
 
-  /** Entries up to here are on disk exactly as they are in the log. <= `handedOutIndex`. */
+  /** Entries up to here are on disk exactly as they are in the log. Never above `handedOutIndex`. */
   get durableIndex(): LogIndex {
     return this.#durableIndex;
   }

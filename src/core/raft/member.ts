@@ -53,7 +53,7 @@ export interface Transfer {
 
 export interface Leader {
   readonly name: 'leader';
-  /** One per peer. The leader's own match index is `durability.durableIndex`. */
+  /** Tracks each peer. The leader has no entry, because its own match index is `durability.durableIndex`. */
   progress: readonly Progress[];
   transfer: Transfer | undefined;
   /** Replicas sent TimeoutNow in this term. The message may arrive late, even after the transfer was aborted. */
@@ -64,7 +64,7 @@ export interface Leader {
   readonly reads: ReadRounds;
   /** Body bytes of this term's entries above the commit index. */
   uncommittedBytes: number;
-  /** Ticks in the current heartbeat interval. */
+  /** The ticks that have passed in the current heartbeat interval. */
   heartbeatElapsed: number;
   /** The last log index at the end of the previous heartbeat interval. */
   heartbeatIndex: LogIndex;
@@ -87,24 +87,24 @@ export interface Member {
   readonly log: RaftLog;
   readonly durability: Durability;
   readonly configurations: Configurations;
-  /** Derived from the newest configuration. */
+  /** Follows the newest configuration in the log, which is in force even before it is committed. */
   membership: Membership;
-  /** The newest configuration is committed, is not joint, and has this member as a voter. Enables fast paths. */
+  /** The newest configuration is committed, is not joint, and has this member as a voter. Fast paths rely on it. */
   isSettled: boolean;
   /** `currentTerm` and `votedFor`. Replaced rather than mutated, because pending writes refer to it. */
   hardState: HardState;
   role: Role;
-  /** appliedIndex <= applyingIndex <= commitIndex <= log.lastIndex */
+  /** Only committed entries are applied, so appliedIndex <= applyingIndex <= commitIndex <= log.lastIndex. */
   commitIndex: LogIndex;
-  /** Handed out to apply. */
+  /** The last entry that a Ready has delivered. The caller may apply it later, but never gets it twice. */
   applyingIndex: LogIndex;
-  /** Reported as applied. */
+  /** The last entry that the caller has reported as applied. The log is never compacted beyond it. */
   appliedIndex: LogIndex;
   /** See `RaftCore.holdCommitted`. */
   committedHeld: boolean;
   /** Ticks since the last leader contact or granted vote (follower), campaign start, or quorum check (leader). */
   electionElapsed: number;
-  /** In ticks. Randomized for each campaign. */
+  /** The timeout in ticks. It is drawn again for each campaign, so that split votes do not repeat. */
   electionTimeout: number;
   /** A quiesced member ignores ticks until it is woken. */
   quiesced: boolean;
@@ -114,7 +114,7 @@ export interface Member {
   removed: boolean;
   /** Messages for the next Ready that need not wait for the disk. */
   messages: Message[];
-  /** Infrequent output for the next Ready, allocated on demand. */
+  /** Output that few Readys have. It is allocated on demand, so that the others cost nothing. */
   rareOutput: RareOutput | undefined;
   configurationChanged: boolean;
 }

@@ -53,7 +53,7 @@ export class Progress {
     return this.#matchIndex;
   }
 
-  /** The next entry to send. > `matchIndex`. */
+  /** The next entry to send. Always above `matchIndex`, because the follower already has everything up to there. */
   get nextIndex(): LogIndex {
     return this.#nextIndex;
   }

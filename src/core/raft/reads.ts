@@ -22,7 +22,7 @@ export class ReadRounds {
   #sent: Round[] = emptyList();
   #newest = 0;
 
-  /** The newest round sent; 0 before the first. */
+  /** The newest round that was sent. Rounds start at 1, so that 0 in a heartbeat confirms nothing. */
   get newest(): number {
     return this.#newest;
   }

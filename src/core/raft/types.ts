@@ -5,9 +5,9 @@
 declare const brand: unique symbol;
 type Brand<T, Name extends string> = T & { readonly [brand]: Name };
 
-/** 0 before the first election; grows by one with each election. */
+/** A term is 0 before the first election, and grows by one with each election. */
 export type Term = Brand<number, 'Term'>;
-/** 1 for the first entry of a log; 0 means "before the first". */
+/** The first entry of a log has index 1, so 0 means "before the first". */
 export type LogIndex = Brand<number, 'LogIndex'>;
 /** Identifies a replica within its group, from 1. Never reused: a node that rejoins after disk loss gets a new id. */
 export type ReplicaId = Brand<number, 'ReplicaId'>;
@@ -165,7 +165,7 @@ export interface HeartbeatResponse extends Envelope {
   readonly type: 'HeartbeatResponse';
   /** Echoes the heartbeat's round. If the heartbeat was from an older term, it is 0, which confirms nothing. */
   readonly readRound: number;
-  /** Echoed like `readRound`. */
+  /** Echoes the heartbeat's log time, or is 0 like `readRound`. */
   readonly logTime: number;
   /** Opaque to the core, which sends 0. The responding replica fills it in from `ReplicaOptions.stamps`. */
   readonly termStamp: number;
@@ -234,7 +234,7 @@ export interface RaftLimits {
   /** A follower waits a random number of ticks in [electionTicksMin, electionTicksMax] before it campaigns. */
   readonly electionTicksMin: number;
   readonly electionTicksMax: number;
-  /** Body bytes in one AppendEntries (one larger entry may exceed it alone). */
+  /** Limits the body bytes in one AppendEntries. A larger entry is sent alone, so that it cannot block the log. */
   readonly appendBytesMax: number;
   /** The window of unacknowledged AppendEntries per follower, in messages and in body bytes. */
   readonly inflightMessagesMax: number;
@@ -245,9 +245,9 @@ export interface RaftLimits {
   readonly diskBehindTicksMax: number;
   /** Idle ticks after which a leader quiesces its group. 0 disables quiescence. */
   readonly quiesceTicks: number;
-  /** Body bytes proposed and not yet committed; above it a proposal is refused. */
+  /** A leader refuses proposals beyond this many uncommitted body bytes, which bounds its log without a quorum. */
   readonly uncommittedBytesMax: number;
-  /** Body bytes handed out to apply in one Ready. */
+  /** Limits the body bytes that one Ready delivers to apply, so that catching up does not block the event loop. */
   readonly applyBytesMax: number;
   /** Body bytes of durable entries kept in memory for followers and apply. Entries not yet durable are always kept. */
   readonly logCacheBytesMax: number;
@@ -277,7 +277,7 @@ export interface ReadState {
 
 /** The work that the core hands to its caller. */
 export interface Ready {
-  /** May be sent now. */
+  /** These depend on no pending write, so the caller may send them at once. */
   readonly messages: readonly Message[];
   readonly persist: Persist | undefined;
   /** Consecutive entries to apply, each delivered once. They are committed, but may not be durable locally yet. */
@@ -333,7 +333,7 @@ export interface RaftStatus extends Leadership {
   readonly removed: boolean;
   /** The target of the leadership transfer in progress, or `noReplica`. */
   readonly transferee: ReplicaId;
-  /** Only on a leader. */
+  /** Empty unless this member leads, because only a leader tracks its peers. */
   readonly progress: readonly ProgressStatus[];
 }
 
@@ -346,7 +346,7 @@ export interface RaftOptions {
   /** The state machine's last applied index. Entries up to it are not delivered again. */
   readonly appliedIndex: LogIndex;
   readonly limits: RaftLimits;
-  /** Uniform in [0, 1): the only source of randomness. */
+  /** Returns a uniform number in [0, 1). The core has no other source of randomness, so a simulation replays. */
   readonly random: () => number;
 }
 
