@@ -2,7 +2,7 @@ import { assert } from '../base/assert.ts';
 import { IntMap } from '../base/lists.ts';
 import type { StorageMeter } from '../core/ports/meters.ts';
 import type { StorageConfig } from '../config/config.ts';
-import type { DueKey, MachineState, RememberedAt, StateReader, StateWrite } from '../core/kv/types.ts';
+import type { ExpiringKey, MachineState, RememberedAt, StateReader, StateWrite } from '../core/kv/types.ts';
 import { noReplica, type LogIndex, type LogReader, type ReplicaId } from '../core/raft/types.ts';
 import type { Clock } from '../base/clock.ts';
 import type { PartitionId } from '../core/ports/ids.ts';
@@ -231,8 +231,8 @@ export class GroupCommit implements OfflineStorage {
     return this.#group(partition).state.kept(index);
   }
 
-  dueKeys(partition: PartitionId, range: TimeRange): Promise<readonly DueKey[]> {
-    return this.#trackRead(this.#group(partition).state.dueKeys(range));
+  expiringKeys(partition: PartitionId, range: TimeRange): Promise<readonly ExpiringKey[]> {
+    return this.#trackRead(this.#group(partition).state.expiringKeys(range));
   }
 
   values(partition: PartitionId, range: ValueRange): Promise<ValuePage> {

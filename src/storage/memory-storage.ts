@@ -90,7 +90,7 @@ async function open(options: MemoryStorageOptions, disk: Disk): Promise<MemorySt
     group: (partition) => storage.group(partition),
     log: (partition) => storage.log(partition),
     state: (partition) => storage.state(partition),
-    dueKeys: (partition, range) => storage.dueKeys(partition, range),
+    expiringKeys: (partition, range) => storage.expiringKeys(partition, range),
     values: (partition, range) => storage.values(partition, range),
     rememberedResults: (partition, range) => storage.rememberedResults(partition, range),
     leaseIndex: (partition, table, range) => storage.leaseIndex(partition, table, range),

@@ -24,7 +24,7 @@ const open = `
   const identity = await openIdentity({ directory, nodeId: 'n1', clusterName: 'dev' });
   await (await openLevelStorage({ directory, config: defaults.storage, incarnation: 9, onFailure() {} })).close();
   await identity.close();`;
-const quarantine = `await quarantineDirectory(directory, { doubt: { kind: 'damaged', reason: 'test' }, wallMs: 0, setAsideMax: 3 });`;
+const quarantine = `await quarantineDirectory(directory, { marker: { kind: 'damaged', reason: 'test' }, wallMs: 0, setAsideMax: 3 });`;
 
 function unprivileged(code: string): string {
   const built = (file: string): string => JSON.stringify(new URL(`../../dist/${file}.js`, import.meta.url));

@@ -94,7 +94,7 @@ export function recordFamilyContract(name: string, makeHarness: () => StorageHar
       await inEveryPhase(async () => {
         expect(storage.state(p1).header(bytes('k'))).toMatchObject({ revision: 1, expiresAt });
         expect(storage.state(p1).get(bytes('k'))).toEqual({ ...record('v', 1), expiresAt });
-        const indexed = (await storage.dueKeys(p1, allTimes)).map((due) => ({ ...due, key: text(due.key) }));
+        const indexed = (await storage.expiringKeys(p1, allTimes)).map((due) => ({ ...due, key: text(due.key) }));
         expect(indexed).toEqual(expiresAt === 0 ? [] : [{ key: 'k', expiresAt, revision: 1, incarnation: 1 }]);
       });
     });

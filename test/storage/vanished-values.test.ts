@@ -84,7 +84,7 @@ test('a table truncated under an open storage yields no false absence and no old
   for (const key of names) expect(() => value(storage, p1, key)).toThrow(message);
   expect(() => reader.header(Buffer.from('key 7'))).toThrow(message);
   expect(() => reader.remembered(name)).toThrow(message);
-  const all = { from: Buffer.alloc(0), to: undefined, reverse: false, keysOnly: false, dueBy: 0, dueMax: 1 };
+  const all = { from: Buffer.alloc(0), to: undefined, reverse: false, keysOnly: false, expiredBy: 0, expiredMax: 1 };
   for (const limit of [1, 1000]) {
     await expect(storage.values(p1, { ...all, limit, bytesMax: 1e6 })).rejects.toThrow(message);
   }

@@ -36,7 +36,7 @@ export function decisionLines({ verdicts, lost }: Decision): string[] {
 }
 
 function bestOf(verdict: Verdict): SurvivingReplica | undefined {
-  return verdict.type === 'anew' ? verdict.from : verdict.held[0];
+  return verdict.type === 'recover' ? verdict.from : verdict.held[0];
 }
 
 function replicaCells({ lastIndex, lastTerm, appliedIndex, keys, bytes }: SurveyedReplica): string[] {
@@ -49,7 +49,7 @@ function outcome(verdict: Verdict): string {
       return 'none: the survivors have a majority';
     case 'stuck':
       return 'none: it has no majority, but none of its voters is named as lost';
-    case 'anew':
+    case 'recover':
       return `recover on ${verdict.beginning.nodeId}, as incarnation ${verdict.beginning.incarnation}`;
     case 'empty':
       return `NO REPLICA LEFT: recreate empty on ${verdict.beginning.nodeId}, as incarnation ${verdict.beginning.incarnation}`;
@@ -57,11 +57,11 @@ function outcome(verdict: Verdict): string {
 }
 
 function summaryLines(verdicts: readonly Verdict[], lost: readonly string[]): string[] {
-  const recovered = verdicts.filter(({ type }) => type === 'anew').length;
+  const recovered = verdicts.filter(({ type }) => type === 'recover').length;
   const empty = verdicts.filter(({ type }) => type === 'empty').length;
   if (recovered + empty === 0) return ['No partition has lost its majority to these nodes: there is nothing to do.'];
   const uncertain = verdicts.flatMap((verdict) =>
-    verdict.type === 'anew' ? verdict.from.replica.lastIndex - verdict.from.replica.appliedIndex : [],
+    verdict.type === 'recover' ? verdict.from.replica.lastIndex - verdict.from.replica.appliedIndex : [],
   );
   const entries = uncertain.reduce((sum, count) => sum + count, 0);
   const caveat = 'They may include writes that returned an error.';
@@ -78,7 +78,7 @@ function summaryLines(verdicts: readonly Verdict[], lost: readonly string[]): st
 
 /** A recovery that loses one step of a cross-partition transaction leaves it partly applied. */
 export function transactionLines({ verdicts }: Decision): string[] {
-  if (!verdicts.some(({ partition, type }) => partition !== 0 && (type === 'anew' || type === 'empty'))) return [];
+  if (!verdicts.some(({ partition, type }) => partition !== 0 && (type === 'recover' || type === 'empty'))) return [];
   const warning = 'Recent transactions across partitions MAY BE LEFT HALF APPLIED, including acknowledged ones.';
   const rows = verdicts.flatMap((verdict) =>
     (bestOf(verdict)?.replica.transactions ?? []).map(({ id, committed, keys }) => [
@@ -98,9 +98,9 @@ export function transactionLines({ verdicts }: Decision): string[] {
 /** Warns of the effect on tokens of recovering the metadata group, which is partition 0. */
 export function tokenLines({ verdicts }: Decision): string[] {
   const { type } = verdicts.find(({ partition }) => partition === 0) ?? {};
-  if (type !== 'anew' && type !== 'empty') return [];
+  if (type !== 'recover' && type !== 'empty') return [];
   const loss =
-    type === 'anew'
+    type === 'recover'
       ? 'Recent changes to tokens and roles may be lost, so REVOKED TOKENS MAY BE VALID AGAIN.'
       : 'All tokens and roles are lost. The bootstrap tokens in the settings of the nodes are stored again, EVEN IF ' +
         'THEY WERE REVOKED: replace their hashes before starting any node.';

@@ -215,7 +215,7 @@ function printReport(report: SimulationReport, realMs: number): void {
   );
   say(
     `${report.operations} operations, ${report.failed} failed, ${report.unknown} unknown (${calm.unknown} of ${calm.operations} in fault-free periods); ` +
-      `${report.entries} entries committed, ${report.elections} elections, ${report.starts} starts, ${report.inDoubt} nodes quarantined`,
+      `${report.entries} entries committed, ${report.elections} elections, ${report.starts} starts, ${report.quarantined} nodes quarantined`,
   );
   say(happenedList(report.happened));
   say(`faults: ${faultList(report.faults)}`);
@@ -228,13 +228,13 @@ function progress(campaign: Campaign): string {
 }
 
 function printSummary(campaign: Campaign): void {
-  const { runs, idle, simulatedMs, workedMs, operations, unknown, elections, starts, inDoubt } = campaign;
+  const { runs, idle, simulatedMs, workedMs, operations, unknown, elections, starts, quarantined } = campaign;
   say(
     `${runs} runs (and ${idle} with too little activity to count), ${hours(simulatedMs)} simulated in ${(campaign.realMs / 1000).toFixed(0)} s`,
   );
   say(`${Math.round(simulatedMs / workedMs)} simulated seconds per second per core`);
   say(
-    `${operations} operations (${((100 * unknown) / Math.max(1, operations)).toFixed(1)}% unknown), ${elections} elections, ${starts} starts, ${inDoubt} nodes quarantined`,
+    `${operations} operations (${((100 * unknown) / Math.max(1, operations)).toFixed(1)}% unknown), ${elections} elections, ${starts} starts, ${quarantined} nodes quarantined`,
   );
   say(happenedList(campaign.happened));
   say(`faults: ${faultList(campaign.faults)}`);

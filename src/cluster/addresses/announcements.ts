@@ -18,7 +18,7 @@ import type { RpcRegistry } from '../../network/rpc/server.ts';
 import { fieldsOf, isCount } from '../../base/shapes.ts';
 import type { NodeAddresses } from '../map/descriptors.ts';
 import { haveSameAddresses, type LiveMap } from '../map/live-map.ts';
-import { stayOf } from '../map/records.ts';
+import { membershipOf } from '../map/records.ts';
 
 export interface AnnouncementsPorts {
   readonly advertised: NodeAddresses;
@@ -95,12 +95,12 @@ export class Announcements {
     for (const cancel of this.#cancelRetry.values()) cancel();
   }
 
-  /** A node that rejoins without its data has a later stay, and its admission records its address. */
+  /** A node that rejoins without its data has a later membership, and its admission records its address. */
   #isCurrent(nodeId: NodeId, { incarnation, nonce }: PeerIncarnation): boolean {
     const { identity, map } = this.#ports;
     const newest = identity.peer(nodeId);
     const isNewestStart = newest?.incarnation === incarnation && newest.nonce === nonce;
-    return isNewestStart && stayOf(incarnation) >= map.stayOf(nodeId);
+    return isNewestStart && membershipOf(incarnation) >= map.membershipOf(nodeId);
   }
 
   async #announce(peer: NodeId): Promise<void> {

@@ -25,7 +25,7 @@ export async function recordAddresses(
     if (node === undefined || recorded === undefined || haveSameAddresses(node, recorded) || !isUp(nodeId)) continue;
     const { http, peer } = node;
     const known = state.nodes.get(nodeId);
-    // The stay does not change: the node has kept its data and its votes.
+    // The membership does not change: the node has kept its data and its votes.
     const record: NodeRecord = { ...(known?.record ?? { ...recorded, stay: 0, nonce: '' }), http, peer };
     if (record.standing === 'joining' || record.standing === 'removed') continue;
     const put = { type: 'put', record: { type: 'node', record }, revision: known?.revision ?? 0 } as const;

@@ -180,13 +180,13 @@ export class LeaderTransfers {
     const { id: partition } = move.partition;
     const standing = this.#ports.replicas.transferStanding(partition, move.to, startedIn);
     switch (standing) {
-      case 'under_way':
+      case 'in_flight':
         return undefined;
-      case 'given_up': {
+      case 'abandoned': {
         const detail = `${move.to} did not catch up in time to lead partition ${partition}; ${leader} leads it`;
         return { type: 'not_moved', partition, detail };
       }
-      case 'in_doubt':
+      case 'uncertain':
         return unknown(move, `${move.to} did not take over partition ${partition} in time; ${leader} leads it`);
       default:
         return unreachable(standing);

@@ -7,7 +7,7 @@ import type { LevelReport } from '../features/level-report.ts';
 
 export type BootstrapDecision =
   /** `mayJoin`: this data directory is empty and the cluster is formed, so the node may rejoin. */
-  | { readonly type: 'in_doubt'; readonly message: string; readonly mayJoin: boolean }
+  | { readonly type: 'quarantine'; readonly message: string; readonly mayJoin: boolean }
   | { readonly type: 'refused'; readonly message: string }
   | { readonly type: 'wait'; readonly reason: string }
   /** Generate a cluster id and become prepared for it. */
@@ -46,7 +46,7 @@ export function decideBootstrapStep(view: BootstrapView): BootstrapDecision {
       // cluster's list, so the schemes in its own do not matter.
       const isSameCluster = isSameApartFromScheme(founding, state.founding);
       const mayJoin = own.phase === 'unformed' && state.phase === 'formed' && isSameCluster;
-      return { type: 'in_doubt', message: difference ? `${dataLoss} (and ${difference})` : dataLoss, mayJoin };
+      return { type: 'quarantine', message: difference ? `${dataLoss} (and ${difference})` : dataLoss, mayJoin };
     }
     if (difference === undefined) continue;
     return refusal(nodeId, difference);

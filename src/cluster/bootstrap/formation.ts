@@ -59,7 +59,7 @@ export type FormationResult =
   /** `founding` is the list that the cluster was bootstrapped with, even if the configuration has changed since. */
   | { readonly type: 'formed'; readonly clusterId: string; readonly founding: string }
   /** This node's data directory contradicts another member's, so the node must not take part. */
-  | { readonly type: 'in_doubt'; readonly message: string; readonly mayJoin: boolean }
+  | { readonly type: 'quarantine'; readonly message: string; readonly mayJoin: boolean }
   /** The members' bootstrap lists differ, so no cluster was formed. */
   | { readonly type: 'refused'; readonly message: string }
   | { readonly type: 'stopped' };
@@ -138,7 +138,7 @@ export class Formation {
     const { store, drawClusterId, founding } = this.#ports;
     const own = this.#ownState().levels;
     switch (decision.type) {
-      case 'in_doubt':
+      case 'quarantine':
       case 'refused':
         return decision;
       case 'wait':

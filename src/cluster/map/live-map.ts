@@ -102,7 +102,7 @@ export class LiveMap implements PartitionMap {
   }
 
   /** See `NodeRecord.stay`. 0 for an initial member that was never wiped. */
-  stayOf(nodeId: MapNode['nodeId']): number {
+  membershipOf(nodeId: MapNode['nodeId']): number {
     return this.#nodes.get(nodeId)?.record.stay ?? 0;
   }
 

@@ -26,8 +26,8 @@ export interface NodeRecord extends NodeDescriptor {
   readonly weight: number;
   readonly standing: NodeStanding;
   /**
-   * Counts how often this node id has rejoined with an empty directory, from 0. Each stay has its own range of
-   * incarnations, above those of the previous stay (`incarnationOf`), so peers cannot mistake a wiped node for a stale
+   * Numbers the node's memberships from 0: each rejoin with an empty directory begins a new one. Each has its own range
+   * of incarnations, above those of the previous one (`incarnationOf`), so peers cannot mistake a wiped node for a stale
    * copy of its directory, or the reverse.
    */
   readonly stay: number;
@@ -100,19 +100,19 @@ export interface MapChange {
   readonly revocations?: Revised<RevocationsRecord>;
 }
 
-const incarnationsPerStay = 2 ** 20;
+const incarnationsPerMembership = 2 ** 20;
 
-/** The base incarnation of a stay. It exceeds those of earlier stays, assuming fewer than 2^20 starts in each. */
-export function incarnationOf(stay: number): number {
-  return stay * incarnationsPerStay;
+/** The base incarnation of a membership. It exceeds those of earlier ones, assuming fewer than 2^20 starts in each. */
+export function incarnationOf(membership: number): number {
+  return membership * incarnationsPerMembership;
 }
 
-/** The stay to which a start belongs. */
-export function stayOf(incarnation: number): number {
-  return Math.floor(incarnation / incarnationsPerStay);
+/** The membership to which a start belongs. */
+export function membershipOf(incarnation: number): number {
+  return Math.floor(incarnation / incarnationsPerMembership);
 }
 
-/** Replaces the nonce of a node that was declared lost, so that no start from its earlier stays is accepted. */
+/** Replaces the nonce of a node that was declared lost, so that no start from its earlier memberships is accepted. */
 export const givenUpNonce = 'f'.repeat(32);
 
 /** Lets a removed node join again. It is a nonce, not a new field, so that older nodes pass it on with the map. */

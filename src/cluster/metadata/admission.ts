@@ -6,7 +6,7 @@
  * so it must never use their ids again. Each group therefore first commits a configuration without the node, by a
  * majority of the other voters. The node is then admitted with those configurations as tombstones, so it never creates
  * a replica with an id issued until then, even if a deposed leader still addresses one. Its new incarnations exceed all
- * those of its previous stay, so peers cannot mistake the wiped node for a stale copy, or the reverse.
+ * those of its previous membership, so peers cannot mistake the wiped node for a stale copy, or the reverse.
  */
 import type { Logger } from '../../base/logger.ts';
 import { removalNotice } from '../../base/removal-notice.ts';
@@ -160,13 +160,13 @@ export class Admission {
     const known = records.nodes.get(nodeId);
     const nonce = state.phase === 'joining' ? state.nonce : (known?.record.nonce ?? '');
     const isJoining = known?.record.standing === 'joining';
-    // Already registered, or admitted but not yet recorded as `up`. Its stay must not change.
+    // Already registered, or admitted but not yet recorded as `up`. Its membership must not change.
     if (isJoining && (state.phase === 'member' || (known.record.nonce === nonce && known.record.peer === peer)))
       return true;
     if ((known?.revision ?? 0) !== revision) return false;
     // An initial member has no record until something about it changes.
-    const previousStay = known?.record.stay ?? (map.node(nodeId) === undefined ? -1 : map.stayOf(nodeId));
-    const stay = previousStay + 1;
+    const previousMembership = known?.record.stay ?? (map.node(nodeId) === undefined ? -1 : map.membershipOf(nodeId));
+    const stay = previousMembership + 1;
     const record: NodeRecord = { nodeId, http, peer, labels, weight, standing: 'joining', stay, nonce };
     const put: RecordChange = { type: 'put', record: { type: 'node', record }, revision };
     // Safety: a raise that began after the check may not count this node (`features/level-raiser.ts`).
@@ -254,7 +254,7 @@ export class Admission {
     return completed.every(Boolean) ? found : undefined;
   }
 
-  /** The node has restarted. That begins a new stay, because its previous start may have received an admission. */
+  /** The node has restarted. That begins a new membership, because its previous start may have been admitted. */
   async #renew({ record, revision }: Revised<NodeRecord>, nonce: string, deadlineAt: number): Promise<void> {
     const renewed: NodeRecord = { ...record, nonce, stay: record.stay + 1 };
     await this.#ports.writer.write([{ type: 'put', record: { type: 'node', record: renewed }, revision }], deadlineAt);

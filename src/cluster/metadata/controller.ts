@@ -221,7 +221,16 @@ export class Controller {
     if (dryRun || node.standing === 'draining') return { type: 'accepted', plan };
     const { http, peer, labels, weight } = node;
     const standing = node.standing === 'joining' ? 'removed' : 'draining';
-    const record: NodeRecord = { nodeId, http, peer, labels, weight, standing, stay: map.stayOf(nodeId), nonce: '' };
+    const record: NodeRecord = {
+      nodeId,
+      http,
+      peer,
+      labels,
+      weight,
+      standing,
+      stay: map.membershipOf(nodeId),
+      nonce: '',
+    };
     const put = { type: 'put', record: { type: 'node', record }, revision: known?.revision ?? 0 } as const;
     return (await writer.write([put], deadlineAt)) === 'written' ? { type: 'accepted', plan } : notWritten;
   }

@@ -94,8 +94,8 @@ export class MetadataState {
         limit: pageKeys,
         bytesMax: pageBytes,
         keysOnly: false,
-        dueBy: 0,
-        dueMax: 1,
+        expiredBy: 0,
+        expiredMax: 1,
       });
       if (loadId !== this.#loadId) return;
       for (const { key, record } of page.values) writes.push({ type: 'put', key, record, expiresBefore: 0 });

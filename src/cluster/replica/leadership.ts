@@ -73,10 +73,10 @@ export class ReplicaLeadership {
   transferStanding(nodeId: NodeId, term: Term): TransferState {
     const { raft, hosts } = this.#options;
     const { role, term: currentTerm, transferee, configuration } = raft.status();
-    if (role !== 'leader' || currentTerm !== term) return 'in_doubt';
+    if (role !== 'leader' || currentTerm !== term) return 'uncertain';
     const members = hosts.membersOn(nodeId, configuration);
-    if (members.includes(transferee)) return 'under_way';
-    return members.some((to) => raft.hasSentTimeoutNow(to)) ? 'in_doubt' : 'given_up';
+    if (members.includes(transferee)) return 'in_flight';
+    return members.some((to) => raft.hasSentTimeoutNow(to)) ? 'uncertain' : 'abandoned';
   }
 
   /** The best transferee outside `excluded`: the responsive voter with the longest replicated log. */

@@ -175,7 +175,7 @@ export interface StaleRead {
 }
 
 /**
- * The state of a leadership transfer. `given_up`: it certainly has no effect. `in_doubt`: the transferee was sent
+ * The state of a leadership transfer. `abandoned`: it certainly has no effect. `uncertain`: the transferee was sent
  * TimeoutNow and may still take over, or this replica no longer leads the term in which the transfer began.
  */
-export type TransferState = 'under_way' | 'given_up' | 'in_doubt';
+export type TransferState = 'in_flight' | 'abandoned' | 'uncertain';

@@ -71,7 +71,7 @@ interface Member {
   readonly id: DigestId;
   readonly node: NodeId;
   respondedAt: number;
-  status: DigestResultResponse | { readonly type: 'left_out'; readonly reason: string };
+  status: DigestResultResponse | { readonly type: 'excluded'; readonly reason: string };
 }
 
 export class DigestRound {
@@ -147,7 +147,7 @@ export class DigestRound {
     return { type: 'compared', verdict, group, digest, digests, leftOut, tookMs };
   }
 
-  async #begin(member: Member): Promise<'begun' | 'later' | 'left_out'> {
+  async #begin(member: Member): Promise<'begun' | 'later' | 'excluded'> {
     const response = await this.#request(member, digestBeginRpc, member.id);
     if (response === undefined) return this.#exclude(member, 'the digest request failed');
     member.respondedAt = this.#now();
@@ -175,9 +175,9 @@ export class DigestRound {
     }
   }
 
-  #exclude(member: Member, reason: string): 'left_out' {
-    member.status = { type: 'left_out', reason };
-    return 'left_out';
+  #exclude(member: Member, reason: string): 'excluded' {
+    member.status = { type: 'excluded', reason };
+    return 'excluded';
   }
 
   #request<Request, Response>(

@@ -63,7 +63,7 @@ export interface SessionRecord {
 export type IdempotencyRecord = RememberedResult | SessionRecord;
 
 /** A key's expiry time in ms of log time, and the version that expires then. */
-export interface DueKey extends Version {
+export interface ExpiringKey extends Version {
   readonly key: Uint8Array;
   readonly expiresAt: number;
 }

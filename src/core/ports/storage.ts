@@ -1,7 +1,7 @@
 /** A node's durable storage. The real and the simulated implementations pass the same contract suite. */
 import type { Scratch } from '../../base/bytes.ts';
 import type {
-  DueKey,
+  ExpiringKey,
   KeyRange,
   KeyValue,
   MachineState,
@@ -200,15 +200,15 @@ export interface TimeRange {
 
 /** Keys with `from` <= key < `to` in byte order. Without `to`, there is no upper bound. */
 export interface ValueRange extends KeyRange {
-  /** Log time in ms. Keys that have expired by then are returned in `due` instead. 0 treats none as expired. */
-  readonly dueBy: number;
+  /** Log time in ms. Keys that have expired by then are returned in `expired` instead. 0 treats none as expired. */
+  readonly expiredBy: number;
   /** The maximum number of expired keys, at least 1. */
-  readonly dueMax: number;
+  readonly expiredMax: number;
 }
 
 export interface ValuePage extends RangePage {
   /** The expired keys among the scanned ones. */
-  readonly due: readonly DueKey[];
+  readonly expired: readonly ExpiringKey[];
 }
 
 /**
@@ -247,16 +247,16 @@ export interface Storage {
    * Keys in order of expiry time. The result reflects the state when the promise resolves, but may also include keys
    * that changed during the read. Rejects if the storage fails or closes.
    */
-  dueKeys(partition: PartitionId, range: TimeRange): Promise<readonly DueKey[]>;
+  expiringKeys(partition: PartitionId, range: TimeRange): Promise<readonly ExpiringKey[]>;
   /**
    * Values in key order and their lease marks as of the call, including staged ones. Rejects if the storage fails or
    * closes, and with a StorageCorruption if a record fails verification. If that error names a partition, the caller
    * must report it to the node.
    */
   values(partition: PartitionId, range: ValueRange): Promise<ValuePage>;
-  /** Like `dueKeys`, for idempotency records in order of the time when they were recorded. */
+  /** Like `expiringKeys`, for idempotency records in order of the time when they were recorded. */
   rememberedResults(partition: PartitionId, range: TimeRange): Promise<readonly RememberedAt[]>;
-  /** Like `dueKeys`, for the rows of a lease table. The lease record's revision takes the place of the time. */
+  /** Like `expiringKeys`, for the rows of a lease table. The lease record's revision takes the place of the time. */
   leaseIndex(partition: PartitionId, table: LeaseTableName, range: TimeRange): Promise<readonly TimePosition[]>;
   /**
    * Stages applied changes, which are read from memory until they are durable. `configuration` is set if the entry was

@@ -124,7 +124,7 @@ export interface NodeParts {
   readonly onRemoved?: () => void;
   /** The serial number of the certificate that this node presents to peers now. Absent without peer TLS. */
   readonly ownSerial?: (() => string) | undefined;
-  readonly doubts: QuarantineStore;
+  readonly quarantineStore: QuarantineStore;
   /** Absent in the simulator. */
   readonly knownTokens?: KnownTokensStore;
   /** Called for each local replica that is quarantined from now on. */
@@ -246,7 +246,7 @@ function begin(result: FormationResult, { parts: { onFailure }, transport, host,
       host.start();
       metadata.start();
       return;
-    case 'in_doubt':
+    case 'quarantine':
       onFailure(result.mayJoin ? new EmptiedDirectory(result.message) : new Error(result.message));
       return;
     case 'refused':

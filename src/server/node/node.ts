@@ -39,7 +39,7 @@ import type { NodeParts, NodeTransport, TransportBinding } from './composition.t
 import { ElectionLog } from './election-log.ts';
 import {
   addressesOfOthers,
-  DirectoryInDoubt,
+  DirectoryQuarantined,
   irreplaceable,
   rebuildSources,
 } from './quarantine/quarantined-directory.ts';
@@ -118,8 +118,8 @@ async function startOrQuarantine(options: NodeOptions, inherited: Inherited): Pr
   try {
     return await startOn(options, inherited);
   } catch (error) {
-    if (!(error instanceof DirectoryInDoubt)) throw error;
-    const { doubt: marker, joinAt } = error;
+    if (!(error instanceof DirectoryQuarantined)) throw error;
+    const { marker, joinAt } = error;
     if (joinAt.length === 0 || options.isStandalone) {
       throw new Error(irreplaceable(config.dataDir, marker), { cause: error });
     }
@@ -127,7 +127,7 @@ async function startOrQuarantine(options: NodeOptions, inherited: Inherited): Pr
     if (marker.kind === 'old copy') mark(config.dataDir, marker, logger);
     const { setAsideMax } = config.storage;
     const { movedTo } = await quarantineDirectory(config.dataDir, {
-      doubt: marker,
+      marker,
       wallMs: systemClock.wallMs(),
       setAsideMax,
       joinAt,
@@ -151,8 +151,8 @@ async function startOn(options: NodeOptions, inherited: Inherited): Promise<Runn
   const nodeId = config.nodeId as NodeId;
   const disk = diskSpaceOf(config.dataDir);
   await checkSpaceToStart(disk, { directory: config.dataDir, freeBytesStop: config.storage.diskFreeBytesStop });
-  const quarantineError = (marker: QuarantineMarker): DirectoryInDoubt =>
-    new DirectoryInDoubt(marker, rebuildSources({ config, identity: opened.identity, joinAt }));
+  const quarantineError = (marker: QuarantineMarker): DirectoryQuarantined =>
+    new DirectoryQuarantined(marker, rebuildSources({ config, identity: opened.identity, joinAt }));
   const admission = new WriteAdmission({ limits: config.limits, now: () => clock.monotonicMs() });
   const watch = new StorageWatch({ dataDir: config.dataDir, clock });
   try {
@@ -172,7 +172,7 @@ async function startOn(options: NodeOptions, inherited: Inherited): Promise<Runn
     if (marked !== undefined) throw quarantineError(marked);
     if (identity.identity().formation.phase === 'formed') expectDatabases(config.dataDir);
     identity.saveListeners(inherited.listeners);
-    const doubts = openQuarantineStore(config.dataDir, () => identity.checkFilesSync());
+    const quarantineStore = openQuarantineStore(config.dataDir, () => identity.checkFilesSync());
     const opening = openLevelStorage({
       directory: config.dataDir,
       config: config.storage,
@@ -240,7 +240,7 @@ async function startOn(options: NodeOptions, inherited: Inherited): Promise<Runn
       startTransport: listen,
       drawClusterId: () => randomBytes(16).toString('hex'),
       onFailure: failure.report,
-      doubts,
+      quarantineStore,
       knownTokens: openKnownTokens(config.dataDir, logger, isInPlace),
       rebuild: rebuildNote(config.dataDir),
       onSuperseded: () =>
@@ -368,7 +368,7 @@ async function joinIfNeeded(options: NodeOptions, { identity, storage, listen }:
 
 /** The failures of a running node that call for quarantine. After any other, the node exits and its data stays. */
 function quarantineCauseOf(error: Error): QuarantineMarker | undefined {
-  if (error instanceof DirectoryInDoubt) return error.doubt;
+  if (error instanceof DirectoryQuarantined) return error.marker;
   // Rebuilding only a diverged replica would delete what may be the last copy of acknowledged writes.
   const isCorrupt = error instanceof StorageCorruption || error instanceof LogDivergence;
   return isCorrupt ? { kind: 'damaged', reason: error.message } : undefined;

@@ -153,7 +153,15 @@ export class RestoreHost implements RestoreBackend {
   /** No quorum is needed: once the attempt's `close` is applied, no key is added until it loads. */
   async #listKeys(replica: Replica, { attempt, from }: LeftoversRequest): Promise<KeyPage | Blocked> {
     if (replica.restoreRecord().attempt < attempt) return blocked('its leader lags behind');
-    const range = { from, to: undefined, reverse: false, keysOnly: true, dueBy: 0, dueMax: 1, ...leftoversPage };
+    const range = {
+      from,
+      to: undefined,
+      reverse: false,
+      keysOnly: true,
+      expiredBy: 0,
+      expiredMax: 1,
+      ...leftoversPage,
+    };
     const { values, moreAfter } = await this.#ports.storage.values(replica.partition, range);
     return { type: 'keys', keys: values.map(({ key }) => key), more: moreAfter !== undefined };
   }

@@ -12,7 +12,7 @@ import { verdictOf, type RecoveredReplica, type Verdict } from './verdicts.ts';
 /** A node that the operator has declared lost. */
 export interface LostNode {
   readonly nodeId: NodeId;
-  /** Its latest known membership (`stayOf`). This one and all earlier ones are fenced. */
+  /** Its latest known membership (`membershipOf`). This one and all earlier ones are fenced. */
   readonly stay: number;
 }
 
@@ -50,7 +50,7 @@ export function decide(unsorted: readonly Survey[], names: readonly NodeId[]): D
   const map = newestMap(surveys);
   const problems = nodeProblems(map, surveys, names);
   if (problems.length > 0) return { type: 'refused', problems };
-  const lost = [...new Set(names)].toSorted().map((nodeId) => ({ nodeId, stay: lastStay(map, surveys, nodeId) }));
+  const lost = [...new Set(names)].toSorted().map((nodeId) => ({ nodeId, stay: lastMembership(map, surveys, nodeId) }));
   const verdicts = verdictsOf(map, surveys, new Set(names));
   const beginnings = verdicts.flatMap((verdict) => ('beginning' in verdict ? [verdict.beginning] : []));
   const directory = recoveredMetadataOf({ map, verdicts, lost });
@@ -96,9 +96,9 @@ function nodeProblems(map: LiveMap, surveys: readonly Survey[], names: readonly 
   return problems;
 }
 
-function lastStay(map: LiveMap, surveys: readonly Survey[], nodeId: NodeId): number {
+function lastMembership(map: LiveMap, surveys: readonly Survey[], nodeId: NodeId): number {
   const seen = surveys.flatMap((survey) => survey.seen.filter((one) => one.nodeId === nodeId));
-  return Math.max(map.stayOf(nodeId), ...seen.map(({ stay }) => stay));
+  return Math.max(map.membershipOf(nodeId), ...seen.map(({ stay }) => stay));
 }
 
 function verdictsOf(map: LiveMap, surveys: readonly Survey[], lost: ReadonlySet<NodeId>): readonly Verdict[] {

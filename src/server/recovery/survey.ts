@@ -1,7 +1,13 @@
 /** A survey lists the replicas and the cluster map in a stopped node's directory. It is the input of a recovery. */
 import { parseBootstrapList } from '../../cluster/bootstrap/bootstrap-list.ts';
 import { LiveMap } from '../../cluster/map/live-map.ts';
-import { decodeMapChange, givenUpNonce, metadataPartition, stayOf, type MapChange } from '../../cluster/map/records.ts';
+import {
+  decodeMapChange,
+  givenUpNonce,
+  metadataPartition,
+  membershipOf,
+  type MapChange,
+} from '../../cluster/map/records.ts';
 import { MetadataState } from '../../cluster/metadata/state.ts';
 import { buildPartitionMap, type PartitionMap } from '../../cluster/map/partition-map.ts';
 import type { PartitionDescriptor } from '../../cluster/map/descriptors.ts';
@@ -61,7 +67,7 @@ export interface Survey {
   readonly founding: string;
   /** All records of the partition map that this node knows. */
   readonly map: MapChange;
-  /** For each peer, the membership (`stayOf`) of the latest start that this node has seen. */
+  /** For each peer, the membership (`membershipOf`) of the latest start that this node has seen. */
   readonly seen: readonly { readonly nodeId: NodeId; readonly stay: number }[];
   readonly replicas: readonly SurveyedReplica[];
   readonly dead: readonly SurveyedTombstone[];
@@ -103,7 +109,7 @@ export async function surveyOf(parts: SurveyParts): Promise<Survey | { readonly 
     map: map.changesSince(0),
     seen: map.nodes.flatMap((node) => {
       const start = identity.peer(node.nodeId);
-      return start === undefined ? [] : [{ nodeId: node.nodeId, stay: lastStay(start) }];
+      return start === undefined ? [] : [{ nodeId: node.nodeId, stay: lastMembership(start) }];
     }),
     replicas,
     dead: partitions.flatMap(({ id }) => {
@@ -123,8 +129,8 @@ export function mapOfBootstrap(founding: string): PartitionMap {
 }
 
 /** A fenced peer is recorded with a fictitious start in its next membership, which must not be counted. */
-function lastStay({ incarnation, nonce }: PeerIncarnation): number {
-  return stayOf(incarnation) - (nonce === givenUpNonce ? 1 : 0);
+function lastMembership({ incarnation, nonce }: PeerIncarnation): number {
+  return membershipOf(incarnation) - (nonce === givenUpNonce ? 1 : 0);
 }
 
 /** The replica that this node would run if it were started. */

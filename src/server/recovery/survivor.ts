@@ -203,7 +203,7 @@ function auditOf(verdict: Verdict, self: NodeId): readonly AuditedPartition[] {
   if (!('beginning' in verdict) || verdict.beginning.nodeId !== self) return [];
   const { partition, beginning, held } = verdict;
   const { replicaId, incarnation, term, index } = beginning;
-  const from = verdict.type === 'anew' ? verdict.from.replica : undefined;
+  const from = verdict.type === 'recover' ? verdict.from.replica : undefined;
   return [
     {
       partition,

@@ -94,9 +94,9 @@ async function restore(options: UnquarantineOptions, source: string, owner: Owne
     );
   }
   if (options.dryRun === true) return { type: 'verified', source, repair };
-  const doubt = { kind: 'replaced', reason: `replaced by ${source}`, atStartup: true } as const;
+  const marker = { kind: 'replaced', reason: `replaced by ${source}`, atStartup: true } as const;
   const holdsData = !isResumed && ownerOf(data)?.formation.phase === 'formed';
-  const replacedTo = holdsData ? quarantineWithin(data, { doubt, wallMs: Date.now() }) : undefined;
+  const replacedTo = holdsData ? quarantineWithin(data, { marker, wallMs: Date.now() }) : undefined;
   writeChecked(journal, { source });
   install({ staging, data });
   writeChecked(path.join(source, restoredName), { at: new Date().toISOString() });

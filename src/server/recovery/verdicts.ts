@@ -30,7 +30,7 @@ export type Verdict =
   /** The survivors cannot elect a leader, but no voter was declared lost. The partition is left alone. */
   | { readonly type: 'stuck'; readonly partition: PartitionId; readonly held: readonly SurvivingReplica[] }
   | {
-      readonly type: 'anew';
+      readonly type: 'recover';
       readonly partition: PartitionId;
       readonly held: readonly SurvivingReplica[];
       readonly from: SurvivingReplica;
@@ -69,7 +69,7 @@ export function verdictOf(input: VerdictInput): Verdict {
   const needed = best === undefined ? partition.replicas.map(({ nodeId }) => nodeId) : votersOf(best.replica);
   if (!needed.some((nodeId) => lost.has(nodeId))) return { type: 'stuck', partition: id, held };
   if (best !== undefined)
-    return { type: 'anew', partition: id, held, from: best, beginning: recoveredReplicaOf(input, best) };
+    return { type: 'recover', partition: id, held, from: best, beginning: recoveredReplicaOf(input, best) };
   return { type: 'empty', partition: id, held: [], beginning: recoveredReplicaOf(input, undefined) };
 }
 

@@ -50,7 +50,7 @@ export interface RebuildNote {
 }
 
 export interface QuarantineDirectoryOptions {
-  readonly doubt: QuarantineMarker;
+  readonly marker: QuarantineMarker;
   readonly wallMs: number;
   /** Limit on quarantined directories per data directory. */
   readonly setAsideMax: number;
@@ -81,7 +81,7 @@ export async function quarantineDirectory(
   directory: string,
   options: QuarantineDirectoryOptions,
 ): Promise<RebuildNote & { readonly movedTo: string }> {
-  const { kind, reason } = options.doubt;
+  const { kind, reason } = options.marker;
   const from = path.resolve(directory);
   try {
     const unlock = await lockDirectory(from);
@@ -118,8 +118,8 @@ function move(from: string, options: QuarantineDirectoryOptions): string {
   return to;
 }
 
-function nameOf({ doubt, wallMs }: Pick<QuarantineDirectoryOptions, 'doubt' | 'wallMs'>): string {
-  return `${suffixes[doubt.kind]}-${new Date(wallMs).toISOString().replaceAll(':', '-')}`;
+function nameOf({ marker, wallMs }: Pick<QuarantineDirectoryOptions, 'marker' | 'wallMs'>): string {
+  return `${suffixes[marker.kind]}-${new Date(wallMs).toISOString().replaceAll(':', '-')}`;
 }
 
 function maybeRename(from: string, to: string): boolean {
@@ -150,9 +150,9 @@ function isDatabaseVolume(entry: string): boolean {
 /** Moves the node's files into a new subdirectory and returns it. The caller holds the directory lock. */
 export function quarantineWithin(
   directory: string,
-  options: Pick<QuarantineDirectoryOptions, 'doubt' | 'wallMs'>,
+  options: Pick<QuarantineDirectoryOptions, 'marker' | 'wallMs'>,
 ): string {
-  writeQuarantineMarker(directory, options.doubt);
+  writeQuarantineMarker(directory, options.marker);
   const to = path.join(directory, innerPrefix + nameOf(options));
   fs.mkdirSync(to, { mode: 0o700 });
   return moveInto(directory, to);

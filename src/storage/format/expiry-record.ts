@@ -1,6 +1,6 @@
 /** The expiry index, which has one entry for each key with a TTL, ordered by expiry time. */
 import { readU32, readU64, type Scratch, writeU32, writeU64 } from '../../base/bytes.ts';
-import type { DueKey } from '../../core/kv/types.ts';
+import type { ExpiringKey } from '../../core/kv/types.ts';
 import { expiryPrefix, timedKeyBytes, writeTimedKey, type Place } from './keys.ts';
 import { nothingCounted, type RecordFamily } from './record-family.ts';
 import { checksumBytes, decodeTimedKey, seal, unseal, version, type EncodedRecord } from './sealing.ts';
@@ -16,16 +16,16 @@ export const expiryFamily: RecordFamily = {
   },
 };
 
-export function encodeExpiryEntry(scratch: Scratch, place: Place, due: DueKey): EncodedRecord {
-  const bytes = scratch.take(timedKeyBytes(expiryPrefix, due.key) + contentBytes + checksumBytes);
-  const keyEnd = writeTimedKey(bytes, place, expiryPrefix, due.expiresAt, due.key);
+export function encodeExpiryEntry(scratch: Scratch, place: Place, expiring: ExpiringKey): EncodedRecord {
+  const bytes = scratch.take(timedKeyBytes(expiryPrefix, expiring.key) + contentBytes + checksumBytes);
+  const keyEnd = writeTimedKey(bytes, place, expiryPrefix, expiring.expiresAt, expiring.key);
   bytes[keyEnd] = version;
-  writeU64(bytes, due.revision, keyEnd + 1);
-  writeU32(bytes, due.incarnation, keyEnd + 9);
+  writeU64(bytes, expiring.revision, keyEnd + 1);
+  writeU32(bytes, expiring.incarnation, keyEnd + 9);
   return seal(bytes, keyEnd, keyEnd + contentBytes);
 }
 
-export function decodeExpiryEntry(key: Buffer, value: Buffer): DueKey {
+export function decodeExpiryEntry(key: Buffer, value: Buffer): ExpiringKey {
   const what = (): string => 'expiry index entry';
   unseal(key, value, contentBytes, what);
   const { at: expiresAt, name } = decodeTimedKey(key, expiryPrefix, what);

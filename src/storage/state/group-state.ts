@@ -3,7 +3,7 @@ import type { Scratch } from '../../base/bytes.ts';
 import { appended, emptyList } from '../../base/lists.ts';
 import { neverRestored, type RestoreRecord } from '../../core/kv/restore-record.ts';
 import type {
-  DueKey,
+  ExpiringKey,
   KeyValue,
   MachineState,
   RecordHeader,
@@ -182,8 +182,8 @@ export class GroupState implements StateReader {
     };
   }
 
-  dueKeys(range: TimeRange): Promise<readonly DueKey[]> {
-    return this.#values.dueKeys(range);
+  expiringKeys(range: TimeRange): Promise<readonly ExpiringKey[]> {
+    return this.#values.expiringKeys(range);
   }
 
   readHeaders(shouldContinue: () => Promise<boolean>): Promise<void> {

@@ -1,5 +1,5 @@
 import type { Scratch } from '../../base/bytes.ts';
-import type { DueKey, RecordHeader, StateWrite, ValueRecord } from '../../core/kv/types.ts';
+import type { ExpiringKey, RecordHeader, StateWrite, ValueRecord } from '../../core/kv/types.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
 import type { TimeRange, ValuePage, ValueRange } from '../../core/ports/storage.ts';
 import { StorageCorruption } from '../corruption.ts';
@@ -103,8 +103,8 @@ export class GroupValues {
     return [...(this.#overlay ?? [])].map(([name, { record }]) => [keyOfOverlay(name), record]);
   }
 
-  dueKeys(range: TimeRange): Promise<readonly DueKey[]> {
-    const order: TimeOrder<DueKey> = {
+  expiringKeys(range: TimeRange): Promise<readonly ExpiringKey[]> {
+    const order: TimeOrder<ExpiringKey> = {
       database: this.#database,
       place: { partition: this.#partition, area: this.#area },
       prefix: expiryPrefix,
@@ -211,7 +211,7 @@ export class GroupValues {
     throw new StorageCorruption(`partition ${this.#partition}: ${problem}`, this.#partition);
   }
 
-  *#stagedExpiries(): Iterable<DueKey> {
+  *#stagedExpiries(): Iterable<ExpiringKey> {
     for (const [name, { record }] of this.#overlay ?? []) {
       if (record === undefined || record.expiresAt === 0) continue;
       const { expiresAt, revision, incarnation } = record;

@@ -3,7 +3,7 @@
  * when the read starts, so it sees the state at one point in time.
  */
 import { afterFolder, afterKey, folderOf, isEmptyRange, isInFolder } from '../../core/kv/folders.ts';
-import { isExpired, type DueKey, type KeyValue, type ValueRecord } from '../../core/kv/types.ts';
+import { isExpired, type ExpiringKey, type KeyValue, type ValueRecord } from '../../core/kv/types.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
 import type { ValuePage, ValueRange } from '../../core/ports/storage.ts';
 import type { DatabaseReader, DatabaseRecord, ScanRange } from '../database.ts';
@@ -127,7 +127,7 @@ export class Page {
   skipped = 0;
   readonly #range: ValueRange;
   readonly #values: KeyValue[] = [];
-  readonly #expired: DueKey[] = [];
+  readonly #expired: ExpiringKey[] = [];
   #bytes = 0;
   #folders = 0;
   #countedBytes = 0;
@@ -144,13 +144,15 @@ export class Page {
       this.skipped += 1;
       return true;
     }
-    const taken = isExpired(record, this.#range.dueBy) ? this.#addExpired(key, record) : this.#addValue(key, record);
+    const taken = isExpired(record, this.#range.expiredBy)
+      ? this.#addExpired(key, record)
+      : this.#addValue(key, record);
     if (taken) this.#last = key;
     return taken;
   }
 
   #addExpired(key: Buffer, { revision, incarnation, expiresAt }: ValueRecord): boolean {
-    if (this.#expired.length >= this.#range.dueMax) return false;
+    if (this.#expired.length >= this.#range.expiredMax) return false;
     this.#expired.push({ key, revision, incarnation, expiresAt });
     return true;
   }
@@ -172,11 +174,11 @@ export class Page {
 
   /** The page is full, and the next one starts after its last key. */
   partial(): ValuePage {
-    return { values: this.#values, due: this.#expired, moreAfter: this.#last };
+    return { values: this.#values, expired: this.#expired, moreAfter: this.#last };
   }
 
   complete(): ValuePage {
-    return { values: this.#values, due: this.#expired, moreAfter: undefined };
+    return { values: this.#values, expired: this.#expired, moreAfter: undefined };
   }
 }
 

@@ -34,7 +34,7 @@ export class OverlaidView implements StateView {
   values(range: KeyRange): Promise<RangePage> {
     const { place, values } = this.#staged;
     const source = { database: this.#options.snapshot, ...place, staged: values };
-    return this.#read(() => readRange(source, { ...range, dueBy: 0, dueMax: 1 }));
+    return this.#read(() => readRange(source, { ...range, expiredBy: 0, expiredMax: 1 }));
   }
 
   leased(values: readonly KeyValue[]): Promise<ReadonlySet<KeyValue>> {

@@ -33,7 +33,7 @@ export interface Campaign {
   readonly elections: number;
   readonly happened: Happened;
   readonly starts: number;
-  readonly inDoubt: number;
+  readonly quarantined: number;
   readonly faults: ReadonlyMap<FaultKind, number>;
   readonly pairs: ReadonlySet<string>;
   /** The failure with the lowest seed. */
@@ -118,7 +118,7 @@ class Tally implements Campaign {
   elections = 0;
   happened: Happened = sumCounters([]);
   starts = 0;
-  inDoubt = 0;
+  quarantined = 0;
   failure: Failure | undefined;
 
   constructor(startedAt: number) {
@@ -145,7 +145,7 @@ class Tally implements Campaign {
     this.elections += finished.elections;
     this.happened = sumCounters([this.happened, finished.happened]);
     this.starts += finished.starts;
-    this.inDoubt += finished.inDoubt;
+    this.quarantined += finished.quarantined;
     for (const [kind, count] of finished.faults) this.faults.set(kind, (this.faults.get(kind) ?? 0) + count);
     for (const pair of finished.pairs) this.pairs.add(pair);
   }

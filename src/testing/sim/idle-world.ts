@@ -201,7 +201,7 @@ class IdleWorld {
       storage,
       admission: new WriteAdmission({ limits: defaults.limits, now: () => clock.monotonicMs() }),
       disk: { measure: (then) => then(undefined) },
-      doubts: new SimQuarantineStore(),
+      quarantineStore: new SimQuarantineStore(),
       startTransport: (given) => {
         const binding = this.#meter.countResponses(nodeId, given);
         const deliver = (event: () => void): void => {

@@ -24,7 +24,7 @@ export function availableWithinMs({ world: { config }, swarm, nodes, injector }:
       // A group that has removed a wiped node and not yet replaced it has one voter less.
       votersMin: lowestFactor(swarm) - (emptied > 0 ? 1 : 0),
       votersMax: nodes.length,
-      away: nodes.filter((node) => node.state() === 'in_doubt').length + injector.absentNodes().length,
+      away: nodes.filter((node) => node.state() === 'quarantined').length + injector.absentNodes().length,
       electionTimeoutMs: tickMs * electionTicksMax,
     })
   );

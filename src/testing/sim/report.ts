@@ -24,7 +24,7 @@ export interface SimulationReport {
   readonly entries: number;
   readonly starts: number;
   /** Quarantined nodes. */
-  readonly inDoubt: number;
+  readonly quarantined: number;
   readonly faults: ReadonlyMap<FaultKind, number>;
   readonly pairs: ReadonlySet<string>;
   readonly history: readonly Operation[];
@@ -107,7 +107,7 @@ export function buildReport(
     ]),
     entries: raftChecker.counts.committed,
     starts: nodes.reduce((sum, node) => sum + node.starts, 0),
-    inDoubt: nodes.filter((node) => node.state() === 'in_doubt').length,
+    quarantined: nodes.filter((node) => node.state() === 'quarantined').length,
     faults: injector.counts,
     pairs: injector.pairs,
     history: workload.operations,

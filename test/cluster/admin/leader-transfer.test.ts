@@ -75,7 +75,7 @@ describe('on the leader', () => {
     const world = new TransferWorld();
     world.elect('n1', 3);
     world.clock.after(100, () => {
-      world.node('n1').replica.standing = 'in_doubt';
+      world.node('n1').replica.standing = 'uncertain';
       world.elect('n3', 4);
     });
     const { outcome, tookMs } = await world.move('n1', 'n2');
@@ -85,8 +85,8 @@ describe('on the leader', () => {
   });
 
   test.each([
-    ['given_up', 'not_moved'],
-    ['in_doubt', 'unknown'],
+    ['abandoned', 'not_moved'],
+    ['uncertain', 'unknown'],
   ] as const)('the leader gives it up (%s): told soon, and not begun again', async (standing, type) => {
     const world = new TransferWorld();
     world.elect('n1', 3);
@@ -101,7 +101,7 @@ describe('on the leader', () => {
     const world = new TransferWorld();
     world.elect('n1', 3);
     world.clock.after(100, () => {
-      world.node('n1').replica.standing = 'in_doubt';
+      world.node('n1').replica.standing = 'uncertain';
       world.node('n1').replica.knows = undefined;
       world.node('n1').transfers.leaderChanged(partition);
     });
@@ -167,7 +167,7 @@ describe('on a follower', () => {
   test('the leader’s abort is returned', async () => {
     const world = new TransferWorld();
     world.elect('n2', 3);
-    world.node('n2').replica.standing = 'given_up';
+    world.node('n2').replica.standing = 'abandoned';
     const { outcome, tookMs } = await world.move('n1', 'n3');
     expect(outcome).toMatchObject({ type: 'not_moved', partition });
     expect(tookMs).toBe(0);

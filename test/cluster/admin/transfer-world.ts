@@ -19,7 +19,7 @@ class FakeReplica implements LocalReplicas, LocalLeaderships {
   readonly begun: string[] = [];
   answer: (() => LocalTransfer) | undefined;
   /** The state reported for every transfer started here. */
-  standing: TransferState = 'under_way';
+  standing: TransferState = 'in_flight';
   readonly #nodeId: NodeId;
 
   constructor(nodeId: NodeId) {

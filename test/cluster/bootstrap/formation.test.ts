@@ -120,19 +120,19 @@ describe('crashes around every fsync', () => {
   test.each(names)(
     '%s also loses its disk in its first crash: at most one id is formed, and no wiped member takes part',
     async (emptied) => {
-      let doubts = 0;
+      let quarantines = 0;
       for (const [i, plan] of plans.entries()) {
         if (!plan.some(({ nodeId }) => nodeId === emptied)) continue;
         const { world, forgot } = await run(plan, orders[i % orders.length] ?? orders[0], emptied);
         const results = world.results();
         const story = `${JSON.stringify(plan)}, emptied when ${forgot}: ${results.join(', ')}`;
         expect(world.formedIds.size, story).toBeLessThanOrEqual(1);
-        if (forgot === 'formed') expect(world.founder(emptied).process?.result?.type, story).toBe('in_doubt');
+        if (forgot === 'formed') expect(world.founder(emptied).process?.result?.type, story).toBe('quarantine');
         if (results.every((result) => result === 'formed')) continue;
-        expect(results, story).toContain('in_doubt');
-        doubts++;
+        expect(results, story).toContain('quarantine');
+        quarantines++;
       }
-      expect(doubts, 'the plans include emptied disks that matter').toBeGreaterThan(0);
+      expect(quarantines, 'the plans include emptied disks that matter').toBeGreaterThan(0);
     },
   );
 });
@@ -144,7 +144,7 @@ describe('a disk that was wiped after the cluster was formed', () => {
     world.empty(world.founder(name));
     world.start(name);
     await world.clock.advance(500);
-    expect(world.founder(name).process?.result?.type).toBe('in_doubt');
+    expect(world.founder(name).process?.result?.type).toBe('quarantine');
     expect(messageOf(world, name)).toMatch(/is formed for cluster 0+6331, but this node's data directory is empty/);
     expect(world.formedIds.size).toBe(1);
   });
@@ -160,7 +160,7 @@ describe('a disk that was wiped after the cluster was formed', () => {
     expect(world.results()).toEqual([undefined, undefined, 'formed']);
     world.start('n3');
     await world.clock.advance(500);
-    expect(world.results()).toEqual(['in_doubt', 'in_doubt', 'formed']);
+    expect(world.results()).toEqual(['quarantine', 'quarantine', 'formed']);
   });
 
   test('a stale copy of the coordinator’s disk is detected', async () => {
@@ -197,7 +197,7 @@ describe('a disk that was wiped after the cluster was formed', () => {
     const ids = [`n3 is prepared for cluster ${'b'.repeat(32)}`, `n1 is prepared for cluster ${'a'.repeat(32)}`];
     const messages = `${messageOf(world, 'n1')}\n${messageOf(world, 'n3')}`;
     expect(ids.some((id) => messages.includes(id))).toBe(true);
-    expect(world.results()).toContain('in_doubt');
+    expect(world.results()).toContain('quarantine');
     expect(world.formedIds.size).toBe(0);
   });
 

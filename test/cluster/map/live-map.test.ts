@@ -20,7 +20,7 @@ describe('the bootstrap map', () => {
     expect(map.partitions).toEqual(founding.partitions);
     expect(map.metadata).toEqual(founding.metadata);
     expect(map.partition(id(0))).toEqual(founding.metadata);
-    expect(map.stayOf(n1)).toBe(0);
+    expect(map.membershipOf(n1)).toBe(0);
     expect(map.changesSince(0)).toEqual({ nodes: [], partitions: [] });
   });
 
@@ -41,7 +41,7 @@ describe('merging records', () => {
     expect(map.nodes.map(({ nodeId }) => nodeId)).toEqual(['n1', 'n2', 'n3', 'n4']);
     const { stay: _stay, nonce: _nonce, ...known } = record;
     expect(map.node(n1)).toEqual(known);
-    expect(map.stayOf(n1)).toBe(2);
+    expect(map.membershipOf(n1)).toBe(2);
     expect(map.epoch).toBe(8);
   });
 

@@ -125,7 +125,7 @@ export class MetadataWorld {
       staleRead: () => undefined,
     };
     this.state = new MetadataState({
-      storage: { values: () => Promise.resolve({ values: [], moreAfter: undefined, due: [] }) },
+      storage: { values: () => Promise.resolve({ values: [], moreAfter: undefined, expired: [] }) },
       onMapChange: (change) => void this.map.merge(change),
       onFailure: (error) => void this.failures.push(error),
     });

@@ -59,7 +59,7 @@ class World {
           .filter(({ key }) => Buffer.compare(key, range.from) >= 0)
           .toSorted((a, b) => Buffer.compare(a.key, b.key));
         const values = from.slice(0, this.pageKeys).map(({ key, record }) => ({ key, record }));
-        resolve({ values, moreAfter: from.length > values.length ? values.at(-1)?.key : undefined, due: [] });
+        resolve({ values, moreAfter: from.length > values.length ? values.at(-1)?.key : undefined, expired: [] });
       });
     });
   }

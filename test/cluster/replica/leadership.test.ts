@@ -64,15 +64,15 @@ describe('a leadership transfer', () => {
     leader.leadership.transfer(n3);
     const { term } = leader.status();
     await world.ticks(11);
-    expect(leader.leadership.transferStanding(n3, term)).toBe('under_way');
+    expect(leader.leadership.transferStanding(n3, term)).toBe('in_flight');
     await world.ticks(1);
-    expect(leader.leadership.transferStanding(n3, term)).toBe('given_up');
+    expect(leader.leadership.transferStanding(n3, term)).toBe('abandoned');
     world.cut.clear();
     await world.ticks(40);
     expect(leader.status()).toMatchObject({ role: 'leader', term });
   });
 
-  test('that is abandoned after TimeoutNow is in doubt, because that message may arrive late', async () => {
+  test('that is abandoned after TimeoutNow is uncertain, because that message may arrive late', async () => {
     const world = await World.start();
     const leader = await world.elect('n1');
     await world.settle();
@@ -81,13 +81,13 @@ describe('a leadership transfer', () => {
     world.isLost = (sent) => sent.message.type === 'TimeoutNow' && late.push(sent) > 0;
     leader.leadership.transfer(n3);
     await world.ticks(12);
-    expect(leader.leadership.transferStanding(n3, term)).toBe('in_doubt');
-    expect(leader.leadership.transferStanding(n2, term)).toBe('given_up');
+    expect(leader.leadership.transferStanding(n3, term)).toBe('uncertain');
+    expect(leader.leadership.transferStanding(n2, term)).toBe('abandoned');
     world.isLost = () => false;
     world.mail.push(...late);
     await world.settle();
     expect(world.leaders.get(n3)).toEqual({ nodeId: n3, term: term + 1 });
-    expect(leader.leadership.transferStanding(n3, term)).toBe('in_doubt');
+    expect(leader.leadership.transferStanding(n3, term)).toBe('uncertain');
   });
 
   test('that is replaced by another transfer has no effect', async () => {
@@ -99,7 +99,7 @@ describe('a leadership transfer', () => {
     const { term } = leader.status();
     leader.leadership.transfer(n2);
     leader.leadership.transfer(n3);
-    expect([n2, n3].map((to) => leader.leadership.transferStanding(to, term))).toEqual(['given_up', 'under_way']);
+    expect([n2, n3].map((to) => leader.leadership.transferStanding(to, term))).toEqual(['abandoned', 'in_flight']);
   });
 
   test('that fails leaves the leader in place, and writes resume', async () => {

@@ -106,9 +106,9 @@ describe('the decision', () => {
     for (const { partition, type } of verdicts) {
       const { replicas } = founded.partition(partition)!;
       const remaining = replicas.filter(({ nodeId }) => others.includes(nodeId)).length;
-      expect(type, `partition ${partition}`).toBe(remaining >= 2 ? 'alive' : 'anew');
+      expect(type, `partition ${partition}`).toBe(remaining >= 2 ? 'alive' : 'recover');
     }
-    expect(verdicts[0]).toMatchObject({ type: 'anew', beginning: { nodeId: third } });
+    expect(verdicts[0]).toMatchObject({ type: 'recover', beginning: { nodeId: third } });
     expect(verdicts.map(({ type }) => type)).toContain('alive');
   });
 

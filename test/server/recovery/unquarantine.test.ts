@@ -178,8 +178,8 @@ describe('even with --unsafe, a restore refuses', () => {
 test.each<QuarantineMarker>([
   { kind: 'old copy', reason: 'n2 has seen start 6' },
   { kind: 'damaged', reason: 'the state differs from the majority' },
-])('a directory quarantined because $reason needs --unsafe', async (doubt) => {
-  writeQuarantineMarker(data, doubt);
+])('a directory quarantined because $reason needs --unsafe', async (marker) => {
+  writeQuarantineMarker(data, marker);
   await quarantine();
   expect(await restore()).toContain('add --unsafe');
   expect(await restore({ unsafe: true })).toBe('restored');
@@ -232,8 +232,8 @@ async function startEmpty(): Promise<void> {
 }
 
 async function quarantine(): Promise<string> {
-  const doubt = { kind: 'damaged', reason: 'test', atStartup: true } as const;
-  return (await quarantineDirectory(data, { doubt, wallMs: (wallMs += 1), setAsideMax: 3 })).movedTo;
+  const marker = { kind: 'damaged', reason: 'test', atStartup: true } as const;
+  return (await quarantineDirectory(data, { marker, wallMs: (wallMs += 1), setAsideMax: 3 })).movedTo;
 }
 
 async function restore(options: Partial<UnquarantineOptions> = {}): Promise<string> {

@@ -43,19 +43,19 @@ describe('whether a majority survives', () => {
 
   test('a voter whose node survives without its data does not count', () => {
     const left = [survey('n1', { replicas: [replica(1, 1, { configuration: three })] }), survey('n2')];
-    expect(outcome(verdict(left, { lost: ['n3'] }))).toBe('anew on n1');
+    expect(outcome(verdict(left, { lost: ['n3'] }))).toBe('recover on n1');
   });
 
   test('learners do not count towards a majority', () => {
     const configuration = members({ voters: { 1: 'n1', 2: 'n2', 3: 'n3' }, learners: { 4: 'n4' } });
     const left = [1, 4].map((id) => survey(`n${id}`, { replicas: [replica(1, id, { configuration })] }));
-    expect(outcome(verdict(left, { lost: ['n2', 'n3'] }))).toBe('anew on n1');
+    expect(outcome(verdict(left, { lost: ['n2', 'n3'] }))).toBe('recover on n1');
   });
 
   test('a joint configuration needs a majority of both voter sets', () => {
     const joint = members({ voters: { 1: 'n1', 4: 'n4', 5: 'n5' }, outgoing: { 1: 'n1', 2: 'n2', 3: 'n3' } });
     const left = [1, 4, 5].map((id) => survey(`n${id}`, { replicas: [replica(1, id, { configuration: joint })] }));
-    expect(outcome(verdict(left, { lost: ['n2', 'n3'] }))).toBe('anew on n1');
+    expect(outcome(verdict(left, { lost: ['n2', 'n3'] }))).toBe('recover on n1');
   });
 
   describe('a voter change that only one replica has, and whose new members are lost,', () => {
@@ -68,7 +68,7 @@ describe('whether a majority survives', () => {
     });
 
     test("needs recovery if that replica's vote is needed, since it refuses shorter logs", () => {
-      expect(outcome(verdict([ahead, ...behind.slice(0, 1)], { lost: ['n3', 'n4', 'n5'] }))).toBe('anew on n1');
+      expect(outcome(verdict([ahead, ...behind.slice(0, 1)], { lost: ['n3', 'n4', 'n5'] }))).toBe('recover on n1');
     });
   });
 
@@ -76,7 +76,7 @@ describe('whether a majority survives', () => {
     const later = members({ voters: { 4: 'n4', 5: 'n5', 6: 'n3' } });
     const removed = replica(1, 1, { configuration: later, removed: true, votes: false });
     const left = [survey('n1', { replicas: [removed] })];
-    expect(outcome(verdict(left, { lost: ['n3', 'n4', 'n5'] }))).toBe('anew on n1');
+    expect(outcome(verdict(left, { lost: ['n3', 'n4', 'n5'] }))).toBe('recover on n1');
   });
 
   test('nothing is done without a majority if no voter is declared lost', () => {
@@ -96,12 +96,12 @@ describe('the chosen replica', () => {
   ];
 
   test('is the one with the longer log', () => {
-    expect(outcome(verdict(left([10, 2], [11, 2]), { lost }))).toBe('anew on n2');
-    expect(outcome(verdict(left([12, 2], [11, 2]), { lost }))).toBe('anew on n1');
+    expect(outcome(verdict(left([10, 2], [11, 2]), { lost }))).toBe('recover on n2');
+    expect(outcome(verdict(left([12, 2], [11, 2]), { lost }))).toBe('recover on n1');
   });
 
   test('is the one with the later term, whatever the lengths', () => {
-    expect(outcome(verdict(left([99, 2], [11, 3]), { lost }))).toBe('anew on n2');
+    expect(outcome(verdict(left([99, 2], [11, 3]), { lost }))).toBe('recover on n2');
   });
 
   test('is a learner if that has the best log', () => {
@@ -110,16 +110,18 @@ describe('the chosen replica', () => {
       survey('n1', { replicas: [replica(1, 1, { configuration, end: [10, 2] })] }),
       survey('n2', { replicas: [replica(1, 2, { configuration, end: [11, 2] })] }),
     ];
-    expect(outcome(verdict(found, { lost: ['n3', 'n5'] }))).toBe('anew on n2');
+    expect(outcome(verdict(found, { lost: ['n3', 'n5'] }))).toBe('recover on n2');
     const equal = found.map((one) => ({
       ...one,
       replicas: one.replicas.map((r) => ({ ...r, lastIndex: 9 as never })),
     }));
-    expect(outcome(verdict(equal.toReversed(), { lost: ['n3', 'n5'] })), 'of equal ones, who votes').toBe('anew on n1');
+    expect(outcome(verdict(equal.toReversed(), { lost: ['n3', 'n5'] })), 'of equal ones, who votes').toBe(
+      'recover on n1',
+    );
   });
 
   test('is, among equals, the one whose node has fewer recovered partitions', () => {
-    expect(outcome(verdict(left([10, 2], [10, 2]), { lost }))).toBe('anew on n1');
+    expect(outcome(verdict(left([10, 2], [10, 2]), { lost }))).toBe('recover on n1');
     expect(
       outcome(
         verdict(left([10, 2], [10, 2]), {
@@ -130,7 +132,7 @@ describe('the chosen replica', () => {
           ],
         }),
       ),
-    ).toBe('anew on n2');
+    ).toBe('recover on n2');
   });
 });
 

@@ -25,11 +25,11 @@ beforeEach(() => {
 afterEach(() => fs.rmSync(root, { recursive: true }));
 
 const when: QuarantineDirectoryOptions = {
-  doubt: { kind: 'old copy', reason: 'n2 has seen start 6' },
+  marker: { kind: 'old copy', reason: 'n2 has seen start 6' },
   wallMs: Date.UTC(2026, 11, 1, 18),
   setAsideMax: 2,
 };
-const damaged = { ...when, doubt: { kind: 'damaged', reason: 'table file 000005.ldb is corrupt' } as const };
+const damaged = { ...when, marker: { kind: 'damaged', reason: 'table file 000005.ldb is corrupt' } as const };
 
 test('the directory is renamed intact with a timestamp, and its replacement records the reason', async () => {
   const note = await quarantineDirectory(data, when);
@@ -76,8 +76,8 @@ test('at the limit, the error says to check the disk', async () => {
 
 test('a finding of a running node persists to its next start, even if the marker is corrupt', () => {
   expect(readQuarantineMarker(data)).toBeUndefined();
-  writeQuarantineMarker(data, damaged.doubt);
-  expect(readQuarantineMarker(data)).toEqual(damaged.doubt);
+  writeQuarantineMarker(data, damaged.marker);
+  expect(readQuarantineMarker(data)).toEqual(damaged.marker);
   fs.truncateSync(path.join(data, 'in-doubt.json'), 7);
   expect(readQuarantineMarker(data)).toMatchObject({
     kind: 'damaged',
@@ -138,7 +138,7 @@ describe('a directory that cannot be renamed, such as a mount point', () => {
       }).catch((error: unknown) => error as Error);
       if (!(outcome instanceof Error)) break;
       expect(outcome.message).toMatch(/EIO.*No data was deleted; fix the cause and restart/);
-      expect(readQuarantineMarker(data)).toEqual(damaged.doubt);
+      expect(readQuarantineMarker(data)).toEqual(damaged.marker);
       renamesLeft = some + 1;
     }
     expect(readQuarantineMarker(data)).toBeUndefined();

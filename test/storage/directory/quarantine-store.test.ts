@@ -15,7 +15,7 @@ beforeEach(() => {
 });
 afterEach(() => fs.rmSync(directory, { recursive: true }));
 
-const doubtOf = (partition: number, replicaId: number, isGone = false): QuarantineRecord => ({
+const recordOf = (partition: number, replicaId: number, isGone = false): QuarantineRecord => ({
   partition: partition as PartitionId,
   replicaId: replicaId as ReplicaId,
   reason: 'a value is corrupt',
@@ -23,18 +23,18 @@ const doubtOf = (partition: number, replicaId: number, isGone = false): Quaranti
 });
 
 test('keeps the newest record of each partition across restarts, until it is removed', () => {
-  const doubts = openQuarantineStore(directory);
-  expect(doubts.all()).toEqual([]);
-  doubts.put(doubtOf(3, 2));
-  doubts.put(doubtOf(4, 1));
-  doubts.put(doubtOf(3, 2, true));
-  expect(openQuarantineStore(directory).all()).toEqual([doubtOf(4, 1), doubtOf(3, 2, true)]);
+  const store = openQuarantineStore(directory);
+  expect(store.all()).toEqual([]);
+  store.put(recordOf(3, 2));
+  store.put(recordOf(4, 1));
+  store.put(recordOf(3, 2, true));
+  expect(openQuarantineStore(directory).all()).toEqual([recordOf(4, 1), recordOf(3, 2, true)]);
   openQuarantineStore(directory).forget(4 as PartitionId);
-  expect(openQuarantineStore(directory).all()).toEqual([doubtOf(3, 2, true)]);
+  expect(openQuarantineStore(directory).all()).toEqual([recordOf(3, 2, true)]);
 });
 
 test('a modified file either reads as written or is reported as corrupt', () => {
-  openQuarantineStore(directory).put(doubtOf(3, 2));
+  openQuarantineStore(directory).put(recordOf(3, 2));
   const [name = ''] = fs.readdirSync(directory);
   const file = path.join(directory, name);
   const written = fs.readFileSync(file);

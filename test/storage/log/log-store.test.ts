@@ -122,8 +122,8 @@ describe.each(logStores)('a directory created with %s', (created) => {
 
   test('is replaced by one with the configured store when quarantined, and is restored with its own', async () => {
     await run(created, write);
-    const doubt = { kind: 'damaged', reason: 'test', atStartup: true } as const;
-    await quarantineDirectory(directory, { doubt, wallMs: 0, setAsideMax: 1 });
+    const marker = { kind: 'damaged', reason: 'test', atStartup: true } as const;
+    await quarantineDirectory(directory, { marker, wallMs: 0, setAsideMax: 1 });
     await (await openIdentity({ directory, nodeId: 'n1' as NodeId, clusterName: 'dev', logStore: other })).close();
     await (await open(directory, small)).close();
     expect(logStoreIn(directory)).toBe(other);

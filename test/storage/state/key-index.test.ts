@@ -21,8 +21,8 @@ const all: ValueRange = {
   limit: 1000,
   bytesMax: 1e9,
   keysOnly: false,
-  dueBy: 0,
-  dueMax: 100,
+  expiredBy: 0,
+  expiredMax: 100,
 };
 const between = (from: string, to: string): Partial<ValueRange> => ({ from: bytes(from), to: bytes(to) });
 const keysOf = ({ values }: ValuePage): string[] => values.map(({ key }) => Buffer.from(key).toString('latin1'));
@@ -132,8 +132,8 @@ test('every read equals a scan, whatever happens while it and the loads of the i
     limit: fc.constantFrom(1, 3, 100),
     bytesMax: fc.constantFrom(5, 1000),
     keysOnly: fc.boolean(),
-    dueBy: fc.constantFrom(0, 10),
-    dueMax: fc.constantFrom(1, 100),
+    expiredBy: fc.constantFrom(0, 10),
+    expiredMax: fc.constantFrom(1, 100),
     folding: fc.option(fc.constant({ delimiter: bytes('/'), prefixBytes: 0 }), { nil: undefined, freq: 2 }),
   });
   const step = fc.oneof(

@@ -27,8 +27,8 @@ const all: ValueRange = {
   limit: 1000,
   bytesMax: 1e9,
   keysOnly: false,
-  dueBy: 0,
-  dueMax: 100,
+  expiredBy: 0,
+  expiredMax: 100,
 };
 
 /** Durable: b, d, f. Staged: c put, d overwritten, f deleted, g put. */
@@ -139,16 +139,16 @@ describe('a range', () => {
     });
     storage.stageState(p1, [due('c', 100), due('d', 101), due('e', 99), due('h', 98)], stateOf({}, 3));
     const page = async (range: Partial<ValueRange>): Promise<string> => {
-      const { values, due: named, moreAfter } = await storage.values(p1, { ...all, ...range });
+      const { values, expired: named, moreAfter } = await storage.values(p1, { ...all, ...range });
       const keys = (list: readonly { readonly key: Uint8Array }[]): string =>
         list.map(({ key }) => String(key)).join('');
       return `${keys(values)} due ${keys(named)} ${moreAfter === undefined ? '' : `… ${String(moreAfter)}`}`.trim();
     };
-    expect(await page({ dueBy: 0 })).toBe('bcdegh due');
-    expect(await page({ dueBy: 100 })).toBe('bdg due ceh');
-    expect(await page({ dueBy: 100, dueMax: 2 })).toBe('bdg due ce … g');
-    expect(await page({ dueBy: 100, limit: 1 })).toBe('b due c … c');
-    expect(await page({ dueBy: 100, dueMax: 1, reverse: true })).toBe('g due h … g');
-    expect(await page({ dueBy: 1000, dueMax: 2, from: bytes('c'), to: bytes('i') })).toBe('due cd … d');
+    expect(await page({ expiredBy: 0 })).toBe('bcdegh due');
+    expect(await page({ expiredBy: 100 })).toBe('bdg due ceh');
+    expect(await page({ expiredBy: 100, expiredMax: 2 })).toBe('bdg due ce … g');
+    expect(await page({ expiredBy: 100, limit: 1 })).toBe('b due c … c');
+    expect(await page({ expiredBy: 100, expiredMax: 1, reverse: true })).toBe('g due h … g');
+    expect(await page({ expiredBy: 1000, expiredMax: 2, from: bytes('c'), to: bytes('i') })).toBe('due cd … d');
   });
 });

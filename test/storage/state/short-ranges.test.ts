@@ -17,8 +17,8 @@ const range: ValueRange = {
   limit: 20,
   bytesMax: 1e6,
   keysOnly: false,
-  dueBy: 0,
-  dueMax: 1,
+  expiredBy: 0,
+  expiredMax: 1,
 };
 const listed = ['b/1 <one>', 'b/2 <two>'];
 

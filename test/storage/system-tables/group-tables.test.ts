@@ -78,7 +78,7 @@ test('a replaced or deleted row takes its index entry with it, and shows its new
 test.each([false, true])('a scan of all values does not reach a table after them (reverse: %s)', async (reverse) => {
   const { database, stage } = await openTables();
   await stage(1, putRow(deadlines, bytes('a'), 10))();
-  const all = { from: bytes(''), to: undefined, limit: 9, bytesMax: 99, keysOnly: false, dueBy: 0, dueMax: 1 };
+  const all = { from: bytes(''), to: undefined, limit: 9, bytesMax: 99, keysOnly: false, expiredBy: 0, expiredMax: 1 };
   expect((await readRange({ database, ...place, staged: [] }, { ...all, reverse })).values).toEqual([]);
 });
 

@@ -15,7 +15,7 @@ import { encodeCommand } from '../../../core/kv/command.ts';
 import type { SweepCommand } from '../../../core/kv/commands/sweep.ts';
 import type { Intent } from '../../../core/kv/intents.ts';
 import { lockName } from '../../../core/kv/transaction-table.ts';
-import type { DueKey, MachineState, RememberedAt, StateReader, StateWrite } from '../../../core/kv/types.ts';
+import type { ExpiringKey, MachineState, RememberedAt, StateReader, StateWrite } from '../../../core/kv/types.ts';
 import type { ReplicaOutcome } from '../options.ts';
 import type { StateConfig } from '../../../config/config.ts';
 import type { Clock } from '../../../base/clock.ts';
@@ -30,7 +30,7 @@ export type SweepLimits = Pick<
 export interface SweeperOptions {
   readonly partition: PartitionId;
   readonly state: Pick<StateReader, 'transactions'>;
-  readonly storage: Pick<Storage, 'dueKeys' | 'rememberedResults'>;
+  readonly storage: Pick<Storage, 'expiringKeys' | 'rememberedResults'>;
   readonly clock: Pick<Clock, 'monotonicMs'>;
   readonly limits: SweepLimits;
   /** Proposes on this replica, like `Replica.propose`. */
@@ -98,7 +98,7 @@ export class Sweeper {
     }
   }
 
-  #maybeSkip({ key, expiresAt }: DueKey): boolean {
+  #maybeSkip({ key, expiresAt }: ExpiringKey): boolean {
     const holder = this.#options.state.transactions().holderOf(lockName(key));
     if (holder !== undefined) this.#skipped.set(holder, Math.min(expiresAt, this.#skipped.get(holder) ?? Infinity));
     return holder !== undefined;
@@ -144,7 +144,7 @@ export class Sweeper {
     const { partition, storage, clock, limits, propose } = this.#options;
     const { idempotencyRetentionMs, sweepPercent } = limits;
     const startedAt = clock.monotonicMs();
-    const due = await this.#expiringKeys.scan((range) => storage.dueKeys(partition, range), {
+    const due = await this.#expiringKeys.scan((range) => storage.expiringKeys(partition, range), {
       through: logTime,
       limit,
       positionOf: positionOfKey,
@@ -235,11 +235,11 @@ class SweepCursor {
 
 const noName = Buffer.alloc(0);
 
-function positionOfKey({ key, expiresAt }: DueKey): TimePosition {
+function positionOfKey({ key, expiresAt }: ExpiringKey): TimePosition {
   return { at: expiresAt, name: key };
 }
 
-function sweepOf(due: readonly DueKey[], old: readonly RememberedAt[]): SweepCommand {
+function sweepOf(due: readonly ExpiringKey[], old: readonly RememberedAt[]): SweepCommand {
   const expire = due.map(({ key, revision, incarnation }) => ({ key, version: { revision, incarnation } }));
   return { type: 'sweep', expire, forget: old };
 }

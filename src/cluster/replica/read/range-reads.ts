@@ -8,7 +8,7 @@ import { successor } from '../../../base/bytes.ts';
 import { isRestoring } from '../../../core/kv/restore-record.ts';
 import type { LeaseQuery } from '../../../core/kv/leases.ts';
 import { lockName } from '../../../core/kv/transaction-table.ts';
-import type { DueKey, KeyRange, RangePage, StateReader } from '../../../core/kv/types.ts';
+import type { ExpiringKey, KeyRange, RangePage, StateReader } from '../../../core/kv/types.ts';
 import type { ChangePoint } from '../change-log.ts';
 import type { ReplicaLimits, ReplicaOutcome } from '../options.ts';
 import type { WaitingRead } from '../pending.ts';
@@ -49,7 +49,7 @@ interface TimedRead extends Read {
 
 /** What a range read must do before it can return a page. */
 type Obstacle =
-  | { readonly type: 'expired'; readonly due: readonly DueKey[]; readonly moreAfter: Uint8Array | undefined }
+  | { readonly type: 'expired'; readonly expired: readonly ExpiringKey[]; readonly moreAfter: Uint8Array | undefined }
   | { readonly type: 'locked'; readonly range: KeyRange; readonly isStalled: boolean };
 
 const notLeader: ReplicaOutcome = { type: 'not_leader' };
@@ -101,7 +101,7 @@ export class RangeReads {
       if (found.type === 'locked') found = await this.#whenUnlocked(found, read, attempt);
       else if (found.type === 'expired') {
         ({ moreAfter } = found);
-        found = (await this.#remove(found.due, read)) ?? (await attempt());
+        found = (await this.#remove(found.expired, read)) ?? (await attempt());
       } else return found;
     }
   }
@@ -124,9 +124,9 @@ export class RangeReads {
     if (this.#firstLock(range, -Infinity) !== undefined) return { type: 'locked', range, isStalled: false };
     // Safety: a position taken after the snapshot could include a change that is neither in the page nor checked later.
     const point = range.reportsPoint && this.#options.point();
-    const found = await storage.values(partition, { dueBy: logTime, dueMax: limits.sweepItemsMax, ...range });
-    const { values, due } = found;
-    if (due.length > 0) return { type: 'expired', due, moreAfter: found.moreAfter ?? last };
+    const found = await storage.values(partition, { expiredBy: logTime, expiredMax: limits.sweepItemsMax, ...range });
+    const { values, expired } = found;
+    if (expired.length > 0) return { type: 'expired', expired, moreAfter: found.moreAfter ?? last };
     let page: RangePage = { values, moreAfter: found.moreAfter ?? last };
     if (lockedAt !== undefined && found.moreAfter === undefined) {
       if (range.stopsAtLock === true) page = { values, moreAfter: undefined, lockedAt };
@@ -166,14 +166,17 @@ export class RangeReads {
   }
 
   /** Resolves with undefined when the range should be read again. */
-  async #remove(due: readonly DueKey[], { deadlineAt, giveUpAt }: TimedRead): Promise<ReplicaOutcome | undefined> {
+  async #remove(
+    expired: readonly ExpiringKey[],
+    { deadlineAt, giveUpAt }: TimedRead,
+  ): Promise<ReplicaOutcome | undefined> {
     const { clock, leads, propose } = this.#options;
-    const name = lockName((due[0] as DueKey).key);
+    const name = lockName((expired[0] as ExpiringKey).key);
     // Another read's failure, such as its timeout, is not this one's.
     let removal = this.#removals.get(name)?.then((): ReplicaOutcome | undefined => undefined);
     if (removal === undefined) {
       removal = new Promise<ReplicaOutcome | undefined>((resolve) => {
-        removeExpired(propose, due, deadlineAt, resolve);
+        removeExpired(propose, expired, deadlineAt, resolve);
       }).finally(() => this.#removals.delete(name));
       this.#removals.set(name, removal);
     }

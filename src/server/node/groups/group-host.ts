@@ -53,7 +53,7 @@ export interface GroupHostOptions {
   /** Stops the node. */
   readonly onFailure: (error: unknown) => void;
   /** The durable record of quarantined replicas. */
-  readonly doubts: QuarantineStore;
+  readonly quarantineStore: QuarantineStore;
   /** Called for each replica that is quarantined from now on. */
   readonly onReplicaQuarantined?: ((partition: PartitionId, reason: string) => void) | undefined;
   readonly disks: Pick<DiskWatch, 'low' | 'refusal'>;

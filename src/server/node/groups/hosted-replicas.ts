@@ -216,7 +216,7 @@ export class HostedReplicas implements RoutedReplicas, StampedReplicas, LocalLea
   }
 
   transferStanding(partition: PartitionId, to: NodeId, term: Term): TransferState {
-    return this.#replicas.get(partition)?.leadership.transferStanding(to, term) ?? 'in_doubt';
+    return this.#replicas.get(partition)?.leadership.transferStanding(to, term) ?? 'uncertain';
   }
 
   /** Summed over all replicas. */

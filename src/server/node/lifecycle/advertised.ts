@@ -47,8 +47,8 @@ function resolve(kind: Kind, input: AdvertisedInput): { readonly address: string
   const { config, origins, listeners, recorded } = input;
   const listener = config[kind];
   // `flotilla node add` may have given a joined node other addresses than it derives from its listeners.
-  const isJoined = origins[kind] === 'derived' && config.bootstrap === undefined;
-  const known = (isJoined ? recorded?.[kind] : undefined) ?? listener.advertise;
+  const hasJoined = origins[kind] === 'derived' && config.bootstrap === undefined;
+  const known = (hasJoined ? recorded?.[kind] : undefined) ?? listener.advertise;
   const earlier = listeners.map((one) => hostAndPort(one[kind]));
   const before = hostAndPort(known);
   const after = follow(before, listener, earlier);

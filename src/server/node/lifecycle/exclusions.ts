@@ -50,7 +50,7 @@ export function takeRemovalNotice(map: LiveMap, identity: Pick<IdentityStore, 'i
   const { nodeId } = identity.identity();
   const [notice, own] = [findRemovalNotice(refusal), map.recorded(nodeId)];
   if (own === undefined || notice?.nodeId !== nodeId || notice.clusterId !== clusterIdOf(identity)) return;
-  const record = { ...own, standing: 'removed', stay: map.stayOf(nodeId), nonce: '' } as const;
+  const record = { ...own, standing: 'removed', stay: map.membershipOf(nodeId), nonce: '' } as const;
   map.merge({ nodes: [{ record, revision: notice.revision }], partitions: [] });
 }
 

@@ -19,15 +19,15 @@ import type { QuarantineMarker } from '../../../storage/directory/quarantine-dir
 import { otherMembers } from '../lifecycle/stale-copy.ts';
 
 /** The directory must be quarantined. It is closed by the time `startOn` throws this. */
-export class DirectoryInDoubt extends Error {
-  override readonly name = 'DirectoryInDoubt';
-  readonly doubt: QuarantineMarker;
+export class DirectoryQuarantined extends Error {
+  override readonly name = 'DirectoryQuarantined';
+  readonly marker: QuarantineMarker;
   /** HTTP addresses of the members that can rebuild the node. May be empty. */
   readonly joinAt: readonly string[];
 
   constructor(marker: QuarantineMarker, joinAt: readonly string[]) {
     super(marker.reason);
-    this.doubt = marker;
+    this.marker = marker;
     this.joinAt = joinAt;
   }
 }

@@ -23,7 +23,7 @@ import { inactiveStatus } from '../groups/inactive-status.ts';
 
 export interface QuarantinedReplicasOptions {
   readonly nodeId: NodeId;
-  readonly doubts: QuarantineStore;
+  readonly quarantineStore: QuarantineStore;
   readonly map: LiveMap;
   readonly clock: Clock;
   readonly replicasInDoubtMax: number;
@@ -50,9 +50,9 @@ export class QuarantinedReplicas {
 
   /** Resumes the quarantines of earlier starts. */
   start(): void {
-    const { doubts, isDead } = this.#options;
-    for (const record of this.#silent()) {
-      if (isDead(record.partition, record.replicaId)) doubts.put({ ...record, isGone: true });
+    const { quarantineStore, isDead } = this.#options;
+    for (const record of this.#retained()) {
+      if (isDead(record.partition, record.replicaId)) quarantineStore.put({ ...record, isGone: true });
       else this.#requestRemoval(record);
     }
     this.#forgetReplaced();
@@ -64,18 +64,18 @@ export class QuarantinedReplicas {
 
   /** Whether the partition's replica is quarantined, so that none may be started or receive messages. */
   has(partition: PartitionId): boolean {
-    return this.#silent().some((record) => record.partition === partition);
+    return this.#retained().some((record) => record.partition === partition);
   }
 
   /** Whether another replica can be quarantined without giving up the whole directory. */
   hasRoom(): boolean {
-    return this.#options.doubts.all().length < this.#options.replicasInDoubtMax;
+    return this.#options.quarantineStore.all().length < this.#options.replicasInDoubtMax;
   }
 
   /** The caller must then stop `replica`. Throws if the quarantine cannot be made durable. */
   add({ partition, replicaId }: Replica, reason: string): void {
     const record = { partition, replicaId, reason, isGone: false };
-    this.#options.doubts.put(record);
+    this.#options.quarantineStore.put(record);
     this.#options.logger.error(
       { partition, replicaId, reason },
       'quarantined a local replica; asking its group to remove and replace it',
@@ -86,15 +86,15 @@ export class QuarantinedReplicas {
   statuses(): ReplicaStatus[] {
     const { nodeId, isDead } = this.#options;
     // `RemovedReplicas` reports those that are already being deleted.
-    const retained = this.#silent().filter(({ partition, replicaId }) => !isDead(partition, replicaId));
+    const retained = this.#retained().filter(({ partition, replicaId }) => !isDead(partition, replicaId));
     return retained.map(({ partition }) => inactiveStatus('in_doubt', partition, nodeId));
   }
 
   /** Why the node is not ready. Undefined if no replica is quarantined or awaits its replacement. */
   reason(): string | undefined {
-    const doubts = this.#options.doubts.all();
-    if (doubts.length === 0) return undefined;
-    return doubts.map((record) => this.#describe(record)).join('; ');
+    const records = this.#options.quarantineStore.all();
+    if (records.length === 0) return undefined;
+    return records.map((record) => this.#describe(record)).join('; ');
   }
 
   #isStopped(): boolean {
@@ -108,8 +108,8 @@ export class QuarantinedReplicas {
       : `${why}: ${this.#waiting.get(partition) ?? 'requesting its removal from the group'}`;
   }
 
-  #silent(): readonly QuarantineRecord[] {
-    return this.#options.doubts.all().filter(({ isGone }) => !isGone);
+  #retained(): readonly QuarantineRecord[] {
+    return this.#options.quarantineStore.all().filter(({ isGone }) => !isGone);
   }
 
   #requestRemoval(record: QuarantineRecord): void {
@@ -133,25 +133,25 @@ export class QuarantinedReplicas {
   }
 
   #removed(record: QuarantineRecord, configuration: Uint8Array): void {
-    const { destroy, doubts } = this.#options;
+    const { destroy, quarantineStore } = this.#options;
     const { partition, replicaId } = record;
     this.#waiting.set(partition, 'it was removed from its group, and its data is being deleted');
     destroy({ partition, replicaId, configuration }, () => {
       if (this.#stopped) return;
-      this.#save(() => doubts.put({ ...record, isGone: true }));
+      this.#save(() => quarantineStore.put({ ...record, isGone: true }));
       this.#forgetReplaced();
     });
   }
 
   /** Forgets the quarantines whose replica has been replaced. The map lists a replacement once it votes. */
   #forgetReplaced(): void {
-    const { doubts, map, logger } = this.#options;
-    if (this.#stopped || doubts.all().length === 0) return;
+    const { quarantineStore, map, logger } = this.#options;
+    if (this.#stopped || quarantineStore.all().length === 0) return;
     const lacking = lackingReplicas(map);
-    for (const { partition, replicaId, isGone, reason } of doubts.all()) {
+    for (const { partition, replicaId, isGone, reason } of quarantineStore.all()) {
       const isListed = map.partition(partition)?.replicas.some((replica) => replica.replicaId === replicaId) ?? false;
       if (!isGone || isListed || lacking.includes(partition)) continue;
-      this.#save(() => doubts.forget(partition));
+      this.#save(() => quarantineStore.forget(partition));
       this.#waiting.delete(partition);
       logger.info({ partition, reason }, 'the partition has all its replicas again');
     }

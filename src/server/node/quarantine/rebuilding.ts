@@ -1,6 +1,6 @@
 /** Tracks a node that joined with no data until all replicas are restored. */
 import type { LiveMap } from '../../../cluster/map/live-map.ts';
-import { stayOf } from '../../../cluster/map/records.ts';
+import { membershipOf } from '../../../cluster/map/records.ts';
 import { lackingReplicas } from '../../../cluster/map/partition-map.ts';
 import type { Logger } from '../../../base/logger.ts';
 import type { NodeIdentity } from '../../../core/ports/identity.ts';
@@ -61,6 +61,6 @@ export function isSuperseded(
   map: LiveMap,
   { nodeId, incarnation }: Pick<NodeIdentity, 'nodeId' | 'incarnation'>,
 ): boolean {
-  if (map.node(nodeId)?.standing !== 'joining' || map.stayOf(nodeId) <= stayOf(incarnation)) return false;
+  if (map.node(nodeId)?.standing !== 'joining' || map.membershipOf(nodeId) <= membershipOf(incarnation)) return false;
   return [map.metadata, ...map.partitions].every(({ replicas }) => replicas.every((one) => one.nodeId !== nodeId));
 }

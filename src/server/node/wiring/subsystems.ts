@@ -92,7 +92,7 @@ export function buildGroups(base: ConnectedBase, hooks: GroupHooks) {
     schedule,
     logger,
     onFailure,
-    doubts: parts.doubts,
+    quarantineStore: parts.quarantineStore,
     onReplicaQuarantined: parts.onReplicaQuarantined,
     metadata: records,
     disks,

@@ -83,8 +83,8 @@ export const clusterMutants = {
     edits: [
       {
         file: 'server/node/quarantine/quarantined-replicas',
-        find: 'const { doubts, isDead } = this.#options;',
-        replace: '$& for (const { partition } of this.#silent()) doubts.forget(partition);',
+        find: 'const { quarantineStore, isDead } = this.#options;',
+        replace: '$& for (const { partition } of this.#retained()) quarantineStore.forget(partition);',
       },
     ],
   },

@@ -79,9 +79,9 @@ export function observedStorage(
     group: (partition) => storage.group(partition),
     log: (partition) => storage.log(partition),
     state: (partition) => storage.state(partition),
-    dueKeys: (partition, range) => {
+    expiringKeys: (partition, range) => {
       scheduler.maySettlePromises();
-      return storage.dueKeys(partition, range);
+      return storage.expiringKeys(partition, range);
     },
     values: (partition, range) => {
       scheduler.maySettlePromises();

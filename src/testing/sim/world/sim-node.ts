@@ -37,7 +37,7 @@ import { StampChecker } from '../checkers/stamp-checker.ts';
 import type { World } from './world.ts';
 import { supportedLevel } from '../../../base/feature-levels.ts';
 
-export type NodeState = 'down' | 'starting' | 'up' | 'in_doubt';
+export type NodeState = 'down' | 'starting' | 'up' | 'quarantined';
 
 /** The duration of an event loop turn. Input that arrives meanwhile is handled in the next one. */
 const turnMs = 0.05;
@@ -345,7 +345,7 @@ export class SimNode {
       startTransport,
       drawClusterId: () => random.hex(32),
       onFailure,
-      doubts: this.disk.quarantine,
+      quarantineStore: this.disk.quarantine,
       onReplicaQuarantined: (partition, reason) => {
         // A promise callback can outlive a killed process, and then reads data that is gone.
         if (ended()) return;
@@ -484,7 +484,7 @@ export class SimNode {
     if (error instanceof StorageCorruption && this.#options.corruptionExpected()) {
       this.#end(`is in doubt: ${error.message}`);
       this.disk.kill();
-      this.#state = 'in_doubt';
+      this.#state = 'quarantined';
       return;
     }
     if (error instanceof EmptiedDirectory && this.#wiped) {

@@ -89,7 +89,7 @@ class World {
       },
       disks: { low: new Map(), refusal: () => undefined },
       admission: new WriteAdmission({ limits: defaults.limits, now: () => 0 }),
-      doubts: new SimQuarantineStore(),
+      quarantineStore: new SimQuarantineStore(),
       metadata: { applied: () => undefined, replaced: () => undefined, dropped: () => undefined },
     });
     world.host.start();

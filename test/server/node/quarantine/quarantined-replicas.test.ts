@@ -17,7 +17,7 @@ const statusOf = (nodes: Nodes, name: string) => {
   const own = nodes.node(name).admin()?.readiness();
   return { ready: own?.ready, reasons: own?.reasons.join('; ') };
 };
-const inDoubt = (nodes: Nodes): string[] => nodes.differing.map(({ nodeId }) => nodeId);
+const quarantined = (nodes: Nodes): string[] => nodes.differing.map(({ nodeId }) => nodeId);
 const idOn = (nodes: Nodes, name: string): number | undefined => nodes.node(name).replica(p1)?.replicaId;
 const isWhole = (nodes: Nodes, name: string): boolean => nodes.node(name).admin()?.readiness().ready === true;
 
@@ -41,7 +41,7 @@ test.each(['n3', 'n1'])(
     const nodes = await startDamageable();
     const before = idOn(nodes, name) ?? 0;
     nodes.rot(name, 'key-7', () => undefined);
-    await nodes.until(() => inDoubt(nodes).length > 0, withinMs);
+    await nodes.until(() => quarantined(nodes).length > 0, withinMs);
     expect(idOn(nodes, name)).toBeUndefined();
     expect(statusOf(nodes, name)).toMatchObject({
       ready: false,
@@ -52,7 +52,7 @@ test.each(['n3', 'n1'])(
     await nodes.until(() => nodes.leaders().length > 0);
     expect(await put(nodes, name, 'later')).toBe('done');
     await nodes.run(3 * scrub.everyMs);
-    expect(inDoubt(nodes)).toEqual([name]);
+    expect(quarantined(nodes)).toEqual([name]);
     expect(nodes.node(name).starts).toBe(2);
   },
 );
@@ -61,7 +61,7 @@ test('a corrupt record quarantines the whole directory while all other nodes are
   const nodes = await startDamageable();
   turnBit(nodes, 'n3');
   await expect(nodes.run(withinMs)).rejects.toThrow('value of key "key-7" is corrupt');
-  expect(inDoubt(nodes)).toEqual([]);
+  expect(quarantined(nodes)).toEqual([]);
 });
 
 test('the replica stays stopped across restarts, and is replaced once a majority is available', async () => {
@@ -70,7 +70,7 @@ test('the replica stays stopped across restarts, and is replaced once a majority
   nodes.node('n2').kill();
   await nodes.run(50);
   turnBit(nodes, 'n3', 'key-9');
-  const told = nodes.until(() => inDoubt(nodes).length > 0, withinMs);
+  const told = nodes.until(() => quarantined(nodes).length > 0, withinMs);
   // The read detects the corruption, and another node serves it.
   expect(await staleRead(nodes, 'n3', 'key-9')).toBe('n1');
   await told;
@@ -101,7 +101,7 @@ test('a scan that meets a corrupt record ends only that replica while another no
     .node('n1')
     .execute({ type: 'range', partition: p1, range: { ...range, to: undefined } }, options);
   expect((await nodes.done(scanned)).outcome.type).toBe('no_leader');
-  expect(inDoubt(nodes)).toEqual(['n1']);
+  expect(quarantined(nodes)).toEqual(['n1']);
   expect(statusOf(nodes, 'n1').reasons).toMatch(/value of key "key-7" is corrupt/);
 });
 
@@ -117,8 +117,8 @@ test('so does a snapshot for a follower', async () => {
   turnBit(nodes, 'n1');
   nodes.node('n3').start();
   nodes.node('n2').kill();
-  await nodes.until(() => inDoubt(nodes).length > 0, withinMs);
-  expect(inDoubt(nodes)).toEqual(['n1']);
+  await nodes.until(() => quarantined(nodes).length > 0, withinMs);
+  expect(quarantined(nodes)).toEqual(['n1']);
   expect(statusOf(nodes, 'n1').reasons).toMatch(/value of key "key-7" is corrupt/);
 });
 
@@ -129,7 +129,7 @@ test('a quarantined majority stops that partition and is reported, and the metad
   // Corrupt both before any read, because a value that was read once is cached.
   for (const name of ['n2', 'n3']) turnBit(nodes, name);
   for (const name of ['n2', 'n3']) await staleRead(nodes, name, 'key-7');
-  expect(inDoubt(nodes)).toEqual(['n2', 'n3']);
+  expect(quarantined(nodes)).toEqual(['n2', 'n3']);
   nodes.node('n1').start();
   await nodes.run(5000);
   expect(nodes.leaders()).toEqual([]);

@@ -45,7 +45,7 @@ class Cluster {
       if (request.type !== 'range') throw new Error('a scan only reads ranges');
       this.counts.requests += 1;
       const { partition } = request;
-      const range = { ...request.range, dueBy: 2, dueMax: 2, ...(partition <= old && { folding: undefined }) };
+      const range = { ...request.range, expiredBy: 2, expiredMax: 2, ...(partition <= old && { folding: undefined }) };
       const source = {
         partition,
         area: 0,
