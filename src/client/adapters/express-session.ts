@@ -29,7 +29,7 @@ export interface FlotillaSessionStoreOptions {
 }
 
 /** Structural, so that a store from `flotilla` fits the adapter of `flotilla-client`. */
-type Calls = Pick<Store, 'get' | 'txn' | 'scan'>;
+type Calls = Pick<Store, 'get' | 'touch' | 'txn' | 'scan' | 'count'>;
 type Callback<Result = void> = (error: FlotillaError | null, result?: Result) => void;
 type Request = Parameters<expressSession.Store['createSession']>[0];
 
