@@ -15,3 +15,14 @@ export function fieldsOf(value: unknown): Fields {
 export function isCount(value: unknown): value is number {
   return Number.isSafeInteger(value) && (value as number) >= 0;
 }
+
+export function isListOf<Item>(value: unknown, isItem: (item: unknown) => item is Item): value is Item[] {
+  return Array.isArray(value) && value.every(isItem);
+}
+
+/** Undefined unless `list` is an array and `decode` accepts all its items. */
+export function decodeAll<Item>(list: unknown, decode: (item: unknown) => Item | undefined): Item[] | undefined {
+  if (!Array.isArray(list)) return undefined;
+  const items = list.map((item) => decode(item));
+  return items.every((item) => item !== undefined) ? items : undefined;
+}

@@ -3,7 +3,7 @@ import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { Transport } from '../../core/ports/transport.ts';
 import { keyHash } from '../../base/key-hash.ts';
 import { memberNodes, type MapNode, type PartitionMap } from '../map/partition-map.ts';
-import { isCount, isFields } from '../../base/shapes.ts';
+import { decodeAll, isCount, isFields, isListOf } from '../../base/shapes.ts';
 import { isNodeId, isPartitionId } from '../../network/rpc/shapes.ts';
 import type {
   ClusterStatus,
@@ -54,17 +54,11 @@ export const statusRpc: Rpc<null, readonly ReportedReplica[]> = {
   name: 'status',
   decodeRequest: () => null,
   encodeResponse: encodeStatus,
-  decodeResponse: decodeStatus,
+  decodeResponse: (payload) => decodeAll(payload, decodeReplica),
 };
 
 export function encodeStatus(replicas: readonly ReportedReplica[]): unknown {
   return replicas.map((replica) => ({ ...replica, leader: replica.leader ?? null }));
-}
-
-function decodeStatus(payload: unknown): readonly ReportedReplica[] | undefined {
-  if (!Array.isArray(payload)) return undefined;
-  const replicas = payload.map(decodeReplica);
-  return replicas.every((replica) => replica !== undefined) ? replicas : undefined;
 }
 
 const roles: readonly unknown[] = ['leader', 'follower', 'learner'];
@@ -78,7 +72,7 @@ function decodeReplica(fields: unknown): ReportedReplica | undefined {
   if (!isPartitionId(partition) || !roles.includes(role) || !states.includes(state)) return undefined;
   if (!isCount(term) || !isCount(lastIndex) || !isCount(commitIndex) || !isCount(appliedIndex)) return undefined;
   if (!isCount(keys) || !isCount(bytes) || !(leader === null || isNodeId(leader))) return undefined;
-  if (!Array.isArray(followers) || !followers.every(isFollower)) return undefined;
+  if (!isListOf(followers, isFollower)) return undefined;
   return {
     partition,
     role: role as ReplicaStatus['role'],

@@ -1,7 +1,7 @@
 /** The peer call for a leadership transfer. Its messages are plain msgpack values, validated on arrival. */
 import type { LeaderHint, NodeId, PartitionId } from '../../core/ports/ids.ts';
 import { isCount, isFields, type Fields } from '../../base/shapes.ts';
-import { isNodeId, isPartitionId, isTerm } from '../../network/rpc/shapes.ts';
+import { decodeLeaderHint, isNodeId, isPartitionId, isTerm } from '../../network/rpc/shapes.ts';
 import type { TransferOutcome } from './transfer-types.ts';
 import type { Rpc } from '../../network/rpc/rpc.ts';
 
@@ -58,8 +58,10 @@ function decodeTransferResponse(
       const { leader, term } = payload;
       return leader === to && isTerm(term) ? { type, partition, leader: to, term } : undefined;
     }
-    case 'not_leader':
-      return decodeNotLeader(partition, payload['hint']);
+    case 'not_leader': {
+      const hint = decodeLeaderHint(payload['hint']);
+      return hint !== undefined || payload['hint'] === null ? { type, partition, hint } : undefined;
+    }
     case 'refused':
     case 'no_leader':
     case 'not_moved':
@@ -68,11 +70,4 @@ function decodeTransferResponse(
     default:
       return undefined;
   }
-}
-
-function decodeNotLeader(partition: PartitionId, hint: unknown): TransferResponse | undefined {
-  if (hint === null) return { type: 'not_leader', partition, hint: undefined };
-  if (!isFields(hint)) return undefined;
-  const { nodeId, term } = hint;
-  return isNodeId(nodeId) && isTerm(term) ? { type: 'not_leader', partition, hint: { nodeId, term } } : undefined;
 }

@@ -1,6 +1,6 @@
 /** The roles and tokens of a cluster. They form one record of the metadata group, so every change is atomic. */
 import { tokenIdOf } from '../../base/tokens.ts';
-import { fieldsOf, isCount } from '../../base/shapes.ts';
+import { decodeAll, fieldsOf, isCount } from '../../base/shapes.ts';
 
 /** `enabling`: members require tokens as they learn of it, but some may not have yet. The state never reverts. */
 export type AuthState = 'disabled' | 'enabling' | 'enabled';
@@ -166,10 +166,4 @@ export function isHash(value: unknown): value is string {
 
 export function areTexts(value: unknown): value is readonly string[] {
   return Array.isArray(value) && value.every((item) => typeof item === 'string');
-}
-
-function decodeAll<Item>(list: unknown, decode: (value: unknown) => Item | undefined): readonly Item[] | undefined {
-  if (!Array.isArray(list)) return undefined;
-  const items = list.map(decode);
-  return items.every((item) => item !== undefined) ? items : undefined;
 }

@@ -1,5 +1,6 @@
 /** The peer messages of the bootstrap protocol, and their validation. */
 import { fieldsOf, isFields } from '../../base/shapes.ts';
+import { typeOrRefusal, type Refused } from '../../network/rpc/refusal.ts';
 import type { Rpc } from '../../network/rpc/rpc.ts';
 import { decodeLevel, decodeLevelReport, type LevelReport } from '../features/level-report.ts';
 
@@ -24,7 +25,7 @@ export interface PrepareRequest {
   readonly level: number;
 }
 
-export type PrepareResponse = { readonly type: 'prepared' } | { readonly type: 'refused'; readonly reason: string };
+export type PrepareResponse = { readonly type: 'prepared' } | Refused;
 
 /** Asks an initial member for its durable state. The caller sends its own member list for comparison. */
 export const formationStateRpc: Rpc<{ readonly founding: string | undefined }, InitialMemberState> = {
@@ -39,7 +40,7 @@ export const formationStateRpc: Rpc<{ readonly founding: string | undefined }, I
 export const formationPrepareRpc: Rpc<PrepareRequest, PrepareResponse> = {
   name: 'formation.prepare',
   decodeRequest: decodePrepare,
-  decodeResponse: decodePrepareResponse,
+  decodeResponse: typeOrRefusal(['prepared'], Infinity),
   malformedReply: { type: 'refused', reason: 'malformed request' },
 };
 
@@ -60,13 +61,6 @@ function decodePrepare(payload: unknown): PrepareRequest | undefined {
   const { clusterId, founding, nonce } = payload;
   if (!isHex32(clusterId) || typeof founding !== 'string' || !isHex32(nonce)) return undefined;
   return { clusterId, founding, nonce, level: decodeLevel(payload['level']) };
-}
-
-function decodePrepareResponse(payload: unknown): PrepareResponse | undefined {
-  if (!isFields(payload)) return undefined;
-  const { type, reason } = payload;
-  if (type === 'prepared') return { type };
-  return type === 'refused' && typeof reason === 'string' ? { type, reason } : undefined;
 }
 
 function isHex32(value: unknown): value is string {

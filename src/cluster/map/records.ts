@@ -6,7 +6,7 @@
 import { isReplicationFactor } from '../../base/replication.ts';
 import type { ReplicaId } from '../../core/raft/types.ts';
 import type { NodeId, PartitionId, ReplicaDescriptor } from '../../core/ports/ids.ts';
-import { fieldsOf, isCount, isFields, type Fields } from '../../base/shapes.ts';
+import { decodeAll, fieldsOf, isCount, isFields, type Fields } from '../../base/shapes.ts';
 import { isNodeId, isPartitionId } from '../../network/rpc/shapes.ts';
 import type { MoveReason, RevokedCertificate } from '../admin/change-types.ts';
 import { decodePolicy, type Policy } from '../auth/policy.ts';
@@ -293,9 +293,7 @@ export function decodeMapChange(payload: unknown): MapChange | undefined {
 }
 
 function decodeList<T>(list: unknown, toRecord: (fields: Fields) => T | undefined): readonly Revised<T>[] | undefined {
-  if (!Array.isArray(list)) return undefined;
-  const decoded = list.map((item) => decodeRevised(item, toRecord));
-  return decoded.every((item) => item !== undefined) ? decoded : undefined;
+  return decodeAll(list, (item) => decodeRevised(item, toRecord));
 }
 
 function decodeRevised<T>(item: unknown, toRecord: (fields: Fields) => T | undefined): Revised<T> | undefined {

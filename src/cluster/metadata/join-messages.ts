@@ -2,9 +2,10 @@
 import { decodeConfiguration, encodeConfiguration } from '../../core/raft/configuration.ts';
 import type { Configuration } from '../../core/raft/types.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
-import { isCount, isFields, type Fields } from '../../base/shapes.ts';
+import { decodeAll, isCount, isFields, type Fields } from '../../base/shapes.ts';
 import { isBytes, isPartitionId } from '../../network/rpc/shapes.ts';
 import { decodeMapChange, encodeMapChange, type MapChange } from '../map/records.ts';
+import { typeOrRefusal, type Refused } from '../../network/rpc/refusal.ts';
 import type { Rpc } from '../../network/rpc/rpc.ts';
 import { decodeLevelReport, decodeLevels, type LevelReport } from '../features/level-report.ts';
 import type { StoredLevels } from '../../core/ports/identity.ts';
@@ -39,7 +40,7 @@ export interface Tombstone {
   readonly configuration: Configuration;
 }
 
-export type AdmissionResponse = { readonly type: 'admitted' } | { readonly type: 'refused'; readonly reason: string };
+export type AdmissionResponse = { readonly type: 'admitted' } | Refused;
 
 export const joinStateRpc: Rpc<null, JoinState> = {
   name: 'join.state',
@@ -51,7 +52,7 @@ export const joinAdmitRpc: Rpc<Admission, AdmissionResponse> = {
   name: 'join.admit',
   encodeRequest: encodeAdmission,
   decodeRequest: decodeAdmission,
-  decodeResponse: decodeAdmissionResponse,
+  decodeResponse: typeOrRefusal(['admitted'], Infinity),
   malformedReply: { type: 'refused', reason: 'the admission is malformed' },
 };
 
@@ -80,14 +81,13 @@ export function encodeAdmission(admission: Admission): Fields {
 
 export function decodeAdmission(payload: unknown): Admission | undefined {
   if (!isFields(payload)) return undefined;
-  const { nonce, clusterId, founding, stay, tombstones } = payload;
+  const { nonce, clusterId, founding, stay } = payload;
+  const tombstones = decodeAll(payload['tombstones'], decodeTombstone);
   const map = decodeMapChange(payload['map']);
   if (typeof nonce !== 'string' || typeof clusterId !== 'string' || typeof founding !== 'string') return undefined;
-  if (!isCount(stay) || map === undefined || !Array.isArray(tombstones)) return undefined;
-  const decoded = tombstones.map(decodeTombstone);
-  if (!decoded.every((one) => one !== undefined)) return undefined;
+  if (!isCount(stay) || map === undefined || tombstones === undefined) return undefined;
   const [levels, authPromised] = [decodeLevels(payload['levels']), payload['authPromised'] === true];
-  return { nonce, clusterId, founding, stay, levels, authPromised, map, tombstones: decoded };
+  return { nonce, clusterId, founding, stay, levels, authPromised, map, tombstones };
 }
 
 function decodeTombstone(value: unknown): Tombstone | undefined {
@@ -97,11 +97,4 @@ function decodeTombstone(value: unknown): Tombstone | undefined {
   } catch {
     return undefined;
   }
-}
-
-function decodeAdmissionResponse(payload: unknown): AdmissionResponse | undefined {
-  if (!isFields(payload)) return undefined;
-  const { type, reason } = payload;
-  if (type === 'admitted') return { type };
-  return type === 'refused' && typeof reason === 'string' ? { type, reason } : undefined;
 }

@@ -10,7 +10,7 @@ import { decodeResult, encodeResult } from '../../core/kv/result-codec.ts';
 import type { CommandResult, KeyValue, RangePage, ValueRecord } from '../../core/kv/types.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
 import { isCount, isFields, type Fields } from '../../base/shapes.ts';
-import { isBytes, isNodeId, isPartitionId, isTerm } from '../../network/rpc/shapes.ts';
+import { decodeLeaderHint, isBytes, isNodeId, isPartitionId, isTerm } from '../../network/rpc/shapes.ts';
 import { decodeCollect, decodeCollected, encodeCollect } from './collect-messages.ts';
 import { decodeLeaseQuery } from './lease-queries.ts';
 import { decodeUnchangedQuery, encodeUnchangedQuery, isVerdict } from './unchanged-queries.ts';
@@ -347,9 +347,9 @@ function decodeConflict({ partition, key, stalled }: Fields): KvOutcome | undefi
 }
 
 function decodeNotLeader({ partition, hint, http }: Fields): KvOutcome | undefined {
-  if (!isPartitionId(partition) || !isFields(hint) || typeof http !== 'string') return undefined;
-  const { nodeId, term } = hint;
-  return isNodeId(nodeId) && isTerm(term) ? { type: 'not_leader', partition, hint: { nodeId, term }, http } : undefined;
+  if (!isPartitionId(partition) || typeof http !== 'string') return undefined;
+  const leader = decodeLeaderHint(hint);
+  return leader && { type: 'not_leader', partition, hint: leader, http };
 }
 
 function decodeOrigin(origin: unknown): Origin | undefined {

@@ -11,7 +11,7 @@ import { Deadlines } from './deadlines.ts';
 import { afterFailure, beginSearch, peerToAsk, refute, type LeaderSearch, type Next } from './leader-search.ts';
 import { LeaderWatch } from './leader-watch.ts';
 import { fieldsOf, isCount, isFields, type Fields } from '../../base/shapes.ts';
-import { isNodeId, isPartitionId, isTerm } from '../../network/rpc/shapes.ts';
+import { decodeLeaderHint, isPartitionId } from '../../network/rpc/shapes.ts';
 import { tryCall, type Rpc } from '../../network/rpc/rpc.ts';
 import type { RpcRegistry } from '../../network/rpc/server.ts';
 
@@ -181,17 +181,11 @@ function rpcOf<Payload extends Fields, Result extends Fields>(
       const { type, answer, hint } = fieldsOf(response);
       const decoded = type === 'answer' && isFields(answer) ? call.decodeResponse(answer) : undefined;
       if (decoded !== undefined) return { type: 'answer', answer: decoded };
-      return { type: 'not_leader', hint: decodeHint(hint) ?? null };
+      return { type: 'not_leader', hint: decodeLeaderHint(hint) ?? null };
     },
   };
 }
 
 function unanswered({ mayHaveRun }: Search): Unanswered {
   return { type: 'unanswered', asked: mayHaveRun };
-}
-
-function decodeHint(hint: unknown): LeaderHint | undefined {
-  if (!isFields(hint)) return undefined;
-  const { nodeId, term } = hint;
-  return isNodeId(nodeId) && isTerm(term) ? { nodeId, term } : undefined;
 }

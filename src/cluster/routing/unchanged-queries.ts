@@ -1,5 +1,5 @@
 /** The wire form of the `unchanged` read. Nodes below feature level 3 reject it. */
-import { isCount, isFields, type Fields } from '../../base/shapes.ts';
+import { decodeAll, isCount, isFields, type Fields } from '../../base/shapes.ts';
 import { verdicts, type ComparedRange, type UnchangedQuery, type Verdict } from '../../core/kv/range-comparisons.ts';
 import { isBytes, isPartitionId } from '../../network/rpc/shapes.ts';
 
@@ -18,9 +18,8 @@ export function encodeUnchangedQuery({ type, ranges, own }: UnchangedQuery): Fie
 }
 
 export function decodeUnchangedQuery({ ranges: encoded, own }: Fields): UnchangedQuery | undefined {
-  if (!Array.isArray(encoded) || encoded.length === 0) return undefined;
-  const ranges = encoded.map(decodeRange);
-  if (!ranges.every((range) => range !== undefined)) return undefined;
+  const ranges = decodeAll(encoded, decodeRange);
+  if (ranges === undefined || ranges.length === 0) return undefined;
   if (own === null) return { type: 'unchanged', ranges };
   if (!isFields(own) || !isPartitionId(own.home) || !isCount(own.revision)) return undefined;
   return { type: 'unchanged', ranges, own: { home: own.home, revision: own.revision } };

@@ -12,14 +12,12 @@ import {
   digestDiffersRpc,
   digestEndRpc,
   digestResultRpc,
-  refusedDigest,
   type DigestBeginResponse,
   type DigestDiffers,
   type DigestDiffersResponse,
   type DigestEnd,
   type DigestEndResponse,
   type DigestId,
-  type DigestRefused,
   type DigestResultResponse,
 } from './digest-messages.ts';
 import { DigestJob } from './digest-job.ts';
@@ -28,6 +26,7 @@ import type { Clock } from '../../base/clock.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { Storage } from '../../core/ports/storage.ts';
 import type { Replica } from '../replica/replica.ts';
+import { refused, type Refused } from '../../network/rpc/refusal.ts';
 import type { RpcRegistry } from '../../network/rpc/server.ts';
 
 export interface DigestJobsOptions {
@@ -104,13 +103,13 @@ export class DigestJobs {
   }
 
   /** A request must address the replica on this node, and come from a node that may be its leader. */
-  #refusal({ partition, from, to, term }: DigestId, node: NodeId): DigestRefused | undefined {
-    if (this.#stopped) return refusedDigest('the node is shutting down');
+  #refusal({ partition, from, to, term }: DigestId, node: NodeId): Refused | undefined {
+    if (this.#stopped) return refused('the node is shutting down');
     const replica = this.#options.replica(partition);
-    if (replica?.replicaId !== to || replica.removed) return refusedDigest(`replica ${to} is not on this node`);
-    if (replica.hostOf(from) !== node) return refusedDigest(`replica ${from} is not hosted on ${node}`);
+    if (replica?.replicaId !== to || replica.removed) return refused(`replica ${to} is not on this node`);
+    if (replica.hostOf(from) !== node) return refused(`replica ${from} is not hosted on ${node}`);
     const { term: current } = replica.status();
-    if (term < current) return refusedDigest(`term ${term} is stale: the current term is ${current}`);
+    if (term < current) return refused(`term ${term} is stale: the current term is ${current}`);
     return undefined;
   }
 
@@ -128,14 +127,14 @@ export class DigestJobs {
 
   #result(id: DigestId): DigestResultResponse {
     const job = this.#jobOf(id);
-    if (job === undefined) return refusedDigest(`no digest job for index ${id.index} on this node`);
+    if (job === undefined) return refused(`no digest job for index ${id.index} on this node`);
     this.#keepAlive(job);
     const { status } = job;
     switch (status.type) {
       case 'reading':
         return { type: 'reading' };
       case 'failed':
-        return refusedDigest(status.reason);
+        return refused(status.reason);
       case 'taken':
         return { type: 'taken', term: this.#options.replica(id.partition)?.status().term ?? 0, ...status.digest };
       default:
@@ -152,14 +151,14 @@ export class DigestJobs {
   #differs(differs: DigestDiffers): DigestDiffersResponse {
     const { partition, to, index, sum, version, holders } = differs;
     const status = this.#jobOf(differs)?.status;
-    if (status?.type !== 'taken') return refusedDigest(`this replica has no digest of index ${index}`);
+    if (status?.type !== 'taken') return refused(`this replica has no digest of index ${index}`);
     const { digest } = status;
-    if (digest.version !== version) return refusedDigest(`this node uses digest version ${digest.version}`);
-    if (Buffer.compare(digest.sum, sum) === 0) return refusedDigest('this replica has the same digest');
+    if (digest.version !== version) return refused(`this node uses digest version ${digest.version}`);
+    if (Buffer.compare(digest.sum, sum) === 0) return refused('this replica has the same digest');
     const { voters = [], votersOutgoing = [] } = this.#options.replica(partition)?.committedConfiguration() ?? {};
     const agreeing = voters.filter((voter) => voter !== to && holders.includes(voter));
     if (votersOutgoing.length > 0 || !isMajority(agreeing.length, voters.length)) {
-      return refusedDigest(`replicas ${holders.join(', ')} are not a majority of the membership known to this node`);
+      return refused(`replicas ${holders.join(', ')} are not a majority of the membership known to this node`);
     }
     this.#options.onDiffers(partition, reasonOf(index, agreeing, digest.miscounted));
     return { type: 'believed' };

@@ -4,9 +4,10 @@
  */
 import type { ReplicaId } from '../../core/raft/types.ts';
 import type { BetweenReplicas } from '../../core/ports/ids.ts';
-import { isCount, isFields, type Fields } from '../../base/shapes.ts';
+import { isCount, isFields, isListOf, type Fields } from '../../base/shapes.ts';
 import { idOf, isBetweenReplicas, isBytesUpTo, isReplicaId } from '../../network/rpc/shapes.ts';
 import type { StateDigest } from '../../core/ports/storage.ts';
+import { refused, typeOrRefusal, type Refused } from '../../network/rpc/refusal.ts';
 import type { Rpc } from '../../network/rpc/rpc.ts';
 
 /** Part of every request, and all of 'digest.begin' and 'digest.result'. States are compared at `index`. */
@@ -26,29 +27,23 @@ export interface DigestDiffers extends DigestId {
   readonly holders: readonly ReplicaId[];
 }
 
-/** The request had no effect. `reason` is human-readable. */
-export interface DigestRefused {
-  readonly type: 'refused';
-  readonly reason: string;
-}
-
 export type DigestBeginResponse =
   | { readonly type: 'begun' }
   /** The node is computing another digest. Retry later. */
   | { readonly type: 'busy' }
   /** The replica has applied past the index. */
   | { readonly type: 'passed' }
-  | DigestRefused;
+  | Refused;
 
 export type DigestResultResponse =
   | { readonly type: 'reading' }
   /** `term` is the replica's current term. */
   | ({ readonly type: 'taken'; readonly term: number } & StateDigest)
-  | DigestRefused;
+  | Refused;
 
-export type DigestEndResponse = { readonly type: 'ended' } | DigestRefused;
+export type DigestEndResponse = { readonly type: 'ended' } | Refused;
 
-export type DigestDiffersResponse = { readonly type: 'believed' } | DigestRefused;
+export type DigestDiffersResponse = { readonly type: 'believed' } | Refused;
 
 /** SHA-256 needs 32. The rest allows for another hash. */
 const sumBytesMax = 64;
@@ -56,15 +51,15 @@ const sumBytesMax = 64;
 const holdersMax = 1000;
 const textCharactersMax = 500;
 
-const malformedReply = refusedDigest('malformed request');
+const malformedReply = refused('malformed request');
 
 /** Only this call starts work. A stopping node still serves the others, so that a running job can finish. */
 export const digestBeginRpc: Rpc<DigestId, DigestBeginResponse> = {
   name: 'digest.begin',
   decodeRequest: decodeDigestId,
-  decodeResponse: decodeDigestBeginResponse,
+  decodeResponse: typeOrRefusal(['begun', 'busy', 'passed']),
   malformedReply,
-  shutdownReply: () => refusedDigest('the node is shutting down'),
+  shutdownReply: () => refused('the node is shutting down'),
 };
 
 export const digestResultRpc: Rpc<DigestId, DigestResultResponse> = {
@@ -78,35 +73,33 @@ export const digestResultRpc: Rpc<DigestId, DigestResultResponse> = {
 export const digestEndRpc: Rpc<DigestEnd, DigestEndResponse> = {
   name: 'digest.end',
   decodeRequest: decodeDigestEnd,
-  decodeResponse: decodeDigestEndResponse,
+  decodeResponse: typeOrRefusal(['ended']),
   malformedReply,
 };
 
 export const digestDiffersRpc: Rpc<DigestDiffers, DigestDiffersResponse> = {
   name: 'digest.differs',
   decodeRequest: decodeDigestDiffers,
-  decodeResponse: decodeDigestDiffersResponse,
+  decodeResponse: typeOrRefusal(['believed']),
   malformedReply,
 };
 
 export function decodeDigestId(payload: unknown): DigestId | undefined {
-  return isFields(payload) && isBetweenReplicas(payload) ? idOf(payload) : undefined;
+  return isBetweenReplicas(payload) ? idOf(payload) : undefined;
 }
 
 export function decodeDigestEnd(payload: unknown): DigestEnd | undefined {
-  const id = decodeDigestId(payload);
-  if (id === undefined) return undefined;
-  const { compared } = payload as Fields;
-  return typeof compared === 'boolean' ? { ...id, compared } : undefined;
+  if (!isBetweenReplicas(payload)) return undefined;
+  const { compared } = payload;
+  return typeof compared === 'boolean' ? { ...idOf(payload), compared } : undefined;
 }
 
 export function decodeDigestDiffers(payload: unknown): DigestDiffers | undefined {
-  const id = decodeDigestId(payload);
-  if (id === undefined) return undefined;
-  const { version, sum, holders } = payload as Fields;
+  if (!isBetweenReplicas(payload)) return undefined;
+  const { version, sum, holders } = payload;
   if (!isCount(version) || !isBytesUpTo(sum, sumBytesMax)) return undefined;
-  if (!Array.isArray(holders) || holders.length > holdersMax || !holders.every(isReplicaId)) return undefined;
-  return { ...id, version, sum, holders };
+  if (!isListOf(holders, isReplicaId) || holders.length > holdersMax) return undefined;
+  return { ...idOf(payload), version, sum, holders };
 }
 
 export function encodeDigestResult(response: DigestResultResponse): Fields {
@@ -114,36 +107,11 @@ export function encodeDigestResult(response: DigestResultResponse): Fields {
   return response.type === 'taken' ? { ...response, miscounted: response.miscounted ?? null } : { ...response };
 }
 
-export function decodeDigestBeginResponse(response: unknown): DigestBeginResponse | undefined {
-  if (!isFields(response)) return undefined;
-  const { type } = response;
-  return type === 'begun' || type === 'busy' || type === 'passed' ? { type } : decodeRefused(response);
-}
-
 export function decodeDigestResultResponse(response: unknown): DigestResultResponse | undefined {
   if (!isFields(response)) return undefined;
   const { type, term, version, sum, records, bytes, miscounted } = response;
-  if (type === 'reading') return { type };
-  if (type !== 'taken') return decodeRefused(response);
+  if (type !== 'taken') return typeOrRefusal(['reading'])(response);
   if (!isCount(term) || !isCount(version) || !isBytesUpTo(sum, sumBytesMax)) return undefined;
   if (!isCount(records) || !isCount(bytes) || (miscounted !== null && typeof miscounted !== 'string')) return undefined;
   return { type, term, version, sum, records, bytes, miscounted: miscounted?.slice(0, textCharactersMax) };
-}
-
-function decodeDigestEndResponse(response: unknown): DigestEndResponse | undefined {
-  if (!isFields(response)) return undefined;
-  return response['type'] === 'ended' ? { type: 'ended' } : decodeRefused(response);
-}
-
-export function decodeDigestDiffersResponse(response: unknown): DigestDiffersResponse | undefined {
-  if (!isFields(response)) return undefined;
-  return response['type'] === 'believed' ? { type: 'believed' } : decodeRefused(response);
-}
-
-export function refusedDigest(reason: string): DigestRefused {
-  return { type: 'refused', reason: reason.slice(0, textCharactersMax) };
-}
-
-function decodeRefused({ type, reason }: Fields): DigestRefused | undefined {
-  return type === 'refused' && typeof reason === 'string' ? refusedDigest(reason) : undefined;
 }

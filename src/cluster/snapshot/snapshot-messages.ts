@@ -7,8 +7,9 @@
 import type { MachineState } from '../../core/kv/types.ts';
 import type { SnapshotId } from '../../core/ports/snapshot.ts';
 import type { LogIndex, Term } from '../../core/raft/types.ts';
-import { isCount, isFields, type Fields } from '../../base/shapes.ts';
+import { isCount, isFields } from '../../base/shapes.ts';
 import { idOf, isBetweenReplicas, isBytes, isBytesUpTo } from '../../network/rpc/shapes.ts';
+import { refused, typeOrRefusal, type Refused } from '../../network/rpc/refusal.ts';
 import type { Rpc } from '../../network/rpc/rpc.ts';
 
 /** 'snapshot.begin'. */
@@ -58,12 +59,6 @@ export interface SnapshotEnd extends SnapshotId {
   readonly total?: number;
 }
 
-/** The request had no effect. `reason` is human-readable. */
-export interface SnapshotRefused {
-  readonly type: 'refused';
-  readonly reason: string;
-}
-
 export type BeginResponse =
   /** Continue with chunk `sequence` and the records after the key `after`. Null means from the start. */
   | { readonly type: 'go'; readonly after: Uint8Array | null; readonly sequence: number }
@@ -71,27 +66,26 @@ export type BeginResponse =
   | { readonly type: 'not_needed' }
   /** The receiver is at its limit of concurrent transfers. Retry later. */
   | { readonly type: 'busy' }
-  | SnapshotRefused;
+  | Refused;
 
 /** `staged`: a chunk is durable at the receiver, or a fragment is in its memory. */
-export type ChunkResponse = { readonly type: 'staged' } | SnapshotRefused;
+export type ChunkResponse = { readonly type: 'staged' } | Refused;
 
-export type EndResponse = { readonly type: 'installed' } | { readonly type: 'not_needed' } | SnapshotRefused;
+export type EndResponse = { readonly type: 'installed' } | { readonly type: 'not_needed' } | Refused;
 
 /** A configuration takes a few dozen bytes per member, so this allows more than a thousand. */
 const configurationBytesMax = 64 * 1024;
-const reasonCharactersMax = 500;
 
 export const snapshotBeginRpc = snapshotRpc('snapshot.begin', decodeBegin, decodeBeginResponse);
-export const snapshotChunkRpc = snapshotRpc('snapshot.chunk', decodeChunk, decodeChunkResponse);
-export const snapshotFragmentRpc = snapshotRpc('snapshot.fragment', decodeFragment, decodeChunkResponse);
-export const snapshotEndRpc = snapshotRpc('snapshot.end', decodeEnd, decodeEndResponse);
+export const snapshotChunkRpc = snapshotRpc('snapshot.chunk', decodeChunk, typeOrRefusal(['staged']));
+export const snapshotFragmentRpc = snapshotRpc('snapshot.fragment', decodeFragment, typeOrRefusal(['staged']));
+export const snapshotEndRpc = snapshotRpc('snapshot.end', decodeEnd, typeOrRefusal(['installed', 'not_needed']));
 
 function snapshotRpc<Request, Response>(
   name: string,
   decodeRequest: (payload: unknown) => Request | undefined,
   decodeResponse: (payload: unknown) => Response | undefined,
-): Rpc<Request, Response | SnapshotRefused> {
+): Rpc<Request, Response | Refused> {
   return {
     name,
     lane: 'bulk',
@@ -103,8 +97,8 @@ function snapshotRpc<Request, Response>(
 }
 
 function decodeBegin(payload: unknown): SnapshotBegin | undefined {
-  if (!isFields(payload) || !isBetweenReplicas(payload)) return undefined;
-  const { snapshotTerm, configurationIndex, configuration, machineState } = payload as Fields;
+  if (!isBetweenReplicas(payload)) return undefined;
+  const { snapshotTerm, configurationIndex, configuration, machineState } = payload;
   if (!isCount(snapshotTerm) || snapshotTerm > payload.term) return undefined;
   if (!isCount(configurationIndex) || configurationIndex > payload.index) return undefined;
   if (!isBytesUpTo(configuration, configurationBytesMax) || !isMachineState(machineState)) return undefined;
@@ -134,23 +128,23 @@ export function isWithin(
 }
 
 function decodeChunk(payload: unknown): SnapshotChunk | undefined {
-  if (!isFields(payload) || !isBetweenReplicas(payload)) return undefined;
-  const { sequence, after, last, offset = 0, records } = payload as Fields;
+  if (!isBetweenReplicas(payload)) return undefined;
+  const { sequence, after, last, offset = 0, records } = payload;
   if (!isCount(sequence) || !isBytes(last) || (after !== null && !isBytes(after))) return undefined;
   if (!isCount(offset) || !isBytes(records) || records.length === 0) return undefined;
   return { ...idOf(payload), sequence, after, last, offset, records };
 }
 
 function decodeFragment(payload: unknown): SnapshotFragment | undefined {
-  if (!isFields(payload) || !isBetweenReplicas(payload)) return undefined;
-  const { sequence, offset, records } = payload as Fields;
+  if (!isBetweenReplicas(payload)) return undefined;
+  const { sequence, offset, records } = payload;
   if (!isCount(sequence) || !isCount(offset) || !isBytes(records)) return undefined;
   return { ...idOf(payload), sequence, offset, records };
 }
 
 function decodeEnd(payload: unknown): SnapshotEnd | undefined {
-  if (!isFields(payload) || !isBetweenReplicas(payload)) return undefined;
-  const { last, keys, bytes, total } = payload as Fields;
+  if (!isBetweenReplicas(payload)) return undefined;
+  const { last, keys, bytes, total } = payload;
   if ((last !== null && !isBytes(last)) || !isCount(keys) || !isCount(bytes)) return undefined;
   if (total !== undefined && !isCount(total)) return undefined;
   return { ...idOf(payload), last, keys, bytes, ...(total !== undefined && { total }) };
@@ -159,37 +153,17 @@ function decodeEnd(payload: unknown): SnapshotEnd | undefined {
 function decodeBeginResponse(response: unknown): BeginResponse | undefined {
   if (!isFields(response)) return undefined;
   const { type, after, sequence } = response;
-  if (type === 'not_needed' || type === 'busy') return { type };
-  if (type !== 'go') return decodeRefused(response);
+  if (type !== 'go') return typeOrRefusal(['not_needed', 'busy'])(response);
   if (!isCount(sequence) || (after !== null && !(after instanceof Uint8Array))) return undefined;
   return { type, after, sequence };
 }
 
-function decodeChunkResponse(response: unknown): ChunkResponse | undefined {
-  if (!isFields(response)) return undefined;
-  return response['type'] === 'staged' ? { type: 'staged' } : decodeRefused(response);
-}
-
-function decodeEndResponse(response: unknown): EndResponse | undefined {
-  if (!isFields(response)) return undefined;
-  const { type } = response;
-  return type === 'installed' || type === 'not_needed' ? { type } : decodeRefused(response);
-}
-
-export function refused(reason: string): SnapshotRefused {
-  return { type: 'refused', reason: reason.slice(0, reasonCharactersMax) };
-}
-
-export function malformed(name: string): SnapshotRefused {
+export function malformed(name: string): Refused {
   return refused(`malformed: ${name}`);
 }
 
-export function shuttingDown(): SnapshotRefused {
+export function shuttingDown(): Refused {
   return refused('the node is shutting down');
-}
-
-function decodeRefused({ type, reason }: Fields): SnapshotRefused | undefined {
-  return type === 'refused' && typeof reason === 'string' ? refused(reason) : undefined;
 }
 
 function isMachineState(value: unknown): value is MachineState {

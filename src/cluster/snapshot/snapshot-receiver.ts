@@ -17,7 +17,6 @@ import { configurationOf, SnapshotReception, type SnapshotStaging } from './snap
 import {
   isWithin,
   malformed,
-  refused,
   shuttingDown,
   snapshotBeginRpc,
   snapshotChunkRpc,
@@ -30,8 +29,8 @@ import {
   type SnapshotBegin,
   type SnapshotChunk,
   type SnapshotEnd,
-  type SnapshotRefused,
 } from './snapshot-messages.ts';
+import { refused, type Refused } from '../../network/rpc/refusal.ts';
 import type { RpcRegistry } from '../../network/rpc/server.ts';
 
 export interface SnapshotReceiverOptions {
@@ -215,7 +214,7 @@ export class SnapshotReceiver {
   }
 
   /** The staging area may hold none or part of the chunk, so the next begin starts over. */
-  #fail(reception: SnapshotReception, reason: string): SnapshotRefused {
+  #fail(reception: SnapshotReception, reason: string): Refused {
     this.#forget(reception);
     return refused(`staging failed: ${reason}`);
   }
@@ -267,6 +266,6 @@ export class SnapshotReceiver {
   }
 }
 
-function noSuchTransfer(): SnapshotRefused {
+function noSuchTransfer(): Refused {
   return refused('no such transfer is in progress: restart the transfer');
 }

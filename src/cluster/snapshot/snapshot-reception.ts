@@ -7,8 +7,8 @@ import type { SnapshotId, StagedSnapshot } from '../../core/ports/snapshot.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
 import type { Storage } from '../../core/ports/storage.ts';
+import { refused } from '../../network/rpc/refusal.ts';
 import {
-  refused,
   type BeginResponse,
   type ChunkResponse,
   type EndResponse,

@@ -1,6 +1,6 @@
 /** Type guards for peer payloads, which arrive as arbitrary msgpack values. */
-import { isCount, type Fields } from '../../base/shapes.ts';
-import type { BetweenReplicas, NodeId, PartitionId } from '../../core/ports/ids.ts';
+import { fieldsOf, isCount, type Fields } from '../../base/shapes.ts';
+import type { BetweenReplicas, LeaderHint, NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { ReplicaId, Term } from '../../core/raft/types.ts';
 
 export function isBytes(value: unknown): value is Uint8Array {
@@ -29,8 +29,13 @@ export function isNodeId(value: unknown): value is NodeId {
   return typeof value === 'string' && nodeIdPattern.test(value);
 }
 
-export function isBetweenReplicas(fields: Fields): fields is Fields & BetweenReplicas {
-  const { partition, from, to, term, index } = fields;
+export function decodeLeaderHint(hint: unknown): LeaderHint | undefined {
+  const { nodeId, term } = fieldsOf(hint);
+  return isNodeId(nodeId) && isTerm(term) ? { nodeId, term } : undefined;
+}
+
+export function isBetweenReplicas(value: unknown): value is Fields & BetweenReplicas {
+  const { partition, from, to, term, index } = fieldsOf(value);
   if (!isCount(partition) || partition >= 0xffff_ffff) return false;
   if (!isReplicaId(from) || !isReplicaId(to)) return false;
   return isFrom1To(Number.MAX_SAFE_INTEGER, term) && isFrom1To(Number.MAX_SAFE_INTEGER, index);

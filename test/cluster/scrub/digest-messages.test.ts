@@ -1,19 +1,22 @@
 /** Scrub messages: valid ones survive a round trip, and malformed ones are refused. */
 import { expect, test } from 'vitest';
 import {
-  decodeDigestBeginResponse,
   decodeDigestDiffers,
-  decodeDigestDiffersResponse,
   decodeDigestEnd,
   decodeDigestId,
   decodeDigestResultResponse,
+  digestBeginRpc,
+  digestDiffersRpc,
   encodeDigestResult,
-  refusedDigest,
 } from '../../../src/cluster/scrub/digest-messages.ts';
+import { refused } from '../../../src/network/rpc/refusal.ts';
 
 const id = { partition: 0, from: 1, to: 2, term: 3, index: 4 };
 const sum = Buffer.alloc(32, 7);
 const taken = { type: 'taken', term: 3, version: 1, sum, records: 5, bytes: 600, miscounted: undefined } as const;
+
+const decodeDigestBeginResponse = (payload: unknown) => digestBeginRpc.decodeResponse(payload, id as never);
+const decodeDigestDiffersResponse = (payload: unknown) => digestDiffersRpc.decodeResponse(payload, id as never);
 
 test('requests are decoded, without extra fields', () => {
   expect(decodeDigestId({ ...id, more: 1 })).toEqual(id);
@@ -56,10 +59,10 @@ test('responses are decoded', () => {
     expect(decodeDigestResultResponse(encodeDigestResult(answer))).toEqual(answer);
   }
   expect(decodeDigestDiffersResponse({ type: 'believed' })).toEqual({ type: 'believed' });
-  const refused = refusedDigest('r'.repeat(1000));
-  expect(refused.reason).toHaveLength(500);
+  const refusal = refused('r'.repeat(1000));
+  expect(refusal.reason).toHaveLength(500);
   for (const decode of [decodeDigestBeginResponse, decodeDigestResultResponse, decodeDigestDiffersResponse]) {
-    expect(decode(refused)).toEqual(refused);
+    expect(decode(refusal)).toEqual(refusal);
     expect([decode(null), decode('begun'), decode({ type: 'sung' }), decode({ type: 'refused' })]).toEqual(
       Array.from({ length: 4 }),
     );

@@ -1,7 +1,8 @@
 /** A leader compares the replicas of its group: its requests, when it gives up, and which responses count. */
 import { beforeEach, expect, test } from 'vitest';
 import type { Configuration, LogIndex, ReplicaId, Term } from '../../../src/core/raft/types.ts';
-import { encodeDigestResult, refusedDigest, type DigestId } from '../../../src/cluster/scrub/digest-messages.ts';
+import { encodeDigestResult, type DigestId } from '../../../src/cluster/scrub/digest-messages.ts';
+import { refused } from '../../../src/network/rpc/refusal.ts';
 import {
   DigestRound,
   type LedGroup,
@@ -158,7 +159,7 @@ test.each(['busy', 'passed'] as const)('when this node is %s no request is sent'
 
 test('members that cannot take part are omitted, as long as a majority of the voters remains', async () => {
   world.begins.delete('n3');
-  world.results.set('n4', refusedDigest('it did not stop there'));
+  world.results.set('n4', refused('it did not stop there'));
   const { outcome } = await world.run();
   expect([voided(outcome), leftOut(outcome)]).toEqual([
     'agree',

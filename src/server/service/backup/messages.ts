@@ -4,7 +4,7 @@ import type { Finish } from '../../../core/kv/commands/two-phase.ts';
 import { branches } from '../../../core/kv/intents.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
 import { notification, type Rpc } from '../../../network/rpc/rpc.ts';
-import { fieldsOf, isCount } from '../../../base/shapes.ts';
+import { decodeAll, fieldsOf, isCount, isListOf } from '../../../base/shapes.ts';
 import { isBytes, isPartitionId } from '../../../network/rpc/shapes.ts';
 
 export interface CutId {
@@ -84,12 +84,12 @@ export const holdRpc: Rpc<HoldRequest, HoldResponse> = {
   name: 'backup.hold',
   decodeRequest(payload) {
     const { cut, partitions, pauseMs } = fieldsOf(payload);
-    if (typeof cut !== 'string' || !Array.isArray(partitions) || !partitions.every(isPartitionId)) return undefined;
+    if (typeof cut !== 'string' || !isListOf(partitions, isPartitionId)) return undefined;
     return isCount(pauseMs) ? { cut, partitions, pauseMs } : undefined;
   },
   decodeResponse(payload) {
     const { type, shares } = fieldsOf(payload);
-    return type === 'held' && areShares(shares) ? { type, shares } : decodeFailure(payload);
+    return type === 'held' && isListOf(shares, isShare) ? { type, shares } : decodeFailure(payload);
   },
   shutdownReply: () => failed('gone'),
 };
@@ -98,12 +98,11 @@ export const confirmRpc: Rpc<ConfirmRequest, ConfirmResponse> = {
   name: 'backup.confirm',
   decodeRequest(payload) {
     const { cut, shares } = fieldsOf(payload);
-    return typeof cut === 'string' && areShares(shares) ? { cut, shares } : undefined;
+    return typeof cut === 'string' && isListOf(shares, isShare) ? { cut, shares } : undefined;
   },
   decodeResponse(payload) {
     const { type, partitions } = fieldsOf(payload);
-    if (type !== 'confirmed' || !Array.isArray(partitions)) return decodeFailure(payload);
-    return partitions.every(isPartitionCut) ? { type, partitions } : undefined;
+    return type === 'confirmed' && isListOf(partitions, isPartitionCut) ? { type, partitions } : decodeFailure(payload);
   },
   shutdownReply: () => failed('gone'),
 };
@@ -121,9 +120,9 @@ export const pageRpc: Rpc<PageRequest, Page | SourceFailure> = {
       : page,
   decodeResponse(payload) {
     const { type, records: rows, expired, leased, next } = fieldsOf(payload);
-    if (type !== 'page' || !Array.isArray(rows)) return decodeFailure(payload);
-    const records = rows.map(decodeRecord);
-    if (!records.every((record) => record !== undefined) || !isCount(expired) || !isCount(leased)) return undefined;
+    if (type !== 'page') return decodeFailure(payload);
+    const records = decodeAll(rows, decodeRecord);
+    if (records === undefined || !isCount(expired) || !isCount(leased)) return undefined;
     return next === null || isBytes(next) ? { type, records, expired, leased, next } : undefined;
   },
   shutdownReply: () => failed('gone'),
@@ -151,20 +150,12 @@ function decodeFailure(payload: unknown): SourceFailure | undefined {
   return fields['type'] === 'failed' && reason !== undefined ? failed(reason) : undefined;
 }
 
-function areShares(shares: unknown): shares is readonly CommittedShare[] {
+function isShare(share: unknown): share is CommittedShare {
+  const { step, partition, id, revision, branch } = fieldsOf(share);
+  const numbers = [revision, fieldsOf(id)['revision'], fieldsOf(id)['serial'] ?? 0];
+  const places = [partition, fieldsOf(id)['home']];
   return (
-    Array.isArray(shares) &&
-    shares.every((share) => {
-      const { step, partition, id, revision, branch } = fieldsOf(share);
-      const numbers = [revision, fieldsOf(id)['revision'], fieldsOf(id)['serial'] ?? 0];
-      const places = [partition, fieldsOf(id)['home']];
-      return (
-        step === 'finish' &&
-        places.every(isPartitionId) &&
-        numbers.every(isCount) &&
-        branches.some((one) => one === branch)
-      );
-    })
+    step === 'finish' && places.every(isPartitionId) && numbers.every(isCount) && branches.some((one) => one === branch)
   );
 }
 

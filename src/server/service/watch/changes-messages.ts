@@ -4,7 +4,7 @@ import { revisionOf } from '../../../core/kv/revision.ts';
 import type { Version } from '../../../core/kv/types.ts';
 import type { ChangePoint, ChangesOutcome, EntryChanges } from '../../../cluster/replica/change-log.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
-import { isCount, isFields, type Fields } from '../../../base/shapes.ts';
+import { decodeAll, isCount, isFields, type Fields } from '../../../base/shapes.ts';
 import { isBytes, isPartitionId } from '../../../network/rpc/shapes.ts';
 import type { Rpc } from '../../../network/rpc/rpc.ts';
 
@@ -72,10 +72,9 @@ export function decodeChanges(payload: unknown): ChangesResponse | undefined {
   const { type, detail, incarnation, index, entries } = payload;
   if (type === 'not_here') return { type };
   if (type === 'too_old') return typeof detail === 'string' ? { type, detail } : undefined;
-  if (type !== 'changes' || !isCount(incarnation) || !isCount(index) || !Array.isArray(entries)) return undefined;
-  const decoded = entries.map((entry: unknown) => decodeEntry(entry, incarnation));
-  if (decoded.includes(undefined)) return undefined;
-  return { type, entries: decoded as EntryChanges[], through: { incarnation, index } };
+  if (type !== 'changes' || !isCount(incarnation) || !isCount(index)) return undefined;
+  const decoded = decodeAll(entries, (entry) => decodeEntry(entry, incarnation));
+  return decoded && { type, entries: decoded, through: { incarnation, index } };
 }
 
 function decodeEntry(entry: unknown, incarnation: number): EntryChanges | undefined {
@@ -83,8 +82,8 @@ function decodeEntry(entry: unknown, incarnation: number): EntryChanges | undefi
   const [index, ...parts] = entry as unknown[];
   if (!isCount(index)) return undefined;
   const implied = versionOfEntry(incarnation, index);
-  const changes = parts.map((part) => decodePart(part, implied));
-  return changes.includes(undefined) ? undefined : { index, changes: changes as Change[] };
+  const changes = decodeAll(parts, (part) => decodePart(part, implied));
+  return changes && { index, changes };
 }
 
 function decodePart(part: unknown, implied: Version): Change | undefined {
