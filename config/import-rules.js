@@ -13,8 +13,8 @@ const layers = [
   ['cluster'],
   ['server'],
   ['testing'],
-  ['cli'],
-  ['main', 'flotilla', 'embedded'],
+  ['cli', 'embedded'],
+  ['main', 'flotilla'],
 ];
 
 /** The files and folders of `client/`, by the same rule. `options` is both a file and a folder. */
@@ -173,7 +173,7 @@ const modules = {
   },
   /** Like `main`, it combines a node with its HTTP server. */
   embedded: {
-    values: ['client', 'server/node', 'server/http', 'server/metrics', 'storage', 'config', 'cli/version', ...shared],
+    values: ['client', 'server/node', 'server/http', 'server/metrics', 'storage', 'config', ...shared],
     packages: ['node:'],
   },
   /** The launcher runs before anything is built. */

@@ -7,7 +7,7 @@
  */
 import { runCommandLine, type NodeStart } from './cli/program.ts';
 import { onStopRequest } from './cli/terminal/stop-signals.ts';
-import { version } from './cli/version.ts';
+import { version } from './base/version.ts';
 import { AssertionError } from './base/assert.ts';
 import { hostNames } from './base/host-names.ts';
 import { lookUpIsolated } from './base/system-lookup.ts';

@@ -75,6 +75,7 @@ describe('imports', () => {
     ['client/client.ts', '../cluster/router.ts'],
     ['testing/cluster.ts', '../server/node/node.ts'],
     ['cli/program.ts', '../server/node/node.ts'],
+    ['embedded/node.ts', '../cli/installation.ts'],
     ['main.ts', './storage/database.ts'],
     ['attic/old.ts', '../base/assert.ts'],
     ['core/raft/quorum.ts', '../../../test/core/raft/cluster.ts'],

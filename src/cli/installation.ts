@@ -2,7 +2,7 @@
 import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { basename, delimiter, dirname, join, sep } from 'node:path';
-import { packageRoot } from './version.ts';
+import { packageRoot } from '../base/version.ts';
 
 /** What to type to run this copy again. Outside its project, `npx flotilla` could download an unrelated package. */
 export function commandName(): string {

@@ -15,7 +15,7 @@ import { loadConfiguration, type ConfigurationResult, type Flag } from '../confi
 import { reportProblems, usageExitCode } from './terminal/report.ts';
 import { addToolCommands } from './tool-commands.ts';
 import { addImportExportCommands } from './import-export/commands.ts';
-import { version } from './version.ts';
+import { version } from '../base/version.ts';
 
 export interface NodeStart {
   readonly config: Config;

@@ -3,7 +3,7 @@ import type { Socket } from 'node:net';
 import { debuglog } from 'node:util';
 import { sleep } from '../base/clock.ts';
 import type { Logger } from '../base/logger.ts';
-import { version } from '../cli/version.ts';
+import { version } from '../base/version.ts';
 import { Metrics } from '../server/metrics/metrics.ts';
 import { systemClock } from '../server/node/clock.ts';
 import { startNode, type RunningNode } from '../server/node/node.ts';

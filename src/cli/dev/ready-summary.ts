@@ -1,7 +1,7 @@
 /** The summary that `flotilla dev` prints once its cluster is ready. */
 import { shortPath } from '../terminal/report.ts';
 import { alignColumns } from '../terminal/table.ts';
-import { version } from '../version.ts';
+import { version } from '../../base/version.ts';
 import type { HttpClient } from '../../testing/http.ts';
 import type { DevNode } from './dev.ts';
 

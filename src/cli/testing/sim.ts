@@ -17,7 +17,7 @@ import { suitsBug } from '../../testing/sim/mutants/seed-filters.ts';
 import { counterLabels, counters, type Happened, type SimulationReport } from '../../testing/sim/report.ts';
 import type { Swarm } from '../../testing/sim/swarm.ts';
 import { checkoutCommit, commandName } from '../installation.ts';
-import { version } from '../version.ts';
+import { version } from '../../base/version.ts';
 
 export interface SimFlags {
   readonly seed?: number;
