@@ -4,7 +4,7 @@ import { nextStep } from '../../src/cluster/metadata/move.ts';
 import { encodeMapChange } from '../../src/cluster/map/records.ts';
 import { rebuildSources } from '../../src/server/node/quarantine/quarantined-directory.ts';
 import type { ReplicaId } from '../../src/core/raft/types.ts';
-import { openMemoryStorage } from '../../src/storage/memory-storage.ts';
+import { openMemoryStorage } from '../../src/testing/sim/memory-storage.ts';
 import { AnnouncementWorld, n2 } from '../cluster/addresses/world.ts';
 import { AdmissionWorld } from '../cluster/metadata/admission-world.ts';
 import { fourNodes } from '../cluster/metadata/controller-world.ts';

@@ -4,7 +4,7 @@ import { unconditional } from '../../src/core/kv/types.ts';
 import type { ReplicaOutcome } from '../../src/cluster/replica/options.ts';
 import type { LogIndex } from '../../src/core/raft/types.ts';
 import type { NodeId } from '../../src/core/ports/ids.ts';
-import { openMemoryStorage, type MemoryStorage } from '../../src/storage/memory-storage.ts';
+import { openMemoryStorage, type MemoryStorage } from '../../src/testing/sim/memory-storage.ts';
 import { named, Partition, put } from '../core/kv/partition.ts';
 import { World, type Asked } from '../cluster/replica/world.ts';
 import {

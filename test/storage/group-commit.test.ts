@@ -1,6 +1,6 @@
 /** Batching, failures and crashes, with the test controlling when each batch becomes durable. */
 import { describe, expect, test } from 'vitest';
-import { openMemoryStorage, type MemoryStorage } from '../../src/storage/memory-storage.ts';
+import { openMemoryStorage, type MemoryStorage } from '../../src/testing/sim/memory-storage.ts';
 import {
   bodies,
   del,

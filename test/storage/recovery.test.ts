@@ -3,7 +3,11 @@ import { beforeEach, describe, expect, test } from 'vitest';
 import type { LogIndex } from '../../src/core/raft/types.ts';
 import { groupKey, indexKey, nodePartition, RecordKind, valueKey } from '../../src/storage/format/keys.ts';
 import type { DatabaseName } from '../../src/storage/database.ts';
-import { openMemoryStorage, type MemoryStorage, type MemoryStorageOptions } from '../../src/storage/memory-storage.ts';
+import {
+  openMemoryStorage,
+  type MemoryStorage,
+  type MemoryStorageOptions,
+} from '../../src/testing/sim/memory-storage.ts';
 import {
   append,
   bytes,

@@ -19,7 +19,7 @@ import { silentLogger } from '../../base/logger.ts';
 import { composeNode, type ComposedNode } from '../../server/node/composition.ts';
 import { WriteAdmission } from '../../server/node/admission/write-admission.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
-import { openMemoryStorage } from '../../storage/memory-storage.ts';
+import { openMemoryStorage } from './memory-storage.ts';
 import { SimQuarantineStore } from './world/disk-quarantine.ts';
 import { newIdentity, SimIdentity } from './world/disk-identity.ts';
 import { raftKind, totalOf, TrafficMeter, type Load } from './idle-traffic.ts';

@@ -13,7 +13,7 @@ import { bootstrapConfiguration } from '../../../src/cluster/replica/initial-con
 import { Replica } from '../../../src/cluster/replica/replica.ts';
 import { SnapshotReceiver } from '../../../src/cluster/snapshot/snapshot-receiver.ts';
 import { SnapshotSender } from '../../../src/cluster/snapshot/snapshot-sender.ts';
-import { type MemoryStorage, openMemoryStorage } from '../../../src/storage/memory-storage.ts';
+import { type MemoryStorage, openMemoryStorage } from '../../../src/testing/sim/memory-storage.ts';
 import { serve } from '../../network/rpc/serve.ts';
 
 const partition = 1 as PartitionId;

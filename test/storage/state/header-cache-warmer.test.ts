@@ -1,7 +1,7 @@
 /** The header cache is warmed after a start, during writes, and then returns current headers without a read. */
 import { expect, test } from 'vitest';
 import { valueKey } from '../../../src/storage/format/keys.ts';
-import { openMemoryStorage, type MemoryStorage } from '../../../src/storage/memory-storage.ts';
+import { openMemoryStorage, type MemoryStorage } from '../../../src/testing/sim/memory-storage.ts';
 import {
   append,
   bytes,

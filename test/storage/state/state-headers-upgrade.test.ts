@@ -3,7 +3,7 @@ import { beforeEach, expect, test } from 'vitest';
 import { Scratch } from '../../../src/base/bytes.ts';
 import type { LogIndex } from '../../../src/core/raft/types.ts';
 import { groupKey, indexKey, nodePartition, RecordKind } from '../../../src/storage/format/keys.ts';
-import { openMemoryStorage, type MemoryStorage } from '../../../src/storage/memory-storage.ts';
+import { openMemoryStorage, type MemoryStorage } from '../../../src/testing/sim/memory-storage.ts';
 import { encodeNumbers } from '../../../src/storage/format/sealing.ts';
 import {
   append,

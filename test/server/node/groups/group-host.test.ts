@@ -11,7 +11,7 @@ import { encodeConfiguration } from '../../../../src/core/raft/configuration.ts'
 import { EntryKind, type LogIndex, type Message, type ReplicaId, type Term } from '../../../../src/core/raft/types.ts';
 import type { NodeId, PartitionId } from '../../../../src/core/ports/ids.ts';
 import { StorageCorruption } from '../../../../src/storage/corruption.ts';
-import { openMemoryStorage, type MemoryStorage } from '../../../../src/storage/memory-storage.ts';
+import { openMemoryStorage, type MemoryStorage } from '../../../../src/testing/sim/memory-storage.ts';
 import { SimQuarantineStore } from '../../../../src/testing/sim/world/disk-quarantine.ts';
 import { partitionRecord } from '../../../cluster/metadata/samples.ts';
 import { VirtualClock } from '../../../cluster/virtual-clock.ts';

@@ -7,7 +7,7 @@ import { awaitAdmission } from '../../../../src/server/node/lifecycle/join-phase
 import type { Configuration, ReplicaId } from '../../../../src/core/raft/types.ts';
 import type { NodeId, PartitionId } from '../../../../src/core/ports/ids.ts';
 import { newIdentity, SimIdentity, type IdentityContent } from '../../../../src/testing/sim/world/disk-identity.ts';
-import { openMemoryStorage, type MemoryStorage } from '../../../../src/storage/memory-storage.ts';
+import { openMemoryStorage, type MemoryStorage } from '../../../../src/testing/sim/memory-storage.ts';
 import { bootstrap } from '../../../cluster/bootstrap/initial-members.ts';
 import { nodeRecord, ofNodes } from '../../../cluster/metadata/samples.ts';
 import { overTheWire } from '../../../cluster/routing/router-world.ts';

@@ -1,7 +1,7 @@
 /** Real replicas on memory storage, driven at random and observed by the Raft checker. */
 import type { NodeId } from '../../../../src/core/ports/ids.ts';
 import { RaftChecker, type ReplicaKey } from '../../../../src/testing/sim/checkers/raft-checker.ts';
-import { type MemoryStorage, openMemoryStorage } from '../../../../src/storage/memory-storage.ts';
+import { type MemoryStorage, openMemoryStorage } from '../../../../src/testing/sim/memory-storage.ts';
 import { type Sent, World } from '../../../cluster/replica/world.ts';
 import { partition } from './raft-script.ts';
 

@@ -2,9 +2,9 @@
  * In-memory storage for tests and the simulator. It runs the production formats, write ordering and recovery over two
  * maps. The caller controls when a batch becomes durable, when one fails, and when the power fails.
  */
-import { assert } from '../base/assert.ts';
-import { defaults, type StorageConfig } from '../config/config.ts';
-import type { Clock } from '../base/clock.ts';
+import { assert } from '../../base/assert.ts';
+import { defaults, type StorageConfig } from '../../config/config.ts';
+import type { Clock } from '../../base/clock.ts';
 import {
   inChunks,
   type DatabaseBatch,
@@ -13,10 +13,10 @@ import {
   type DatabaseSnapshot,
   type ScanRange,
   type StateDatabase,
-} from './database.ts';
-import { type GroupCommitOptions, openGroupCommit } from './group-commit.ts';
-import type { HighWaterMark, Mark } from './high-water.ts';
-import type { OfflineStorage } from './forced-recovery.ts';
+} from '../../storage/database.ts';
+import { type GroupCommitOptions, openGroupCommit } from '../../storage/group-commit.ts';
+import type { HighWaterMark, Mark } from '../../storage/high-water.ts';
+import type { OfflineStorage } from '../../storage/forced-recovery.ts';
 
 export interface MemoryStorageOptions {
   /** If true, each batch becomes durable in a later microtask. Otherwise it waits for `completeBatch`. */
