@@ -4,6 +4,7 @@ import type { SelfBody } from '../api/auth-schemas.ts';
 import { AccessView } from './access/access-view.tsx';
 import { ApiError, connectedNode } from './api/http.ts';
 import { ClusterContext, useCluster, useClusterState } from './cluster/cluster-state.ts';
+import { OutageBanner } from './cluster/health-parts.tsx';
 import { NodeLink } from './cluster/node-link.tsx';
 import { discardDrafts } from './keys/drafts.ts';
 import { FolderView } from './keys/folder-view.tsx';
@@ -91,6 +92,7 @@ export function Shell({ self }: { readonly self: SelfBody }) {
       </header>
       <main>
         <Banner />
+        {section?.title !== 'Overview' && <OutageBanner />}
         {section?.isAllowed(access) === false ? <PageHead title="Your token may not use this page" /> : viewOf(route)}
       </main>
     </ClusterContext.Provider>

@@ -60,6 +60,52 @@ describe('health', () => {
   });
 });
 
+describe('advice', () => {
+  /** A group lists its nodes by number. The first group is partition 0. */
+  function advice(count: number, down: string, groups: string[], changes: Record<string, Partial<Replica>> = {}) {
+    const nodes = Array.from({ length: count }, (_, n): Member => {
+      const state = down.includes(String(n + 1)) ? 'down' : 'up';
+      return { nodeId: `n${n + 1}`, http: '', peer: '', labels: {}, state, leads: 0, replicas: 1 };
+    });
+    const [metadata, ...partitions] = groups.map((group, id): Partition => {
+      const replicas = group.split('').map((n): Replica => {
+        const state = down.includes(n) ? 'unreachable' : 'ok';
+        return { nodeId: `n${n}`, role: 'follower', matchIndex: 1, lag: 0, state, ...changes[n] };
+      });
+      const counters = { epoch: 1, incarnation: 1, term: 1, commitIndex: 1, appliedIndex: 1 };
+      return { id, range: [0, 1], leader: 'n1', ...counters, replicas };
+    });
+    return healthOf({ nodes, partitions, metadata, stats: [], nowMs: 0 }).advice;
+  }
+
+  it.each([
+    [3, '3', ['123', '123', '123'], 'One more node failure stops the cluster.'],
+    [5, '5', ['12345', '12345'], 'Every partition survives 1 more node failure.'],
+    [5, '45', ['12345', '12345'], 'One more node failure stops the cluster.'],
+    [7, '7', ['1234567', '1234567'], 'Every partition survives 2 more node failures.'],
+    [5, '5', ['123', '125', '345', '135', '123'], 'One more node failure can stop 2 of 4 partitions.'],
+    [4, '4', ['123', '124'], 'One more node failure can stop 1 of 1 partition.'],
+    [4, '4', ['123', '123'], 'Every partition survives 1 more node failure.'],
+    [3, '3', ['1', '1', '2'], 'One more node failure can stop 1 of 2 partitions.'],
+    [4, '4', ['1234', '1234'], 'One more node failure stops the cluster.'],
+    [4, '4', ['124', '123'], 'One more node failure can stop the metadata group.'],
+    [5, '45', ['145', '123'], 'The metadata group has lost its quorum.'],
+  ])('for %i nodes, with %s down and the groups %j: %s', (count, down, groups, expected) => {
+    expect(advice(count, down, groups)?.split(/(?<=\.) /)[0]).toBe(expected);
+  });
+
+  it('counts neither a learner nor a quarantined replica as a voter', () => {
+    expect(advice(4, '3', ['123', '1234'], { 4: { role: 'learner' } })).toContain('can stop 1 of 1');
+    expect(advice(3, '', ['123', '123'], { 3: { state: 'in_doubt' } })).toContain('can stop 1 of 1');
+  });
+
+  it('says what to do', () => {
+    expect(advice(3, '', ['123', '123'])).toBeUndefined();
+    expect(advice(3, '3', ['123', '123'])).toContain('Start or replace n3, and stop no other node until then.');
+    expect(advice(3, '23', ['123', '123'])).toMatch(/^Start n2 and n3 with their data, or repair the network\./);
+  });
+});
+
 it('folds a burst of elections into one row, but not their cause or an earlier election', () => {
   const events = (type: ClusterEvent['type'], seconds: number[]) =>
     seconds.map((second) => ({ at: new Date(1000 * second).toISOString(), type, detail: '' }));

@@ -77,9 +77,13 @@ describe.skipIf(browserMissing() !== undefined)('the console', () => {
     await cluster.nodes[2]!.kill();
     await node('n3', 'down').waitFor();
     await health('Degradedn3 is down');
+    await health('One more node failure stops the cluster. Start or replace n3');
+    await sees('4 of 4 available, 4 under-replicated');
+    await tab.page.setViewportSize({ width: 390, height: 664 });
+    await expect.poll(() => tab.isInSight(node('n3', 'down'))).toBe(true);
     await expect.poll(() => tab.page.title()).toBe('Degraded · Overview · Flotilla');
     await panel('Recent events').getByText('n3 became unreachable').first().waitFor();
-    expect(await tab.page.getByRole('option', { name: 'n3 unreachable' }).count()).toBe(4);
+    expect(await tab.page.getByRole('option', { name: 'n3 down' }).count()).toBe(4);
     await tab.expectAccessible();
     await cluster.nodes[2]!.restart();
     await node('n3', 'up').waitFor();

@@ -96,8 +96,8 @@ describe.skipIf(browserMissing() !== undefined)('the console', () => {
     const column = tab.page.getByRole('option', { name: /^Partition 5: / });
     await column.locator('.id').click();
     const detailRow = tab.page.locator('.partition-detail tr', { hasText: 'n3' });
-    await expect.poll(() => detailRow.innerText()).toMatch(/^n3\s+unknown\s+unreachable\s+unknown$/);
-    for (const part of [column.locator('.failed'), detailRow, panel('Nodes').locator('tr', { hasText: 'n3' })]) {
+    await expect.poll(() => detailRow.innerText()).toMatch(/^n3\s+unknown\s+down\s+unknown$/);
+    for (const part of [column.locator('.down'), detailRow, panel('Nodes').locator('tr', { hasText: 'n3' })]) {
       await expect.poll(() => tab.isInSight(part)).toBe(true);
     }
     await tab.expectAccessible();
@@ -115,7 +115,7 @@ describe.skipIf(browserMissing() !== undefined)('the console', () => {
     ]);
     await expect
       .poll(replicaRows, slowly)
-      .toEqual(Array(12).fill(expect.stringMatching(/^\d+ unknown unreachable unknown n[12] /)));
+      .toEqual(Array(12).fill(expect.stringMatching(/^\d+ unknown down unknown n[12] /)));
     await panel('Recent events').getByText('n3 became unreachable').first().waitFor();
     expect(await panel('Recent events').textContent()).not.toMatch(/n[12] became the leader/);
     await tab.expectAccessible();

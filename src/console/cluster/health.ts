@@ -1,16 +1,21 @@
 /** Sums up the cluster's state in one line. */
 import type { Member, NodeStats, Partition, Replica } from '../api/types.ts';
 import { formatBytes, formatCount, formatDuration, formatNames, plural } from '../format.ts';
+import { describeTolerance } from './tolerance.ts';
 
 export interface Health {
   readonly tone: 'good' | 'warn' | 'bad' | 'neutral';
   readonly label: string;
   readonly reason: string;
+  /** After a failure: what another one would do, and what the operator should do. */
+  readonly advice?: string | undefined;
 }
 
 export interface HealthInput {
   readonly nodes: readonly Member[];
   readonly partitions: readonly Partition[];
+  /** Partition 0. Undefined for a token that may not read it. */
+  readonly metadata?: Partition | undefined;
   /** Empty for a token that may not read them. */
   readonly stats: readonly NodeStats[];
   readonly nowMs: number;
@@ -41,6 +46,14 @@ export function isUnavailable({ leader, replicas }: Partition): boolean {
   return leader === null || 2 * voters.filter(({ state }) => state !== 'unreachable').length <= voters.length;
 }
 
+export function hasFailure({ nodes, partitions }: Pick<HealthInput, 'nodes' | 'partitions'>): boolean {
+  return downNodes(nodes).length > 0 || partitions.some(({ replicas }) => replicas.some(isFailed));
+}
+
+export function downNodes(nodes: readonly Member[]): string[] {
+  return nodes.filter(({ state }) => state === 'down').map(({ nodeId }) => nodeId);
+}
+
 export function needsAttention(partition: Partition): boolean {
   return isUnavailable(partition) || partition.replicas.some((replica) => isFailed(replica) || isLagging(replica));
 }
@@ -56,14 +69,29 @@ export function healthOf(input: HealthInput): Health {
   const unavailable = partitions.filter(isUnavailable).length;
   if (unavailable > 0) {
     const lost = `${formatCount(unavailable)} of ${plural(partitions.length, 'partition')} without a leader or a quorum`;
-    return { tone: 'bad', label: 'Unavailable', reason: [lost, ...problems, members].join('; ') };
+    const reason = [lost, ...problems, members].join('; ');
+    return { tone: 'bad', label: 'Unavailable', reason, advice: outageAdvice(downNodes(nodes)) };
   }
-  if (problems.length > 0) return { tone: 'warn', label: 'Degraded', reason: [...problems, members].join('; ') };
+  if (problems.length > 0) {
+    const advice = hasFailure(input) ? `${describeTolerance(input)} ${failureAdvice(downNodes(nodes))}` : undefined;
+    return { tone: 'warn', label: 'Degraded', reason: [...problems, members].join('; '), advice };
+  }
   return { tone: 'good', label: 'Healthy', reason: `${members}; every partition has a leader` };
 }
 
+function outageAdvice(down: readonly string[]): string {
+  if (down.length === 0) return 'If this lasts, run “flotilla doctor”.';
+  const data = down.length === 1 ? 'its data' : 'their data';
+  return `Start ${formatNames(down)} with ${data}, or repair the network. If the data is lost, see Recovery in the manual.`;
+}
+
+function failureAdvice(down: readonly string[]): string {
+  if (down.length === 0) return 'Stop no node until the replicas run again. If this lasts, run “flotilla doctor”.';
+  return `Start or replace ${formatNames(down)}, and stop no other node until then.`;
+}
+
 function replicationProblems({ nodes, partitions }: HealthInput): string[] {
-  const down = nodes.filter(({ state }) => state === 'down').map(({ nodeId }) => nodeId);
+  const down = downNodes(nodes);
   const replicas = partitions.flatMap((partition) => partition.replicas).filter(({ nodeId }) => !down.includes(nodeId));
   const describe = (what: string, test: (replica: Replica) => boolean): string[] => {
     const found = replicas.filter(test);

@@ -2,6 +2,7 @@
 import type { Partition, Replica } from '../api/types.ts';
 import { formatCount } from '../format.ts';
 import { Status } from '../ui/parts.tsx';
+import { useCluster } from './cluster-state.ts';
 import { isFailed, isLagging, knownLag } from './health.ts';
 
 const stateNames: Record<Replica['state'], string> = {
@@ -12,17 +13,23 @@ const stateNames: Record<Replica['state'], string> = {
   unreachable: 'unreachable',
 };
 
-export const replicaState = ({ state }: Replica): string => stateNames[state];
+/** `down` lists the nodes that are down. A running node can also fail to report a replica. */
+export function replicaState({ nodeId, state }: Replica, down: readonly string[]): string {
+  return state === 'unreachable' && down.includes(nodeId) ? 'down' : stateNames[state];
+}
 
 export const replicaColumns = ['Role', 'State', ['Entries behind', 'number']] as const;
 
 export function ReplicaCells({ partition, replica }: { readonly partition: Partition; readonly replica: Replica }) {
+  const { down } = useCluster();
   const lag = knownLag(partition, replica);
   return (
     <>
       <td>{replica.state === 'unreachable' ? <span class="muted">unknown</span> : replica.role}</td>
       <td>
-        <Status tone={isFailed(replica) ? 'bad' : isLagging(replica) ? 'warn' : 'good'}>{replicaState(replica)}</Status>
+        <Status tone={isFailed(replica) ? 'bad' : isLagging(replica) ? 'warn' : 'good'}>
+          {replicaState(replica, down)}
+        </Status>
       </td>
       <td class="number">{lag === undefined ? <span class="muted">unknown</span> : formatCount(lag)}</td>
     </>

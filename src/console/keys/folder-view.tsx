@@ -1,6 +1,7 @@
 import { useState } from 'preact/hooks';
 import { keyParameter, listKeys, type Listing, type ListQuery } from '../api/keys.ts';
 import type { Change } from '../api/live-query.ts';
+import { Loading } from '../cluster/health-parts.tsx';
 import { formatBytes, formatCount, plural } from '../format.ts';
 import { folderHref, keyHref, newKeyHref } from '../route.ts';
 import { covers, useAccess } from '../session/access.ts';
@@ -130,7 +131,7 @@ function Folder(query: ListQuery) {
           ))}
         </Table>
       )}
-      {rows.length === 0 && error === undefined && <Empty>{listing ? 'No matching keys' : 'Loading…'}</Empty>}
+      {rows.length === 0 && error === undefined && <Empty>{listing ? 'No matching keys' : <Loading />}</Empty>}
       <div class="panel-foot row">
         <LiveStatus live={live} />
         <span class="muted grow">

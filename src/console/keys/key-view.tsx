@@ -1,6 +1,7 @@
 import { useState } from 'preact/hooks';
 import { errorCode } from '../api/http.ts';
 import { writeEntry } from '../api/keys.ts';
+import { Loading } from '../cluster/health-parts.tsx';
 import { folderHref, keyHref } from '../route.ts';
 import { covers, useAccess } from '../session/access.ts';
 import { Button, Empty, ErrorNote, Field, Form, Note, PageHead, Panel } from '../ui/parts.tsx';
@@ -51,7 +52,7 @@ function ReadableKey({ name, delimiter }: KeyViewProps) {
       <div class="with-side">
         <div class="panel editor">
           {entry === undefined || (entry === null && !canWrite) ? (
-            <Empty>{entry === null ? 'No value' : error ? 'The value cannot be read.' : 'Loading…'}</Empty>
+            <Empty>{entry === null ? 'No value' : error ? 'The value cannot be read.' : <Loading />}</Empty>
           ) : (
             <Editor name={name} delimiter={delimiter} entry={entry} isStale={isStale} refresh={refresh} />
           )}

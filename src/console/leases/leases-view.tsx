@@ -2,6 +2,7 @@ import { useState } from 'preact/hooks';
 import type { ResponseBody } from '../../api/schemas.ts';
 import { request } from '../api/http.ts';
 import type { Lease } from '../api/types.ts';
+import { Loading } from '../cluster/health-parts.tsx';
 import { formatCount, formatDuration } from '../format.ts';
 import { KeyName } from '../keys/entry-parts.tsx';
 import { keyFromJson } from '../keys/key.ts';
@@ -57,7 +58,7 @@ export function LeasesView() {
             ))}
           </Table>
         ) : (
-          error === undefined && <Empty>{data ? 'No leases' : 'Loading…'}</Empty>
+          error === undefined && <Empty>{data ? 'No leases' : <Loading />}</Empty>
         )}
         {pager}
       </Panel>

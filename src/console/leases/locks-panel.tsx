@@ -1,5 +1,6 @@
 import { useState } from 'preact/hooks';
 import type { ResponseBody } from '../../api/schemas.ts';
+import { Loading } from '../cluster/health-parts.tsx';
 import { formatCount } from '../format.ts';
 import { KeyName } from '../keys/entry-parts.tsx';
 import { keyFromText, keyText } from '../keys/key.ts';
@@ -70,7 +71,7 @@ function LockTable({ prefix, onInspectLease }: LocksPanelProps & { readonly pref
           ))}
         </Table>
       ) : (
-        error === undefined && <Empty>{data ? 'No lock is held.' : 'Loading…'}</Empty>
+        error === undefined && <Empty>{data ? 'No lock is held.' : <Loading />}</Empty>
       )}
       {pager}
     </>

@@ -4,6 +4,7 @@
  */
 import { useRef } from 'preact/hooks';
 import type { Partition } from '../api/types.ts';
+import { useCluster } from '../cluster/cluster-state.ts';
 import { isFailed, isLagging, isUnavailable, knownLag } from '../cluster/health.ts';
 import { describeLoad, LoadBar } from '../cluster/load-parts.tsx';
 import type { LoadSpread } from '../cluster/load.ts';
@@ -29,6 +30,7 @@ const roomyPartitionsMax = 48;
 const compactLabelEvery = 8;
 
 export function Matrix({ nodes, partitions, spread, selected, onSelect }: MatrixProps) {
+  const { down } = useCluster();
   const frame = useRef<HTMLDivElement>(null);
   const density = partitions.length > roomyPartitionsMax ? 'compact' : 'roomy';
   const fitting = Math.max(1, Math.floor((useWidth(frame) - labelWidth) / columnWidthMin[density]));
@@ -88,13 +90,13 @@ export function Matrix({ nodes, partitions, spread, selected, onSelect }: Matrix
               class={isUnavailable(partition) ? 'column unavailable' : 'column'}
               role="option"
               aria-selected={partition === selected}
-              title={describe(partition, spread)}
-              aria-label={describe(partition, spread)}
+              title={describe(partition, spread, down)}
+              aria-label={describe(partition, spread, down)}
               onClick={() => onSelect(partition.id)}
             >
               {spread && <LoadBar id={partition.id} spread={spread} />}
               <span class="id" data-text={density === 'roomy' || place % compactLabelEvery === 0 ? partition.id : ''} />
-              {nodes.map((node) => cell(partition, node))}
+              {nodes.map((node) => cell(partition, node, down))}
             </div>
           ))}
         </div>
@@ -106,9 +108,10 @@ export function Matrix({ nodes, partitions, spread, selected, onSelect }: Matrix
 const optionId = ({ id }: Partition): string => `partition-${id}`;
 const compactNumber = new Intl.NumberFormat('en', { notation: 'compact' });
 
-function cell(partition: Partition, node: string) {
+function cell(partition: Partition, node: string, down: readonly string[]) {
   const replica = partition.replicas.find(({ nodeId }) => nodeId === node);
   if (replica === undefined) return <span class="cell" />;
+  if (replicaState(replica, down) === 'down') return <span class="cell down" />;
   const kind = isFailed(replica)
     ? 'failed'
     : isLagging(replica) && replica.role !== 'learner'
@@ -118,18 +121,25 @@ function cell(partition: Partition, node: string) {
   return <span class={`cell ${kind}`} data-lag={lag > 0 ? `−${compactNumber.format(lag)}` : undefined} />;
 }
 
-function describe(partition: Partition, spread: LoadSpread | undefined): string {
+function describe(partition: Partition, spread: LoadSpread | undefined, down: readonly string[]): string {
   const replicas = partition.replicas.map((replica) => {
     const lag = knownLag(partition, replica) ?? 0;
     const behind = lag > 0 ? ` ${formatCount(lag)} behind` : '';
-    return `${replica.nodeId} ${replica.state === 'ok' ? replica.role + behind : replicaState(replica)}`;
+    return `${replica.nodeId} ${replica.state === 'ok' ? replica.role + behind : replicaState(replica, down)}`;
   });
   const load = spread === undefined ? '' : `; ${describeLoad({ id: partition.id, spread })}`;
   return `Partition ${partition.id}${isUnavailable(partition) ? ', unavailable' : ''}: ${replicas.join(', ')}${load}`;
 }
 
 export function MatrixLegend() {
-  const kinds = { leader: 'Leader', follower: 'Follower', learner: 'Learner', lagging: 'Lagging', failed: 'Failed' };
+  const kinds = {
+    leader: 'Leader',
+    follower: 'Follower',
+    learner: 'Learner',
+    lagging: 'Lagging',
+    down: 'Down',
+    failed: 'Failed',
+  };
   return (
     <ul class="legend compact">
       {Object.entries(kinds).map(([kind, name]) => (
@@ -137,6 +147,9 @@ export function MatrixLegend() {
           <span class={`cell ${kind}`} /> {name}
         </li>
       ))}
+      <li>
+        <span class="value">−1</span> Log entries behind the leader
+      </li>
     </ul>
   );
 }

@@ -1,6 +1,6 @@
 import { useCluster } from '../cluster/cluster-state.ts';
+import { HealthText } from '../cluster/health-parts.tsx';
 import { MovesPanel, useMoves } from '../cluster/moves-panel.tsx';
-import { NodeText } from '../cluster/node-link.tsx';
 import { NodesPanel } from '../cluster/nodes-panel.tsx';
 import { formatBytes, plural } from '../format.ts';
 import { useAccess } from '../session/access.ts';
@@ -41,7 +41,7 @@ function HealthLine() {
     <div class={`health-line ${health.tone}`}>
       <Status tone={health.tone}>{health.label}</Status>
       <span class="grow">
-        <NodeText text={health.reason} />
+        <HealthText />
       </span>
       {hasSizes && (
         <span class="muted">

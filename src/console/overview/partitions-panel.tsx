@@ -1,7 +1,7 @@
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import type { Partition } from '../api/types.ts';
 import { useCluster } from '../cluster/cluster-state.ts';
-import { isUnavailable, needsAttention } from '../cluster/health.ts';
+import { isFailed, isUnavailable, needsAttention } from '../cluster/health.ts';
 import { HotPartitions, useLoadSpread } from '../cluster/load-parts.tsx';
 import { NodeLink } from '../cluster/node-link.tsx';
 import { ReplicaCells, replicaColumns } from '../cluster/replica-cells.tsx';
@@ -26,7 +26,6 @@ export function PartitionsPanel() {
   const page = Math.min(wantedPage, pages - 1);
   const shown = listed.slice(page * pagePartitions, (page + 1) * pagePartitions);
   const selected = partitions.find(({ id }) => id === selectedId);
-  const available = partitions.filter((partition) => !isUnavailable(partition)).length;
 
   function reveal(id: number): void {
     setOnlyProblems(false);
@@ -37,7 +36,8 @@ export function PartitionsPanel() {
   return (
     <Panel
       title="Partitions"
-      summary={partitions.length > 0 && `${formatCount(available)} of ${formatCount(partitions.length)} available`}
+      class="partitions"
+      summary={partitions.length > 0 && availability(partitions)}
       actions={
         <>
           {spread && <HotPartitions spread={spread} onSelect={reveal} />}
@@ -79,6 +79,13 @@ export function PartitionsPanel() {
       {selected && <PartitionDetail partition={selected} hasLoad={spread?.rates.has(selected.id) === true} />}
     </Panel>
   );
+}
+
+function availability(partitions: readonly Partition[]): string {
+  const available = partitions.filter((partition) => !isUnavailable(partition));
+  const short = available.filter(({ replicas }) => replicas.some((one) => one.role !== 'learner' && isFailed(one)));
+  const rest = short.length > 0 ? `, ${formatCount(short.length)} under-replicated` : '';
+  return `${formatCount(available.length)} of ${formatCount(partitions.length)} available${rest}`;
 }
 
 function PartitionDetail({ partition, hasLoad }: { readonly partition: Partition; readonly hasLoad: boolean }) {
