@@ -260,12 +260,19 @@ export interface Transaction {
   readonly else?: readonly TxnOperation[];
 }
 
-export interface TxnResult {
+/**
+ * With `any` as its arguments, this is `TxnResult`. The compiler compares two uses of one interface by their arguments,
+ * so that is assignable to every typed result, and the reverse.
+ */
+export interface TxnOutcome<Succeeded, Results> {
   /** True if every comparison held, so that `then` ran. */
-  readonly succeeded: boolean;
+  readonly succeeded: [Succeeded] extends [symbol] ? boolean : Succeeded;
   /** One result for each operation of the branch that ran. */
-  readonly results: readonly Exclude<BatchResult, { type: 'failed' }>[];
+  readonly results: [Results] extends [symbol] ? readonly Exclude<BatchResult, { type: 'failed' }>[] : Results;
 }
+
+// oxlint-disable-next-line typescript/no-explicit-any
+export type TxnResult = TxnOutcome<any, any>;
 
 export interface ScanOptions extends CallOptions {
   /** Only keys with this prefix. `start` and `end` narrow the range further. */

@@ -3,30 +3,37 @@
  *
  * These types only add to `BatchResult` and `TxnResult`, so that programs written for those still compile. A result
  * gains the fields of its operation, but its `type` can still be compared with any other, and a list has no fixed
- * length. The methods' last type parameter lets one variable take the results of different calls.
+ * length. A variable that holds typed results also takes untyped ones, and through the methods' last type parameter
+ * those of any other call.
  */
-import type { BatchOperation, BatchResult, Transaction, TxnOperation, TxnResult } from './options.ts';
+import type { BatchOperation, BatchResult, Transaction, TxnOperation, TxnOutcome } from './options.ts';
 
 export type OperationNames = readonly BatchOperation['op'][];
 
-type Success = TxnResult['results'][number];
+type Success = Exclude<BatchResult, { type: 'failed' }>;
 type ResultOf<Name> = [Name] extends [never] ? Success : Success & Omit<Extract<Success, { type: Name }>, 'type'>;
 
 type Named<Operation, Names extends OperationNames> = {
   readonly [At in keyof Names]: Operation & { readonly op: Names[At] };
 };
 
-type ResultsOf<Names extends OperationNames, Failure> = {
-  -readonly [At in keyof Names]: ResultOf<Names[At]> | Failure;
-};
+/**
+ * The type at each position. Unlike a tuple, it accepts a plain array, because the positions are optional. They still
+ * read without `undefined`: a type that is inferred back from a mapped type keeps the `?` and does not add that.
+ */
+type Positions<Names extends OperationNames, Failure> =
+  {
+    [At in keyof Names & `${number}`]?: [ResultOf<Names[At]> | Failure];
+  } extends Wrapped<infer Unwrapped>
+    ? Unwrapped
+    : never;
+type Wrapped<Type> = { [At in keyof Type]: [Type[At]] };
 
 export type BatchOf<Names extends OperationNames> = Named<BatchOperation, Names>;
 
 /** Any result may be `failed`. The others have the fields of their operation. */
-export type BatchResultsOf<Names extends OperationNames> = [
-  ...ResultsOf<Names, Extract<BatchResult, { type: 'failed' }>>,
-  ...BatchResult[],
-];
+export type BatchResultsOf<Names extends OperationNames> = BatchResult[] &
+  Positions<Names, Extract<BatchResult, { type: 'failed' }>>;
 
 type Conditions = Omit<Transaction, 'then' | 'else'>;
 
@@ -41,11 +48,10 @@ export type UnconditionalOf<Then extends OperationNames> = { readonly then: Name
   readonly [Name in keyof Conditions | 'else']?: never;
 };
 
-export interface BranchResultOf<Names extends OperationNames, Succeeded extends boolean = boolean> {
-  readonly succeeded: Succeeded;
-  /** One result for each operation of the branch that ran. */
-  readonly results: readonly [...ResultsOf<Names, never>, ...ResultOf<Names[number]>[]];
-}
+export type BranchResultOf<Names extends OperationNames, Succeeded extends boolean = boolean> = TxnOutcome<
+  Succeeded,
+  readonly ResultOf<Names[number]>[] & Positions<Names, never>
+>;
 
 /** Testing `succeeded` selects the results of a branch. */
 export type TxnResultOf<Then extends OperationNames, Else extends OperationNames> =

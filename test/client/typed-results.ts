@@ -1,5 +1,16 @@
 /** `application.test.ts` compiles this file against the built package. It is never run. */
-import type { BatchOperation, BatchResult, Entry, Store, Transaction, TxnResult } from 'flotilla';
+import type {
+  BatchOperation,
+  BatchResult,
+  BatchResultsOf,
+  BranchResultOf,
+  Entry,
+  Lock,
+  Store,
+  Transaction,
+  TxnResult,
+  TxnResultOf,
+} from 'flotilla';
 
 declare const store: Store;
 declare const keys: string[];
@@ -35,8 +46,49 @@ export async function typed(): Promise<void> {
   // @ts-expect-error There are no results if the comparison failed.
   is((await store.txn(guarded)).results[0].created);
 
+  const listed = await store.batch([get, put]);
+  if (listed[1].type !== 'failed') is<number>(listed[1].revision);
+  is<BatchResultsOf<['get', 'put']>>(listed);
+  const counted = await store.txn({ then: [{ op: 'increment', key: 'n' }, get] });
+  const [count, other] = counted.results;
+  is<string | undefined>(count.value, other.entry?.text());
+  is<BranchResultOf<['increment', 'get']>>(counted);
+  is<TxnResultOf<['put'], ['get']>>(claim);
+  // @ts-expect-error An increment has no entry.
+  is(count.entry);
+
   const fenced = await store.withLock('lock', (lock) => lock.txn({ then: [get] }));
   is<Entry | undefined>(fenced.results[0].entry);
+}
+
+/** Written for the untyped results: a variable that holds a result takes any other. */
+export async function reassigned(plain: BatchResult[], earlier: TxnResult, lock: Lock): Promise<void> {
+  let batch = await store.batch([put, get]);
+  batch = batch.filter(({ type }) => type === 'failed');
+  batch = batch.concat(plain, await store.batch([get]));
+  batch = batch.slice(1).reverse();
+  batch = batch.map((result) => result);
+  batch = [...batch, ...plain];
+  batch = [];
+  batch = plain;
+  const batches = [batch];
+  batches.push(plain);
+  let { results } = await store.txn({ then: [put, get] });
+  results = results.filter(({ type }) => type === 'get');
+  results = [];
+  is<unknown>(results);
+
+  let unconditional = await store.txn({ then: [put] });
+  let conditional = await store.txn({ compare: [{ key: 'k', exists: true }], then: [put], else: [get] });
+  let many = await store.txn({ then: keys.map((key) => ({ op: 'get', key })) });
+  let fenced = await lock.txn({ then: [get] });
+  unconditional = { succeeded: false, results: [] };
+  conditional = { succeeded: false, results: [] };
+  unconditional = earlier;
+  conditional = earlier;
+  many = earlier;
+  fenced = earlier;
+  [unconditional, conditional, many, fenced].push(earlier);
 }
 
 /** Written for the untyped results. */

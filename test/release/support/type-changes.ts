@@ -16,6 +16,12 @@ import { recordedFile, workingTree } from './builds.js';
 /** The program supplies an `input`, and receives an `output`. */
 type Role = 'input' | 'output';
 
+/**
+ * 0.2 made these tuples, which refused the plain arrays of programs for 0.1. No type suits both, so they are arrays with
+ * typed positions. `test/client/typed-results.ts` has the uses of each release that must compile.
+ */
+const formerTuples = /^996b77d4 [^:]* (BatchResultsOf|BranchResultOf\.results|TxnResultOf): was /;
+
 /** Compares the package in `directory` with its recording in each release. */
 export function changesSince(commits: readonly string[], name: string, directory: string): string[] {
   const root = mkdtempSync(join(tmpdir(), 'flotilla-types-'));
@@ -24,7 +30,8 @@ export function changesSince(commits: readonly string[], name: string, directory
     for (const commit of commits) {
       execFileSync('tar', ['-xzf', recordedFile(commit, 'types.tar.gz'), `--one-top-level=${commit}`], { cwd: root });
     }
-    return typeChanges(Object.fromEntries(commits.map((commit) => [commit, join(root, commit, name)])), directory);
+    const released = Object.fromEntries(commits.map((commit) => [commit, join(root, commit, name)]));
+    return typeChanges(released, directory).filter((change) => !formerTuples.test(change));
   } finally {
     rmSync(root, { recursive: true });
   }
@@ -174,7 +181,7 @@ class Comparison {
     const [before, after] = [publicOf(was), publicOf(is)];
     const changes = [...before].flatMap(([name, member]) => {
       const now = after.get(name);
-      if (now === undefined) return [`.${name}: removed`];
+      if (now === undefined) return role === 'input' && isOfClass(member) ? [] : [`.${name}: removed`];
       if (role === 'input' && isOptional(member) && !isOptional(now)) return [`.${name}: now required`];
       if (role === 'output' && !isOptional(member) && isOptional(now)) return [`.${name}: now optional`];
       // What a class inherits from a library is not ours to change.
@@ -182,9 +189,7 @@ class Comparison {
       return below(`.${name}`, this.#types(checker.getTypeOfSymbol(member), checker.getTypeOfSymbol(now), role));
     });
     for (const [name, member] of role === 'input' ? after : []) {
-      // Only the package creates instances of its classes, so they have their new members.
-      const isOfClass = member.declarations?.some(({ parent }) => ts.isClassDeclaration(parent));
-      if (!before.has(name) && !isOptional(member) && !isOfClass) changes.push(`.${name}: now required`);
+      if (!before.has(name) && !isOptional(member) && !isOfClass(member)) changes.push(`.${name}: now required`);
     }
     const [wasIndexed, isIndexed] = [was.getStringIndexType(), is.getStringIndexType()];
     if (wasIndexed === undefined) return changes;
@@ -234,6 +239,8 @@ class Comparison {
 
 const below = (path: string, changes: readonly string[]) => changes.map((change) => path + change);
 const isOptional = (member: ts.Symbol) => (member.flags & ts.SymbolFlags.Optional) !== 0;
+/** Only the package creates instances of its classes, so a parameter may ask for any of their members. */
+const isOfClass = (member: ts.Symbol) => member.declarations?.some(({ parent }) => ts.isClassDeclaration(parent));
 const isObject = (type: ts.Type) => (type.flags & (ts.TypeFlags.Object | ts.TypeFlags.Intersection)) !== 0;
 
 function isReference(type: ts.Type): type is ts.TypeReference {
