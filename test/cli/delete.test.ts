@@ -1,4 +1,7 @@
 /** `flotilla del`, and the messages for a missing key and an invalid transaction. */
+import { spawn } from 'node:child_process';
+import { text } from 'node:stream/consumers';
+import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { connect, type Store } from '../../src/client/connect.ts';
 import { startCluster, type TestCluster } from '../../src/testing/cluster.ts';
@@ -26,7 +29,11 @@ interface Setting {
 function flotilla(words: readonly string[], setting: Setting = {}): Promise<Finished> {
   const { terminal = [], input = '', server = cluster.nodes[0]!.url } = setting;
   const NODE_OPTIONS = `--import=data:text/javascript,${terminal.map((name) => `process.${name}.isTTY=true;`).join('')}`;
-  return run([...words, '--timeout', '30s'], { environment: { FLOTILLA_SERVER: server, NODE_OPTIONS }, input });
+  return run([...words, '--timeout', '30s'], {
+    environment: { FLOTILLA_SERVER: server, NODE_OPTIONS },
+    input,
+    detached: true,
+  });
 }
 
 const terminal = ['stdin', 'stdout', 'stderr'];
@@ -69,7 +76,8 @@ describe('several keys', () => {
 
 describe('a prefix delete', () => {
   const words = ['del', '--prefix', 'c'];
-  const question = 'Delete 2 keys with the prefix "c" ("c/a" to "config/x")? [y/N] ';
+  const question =
+    'Deleting in 10 s unless you answer.\nDelete 2 keys with the prefix "c" ("c/a" to "config/x")? [y/N] ';
 
   it.each<[string[], Setting, string]>([
     [[], { terminal, input: 'Y\n' }, question],
@@ -80,6 +88,30 @@ describe('a prefix delete', () => {
     await setAll('c/a', 'config/x');
     const stdout = `${asked}deleted 2 keys\n`;
     expect(await flotilla([...words, ...flags], setting)).toEqual({ code: 0, stdout, stderr: '' });
+  });
+
+  // `script` provides a terminal, as `ssh -t` does, and nothing is ever typed on it.
+  it.concurrent.for([
+    ['a script', 'sh -c', '', /Deleting in 10 s[^]*deleted 1 key[^]*code 0/, 0],
+    [
+      'a command typed at a shell',
+      'bash --norc -ic',
+      '',
+      /^(?![^]*Deleting)[^]*\[y\/N\][^]*nothing was deleted[^]*code 1/,
+      1,
+    ],
+    ['a background job', 'bash --norc -ic', '& wait $!', /^[^?]*deleted 1 key[^]*code 0/, 0],
+  ] as const)('never waits forever in %s', async ([name, shell, suffix, output, left], { expect, onTestFinished }) => {
+    const prefix = `unattended/${name.replaceAll(' ', '-')}/`;
+    await setAll(`${prefix}key`);
+    const command = `${process.execPath} dist/flotilla.js del --prefix ${prefix} --timeout 30s ${suffix}; echo code $?`;
+    const terminal = spawn('script', ['-qc', `${shell} '${command}'`, '/dev/null'], {
+      cwd: fileURLToPath(new URL('../..', import.meta.url)),
+      env: { ...process.env, FLOTILLA_SERVER: cluster.nodes[0]!.url, npm_command: '' },
+    });
+    onTestFinished(() => void terminal.kill('SIGKILL'));
+    expect(await text(terminal.stdout)).toMatch(output);
+    expect(await store.count(prefix)).toBe(left);
   });
 
   it('does not ask if there is no key', async () => {

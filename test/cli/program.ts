@@ -27,6 +27,8 @@ export interface StartOptions {
   readonly cwd?: string;
   /** Sent to standard input. */
   readonly input?: string | Uint8Array;
+  /** Without the controlling terminal of the tests. */
+  readonly detached?: boolean;
 }
 
 export function start(words: readonly string[], options: StartOptions = {}): Running {
@@ -34,6 +36,7 @@ export function start(words: readonly string[], options: StartOptions = {}): Run
   const child = spawn(process.execPath, [options.script ?? program, ...words], {
     env: { ...Object.fromEntries(own), ...options.environment },
     stdio: ['pipe', 'pipe', 'pipe'],
+    detached: options.detached === true,
     ...(options.cwd === undefined ? {} : { cwd: options.cwd }),
   });
   // The program may end without reading it.

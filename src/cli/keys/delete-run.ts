@@ -1,12 +1,11 @@
 /** `flotilla del`. */
-import { createInterface } from 'node:readline/promises';
 import { quoteKey } from '../../base/quote-key.ts';
 import { FlotillaError, type DeleteResult, type Store } from '../../client/connect.ts';
 import { emptyKey } from '../../client/calls/request-parts.ts';
 import { invalidArgument } from '../../client/flotilla-error.ts';
 import { definedOnly, notFound } from './run.ts';
 import { exitCodes, line, print, printLines, printNotice, withStore, type ClientFlags } from '../session/session.ts';
-import { escapeField } from '../terminal/escape.ts';
+import { isConfirmed, whoIsAsked } from '../terminal/confirmation.ts';
 
 export interface DelFlags extends ClientFlags {
   readonly ifMatch?: string;
@@ -56,13 +55,13 @@ export async function runDelPrefix(prefix: string, flags: DelFlags): Promise<voi
       const count = await store.count(prefix);
       return printLines(flags, { prefix, count, dryRun: true }, [summary(count, flags)]);
     }
-    const asks = flags.yes !== true && process.stdin.isTTY && process.stdout.isTTY;
-    const question = asks ? await questionAbout(store, prefix) : undefined;
-    if (question !== undefined && !(await isConfirmed(question))) {
+    const asked = flags.yes === true ? undefined : whoIsAsked();
+    const question = asked && (await questionAbout(store, prefix));
+    if (asked && question !== undefined && !(await isConfirmed(asked, { question, action: 'Deleting' }))) {
       process.exitCode = exitCodes.other;
       return printNotice('nothing was deleted');
     }
-    const { deleted } = asks && question === undefined ? { deleted: 0 } : await store.deletePrefix(prefix);
+    const { deleted } = asked && question === undefined ? { deleted: 0 } : await store.deletePrefix(prefix);
     return printLines(flags, { prefix, deleted }, [summary(deleted, flags)]);
   });
 }
@@ -84,17 +83,6 @@ async function questionAbout(store: Store, prefix: string): Promise<string | und
     if (!(error instanceof FlotillaError) || error.code !== 'forbidden') throw error;
     return `This token cannot list the keys. Delete all with the prefix ${quoted}?`;
   }
-}
-
-async function isConfirmed(question: string): Promise<boolean> {
-  // The terminal's own line editing suffices, and leaves Ctrl-C its usual effect.
-  const lines = createInterface({ input: process.stdin, terminal: false });
-  await print(`${escapeField(question)} [y/N] `);
-  for await (const answer of lines) {
-    lines.close();
-    return /^y(es)?$/i.test(answer.trim());
-  }
-  return false;
 }
 
 function summary(count: number, { dryRun }: DelFlags): string {
