@@ -1,4 +1,5 @@
 /** The client as applications and their tests use it, against a real node. */
+import assert from 'node:assert';
 import { execFile } from 'node:child_process';
 import { on, once } from 'node:events';
 import { mock } from 'node:test';
@@ -6,7 +7,7 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { runInNewContext } from 'node:vm';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
-import { connect, FlotillaError, type MirrorChange, type Store } from '../../src/client/connect.ts';
+import { connect, FlotillaError, type Entry, type MirrorChange, type Store } from '../../src/client/connect.ts';
 import { startCluster, type TestCluster } from '../../src/testing/cluster.ts';
 
 /** The built client is a second copy, and has the real timers. */
@@ -91,6 +92,43 @@ describe('JSON.stringify', () => {
     ]);
     expect(inJson(await all(space.scan({ keysOnly: true })))).toMatchObject([{ key: 'k' }, { keyBase64: '/w==' }]);
   });
+});
+
+it('entries, keys and events have no enumerable function but text and json, so their data can be cloned', async () => {
+  const space = store.namespace('cloned/');
+  const from = await space.watchCursor({ prefix: '' });
+  const key = Buffer.of(0xff, 0x2f, 0x61);
+  await space.set(key, 'v');
+  await using mirror = await space.mirror('');
+  const written = await space.transaction(async (tx) => {
+    tx.set(key, 'w');
+    return [await tx.get(key), ...(await all(tx.scan())), ...(await all(tx.scan({ keysOnly: true })))];
+  });
+  const items = [
+    ...written,
+    await space.get(key),
+    await space.update(key, () => 'v'),
+    ...(await space.getMany([key, key], { atomic: true })),
+    ...mirror.values(),
+    ...(await all(space.scan())),
+    ...(await all(space.scan({ keysOnly: true }))),
+    ...(await all(space.scan({ delimiter: '/' }))),
+    ...(await all(store.scan('cloned/', { keysOnly: true }))),
+  ];
+  await space.delete(key);
+  for await (const event of space.watch({ prefix: '', from })) {
+    items.push(event as never);
+    if (event.type === 'delete') break;
+  }
+  for (const item of items) {
+    const { text: _text, json: _json, ...data } = item as Partial<Entry>;
+    expect(Object.keys(structuredClone(data))).toEqual(Object.keys(data));
+    assert.deepStrictEqual(item, { ...item });
+    expect(JSON.stringify(item)).not.toContain('"Buffer"');
+  }
+  const { value } = items[0] as Entry;
+  assert.deepStrictEqual(value, Buffer.from('w'));
+  expect(inJson([value])).toEqual([{ type: 'Buffer', data: [119] }]);
 });
 
 it('a mirror works with once and on of node:events', async () => {

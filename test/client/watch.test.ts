@@ -32,7 +32,7 @@ describe('the events of a watch', () => {
     const text = expect.any(Function) as () => string;
     expect(events).toEqual([
       {
-        ...{ type: 'put', key: 'k', keyText: 'k', value: Buffer.from('wörd'), text, json: text, toJSON: text },
+        ...{ type: 'put', key: 'k', keyText: 'k', value: Buffer.from('wörd'), text, json: text },
         ...{ contentType: 'application/octet-stream', revision: 7, etag: '"1-7"', partition: 1, cursor: 'c1' },
       },
       {
@@ -42,13 +42,12 @@ describe('the events of a watch', () => {
         value: Buffer.of(0, 0xff),
         text,
         json: text,
-        toJSON: text,
         contentType: 'image/png',
         ...at,
         cursor: 'c2',
       },
       { type: 'delete', key: 'k', keyText: 'k', ...at, cursor: 'c3' },
-      { type: 'expire', key: Buffer.of(0xff), keyText: '\ufffd', toJSON: text, ...at, cursor: 'c5' },
+      { type: 'expire', key: Buffer.of(0xff), keyText: '\ufffd', ...at, cursor: 'c5' },
     ]);
     expect((events[0] as { text(): string }).text()).toBe('wörd');
     const [{ url, headers } = node.requests[0]!] = node.watches();

@@ -14,7 +14,7 @@ import type { KeyOperation } from './key-operation.ts';
 import type { BatchResult } from '../options.ts';
 import { isDecided, labelledError, type RetryPolicy } from '../calls/outcome.ts';
 import { emptyKey, keyBytes, textOrBytes, ttlText } from '../calls/request-parts.ts';
-import { valueOf } from './values.ts';
+import { valueOf, withJson } from './values.ts';
 
 /** The fields that the client reads. Exported signatures cannot use the schema's type, which is not published. */
 export interface JsonResult {
@@ -160,10 +160,10 @@ export function resultOf({ op }: KeyOperation, result: JsonResult, policy: Retry
       return { type: 'touch', touched: true, revision, etag, expiresAt };
     case 'get': {
       const { contentType = 'application/octet-stream' } = result;
-      const { value, text, json, toJSON } = valueOf(result);
+      const { value, text, json } = valueOf(result);
       return {
         type: 'get',
-        entry: { value, text, json, toJSON, revision, etag, contentType, expiresAt, stalenessMs: undefined },
+        entry: withJson({ value, text, json, revision, etag, contentType, expiresAt, stalenessMs: undefined }),
       };
     }
   }

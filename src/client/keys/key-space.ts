@@ -3,6 +3,7 @@ import { isUtf8 } from 'node:buffer';
 import { invalidArgument } from '../flotilla-error.ts';
 import type { Key, ScanOptions } from '../options.ts';
 import { bytesOf, ownBytes } from '../calls/request-parts.ts';
+import { withJson } from './values.ts';
 
 export class KeySpace {
   static readonly root = new KeySpace(Buffer.alloc(0));
@@ -78,7 +79,7 @@ export class KeySpace {
     if (this === KeySpace.root) return item;
     const name = bytesOf(item.key, 'key').subarray(this.#prefix.length);
     const keyText = name.toString();
-    return { ...item, key: isUtf8(name) ? keyText : name, keyText };
+    return withJson({ ...item, key: isUtf8(name) ? keyText : name, keyText });
   }
 
   #join(key: Key, what: string): Key {

@@ -10,7 +10,7 @@ import { clientLimits } from '../limits.ts';
 import type { KeyRange } from './key-range.ts';
 import type { ScanEntry, ScanFolder, ScanKey, ScanOptions } from '../options.ts';
 import { bytesOf, jsonBytes } from '../calls/request-parts.ts';
-import { keyOf, valueOf } from './values.ts';
+import { keyOf, valueOf, withJson } from './values.ts';
 
 type JsonPage = ResponseBody<'scan'>;
 type JsonItem = JsonPage['items'][number];
@@ -137,7 +137,7 @@ function itemsOf({ items, prefixes = [] }: JsonPage, options: Listing): ScanItem
   const entries = items.map((item) => entryOf(item, options));
   if (prefixes.length === 0) return entries;
   const folders = prefixes.map(({ prefix, prefixBase64 = '' }): ScanFolder => {
-    return { ...keyOf(prefix === undefined ? { keyBase64: prefixBase64 } : { key: prefix }), folder: true };
+    return withJson({ ...keyOf(prefix === undefined ? { keyBase64: prefixBase64 } : { key: prefix }), folder: true });
   });
   return [...entries, ...folders]
     .map((item) => ({ item, bytes: Buffer.from(item.key) }))
@@ -151,5 +151,5 @@ function entryOf(item: JsonItem, { keysOnly = false, metadata = false }: Listing
   // Spreading these parts into new objects took a third of the client's time for a listing.
   const entry: ScanKey = Object.assign(keyOf(item), { revision, etag, expiresAt });
   if (metadata) Object.assign(entry, { metadata: { contentType, ttlMs, leased } });
-  return keysOnly ? entry : Object.assign(entry, valueOf(item));
+  return withJson(keysOnly ? entry : Object.assign(entry, valueOf(item)));
 }

@@ -11,7 +11,7 @@ import type { NodeResponse } from '../http/exchange.ts';
 import type { KeyOperation } from './key-operation.ts';
 import type { BatchResult, Entry, GetOptions } from '../options.ts';
 import { bytesOf, keyBytes, keyPath, readQuery, ttlText } from '../calls/request-parts.ts';
-import { contentOf } from './values.ts';
+import { contentOf, withJson } from './values.ts';
 
 export type Success = Exclude<BatchResult, { type: 'failed' }>;
 
@@ -86,12 +86,12 @@ function headersOf(given: Readonly<Record<string, string | undefined>>): Record<
 }
 
 function entryOf({ headers, body }: NodeResponse): Entry {
-  return {
+  return withJson({
     ...contentOf(body),
     revision: numberHeader(headers, 'flotilla-revision') ?? 0,
     etag: headers.etag ?? '',
     contentType: headers['content-type'] ?? 'application/octet-stream',
     expiresAt: dateHeader(headers, 'flotilla-expires-at'),
     stalenessMs: numberHeader(headers, 'flotilla-staleness-ms'),
-  };
+  });
 }

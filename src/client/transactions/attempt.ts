@@ -11,7 +11,7 @@ import { withoutAfter } from '../keys/key-range.ts';
 import type { KeySpace } from '../keys/key-space.ts';
 import { checkedPageSize, fetchPage, type FetchedPage, type Listing, type PageRequest } from '../keys/scan.ts';
 import { jsonText } from '../keys/json-text.ts';
-import { contentOf } from '../keys/values.ts';
+import { contentOf, withJson } from '../keys/values.ts';
 import type { Entry, Key, Tx, TxIncrementOptions, TxSetOptions, Value } from '../options.ts';
 import type { ConflictRetries } from './conflict-retries.ts';
 import { bytesNamed, nameOf, rangeName, storedName } from './key-names.ts';
@@ -49,7 +49,14 @@ export class Attempt implements Tx {
     const state = effect(this.#buffer.needsStored(name) ? await this.#read(name) : undefined);
     if (state === undefined) return undefined;
     const { value, contentType, expiresAt } = state;
-    return { ...contentOf(Buffer.from(value)), revision: 0, etag: '', contentType, expiresAt, stalenessMs: undefined };
+    return withJson({
+      ...contentOf(Buffer.from(value)),
+      revision: 0,
+      etag: '',
+      contentType,
+      expiresAt,
+      stalenessMs: undefined,
+    });
   }
 
   async getJson<Type = unknown>(key: Key): Promise<Type | undefined> {

@@ -10,7 +10,7 @@ import { rangesMax } from '../../api/limits.ts';
 import { invalidArgument } from '../flotilla-error.ts';
 import { contains, folderOf, partAfter, partThrough } from '../keys/key-range.ts';
 import { checkedPageSize, type FetchedPage, type Listing, type PageRequest, type ScanItem } from '../keys/scan.ts';
-import { contentOf, keyOf } from '../keys/values.ts';
+import { contentOf, keyOf, withJson } from '../keys/values.ts';
 import { clientLimits } from '../limits.ts';
 import type { ScanEntry, ScanKey } from '../options.ts';
 import { bytesNamed, nameOf } from './key-names.ts';
@@ -117,12 +117,12 @@ export class RangeReads {
     const state = buffer.effectOn(name)(stored && { ...stored.metadata, ...stored });
     if (state === undefined) return undefined;
     const { value, expiresAt, contentType, ttlMs, leased } = state;
-    return {
+    return withJson({
       ...keyNamed(name),
       ...{ revision: 0, etag: '', expiresAt },
       ...(range.metadata === true ? { metadata: { contentType, ttlMs, leased } } : {}),
       ...(range.keysOnly === true ? {} : contentOf(Buffer.from(value))),
-    };
+    });
   }
 
   /** A folder exists while it has a key. If the function has only deleted keys in it, that takes another scan. */
@@ -130,7 +130,7 @@ export class RangeReads {
     const { delimiter: _, ...unfolded } = range;
     const inside = { ...unfolded, prefix: bytesNamed(name), limit: 1, keysOnly: true, metadata: false };
     const writes = this.#writesIn(inside);
-    if (writes.some(({ op }) => op !== 'delete')) return { ...keyNamed(name), folder: true };
+    if (writes.some(({ op }) => op !== 'delete')) return withJson({ ...keyNamed(name), folder: true });
     if (stored === undefined || writes.length === 0) return stored;
     return (await this.scan(inside).next()).done === true ? undefined : stored;
   }
@@ -172,7 +172,7 @@ function keyNamed(name: string): Pick<ScanKey, 'key' | 'keyText'> {
 function withoutValue(item: ScanItem): ScanItem {
   if ('folder' in item) return item;
   const { key, keyText, revision, etag, expiresAt } = item;
-  return { key, keyText, revision, etag, expiresAt };
+  return withJson({ key, keyText, revision, etag, expiresAt });
 }
 
 /** Two reads report one expiry time differently, because each converts it to wall time. */

@@ -15,7 +15,7 @@ import { KeyTurns } from './key-turns.ts';
 import type { Operations } from '../batching/operations.ts';
 import type { Entry, Key, UpdateOptions, Updater, Value } from '../options.ts';
 import { bytesOf, keyBytes } from '../calls/request-parts.ts';
-import { contentOf } from '../keys/values.ts';
+import { contentOf, withJson } from '../keys/values.ts';
 
 export class Update {
   readonly #operations: Operations;
@@ -95,7 +95,7 @@ export class Update {
       const code = 'feature_not_enabled';
       throw new FlotillaError({ code, detail, outcome: 'not_applied', retryable: false, cause: error });
     });
-    return { ...contentOf(bytes), revision, etag, contentType, expiresAt, stalenessMs: undefined };
+    return withJson({ ...contentOf(bytes), revision, etag, contentType, expiresAt, stalenessMs: undefined });
   }
 }
 

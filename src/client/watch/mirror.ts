@@ -9,6 +9,7 @@ import { clientLimits } from '../limits.ts';
 import type { Key } from '../options.ts';
 import { bytesOf } from '../calls/request-parts.ts';
 import type { MirrorChange, MirrorEntry, MirrorEvents, WatchChange, WatchEvent } from '../options/watch.ts';
+import { withJson } from '../keys/values.ts';
 
 export interface MirrorSource {
   /** Starts a watch with `initial` and `bookmarks`. */
@@ -261,7 +262,7 @@ function apply(entries: Entries, event: WatchChange): MirrorChange | undefined {
     return previous && { type: event.type, key, entry: undefined, previous };
   }
   const { type: _type, cursor: _cursor, partition: _partition, ...entry } = event;
-  entries.set(name, entry);
+  entries.set(name, withJson(entry));
   return { type: 'put', key, entry, previous };
 }
 

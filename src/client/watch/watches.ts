@@ -6,7 +6,7 @@ import { closedRefusal } from '../calls/responses.ts';
 import type { CallLimits } from '../calls/caller.ts';
 import { FlotillaError, invalidArgument } from '../flotilla-error.ts';
 import { bytesOf, jsonBytes, keyBytes } from '../calls/request-parts.ts';
-import { keyOf, valueOf } from '../keys/values.ts';
+import { keyOf, valueOf, withJson } from '../keys/values.ts';
 import { ResumableStream, type WatchLine, type WatchParts, type WatchRequest } from './resumable-stream.ts';
 import type { InitialWatchOptions, WatchCursorOptions, WatchEvent } from '../options/watch.ts';
 import { WatchStarts } from './start-limiter.ts';
@@ -129,5 +129,5 @@ function eventOf({ event: type, cursor = '', data }: WatchLine): WatchEvent | un
   if (type !== 'put' && type !== 'delete' && type !== 'expire') return undefined;
   const { revision, etag, partition, contentType = 'application/octet-stream', ...change } = data as JsonChange;
   const fields = { ...keyOf(change), revision, etag, partition, cursor };
-  return type === 'put' ? { type, ...fields, ...valueOf(change), contentType } : { type, ...fields };
+  return withJson(type === 'put' ? { type, ...fields, ...valueOf(change), contentType } : { type, ...fields });
 }
