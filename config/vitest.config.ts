@@ -16,7 +16,7 @@ const files = readdirSync(`${root}/test`, { recursive: true, encoding: 'utf8' })
 /** The long suite, `npm run test:faults`. `npm test` runs all other files. */
 const long = [
   /^process\/(?!(smoke|takeover)$)/,
-  /^release\/(?!surface$)/,
+  /^release\/(?!(surface|parsed-texts)$)/,
   /^(lint$|seeded-)/,
   /^cli\/(installed|launcher|client|cluster|delete|import-export|lock|tools)$/,
   /^client\/(adapters\/.*|buffered-writes|failures|locks|node-lost|stale-pool)$/,

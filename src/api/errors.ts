@@ -102,6 +102,10 @@ export interface Problem {
   readonly revision?: number;
   /** A stalled transaction holds a key, and the request had `Flotilla-Fail-On-Stall`. */
   readonly stalled?: true;
+  /** The number of keys that a prefix delete deleted before it failed. */
+  readonly deleted?: number;
+  /** The limit that a bound of a range has exceeded. */
+  readonly keyBytesMax?: number;
   readonly requestId: string;
 }
 
@@ -117,6 +121,8 @@ export interface ProblemOptions {
   readonly leader?: string | undefined;
   readonly revision?: number | undefined;
   readonly stalled?: true | undefined;
+  readonly deleted?: number | undefined;
+  readonly keyBytesMax?: number | undefined;
 }
 
 export function problem(options: ProblemOptions): Problem {
@@ -133,6 +139,8 @@ export function problem(options: ProblemOptions): Problem {
     ...(options.leader === undefined ? {} : { leader: options.leader }),
     ...(options.revision === undefined ? {} : { revision: options.revision }),
     ...(options.stalled === undefined ? {} : { stalled: options.stalled }),
+    ...(options.deleted === undefined ? {} : { deleted: options.deleted }),
+    ...(options.keyBytesMax === undefined ? {} : { keyBytesMax: options.keyBytesMax }),
     requestId: options.requestId,
   };
 }

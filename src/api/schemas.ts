@@ -38,7 +38,7 @@ const problem = object(
     retryable: flag,
     requestId: name,
   },
-  { partition: count, leader: name, revision: count, stalled: { enum: [true] } },
+  { partition: count, leader: name, revision: count, stalled: { enum: [true] }, deleted: count, keyBytesMax: count },
 );
 
 /** The result of one operation of a batch or a transaction. */

@@ -41,6 +41,8 @@ export interface FlotillaErrorDetails {
   readonly revision?: number | undefined;
   readonly retryAfterMs?: number | undefined;
   readonly idempotencyKey?: string | undefined;
+  readonly deleted?: number | undefined;
+  readonly keyBytesMax?: number | undefined;
   readonly cause?: unknown;
 }
 
@@ -81,6 +83,10 @@ export class FlotillaError extends Error {
   readonly retryAfterMs: number | undefined;
   /** Set for writes. Retrying with this key is safe for ten minutes by default, whatever the outcome. */
   readonly idempotencyKey: string | undefined;
+  /** Only after a prefix delete: at least this many keys were deleted. */
+  declare readonly deleted?: number;
+  /** Only if a bound of a range was too long: the node's limit. */
+  declare readonly keyBytesMax?: number;
 
   constructor(details: FlotillaErrorDetails) {
     super(details.detail, details.cause === undefined ? undefined : { cause: details.cause });
@@ -94,6 +100,8 @@ export class FlotillaError extends Error {
     this.revision = details.revision;
     this.retryAfterMs = details.retryAfterMs;
     this.idempotencyKey = details.idempotencyKey;
+    if (details.deleted !== undefined) this.deleted = details.deleted;
+    if (details.keyBytesMax !== undefined) this.keyBytesMax = details.keyBytesMax;
   }
 }
 

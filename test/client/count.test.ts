@@ -3,6 +3,7 @@ import { createConnection } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { afterEach, describe, expect, it } from 'vitest';
+import { problem } from '../../src/api/errors.ts';
 import { connect, type Store } from '../../src/client/connect.ts';
 import { defaults } from '../../src/config/config.ts';
 import type { PartitionId } from '../../src/core/ports/ids.ts';
@@ -119,6 +120,19 @@ describe('store.count', () => {
     const longest = 'k'.repeat(defaults.limits.keyBytesMax);
     const { store } = await nodeWith([longest, 'l']);
     expect(await store.count({ after: longest })).toBe(1);
+  });
+
+  it.each([
+    ['field', { detail: 'Reworded.', keyBytesMax: 3 }],
+    ['text, which is all that a released node sends', { detail: 'start has 4 bytes; at most 3 are allowed.' }],
+  ])("takes the greatest length from the error's %s", async (_source, fields) => {
+    const body = JSON.stringify(problem({ code: 'invalid_key', requestId: 'r1', ...fields }));
+    const stub = closing(
+      await startStub(({ url }) =>
+        url.searchParams.get('start') === 'kkl' ? ok({ count: 1 }) : { ...refusal('invalid_key'), body },
+      ),
+    );
+    expect(await closing(connect(stub.url)).count({ after: 'kkk' })).toBe(1);
   });
 
   it('completes a count that takes many timeouts', async () => {

@@ -116,6 +116,16 @@ describe('store.deletePrefix', () => {
     return { ...refusal('outcome_unknown'), body };
   };
 
+  it("takes the progress of a failed request from the error's field, whatever its text", async () => {
+    const body = JSON.stringify(
+      problem({ code: 'outcome_unknown', detail: 'Reworded.', requestId: 'r1', deleted: 500 }),
+    );
+    const answers = [{ ...refusal('outcome_unknown'), body }, ok({ deleted: 7 })];
+    const stub = await startStub(({ method }) => (method === 'DELETE' ? answers.shift() : refusal('not_found')));
+    toClose.push(stub);
+    expect(await storeAt(stub.url).deletePrefix('p/')).toEqual({ deleted: 507 });
+  });
+
   it('completes on a node that does not support cursors', async () => {
     const answers = [timedOut(500), timedOut(1000), ok({ deleted: 7 })];
     const stub = await startStub(({ method, url }) =>

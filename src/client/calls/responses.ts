@@ -108,11 +108,24 @@ export function jsonOf(response: NodeResponse, outcome: Outcome): unknown {
 
 /** Converts the problem details of a response body, or of one operation in a batch. */
 export function refusalOf(problem: Problem, headers: IncomingHttpHeaders = {}): Refusal {
-  const { code, detail, outcome, retryable, status, requestId, revision, stalled } = problem;
+  const { code, detail, outcome, retryable, status, requestId, revision, stalled, deleted, keyBytesMax } = problem;
   const etag = headers.etag;
   const retryAfterS = numberHeader(headers, 'retry-after');
   const retryAfterMs = retryAfterS === undefined ? undefined : retryAfterS * 1000;
-  return { code, detail, outcome, retryable, status, requestId, revision, etag, retryAfterMs, stalled };
+  return {
+    code,
+    detail,
+    outcome,
+    retryable,
+    status,
+    requestId,
+    revision,
+    etag,
+    retryAfterMs,
+    stalled,
+    deleted,
+    keyBytesMax,
+  };
 }
 
 function problemOf({ headers, body }: NodeResponse): Problem | undefined {

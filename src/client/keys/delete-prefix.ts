@@ -36,12 +36,13 @@ export async function deletePrefix(caller: Caller, prefix: Key, limits: CallLimi
       progressAtMs = performance.now();
     } catch (error) {
       if (!(error instanceof FlotillaError)) throw error;
-      // Older nodes refuse the cursor. They work until the timeout and report their progress in the error's detail.
+      // Older nodes refuse the cursor. They work until the timeout and report their progress in the error.
       if (error.code === 'invalid_request' && query.has('cursor')) {
         query.delete('cursor');
         continue;
       }
-      const reported = Number(/(\d+) keys were removed/.exec(error.detail)?.[1] ?? 0);
+      // Nodes before version 0.3 have the count only in the text.
+      const reported = error.deleted ?? Number(/(\d+) keys were removed/.exec(error.detail)?.[1] ?? 0);
       deleted += reported;
       if (reported > 0) progressAtMs = performance.now();
       mayHaveDeleted ||= deleted > 0 || error.outcome === 'unknown';
@@ -57,5 +58,5 @@ function incomplete(cause: FlotillaError, deleted: number): FlotillaError {
   const { code, status, requestId } = cause;
   const reason = code === 'txn_conflict' || cause.outcome === 'not_applied' ? ` ${cause.detail}` : '';
   const detail = `The prefix delete failed (${code}) after at least ${deleted} keys. Run it again to delete the rest.${reason}`;
-  return new FlotillaError({ code, status, requestId, detail, outcome: 'unknown', retryable: false, cause });
+  return new FlotillaError({ code, status, requestId, detail, outcome: 'unknown', retryable: false, deleted, cause });
 }

@@ -96,11 +96,13 @@ export function snapshotTooLarge(items: number): FlotillaError {
  */
 export function withShorterBound(options: Listing, error: unknown): Listing | undefined {
   if (!(error instanceof FlotillaError) || error.code !== 'invalid_key') return undefined;
-  const [, name, bytesMax] = /^(start|end) has \d+ bytes; at most (\d+)/.exec(error.detail) ?? [];
-  if (name !== 'start' && name !== 'end') return undefined;
+  // Nodes before version 0.3 have the limit only in the text.
+  const bytesMax = error.keyBytesMax ?? Number(/^(?:start|end) has \d+ bytes; at most (\d+)/.exec(error.detail)?.[1]);
+  const name = (['start', 'end'] as const).find((one) => bytesOf(options[one] ?? '', one).length > bytesMax);
+  if (name === undefined) return undefined;
   const { [name]: given = '', ...unbounded } = options;
   const bound = bytesOf(given, name);
-  if (bound.length !== Number(bytesMax) + 1 || bound.at(-1) !== 0) return undefined;
+  if (bound.length !== bytesMax + 1 || bound.at(-1) !== 0) return undefined;
   const next = prefixEnd(bound.subarray(0, -1));
   if (next !== undefined) return { ...options, [name]: next };
   return name === 'end' ? unbounded : { ...unbounded, end: '' };

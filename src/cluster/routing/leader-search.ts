@@ -99,12 +99,9 @@ export function neverSent(failure: unknown): boolean {
   return isFields(failure) && failure['type'] === 'request_failure' && failure['sent'] === false;
 }
 
-/**
- * Whether a peer request failed because a queue was full at either end of a working connection. The peer protocol
- * carries a failure only as text, so this matches the transport's reasons, including those of older nodes.
- */
+/** Whether a peer request failed because a queue was full at either end of a working connection. */
 export function isCongestion(failure: unknown): boolean {
-  return isFields(failure) && /^too many |^\d+ requests to |: queue_full$/.test(String(failure['reason']));
+  return isFields(failure) && failure['kind'] === 'congested';
 }
 
 export function congested(partition: PartitionId, peer: NodeId): KvOutcome {

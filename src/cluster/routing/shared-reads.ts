@@ -187,8 +187,7 @@ export class SharedReads {
     try {
       return await call(transport, peer, this.#rpc, request, leftMs);
     } catch (failure) {
-      // The peer protocol carries a failure only as text.
-      if (String(fieldsOf(failure)['reason']).startsWith('unknown request kind')) this.#olderPeers.add(peer);
+      if (fieldsOf(failure)['kind'] === 'unknown_call') this.#olderPeers.add(peer);
       return undefined;
     }
   }

@@ -74,8 +74,13 @@ export interface RequestFailure {
   readonly type: 'request_failure';
   /** If false, no byte was sent, so the request had no effect. If true, the peer may have executed it. */
   readonly sent: boolean;
+  /** For people. Code reads `kind`. */
   readonly reason: string;
+  readonly kind?: FailureKind | undefined;
 }
+
+/** `congested`: a queue is full at either end of a working connection. `unknown_call`: the peer is an older version. */
+export type FailureKind = 'congested' | 'unknown_call';
 
 /** The handshake message that both ends of a peer connection send first. */
 export interface Hello {

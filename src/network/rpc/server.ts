@@ -2,6 +2,7 @@
 import { assert } from '../../base/assert.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
 import type { Lane } from '../../core/ports/transport.ts';
+import { unknownCallReason } from '../../core/ports/failure-reasons.ts';
 import type { Rpc } from './rpc.ts';
 
 export type Handler<Request, Response> = (request: Request, from: NodeId) => Response | Promise<Response>;
@@ -59,7 +60,7 @@ export class RpcServer implements RpcRegistry {
     if (lane === 'bulk' && route?.lane !== 'bulk') {
       throw new Error(`the bulk lane accepts only bulk calls, not ${JSON.stringify(kind)}`);
     }
-    if (route === undefined) throw new Error(this.#unknownReason ?? `unknown request kind ${JSON.stringify(kind)}`);
+    if (route === undefined) throw new Error(this.#unknownReason ?? unknownCallReason(kind));
     return route.serve(payload, from);
   }
 

@@ -45,7 +45,8 @@ export class BulkLane {
     this.#usedAtMs = this.#context.clock.monotonicMs();
     if (this.#outbound?.up) return this.#outbound.request(request, timeoutMs);
     const refusal = this.#capacityProblem(request);
-    if (refusal !== undefined) return Promise.reject(requestFailure({ sent: false, reason: refusal }));
+    if (refusal !== undefined)
+      return Promise.reject(requestFailure({ sent: false, reason: refusal, kind: 'congested' }));
     this.#outbound ??= this.#dial();
     return this.#wait(request, timeoutMs);
   }

@@ -11,6 +11,7 @@ import type { Hello, Lane } from '../../core/ports/transport.ts';
 import { Connection } from './connection.ts';
 import { carriesRaft, helloTo, refusalOf, type TransportContext } from './context.ts';
 import type { Frame } from './frames.ts';
+import { congestionReasons } from '../../core/ports/failure-reasons.ts';
 import { encodePayload } from './payloads.ts';
 import { createPeerAcceptor, impersonation, revocation } from './peer-tls.ts';
 
@@ -261,7 +262,7 @@ export class Listener {
   #onRequest(inbound: Inbound, request: ReceivedRequest, body: Buffer): void {
     const { connection } = inbound;
     if (inbound.requestsRunning >= this.#context.config.requestsMax) {
-      connection.sendFailure(request.id, 'too many requests from this peer are in flight');
+      connection.sendFailure(request.id, congestionReasons.requests);
       connection.flush();
       return;
     }
@@ -284,7 +285,7 @@ export class Listener {
       const sent = connection.sendResponse(id, result);
       // Without a failure frame, the caller would wait until its timeout.
       if (sent === 'too_large') connection.sendFailure(id, 'the response exceeds frameBytesMax');
-      if (sent === 'queue_full') connection.sendFailure(id, 'too many responses are queued for this peer');
+      if (sent === 'queue_full') connection.sendFailure(id, congestionReasons.responses);
     } catch (error) {
       // A failed assertion is a bug, and must stop the process.
       if (error instanceof AssertionError) throw error;

@@ -120,12 +120,13 @@ export class Outbound {
     const { nodeId } = this.#options.address;
     if (this.#requests.size >= config.requestsMax) {
       const reason = `${config.requestsMax} requests to ${nodeId} are already pending`;
-      return Promise.reject(requestFailure({ sent: false, reason }));
+      return Promise.reject(requestFailure({ sent: false, reason, kind: 'congested' }));
     }
     const id = this.#requests.nextId();
     const result = this.#connection.sendRequest(id, request);
     if (result !== 'queued') {
-      return Promise.reject(requestFailure({ sent: false, reason: `not sent to ${nodeId}: ${result}` }));
+      const kind = result === 'queue_full' ? 'congested' : undefined;
+      return Promise.reject(requestFailure({ sent: false, reason: `not sent to ${nodeId}: ${result}`, kind }));
     }
     this.#planFlush();
     return this.#requests.add(id, timeoutMs);
@@ -169,7 +170,7 @@ export class Outbound {
       case 'response':
         return this.#requests.settle(frame.id, frame.payload);
       case 'failure':
-        return this.#requests.fail(frame.id, frame.reason);
+        return this.#requests.refuse(frame.id, frame.reason);
       case 'hello':
       case 'refusal':
       case 'raft':

@@ -1,6 +1,7 @@
 /** Encodes requests, and tracks those that wait for a response. */
 import type { Clock } from '../../base/clock.ts';
 import type { Lane, RequestFailure } from '../../core/ports/transport.ts';
+import { remoteFailureKind } from '../../core/ports/failure-reasons.ts';
 import { encodeInPlace, encodePayload, type EncodedPayload } from './payloads.ts';
 
 /** The length of a request's kind is one byte. */
@@ -27,8 +28,13 @@ export function encodeRequest(kind: string, payload: unknown, lane: Lane): Encod
 }
 
 /** Also an Error, so that an unhandled one has a stack trace. */
-export function requestFailure({ sent, reason }: { sent: boolean; reason: string }): Error & RequestFailure {
-  return Object.assign(new Error(reason), { type: 'request_failure' as const, sent, reason });
+export function requestFailure({ sent, reason, kind }: Omit<RequestFailure, 'type'>): Error & RequestFailure {
+  return Object.assign(new Error(reason), { type: 'request_failure' as const, sent, reason, kind });
+}
+
+/** The failure that a peer has sent. */
+export function remoteFailure(reason: string): Error & RequestFailure {
+  return requestFailure({ sent: true, reason, kind: remoteFailureKind(reason) });
 }
 
 interface WaitingRequest {
@@ -96,6 +102,11 @@ export class RequestTable {
   fail(id: number, reason: string): void {
     const removed = this.#remove(id);
     removed?.settlement.reject(requestFailure({ sent: removed.sent, reason }));
+  }
+
+  /** The peer has responded with a failure. */
+  refuse(id: number, reason: string): void {
+    this.#remove(id)?.settlement.reject(remoteFailure(reason));
   }
 
   failAll(reason: string): void {

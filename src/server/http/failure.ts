@@ -13,6 +13,8 @@ export interface Failure {
   readonly leader?: string;
   readonly revision?: number;
   readonly stalled?: true;
+  readonly deleted?: number;
+  readonly keyBytesMax?: number;
   /** These override the error table's values for `code`. */
   readonly outcome?: Outcome;
   readonly retryable?: boolean;

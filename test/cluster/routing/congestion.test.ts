@@ -1,15 +1,15 @@
 /** A full queue between two nodes is reported as overload, not as a missing leader. */
 import { expect, test } from 'vitest';
-import { requestFailure } from '../../../src/network/transport/requests.ts';
+import { remoteFailure, requestFailure } from '../../../src/network/transport/requests.ts';
 import { read, World, write } from './router-world.ts';
 
 /** The reason that an older node gives for dropping a response. */
-const dropped = { sent: true, reason: 'too many answers wait for this node already' };
+const dropped = remoteFailure('too many answers wait for this node already');
 
 function congestedWorld(failure: typeof dropped, attempts = Infinity): World {
   const world = new World();
   world.elect('n2', 3);
-  world.fault = (deliver) => (world.asked.length > attempts ? deliver() : Promise.reject(requestFailure(failure)));
+  world.fault = (deliver) => (world.asked.length > attempts ? deliver() : Promise.reject(failure));
   return world;
 }
 
@@ -25,7 +25,9 @@ test('a read outlasts brief congestion', async () => {
 });
 
 test('a write that could not be queued is refused as overloaded', async () => {
-  const world = congestedWorld({ sent: false, reason: 'not sent to n2: queue_full' });
+  const world = congestedWorld(
+    requestFailure({ sent: false, reason: 'not sent to n2: queue_full', kind: 'congested' }),
+  );
   expect((await world.run('n1', write())).outcome.type).toBe('overloaded');
 });
 

@@ -10,7 +10,7 @@ import { readManyRpc, type ReadRequest } from '../../../src/cluster/routing/shar
 import { SharedReads } from '../../../src/cluster/routing/shared-reads.ts';
 import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
 import { RpcServer } from '../../../src/network/rpc/server.ts';
-import { requestFailure } from '../../../src/network/transport/requests.ts';
+import { remoteFailure } from '../../../src/network/transport/requests.ts';
 import { bootstrap } from '../bootstrap/initial-members.ts';
 import { VirtualClock } from '../virtual-clock.ts';
 import { hint, limits, overTheWire, write } from './router-world.ts';
@@ -63,7 +63,7 @@ class World {
       this.asked.push(to);
       const serving = this.servers.get(to)!.onRequest(nodeId, kind, overTheWire(payload), 'main');
       const response = await serving.catch((error: unknown) => {
-        throw requestFailure({ sent: true, reason: (error as Error).message });
+        throw remoteFailure((error as Error).message);
       });
       this.responseBytes.push(encode(response).length);
       return overTheWire(response);

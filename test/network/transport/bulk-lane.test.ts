@@ -91,7 +91,7 @@ describe('a bulk connection', () => {
     const [a, listener] = await startTowards({ config }, { bulk: 'silent' });
     const chunk = (): Promise<{ sent: boolean; reason: string }> =>
       failureOf(a.request(nodeB, 'x', mebibyte, 60_000, 'bulk'));
-    const full = { sent: false, reason: 'not sent to b: queue_full' };
+    const full = { sent: false, reason: 'not sent to b: queue_full', kind: 'congested' };
     const waiting = [chunk(), chunk()];
     expect(await chunk()).toEqual(full);
     await until('the hello is there', () => listener.peers[1]?.frames.length === 1);

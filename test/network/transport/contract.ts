@@ -236,7 +236,7 @@ export function transportContract(name: string, makeNetwork: () => ContractNetwo
 }
 
 /** The request's failure. A response or another error fails the test. */
-export async function failureOf(request: Promise<unknown>): Promise<Pick<RequestFailure, 'sent' | 'reason'>> {
+export async function failureOf(request: Promise<unknown>): Promise<Omit<RequestFailure, 'type'>> {
   const failure: unknown = await request.then(
     (value) => {
       throw new Error(`the request was answered: ${JSON.stringify(value)}`);
@@ -245,8 +245,8 @@ export async function failureOf(request: Promise<unknown>): Promise<Pick<Request
   );
   expect(failure).toBeInstanceOf(Error);
   expect(failure).toMatchObject({ type: 'request_failure' });
-  const { sent, reason } = failure as RequestFailure;
-  return { sent, reason };
+  const { sent, reason, kind } = failure as RequestFailure;
+  return { sent, reason, kind };
 }
 
 function allConnected(transports: ReadonlyMap<NodeId, Transport>): boolean {

@@ -120,7 +120,7 @@ export class Link {
       settle = () => this.#requests.settle(id, response);
     } catch (error) {
       const reason = errorMessage(error);
-      settle = () => this.#requests.fail(id, reason);
+      settle = () => this.#requests.refuse(id, reason);
     } finally {
       if (lane === 'bulk') poison(bytes);
     }

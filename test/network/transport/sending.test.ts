@@ -63,7 +63,7 @@ describe('a peer that does not read', () => {
 
   it('gets no further requests: they fail as never sent', async () => {
     const failure = await failureOf(a.request(nodeB, 'x', Buffer.alloc(200_000), 1000));
-    expect(failure).toEqual({ sent: false, reason: 'not sent to b: queue_full' });
+    expect(failure).toEqual({ sent: false, reason: 'not sent to b: queue_full', kind: 'congested' });
   });
 
   function dropped(): number {
@@ -179,6 +179,7 @@ describe('requests', () => {
     expect(await failureOf(a.request(nodeB, 'x', 4, 50))).toEqual({
       sent: false,
       reason: '3 requests to b are already pending',
+      kind: 'congested',
     });
     await Promise.all(waiting);
     bed.witnessB.answer = () => Promise.resolve('room again');
@@ -191,7 +192,11 @@ describe('requests', () => {
     bed.witnessB.answer = () => new Promise((resolve) => ends.push(resolve));
     await Promise.all([1, 2, 3].map((n) => failureOf(a.request(nodeB, 'x', n, 30))));
     const refused = await failureOf(a.request(nodeB, 'x', 4, 1000));
-    expect(refused).toEqual({ sent: true, reason: 'too many requests from this peer are in flight' });
+    expect(refused).toEqual({
+      sent: true,
+      reason: 'too many requests from this peer are in flight',
+      kind: 'congested',
+    });
     ends[0]?.('done');
     bed.witnessB.answer = () => Promise.resolve('room again');
     expect(await a.request(nodeB, 'x', 5, 1000)).toBe('room again');

@@ -84,5 +84,7 @@ export function parseBytes(
   }
   if (decoded.length <= keyBytesMax) return decoded;
   // Released clients parse `start has N bytes; at most M`, and the same for `end`.
-  return failure('invalid_key', `${name} has ${decoded.length} bytes; at most ${keyBytesMax} are allowed.`);
+  return failure('invalid_key', `${name} has ${decoded.length} bytes; at most ${keyBytesMax} are allowed.`, {
+    keyBytesMax,
+  });
 }

@@ -82,11 +82,13 @@ function partly(worst: Failure, deleted: number): Failure {
   const { code, detail, headers } = worst;
   if (deleted === 0 || code === 'outcome_unknown') {
     return failure(code, `${asSentence(detail)} ${deleted} keys were removed; send it again to remove the rest.`, {
+      deleted,
       ...(headers === undefined ? {} : { headers }),
     });
   }
   return failure(
     'outcome_unknown',
     `${deleted} keys were removed before a partition failed: ${asSentence(detail)} Send it again to remove the rest.`,
+    { deleted },
   );
 }

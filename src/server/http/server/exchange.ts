@@ -120,9 +120,8 @@ export class Exchange {
     const requestId = this.requestId();
     const headers = ['Content-Type', problemContentType, 'Cache-Control', 'no-store', 'X-Request-Id', requestId];
     if (failure.headers !== undefined) headers.push(...failure.headers);
-    const { code, detail, outcome, retryable, partition, leader, revision, stalled } = failure;
-    const body = problem({ code, detail, requestId, outcome, retryable, partition, leader, revision, stalled });
-    this.#write(errorTable[code].status, headers, `${JSON.stringify(checked('problem', body))}\n`);
+    const body = problem({ ...failure, requestId });
+    this.#write(errorTable[failure.code].status, headers, `${JSON.stringify(checked('problem', body))}\n`);
   }
 
   /** Sends "100 Continue" if the client is waiting for it. */

@@ -46,8 +46,6 @@ const renewEveryMs = cutExpiryMs / 5;
 const pageTimeoutMs = 10_000;
 const pageAttemptsMax = 3;
 const pageRetryDelayMs = 500;
-/** How builds without these calls reject them. */
-const unknownRequest = /knows no request of kind|unknown request kind/;
 
 export const restoreInProgress = refusal(
   'restoring',
@@ -136,9 +134,9 @@ export class Cut {
       if (response === undefined) return refusal('backup_failed', `${node} sent an invalid response.`);
       return 'reason' in response ? explain(node, response) : response;
     } catch (error) {
-      const { type, reason } = error as Partial<RequestFailure>;
+      const { type, reason, kind } = error as Partial<RequestFailure>;
       if (type !== 'request_failure' || reason === undefined) throw error;
-      if (!unknownRequest.test(reason)) return refusal('backup_failed', `${node} was lost: ${reason}.`);
+      if (kind !== 'unknown_call') return refusal('backup_failed', `${node} was lost: ${reason}.`);
       return refusal('feature_not_enabled', `${node} runs an older version without backups. Upgrade every node first.`);
     }
   }

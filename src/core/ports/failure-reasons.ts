@@ -1,0 +1,30 @@
+/**
+ * A failure frame carries only text, so the reasons that a caller acts on are constants of the peer protocol. Released
+ * nodes match them too: never reword one. This is the only place that reads a reason.
+ */
+import type { FailureKind } from './transport.ts';
+
+export const congestionReasons = {
+  requests: 'too many requests from this peer are in flight',
+  responses: 'too many responses are queued for this peer',
+} as const;
+
+const unknownCall = 'unknown request kind';
+
+export function unknownCallReason(kind: string): string {
+  return `${unknownCall} ${JSON.stringify(kind)}`;
+}
+
+/** How each reason starts. The first release worded them differently. */
+const kinds: readonly (readonly [string, FailureKind])[] = [
+  [congestionReasons.requests, 'congested'],
+  [congestionReasons.responses, 'congested'],
+  [unknownCall, 'unknown_call'],
+  ['too many requests of this node are running', 'congested'],
+  ['too many answers wait for this node already', 'congested'],
+  ['this node knows no request of kind', 'unknown_call'],
+];
+
+export function remoteFailureKind(reason: string): FailureKind | undefined {
+  return kinds.find(([start]) => reason.startsWith(start))?.[1];
+}

@@ -1,0 +1,81 @@
+/**
+ * Released clients and nodes parse a few messages, so their wording is part of the interface. Each pattern here is
+ * copied from a release and must never change. Today's code reads fields instead.
+ */
+import { expect, onTestFinished, test } from 'vitest';
+import { Quotas } from '../../src/base/quotas.ts';
+import { RpcServer } from '../../src/network/rpc/server.ts';
+import { congestionReasons, remoteFailureKind } from '../../src/core/ports/failure-reasons.ts';
+import type { NodeId } from '../../src/core/ports/ids.ts';
+import { expectProblem } from '../server/http/expect-response.ts';
+import { onePartition } from '../server/http/fake-node.ts';
+import { send } from '../server/http/http-client.ts';
+import { startFront } from '../server/http/start-front.ts';
+
+async function front() {
+  const started = await startFront();
+  onTestFinished(() => started.close());
+  return started;
+}
+
+test.each(['start', 'end'])('a client finds which bound is too long, and the limit: %s', async (name) => {
+  const { baseUrl } = await front();
+  for (const path of ['/v1/kv', '/v1/count']) {
+    const body = expectProblem(await send(baseUrl, { path: `${path}?${name}=${'k'.repeat(1025)}` }), 'invalid_key');
+    expect(/^(start|end) has \d+ bytes; at most (\d+)/.exec(body.detail)?.slice(1)).toEqual([name, '1024']);
+    expect(body.keyBytesMax).toBe(1024);
+  }
+});
+
+test.each([
+  ['unknown', 0],
+  ['unknown', 500],
+  ['no_leader', 0],
+  ['no_leader', 500],
+] as const)('a client counts the keys of a prefix delete that ends with %s after %d', async (type, deleted) => {
+  const { baseUrl, node } = await front();
+  const ops = Array.from({ length: 600 }, (_, index) => ({ op: 'put', key: `p/${index}`, value: '' }));
+  const headers = { 'Content-Type': 'application/json' };
+  await send(baseUrl, { method: 'POST', path: '/v1/batch', headers, body: JSON.stringify({ ops }) });
+  const execute = node.execute.bind(node);
+  let writesLeft = deleted / 500;
+  node.execute = async (request, options) =>
+    request.type === 'write' && writesLeft-- <= 0
+      ? { type, partition: onePartition, detail: 'Failed.' }
+      : execute(request, options);
+
+  const response = await send(baseUrl, { method: 'DELETE', path: '/v1/kv?prefix=p/&confirm=p/' });
+  const body = expectProblem(response, type === 'no_leader' && deleted === 0 ? 'no_leader' : 'outcome_unknown');
+  expect(/(\d+) keys were removed/.exec(body.detail)?.[1]).toBe(String(deleted));
+  expect(body.deleted).toBe(deleted);
+});
+
+test('a peer recognizes congestion', () => {
+  for (const reason of Object.values(congestionReasons)) {
+    expect(reason).toMatch(/^too many |^\d+ requests to |: queue_full$/);
+    expect(remoteFailureKind(reason)).toBe('congested');
+  }
+});
+
+test('a peer recognizes a call that this node does not know', async () => {
+  const refused = new RpcServer().onRequest('n2' as NodeId, 'later.call', null, 'main');
+  const reason = await refused.catch((error: unknown) => (error as Error).message);
+  expect(reason).toMatch(/^unknown request kind/);
+  expect(remoteFailureKind(reason as string)).toBe('unknown_call');
+});
+
+test('a peer recognizes a quota refusal', () => {
+  expect(new Quotas(() => true).refuse('leases', 'any detail')).toMatch(/^Token quota reached: /);
+});
+
+test.each([
+  ['too many requests of this node are running', 'congested'],
+  ['too many answers wait for this node already', 'congested'],
+  ['too many requests from this peer are in flight', 'congested'],
+  ['too many responses are queued for this peer', 'congested'],
+  ['this node knows no request of kind "read.many"', 'unknown_call'],
+  ['unknown request kind "read.many"', 'unknown_call'],
+  ['too many open files', undefined],
+])('the failure "%s" of a released peer is of kind %s', (reason, kind) => {
+  expect(remoteFailureKind(reason)).toBe(kind);
+});
