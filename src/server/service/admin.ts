@@ -93,18 +93,23 @@ export function createAdmin(parts: AdminParts) {
 export type Unguarded = 'nodeId' | 'clusterId' | 'nowMs' | 'readiness';
 
 /** The rule of a read is its permission. That of a change also describes it for the audit log. */
-export type AdminRule<Arguments extends unknown[]> =
+export type AdminRule<Call> =
   | 'token'
   | 'status'
   | 'monitor'
-  | ((...call: Arguments) => {
-      readonly permission: 'admin' | 'join';
-      readonly action: string;
-      readonly target?: string | undefined;
-      readonly dryRun?: boolean;
-    });
+  | (Call extends (...call: infer Arguments) => Promise<{ readonly type: string }>
+      ? (...call: Arguments) => ChangeRule
+      : never);
 
-export const adminRules: { readonly [Name in Exclude<keyof Admin, Unguarded>]: AdminRule<Parameters<Admin[Name]>> } = {
+interface ChangeRule {
+  readonly permission: 'admin' | 'join';
+  readonly action: string;
+  readonly target?: string;
+  /** A dry run is not audited. */
+  readonly dryRun?: boolean;
+}
+
+export const adminRules: { readonly [Name in Exclude<keyof Admin, Unguarded>]: AdminRule<Admin[Name]> } = {
   locate: 'token',
   // Any token may read these two, because clients route their calls by them.
   clusterStatus: 'status',

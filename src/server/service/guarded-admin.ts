@@ -9,11 +9,13 @@ import { isRefusal, type Refusal } from './refusal.ts';
 export { metadataPartition } from '../../cluster/map/records.ts';
 
 type Guarded = keyof typeof adminRules;
+type Change = (...call: unknown[]) => Promise<{ readonly type: string }>;
+type OrRefusal<Result> = Result extends Promise<infer Value> ? Promise<Value | Refusal> | Refusal : Result | Refusal;
 type GuardedCalls = {
   readonly [Name in Guarded]: (
     principal: Principal,
     ...call: Parameters<Admin[Name]>
-  ) => Promise<Awaited<ReturnType<Admin[Name]>> | Refusal>;
+  ) => OrRefusal<ReturnType<Admin[Name]>>;
 };
 
 export type GuardedAdmin = Pick<Admin, Unguarded> & GuardedCalls;
@@ -21,18 +23,19 @@ export type GuardedAdmin = Pick<Admin, Unguarded> & GuardedCalls;
 export function guardAdmin(admin: Admin, access: AccessControl, audit: AuditLog): GuardedAdmin {
   const guard =
     (name: Guarded) =>
-    async (principal: Principal, ...call: unknown[]): Promise<unknown> => {
-      const rule = adminRules[name] as AdminRule<unknown[]>;
-      const run = (): unknown => Reflect.apply(admin[name], admin, call);
+    (principal: Principal, ...call: unknown[]): unknown => {
+      const rule = adminRules[name] as AdminRule<Change>;
+      const run = () => (admin[name] as Change)(...call);
       if (typeof rule === 'string') return access.check(principal, rule, 'cluster.read') ?? run();
       const { permission, dryRun = false, ...change } = rule(...call);
       const refused = access.check(principal, permission, change.action);
       if (refused !== undefined) return refused;
       const actor = access.actorOf(principal);
-      const outcome = (await run()) as { readonly type: string };
-      const isDone = outcome.type === 'accepted' || outcome.type === 'finalized';
-      if (!dryRun) audit.change({ ...change, outcome: isDone ? 'done' : outcome.type, ...actor });
-      return outcome;
+      return run().then((outcome) => {
+        const isDone = outcome.type === 'accepted' || outcome.type === 'finalized';
+        if (!dryRun) audit.change({ ...change, outcome: isDone ? 'done' : outcome.type, ...actor });
+        return outcome;
+      });
     };
   const names = Object.keys(adminRules) as Guarded[];
   const calls = Object.fromEntries(names.map((name) => [name, guard(name)])) as GuardedCalls;

@@ -30,10 +30,10 @@ const getPartition = endpoint({}, async ({ admin, principal, variable }) => {
   return partition ? json('partition', partition) : failure('not_found', 'There is no partition with this id.');
 });
 
-const locate = endpoint({}, async ({ admin, config, principal, variable }) => {
+const locate = endpoint({}, ({ admin, config, principal, variable }) => {
   const key = parsePathKey(variable, config.limits.keyBytesMax);
   if (isFailure(key)) return key;
-  const location = await admin.locate(principal, key.bytes);
+  const location = admin.locate(principal, key.bytes);
   if (isRefusal(location)) return location;
   const { hash, partition, leader, replicas } = location;
   return json('locate', { ...keyInJson(key.bytes), hash, partition, leader, replicas });
