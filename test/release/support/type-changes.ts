@@ -181,7 +181,7 @@ class Comparison {
     const [before, after] = [publicOf(was), publicOf(is)];
     const changes = [...before].flatMap(([name, member]) => {
       const now = after.get(name);
-      if (now === undefined) return role === 'input' && isOfClass(member) ? [] : [`.${name}: removed`];
+      if (now === undefined) return [`.${name}: removed`];
       if (role === 'input' && isOptional(member) && !isOptional(now)) return [`.${name}: now required`];
       if (role === 'output' && !isOptional(member) && isOptional(now)) return [`.${name}: now optional`];
       // What a class inherits from a library is not ours to change.
@@ -239,7 +239,7 @@ class Comparison {
 
 const below = (path: string, changes: readonly string[]) => changes.map((change) => path + change);
 const isOptional = (member: ts.Symbol) => (member.flags & ts.SymbolFlags.Optional) !== 0;
-/** Only the package creates instances of its classes, so a parameter may ask for any of their members. */
+/** Only the package creates instances of its classes, so those have any new member that a parameter asks for. */
 const isOfClass = (member: ts.Symbol) => member.declarations?.some(({ parent }) => ts.isClassDeclaration(parent));
 const isObject = (type: ts.Type) => (type.flags & (ts.TypeFlags.Object | ts.TypeFlags.Intersection)) !== 0;
 
