@@ -3,7 +3,7 @@
  *
  * The benchmarks share three load generators in `lib/`: `closed-loop.js`, `fixed-rate.js` and `bulk-load.js`. The first
  * two take a function that makes one call, through the client library, `node:http` or the leaner `connection-pool.js`.
- * `compare`, `curves` and `idle` use an external tool instead: wrk, autocannon or etcd's `benchmark`.
+ * `compare` and `curves` use an external tool instead: wrk, autocannon or etcd's `benchmark`.
  */
 import { readFileSync } from 'node:fs';
 import { constants } from 'node:os';
@@ -25,37 +25,12 @@ const benches = {
   curves: async () => (await import('./curves.js')).runCurves(args),
   sustained: async () => (await import('./sustained.js')).sustained(args),
   capacity: async () => (await import('./capacity.js')).capacity(args),
-  values: async () => (await import('./values.js')).values(args),
   failover: async () => (await import('./failover.js')).failover(args),
-  snapshot: async () => (await import('./snapshot.js')).snapshot(args),
   backup: async () => (await import('./backup.js')).backup(args),
-  'log-growth': async () => (await import('./log-growth.js')).logGrowth(args),
-  restart: async () => (await import('./restart.js')).restart(args),
-  expiry: async () => (await import('./expiry.js')).expiry(args),
-  leases: async () => (await import('./leases.js')).leases(args),
-  scan: async () => (await import('./scan.js')).scan(args),
-  count: async () => (await import('./count.js')).count(args),
-  folders: async () => (await import('./folders.js')).folders(args),
-  increments: async () => (await import('./increments.js')).increments(args),
-  transfers: async () => (await import('./transfers.js')).transfers(args),
-  ranges: async () => (await import('./ranges.js')).ranges(args),
-  locks: async () => (await import('./locks.js')).locks(args),
-  watch: async () => (await import('./watch.js')).watch(args),
   cliffs: async () => (await import('./cliffs.js')).cliffs(args),
   overload: async () => (await import('./overload.js')).overload(args),
-  crowd: async () => (await import('./crowd.js')).crowd(args),
   elastic: async () => (await import('./elastic.js')).elastic(args),
-  move: async () => (await import('./move.js')).move(args),
-  'dead-follower': async () => (await import('./dead-follower.js')).deadFollower(args),
-  rolling: async () => (await import('./rolling.js')).rolling(args),
-  idle: async () => (await import('./idle.js')).idle(args),
-  'idle-nodes': async () => (await import('./idle-nodes.js')).idleNodes(args),
   embedded: async () => (await import('./embedded.js')).embedded(args),
-  level: async () => (await import('./level.js')).level(args),
-  database: async () => {
-    process.argv.splice(2, Infinity, ...args);
-    await import('./database.js');
-  },
 };
 
 /** A benchmark's help text is the comment at the top of its file. The first line is its summary. */

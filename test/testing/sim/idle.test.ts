@@ -1,4 +1,4 @@
-/** Idle traffic does not grow with the partition count. `npm run bench -- idle-nodes` uses 100 nodes and 4,096. */
+/** Idle traffic does not grow with the partition count. */
 import { expect, test } from 'vitest';
 import { measureIdle, type IdleFigures } from '../../../src/testing/sim/idle-world.ts';
 
