@@ -18,6 +18,16 @@ import { type GroupCommitOptions, openGroupCommit } from '../../storage/group-co
 import type { HighWaterMark, Mark } from '../../storage/high-water.ts';
 import type { OfflineStorage } from '../../storage/forced-recovery.ts';
 
+/**
+ * The default settings, with caches that still hold tens of thousands of keys. Allocating the default 176 MiB makes V8
+ * run a full garbage collection at every start of a node.
+ */
+export const smallCacheConfig = {
+  ...defaults.storage,
+  headerCacheBytes: defaults.storage.headerCacheBytes / 64,
+  valueCacheBytes: defaults.storage.valueCacheBytes / 4,
+};
+
 export interface MemoryStorageOptions {
   /** If true, each batch becomes durable in a later microtask. Otherwise it waits for `completeBatch`. */
   readonly automatic: boolean;
@@ -71,7 +81,7 @@ async function open(options: MemoryStorageOptions, disk: Disk): Promise<MemorySt
   const storage = await openGroupCommit({
     databases,
     highWater,
-    config: options.config ?? defaults.storage,
+    config: options.config ?? smallCacheConfig,
     incarnation: options.incarnation ?? 1,
     after: options.after ?? afterRealTime,
     afterTurn: options.afterTurn,

@@ -8,6 +8,7 @@ import type { Replica } from '../../../src/cluster/replica/replica.ts';
 import { DigestChecker } from '../../../src/testing/sim/checkers/digest-checker.ts';
 import { SimDisk } from '../../../src/testing/sim/world/disk.ts';
 import { Network } from '../../../src/testing/sim/world/network.ts';
+import { smallCacheConfig } from '../../../src/testing/sim/memory-storage.ts';
 import { Random } from '../../../src/testing/sim/random.ts';
 import { RaftChecker } from '../../../src/testing/sim/checkers/raft-checker.ts';
 import { Scheduler } from '../../../src/testing/sim/world/scheduler.ts';
@@ -87,6 +88,7 @@ export class Nodes {
       http: listener,
       peer: listener,
       bootstrap,
+      storage: smallCacheConfig,
       raft: { ...defaults.raft, ...settings.raft },
       limits: { ...defaults.limits, ...settings.limits },
       watch: { ...defaults.watch, ...settings.watch },
