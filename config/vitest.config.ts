@@ -3,6 +3,7 @@ import { availableParallelism } from 'node:os';
 import { fileURLToPath } from 'node:url';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
 import { defineConfig, type Plugin, type TestProjectInlineConfiguration } from 'vitest/config';
+import { nodeFlags } from '../src/testing/node-process.ts';
 import StuckReporter from './stuck-reporter.ts';
 import SummaryReporter from './summary-reporter.ts';
 
@@ -103,6 +104,10 @@ export default defineConfig({
     hookTimeout: 120_000,
     expect: { poll: { timeout: 30_000 } },
     pool: 'forks',
+    // Workers run whole nodes too, and collect garbage less often with a node's flags.
+    execArgv: nodeFlags,
+    // Otherwise each project transforms the sources again. The key includes a module's id, which holds any patch.
+    experimental: { fsModuleCache: true },
     // Many files start a cluster, which keeps a second core busy.
     maxWorkers: Math.max(2, Math.floor(availableParallelism() / 2)),
     sequence: { sequencer: Sequencer },
