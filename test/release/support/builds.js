@@ -1,6 +1,6 @@
 /** Runs nodes from any build of Flotilla: the working tree or a released commit. */
 import { execFile } from 'node:child_process';
-import { mkdirSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
@@ -24,7 +24,8 @@ export async function buildCommit(commit, directory) {
   });
   await run('tar', ['-xf', archive], { cwd: directory });
   await run('npm', ['ci', '--prefer-offline', '--include=dev'], { cwd: directory });
-  await run('npm', ['run', 'build'], { cwd: directory });
+  // Except in the first release, `npm ci` has already built it.
+  if (!existsSync(join(directory, 'dist'))) await run('npm', ['run', 'build'], { cwd: directory });
 }
 
 /** Imports a compiled module of a build. */
