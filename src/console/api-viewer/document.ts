@@ -14,7 +14,7 @@ type Content = Readonly<Record<string, { readonly schema: object; readonly examp
 export interface ViewedOperation {
   readonly operationId: string;
   readonly tags: readonly string[];
-  readonly parameters: readonly { readonly $ref: string }[];
+  readonly parameters: readonly (ViewedParameter | { readonly $ref: string })[];
   readonly requestBody?: { readonly content: Content };
   readonly responses: Readonly<Record<string, { readonly content?: Content; readonly $ref?: string }>>;
 }
@@ -33,7 +33,10 @@ const valueContent: Content = {
 
 export function forViewer(document: ViewedDocument): ViewedDocument {
   const shared = new Map<string, string>();
-  const adapt = (operation: ViewedOperation): ViewedOperation => withConcreteBody(withSharedErrors(operation, shared));
+  const adapt = (operation: ViewedOperation): ViewedOperation => ({
+    ...withConcreteBody(withSharedErrors(operation, shared)),
+    parameters: operation.parameters.map((one) => ('$ref' in one ? one : withSafePrefill(one))),
+  });
   // Each HEAD operation only repeats its GET.
   const paths = mapValues(document.paths, ({ head: _head, ...operations }) => mapValues(operations, adapt));
   const parameters = mapValues(document.components.parameters, withSafePrefill);

@@ -53,8 +53,8 @@ const refusals: Readonly<Record<string, number[]>> = {
 it.each(calls)('prefills a request for $id that the node takes', async ({ id, path, method, operation }) => {
   const query = new URLSearchParams();
   const headers: Record<string, string> = { 'Flotilla-Route': 'forward' };
-  for (const { $ref } of operation.parameters) {
-    const parameter = document.components.parameters[$ref.split('/').at(-1)!]!;
+  for (const one of operation.parameters) {
+    const parameter = '$ref' in one ? document.components.parameters[one.$ref.split('/').at(-1)!]! : one;
     const value = (parameter.example ?? parameter.schema.default)?.toString();
     if (value === undefined) continue;
     if (parameter.in === 'path') path = path.replace(`{${parameter.name}}`, encodeURIComponent(value));

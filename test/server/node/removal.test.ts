@@ -18,7 +18,8 @@ const addition = { nodeId: n2, http: 'http://n2:1', peer: 'n2:1', labels: {}, we
 async function change(world: AuthWorld, asked: ClusterChange, token = world.admin) {
   const { admin } = world.services('n1');
   const options = { dryRun: false, deadlineAt: admin.nowMs() + 10_000 };
-  return (await world.nodes.done(admin.changeCluster(principalOf(token), asked, options), 20_000)).outcome;
+  const changing = Promise.resolve(admin.changeCluster(principalOf(token), asked, options));
+  return (await world.nodes.done(changing, 20_000)).outcome;
 }
 
 async function untilState(world: AuthWorld, wanted: string): Promise<void> {
