@@ -315,7 +315,8 @@ export class Controller {
     const hasNodeInTransition = [...state.nodes.values()].some(
       ({ record }) => record.standing === 'joining' || record.standing === 'draining',
     );
-    return state.moves.size > 0 || (state.balance !== undefined && !this.#leadersStuck) || hasNodeInTransition;
+    const movesLeaders = (state.balance !== undefined && !this.#leadersStuck) || this.#leaders.isGathering;
+    return state.moves.size > 0 || movesLeaders || hasNodeInTransition;
   }
 
   /** Each phase has its own deadline, so a phase that times out in every pass cannot starve the later ones. */
@@ -348,6 +349,7 @@ export class Controller {
       // A node that was down in an earlier term may have been up since.
       this.#downSince.clear();
       this.#leaders.postpone();
+      if (term === 1) this.#leaders.bootstrapped();
     }
     return this.#confirmedTerm === term && this.leads() && state.loaded;
   }

@@ -1,24 +1,22 @@
 /**
- * Spreads leaderships evenly over the nodes, one transfer at a time. This is the last phase of a rebalance, and it also
- * runs automatically once the cluster has been stable for `placement.evenLeadersAfterMs`.
+ * Spreads leaderships evenly over the nodes, or gathers them on one, one transfer at a time. This is the last phase of
+ * a rebalance, and it also runs automatically once the cluster has been stable for `placement.evenLeadersAfterMs`.
+ *
+ * The metadata group's leader is never moved. It serves no keys, and its successor might have another setting.
  */
 import type { Config } from '../../config/config.ts';
-import type { Clock } from '../../base/clock.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
 import type { LeaderTransfers } from '../admin/leader-transfer.ts';
-import type { PartitionMap } from '../map/partition-map.ts';
 import { planLeaderTransfers } from '../placement/planner-leaders.ts';
-import { partitionStatuses, type StatusReports } from '../admin/status.ts';
+import { partitionStatuses } from '../admin/status.ts';
+import { chooseLeaderHost, keepsLeadersTogether, type LeaderHostPorts } from './leader-host.ts';
 
-export interface LeaderBalancerPorts {
-  readonly map: PartitionMap;
+export interface LeaderBalancerPorts extends LeaderHostPorts {
   readonly transfers: LeaderTransfers;
-  readonly clock: Clock;
   readonly config: Pick<Config, 'placement'>;
-  readonly reports: () => Promise<StatusReports>;
 }
 
-/** `blocked`: a status report or the transfer failed. */
+/** `blocked`: a status report or the transfer failed, or no node is fit to lead all partitions. */
 export type LeaderStep = 'balanced' | 'transferred' | 'blocked';
 
 /**
@@ -34,6 +32,8 @@ export class LeaderBalancer {
   #isBalancing = false;
   /** Rotates through the planned transfers, so that one that keeps failing does not block the others. */
   #failures = 0;
+  /** The node on which leaders are being gathered. It is chosen once, so that a moment's lag does not reverse that. */
+  #host: NodeId | undefined;
 
   constructor(ports: LeaderBalancerPorts) {
     this.#ports = ports;
@@ -43,6 +43,16 @@ export class LeaderBalancer {
   isDue(): boolean {
     const { clock, config } = this.#ports;
     return config.placement.evenLeadersAfterMs > 0 && (this.#isBalancing || clock.monotonicMs() >= this.#dueAt);
+  }
+
+  /** Whether leaders are on their way to one node. They pay off only once all are there. */
+  get isGathering(): boolean {
+    return this.#host !== undefined;
+  }
+
+  /** The cluster is new. Leaders that its first elections did not put together are gathered at once. */
+  bootstrapped(): void {
+    this.#isBalancing = keepsLeadersTogether(this.#ports.map, this.#ports.config);
   }
 
   /** The cluster is not stable: automatic balancing waits for a full period. */
@@ -69,10 +79,16 @@ export class LeaderBalancer {
     const eligible = map.nodes.flatMap(({ nodeId, standing }) => (standing === 'up' && isUp(nodeId) ? [nodeId] : []));
     // Without its report, a node's partitions would look leaderless and be transferred away from it.
     if (!eligible.every((nodeId) => reports.has(nodeId))) return 'blocked';
+    if (!keepsLeadersTogether(map, config)) this.#host = undefined;
+    else if (this.#host === undefined || !eligible.includes(this.#host)) {
+      this.#host = await chooseLeaderHost(this.#ports, eligible, reports);
+      if (this.#host === undefined) return 'blocked';
+    }
+    const mayLead = new Set(this.#host === undefined ? eligible : [this.#host]);
     const partitions = partitionStatuses(map, reports).map(({ id, replicas, leader }) => {
       return { id, replicas: replicas.map(({ nodeId }) => nodeId), leader: leader ?? undefined };
     });
-    const planned = [...planLeaderTransfers({ partitions, mayLead: new Set(eligible) })];
+    const planned = [...planLeaderTransfers({ partitions, mayLead })];
     const next = planned[this.#failures % Math.max(1, planned.length)];
     if (next === undefined) return 'balanced';
     const [partition, to] = next;
@@ -85,6 +101,7 @@ export class LeaderBalancer {
   #wait(periods: number): void {
     const { clock, config } = this.#ports;
     this.#isBalancing = false;
+    this.#host = undefined;
     this.#dueAt = clock.monotonicMs() + periods * config.placement.evenLeadersAfterMs;
   }
 }

@@ -7,6 +7,7 @@ import {
   MiB,
   milliseconds,
   minuteMs,
+  oneOf,
   positiveNumber,
   section,
 } from '../declaration.ts';
@@ -33,6 +34,13 @@ export const placement = section(description, {
     public: true,
     description:
       "Downtime before a node's replicas are rebuilt elsewhere. That copies all its data, so allow time for a reboot.",
+  }),
+  leaders: oneOf(['spread', 'together'], {
+    default: 'spread',
+    public: true,
+    description:
+      'With `together`, one node leads all partitions as long as every node holds them all. Calls cost less, but one ' +
+      'core does all leader work, and its crash pauses every partition. Use the same value on all nodes.',
   }),
   evenLeadersAfterMs: milliseconds({
     // The balance is checked again every five such periods.

@@ -14,6 +14,10 @@ export class ControllerWorld extends MetadataWorld {
   readonly mute = new Set<string>();
   /** Nodes that still report a replica that no group lists. */
   readonly clinging = new Set<string>();
+  /** Overrides what a node reports on each of its replicas. */
+  readonly reported = new Map<string, Partial<ReplicaStatus>>();
+  /** Nodes that have not acknowledged the one committed entry. */
+  readonly lagging = new Set<string>();
   mostMoves = 0;
   readonly controller = new Controller({
     ...this.ports(),
@@ -96,7 +100,10 @@ export class ControllerWorld extends MetadataWorld {
             leader: undefined,
             keys: 1,
             bytes: 100,
-            followers: [],
+            followers: [...voters.values()].map((host) => {
+              return { nodeId: host as NodeId, matchIndex: this.lagging.has(host) ? 0 : 1 };
+            }),
+            ...this.reported.get(nodeId),
           };
         }),
       );

@@ -105,6 +105,8 @@ export class MetadataWorld {
   /** Runs before a transaction is applied. */
   onWrite: () => void = () => undefined;
   transfersWork = true;
+  /** The settings of the controller's node. */
+  readonly placement = { ...defaults.placement };
 
   constructor(partitions = 2) {
     const founding = buildPartitionMap({ ...bootstrap(3), partitions });
@@ -141,8 +143,7 @@ export class MetadataWorld {
 
   /** The ports of the controller and its components. */
   ports() {
-    const { map, state, writer, members, clock, replicas } = this;
-    const { placement } = defaults;
+    const { map, state, writer, members, clock, replicas, placement } = this;
     const raft = { ...defaults.raft, promotionLagMax };
     return {
       nodeId: n1,

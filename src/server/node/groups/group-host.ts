@@ -2,6 +2,7 @@
 import type { Logger } from '../../../base/logger.ts';
 import type { ReplicaStatus } from '../../../cluster/admin/status-types.ts';
 import type { LiveMap } from '../../../cluster/map/live-map.ts';
+import { keepsLeadersTogether } from '../../../cluster/metadata/leader-host.ts';
 import type { Config } from '../../../config/config.ts';
 import type { NodeReadings } from '../../metrics/ports.ts';
 import type { Clock } from '../../../base/clock.ts';
@@ -159,6 +160,7 @@ export class GroupHost {
       nodeId,
       config,
       partitionCount: map.initial.partitions.length,
+      firstLeader: keepsLeadersTogether(map, config) ? map.metadata.preferredLeader : undefined,
       shared: {
         storage,
         transport,

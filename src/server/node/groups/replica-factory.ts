@@ -29,6 +29,8 @@ export interface ReplicaFactoryOptions {
   readonly config: Pick<Config, 'raft' | 'state' | 'storage'>;
   /** Data partitions in the cluster. */
   readonly partitionCount: number;
+  /** The node that campaigns first in every group, instead of each group's preferred leader. */
+  readonly firstLeader: NodeId | undefined;
   readonly shared: SharedOptions;
   readonly snapshots: Pick<SnapshotHost, 'due' | 'pinnedIndex'>;
   readonly history: Pick<HistoryLeases, 'pinnedIndex' | 'isWatching'> | undefined;
@@ -61,7 +63,7 @@ export class ReplicaFactory {
     replicaId: ReplicaId,
     { onLeader, onRemoved }: Pick<ReplicaOptions, 'onLeader' | 'onRemoved'>,
   ): Replica {
-    const { nodeId, shared, snapshots, history, metadata } = this.#options;
+    const { nodeId, firstLeader, shared, snapshots, history, metadata } = this.#options;
     const { storage, transport, clock, random, wake, stamps, lowDisks, onLeasesDue, onFailure } = shared;
     const isMetadata = partition.id === metadataPartition;
     return new Replica({
@@ -69,7 +71,7 @@ export class ReplicaFactory {
       epoch: partition.epoch,
       self: { replicaId, nodeId },
       members: partition.replicas,
-      campaignsFirst: partition.preferredLeader === nodeId,
+      campaignsFirst: (firstLeader ?? partition.preferredLeader) === nodeId,
       limits: this.#limits,
       storage,
       transport,
