@@ -238,9 +238,8 @@ export class Caller {
 
   #choose({ call, refusedBy }: CallState): Target {
     const { routing } = this;
-    return call.key === undefined
-      ? routing.anyNode(refusedBy)
-      : routing.choose(routing.leaders.partitionOf(call.key), refusedBy);
+    if (call.key !== undefined) return routing.choose(routing.leaders.partitionOf(call.key), refusedBy);
+    return call.prefix === undefined ? routing.anyNode(refusedBy) : routing.forPrefix(call.prefix, refusedBy);
   }
 
   async #waitForKey(state: CallState): Promise<void> {

@@ -32,6 +32,8 @@ export interface JsonResult {
 type BatchBody = Documented<'batch', { results: JsonResult[] }, `results.${'key' | 'keyBase64' | 'deleted'}`>;
 
 const headers = { 'Content-Type': 'application/json' };
+/** The keys of a batch may be in any partition. */
+const batchCall = { method: 'POST', path: '/v1/batch', prefix: new Uint8Array(), headers } as const;
 
 /**
  * The server derives each operation's idempotency record from the batch's key and the operation's position. If a
@@ -52,7 +54,7 @@ export async function runBatch(
   };
   let resent: boolean;
   try {
-    const response = await caller.call({ method: 'POST', path: '/v1/batch', headers, body, problemIn, ...writing });
+    const response = await caller.call({ body, problemIn, ...batchCall, ...writing });
     if (results.length === 0) jsonOf(response, 'unknown');
     resent = response.resent === true;
   } catch (error) {

@@ -4,7 +4,7 @@ import type { Caller, CallLimits } from '../calls/caller.ts';
 import { jsonOf } from '../calls/responses.ts';
 import { FlotillaError } from '../flotilla-error.ts';
 import type { CountOptions } from '../options.ts';
-import { rangeQuery, scanPages, withShorterBound } from './scan.ts';
+import { prefixOf, rangeQuery, scanPages, withShorterBound } from './scan.ts';
 
 /** A request counts the part after its cursor and changes nothing, so a retry counts no key twice. */
 export async function countKeys(caller: Caller, options: CountOptions, limits: CallLimits): Promise<number> {
@@ -13,7 +13,8 @@ export async function countKeys(caller: Caller, options: CountOptions, limits: C
   try {
     for (let cursor: string | undefined = '0'; cursor !== undefined;) {
       query.set('cursor', cursor);
-      const response = await caller.call({ method: 'GET', path: `/v1/count?${query.toString()}`, ...limits });
+      const path = `/v1/count?${query.toString()}`;
+      const response = await caller.call({ method: 'GET', path, prefix: prefixOf(options), ...limits });
       const part = jsonOf(response, 'not_applied') as ResponseBody<'count'>;
       count += part.count;
       ({ cursor } = part);

@@ -26,6 +26,7 @@ export async function deletePrefix(caller: Caller, prefix: Key, limits: CallLimi
       const response = await caller.call({
         method: 'DELETE',
         path: `/v1/kv?${query.toString()}`,
+        prefix: bytes,
         ...limits,
         once: true,
       });

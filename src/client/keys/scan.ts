@@ -70,7 +70,8 @@ export async function fetchPage(
   if (request.mark === true) query.set('mark', 'true');
   let response: CallResult;
   try {
-    response = await caller.call({ method: 'GET', path: `/v1/kv?${query.toString()}`, ...limits });
+    const path = `/v1/kv?${query.toString()}`;
+    response = await caller.call({ method: 'GET', path, prefix: prefixOf(options), ...limits });
   } catch (error) {
     const shorter = withShorterBound(options, error);
     return shorter === undefined ? explainOldNode(error) : fetchPage(caller, shorter, request, limits);
@@ -120,6 +121,10 @@ export function rangeQuery(options: Listing): URLSearchParams {
   if (metadata) query.set('metadata', 'true');
   if (options.consistency === 'snapshot') query.set('consistency', 'snapshot');
   return query;
+}
+
+export function prefixOf({ prefix = '' }: Pick<Listing, 'prefix'>): Uint8Array {
+  return bytesOf(prefix, 'prefix');
 }
 
 export function checkedPageSize({ pageSize, limit = 1, keysOnly = false, consistency }: Listing): number {

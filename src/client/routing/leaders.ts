@@ -57,6 +57,18 @@ export class Leaders {
     return this.#hints.get(partition)?.node;
   }
 
+  /** The node that leads more than half of the partitions, if one does. */
+  leaderOfMost(): string | undefined {
+    if (!this.hasMap) return undefined;
+    const counts = new Map<string, number>();
+    for (const { node } of this.#hints.values()) {
+      const count = (counts.get(node) ?? 0) + 1;
+      if (2 * count > this.partitionCount) return node;
+      counts.set(node, count);
+    }
+    return undefined;
+  }
+
   /** `nodeUrls` is keyed by node id. */
   setMap(partitions: readonly PartitionStatus[], nodeUrls: ReadonlyMap<string, string>): void {
     this.#nodeUrls = nodeUrls;

@@ -7,6 +7,7 @@
  */
 import type { IncomingHttpHeaders } from 'node:http';
 import { performance } from 'node:perf_hooks';
+import { throughTag } from '../../base/key-hash.ts';
 import { numberHeader } from '../http/response-parts.ts';
 import type { ClusterPin } from './cluster-pin.ts';
 import { foreignReason } from '../http/foreign-response.ts';
@@ -33,12 +34,16 @@ interface Parts {
 }
 
 const none: ReadonlySet<string> = new Set();
+/** The map costs about as much as a few listings, so a store that makes only a few does not fetch it. */
+const prefixCallsBeforeMap = 16;
+const prefixCallsPerMap = 1024;
 
 export class Routing {
   readonly leaders = new Leaders();
   readonly loader: MapLoader;
   readonly #parts: Parts;
   readonly #probing = new Set<string>();
+  #prefixCallsLeft = prefixCallsBeforeMap;
 
   constructor(parts: Parts) {
     this.#parts = parts;
@@ -51,6 +56,25 @@ export class Routing {
     const node = nodes.next(except);
     if (nodes.isUsable(node)) for (const other of nodes.toProbe()) this.#probe(other);
     return { node, forward: false };
+  }
+
+  /**
+   * For a call that involves every partition of a prefix: the node that leads more than half of them, which reads those
+   * without asking a peer. If there is none, the nodes share the work.
+   */
+  forPrefix(prefix: Uint8Array, except: ReadonlySet<string>): Target {
+    const tagged = throughTag(prefix);
+    const partition = tagged && this.leaders.partitionOf(tagged);
+    const leader = partition === undefined ? this.leaders.leaderOfMost() : this.leaders.leaderOf(partition);
+    const isUsable = leader !== undefined && !except.has(leader) && this.#parts.nodes.isUsable(leader);
+    const target = isUsable ? { node: leader, forward: false } : this.anyNode(except);
+    // The responses to these calls name no leaders, so a store that makes no others learns them only from the map.
+    this.#prefixCallsLeft -= 1;
+    if (this.#prefixCallsLeft === 0) {
+      this.#prefixCallsLeft = prefixCallsPerMap;
+      void this.loader.maybeLoad(target.node);
+    }
+    return target;
   }
 
   /** The partition's leader, if it is known and usable. */
