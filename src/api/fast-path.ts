@@ -1,15 +1,16 @@
 /**
- * The requests that a node can read and answer without Node's HTTP server, because their responses are never streamed.
- * Any other request takes its connection off the fast path for good, so the client keeps these on connections of their own.
+ * The requests that a node can read and answer without Node's HTTP server, because their responses are bounded. Any
+ * other request takes its connection off the fast path for good, so the client keeps these on connections of their own.
  */
 
 /** A larger JSON body may not arrive in one read, and a lock's waiter would hold it outside the memory budget. */
 const jsonBytesMax = 16 * 1024;
+const jsonPaths = ['/v1/batches', '/v1/txn', '/v1/batch'];
 
 /** `target` is the path and query. A scan qualifies only as a page, which the caller must check. */
 export function suitsFastPath(method: string, target: string, bodyBytes: number): boolean {
   if (method === 'POST') {
-    const isKnown = hasPath(target, '/v1/txn') || hasPath(target, '/v1/batch') || target.startsWith('/v1/locks/');
+    const isKnown = jsonPaths.some((path) => hasPath(target, path)) || target.startsWith('/v1/locks/');
     return isKnown && bodyBytes <= jsonBytesMax;
   }
   if (bodyBytes > 0 && method !== 'PUT') return false;

@@ -1,7 +1,7 @@
 /** `POST /v1/batches`, and sessions over HTTP. */
 import { describe, expect, test } from 'vitest';
 import { expectJson, expectProblem } from './expect-response.ts';
-import type { Answer } from './http-client.ts';
+import { RawConnection, type Answer } from './http-client.ts';
 import { get, put, resultsOf, startServer } from './json-requests.ts';
 
 const increment = (key: string) => ({ op: 'increment', key });
@@ -83,6 +83,34 @@ describe('batches', () => {
       if (order.length === 1) resume();
     }
     expect(order).toEqual([1, 0]);
+  });
+
+  test.each([true, false])('are sent in chunks on a connection that stays usable (fast path: %s)', async (fastPath) => {
+    const { baseUrl, node, request } = await startServer({ fastPath });
+    await request({ method: 'PUT', path: '/v1/kv/text', body: 'é€😀' });
+    let resume = (): void => undefined;
+    node.answerNext((_, store) => new Promise((resolve) => (resume = () => resolve(store()))));
+    const connection = await RawConnection.open(baseUrl);
+    let received = '';
+    connection.socket.on('data', (chunk: Buffer) => (received += chunk.toString('latin1')));
+    const body = JSON.stringify({ batches: [{ ops: [put('slow')] }, { ops: [get('text')] }] });
+    connection.write(`POST /v1/batches HTTP/1.1\r\nHost: x\r\nContent-Length: ${body.length}\r\n\r\n${body}`);
+    await expect.poll(() => received).toContain('"batch":1');
+    // This request is pipelined after an unfinished response.
+    connection.write('GET /v1/kv/slow HTTP/1.1\r\nHost: x\r\n\r\n');
+    resume();
+    await expect.poll(() => received).toMatch(/\r\n\r\nx$/);
+    connection.destroy();
+    const [, head, ...chunks] = /^(.*?)\r\n\r\n(\w+)\r\n(.*?)\r\n(\w+)\r\n(.*?)\r\n0\r\n\r\nHTTP\/1.1 200 /s.exec(
+      received,
+    )!;
+    expect(head).toContain('\r\nTransfer-Encoding: chunked');
+    const [firstSize, first, secondSize, second] = chunks;
+    expect([firstSize, secondSize].map((size) => parseInt(size!, 16))).toEqual([first!.length, second!.length]);
+    expect(parseLines(Buffer.from(first! + second!, 'latin1').toString())).toMatchObject([
+      { batch: 1, results: [{ value: 'é€😀' }] },
+      { batch: 0, results: [{ status: 201 }] },
+    ]);
   });
 
   test.each([

@@ -29,6 +29,18 @@ export interface Responder {
   end(body: Buffer | string): unknown;
 }
 
+/** Sends a response in parts. Node's `ServerResponse` implements this. */
+export interface PartWriter {
+  /** Returns false if the socket's buffer is full. */
+  write(part: Buffer | string): boolean;
+  end(part: string): unknown;
+}
+
+export interface DirectResponder extends Responder {
+  /** Follows a `writeHead` without a length, in place of `end`. */
+  inChunks(): PartWriter;
+}
+
 export interface NodeCarrier {
   readonly request: IncomingMessage;
   readonly response: ServerResponse;
@@ -36,5 +48,5 @@ export interface NodeCarrier {
 
 export interface DirectCarrier {
   readonly request: WholeRequest;
-  readonly response: Responder;
+  readonly response: DirectResponder;
 }

@@ -9,7 +9,7 @@ import { STATUS_CODES } from 'node:http';
 import type { Socket } from 'node:net';
 import type { LimitsConfig } from '../../../config/config.ts';
 import { readInPlace } from '../../../network/sockets/read-in-place.ts';
-import type { Responder, WholeRequest } from './carrier.ts';
+import type { DirectResponder, PartWriter, WholeRequest } from './carrier.ts';
 import { PlainRequests } from './plain-request.ts';
 
 export interface DirectConnectionOptions {
@@ -17,7 +17,7 @@ export interface DirectConnectionOptions {
   readonly accepted: Socket;
   readonly limits: Pick<LimitsConfig, 'headerBytesMax' | 'headersTimeoutMs' | 'keepAliveTimeoutMs'>;
   /** Must respond through `response`, or destroy the socket. */
-  readonly serve: (request: WholeRequest, response: Responder) => void;
+  readonly serve: (request: WholeRequest, response: DirectResponder) => void;
   /** Hands the connection to Node. The bytes received so far are passed on after this call. */
   readonly leaveToNode: () => void;
 }
@@ -27,7 +27,7 @@ const copiedBodyBytesMax = 16 * 1024;
 /** Below this, pipelined input does not pause the socket, so that a lock's waiter still notices when its client ends. */
 const earlyBytesMax = 4096;
 
-export class DirectConnection implements Responder {
+export class DirectConnection implements DirectResponder {
   readonly shouldKeepAlive = true;
   readonly socket: Socket;
   readonly #options: DirectConnectionOptions;
@@ -90,14 +90,22 @@ export class DirectConnection implements Responder {
     else socket.once('drain', this.#resume);
   }
 
+  inChunks(): PartWriter {
+    this.#head = `${this.#head.slice(0, -2)}Transfer-Encoding: chunked\r\n\r\n`;
+    return {
+      write: (part) => !this.socket.destroyed && this.#write(chunkOf(part, '')),
+      end: (part) => this.end(chunkOf(part, '0\r\n\r\n')),
+    };
+  }
+
+  /** Sends the headers too, if they are still unsent. */
   #write(body: Buffer | string): boolean {
     const { socket } = this;
+    // Headers are Latin-1 and JSON is UTF-8, so they can share a string only if the body is ASCII.
+    if (typeof body === 'string' && Buffer.byteLength(body) !== body.length) return this.#write(Buffer.from(body));
     const head = this.#head;
-    if (typeof body === 'string') {
-      // Headers are Latin-1 and JSON is UTF-8, so they can share a write only if the body is ASCII.
-      if (Buffer.byteLength(body) === body.length) return socket.write(head + body, 'latin1');
-      return this.#write(Buffer.from(body));
-    }
+    this.#head = '';
+    if (typeof body === 'string') return socket.write(head + body, 'latin1');
     if (body.length > copiedBodyBytesMax) {
       socket.cork();
       socket.write(head, 'latin1');
@@ -156,6 +164,15 @@ export class DirectConnection implements Responder {
     socket.emit('data', Buffer.concat(received));
     if (this.#halfClosed) socket.emit('end');
   }
+}
+
+/** Frames `part` (RFC 9112, section 7.1) and appends `after`. An empty chunk would end the response. */
+function chunkOf(part: Buffer | string, after: string): Buffer | string {
+  if (part.length === 0) return after;
+  const [before, rest] = [`${Buffer.byteLength(part).toString(16)}\r\n`, `\r\n${after}`];
+  return typeof part === 'string'
+    ? before + part + rest
+    : Buffer.concat([Buffer.from(before), part, Buffer.from(rest)]);
 }
 
 function ignore(): void {

@@ -8,7 +8,7 @@ import type { Operation } from '../../metrics/ports.ts';
 import type { Principal } from '../../service/access.ts';
 import { checked, type CheckedBody } from '../checked-body.ts';
 import { ResponseStream } from './response-stream.ts';
-import type { DirectCarrier, NodeCarrier, RequestHead, Responder } from './carrier.ts';
+import type { DirectCarrier, NodeCarrier, RequestHead } from './carrier.ts';
 import type { Connection } from './connection.ts';
 import type { Failure } from '../failure.ts';
 import { splitTarget } from '../parse/target.ts';
@@ -49,7 +49,7 @@ export class Exchange {
   /** When its headers arrived, in monotonic ms, plus any time that it asked to wait. Its duration counts from here. */
   startedAt = performance.now();
   responseStarted = false;
-  readonly #response: Responder;
+  readonly #response: (NodeCarrier | DirectCarrier)['response'];
   readonly #node: NodeCarrier | undefined;
   readonly #host: ExchangeHost;
   #awaitsContinue: boolean;
@@ -75,7 +75,7 @@ export class Exchange {
     this.#host = options.host;
   }
 
-  /** Node's own objects, which Express, streams and incomplete bodies need. */
+  /** Node's own objects, which Express and incomplete bodies need. */
   get node(): NodeCarrier {
     assert(this.#node !== undefined, 'a request that needs the objects of Node is left to its parser');
     return this.#node;
@@ -105,9 +105,10 @@ export class Exchange {
     if (this.#leavesBodyUnread()) this.connection.closing = true;
     this.#writeHead(200, headers);
     const { connection } = this;
-    const { response } = this.node;
+    const response = this.#response;
+    const [writer, buffer] = 'inChunks' in response ? [response.inChunks(), connection.socket] : [response, response];
     const { streamStallTimeoutMs: stallTimeoutMs } = this.#host;
-    return new ResponseStream({ response, connection, stallTimeoutMs, ended: () => this.#finish() });
+    return new ResponseStream({ writer, buffer, connection, stallTimeoutMs, ended: () => this.#finish() });
   }
 
   /** The client's request id, or a generated one. Every call returns the same id. */

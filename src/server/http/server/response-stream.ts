@@ -1,9 +1,12 @@
 /** A response that is sent in chunks, as fast as the client reads it. */
-import type { ServerResponse } from 'node:http';
+import type { Writable } from 'node:stream';
+import type { PartWriter } from './carrier.ts';
 import type { Connection } from './connection.ts';
 
 export interface ResponseStreamOptions {
-  readonly response: ServerResponse;
+  readonly writer: PartWriter;
+  /** Holds the bytes that `writer` has not flushed. */
+  readonly buffer: Writable;
   readonly connection: Connection;
   /** The connection is closed if the client reads nothing for this long. */
   readonly stallTimeoutMs: number;
@@ -28,21 +31,19 @@ export class ResponseStream {
 
   /** Resolves when the buffer can take more, or the client has disconnected. */
   async write(data: string | Buffer): Promise<void> {
-    const { response } = this.#options;
-    if (this.#ended || response.write(data)) return;
+    if (this.#ended || this.#options.writer.write(data)) return;
     await this.#drained();
   }
 
   /** Writes without waiting. The caller applies backpressure with `queuedBytes`. */
   send(text: string): void {
-    const { response } = this.#options;
-    if (this.#ended || response.write(text) || this.#draining !== undefined) return;
+    if (this.#ended || this.#options.writer.write(text) || this.#draining !== undefined) return;
     this.#draining = this.#drained().then(() => (this.#draining = undefined));
   }
 
   /** Bytes that were written but not yet flushed to the client. */
   get queuedBytes(): number {
-    return this.#ended ? 0 : this.#options.response.writableLength;
+    return this.#ended ? 0 : this.#options.buffer.writableLength;
   }
 
   /** Resolves when the buffer can take more, or the client has disconnected. */
@@ -52,22 +53,22 @@ export class ResponseStream {
 
   end(text: string): void {
     if (this.#ended) return;
-    this.#options.response.end(text);
+    this.#options.writer.end(text);
     this.#end();
   }
 
   #drained(): Promise<void> {
-    const { response, connection, stallTimeoutMs } = this.#options;
+    const { buffer, connection, stallTimeoutMs } = this.#options;
     return new Promise((resolve) => {
       const finish = (): void => {
         clearTimeout(timer);
         unsubscribe();
-        response.off('drain', finish).off('close', finish);
+        buffer.off('drain', finish).off('close', finish);
         resolve();
       };
       const timer = setTimeout(() => connection.socket.destroy(), stallTimeoutMs);
       const unsubscribe = connection.whenClosed(finish);
-      response.once('drain', finish).once('close', finish);
+      buffer.once('drain', finish).once('close', finish);
     });
   }
 

@@ -19,6 +19,7 @@ describe('a plain request', () => {
     ['POST /v1/txn', '{}'],
     ['POST /v1/txn?route=forward', '{}'],
     ['POST /v1/batch', '{}'],
+    ['POST /v1/batches', '{}'],
     ['POST /v1/locks/a', '{}'],
     ['DELETE /v1/locks/a?lease=b', ''],
   ])('may be %s', (line, body) => {
@@ -74,7 +75,6 @@ describe('left to Node', () => {
     ['a body of a scan', withBody('GET /v1/kv', 'a')],
     ['a body of a release', withBody('DELETE /v1/locks/a', 'a')],
     ['a prefix delete', withBody('DELETE /v1/kv?prefix=a', '')],
-    ['shared batches, whose results are streamed', withBody('POST /v1/batches', '{}')],
     ['a large transaction', withBody('POST /v1/txn', `{}${' '.repeat(16_384)}`)],
     ['a transaction followed by a request', `${withBody('POST /v1/txn', '{}')}${get}\r\n`],
     ['a length and chunks', withBody('POST /v1/txn', '0\r\n\r\n', 'Transfer-Encoding: chunked\r\n')],
