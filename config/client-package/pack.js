@@ -50,6 +50,8 @@ async function bundle(format, extension) {
       chunkFileNames: `lib/[name].${extension}`,
       // The declarations have them.
       comments: { jsdoc: false },
+      // Variables and private members get shorter names. Lines and other names stay, so stack traces remain readable.
+      minify: { compress: false, mangle: { toplevel: false, keepNames: true }, codegen: { removeWhitespace: false } },
     },
     logLevel: 'warn',
   });
