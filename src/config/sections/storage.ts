@@ -109,7 +109,7 @@ export const storage = section(description, {
     public: true,
     description:
       'Cache of record headers, which speeds up gets and writes. It grows by 28 bytes per key, so the default ' +
-      'covers about 5 million. 0 disables it.',
+      'covers about 5 million. A server raises the default to an eighth of its memory, up to 1 GiB. 0 disables it.',
   }),
   headerReadPauseMs: milliseconds({
     // At this pace, 5 million keys take two minutes.

@@ -17,9 +17,15 @@ const MiB = 1024 * 1024;
 const baseBytes = 320 * MiB;
 /** Smaller caches would save little and cost much. */
 const shareMin = 1 / 8;
+/** The header cache takes memory only as keys fill it, and spares each of them a disk read. 1 GiB is 36 million keys. */
+const headerShare = 1 / 8;
+const headerBytesMax = 1024 * MiB;
 const caches = ['headerCacheBytes', 'valueCacheBytes', 'blockCacheBytes', 'writeBufferBytes'] as const;
 
-/** Lowers the caches that have their default size, in proportion. Never raises one, and keeps any other size. */
+/**
+ * Lowers the caches that have their default size, in proportion, or raises the header cache if memory is plentiful.
+ * Keeps any other size.
+ */
 export function fitToMemory(config: Config, { processBytes, heapBytes }: MemoryLimits = ownLimits()): FittedConfig {
   const limit = `the memory limit of ${inMiB(processBytes)}`;
   const notices: string[] = [];
@@ -32,6 +38,9 @@ export function fitToMemory(config: Config, { processBytes, heapBytes }: MemoryL
     for (const name of adjustable) storage = { ...storage, [name]: Math.floor((storage[name] * share) / MiB) * MiB };
     const lowered = adjustable.map((name) => `storage.${name} to ${inMiB(storage[name])}`).join(', ');
     notices.push(`${limit} lowers ${lowered}; allow ${inMiB(neededBytes(config.storage))} to keep the defaults`);
+  } else if (adjustable.includes('headerCacheBytes')) {
+    const bytes = Math.min(headerBytesMax, processBytes * headerShare, storage.headerCacheBytes - excess);
+    if (bytes > storage.headerCacheBytes) storage = { ...storage, headerCacheBytes: Math.floor(bytes / MiB) * MiB };
   }
   if (neededBytes(storage) > processBytes) {
     const chosen = caches.filter((name) => !adjustable.includes(name)).map((name) => `storage.${name}`);

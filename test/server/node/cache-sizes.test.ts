@@ -17,7 +17,7 @@ function fit(limitMiB: number, storage: Partial<StorageConfig> = {}, heapMiB = l
   return { sizes, notices: notices.join('\n') };
 }
 
-it.each([576, 1024, 1_000_000])('keeps the defaults with %i MiB', (limit) => {
+it.each([576, 1024, 1152])('keeps the defaults with %i MiB', (limit) => {
   expect(fit(limit)).toEqual({ sizes: [144, 32, 32, 24], notices: '' });
 });
 
@@ -28,6 +28,15 @@ it.each<[number, Partial<StorageConfig>, number[], RegExp]>([
   [1024, { headerCacheBytes: 1024 * MiB }, [1024, 4, 4, 3], /raise the limit, or lower storage.headerCacheBytes$/],
 ])('with %i MiB and %j', (limit, storage, sizes, notices) => {
   expect(fit(limit, storage)).toEqual({ sizes, notices: expect.stringMatching(notices) as string });
+});
+
+it.each<[number, Partial<StorageConfig>, number[]]>([
+  [2048, {}, [256, 32, 32, 24]],
+  [1_000_000, {}, [1024, 32, 32, 24]],
+  [1_000_000, { headerCacheBytes: 100 * MiB }, [100, 32, 32, 24]],
+  [4096, { blockCacheBytes: 3500 * MiB }, [196, 32, 3500, 24]],
+])('with %i MiB and %j, raises only a default header cache, as far as it fits', (limit, storage, sizes) => {
+  expect(fit(limit, storage)).toEqual({ sizes, notices: '' });
 });
 
 it('warns of a heap that is larger than the limit', () => {
