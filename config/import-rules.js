@@ -58,7 +58,7 @@ const modules = {
 
   'core/raft': { values: pure },
   'core/kv': { values: pure },
-  'core/ports': { values: [], types: ['base', 'core/raft/types', 'core/kv/types'] },
+  'core/ports': { values: [], types: ['base', 'core/raft/types', 'core/kv/types', 'core/kv/key-reads'] },
 
   api: { values: shared, types: ['core/kv/types'], packages: ['node:', 'ajv'] },
   'api/backup': { values: shared, packages: ['node:'] },

@@ -18,6 +18,10 @@ const nodeStats = object(
       ...object({ cachedKeysMax: count, tables: count, openTablesMax: count }),
       description: 'The node’s LevelDB tables, and the numbers of keys and tables beyond which requests slow down.',
     },
+    diskReads: {
+      ...object({ prefetches: count, readAheadBytes: count }),
+      description: 'The keys prefetched since the start, and the data device’s read-ahead. Absent if that is unknown.',
+    },
     disk: { ...object({ freeBytes: count, totalBytes: count }), description: 'The data directory’s file system.' },
     descriptors: {
       ...object({ open: count, limit: count }),

@@ -43,6 +43,7 @@ import { StateHeaders, type StoredStateHeaders } from './state/state-headers.ts'
 import { StateQueue } from './state/state-queue.ts';
 import { OpenSnapshots } from './snapshot/open-snapshots.ts';
 import { StateBarriers } from './state/state-barriers.ts';
+import { StatePrefetcher, type PrefetchOptions } from './state/prefetcher.ts';
 import { ValueCache } from './state/value-cache.ts';
 
 export interface GroupCommitOptions {
@@ -64,6 +65,8 @@ export interface GroupCommitOptions {
   /** Called after each fsync, before any durability callback. For power failure tests. */
   readonly onSynced?: (database: DatabaseName) => void;
   readonly meter?: StorageMeter | undefined;
+  /** Without it, nothing is prefetched. */
+  readonly prefetch?: PrefetchOptions | undefined;
 }
 
 type QueuedLogWrite =
@@ -98,6 +101,7 @@ interface RecoveredStorage {
  * batch that switches areas follows it. After a crash between the two, `recovery.ts` completes the switch.
  */
 export class GroupCommit implements OfflineStorage {
+  readonly prefetcher: StatePrefetcher;
   readonly #options: GroupCommitOptions;
   readonly #log: CommitQueue<QueuedLogWrite>;
   readonly #state: StateQueue;
@@ -121,7 +125,11 @@ export class GroupCommit implements OfflineStorage {
   constructor(options: GroupCommitOptions, recovered: RecoveredStorage) {
     const { config, databases, incarnation, meter } = options;
     this.#options = options;
+    this.prefetcher = new StatePrefetcher(options.prefetch, (id, read) =>
+      this.#groups.get(id)?.state.uncachedKey(read),
+    );
     this.#shared = {
+      prefetcher: this.prefetcher,
       headers: new HeaderCache(config.headerCacheBytes, options.hashSecret ?? [1, 2]),
       values: new ValueCache(config.valueCacheBytes),
       keys: new KeyIndexBudget(config.valueCacheBytes / 4),

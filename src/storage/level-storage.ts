@@ -15,6 +15,7 @@ import type { StorageMeter } from '../core/ports/meters.ts';
 import { allOrNone } from './all-or-none.ts';
 import { prepareDirectory, syncDirectory } from './directory/data-directory.ts';
 import { storedLogStore } from './directory/identity.ts';
+import { readAheadBytes } from './directory/read-ahead.ts';
 import type { Database, DatabaseName, Databases, LogStoreName } from './database.ts';
 import { openGroupCommit } from './group-commit.ts';
 import { openHighWaterFile } from './high-water.ts';
@@ -23,6 +24,7 @@ import { CompactionCycle } from './leveldb/compaction-cycle.ts';
 import { watchCompactionThread } from './leveldb/compaction-thread.ts';
 import { tableDescriptors } from './leveldb/table-descriptors.ts';
 import { TableTrust } from './leveldb/table-trust.ts';
+import { poolThreads } from './leveldb/thread-pool.ts';
 import { openLogStore } from './log/log-store.ts';
 import type { OfflineStorage } from './forced-recovery.ts';
 import { cachedKeysMax } from './state/header-cache.ts';
@@ -55,6 +57,8 @@ export interface LevelStorage extends OfflineStorage {
   readonly compactionCycle: CompactionCycle;
   /** The state's tables, and the numbers of keys and tables beyond which requests slow down. */
   capacity(): { readonly cachedKeysMax: number; readonly tables: number; readonly openTablesMax: number };
+  /** Undefined if the device's read-ahead is unknown. */
+  diskReads(): { readonly prefetches: number; readonly readAheadBytes: number } | undefined;
 }
 
 /**
@@ -120,6 +124,11 @@ export async function openLevelStorage(options: LevelStorageOptions): Promise<Le
       afterTurn: setImmediate,
       hashSecret: [randomInt(2 ** 32), randomInt(2 ** 32)],
       onFailure,
+      prefetch: {
+        get: (key) => state.database.prefetch(key),
+        poolThreads: poolThreads(),
+        nowMs: () => performance.now(),
+      },
       meter: {
         batchBegun: (database, batch) => {
           if (database === 'state') compactionCycle.wrote(batch.bytes);
@@ -140,8 +149,12 @@ export async function openLevelStorage(options: LevelStorageOptions): Promise<Le
       tables: state.database.tableCount(),
       openTablesMax: descriptors.openMax,
     });
+    // An open file keeps the read-ahead that it was opened with, so a later change takes a restart.
+    const readAhead = readAheadBytes(path.join(directory, 'state'));
+    const diskReads: LevelStorage['diskReads'] = () =>
+      readAhead === undefined ? undefined : { prefetches: storage.prefetcher.counts.done, readAheadBytes: readAhead };
     const checkFiles = (): Promise<void> => log.database.checkFiles().then(() => state.database.checkFiles());
-    return Object.assign(storage, { saveSpace, checkFiles, compactionCycle, capacity });
+    return Object.assign(storage, { saveSpace, checkFiles, compactionCycle, capacity, diskReads });
   } catch (error) {
     compactionThread.stop();
     await trust.stop();

@@ -50,10 +50,13 @@ export const nodeFlags = ['--heap-growing-percent=100', '--max-semi-space-size=3
  * two arenas are enough. The mmap threshold, and with it the amount retained, is dynamic by default. It is fixed here
  * so that values of any size come from the heap, because a new mapping costs a page fault per 4 KiB. With a threshold
  * of 64 KiB, puts of 256 KiB took twice the CPU time.
+ *
+ * The thread pool is twice its default size, which lets six prefetches read the disk at once instead of two.
  */
 export const nodeEnvironment: Readonly<Record<string, string>> = {
   MALLOC_ARENA_MAX: '2',
   MALLOC_MMAP_THRESHOLD_: '33554432',
+  UV_THREADPOOL_SIZE: '8',
 };
 
 /** The child has an IPC channel to this process and stops when it closes, however this process ends. */

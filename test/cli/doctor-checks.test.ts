@@ -117,6 +117,10 @@ it.each<[Changes, RegExp]>([
     { stats: { storage: { ...storage, cachedKeysMax: 9 } }, partition: { keys: 10 } },
     /^warn capacity: n2: 10 keys.*storage\.headerCacheBytes/,
   ],
+  [
+    { stats: { diskReads: { prefetches: 10_000, readAheadBytes: 524_288 } } },
+    /^warn read-ahead: n2: .*512 KiB.*blockdev/,
+  ],
   [{ stats: { timeMs: nowMs + 5000 } }, /^warn clocks: n2 is 5 s ahead of n1.*NTP/],
 ])('%j gives one finding, with advice', (changes, expected) => {
   expect(problems(changes)).toEqual([expect.stringMatching(expected)]);
@@ -128,6 +132,8 @@ it.each<[string, Changes]>([
   ['a node that does not report tokens', { stats: { auth: undefined } }],
   ['a slow fsync among very few', { stats: { fsync: fsyncs(10, 0, 0, 1, 0) } }],
   ['clocks that were read at different times', { stats: { timeMs: nowMs + 5000 }, all: { statsTookMs: 4500 } }],
+  ['a large read-ahead with data in memory', { stats: { diskReads: { prefetches: 50, readAheadBytes: 524_288 } } }],
+  ['disk reads with the usual read-ahead', { stats: { diskReads: { prefetches: 1e6, readAheadBytes: 131_072 } } }],
   ['a system that reports no descriptors', { stats: { descriptors: undefined } }],
 ])('%s gives none', (_, changes) => {
   expect(problems(changes)).toEqual([]);
@@ -140,5 +146,5 @@ it.each([
   const all = { stats: failure(code), upgrade: failure(code) };
   const [first, ...skipped] = problems({ all, partition: { leader: null } });
   expect(first).toMatch(/^fail redundancy/);
-  expect(skipped).toEqual(Array(8).fill(expect.stringMatching(`^skip .*${advice}`)));
+  expect(skipped).toEqual(Array(9).fill(expect.stringMatching(`^skip .*${advice}`)));
 });

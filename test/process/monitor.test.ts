@@ -4,6 +4,7 @@ import { Ajv } from 'ajv';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { schemas } from '../../src/api/schemas.ts';
 import { connect, type NodeStats, type Store } from '../../src/client/connect.ts';
+import { readAheadBytes } from '../../src/storage/directory/read-ahead.ts';
 import { startCluster, type SecureTestCluster } from '../../src/testing/cluster.ts';
 import { run } from '../cli/program.ts';
 
@@ -37,6 +38,8 @@ test('every node reports all its figures, and polling does not count as requests
     expect(descriptors!.limit).toBeGreaterThan(descriptors!.open);
     expect(certificate!.expiresAt.getTime()).toBeGreaterThan(Date.now());
   }
+  const readAhead = readAheadBytes(cluster.dataRoot);
+  expect(before.map(({ diskReads }) => diskReads?.readAheadBytes)).toEqual([readAhead, readAhead, readAhead]);
   await store.status();
   await cluster.request('PUT', '/v1/kv/a?route=forward', { body: '1' });
   const after = await store.cluster.stats();

@@ -1,4 +1,5 @@
 /** Stories for the seeded bugs in shared and atomic reads. Each returns the values that were read. */
+import { readAtDeposedLeader } from '../cluster/replica/cold-world.ts';
 import {
   readAroundWrite,
   readBeforeFinish,
@@ -35,5 +36,12 @@ export const stories: readonly Story[] = [
     run: readBeforeFinish,
     without: 'new new',
     planted: '- new',
+  },
+  {
+    bug: 'checked-before-prefetch',
+    title: 'a get that waited for the disk returns an overwritten value from a deposed leader',
+    run: readAtDeposedLeader,
+    without: ['not_leader'],
+    planted: ['old'],
   },
 ];

@@ -9,6 +9,7 @@ import { fail, type Finding } from './finding.ts';
 import { hosts } from './host-check.ts';
 import { certificates, clocks, descriptors, disk, fsync } from './node-checks.ts';
 import { observe, type Observation } from './observe.ts';
+import { readAhead } from './read-ahead-check.ts';
 import { tokens } from './token-check.ts';
 import { observeDirectories, withTrust } from './trust-checks.ts';
 
@@ -27,6 +28,7 @@ const checks = {
   tokens,
   disk,
   capacity,
+  'read-ahead': readAhead,
   fsync,
   descriptors,
   clocks,

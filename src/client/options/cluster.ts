@@ -109,6 +109,8 @@ export interface NodeStats {
   readonly memoryBytes?: number;
   /** The node's LevelDB tables, and the numbers of keys and tables beyond which requests slow down. */
   readonly storage?: { readonly cachedKeysMax: number; readonly tables: number; readonly openTablesMax: number };
+  /** The keys prefetched since the start, and the data device's read-ahead. Absent if that is unknown. */
+  readonly diskReads?: { readonly prefetches: number; readonly readAheadBytes: number };
   readonly disk?: { readonly freeBytes: number; readonly totalBytes: number };
   readonly descriptors?: { readonly open: number; readonly limit: number };
   /** When the node's certificate or one of its issuers expires, whichever is first. Absent without TLS. */

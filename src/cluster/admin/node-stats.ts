@@ -17,7 +17,7 @@ export interface NodeMeasurements
   extends
     Counters,
     Present<'version' | 'uptimeMs' | 'timeMs' | 'memoryBytes'>,
-    Pick<Reported, 'disk' | 'descriptors' | 'storage' | 'transactions'> {
+    Pick<Reported, 'disk' | 'diskReads' | 'descriptors' | 'storage' | 'transactions'> {
   readonly certificateExpiresAtMs?: number | undefined;
   readonly tls?: TlsStats | undefined;
   readonly auth?: AuthStats | undefined;
@@ -58,6 +58,7 @@ function decodeMeasurements(payload: unknown): NodeMeasurements | undefined {
     version,
     ...process,
     disk: decodeCounts(fields['disk'], 'freeBytes', 'totalBytes'),
+    diskReads: decodeCounts(fields['diskReads'], 'prefetches', 'readAheadBytes'),
     descriptors: decodeCounts(fields['descriptors'], 'open', 'limit'),
     storage: decodeCounts(fields['storage'], 'cachedKeysMax', 'tables', 'openTablesMax'),
     transactions: decodeCounts(fields['transactions'], 'conflicts', 'unresolved', 'oldestMs'),

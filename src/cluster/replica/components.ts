@@ -14,6 +14,7 @@ import { LogCompactor } from './log-compactor.ts';
 import { MemberHosts } from './member-hosts.ts';
 import { MessageStamps } from './message-stamps.ts';
 import type { ReplicaOptions, ReplicaOutcome, StaleRead } from './options.ts';
+import { PrefetchGate } from './prefetch-gate.ts';
 import { readApplied, type AppliedRead } from './read/applied-read.ts';
 import { Freshness } from './read/freshness.ts';
 import { LinearizableReads } from './read/linearizable-reads.ts';
@@ -42,6 +43,7 @@ export interface Components {
   readonly transactionIds: TransactionIds;
   readonly applier: Applier;
   readonly reads: LinearizableReads;
+  readonly gate: PrefetchGate;
   readonly freshness: Freshness;
   readonly readStale: (key: Uint8Array) => StaleRead;
   readonly readApplied: (key: Uint8Array, lease: LeaseId) => AppliedRead | undefined;
@@ -116,6 +118,7 @@ export function createComponents(options: ReplicaOptions, wake: () => void): Com
     leadership,
     incarnation: () => raft.incarnation,
     now,
+    isCold: (read) => storage.prefetcher.isCold(partition, read),
   });
   const propose = (body: Buffer, answer: (outcome: ReplicaOutcome) => void): void =>
     proposals.admit(body, clock.monotonicMs() + limits.sweepTimeoutMs, answer);
@@ -189,6 +192,16 @@ export function createComponents(options: ReplicaOptions, wake: () => void): Com
     wake,
     onDue: (read) => responder.answer(read),
   });
+  const { prefetcher } = storage;
+  const gate = new PrefetchGate({
+    partition,
+    prefetcher,
+    clock,
+    leads: () => reads.isServing,
+    reads,
+    locks,
+    onFailure,
+  });
   const freshness = new Freshness(replicaId, () => applier.state.appliedIndex);
   const staleSources = { reader, applier, leadership, freshness, logClock, clock };
   const writeHold = new WriteHold({
@@ -227,6 +240,7 @@ export function createComponents(options: ReplicaOptions, wake: () => void): Com
     transactionIds,
     applier,
     reads,
+    gate,
     freshness,
     readStale: (key) => readStale(staleSources, key),
     readApplied: (key, lease) => readApplied(reader, { ...point(), logTime: logClock.now() }, key, lease),

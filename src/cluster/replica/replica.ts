@@ -111,7 +111,7 @@ export class Replica implements Driven {
 
   /** Stops for good and responds to every waiting request. `detail` explains the writes whose outcome is unknown. */
   stop(detail = 'The node stopped before the write was known to be committed.'): void {
-    const { changes, sweeper, leases, quotas, locks, proposals, reads } = this.#parts;
+    const { changes, sweeper, leases, quotas, locks, proposals, reads, gate } = this.#parts;
     this.#stopped = true;
     this.#options.stamps?.termEntered();
     changes.wake();
@@ -123,23 +123,24 @@ export class Replica implements Driven {
     locks.clear();
     proposals.stop(detail);
     reads.stop();
+    gate.stop();
   }
 
   // Requests. `answer` is called exactly once, at most a tick after `deadlineAt`.
 
   /** Proposes an encoded command. The log takes ownership of `body`. */
   propose(body: Buffer, deadlineAt: number, answer: (outcome: ReplicaOutcome) => void, options?: WriteOptions): void {
-    this.#parts.locks.write(body, deadlineAt, answer, options);
+    this.#parts.gate.write(body, deadlineAt, answer, options);
   }
 
   /** A linearizable read. */
   read(query: ReadQuery, deadlineAt: number, answer: (outcome: ReplicaOutcome) => void, failOnStall?: boolean): void {
-    this.#parts.reads.add({ query, deadlineAt, answer, failOnStall });
+    this.#parts.gate.read({ query, deadlineAt, answer, failOnStall });
   }
 
   /** Like `read`, but runs at once if `stamp` confirms this leader. It then throws a StorageCorruption. */
   readWithStamp(read: WaitingRead<ReplicaOutcome>, stamp: PeerStamp | undefined): void {
-    this.#parts.reads.add(read, stamp);
+    this.#parts.gate.read(read, stamp);
   }
 
   isConfirmableBy(nodeId: NodeId): boolean {
@@ -154,6 +155,11 @@ export class Replica implements Driven {
     return this.#parts.readStale(key);
   }
 
+  /** See `PrefetchGate.beforeStaleRead`. */
+  beforeStaleRead(key: Uint8Array, deadlineAt: number): Promise<void> | undefined {
+    return this.#parts.gate.beforeStaleRead(key, deadlineAt);
+  }
+
   /** Reads the applied state without confirming leadership. Undefined unless this replica believes it leads. */
   appliedRead(key: Uint8Array, lease: LeaseId): (AppliedRead & { readonly term: number }) | undefined {
     const { leadership, readApplied } = this.#parts;
@@ -161,11 +167,11 @@ export class Replica implements Driven {
     return found && { ...found, term: leadership.term };
   }
 
-  /** The versions of keys as applied here, in any role. Throws a StorageCorruption. */
+  /** The versions of keys as applied here, in any role, unless they are cold. Throws a StorageCorruption. */
   observe(keys: readonly Uint8Array[]): Observation | undefined {
-    const { raft, applier } = this.#parts;
+    const { raft, applier, gate } = this.#parts;
     const point = { incarnation: raft.incarnation, index: applier.state.appliedIndex };
-    if (this.#stopped || point.index === 0) return undefined;
+    if (this.#stopped || point.index === 0 || keys.some((key) => gate.isHeaderCold(key))) return undefined;
     return observe(this.#options.storage.state(this.partition), point, keys);
   }
 
@@ -331,7 +337,9 @@ export class Replica implements Driven {
   }
 
   queues(): ReplicaQueues {
-    return { messages: this.#messages.length, writes: this.#parts.proposals.size, reads: this.#parts.reads.size };
+    const { proposals, reads, gate } = this.#parts;
+    const messages = this.#messages.length;
+    return { messages, writes: proposals.size + gate.heldWrites, reads: reads.size + gate.heldReads };
   }
 
   /** The configuration in force, and whether it is known to be committed. */
@@ -438,12 +446,13 @@ export class Replica implements Driven {
   }
 
   #persist(persist: Persist): void {
-    const { compactor, logClock, applier } = this.#parts;
+    const { compactor, logClock, applier, gate } = this.#parts;
     const { partition, storage } = this.#options;
     const { install, hardState, truncateFrom, entries, compactThrough } = persist;
     compactor.written(persist);
     // A leader stamped these entries from its own clock and learns nothing from them.
     if (!this.leads) logClock.stored(entries);
+    if (!this.leads) gate.appended(entries);
     const onInstalled = install === undefined ? undefined : applier.onInstalled;
     storage.appendLog({ partition, install, hardState, truncateFrom, entries, compactThrough }, () => {
       this.#durable = appended(this.#durable, persist);

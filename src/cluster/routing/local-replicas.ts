@@ -12,6 +12,8 @@ export interface LocalReplicas {
   execute(partition: PartitionId, request: LeaderRequest, deadlineAt: number): Promise<LocalOutcome>;
   /** Reads the local replica's state. Undefined if there is no local replica, or if it has never had any state. */
   staleRead(partition: PartitionId, key: Uint8Array): StaleValue | Restoring | undefined;
+  /** Defined if `staleRead` would block on the disk. Resolves well before `deadlineAt`. */
+  beforeStaleRead?(partition: PartitionId, key: Uint8Array, deadlineAt: number): Promise<void> | undefined;
 }
 
 export interface RoutedReplicas extends LocalReplicas {

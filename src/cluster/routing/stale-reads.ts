@@ -28,6 +28,8 @@ export class StaleReads {
   /** Returns the first result that is fresh enough. Tries the local replica, then each connected one in turn. */
   async read(request: StaleRequest, partition: PartitionDescriptor, options: RequestOptions): Promise<KvOutcome> {
     const { replicas, clock, limits } = this.#ports;
+    const prefetched = replicas.beforeStaleRead?.(partition.id, request.key, options.deadlineAt);
+    if (prefetched !== undefined) await prefetched;
     const local = replicas.staleRead(partition.id, request.key);
     if (local?.type === 'restoring') return local;
     if (local !== undefined && isFreshEnough(local, request)) return local;

@@ -1,5 +1,6 @@
 /** A node's durable storage. The real and the simulated implementations pass the same contract suite. */
 import type { Scratch } from '../../base/bytes.ts';
+import type { KeyRead } from '../kv/key-reads.ts';
 import type {
   ExpiringKey,
   KeyRange,
@@ -211,6 +212,21 @@ export interface ValuePage extends RangePage {
   readonly expired: readonly ExpiringKey[];
 }
 
+/** Loads stored keys into memory off the event loop. It affects only how long later reads take, never their result. */
+export interface Prefetcher {
+  /** Whether gets from the database are slow. Otherwise no key is cold. */
+  readonly isActive: boolean;
+  /** Keys since the start. `dropped` ones found the queue full. */
+  readonly counts: Readonly<Record<'done' | 'failed' | 'dropped', number>>;
+  /** Whether this read would probably wait for the disk. */
+  isCold(partition: PartitionId, read: KeyRead): boolean;
+  /**
+   * Prefetches the cold ones of `reads`. Only after `started`, it calls `onDone` once they have all succeeded or
+   * failed, never synchronously.
+   */
+  prefetch(partition: PartitionId, reads: readonly KeyRead[], onDone?: () => void): 'started' | 'needless' | 'full';
+}
+
 /**
  * The durable storage of all of a node's groups.
  *
@@ -221,6 +237,7 @@ export interface ValuePage extends RangePage {
  * - A failed batch is never retried: `onFailure` runs once, no `onDurable` runs after it, and the node stops.
  */
 export interface Storage {
+  readonly prefetcher: Prefetcher;
   /** Groups with at least one record. */
   partitions(): readonly PartitionId[];
   /**

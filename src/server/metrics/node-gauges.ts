@@ -58,7 +58,7 @@ export class NodeGauges {
       ),
       gauge(
         'reads_waiting',
-        'reads: waiting for local leaders to confirm their leadership.',
+        'reads: waiting for local leaders to confirm their leadership, or for a prefetch.',
         ({ queues }) => queues.reads,
       ),
       gauge(
@@ -80,6 +80,7 @@ export class NodeGauges {
       ),
       total('snapshots_installed', 'snapshots: installed on this node.', ({ snapshots }) => snapshots.installed),
       snapshotsEnded(registry),
+      prefetches(registry),
       gauge('watchers', 'watches: open on this node.', ({ watchers }) => watchers),
       gauge(
         'watch_queued_bytes',
@@ -118,6 +119,19 @@ export class NodeGauges {
   take(readings: NodeReadings): void {
     for (const take of this.#updaters) take(readings);
   }
+}
+
+function prefetches(registry: Registry): (readings: NodeReadings) => void {
+  const ended = new Counter({
+    name: 'flotilla_storage_prefetches_total',
+    help: 'Counter, keys: read ahead of their use because gets were waiting for the disk, by outcome.',
+    labelNames: ['outcome'],
+    registers: [registry],
+  });
+  return (readings) => {
+    ended.reset();
+    for (const [outcome, count] of Object.entries(readings.prefetches)) ended.inc({ outcome }, count);
+  };
 }
 
 function snapshotsEnded(registry: Registry): (readings: NodeReadings) => void {

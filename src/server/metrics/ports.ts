@@ -95,6 +95,8 @@ export interface NodeReadings {
   readonly electionsStarted: number;
   readonly electionsWon: number;
   readonly pendingBytes: number;
+  /** Keys, by the outcome of their prefetch. */
+  readonly prefetches: Readonly<Record<string, number>>;
   /** In-flight client writes at local leaders, and their limit, which is Infinity while the disk keeps up. */
   readonly writesUnderWay: number;
   readonly writesUnderWayMax: number;

@@ -229,7 +229,7 @@ async function startOn(options: NodeOptions, inherited: Inherited): Promise<Runn
       compactionCycle: storage.compactionCycle,
       figures: () => {
         const measured = options.figures?.();
-        return measured && { ...measured, storage: storage.capacity() };
+        return measured && { ...measured, storage: storage.capacity(), diskReads: storage.diskReads() };
       },
       activity: options.activity,
       onElection: (partition, leader) => elections.record(partition, leader),

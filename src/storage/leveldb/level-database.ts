@@ -23,6 +23,8 @@ import { TableLinks } from './table-links.ts';
 
 export interface LevelDatabase extends StateDatabase {
   getUnverified(key: Buffer): Buffer | undefined;
+  /** Reads the record on a pool thread, without verifying it. `close` waits for it. */
+  prefetch(key: Buffer): Promise<unknown>;
   /**
    * Compacts all tables that overlap the range, which drops its deleted records. Use it only under light writes:
    * LevelDB starts over for each new table that overlaps the range, and runs no other compaction until it is done.
@@ -102,6 +104,7 @@ function databaseOf(opened: Opened, files: LevelFiles, config: StorageConfig): L
   return {
     ...readerOf(opened),
     getUnverified: (key) => lookUp(opened, key, noOptions),
+    prefetch: (key) => level.get(key),
     batch: () => new LevelBatch(level, config.sync),
     snapshot: () => openSnapshot(opened),
     approximateBytes: (from, to) => level.approximateSize(from, to),

@@ -1,6 +1,7 @@
 import { assert } from '../../base/assert.ts';
 import type { Scratch } from '../../base/bytes.ts';
 import { appended, emptyList } from '../../base/lists.ts';
+import type { KeyRead } from '../../core/kv/key-reads.ts';
 import { neverRestored, type RestoreRecord } from '../../core/kv/restore-record.ts';
 import type {
   ExpiringKey,
@@ -149,6 +150,10 @@ export class GroupState implements StateReader {
 
   header(key: Uint8Array): RecordHeader | undefined {
     return this.#values.header(key);
+  }
+
+  uncachedKey(read: KeyRead): Buffer | undefined {
+    return this.#values.uncachedKey(read);
   }
 
   restoreRecord(): RestoreRecord {

@@ -1,4 +1,5 @@
 import type { Scratch } from '../../base/bytes.ts';
+import type { KeyRead } from '../../core/kv/key-reads.ts';
 import type { ExpiringKey, RecordHeader, StateWrite, ValueRecord } from '../../core/kv/types.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
 import type { TimeRange, ValuePage, ValueRange } from '../../core/ports/storage.ts';
@@ -11,6 +12,7 @@ import { decodeValue, encodeValue, valueRecordBytes } from '../format/value-reco
 import type { HeaderCache, CachedHeader } from './header-cache.ts';
 import { KeyIndex, type KeyIndexBudget } from './key-index.ts';
 import { keyOfOverlay, overlayKey, type Overlay } from './overlay.ts';
+import type { StatePrefetcher } from './prefetcher.ts';
 import type { StagedValue } from './range-read.ts';
 import { readTimeOrder, type TimeOrder } from './time-order.ts';
 import type { ValueCache } from './value-cache.ts';
@@ -23,6 +25,7 @@ export interface ValueCaches {
   readonly headers: HeaderCache;
   readonly values: ValueCache;
   readonly keys: KeyIndexBudget;
+  readonly prefetcher: StatePrefetcher;
 }
 
 /** The value writes of one applied entry. */
@@ -48,6 +51,7 @@ export class GroupValues {
   readonly #headers: HeaderCache;
   readonly #values: ValueCache;
   readonly #indexBudget: KeyIndexBudget;
+  readonly #prefetcher: StatePrefetcher;
   /** Undefined until the first range read. */
   #index: KeyIndex | undefined;
   #area: Area;
@@ -65,6 +69,7 @@ export class GroupValues {
     this.#headers = caches.headers;
     this.#values = caches.values;
     this.#indexBudget = caches.keys;
+    this.#prefetcher = caches.prefetcher;
     this.#area = area;
     this.#cacheGroup = caches.headers.newGroup(isEmpty);
   }
@@ -92,10 +97,20 @@ export class GroupValues {
     return known === 'absent' ? undefined : known;
   }
 
+  /** The database key that `get` or `header` would look up, or undefined if it would need none. */
+  uncachedKey({ key, needsValue }: KeyRead): Buffer | undefined {
+    const known = this.#headers.get(this.#cacheGroup, key);
+    const isCached =
+      known !== undefined && (!needsValue || known === 'absent' || this.#values.has(this.#cacheGroup, key, known));
+    if (isCached || this.#overlay?.has(overlayKey(key)) === true) return undefined;
+    return valueKey(this.#partition, this.#area, key);
+  }
+
   range(range: ValueRange): Promise<ValuePage> {
     const [database, partition, area] = [this.#database, this.#partition, this.#area];
     const index = (this.#index ??= new KeyIndex(this.#indexBudget));
-    return readValues({ database, partition, area, index, overlay: this.#overlay, reader: this }, range);
+    const isCold = (key: Uint8Array): boolean => this.#prefetcher.isCold(partition, { key, needsValue: true });
+    return readValues({ database, partition, area, index, isCold, overlay: this.#overlay, reader: this }, range);
   }
 
   /** A copy of the overlay. */
@@ -193,7 +208,7 @@ export class GroupValues {
 
   #stored(key: Uint8Array): ValueRecord | undefined {
     const stored = valueKey(this.#partition, this.#area, key);
-    const value = this.#database.get(stored);
+    const value = this.#prefetcher.timed(stored, () => this.#database.get(stored));
     return value === undefined ? undefined : decodeValue(stored, value);
   }
 
@@ -204,7 +219,9 @@ export class GroupValues {
   #storedAs(key: Uint8Array, newest: RecordHeader | undefined): ValueRecord | undefined {
     const database = this.#database;
     const stored = valueKey(this.#partition, this.#area, key);
-    const value = database.getUnverified === undefined ? database.get(stored) : database.getUnverified(stored);
+    const value = this.#prefetcher.timed(stored, () =>
+      database.getUnverified === undefined ? database.get(stored) : database.getUnverified(stored),
+    );
     const found = value === undefined ? undefined : decodeValue(stored, value);
     if (newest?.revision === found?.revision && newest?.expiresAt === found?.expiresAt) return found;
     const problem = `a read found the key ${describe(found)}, but its latest write left it ${describe(newest)}`;

@@ -47,20 +47,19 @@ export class ValueCache {
     key: Uint8Array,
     { valueBytes, revision, incarnation, expiresAt }: RecordHeader,
   ): ValueRecord | undefined {
-    if (this.#positions.length === 0) return undefined;
-    const slot = this.#slotOf(group, key);
-    const position = this.#positions[slot] as number;
-    if (position === 0 || this.#end - position > this.#bytes.length) return undefined;
-    if (this.#revisions[slot] !== revision || this.#groups[slot] !== group) return undefined;
-    const at = position % this.#bytes.length;
-    if (this.#keyBytes[slot] !== key.length || !this.#hasKey(at, key)) return undefined;
-    const from = at + key.length;
+    const slot = this.#find(group, key, revision);
+    if (slot < 0) return undefined;
+    const from = ((this.#positions[slot] as number) % this.#bytes.length) + key.length;
     const value = Buffer.allocUnsafe(valueBytes);
     writeBytes(value, viewOf(this.#bytes, from, from + valueBytes), 0);
     const typeBytes = this.#typeBytes[slot] as number;
     const typeAt = from + valueBytes;
     const contentType = typeBytes === 0 ? '' : this.#bytes.toString('utf8', typeAt, typeAt + typeBytes);
     return { value, contentType, revision, incarnation, expiresAt };
+  }
+
+  has(group: number, key: Uint8Array, { revision }: RecordHeader): boolean {
+    return this.#find(group, key, revision) >= 0;
   }
 
   put(group: number, key: Uint8Array, { value, contentType, revision }: ValueRecord): void {
@@ -82,6 +81,16 @@ export class ValueCache {
     this.#keyBytes[slot] = key.length;
     this.#typeBytes[slot] = typeBytes;
     this.#end += bytes;
+  }
+
+  /** The slot that holds this revision of the key, or -1. */
+  #find(group: number, key: Uint8Array, revision: number): number {
+    if (this.#positions.length === 0) return -1;
+    const slot = this.#slotOf(group, key);
+    const position = this.#positions[slot] as number;
+    if (position === 0 || this.#end - position > this.#bytes.length) return -1;
+    if (this.#revisions[slot] !== revision || this.#groups[slot] !== group) return -1;
+    return this.#keyBytes[slot] === key.length && this.#hasKey(position % this.#bytes.length, key) ? slot : -1;
   }
 
   #hasKey(at: number, key: Uint8Array): boolean {

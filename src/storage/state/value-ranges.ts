@@ -15,6 +15,8 @@ export interface LiveValues extends Place {
   readonly overlay: Overlay<ValueRecord> | undefined;
   readonly index: KeyIndex;
   readonly reader: Pick<StateReader, 'get' | 'header'>;
+  /** Whether a get of the key would probably wait for the disk. */
+  readonly isCold: (key: Uint8Array) => boolean;
 }
 
 /** Gets block the event loop. Beyond either limit, a scan on a worker thread reads the rest of the page. */
@@ -34,6 +36,7 @@ export async function readValues(live: LiveValues, range: ValueRange): Promise<V
     if (first.type === 'none') break;
     if (first.type === 'unknown') return scanRest(live, rest, page, index.missed() ? first.gap : undefined);
     const key = keyOfOverlay(first.name);
+    if (live.isCold(key)) return scanRest(live, rest, page, undefined);
     gets += 1;
     bytes += reader.header(key)?.valueBytes ?? 0;
     if (gets > getsMax || bytes > getBytesMax) return scanRest(live, rest, page, undefined);

@@ -27,6 +27,7 @@ import { rangeClients } from './workload/ranges.ts';
 import { transactionClients } from './workload/transactions.ts';
 import { Watchers } from './workload/watchers.ts';
 import { Workload } from './workload/workload.ts';
+import { coldReads } from './world/cold-reads.ts';
 import { SimDisk } from './world/disk.ts';
 import { Network } from './world/network.ts';
 import { Scheduler } from './world/scheduler.ts';
@@ -77,6 +78,7 @@ export function buildWorld({ seed, swarm: overrides = {}, print }: SimulationOpt
     violation ??= Violation.of(error);
   };
   const ranges = metadataRanges();
+  const isDisturbed = (): boolean => injector.disturbedWithin(0);
   const world: World = {
     seed,
     config,
@@ -95,6 +97,7 @@ export function buildWorld({ seed, swarm: overrides = {}, print }: SimulationOpt
     digests: new DigestChecker(violated),
     watches: new WatchChecker(),
     ...(swarm.transactional && { moments: [ranges.tagged, ranges.spread], rangeReadMs: slowRangeReads(seed) }),
+    ...(swarm.coldReads && { prefetch: coldReads({ random: new Random(seed, 'prefetches'), scheduler, isDisturbed }) }),
     keyIn: probeKeys(map),
     installing: (nodeId) => injector.installing(nodeId),
     violated,

@@ -37,6 +37,7 @@ export interface MemoryStorageOptions {
   readonly after?: Clock['after'];
   readonly afterTurn?: GroupCommitOptions['afterTurn'];
   readonly onFailure?: (error: unknown) => void;
+  readonly prefetch?: GroupCommitOptions['prefetch'];
 }
 
 /** Keys are Latin-1, one character per byte. */
@@ -85,6 +86,7 @@ async function open(options: MemoryStorageOptions, disk: Disk): Promise<MemorySt
     incarnation: options.incarnation ?? 1,
     after: options.after ?? afterRealTime,
     afterTurn: options.afterTurn,
+    prefetch: options.prefetch,
     onFailure: options.onFailure ?? throwFailure,
   });
   const openCopy = (overrides: Partial<MemoryStorageOptions> = {}): Promise<MemoryStorage> => {
@@ -92,6 +94,7 @@ async function open(options: MemoryStorageOptions, disk: Disk): Promise<MemorySt
     return open({ ...options, ...overrides }, { records: copy, mark: disk.mark });
   };
   return {
+    prefetcher: storage.prefetcher,
     partitions: () => storage.partitions(),
     createGroup: (partition, replicaId) => storage.createGroup(partition, replicaId),
     dead: (partition) => storage.dead(partition),

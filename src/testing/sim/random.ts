@@ -1,5 +1,6 @@
 /** sfc32 (Chris Doty-Humphrey, PractRand), seeded through splitmix32. A seed gives the same sequence everywhere. */
 export class Random {
+  readonly #seed: number;
   #a: number;
   #b: number;
   #c: number;
@@ -7,6 +8,7 @@ export class Random {
 
   /** `seed` is an integer. Each `stream` gives an independent sequence, so that components do not affect each other. */
   constructor(seed: number, stream = '') {
+    this.#seed = seed;
     let state = Math.imul(seed, 0x9e3779b1) ^ Math.floor(seed / 2 ** 32);
     for (const character of stream) state = Math.imul(state ^ character.charCodeAt(0), 0x01000193);
     const next = (): number => {
@@ -32,6 +34,11 @@ export class Random {
     this.#c = (((this.#c << 21) | (this.#c >>> 11)) + sum) | 0;
     return (sum >>> 0) / 2 ** 32;
   };
+
+  /** Another stream of the same seed. Drawing from it does not advance this one. */
+  stream(name: string): Random {
+    return new Random(this.#seed, name);
+  }
 
   chance(probability: number): boolean {
     return this.next() < probability;

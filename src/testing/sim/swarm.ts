@@ -65,6 +65,8 @@ export interface Swarm {
   readonly headerCacheBytes: number;
   /** Whether nodes have a value cache and a key index. Without the index, every range read scans the database. */
   readonly keyIndex: boolean;
+  /** Whether gets wait for the disk, so that nodes prefetch keys. */
+  readonly coldReads: boolean;
   /** Whether there are clients that hold leases and locks. */
   readonly leased: boolean;
   /** Whether a client takes backups while another writes a sequence. */
@@ -157,6 +159,7 @@ export function drawSwarm(random: Random, overrides: Partial<Swarm> = {}): Swarm
     // A bucket holds 16 keys and has one byte of overhead.
     headerCacheBytes: random.pick([1, 1, 2, 3, 72]) * (bucketBytes + 1),
     factorChangeEveryMs: elastic && random.chance(0.3) ? random.magnitude(2000, 20_000) : 0,
+    coldReads: random.stream('cold disk').chance(0.25),
     leased: random.chance(0.3),
     backedUp: random.chance(0.3),
     transactional: random.chance(1 / 3),

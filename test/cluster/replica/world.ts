@@ -13,7 +13,11 @@ import { bootstrapConfiguration } from '../../../src/cluster/replica/initial-con
 import { Replica } from '../../../src/cluster/replica/replica.ts';
 import { SnapshotReceiver } from '../../../src/cluster/snapshot/snapshot-receiver.ts';
 import { SnapshotSender } from '../../../src/cluster/snapshot/snapshot-sender.ts';
-import { type MemoryStorage, openMemoryStorage } from '../../../src/testing/sim/memory-storage.ts';
+import {
+  type MemoryStorage,
+  type MemoryStorageOptions,
+  openMemoryStorage,
+} from '../../../src/testing/sim/memory-storage.ts';
 import { serve } from '../../network/rpc/serve.ts';
 
 const partition = 1 as PartitionId;
@@ -72,12 +76,17 @@ export class World {
     names: readonly string[] = ['n1', 'n2', 'n3'],
     limits: Partial<Limits> = {},
     snapshots: Partial<SnapshotLimits> = {},
+    storageOf?: (nodeId: NodeId) => Partial<MemoryStorageOptions>,
   ): Promise<World> {
     const world = new World(names, { limits, snapshots });
     for (const { nodeId } of world.members) {
       world.storages.set(
         nodeId,
-        await openMemoryStorage({ automatic: false, after: (delayMs, run) => world.clock.after(delayMs, run) }),
+        await openMemoryStorage({
+          automatic: false,
+          after: (delayMs, run) => world.clock.after(delayMs, run),
+          ...storageOf?.(nodeId),
+        }),
       );
       world.host(nodeId);
     }

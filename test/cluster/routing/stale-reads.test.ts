@@ -28,6 +28,15 @@ describe('a stale read', () => {
     expect(await valueOf(world, asks(5000))).toBe('of n1');
   });
 
+  test('reads the local replica after its prefetch', async () => {
+    const world = new World();
+    const { replica } = world.node('n1');
+    replica.stale = has('before', 0);
+    const beforeStaleRead = () => Promise.resolve().then(() => void (replica.stale = has('after', 0)));
+    Object.assign(replica, { beforeStaleRead });
+    expect(await valueOf(world, asks())).toBe('of after');
+  });
+
   test('is served by a peer if the local replica is missing or too stale', async () => {
     const world = new World();
     world.node('n2').replica.stale = has('n2', 80);

@@ -145,6 +145,7 @@ describe('a scrape', () => {
     const families = await scrape();
     const of = (name: string, labels: Record<string, string>): number | undefined =>
       valueOf(families, `flotilla_partition_${name}`, labels);
+    expect(valueOf(families, 'flotilla_storage_prefetches_total', { outcome: 'failed' })).toBe(1);
     expect(of('term', { partition: '1' })).toBe(7);
     expect(of('role', { partition: '1', role: 'leader' })).toBe(1);
     expect(of('role', { partition: '1', role: 'follower' })).toBe(0);
@@ -224,6 +225,7 @@ function nodeWith(partitions: readonly number[]): NodeReadings {
     electionsStarted: 4,
     electionsWon: 3,
     pendingBytes: 5,
+    prefetches: { done: 7, failed: 1, dropped: 0 },
     writesUnderWay: 8,
     writesUnderWayMax: Infinity,
     writesStalled: 3,

@@ -5,6 +5,7 @@ import type { DatabaseBatch, StateDatabase } from '../../../src/storage/database
 import { GroupState } from '../../../src/storage/state/group-state.ts';
 import { HeaderCache } from '../../../src/storage/state/header-cache.ts';
 import { emptyGroup } from '../../../src/storage/recovery.ts';
+import { StatePrefetcher } from '../../../src/storage/state/prefetcher.ts';
 import { StateHeaders } from '../../../src/storage/state/state-headers.ts';
 import { KeyIndexBudget } from '../../../src/storage/state/key-index.ts';
 import { ValueCache } from '../../../src/storage/state/value-cache.ts';
@@ -21,6 +22,7 @@ test.each([
     headers: new HeaderCache(0, [1, 2]),
     values: new ValueCache(0),
     keys: new KeyIndexBudget(0),
+    prefetcher: new StatePrefetcher(undefined, () => undefined),
     stateHeaders: new StateHeaders(new Map()),
   };
   const state = new GroupState({} as StateDatabase, emptyGroup(p1), shared);

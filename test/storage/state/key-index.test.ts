@@ -10,9 +10,11 @@ import { GroupValues, type StagedValues, type ValueWrite } from '../../../src/st
 import { HeaderCache } from '../../../src/storage/state/header-cache.ts';
 import { KeyIndexBudget } from '../../../src/storage/state/key-index.ts';
 import { readRange } from '../../../src/storage/state/range-read.ts';
+import { StatePrefetcher } from '../../../src/storage/state/prefetcher.ts';
 import { ValueCache } from '../../../src/storage/state/value-cache.ts';
 import { p1, record } from '../building.ts';
 
+const prefetcher = new StatePrefetcher(undefined, () => undefined);
 const bytes = (text: string): Buffer => Buffer.from(text, 'latin1');
 const all: ValueRange = {
   from: bytes(''),
@@ -42,7 +44,12 @@ class Group {
 
   constructor({ indexBytes = 1 << 20, headerBytes = 1 << 16 } = {}) {
     this.budget = new KeyIndexBudget(indexBytes);
-    const caches = { headers: new HeaderCache(headerBytes, [1, 2]), values: new ValueCache(0), keys: this.budget };
+    const caches = {
+      headers: new HeaderCache(headerBytes, [1, 2]),
+      values: new ValueCache(0),
+      keys: this.budget,
+      prefetcher,
+    };
     this.values = new GroupValues(this.database, { partition: p1, area: 0 }, caches, true);
   }
 
@@ -69,7 +76,12 @@ class Group {
   /** Replaces the state with one that has these keys. */
   async install(keys: readonly string[]): Promise<void> {
     const area = (1 - this.#area) as Area;
-    const caches = { headers: new HeaderCache(0, [1, 2]), values: new ValueCache(0), keys: new KeyIndexBudget(0) };
+    const caches = {
+      headers: new HeaderCache(0, [1, 2]),
+      values: new ValueCache(0),
+      keys: new KeyIndexBudget(0),
+      prefetcher,
+    };
     const other = new GroupValues(this.database, { partition: p1, area }, caches, false);
     const writes: ValueWrite[] = [
       ...(await other.range(all)).values.map(({ key }) => ({ type: 'delete', key, expiresBefore: 0 }) as const),

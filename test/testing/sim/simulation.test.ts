@@ -151,7 +151,13 @@ test.each([2000513, 2000729])(
   async (seed) => {
     const { violation } = await simulate({
       seed,
-      swarm: { backedUp: false, transactional: false, expiringSessions: false, outlivesSession: false },
+      swarm: {
+        backedUp: false,
+        transactional: false,
+        expiringSessions: false,
+        outlivesSession: false,
+        coldReads: false,
+      },
     });
     expect(violation).toBeUndefined();
   },

@@ -10,6 +10,7 @@ import type { TransactionCommand } from '../../../core/kv/commands/transaction.t
 import { EntryEffects } from '../../../core/kv/entry-effects.ts';
 import { earlierResult } from '../../../core/kv/idempotency.ts';
 import type { TransactionId } from '../../../core/kv/intents.ts';
+import { keyReads, type KeyRead } from '../../../core/kv/key-reads.ts';
 import { isRestoring } from '../../../core/kv/restore-record.ts';
 import { revisionOf } from '../../../core/kv/revision.ts';
 import type { Dedup, MachineState, StateReader } from '../../../core/kv/types.ts';
@@ -24,6 +25,7 @@ export interface TransactionIdsOptions {
   readonly incarnation: () => number;
   /** Log time in ms. */
   readonly now: () => number;
+  readonly isCold: (read: KeyRead) => boolean;
 }
 
 export interface IssuedId {
@@ -42,7 +44,7 @@ export class TransactionIds {
 
   /**
    * Undefined if this replica cannot issue an id, or if the home should prepare first: to wait for a lock, to return a
-   * recorded result, or to fail a comparison. `share` is the home's. Throws a StorageCorruption.
+   * recorded result, to fail a comparison, or to prefetch its keys. `share` is the home's. Throws a StorageCorruption.
    */
   issue(share: TransactionCommand, dedup: Dedup | undefined): IssuedId | undefined {
     const { partition, state, leadership } = this.#options;
@@ -51,10 +53,12 @@ export class TransactionIds {
     const table = state.transactions();
     if (table.hasLocks && anyCommand.keys(share).some((key) => table.isLocked(key))) return undefined;
     if (dedup !== undefined && earlierResult(state, dedup) !== undefined) return undefined;
+    const comparisons = { ...share, then: [], otherwise: [] };
+    if (keyReads(comparisons).some(this.#options.isCold)) return undefined;
     const [incarnation, logTime] = [this.#options.incarnation(), this.#options.now()];
     const revision = revisionOf(incarnation, appliedIndex);
     const trial = new EntryEffects(state, { revision, incarnation, logTime }, keys);
-    const compared = anyCommand.apply(trial, { ...share, then: [], otherwise: [] });
+    const compared = anyCommand.apply(trial, comparisons);
     if (compared.type !== 'transaction' || !compared.succeeded) return undefined;
     this.#serial = (this.#serial + 1) >>> 0;
     return { id: { home: partition, revision, serial: this.#serial }, logTime };

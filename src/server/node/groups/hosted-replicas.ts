@@ -98,6 +98,10 @@ export class HostedReplicas implements RoutedReplicas, StampedReplicas, LocalLea
     }
   }
 
+  beforeStaleRead(partition: PartitionId, key: Uint8Array, deadlineAt: number): Promise<void> | undefined {
+    return this.#readable(partition)?.beforeStaleRead(key, deadlineAt);
+  }
+
   appliedRead(partition: PartitionId, key: Uint8Array, lease: LeaseId): LeaderState | undefined {
     const replica = this.#readable(partition);
     try {

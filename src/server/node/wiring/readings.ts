@@ -13,6 +13,7 @@ export function nodeReadings(subsystems: Subsystems, { services, admin, reaper }
     ...host.readings(),
     partitionCounts: host.replicas.counters.counts(),
     pendingBytes: parts.storage.pendingBytes(),
+    prefetches: parts.storage.prefetcher.counts,
     writesUnderWay: parts.admission.inFlight,
     writesUnderWayMax: parts.admission.inFlightMax,
     watchers: watches.watchers,

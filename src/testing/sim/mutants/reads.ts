@@ -57,4 +57,19 @@ export const readMutants = {
     description: 'An atomic read returns the old value of a locked key, although its transaction may have committed.',
     edits: [{ file: 'cluster/replica/read/collections', find: 'state.transactions().isLocked(key)', replace: 'false' }],
   },
+  'checked-before-prefetch': {
+    description: 'A get that waited for a prefetch is served at once, although its leader may be deposed by then.',
+    edits: [
+      {
+        file: 'cluster/replica/prefetch-gate',
+        find: 'admit: () => reads.add(read)',
+        replace: 'admit: () => this.serve(read)',
+      },
+      {
+        file: 'cluster/replica/components',
+        find: 'const freshness =',
+        replace: 'gate.serve = (read) => responder.answer(read); $&',
+      },
+    ],
+  },
 } satisfies Record<string, Mutant>;

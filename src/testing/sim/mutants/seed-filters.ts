@@ -132,6 +132,7 @@ const filters: Partial<Record<SeededBug, readonly Filter[]>> = {
   'overlapping-collections': [transactional, fewFaults],
   'absent-unchecked': [transactional, fewFaults],
   'collect-past-lock': [transactional, fewFaults],
+  'checked-before-prefetch': [({ coldReads, keyIndex }) => coldReads && !keyIndex, often('isolate leader')],
   'session-recreated': [({ expiringSessions }) => expiringSessions],
 };
 

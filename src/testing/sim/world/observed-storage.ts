@@ -52,6 +52,7 @@ export function observedStorage(
     throw new Violation('dead replicas', `${nodeId} stores for a replica that it does not host`, partition);
   };
   return {
+    prefetcher: storage.prefetcher,
     partitions: () => storage.partitions(),
     createGroup: (partition, replicaId) => {
       const key = { nodeId, partition, replicaId };

@@ -295,6 +295,7 @@ export class SimNode {
       incarnation: identity.identity().incarnation,
       after: (delayMs, callback) => clock.after(delayMs, callback),
       afterTurn: schedule,
+      prefetch: world.prefetch?.(clock),
       onFailure,
       meter: {
         batchBegun: (database) => (database === 'log' ? admission.flushBegun() : (): void => undefined),

@@ -1,7 +1,9 @@
 /** The state that all parts of one simulation share. */
+import type { Clock } from '../../../base/clock.ts';
 import type { Config } from '../../../config/config.ts';
 import type { PartitionMap } from '../../../cluster/map/partition-map.ts';
 import type { NodeId, PartitionId } from '../../../core/ports/ids.ts';
+import type { PrefetchOptions } from '../../../storage/state/prefetcher.ts';
 import type { DigestChecker } from '../checkers/digest-checker.ts';
 import type { MomentChecker } from '../checkers/moment-checker.ts';
 import type { Network } from './network.ts';
@@ -27,6 +29,8 @@ export interface World {
   readonly moments?: readonly MomentChecker[];
   /** Draws how long the database scan of a range read takes. The default is no time. */
   readonly rangeReadMs?: () => number;
+  /** Without it, nodes never prefetch. */
+  readonly prefetch?: (clock: Clock) => PrefetchOptions;
   /** Reports a violation. The first one ends the run. */
   readonly violated: (violation: unknown) => void;
 }
