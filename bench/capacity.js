@@ -3,17 +3,25 @@
  *
  *   npm run bench -- capacity [--gigabytes 1,3,10] [--value-bytes 4000] [--seconds 30] [--connections 32]
  *       [--partitions 12] [--write-buffer-mib 24] [--settings JSON] [--out FILE]
+ *       [--cold [--nodes 3] [--data-root DIR]]
  *
  * Loads keys up to each size in turn. It then overwrites random keys for --seconds, after a warm-up of half that time,
  * waits for compaction to end, and reads random keys in the same way. Nearly all reads miss the node's caches, but the
  * kernel may cache the files. "written" is the bytes written to disk per byte put, including the log and that
  * compaction.
+ *
+ * With --cold, it loads the last size into each of --nodes nodes. It then reads random keys for --seconds while it
+ * evicts the tables from the page cache every second, which needs python3. It reports the latency of one more caller's
+ * gets of a cached key, and the elections. "read KiB" is the disk read per cold get. The kernel does not evict mapped
+ * pages, so a node's first 1,000 tables (2 GB) become cached as they are read. --data-root keeps the data for the next
+ * run with the same size, nodes and partitions.
  */
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { startCluster } from '../dist/testing/cluster.js';
 import { bulkLoad } from './lib/bulk-load.js';
 import { closedLoop } from './lib/closed-loop.js';
+import { coldReads } from './lib/cold-reads.js';
 import { ConnectionPool } from './lib/connection-pool.js';
 import { LeaderMap } from './lib/partitions.js';
 import { cpuSeconds, directoryBytes, MemoryWatch, waitAtRest, writtenBytes } from './lib/processes.js';
@@ -34,11 +42,15 @@ export async function capacity(args) {
     partitions: 12,
     'write-buffer-mib': 24,
     settings: '{}',
+    cold: false,
+    nodes: 3,
+    'data-root': '',
   });
   const sizes = flags.gigabytes.split(',').map(Number);
   if (!sizes.every((size, i) => size > (sizes[i - 1] ?? 0))) throw new Error('--gigabytes must be ascending numbers');
   const settings = JSON.parse(flags.settings);
   settings.storage = { writeBufferBytes: flags['write-buffer-mib'] * 2 ** 20, ...settings.storage };
+  if (flags.cold) return coldReads({ gigabytes: sizes.at(-1), settings, flags });
   const cluster = await startCluster({ nodes: 1, replicationFactor: 1, partitions: flags.partitions, settings });
   const titles = [
     'data GB',

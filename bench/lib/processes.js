@@ -64,10 +64,16 @@ export function residentMemoryMiB(pid) {
 
 /** The bytes that these processes have written to disk so far, including dirty pages. */
 export function writtenBytes(pids) {
-  return pids.reduce(
-    (sum, pid) => sum + Number(/^write_bytes: (\d+)/m.exec(readFileSync(`/proc/${pid}/io`, 'utf8'))?.[1] ?? 0),
-    0,
-  );
+  return diskBytes(pids, /^write_bytes: (\d+)/m);
+}
+
+/** The bytes that these processes have read from the disk, not from the page cache. */
+export function readBytes(pids) {
+  return diskBytes(pids, /^read_bytes: (\d+)/m);
+}
+
+function diskBytes(pids, field) {
+  return pids.reduce((sum, pid) => sum + Number(field.exec(readFileSync(`/proc/${pid}/io`, 'utf8'))?.[1] ?? 0), 0);
 }
 
 /** Samples each node's resident memory and keeps the peak. Nodes may restart meanwhile. */
