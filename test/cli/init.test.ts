@@ -17,6 +17,7 @@ const read = (path: string) => readFileSync(join(cwd, path), 'utf8');
 interface NodeConfig {
   labels: object;
   storage?: object;
+  placement?: object;
   bootstrap: { partitions: number; nodes: { nodeId: string; peer: string; labels: { host: string } }[] };
 }
 const config = (nodeId: string) => JSON.parse(read(`c/${nodeId}/config.json`)) as NodeConfig;
@@ -36,6 +37,7 @@ test('the flags shape the cluster and its certificates', async () => {
     clusterName: 'shop',
     bootstrap: { partitions: 5, replicationFactor: 3 },
   });
+  expect(config('d').placement, 'no node holds every partition').toBeUndefined();
   const { subjectAltName, validTo } = new X509Certificate(read('c/a/cert.pem'));
   expect(subjectAltName).toBe('DNS:h1, DNS:lb.example.com, IP Address:0:0:0:0:0:0:0:1');
   expect(Math.round((Date.parse(validTo) - Date.now()) / 86_400_000)).toBe(10);
@@ -64,6 +66,13 @@ test('several nodes per host get labels, ports, partitions and disk reserves', a
   expect(targets[4]).toEqual({ targets: ['[fd00::2]:7002'], labels: { host: 'fd00::2' } });
 });
 
+test('leaders are together if every node holds every partition, also on a node that joins later', async () => {
+  await flotilla('init --nodes n1=a,n2=b,n3=c --out c');
+  await flotilla('cert forget n3 --dir c');
+  await flotilla('cert issue n4=d --dir c');
+  expect([config('n1').placement, config('n4').placement]).toEqual(Array(2).fill({ leaders: 'together' }));
+});
+
 test('a repeated host counts as one, also under the names of loopback', async () => {
   const { stdout } = await flotilla('init --nodes n1=localhost,n2=127.0.0.1,n3=H --out c');
   expect(stdout).toContain('The nodes are on two hosts');
@@ -89,6 +98,7 @@ test('a forgotten node frees its address, and is neither renewed nor joined', as
   expect((await flotilla('cert forget n2 --dir c')).code).toBe(0);
   expect((await flotilla('cert issue n4=b:7001:7101 --dir c')).code).toBe(0);
   expect(config('n4')).toMatchObject({ join: ['https://a:7001', 'https://c:7001'] });
+  expect(config('n4').placement, 'the other nodes of that release spread leaders').toBeUndefined();
   expect((await flotilla('cert renew --dir c')).stdout).toContain('Renewed n1, n3, n4 in');
   expect(JSON.parse(read('c/prometheus-targets.json'))).toHaveLength(3);
 });

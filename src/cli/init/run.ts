@@ -62,7 +62,8 @@ export function runInit(options: InitOptions): Promise<void> {
       throw new SetupError(`--replication-factor ${replicationFactor} needs at least as many nodes, not ${count}.`);
     }
     const nodes = parseNodes(repeatPerHost(options.nodes, nodesPerHost));
-    const inventory = { clusterName, altNames: altNames.map(parseHost), nodes };
+    const leaders = replicationFactor === count ? ('together' as const) : undefined;
+    const inventory = { clusterName, altNames: altNames.map(parseHost), nodes, leaders };
     const issued = await createCluster({ directory, days }, inventory, { partitions, replicationFactor });
     return [
       `Created cluster ${clusterName} in ${directory} (partitions: ${partitions}, replicas of each: ${replicationFactor}).`,

@@ -8,10 +8,12 @@ export interface Inventory {
   /** Names that every certificate has besides its node's host, such as that of a load balancer. */
   readonly altNames: readonly string[];
   readonly nodes: readonly NodeAddress[];
+  /** `placement.leaders` of every node, including those that join later. */
+  readonly leaders?: 'spread' | 'together' | undefined;
 }
 
-export function formatInventory({ clusterName, altNames, nodes }: Inventory): string {
-  return `${JSON.stringify({ clusterName, altNames, nodes: nodes.map(formatNode) }, undefined, 2)}\n`;
+export function formatInventory({ clusterName, altNames, nodes, leaders }: Inventory): string {
+  return `${JSON.stringify({ clusterName, altNames, nodes: nodes.map(formatNode), leaders }, undefined, 2)}\n`;
 }
 
 /** The nodes in the format of Prometheus's `file_sd_configs`. */
@@ -24,11 +26,15 @@ export function formatPrometheusTargets({ nodes }: Inventory): string {
 }
 
 /** Operators may edit the file, so it passes the same checks as the command line. */
-export function parseInventory({ clusterName, altNames = [], nodes }: Readonly<Record<string, unknown>>): Inventory {
+export function parseInventory(fields: Readonly<Record<string, unknown>>): Inventory {
+  const { clusterName, altNames = [], nodes, leaders } = fields;
   if (typeof clusterName !== 'string' || !isStrings(altNames) || !isStrings(nodes) || nodes.length === 0) {
     throw new SetupError('expected { "clusterName": "NAME", "altNames": ["HOST"], "nodes": ["ID=HOST:7001:7101"] }.');
   }
-  return checkInventory({ clusterName, altNames: altNames.map(parseHost), nodes: parseNodes(nodes) });
+  if (leaders !== undefined && leaders !== 'spread' && leaders !== 'together') {
+    throw new SetupError('expected "leaders" to be "spread" or "together".');
+  }
+  return checkInventory({ clusterName, altNames: altNames.map(parseHost), nodes: parseNodes(nodes), leaders });
 }
 
 /** Returns its argument, or throws a `SetupError`. */

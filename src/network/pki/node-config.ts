@@ -30,7 +30,8 @@ const joinUrlsMax = 64;
 const diskReserves = { diskFreeBytesMin: 1024, diskFreeBytesMargin: 256, diskFreeBytesStop: 256 } as const;
 
 /** Every path is relative to the file, so that the directory can be copied anywhere. */
-export function nodeConfig({ clusterName, nodes }: Inventory, node: NodeAddress, membership: Membership): string {
+export function nodeConfig(inventory: Inventory, node: NodeAddress, membership: Membership): string {
+  const { clusterName, nodes, leaders } = inventory;
   const host = bindAddress(node.host);
   const auth = { required: true, joinTokenFile: nodeFiles.joinToken };
   const nodesOnHost = onHostOf(node, nodes).length;
@@ -42,6 +43,7 @@ export function nodeConfig({ clusterName, nodes }: Inventory, node: NodeAddress,
     peer: { host, port: node.peerPort, advertise: peerOf(node) },
     labels: labelsOf(node),
     ...(nodesOnHost > 1 && { storage: sharedDiskReserves(nodesOnHost) }),
+    ...(leaders !== undefined && { placement: { leaders } }),
     tls: { certFile: nodeFiles.cert, keyFile: nodeFiles.key, caFile: nodeFiles.ca },
     ...(membership.type === 'join'
       ? { auth, join: membership.nodes.slice(0, joinUrlsMax).map(urlOf) }

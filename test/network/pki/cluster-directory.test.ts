@@ -201,6 +201,7 @@ test('an unusable CA or inventory is named', async () => {
     ['ca.pem', read('n1/cert.pem'), /not that of a CA/],
     ['inventory.json', '{ "clusterName": "shop", "nodes": ["n1"] }', /inventory.json: invalid node "n1"/],
     ['inventory.json', '{ "clusterName": "shop", "nodes": [1] }', /inventory.json: expected \{/],
+    ['inventory.json', '{ "clusterName": "shop", "nodes": ["n1=a"], "leaders": "one" }', /expected "leaders" to be/],
     ['inventory.json', '{', /inventory.json, line 1/],
   ];
   for (const [path, text, message] of steps) {
