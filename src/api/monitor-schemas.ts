@@ -14,6 +14,7 @@ const nodeStats = object(
     uptimeMs: count,
     timeMs: { ...count, description: 'The node’s clock, in milliseconds since the Unix epoch.' },
     memoryBytes: { ...count, description: 'The resident memory of the process.' },
+    leaders: { enum: ['spread', 'together'], description: 'The node’s setting `placement.leaders`.' },
     storage: {
       ...object({ cachedKeysMax: count, tables: count, openTablesMax: count }),
       description: 'The node’s LevelDB tables, and the numbers of keys and tables beyond which requests slow down.',
@@ -71,15 +72,19 @@ const figures = {
   errorsPerSecond: { ...amount, description: 'The operations that failed with 429 or a 5xx status.' },
   memoryBytes: count,
 } as const;
-const percentiles = {
+const peaks = {
   requestP99Ms: { ...amount, description: 'Estimated from a histogram. Absent without requests.' },
   fsyncP99Ms: { ...amount, description: 'Synced writes to the Raft log. Absent without any.' },
+  eventLoopUtilization: { ...amount, description: 'The share of time, up to 1, in which the main thread was busy.' },
 } as const;
 
 const sample = object({
   at: { ...time, description: 'The end of the interval, on the clock of the node that responds.' },
-  total: { ...object(figures, percentiles), description: 'The sums over `nodes`, and their highest percentiles.' },
-  nodes: list(object({ id: name, ...figures }, percentiles)),
+  total: {
+    ...object(figures, peaks),
+    description: 'The sums over `nodes`, and their highest percentiles and utilization.',
+  },
+  nodes: list(object({ id: name, ...figures }, peaks)),
   unreachable: { ...list(name), description: 'The nodes that their peers had lost at any time in the interval.' },
 });
 

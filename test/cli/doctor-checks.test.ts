@@ -61,6 +61,7 @@ function observation(changes: Changes): Observation {
     probes: new Map(ids.map((id) => [id, (id === 'n2' && changes.probe) || { nodeId: id, reasons: [], warnings: [] }])),
     stats: each((id) => ({ id, ...figures }), changes.stats),
     upgrade: { state: 'finalized' } as UpgradeStatus,
+    history: failure('route_not_found'),
     statsTookMs: 10,
     nowMs,
     ...changes.all,
@@ -73,6 +74,23 @@ function problems(changes: Changes): string[] {
   );
 }
 
+/** Leaders are together, and n1's event loop had these utilizations. `leader` leads a second partition. */
+function together(shares: readonly number[], leader = 'n1'): Changes {
+  const { status, stats } = observation({});
+  const total = { operationsPerSecond: 1, errorsPerSecond: 0, memoryBytes: 1 };
+  const samples = shares.map((eventLoopUtilization) => {
+    return { at: new Date(nowMs), total, nodes: [{ id: 'n1', ...total, eventLoopUtilization }], unreachable: [] };
+  });
+  return {
+    all: {
+      status: { ...status, partitions: [...status.partitions, { ...status.partitions[0]!, id: 2, leader }] },
+      stats: (stats as NodeStats[]).map((node) => ({ ...node, leaders: 'together' })),
+      history: { intervalMs: 5000, samples, partitions: [], missing: [] },
+    },
+  };
+}
+
+const fullMinute = Array<number>(12).fill(0.95);
 const refused = { error: 'refused' };
 const dead = { probe: refused, stats: { reachable: false } };
 const ready = { nodeId: 'n2', reasons: [], warnings: [] };
@@ -94,6 +112,7 @@ it.each<[Changes, RegExp]>([
   [{ replica: { state: 'in_doubt' } }, /^warn redundancy: .*one more failure stops service/],
   [{ replica: { lag: 10_001 } }, /^warn redundancy: a follower lags/],
   [{ pending: 2 }, /^warn redundancy: .*not reached in 2 partitions.*flotilla ops/],
+  [{ stats: { leaders: 'together' } }, /^warn leaders: .*"together" on n2, but "spread" on n1, n3 .*same value/],
   [{ stats: { version: undefined } }, /^warn versions: 0\.2\.0 on n1, n3; an earlier release on n2/],
   [{ all: { upgrade: { state: 'pending' } as UpgradeStatus } }, /^warn versions: .*upgrade finalize/],
   [{ stats: { certificate: expiring(13.5) } }, /^warn certificates: n2: expires in 13 days.*cert renew/],
@@ -126,8 +145,17 @@ it.each<[Changes, RegExp]>([
   expect(problems(changes)).toEqual([expect.stringMatching(expected)]);
 });
 
+it('advises spreading leaders that are together on a full core', () => {
+  const advice = /^warn leaders: n1 leads every partition, and its core is 95% busy .*to "spread"/;
+  expect(problems(together(fullMinute))).toEqual([expect.stringMatching(advice)]);
+});
+
 it.each<[string, Changes]>([
   ['a healthy cluster', {}],
+  ['leaders together, with a burst of load', together([...fullMinute, 0.1, 0.1])],
+  ['leaders together, with under a minute of history', together(fullMinute.slice(1))],
+  ['a busy node while leaders are not together', together(fullMinute, 'n2')],
+  ['a busy node with leaders spread', { all: { ...together(fullMinute).all, stats: observation({}).stats } }],
   ['a token that lasts another week', { auth: withToken(7.5, true) }],
   ['a node that does not report tokens', { stats: { auth: undefined } }],
   ['a slow fsync among very few', { stats: { fsync: fsyncs(10, 0, 0, 1, 0) } }],
@@ -146,5 +174,5 @@ it.each([
   const all = { stats: failure(code), upgrade: failure(code) };
   const [first, ...skipped] = problems({ all, partition: { leader: null } });
   expect(first).toMatch(/^fail redundancy/);
-  expect(skipped).toEqual(Array(9).fill(expect.stringMatching(`^skip .*${advice}`)));
+  expect(skipped).toEqual(Array(10).fill(expect.stringMatching(`^skip .*${advice}`)));
 });

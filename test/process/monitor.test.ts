@@ -31,8 +31,9 @@ const syncsOf = (nodes: NodeStats[]): number => sum(nodes.flatMap(({ fsync }) =>
 test('every node reports all its figures, and polling does not count as requests', async () => {
   const before = await store.cluster.stats();
   expect(before.map(({ id, reachable }) => [id, reachable])).toEqual(['n1', 'n2', 'n3'].map((id) => [id, true]));
-  for (const { version, uptimeMs, memoryBytes, disk, descriptors, certificate } of before) {
+  for (const { version, leaders, uptimeMs, memoryBytes, disk, descriptors, certificate } of before) {
     expect(version).toMatch(/^\d+\.\d+\.\d+/);
+    expect(leaders).toBe('spread');
     expect(Math.min(uptimeMs!, memoryBytes!, disk!.freeBytes, descriptors!.open)).toBeGreaterThan(0);
     expect(disk!.totalBytes).toBeGreaterThanOrEqual(disk!.freeBytes);
     expect(descriptors!.limit).toBeGreaterThan(descriptors!.open);
@@ -60,6 +61,9 @@ test('the history names the hot partition, and counts batched operations', async
     );
   };
   await expect.poll(hottest, { timeout: 60_000, interval: 250 }).toEqual([partition, true, true, true]);
+  const busiest = async () =>
+    Math.max(...(await store.cluster.history()).samples.map(({ total }) => total.eventLoopUtilization ?? 0));
+  await expect.poll(busiest).toBeGreaterThan(0);
   const access = ['--ca', join(cluster.dataRoot, 'ca.pem'), '--token-file', join(cluster.dataRoot, 'admin.token')];
   const { stdout } = await run(['history', '--server', cluster.nodes[1]!.url, ...access]);
   expect(stdout).toMatch(/^time +operations\/s .*\n\d{4}-\S+Z +\d+\.\d /);

@@ -4,6 +4,7 @@ import { request as httpsRequest } from 'node:https';
 import type { CertificateTrust } from '../../base/certificate-trust.ts';
 import {
   FlotillaError,
+  type ClusterHistory,
   type NodeStats,
   type Store,
   type StoreStatus,
@@ -29,6 +30,8 @@ export interface Observation {
   /** An error if the nodes are of the first release, or the token lacks the `monitor` role. */
   readonly stats: readonly NodeStats[] | FlotillaError;
   readonly upgrade: UpgradeStatus | FlotillaError;
+  /** The last five minutes. */
+  readonly history: ClusterHistory | FlotillaError;
   /** The nodes read their clocks at some time within this duration. */
   readonly statsTookMs: number;
   readonly nowMs: number;
@@ -48,13 +51,14 @@ export async function observe(store: Store, options: ProbeOptions): Promise<Obse
   const status = await store.status();
   const members = status.nodes.filter(({ state }) => state !== 'removed');
   const startedAtMs = performance.now();
-  const [probes, [stats, statsTookMs], upgrade] = await Promise.all([
+  const [probes, [stats, statsTookMs], upgrade, history] = await Promise.all([
     Promise.all(members.map(async ({ nodeId, http }) => [nodeId, await probe(http, options)] as const)),
     orError(store.cluster.stats()).then((result) => [result, performance.now() - startedAtMs] as const),
     orError(store.cluster.upgradeStatus()),
+    orError(store.cluster.history({ last: '5m' })),
   ]);
-  const nowMs = Date.now();
-  return { status: { ...status, nodes: members }, probes: new Map(probes), stats, upgrade, statsTookMs, nowMs };
+  const figures = { stats, upgrade, history, statsTookMs, nowMs: Date.now() };
+  return { status: { ...status, nodes: members }, probes: new Map(probes), ...figures };
 }
 
 function orError<Result>(call: Promise<Result>): Promise<Result | FlotillaError> {

@@ -7,6 +7,7 @@ import { capacity } from './capacity-check.ts';
 import { reachability, redundancy, versions } from './cluster-checks.ts';
 import { fail, type Finding } from './finding.ts';
 import { hosts } from './host-check.ts';
+import { leaders } from './leaders-check.ts';
 import { certificates, clocks, descriptors, disk, fsync } from './node-checks.ts';
 import { observe, type Observation } from './observe.ts';
 import { readAhead } from './read-ahead-check.ts';
@@ -23,6 +24,7 @@ const checks = {
   reachability,
   redundancy,
   hosts,
+  leaders,
   versions,
   certificates: withTrust(certificates),
   tokens,

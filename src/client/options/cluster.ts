@@ -107,6 +107,8 @@ export interface NodeStats {
   /** The node's clock, in milliseconds since the Unix epoch. */
   readonly timeMs?: number;
   readonly memoryBytes?: number;
+  /** The node's setting `placement.leaders`. */
+  readonly leaders?: 'spread' | 'together';
   /** The node's LevelDB tables, and the numbers of keys and tables beyond which requests slow down. */
   readonly storage?: { readonly cachedKeysMax: number; readonly tables: number; readonly openTablesMax: number };
   /** The keys prefetched since the start, and the data device's read-ahead. Absent if that is unknown. */
@@ -150,12 +152,14 @@ export interface HistoryFigures {
   readonly requestP99Ms?: number;
   /** Absent without synced writes to the Raft log. */
   readonly fsyncP99Ms?: number;
+  /** The share of time, up to 1, in which the node's main thread was busy. */
+  readonly eventLoopUtilization?: number;
 }
 
 export interface HistorySample {
   /** The end of the interval. */
   readonly at: Date;
-  /** The sums over `nodes`, and their highest percentiles. */
+  /** The sums over `nodes`, and their highest percentiles and utilization. */
   readonly total: HistoryFigures;
   /** A node's samples are lost when it stops. */
   readonly nodes: readonly (HistoryFigures & { readonly id: string })[];

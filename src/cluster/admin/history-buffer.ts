@@ -15,6 +15,7 @@ export interface Activity {
   readonly errors: number;
   readonly requestSeconds: Histogram;
   readonly fsyncSeconds: Histogram;
+  readonly eventLoopBusyMs: number;
   readonly memoryBytes: number;
 }
 
@@ -101,6 +102,7 @@ export class HistoryBuffer {
       memoryBytes: after.memoryBytes,
       requestP99Ms: p99Ms(before.requestSeconds, after.requestSeconds),
       fsyncP99Ms: p99Ms(before.fsyncSeconds, after.fsyncSeconds),
+      eventLoopUtilization: rounded(Math.min(1, (after.eventLoopBusyMs - before.eventLoopBusyMs) / (endMs - startMs))),
     };
     return [{ startMs, endMs, figures, lostPeers: this.#ports.events.lostSince(wallMs) }];
   }

@@ -44,6 +44,7 @@ const isAmount = (value: unknown): value is number => typeof value === 'number' 
 function decodeSample(payload: unknown): NodeSample[] {
   const { startAgeMs, endAgeMs, figures: sent, lostPeers } = fieldsOf(payload);
   const { operationsPerSecond, errorsPerSecond, memoryBytes, requestP99Ms, fsyncP99Ms } = fieldsOf(sent);
+  const { eventLoopUtilization } = fieldsOf(sent);
   if (!isAmount(startAgeMs) || !isAmount(endAgeMs)) return [];
   if (!Array.isArray(lostPeers) || !lostPeers.every(isNodeId)) return [];
   if (!isAmount(operationsPerSecond) || !isAmount(errorsPerSecond) || !isCount(memoryBytes)) return [];
@@ -53,6 +54,7 @@ function decodeSample(payload: unknown): NodeSample[] {
     memoryBytes,
     requestP99Ms: isAmount(requestP99Ms) ? requestP99Ms : undefined,
     fsyncP99Ms: isAmount(fsyncP99Ms) ? fsyncP99Ms : undefined,
+    eventLoopUtilization: isAmount(eventLoopUtilization) ? eventLoopUtilization : undefined,
   };
   return [{ startAgeMs, endAgeMs, figures, lostPeers }];
 }
@@ -110,6 +112,7 @@ function totalOf(nodes: readonly Figures[]): Figures {
     memoryBytes: sum('memoryBytes'),
     requestP99Ms: highest('requestP99Ms'),
     fsyncP99Ms: highest('fsyncP99Ms'),
+    eventLoopUtilization: highest('eventLoopUtilization'),
   };
 }
 

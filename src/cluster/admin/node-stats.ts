@@ -17,7 +17,7 @@ export interface NodeMeasurements
   extends
     Counters,
     Present<'version' | 'uptimeMs' | 'timeMs' | 'memoryBytes'>,
-    Pick<Reported, 'disk' | 'diskReads' | 'descriptors' | 'storage' | 'transactions'> {
+    Pick<Reported, 'leaders' | 'disk' | 'diskReads' | 'descriptors' | 'storage' | 'transactions'> {
   readonly certificateExpiresAtMs?: number | undefined;
   readonly tls?: TlsStats | undefined;
   readonly auth?: AuthStats | undefined;
@@ -48,7 +48,7 @@ export const statsRpc: Rpc<null, NodeMeasurements | null> = {
 
 function decodeMeasurements(payload: unknown): NodeMeasurements | undefined {
   const fields = fieldsOf(payload);
-  const { version, certificateExpiresAtMs } = fields;
+  const { version, leaders, certificateExpiresAtMs } = fields;
   const process = decodeCounts(fields, 'uptimeMs', 'timeMs', 'memoryBytes');
   const requests = decodeCounts(fields['requests'], 'total', 'errors');
   const requestSeconds = decodeHistogram(fieldsOf(fields['requests'])['seconds']);
@@ -57,6 +57,7 @@ function decodeMeasurements(payload: unknown): NodeMeasurements | undefined {
   return {
     version,
     ...process,
+    leaders: leaders === 'spread' || leaders === 'together' ? leaders : undefined,
     disk: decodeCounts(fields['disk'], 'freeBytes', 'totalBytes'),
     diskReads: decodeCounts(fields['diskReads'], 'prefetches', 'readAheadBytes'),
     descriptors: decodeCounts(fields['descriptors'], 'open', 'limit'),

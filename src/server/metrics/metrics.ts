@@ -58,6 +58,7 @@ export class Metrics implements HttpMetrics {
       ...this.requests.operations(),
       requestSeconds: this.requests.summary().seconds,
       fsyncSeconds: this.storage.fsyncSeconds(),
+      eventLoopBusyMs: performance.eventLoopUtilization().active,
       memoryBytes: residentBytes(),
     };
   }

@@ -13,6 +13,7 @@ class SampledNode {
   operations = 0;
   latencies = [0, 0, 0];
   partitions: PartitionCounts[] = [];
+  busyMs = 0;
   lost: NodeId[] = [];
   timer: { readonly atMs: number; readonly callback: () => void } | undefined;
   nowMs: number;
@@ -36,6 +37,7 @@ class SampledNode {
         errors: 0,
         requestSeconds: histogram(this.latencies),
         fsyncSeconds: histogram([0, 0, 0]),
+        eventLoopBusyMs: this.busyMs,
         memoryBytes: 1,
       }),
       partitionCounts: () => this.partitions,
@@ -86,6 +88,17 @@ describe('one node', () => {
 });
 
 describe('the merged history', () => {
+  test('has the utilization of each event loop, and the highest as the total', () => {
+    const nodes = [1000, 4500].map((busyMs) => Object.assign(new SampledNode(), { busyMs }));
+    const shares = merge(nodes, 11_000).samples.map(({ nodes, total }) =>
+      [...nodes, total].map(({ eventLoopUtilization }) => eventLoopUtilization),
+    );
+    expect(shares).toEqual([
+      [0.2, 0.9, 0.9],
+      [0, 0, 0],
+    ]);
+  });
+
   test.each([-3_600_000, -2500, -1, 1700, 2500, 86_400_000])('has no gap if a clock is %i ms ahead', (aheadMs) => {
     const nodes = [new SampledNode(), new SampledNode(0, aheadMs)];
     for (const node of nodes) node.runUntil(32_400).operations = 1000;

@@ -145,7 +145,8 @@ export function buildControl(base: Routing) {
   const figures = (): NodeMeasurements | undefined => {
     const measured = parts.figures?.();
     const transactions = { conflicts: host.lockWaits, ...host.replicas.unresolvedTransactions() };
-    return measured && { ...measured, disk: disks.space, transactions, auth: metadata.auth.figures() };
+    const { leaders } = config.placement;
+    return measured && { ...measured, leaders, disk: disks.space, transactions, auth: metadata.auth.figures() };
   };
   const { activity } = parts;
   const samples =

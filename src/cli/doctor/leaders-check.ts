@@ -1,0 +1,41 @@
+/** Whether the nodes agree on `placement.leaders`, and whether one core is enough for leaders that are together. */
+import { FlotillaError } from '../../client/connect.ts';
+import { statsMissing } from './cluster-checks.ts';
+import { ok, warn, type Check } from './finding.ts';
+
+const utilizationMax = 0.9;
+/** A shorter history, as after a start, says nothing about sustained load. */
+const historyMsMin = 60_000;
+
+export const leaders: Check = ({ status: { partitions }, stats, history }) => {
+  if (stats instanceof FlotillaError) return [statsMissing(stats)];
+  // A node of a release without the setting spreads leaders. One that reports nothing at all may be joining.
+  const reporting = stats.filter(({ version }) => version !== undefined);
+  const together = reporting.filter((node) => node.leaders === 'together').map(({ id }) => id);
+  const spread = reporting.filter((node) => node.leaders !== 'together').map(({ id }) => id);
+  if (together.length === 0) return [ok('placement.leaders is "spread"')];
+  if (spread.length > 0) {
+    return [
+      warn(
+        `placement.leaders is "together" on ${together.join(', ')}, but "spread" on ${spread.join(', ')}`,
+        "Leaders move whenever the metadata group's leader changes sides. Use the same value on all nodes.",
+      ),
+    ];
+  }
+  const [leader, ...others] = new Set(partitions.map((partition) => partition.leader));
+  if (typeof leader !== 'string' || others.length > 0) {
+    return [ok('leaders gather on one node once the cluster is stable and every node holds every partition')];
+  }
+  const layout = `${leader} leads every partition`;
+  if (history instanceof FlotillaError) return [ok(layout)];
+  const shares = history.samples.flatMap(
+    ({ nodes }) => nodes.find(({ id }) => id === leader)?.eventLoopUtilization ?? [],
+  );
+  if (shares.length * history.intervalMs < historyMsMin) return [ok(layout)];
+  const mean = shares.reduce((sum, share) => sum + share, 0) / shares.length;
+  const message = `${layout}, and its core is ${Math.round(100 * mean)}% busy`;
+  const canSpread = partitions.length > 1 && partitions.some(({ replicas }) => replicas.length > 1);
+  if (mean < utilizationMax || !canSpread) return [ok(message)];
+  const advice = 'Set placement.leaders to "spread" on all nodes, and restart them one at a time.';
+  return [warn(message, `${advice} See docs/operations/cluster.md#leader-placement.`)];
+};
