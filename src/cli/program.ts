@@ -175,6 +175,9 @@ function addChaos(program: Command): void {
     .option('--seed <number>', 'seed for the sequence of faults', seedNumber, 1)
     .addOption(new Option('--nodes <count>', 'number of nodes').choices(['3', '5', '7']).default('3'))
     .option('--partitions <count>', 'number of partitions', countNumber, 12)
+    .addOption(
+      new Option('--leaders <layout>', 'placement of leaders').choices(['spread', 'together']).default('spread'),
+    )
     .option('--rate <perSecond>', 'writes per second, and the same number of reads', countNumber, 300)
     .option('--faults <kinds>', 'comma-separated kinds of fault to inject')
     .option('--secure', 'require TLS and tokens (Linux only)')
@@ -192,6 +195,7 @@ interface ChaosOptions {
   readonly seed: number;
   readonly nodes: string;
   readonly partitions: number;
+  readonly leaders: 'spread' | 'together';
   readonly rate: number;
   readonly secure?: boolean;
   readonly faults?: string;

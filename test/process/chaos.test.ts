@@ -3,7 +3,7 @@ import { randomInt } from 'node:crypto';
 import { expect, onTestFinished, test } from 'vitest';
 import { faultKinds, type FaultKind } from '../../src/testing/chaos/faults.ts';
 import { Rig } from '../../src/testing/chaos/rig.ts';
-import { run } from '../../src/testing/chaos/run.ts';
+import { leadersTogether, run } from '../../src/testing/chaos/run.ts';
 import { answersBeforeFsync, programWith } from './support/patched-program.ts';
 
 /** Each run draws different faults. To reproduce one, pass the printed seed to `flotilla chaos --seed`. */
@@ -32,10 +32,11 @@ test(`seed ${seed}: a log in LevelDB survives power cuts and corrupt files`, { t
   expect(broken).toEqual([]);
 });
 
-test(`seed ${seed}: a cluster with TLS and tokens survives faults and a wiped disk`, { timeout }, async () => {
+test(`seed ${seed}: TLS, tokens and leaders together survive faults and a wiped disk`, { timeout }, async () => {
   const kinds: FaultKind[] = ['kill leader', 'isolate', 'reset', 'flipped bit', 'emptied disk', 'slow senders'];
   const atLeast = { kinds: kinds.length, writes: 1000 };
-  const { broken } = await run({ ...options, secure: true, seconds: 10, atLeast, kinds, say: () => undefined });
+  const asFromInit = { secure: true, settings: leadersTogether };
+  const { broken } = await run({ ...options, ...asFromInit, seconds: 10, atLeast, kinds, say: () => undefined });
   expect(broken).toEqual([]);
 });
 

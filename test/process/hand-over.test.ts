@@ -17,8 +17,11 @@ const idleConnectionsMax = 8;
 /** Required both before and after the stop. */
 const writesMin = 150;
 
-test('a node that is stopped under load transfers its leaderships, with no unknown outcome and no lost write', async () => {
-  const cluster = await startCluster({ partitions, settings: { logLevel: 'debug', limits: { drainIdleMs } } });
+const layouts = ['spread', 'together'] as const;
+
+test.each(layouts)('a node stops under load with no unknown outcome and no lost write: leaders %s', async (leaders) => {
+  const settings = { logLevel: 'debug', limits: { drainIdleMs }, placement: { leaders } } as const;
+  const cluster = await startCluster({ partitions, settings });
   try {
     const load = await startLoad({
       cluster,

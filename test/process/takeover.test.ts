@@ -8,8 +8,10 @@ const settings = { raft: { tickMs: 50, electionTicksMin: 6000, electionTicksMax:
 /** A takeover takes about 100 ms on an idle machine. */
 const takeoverMsMax = 60_000;
 
-test('another node leads long before an election timeout, and has every acknowledged write', async () => {
-  const cluster = await startCluster({ partitions, settings });
+const layouts = ['spread', 'together'] as const;
+
+test.each(layouts)('another node leads long before an election timeout, and has every write: %s', async (leaders) => {
+  const cluster = await startCluster({ partitions, settings: { ...settings, placement: { leaders } } });
   try {
     const keys = Array.from({ length: 12 }, (_, n) => `key-${n}`);
     for (const key of keys) {

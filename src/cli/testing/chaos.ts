@@ -1,7 +1,7 @@
 /** `flotilla chaos`: injects faults into real node processes. */
 import { errorMessage } from '../../base/errors.ts';
 import { faultKinds, type FaultKind } from '../../testing/chaos/faults.ts';
-import { run } from '../../testing/chaos/run.ts';
+import { leadersTogether, run } from '../../testing/chaos/run.ts';
 import { tableOf } from '../../testing/chaos/table.ts';
 import { added, noTotals, readTotals, writeTotals, type Totals } from '../../testing/chaos/totals.ts';
 
@@ -10,6 +10,7 @@ export interface ChaosFlags {
   readonly seed: number;
   readonly nodes: number;
   readonly partitions: number;
+  readonly leaders: 'spread' | 'together';
   readonly rate: number;
   readonly secure?: boolean;
   readonly kinds: readonly FaultKind[];
@@ -36,12 +37,21 @@ export async function runChaos(flags: ChaosFlags): Promise<void> {
   let totals = flags.totals === undefined ? noTotals : earlierTotals(flags.totals);
   if (totals === undefined) return;
   const endsAt = performance.now() + flags.minutes * 60_000;
+  const layout = flags.leaders === 'together' ? 'leaders together, ' : '';
+  const settings = flags.leaders === 'together' ? { settings: leadersTogether } : {};
   for (let seed = flags.seed; performance.now() < endsAt && process.exitCode === undefined; seed += 1) {
     const seconds = Math.min(runSecondsMax, (endsAt - performance.now()) / 1000);
     const load = `${flags.rate} writes and reads per second${flags.secure === true ? ', with TLS and tokens' : ''}`;
-    say(`seed ${seed}: ${flags.nodes} nodes, ${flags.partitions} partitions, ${load}`);
+    say(`seed ${seed}: ${flags.nodes} nodes, ${flags.partitions} partitions, ${layout}${load}`);
     try {
-      const result = await run({ ...flags, seed, seconds, perSecond: flags.rate, say: (line) => say(`  ${line}`) });
+      const result = await run({
+        ...flags,
+        ...settings,
+        seed,
+        seconds,
+        perSecond: flags.rate,
+        say: (line) => say(`  ${line}`),
+      });
       totals = added(totals, result.totals);
       for (const line of result.broken) say(line);
       if (result.broken.length > 0) process.exitCode = 1;

@@ -207,7 +207,7 @@ function printReport(report: SimulationReport, realMs: number): void {
   const { swarm, simulatedMs, calm } = report;
   say(
     `${swarm.nodes} nodes, replication factor ${swarm.replicationFactor}, ${swarm.partitions} partitions, ${swarm.clients} clients, ` +
-      `${swarm.hotKeys} hot keys`,
+      `${swarm.hotKeys} hot keys${swarm.leaders === 'together' ? ', leaders together' : ''}`,
   );
   say(
     `${(simulatedMs / 1000).toFixed(1)} simulated s in ${(realMs / 1000).toFixed(2)} s (${Math.round(simulatedMs / realMs)}x real time), ` +

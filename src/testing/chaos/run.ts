@@ -32,6 +32,11 @@ export interface RunResult {
   readonly broken: readonly string[];
 }
 
+/** Faults follow each other within seconds, so leaders must gather again much sooner than by default. */
+export const leadersTogether = {
+  placement: { leaders: 'together', evenLeadersAfterMs: 200, idleStepMs: 100 },
+} as const;
+
 const requestTimeoutMs = 1500;
 /** Long enough that one fault adds little to the write gap of the next. */
 const pauseMs = 300;

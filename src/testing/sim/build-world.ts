@@ -68,7 +68,7 @@ export interface Simulation {
 }
 
 export function buildWorld({ seed, swarm: overrides = {}, print }: SimulationOptions): Simulation {
-  const swarm = drawSwarm(new Random(seed, 'swarm'), overrides);
+  const swarm = drawSwarm(seed, overrides);
   const scheduler = new Scheduler();
   const trace = new Trace(() => scheduler.now(), print);
   const config = simConfig(swarm);

@@ -4,7 +4,6 @@ import { Worker } from 'node:worker_threads';
 import { isBusy } from './busy.ts';
 import { faultKinds, type FaultKind } from './faults/faults.ts';
 import type { SeededBug } from './mutants/mutants.ts';
-import { Random } from './random.ts';
 import { sumCounters, type Happened } from './report.ts';
 import { drawSwarm, type Swarm } from './swarm.ts';
 import type { Finished, Task, WorkerData } from './worker.ts';
@@ -75,7 +74,7 @@ export function runCampaign(options: CampaignOptions): Promise<Campaign> {
     const assignSeed = (worker: Worker): boolean => {
       const enough = started >= options.seedsMax || tally.failure !== undefined;
       if (enough || performance.now() - startedAt > options.realMsMax) return false;
-      while (options.selects?.(drawSwarm(new Random(nextSeed, 'swarm'), options.swarm)) === false) nextSeed += 1;
+      while (options.selects?.(drawSwarm(nextSeed, options.swarm)) === false) nextSeed += 1;
       const task: Task = { seed: nextSeed, swarm: options.swarm ?? {} };
       nextSeed += 1;
       started += 1;

@@ -41,9 +41,10 @@ export function simConfig(swarm: Swarm): SimConfig {
     },
     placement: {
       ...defaults.placement,
+      leaders: swarm.leaders,
       moveBytesPerSecondMax: swarm.snapshotBytesPerSecondMax,
-      // Short where the run waits for balance. Automatic transfers then also happen between faults.
-      ...(swarm.clusterChangeEveryMs > 0 && { evenLeadersAfterMs: 2000 }),
+      // Short where the run waits for balance or gathers leaders. Automatic transfers then also happen between faults.
+      ...((swarm.clusterChangeEveryMs > 0 || swarm.leaders === 'together') && { evenLeadersAfterMs: 2000 }),
     },
     scrub: {
       everyMs: swarm.scrubEveryMs,

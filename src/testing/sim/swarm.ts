@@ -3,16 +3,19 @@
  * seed omits some kinds of fault and injects others often, so that faults combine in more ways than with one average
  * mix (Groce et al., "Swarm Testing", 2012). All parameters stay within the guarantees, so a violation is always a bug.
  */
+import type { PlacementConfig } from '../../config/config.ts';
 import { bucketBytes } from '../../storage/state/header-cache.ts';
 import { faultKinds, type FaultKind } from './faults/faults.ts';
 import type { DiskFaults } from './world/disk.ts';
 import type { LinkQuality } from './world/network.ts';
-import type { Random } from './random.ts';
+import { Random } from './random.ts';
 
 export interface Swarm {
   readonly nodes: number;
   readonly replicationFactor: number;
   readonly partitions: number;
+  /** `together` takes effect only while every node holds every partition. */
+  readonly leaders: PlacementConfig['leaders'];
   readonly clients: number;
   /** The mean pause of a client between operations. */
   readonly thinkMs: number;
@@ -96,7 +99,8 @@ export interface DataShares {
   readonly scanEveryMs: number;
 }
 
-export function drawSwarm(random: Random, overrides: Partial<Swarm> = {}): Swarm {
+export function drawSwarm(seed: number, overrides: Partial<Swarm> = {}): Swarm {
+  const random = new Random(seed, 'swarm');
   const nodes = random.pick([3, 3, 3, 5, 5, 5, 7]);
   const lossy = random.chance(0.6);
   const disorderly = random.chance(0.6);
@@ -123,6 +127,7 @@ export function drawSwarm(random: Random, overrides: Partial<Swarm> = {}): Swarm
     nodes,
     replicationFactor: nodes >= 5 ? random.pick(nodes >= 7 ? [3, 5, 7] : [3, 5]) : 3,
     partitions: random.pick([1, 2, 3, 4, 4, 4, 8, 16, random.whole(1, 64)]),
+    leaders: new Random(seed, 'layout').chance(0.3) ? 'together' : 'spread',
     clients: 10,
     thinkMs: random.magnitude(400, 650),
     hotKeys: random.whole(4, 20),

@@ -24,3 +24,5 @@ export const goodDisk: DiskFaults = {
 
 /** Each write takes half a second, and a power cut loses the unsynced ones. */
 export const slowDisk: DiskFaults = { ...goodDisk, fsyncMsMin: 500, fsyncMsMax: 500, inFlightSurvives: 0 };
+
+export const hungDisk: DiskFaults = { ...slowDisk, fsyncMsMin: 3_600_000, fsyncMsMax: 3_600_000 };

@@ -16,7 +16,7 @@ import { SimNode } from '../../../src/testing/sim/world/sim-node.ts';
 import { WatchChecker } from '../../../src/testing/sim/checkers/watch-checker.ts';
 import { Trace } from '../../../src/testing/sim/trace.ts';
 import type { World } from '../../../src/testing/sim/world/world.ts';
-import { goodDisk, quality, slowDisk } from './quality.ts';
+import { goodDisk, hungDisk, quality, slowDisk } from './quality.ts';
 
 /** The first partition, and by default the only one. */
 export const p1 = 1 as PartitionId;
@@ -55,6 +55,8 @@ export class Nodes {
   }[] = [];
   /** Whose disks are slow now. */
   readonly slow = new Set<string>();
+  /** Whose disks take an hour for each write that begins now. */
+  readonly hung = new Set<string>();
   readonly world: World;
   readonly #nodes: SimNode[];
   #broken: unknown;
@@ -158,7 +160,7 @@ export class Nodes {
       clusterName: config.clusterName,
       random: new Random(seed, `disk ${nodeId}`).next,
       after,
-      faults: () => (this.slow.has(nodeId) ? slowDisk : goodDisk),
+      faults: () => (this.hung.has(nodeId) ? hungDisk : this.slow.has(nodeId) ? slowDisk : goodDisk),
     });
     return new SimNode({
       world: this.world,

@@ -2,13 +2,12 @@
 import { expect, test } from 'vitest';
 import { simulatedBugs } from '../../../src/testing/sim/mutants/mutants.ts';
 import { suitsBug } from '../../../src/testing/sim/mutants/seed-filters.ts';
-import { Random } from '../../../src/testing/sim/random.ts';
 import { drawSwarm } from '../../../src/testing/sim/swarm.ts';
 
 test('some seed suits each bug', () => {
   let unsuited = simulatedBugs;
   for (let seed = 1; seed < 100_000 && unsuited.length > 0; seed += 1) {
-    const swarm = drawSwarm(new Random(seed, 'swarm'));
+    const swarm = drawSwarm(seed);
     unsuited = unsuited.filter((bug) => !suitsBug(bug, swarm));
   }
   expect(unsuited).toEqual([]);

@@ -152,6 +152,7 @@ test.each([2000513, 2000729])(
     const { violation } = await simulate({
       seed,
       swarm: {
+        leaders: 'spread',
         backedUp: false,
         transactional: false,
         expiringSessions: false,

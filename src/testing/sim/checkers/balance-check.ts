@@ -12,7 +12,7 @@ export interface GroupLayout {
 }
 
 /** Describes an imbalance of the running cluster; undefined if there is none. */
-export function findImbalance({ map }: World, nodes: readonly SimNode[]): string | undefined {
+export function findImbalance({ map, config }: World, nodes: readonly SimNode[]): string | undefined {
   const groups: GroupLayout[] = [];
   for (const { id } of [map.metadata, ...map.partitions]) {
     const leader = nodes.find((node) => node.replica(id)?.status().role === 'leader');
@@ -26,14 +26,15 @@ export function findImbalance({ map }: World, nodes: readonly SimNode[]): string
     const decoded = stored && decodeRecord(nodeKey(nodeId), stored.value);
     return decoded?.type === 'node' ? [decoded.record] : [];
   });
-  // Until membership changes, the bootstrap placement stands; it does not count the metadata group.
-  if (records.length === 0) return leaderImbalance(groups);
   const weights = new Map<string, number>();
   for (const { nodeId, standing, weight } of [...map.nodes, ...records]) {
     if (standing === 'up') weights.set(nodeId, weight);
     else weights.delete(nodeId);
   }
-  return replicaImbalance(groups, weights) ?? leaderImbalance(groups);
+  // Until membership changes, the bootstrap placement stands; it does not count the metadata group.
+  const replicas = records.length === 0 ? undefined : replicaImbalance(groups, weights);
+  const holdAll = groups.every(({ id, hosts }) => id === metadataPartition || hosts.length === weights.size);
+  return replicas ?? (config.placement.leaders === 'together' && holdAll ? leadersApart : leaderImbalance)(groups);
 }
 
 /** Every member must be less than one replica away from its weighted share. Simulated nodes have no labels. */
@@ -49,6 +50,12 @@ export function replicaImbalance(
     if (Math.abs(count - share) >= 1) return `${nodeId} holds ${count} replicas, but its share is ${share.toFixed(2)}`;
   }
   return undefined;
+}
+
+/** One node must lead all data partitions. */
+export function leadersApart(groups: readonly GroupLayout[]): string | undefined {
+  const leaders = new Set(groups.filter(({ id }) => id !== metadataPartition).map(({ leader }) => leader));
+  return leaders.size > 1 ? `the leaders are on ${[...leaders].join(', ')}, not together` : undefined;
 }
 
 /** No leader of a data partition may lead two partitions more than one of its followers does. */

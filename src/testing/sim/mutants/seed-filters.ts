@@ -140,5 +140,7 @@ const filters: Partial<Record<SeededBug, readonly Filter[]>> = {
 const partitionsMax = 4;
 
 export function suitsBug(bug: SeededBug, swarm: Swarm): boolean {
+  // Many bugs need partitions with different leaders.
+  if (swarm.leaders === 'together') return false;
   return swarm.partitions <= partitionsMax && (filters[bug] ?? []).every((filter) => filter(swarm));
 }

@@ -3,6 +3,7 @@ import { expect, test } from 'vitest';
 import type { PartitionId } from '../../../../src/core/ports/ids.ts';
 import {
   leaderImbalance,
+  leadersApart,
   replicaImbalance,
   type GroupLayout,
 } from '../../../../src/testing/sim/checkers/balance-check.ts';
@@ -18,6 +19,11 @@ test('replicas must follow the weights', () => {
   expect(replicaImbalance(even, weights(1))).toBeUndefined();
   expect(replicaImbalance(even, weights(2))).toBe('d holds 3 replicas, but its share is 4.00');
   expect(replicaImbalance(groups('abc', 'abc'), weights(1))).toBe('d holds 0 replicas, but its share is 1.50');
+});
+
+test('leaders that are together must be on one node, except that of the metadata group', () => {
+  expect(leadersApart(groups('cab', 'abc', 'acb'))).toBeUndefined();
+  expect(leadersApart(groups('abc', 'abc', 'bac'))).toBe('the leaders are on a, b, not together');
 });
 
 test('leaders of data partitions must be spread over their replicas', () => {
