@@ -47,7 +47,7 @@ export function PlanDialog({ change, onStarted, onClose }: PlanDialogProps) {
       <p class="muted">
         {isDrain
           ? 'Its replicas move to other nodes, and it then leaves the cluster. '
-          : 'Replicas and leaders are spread evenly. '}
+          : 'Replicas are spread evenly, and leaders follow the setting placement.leaders. '}
         This is a dry run: nothing has changed yet.
       </p>
       <ErrorNote error={dryRun.error} />

@@ -47,7 +47,7 @@ export function TransferDialog({ initialPartition, onTransferred, onClose }: Tra
         )}
       </div>
       {nodeId === undefined && <Note tone="warn">This partition has no healthy follower.</Note>}
-      <p class="muted">No data moves. The cluster may move the leadership again to keep its leaders balanced.</p>
+      <p class="muted">No data moves. The cluster may move the leadership again, to spread or gather its leaders.</p>
     </FormDialog>
   );
 }
