@@ -74,7 +74,10 @@ it('chaos says why it skips disk faults, and gives an aborted run no passing ver
   const { code, stdout } = await flotilla('chaos', '--faults', 'power cut', '--partitions', '1', '--rate', '20');
   expect(code).toBe(1);
   expect(stdout).toMatch(/verdict: FAILED\n$/);
-  expect(stdout).toMatch(/skipping power cut: .*(disk\.c is missing|Linux)/);
+  const missing = `${join(installed, 'src/testing/chaos/disk.c')} is missing`;
+  expect(stdout).toContain(
+    `skipping power cut: ${process.platform === 'linux' ? missing : 'disk faults require Linux'}`,
+  );
 });
 
 it('chaos rejects an unusable totals file in one line', async () => {

@@ -10,10 +10,9 @@ import { spawnSync } from 'node:child_process';
 import { existsSync, readdirSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs';
 import { constants } from 'node:os';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
+import { packageRoot } from '../../base/version.ts';
 
-/** Resolves to the same file from `src/testing/chaos` and `dist/testing/chaos`. */
-const source = fileURLToPath(new URL('../../../src/testing/chaos/disk.c', import.meta.url));
+const source = join(packageRoot(), 'src/testing/chaos/disk.c');
 const compileMsMax = 60_000;
 
 export interface DiskConditions {
