@@ -34,8 +34,8 @@ const nodeMemoryMiBMax = 400e6 / 2 ** 20;
 const goals = {
   'set:1': { perSecond: 1.2 },
   'get:1': { perSecond: 1.2 },
-  'set:256': { perSecond: 4, p99Ms: 1 },
-  'get:256': { perSecond: 6, p99Ms: 1 },
+  'set:256': { perSecond: 6, p99Ms: 1 },
+  'get:256': { perSecond: 15, p99Ms: 1 },
   'set:16:16384': { perSecond: 1.2 },
 };
 

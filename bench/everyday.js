@@ -1,15 +1,15 @@
 /**
  * Compares everyday calls with few callers through the client library and the npm package etcd3.
  *
- *   npm run bench -- everyday [--rows NAME,NAME] [--targets flotilla,etcd3] [--seconds 3] [--turns 3] [--warm-up 10]
- *       [--keys 20000] [--out FILE]
+ *   npm run bench -- everyday [--rows NAME,NAME] [--targets flotilla,etcd3] [--leaders together,spread]
+ *       [--seconds 3] [--turns 3] [--warm-up 10] [--keys 20000] [--out FILE]
  *
  * The rows are get, set, mixed, watch, atomic, list-10, list-100, transaction, transaction-32, lock, set-large,
  * list-10-tables, list-100-tables, get-120, list-10-120 and set-at-start.
  *
- * Each target has three nodes with default settings, and a client in a process of its own. etcd3 talks to etcd's leader.
- * For each row both targets warm up, and then take turns in alternating order. Exits with 1 if a call fails or a goal
- * is missed.
+ * Each target has three nodes, and a client in a process of its own. Flotilla runs once for each value of --leaders,
+ * which sets placement.leaders; all other settings are the defaults. etcd3 talks to etcd's leader. For each row all
+ * warm up, and then take turns in alternating order. Exits with 1 if a call fails or a goal is missed.
  */
 import { startCluster } from '../dist/testing/cluster.js';
 import { Helper } from './lib/helper.js';
@@ -20,33 +20,35 @@ import { startEtcd } from './lib/targets.js';
 
 const warmUpSecondsMax = 10;
 const startSeconds = 3;
-const geometricMeanMin = 0.8;
+/** By layout. */
+const geometricMeansMin = { together: 1.5, spread: 1.05 };
 /** With 120 partitions, the most that a listing of ten keys may cost, in gets. */
 const listingGetsMax = 10;
 /** More than two memtables of the default size. */
 const fillBytes = 64 * 2 ** 20;
 
 /**
- * `goal` is the least throughput as a ratio to etcd3. The geometric mean covers the rows that have one. The order
- * matters: the first listings find their keys in the memtable, and those after `fill` find them in table files.
+ * `goal` is the least throughput with leaders together, as a ratio to etcd3. The geometric mean covers the rows that
+ * have one. The order matters: the first listings find their keys in the memtable, and those after `fill` find them in
+ * table files.
  */
 const rows = {
-  get: { title: 'get', operation: 'get', callers: 1, goal: 1.4 },
-  'list-10': { title: 'list 10 keys', operation: 'list10', callers: 1, goal: 0.5 },
-  'list-100': { title: 'list 100 keys', operation: 'list100', callers: 8, goal: 0.7 },
-  atomic: { title: 'atomic read of 5 keys', operation: 'getAtomic', callers: 8, goal: 1 },
-  set: { title: 'set', operation: 'set', callers: 1, goal: 0.9 },
-  mixed: { title: '80% get and 20% set', operation: 'mixed', callers: 8, goal: 1.3 },
-  watch: { title: 'write until its watch event', operation: 'watch', callers: 1, goal: 0.7 },
-  transaction: { title: 'two-key transaction', operation: 'swap', callers: 1, goal: 0.6 },
-  'transaction-32': { title: 'two-key transaction', operation: 'swap', callers: 32, goal: 0.6 },
-  lock: { title: 'lock and release', operation: 'lock', callers: 1, goal: 1.2 },
-  'set-large': { title: 'set of 16 KiB', operation: 'setLarge', callers: 16, goal: 1 },
+  get: { title: 'get', operation: 'get', callers: 1, goal: 2.5 },
+  'list-10': { title: 'list 10 keys', operation: 'list10', callers: 1, goal: 1.5 },
+  'list-100': { title: 'list 100 keys', operation: 'list100', callers: 8, goal: 1.3 },
+  atomic: { title: 'atomic read of 5 keys', operation: 'getAtomic', callers: 8, goal: 2 },
+  set: { title: 'set', operation: 'set', callers: 1, goal: 1.2 },
+  mixed: { title: '80% get and 20% set', operation: 'mixed', callers: 8, goal: 3 },
+  watch: { title: 'write until its watch event', operation: 'watch', callers: 1, goal: 1 },
+  transaction: { title: 'two-key transaction', operation: 'swap', callers: 1, goal: 0.55 },
+  'transaction-32': { title: 'two-key transaction', operation: 'swap', callers: 32, goal: 1.3 },
+  lock: { title: 'lock and release', operation: 'lock', callers: 1, goal: 1 },
+  'set-large': { title: 'set of 16 KiB', operation: 'setLarge', callers: 16, goal: 1.3 },
   'list-10-tables': { title: 'list 10 keys in table files', operation: 'list10', callers: 1, fill: true },
   'list-100-tables': { title: 'list 100 keys in table files', operation: 'list100', callers: 8, fill: true },
   'get-120': { title: 'get, 120 partitions', operation: 'get', callers: 1, partitions: 120 },
   'list-10-120': { title: 'list 10 keys, 120 partitions', operation: 'list10', callers: 1, partitions: 120 },
-  'set-at-start': { title: 'set in the first 3 s', operation: 'set', callers: 16, goal: 0.8, atStart: true },
+  'set-at-start': { title: 'set in the first 3 s', operation: 'set', callers: 16, goal: 1, atStart: true },
 };
 
 /** The reported figures: column title and decimals. */
@@ -62,13 +64,16 @@ export async function everyday(args) {
   const flags = parseFlags(args, {
     rows: Object.keys(rows).join(','),
     targets: 'flotilla,etcd3',
+    leaders: Object.keys(geometricMeansMin).join(','),
     seconds: 3,
     turns: 3,
     'warm-up': warmUpSecondsMax,
     keys: 20_000,
   });
   const names = chooseRows(flags);
-  const contenders = chooseTargets(flags.targets, ['flotilla', 'etcd3']).map((name) => new Contender(name, flags.keys));
+  const contenders = chooseTargets(flags.targets, ['flotilla', 'etcd3'])
+    .flatMap((target) => (target === 'flotilla' ? chooseLayouts(flags.leaders) : target))
+    .map((name) => new Contender(name, flags.keys));
   const table = new Table([['row', 15], ['target', 8], ['turn'], ...columns()], 'Runs');
   const runs = [];
   try {
@@ -98,6 +103,13 @@ function chooseRows({ rows: list, seconds, turns, keys, 'warm-up': warmUpSeconds
   return all.filter((name) => chosen.includes(name));
 }
 
+function chooseLayouts(list) {
+  const layouts = [...new Set(list.split(','))];
+  const unknown = layouts.find((layout) => !Object.hasOwn(geometricMeansMin, layout));
+  if (unknown !== undefined) throw new Error(`--leaders accepts together and spread, not "${unknown}"`);
+  return layouts;
+}
+
 async function* takeTurns(row, contenders, { seconds, turns, 'warm-up': warmUpSeconds }) {
   for (const contender of contenders) {
     if (row.atStart) await contender.stop();
@@ -115,12 +127,15 @@ async function* takeTurns(row, contenders, { seconds, turns, 'warm-up': warmUpSe
 
 /** A cluster and the process of the client that calls it. */
 class Contender {
+  #name;
   #library;
   #keys;
   #running;
 
-  constructor(library, keys) {
-    this.#library = library;
+  /** `name` is `etcd3` or a layout of Flotilla's leaders. */
+  constructor(name, keys) {
+    this.#name = name;
+    this.#library = name === 'etcd3' ? name : 'flotilla';
     this.#keys = keys;
   }
 
@@ -145,7 +160,7 @@ class Contender {
     const job = { job: 'run', operation, callers, seconds: runSeconds };
     const { calls, seconds, cpuMicros, ...latency } = await this.#ask(job);
     return {
-      target: this.#library,
+      target: this.#name,
       perSecond: calls / seconds,
       ...latency,
       clientCpuMicros: cpuMicros / calls,
@@ -170,7 +185,8 @@ class Contender {
   async #start(partitions) {
     await this.stop();
     const isEtcd = this.#library === 'etcd3';
-    const cluster = isEtcd ? await startEtcd() : await startCluster({ partitions, timeoutMs: 60_000 });
+    const settings = { placement: { leaders: this.#name } };
+    const cluster = isEtcd ? await startEtcd() : await startCluster({ partitions, settings, timeoutMs: 60_000 });
     const pids = isEtcd ? cluster.pids() : cluster.nodes.map(({ pid }) => pid);
     this.#running = { cluster, pids, partitions, helper: new Helper('everyday-load.js'), isFilled: false };
   }
@@ -190,14 +206,17 @@ function cells(run) {
   return Object.entries(figures).map(([figure, [, decimals]]) => run[figure].toFixed(decimals));
 }
 
-/** A row's medians by target. `ratio` is the median over the turns of Flotilla's throughput to etcd3's. */
+/** A row's medians by target. A layout's `ratio` is its median throughput divided by etcd3's. */
 function mediansOf(row, runs) {
-  const of = (target) => runs.filter((run) => run.row === row && run.target === target);
-  const medians = (own) => Object.keys(figures).map((figure) => [figure, median(own.map((run) => run[figure]))]);
-  const targets = [...new Set(runs.map(({ target }) => target))];
-  const byTarget = Object.fromEntries(targets.map((target) => [target, Object.fromEntries(medians(of(target)))]));
-  if (targets.length === 1) return { row, byTarget };
-  return { row, byTarget, ratio: median(of('flotilla').map((run, i) => run.perSecond / of('etcd3')[i].perSecond)) };
+  const byTarget = {};
+  for (const target of new Set(runs.map((run) => run.target))) {
+    const own = runs.filter((run) => run.row === row && run.target === target);
+    const medians = Object.keys(figures).map((figure) => [figure, median(own.map((run) => run[figure]))]);
+    byTarget[target] = Object.fromEntries(medians);
+  }
+  const { etcd3, ...layouts } = byTarget;
+  if (etcd3 !== undefined) for (const own of Object.values(layouts)) own.ratio = own.perSecond / etcd3.perSecond;
+  return { row, byTarget };
 }
 
 function printMedians(medians) {
@@ -205,10 +224,9 @@ function printMedians(medians) {
     [['call', 28], ['callers'], ['target', 8], ...columns(), ['ratio']],
     'Medians over the turns',
   );
-  for (const { row, byTarget, ratio } of medians) {
+  for (const { row, byTarget } of medians) {
     for (const [target, own] of Object.entries(byTarget)) {
-      const compared = target === 'flotilla' ? (ratio?.toFixed(2) ?? '') : '';
-      table.row([rows[row].title, rows[row].callers, target, ...cells(own), compared]);
+      table.row([rows[row].title, rows[row].callers, target, ...cells(own), own.ratio?.toFixed(2) ?? '']);
     }
   }
 }
@@ -216,14 +234,19 @@ function printMedians(medians) {
 function checkGoals(medians) {
   const summary = new Bars();
   console.log('');
-  const compared = medians.filter(({ row, ratio }) => ratio !== undefined && rows[row].goal !== undefined);
-  for (const { row, ratio } of compared) summary.least(`${row}: throughput relative to etcd3`, ratio, rows[row].goal);
-  if (compared.length === Object.values(rows).filter(({ goal }) => goal !== undefined).length) {
-    const mean = Math.exp(compared.reduce((sum, { ratio }) => sum + Math.log(ratio), 0) / compared.length);
-    summary.least('geometric mean of these ratios', mean, geometricMeanMin);
+  const withGoal = Object.keys(rows).filter((row) => rows[row].goal !== undefined);
+  for (const [layout, meanMin] of Object.entries(geometricMeansMin)) {
+    const own = (name) => medians.find(({ row }) => row === name)?.byTarget[layout];
+    for (const row of withGoal) {
+      if (layout !== 'together' || own(row)?.ratio === undefined) continue;
+      summary.least(`${layout}, ${row}: throughput relative to etcd3`, own(row).ratio, rows[row].goal);
+    }
+    // Each is NaN unless all its rows were run.
+    const mean = Math.exp(withGoal.reduce((sum, row) => sum + Math.log(own(row)?.ratio), 0) / withGoal.length);
+    const gets = own('get-120')?.perSecond / own('list-10-120')?.perSecond;
+    if (!Number.isNaN(mean)) summary.least(`${layout}: geometric mean of the ratios`, mean, meanMin);
+    if (Number.isNaN(gets)) continue;
+    summary.check(`${layout}: a listing of ten keys with 120 partitions`, gets, listingGetsMax, ' gets');
   }
-  const rate = (name) => medians.find(({ row }) => row === name)?.byTarget.flotilla?.perSecond;
-  const gets = rate('get-120') / rate('list-10-120');
-  if (!Number.isNaN(gets)) summary.check('a listing of ten keys with 120 partitions', gets, listingGetsMax, ' gets');
   return summary;
 }
