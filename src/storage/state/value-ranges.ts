@@ -19,8 +19,11 @@ export interface LiveValues extends Place {
   readonly isCold: (key: Uint8Array) => boolean;
 }
 
-/** Gets block the event loop. Beyond either limit, a scan on a worker thread reads the rest of the page. */
-const getsMax = 64;
+/**
+ * Gets block the event loop. Beyond either limit, a scan on a worker thread reads the rest of the page. A page of the
+ * default size is within them, even if one partition holds all its keys.
+ */
+const getsMax = 128;
 const getBytesMax = 256 * 1024;
 
 /**

@@ -224,7 +224,7 @@ describe('a range that has been listed twice', () => {
   });
 
   test.each([
-    ['many keys', 200, 1, 64],
+    ['many keys', 200, 1, 128],
     ['large values', 4, 100_000, 2],
   ])('leaves %s to a scan, which does not block the event loop', async (_, count, valueBytes, getsMax) => {
     const group = new Group();
