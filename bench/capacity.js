@@ -12,9 +12,10 @@
  *
  * With --cold, it loads the last size into each of --nodes nodes. It then reads random keys for --seconds while it
  * evicts the tables from the page cache every second, which needs python3. It reports the latency of one more caller's
- * gets of a cached key, and the elections. "read KiB" is the disk read per cold get. The kernel does not evict mapped
- * pages, so a node's first 1,000 tables (2 GB) become cached as they are read. --data-root keeps the data for the next
- * run with the same size, nodes and partitions.
+ * gets of a cached key, and the elections. "read KiB" is the disk read per cold get, and "on loop" the part of it that
+ * blocked an event loop. The kernel does not evict mapped pages, so a node's first 1,000 tables (2 GB) become cached as
+ * they are read, which a restart does at once. --data-root keeps the data for the next run with the same size, nodes
+ * and partitions.
  */
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';

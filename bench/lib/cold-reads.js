@@ -50,7 +50,17 @@ export async function coldReads({ gigabytes, settings, flags }) {
     await cluster.close();
   }
   const { cold, cached, elections } = result;
-  const titles = ['data GB', 'nodes', 'cold gets/s', 'p99 ms', 'cpu µs', 'read KiB', 'prefetched', 'retried'];
+  const titles = [
+    'data GB',
+    'nodes',
+    'cold gets/s',
+    'p99 ms',
+    'cpu µs',
+    'read KiB',
+    'on loop',
+    'prefetched',
+    'retried',
+  ];
   new Table([...titles, 'cached p50 ms', 'p99 ms', 'max ms', 'elections'].map((title) => [title])).row([
     gigabytes,
     nodes,
@@ -58,6 +68,7 @@ export async function coldReads({ gigabytes, settings, flags }) {
     cold.p99Ms.toFixed(1),
     cold.cpuMicros.toFixed(0),
     cold.readKiB.toFixed(0),
+    cold.loopReadKiB.toFixed(1),
     `${(100 * cold.prefetchedShare).toFixed(0)}%`,
     result.retried,
     ...[cached.p50Ms, cached.p99Ms, cached.maxMs].map((ms) => ms.toFixed(1)),
@@ -122,6 +133,7 @@ async function measure(cluster, { keys, connections, seconds }) {
         p99Ms: ms(histogram, 99),
         cpuMicros: perGet('cpuSeconds') * 1e6,
         readKiB: perGet('readBytes') / 1024,
+        loopReadKiB: perGet('loopReadBytes') / 1024,
         prefetchedShare: perGet('prefetches'),
       },
       cached: { p50Ms: ms(cached, 50), p99Ms: ms(cached, 99), maxMs: ms(cached, 100) },
@@ -167,7 +179,9 @@ async function totals(cluster) {
   }
   const pids = pidsOf(cluster);
   const terms = sumOfTerms(await partitionsWithLeaders(cluster));
-  return { prefetches, terms, cpuSeconds: cpuSeconds(pids), readBytes: readBytes(pids) };
+  // The main thread, which runs the event loop, has the id of its process.
+  const loopReadBytes = readBytes(pids.map((pid) => `${pid}/task/${pid}`));
+  return { prefetches, terms, cpuSeconds: cpuSeconds(pids), readBytes: readBytes(pids), loopReadBytes };
 }
 
 function pidsOf(cluster) {
