@@ -21,9 +21,10 @@ export interface StateDatabase extends Database {
 export interface DatabaseReader {
   /**
    * The newest value that a completed batch wrote. The caller owns the result. Gets and scans throw a StorageCorruption
-   * rather than miss a record or return an older version because a file is corrupt.
+   * rather than miss a record or return an older version because a file is corrupt. `onVerify` is called between the
+   * lookup and the verification of its blocks, if there is one.
    */
-  get(key: Buffer): Buffer | undefined;
+  get(key: Buffer, onVerify?: () => void): Buffer | undefined;
   /** The records with from <= key <= to as of the start of the scan, in ascending or descending key order. */
   scan(range: ScanRange): AsyncIterable<DatabaseRecord>;
   /**

@@ -165,8 +165,9 @@ function readerOf(opened: Opened, snapshot?: Snapshot): DatabaseReader {
   const options = snapshot ? { snapshot } : noOptions;
   const chunks = (range: ScanRange) => verified(scanChunks(level, range, snapshot), range, tables);
   return {
-    get: (key) => {
+    get: (key, onVerify) => {
       const value = lookUp(opened, key, options);
+      onVerify?.();
       tables.verifyLookup(key, snapshot ? 'any' : 'newest');
       return value;
     },

@@ -208,7 +208,8 @@ export class GroupValues {
 
   #stored(key: Uint8Array): ValueRecord | undefined {
     const stored = valueKey(this.#partition, this.#area, key);
-    const value = this.#prefetcher.timed(stored, () => this.#database.get(stored));
+    // Verification is slow even in the page cache, and a prefetch would not shorten it.
+    const value = this.#prefetcher.timed(stored, (stop) => this.#database.get(stored, stop));
     return value === undefined ? undefined : decodeValue(stored, value);
   }
 

@@ -65,12 +65,14 @@ export class StatePrefetcher implements Prefetcher {
     this.#uncachedKey = uncachedKey;
   }
 
-  /** Runs the synchronous get of `stored`, and measures whether gets are slow. */
-  timed(stored: Buffer, get: () => Buffer | undefined): Buffer | undefined {
+  /** Runs the synchronous get of `stored`, and measures whether gets are slow. `stop` excludes the rest of the get. */
+  timed(stored: Buffer, get: (stop?: () => void) => Buffer | undefined): Buffer | undefined {
     if (this.#options === undefined) return get();
-    const startedAt = this.#options.nowMs();
-    const value = get();
-    const nowMs = this.#options.nowMs();
+    const clock = this.#options.nowMs;
+    const startedAt = clock();
+    let stoppedAt = undefined as number | undefined;
+    const value = get(() => (stoppedAt = clock()));
+    const nowMs = stoppedAt ?? clock();
     if (nowMs < this.#activeUntil) {
       const hash = slotHash(0, stored);
       this.#recentHashes[hash % recentSlots] = hash;

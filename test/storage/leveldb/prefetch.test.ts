@@ -1,5 +1,6 @@
 import fs from 'node:fs';
 import { expect, it, onTestFinished, vi } from 'vitest';
+import { LiveTables } from '../../../src/storage/leveldb/live-tables.ts';
 import { bytes, p1, value } from '../building.ts';
 import { open, temporaryDirectory } from '../directories.ts';
 
@@ -16,4 +17,17 @@ it('slow gets start prefetches on LevelDB, and closing ends those that are queue
   await Promise.all([ended, storage.close()]);
   const { done, failed } = storage.prefetcher.counts;
   expect([done > 0, done + failed]).toEqual([true, 100]);
+});
+
+it('slow verification starts no prefetches', async () => {
+  const directory = temporaryDirectory();
+  onTestFinished(() => fs.rmSync(directory, { recursive: true }));
+  const storage = await open(directory, { headerCacheBytes: 0 });
+  let now = 0;
+  const clock = vi.spyOn(performance, 'now').mockImplementation(() => now);
+  const verify = vi.spyOn(LiveTables.prototype, 'verifyLookup').mockImplementation(() => void (now += 1));
+  for (const key of ['a', 'b', 'c']) value(storage, p1, key);
+  for (const spy of [clock, verify]) spy.mockRestore();
+  await storage.close();
+  expect([now, storage.prefetcher.isActive]).toEqual([3, false]);
 });
