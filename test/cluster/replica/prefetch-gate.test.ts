@@ -137,6 +137,7 @@ describe('a write', () => {
     const { world, disk } = await coldWorld();
     const writes = [world.put('n1', 'a', 'first', 10_000), world.put('n1', 'a', 'second', 200)];
     await world.ticks(2);
+    expect(writes.flatMap(seen)).toEqual(['result', 'result']);
     await disk.finish('a');
     await world.settle();
     expect([...writes.flatMap(seen), stored(world, 'a')]).toEqual(['result', 'result', 'second']);
