@@ -6,6 +6,8 @@ export const clientLimits = {
   timeoutMsMax: 60_000,
   /** A reachable node accepts a connection at once, and one that is off the network never responds. */
   connectTimeoutMs: 1000,
+  /** After this long without traffic, TCP probes a connection, which keeps it known to a NAT. */
+  tcpKeepAliveMs: 1000,
   /** A call waits this long for the first lookup of a name before it prefers a node whose address is known. */
   nameWaitMs: 100,
   /** If an address has not identified itself by then, up to `rivalsMax` others are asked too, and may take its calls. */

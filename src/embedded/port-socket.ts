@@ -67,7 +67,7 @@ export class PortSocket extends Duplex {
     return this.destroy();
   }
 
-  /** An agent calls these two, so that only a connection in use keeps the process alive. */
+  /** The pool calls these two, so that only a connection in use keeps the process alive. */
   ref(): void {
     this.#port.ref();
   }

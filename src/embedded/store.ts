@@ -1,6 +1,7 @@
 /** The client of an embedded node. */
-// oxlint-disable-next-line flotilla/sockets -- These agents open no socket.
+// oxlint-disable-next-line flotilla/sockets -- This agent opens no socket.
 import { Agent } from 'node:http';
+import type { Socket } from 'node:net';
 import { Connection } from '../client/connection.ts';
 import { clientLimits } from '../client/limits.ts';
 import type { ConnectOptions } from '../client/options.ts';
@@ -17,12 +18,13 @@ class ThreadConnection extends Connection {
   readonly #thread: NodeThread;
 
   constructor(thread: NodeThread, { timeoutMs, autoBatch, token }: ConnectOptions) {
-    const agent = (keepAlive: boolean): Agent =>
-      Object.assign(new Agent({ keepAlive, scheduling: 'lifo' }), { createConnection: () => thread.connect() });
     super({
       ...{ servers: [nodeUrl], connectionsPerNode: clientLimits.connectionsPerNodeDefault, failFast: false },
       ...{ timeoutMs, autoBatch, token },
-      agents: { calls: agent(true), fastPath: agent(true), streams: agent(false) },
+      transport: {
+        dial: (_target, onBytes) => thread.connect().on('data', onBytes) as unknown as Socket,
+        streamAgent: Object.assign(new Agent(), { createConnection: () => thread.connect() }),
+      },
     });
     this.#thread = thread;
     void thread.failed.then((failure) => this.#fail(failure));

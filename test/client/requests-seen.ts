@@ -1,5 +1,6 @@
-/** Records the requests of this process from Node's diagnostics, so that the client needs no hook. */
-import { channel, type ChannelListener } from 'node:diagnostics_channel';
+/** Records the requests of this process's stores that got a response, except for streams. */
+import { vi } from 'vitest';
+import { HttpExchanger } from '../../src/client/http/exchanger.ts';
 
 export interface SeenRequest {
   readonly method: string;
@@ -9,29 +10,18 @@ export interface SeenRequest {
   readonly status: number;
 }
 
-interface Message {
-  readonly request: {
-    readonly method: string;
-    readonly path: string;
-    readonly host: string;
-    getHeader(name: string): unknown;
-  };
-  readonly response: { readonly statusCode: number };
-}
-
-const finished = channel('http.client.response.finish');
-
 export class RequestsSeen {
   readonly all: SeenRequest[] = [];
-  readonly #listener: ChannelListener = (message) => {
-    const { request, response } = message as Message;
-    const node = `http://${String(request.getHeader('host'))}`;
-    this.all.push({ method: request.method, node, path: request.path, status: response.statusCode });
-  };
-
-  constructor() {
-    finished.subscribe(this.#listener);
-  }
+  readonly #spies = (['send', 'probe'] as const).map((name) => {
+    const { all } = this;
+    const original = HttpExchanger.prototype[name];
+    return vi.spyOn(HttpExchanger.prototype, name).mockImplementation(async function (this: HttpExchanger, request) {
+      const { method, node, path } = request;
+      const response = await original.call(this, request);
+      if (response.type === 'answer') all.push({ method, node, path, status: response.status });
+      return response;
+    });
+  });
 
   /** Returns the requests under `/v1/kv`, and clears the record. */
   takeKeyRequests(): SeenRequest[] {
@@ -39,6 +29,6 @@ export class RequestsSeen {
   }
 
   stop(): void {
-    finished.unsubscribe(this.#listener);
+    for (const spy of this.#spies) spy.mockRestore();
   }
 }

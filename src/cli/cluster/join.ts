@@ -6,7 +6,6 @@ import { FlotillaError } from '../../client/flotilla-error.ts';
 import { clientLimits } from '../../client/limits.ts';
 import { Store } from '../../client/store.ts';
 import type { Config } from '../../config/config.ts';
-import { createHttpAgent, createHttpsAgent } from '../../network/sockets/dial.ts';
 import { readCaFile, readTokenFile } from '../session/credential-files.ts';
 
 type JoinConfig = Pick<Config, 'nodeId' | 'http' | 'peer' | 'labels' | 'placement' | 'tls' | 'auth' | 'insecure'>;
@@ -73,7 +72,7 @@ async function addNode(node: NewNode, servers: readonly string[], { tls, auth, i
     servers,
     token: isTls || insecure || servers.every(isLoopback) ? await joinToken(auth) : undefined,
     allowTokenOverHttp: insecure,
-    agent: isTls ? createHttpsAgent(ca) : createHttpAgent(),
+    ca,
     connectionsPerNode: clientLimits.connectionsPerNodeDefault,
     timeoutMs: clientLimits.timeoutMsDefault,
     failFast: false,

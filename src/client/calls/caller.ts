@@ -4,7 +4,6 @@
  * Safety: a write is resent only as its `RetryPolicy` allows, and every attempt that may have taken effect sets
  * `mayApply`, from which `outcome.ts` labels the error.
  */
-import type { Agent } from 'node:http';
 import { performance } from 'node:perf_hooks';
 import { clearTimeout, setTimeout } from '../../base/real-timers.ts';
 import { abortedRefusal, onAbort } from '../abort.ts';
@@ -33,12 +32,13 @@ import { attemptMsOf, attemptTimes, hasOneAttempt, waitHeaders } from './attempt
 import { ClusterPin } from '../routing/cluster-pin.ts';
 import type { FlotillaError } from '../flotilla-error.ts';
 import { hasLargeBody, type Flow } from './flows.ts';
-import { HttpExchanger, type NodeResponse, type HttpFailure } from '../http/exchange.ts';
+import type { NodeResponse, HttpFailure } from '../http/exchange.ts';
+import { HttpExchanger } from '../http/exchanger.ts';
 import { clientLimits } from '../limits.ts';
 import { Nodes } from '../routing/nodes.ts';
 import { changesState, labelledError } from './outcome.ts';
 import { Routing, type Target } from '../routing/routing.ts';
-import { createAgents, type Agents } from '../http/tls.ts';
+import { createTransport, type Transport } from '../http/tls.ts';
 import { TokenGuard } from '../http/token-guard.ts';
 import type { TokenOptions } from '../options/security.ts';
 import { AdmissionControl } from './admission-control.ts';
@@ -64,10 +64,8 @@ export interface CallerOptions extends TokenOptions {
   readonly clusterId?: string | undefined;
   /** The trusted CAs as PEM, if `servers` use TLS. */
   readonly ca?: readonly string[] | undefined;
-  /** Opens the connections of all calls except watches, and is destroyed on close. A joining node passes its own. */
-  readonly agent?: Agent;
-  /** Replaces all agents. An embedded store passes its own. */
-  readonly agents?: Agents;
+  /** Opens the connections. An embedded store passes its own. */
+  readonly transport?: Transport;
 }
 
 export class Caller {
@@ -84,11 +82,10 @@ export class Caller {
   #closedWith = closedRefusal;
 
   constructor(options: CallerOptions) {
-    const { servers, connectionsPerNode, failFast, clusterId, ca, agent } = options;
+    const { servers, connectionsPerNode, failFast, clusterId, ca, transport } = options;
     const nowMs = (): number => performance.now();
     const guard = new TokenGuard(servers, options);
-    const agents = options.agents ?? createAgents(servers.some(usesTls), ca);
-    this.#exchanger = new HttpExchanger(connectionsPerNode, { ...agents, calls: agent ?? agents.calls });
+    this.#exchanger = new HttpExchanger(connectionsPerNode, transport ?? createTransport(servers.some(usesTls), ca));
     this.#admission = new AdmissionControl(this.#exchanger.connections);
     this.#nodes = new Nodes(servers, nowMs);
     this.pin = new ClusterPin(this.#exchanger, this.#nodes, guard, clusterId);

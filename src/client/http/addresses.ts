@@ -42,6 +42,20 @@ export function hostOf(node: string): string {
   return new URL(node).hostname.replace(/^\[|\]$/g, '');
 }
 
+export interface Address {
+  /** The name or IP address, without brackets. */
+  readonly host: string;
+  readonly port: number;
+  /** The value of the Host header. */
+  readonly authority: string;
+  readonly prefix: string;
+}
+
+export function addressOf(node: string): Address {
+  const url = new URL(node);
+  return { host: hostOf(node), port: portOf(url), authority: url.host, prefix: prefixOf(url) };
+}
+
 export function portOf({ port, protocol }: URL): number {
   if (port !== '') return Number(port);
   return protocol === 'https:' ? 443 : 80;

@@ -1,7 +1,4 @@
-/**
- * Limits the requests in flight to each node. Node's agent has such a queue too, but a request cannot leave that early,
- * and has its timeout and headers fixed before it waits.
- */
+/** Limits the requests in flight to each node. A request gets its timeout and headers only after it has waited here. */
 import { WaitQueue, type WaitLimits } from './wait-queue.ts';
 
 interface Pool {

@@ -1,71 +1,136 @@
 /**
- * Tracks a store's pooled connections, and discards those that may be dead. A NAT or load balancer that restarts
- * forgets all of them at once, and each would otherwise cost a request its timeout.
+ * Keeps a store's connections open between calls, and discards those that may be dead. A NAT or load balancer that
+ * restarts forgets all of them at once, and each would otherwise cost a request its timeout.
+ *
+ * Safety: a connection carries one request at a time, and returns to the pool only after a complete response. A timeout,
+ * an error or bytes that no request asked for close it. A call therefore never gets another's response.
  */
-import type { Agent } from 'node:http';
 import type { Socket } from 'node:net';
 import { performance } from 'node:perf_hooks';
+import { addressOf, type Address } from './addresses.ts';
+import type { Carrier } from './attempt.ts';
+import type { Dial } from './tls.ts';
+
+/** Calls that bypass the queue, such as waits for locks, may open any number of connections. */
+const idleConnectionsMax = 256;
 
 /** Lasts while at least one connection to an address is open. */
 export interface Session {
-  sockets: number;
   /** The address has passed the identity check of `ClusterPin`. */
   verified: boolean;
   /** When a response last arrived on any of the connections. */
   respondedAtMs: number;
 }
 
-interface Tracked {
-  readonly node: string;
-  readonly session: Session;
-  usedAtMs: number;
+/** Reads the response to the request in flight. */
+export interface Receiver {
+  /** The bytes are valid only during the call. */
+  onBytes(bytes: Buffer): void;
+  /** The server has sent its last byte. */
+  onEnd(): void;
+  onClose(error: Error | undefined): void;
+}
+
+/** The connections to one node. */
+interface Pool {
+  readonly address: Address;
+  readonly open: Set<PooledConnection>;
+  /** The most recently used is last and is reused first, so that the others stay idle and the node closes them. */
+  readonly idle: PooledConnection[];
+  /** The same for requests that a node serves faster on a connection that has carried nothing else. */
+  readonly idleOnFastPath: PooledConnection[];
+  session: Session | undefined;
+  /** Lets the next connection skip most of the TLS handshake. */
+  tlsSession: Buffer | undefined;
 }
 
 export class PooledConnections {
-  readonly #agents: readonly Agent[];
-  readonly #sockets = new Map<Socket, Tracked>();
-  readonly #sessions = new Map<string, Session>();
+  readonly #dial: Dial;
+  readonly #pools = new Map<string, Pool>();
 
-  constructor(agents: readonly Agent[]) {
-    this.#agents = agents;
+  constructor(dial: Dial) {
+    this.#dial = dial;
   }
 
   sessionWith(node: string): Session | undefined {
-    return this.#sessions.get(node);
+    return this.#pools.get(node)?.session;
   }
 
-  opened(node: string, socket: Socket): void {
-    if (this.#sockets.has(socket)) return;
-    const session = this.#sessions.get(node) ?? { sockets: 0, verified: false, respondedAtMs: -Infinity };
-    this.#sessions.set(node, session);
-    session.sockets += 1;
-    this.#sockets.set(socket, { node, session, usedAtMs: performance.now() });
-    socket.once('close', () => this.#forget(socket));
-  }
-
-  /** A response has arrived on the socket. */
-  used(socket: Socket): void {
-    const tracked = this.#sockets.get(socket);
-    if (tracked !== undefined) tracked.usedAtMs = tracked.session.respondedAtMs = performance.now();
+  /** An idle connection, or else a new one. The caller must release or destroy it. */
+  take(node: string, onFastPath: boolean): PooledConnection {
+    let pool = this.#pools.get(node);
+    if (pool === undefined) {
+      const address = addressOf(node);
+      pool = { address, open: new Set(), idle: [], idleOnFastPath: [], session: undefined, tlsSession: undefined };
+      this.#pools.set(node, pool);
+    }
+    const idle = onFastPath ? pool.idleOnFastPath : pool.idle;
+    return idle.pop() ?? new PooledConnection(pool, idle, this.#dial);
   }
 
   /** Closes the idle connections to `node`, or to all nodes, that have carried no response since `sinceMs`. */
   discardIdle(sinceMs: number, node?: string): void {
-    const idle = this.#agents.flatMap(({ freeSockets }) => Object.values(freeSockets).flatMap((list) => list ?? []));
-    for (const socket of idle) {
-      const tracked = this.#sockets.get(socket);
-      if (tracked === undefined || tracked.usedAtMs > sinceMs || (node ?? tracked.node) !== tracked.node) continue;
-      // Safety: forgotten before its `close` event, so that the next request cannot rely on a session that has ended.
-      this.#forget(socket);
-      socket.destroy();
+    for (const [name, { idle, idleOnFastPath }] of this.#pools) {
+      if ((node ?? name) !== name) continue;
+      for (const connection of [...idle, ...idleOnFastPath]) if (connection.usedAtMs <= sinceMs) connection.destroy();
     }
   }
+}
 
-  #forget(socket: Socket): void {
-    const tracked = this.#sockets.get(socket);
-    if (tracked === undefined) return;
-    this.#sockets.delete(socket);
-    tracked.session.sockets -= 1;
-    if (tracked.session.sockets === 0) this.#sessions.delete(tracked.node);
+export class PooledConnection implements Carrier {
+  readonly socket: Socket;
+  readonly address: Address;
+  readonly host: string;
+  isReused = false;
+  usedAtMs = performance.now();
+  /** Undefined while the connection is idle. */
+  receiver: Receiver | undefined;
+  readonly #pool: Pool;
+  readonly #idle: PooledConnection[];
+  readonly #session: Session;
+
+  constructor(pool: Pool, idle: PooledConnection[], dial: Dial) {
+    this.address = pool.address;
+    this.host = pool.address.host;
+    this.#pool = pool;
+    this.#idle = idle;
+    const onBytes = (bytes: Buffer): void => (this.receiver ? this.receiver.onBytes(bytes) : this.destroy());
+    this.socket = dial({ ...pool.address, tlsSession: pool.tlsSession }, onBytes)
+      .on('session', (session: Buffer) => (pool.tlsSession = session))
+      .on('error', (error) => {
+        pool.tlsSession = undefined;
+        this.destroy(error);
+      })
+      .on('end', () => {
+        this.receiver?.onEnd();
+        this.destroy();
+      })
+      .on('close', () => this.destroy());
+    this.#session = pool.session ??= { verified: false, respondedAtMs: -Infinity };
+    pool.open.add(this);
+  }
+
+  responded(): void {
+    this.usedAtMs = this.#session.respondedAtMs = performance.now();
+  }
+
+  /** An idle connection does not keep the process alive. */
+  release(): void {
+    if (this.#idle.length >= idleConnectionsMax) return this.destroy();
+    this.isReused = true;
+    this.socket.unref();
+    this.#idle.push(this);
+  }
+
+  /** Safety: takes effect before the `close` event, so that no request can rely on a session that has ended. */
+  destroy(error?: Error): void {
+    const { receiver } = this;
+    if (!this.#pool.open.delete(this)) return;
+    if (this.#pool.open.size === 0) this.#pool.session = undefined;
+    const at = this.#idle.indexOf(this);
+    if (at !== -1) this.#idle.splice(at, 1);
+    this.receiver = undefined;
+    this.socket.destroy();
+    receiver?.onClose(error);
   }
 }

@@ -1,7 +1,15 @@
 /** Sends one request with a streamed response of unlimited duration, which is read at the consumer's pace. */
-import type { Agent, ClientRequest, IncomingHttpHeaders, IncomingMessage } from 'node:http';
+import {
+  request as httpRequest,
+  type Agent,
+  type ClientRequest,
+  type IncomingHttpHeaders,
+  type IncomingMessage,
+} from 'node:http';
 import { clearTimeout, setTimeout } from '../../base/real-timers.ts';
-import { Attempt, beginRequest, reasonOf, type NodeResponse, type HttpFailure, type HttpRequest } from './exchange.ts';
+import { addressOf, usesTls } from './addresses.ts';
+import { Attempt, reasonOf } from './attempt.ts';
+import type { NodeResponse, HttpFailure, HttpRequest } from './exchange.ts';
 import { clientLimits } from '../limits.ts';
 
 export interface LineStream {
@@ -29,8 +37,7 @@ export function openLines(
   signal: AbortSignal,
 ): Promise<LineStream | NodeResponse | HttpFailure> {
   return new Promise((resolve) => {
-    const outgoing = beginRequest(request, agent);
-    const attempt = new Attempt(outgoing, request);
+    const { outgoing, attempt } = beginRequest(request, agent);
     const stop = (): void => void outgoing.destroy(new Error('request canceled'));
     signal.addEventListener('abort', stop, { once: true });
     outgoing.on('close', () => {
@@ -63,6 +70,22 @@ export function openLines(
     if (signal.aborted) stop();
     outgoing.end();
   });
+}
+
+/** Begins a request on `node:http`. The agent provides TLS, must match the node's scheme, and reuses no connection. */
+export function beginRequest(request: HttpRequest, agent: Agent): { outgoing: ClientRequest; attempt: Attempt } {
+  const { method, node, path, headers, body } = request;
+  const { host, port, prefix } = addressOf(node);
+  const length = body === undefined || body.length === 0 ? {} : { 'Content-Length': String(body.length) };
+  const outgoing = httpRequest({
+    ...{ method, protocol: usesTls(node) ? 'https:' : 'http:', host, port, path: prefix + path, agent },
+    headers: { ...headers, ...length },
+  });
+  const attempt = new Attempt(request, { host, isReused: false, destroy: (error) => outgoing.destroy(error) });
+  // Node.js too holds the request back until it has verified the certificate.
+  outgoing.once('socket', (socket) => attempt.start(socket));
+  outgoing.once('response', () => (attempt.responded = true));
+  return { outgoing, attempt };
 }
 
 async function readBody(incoming: IncomingMessage): Promise<Buffer> {

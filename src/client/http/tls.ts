@@ -1,39 +1,59 @@
-/** TLS for the client: the trusted CAs, the agents that use them, and readable handshake failures. */
+/** Opens the client's connections. For TLS, it checks the trusted CAs and explains handshake failures. */
 import { X509Certificate } from 'node:crypto';
-import { Agent, type AgentOptions } from 'node:http';
+import { Agent } from 'node:http';
+import { connect, isIP, type Socket } from 'node:net';
 import { isUint8Array } from 'node:util/types';
 import { hostNames } from '../../base/host-names.ts';
 import { invalidArgument } from '../flotilla-error.ts';
 import { clientLimits } from '../limits.ts';
 import type { TlsOptions } from '../options/security.ts';
 
-export interface Agents {
-  /** Keeps connections open between calls. */
-  readonly calls: Agent;
-  /** The same for requests that a node serves faster on a connection that has carried nothing else. */
-  readonly fastPath: Agent;
-  /** Opens a connection for each stream. */
-  readonly streams: Agent;
+export interface DialTarget {
+  readonly host: string;
+  readonly port: number;
+  /** From the `session` event of an earlier connection to this address. */
+  readonly tlsSession?: Buffer | undefined;
 }
 
+/** Opens a connection. The bytes that `onBytes` receives are valid only during the call. */
+export type Dial = (target: DialTarget, onBytes: (bytes: Buffer) => void) => Socket;
+
+export interface Transport {
+  /** Opens the pooled connections. */
+  readonly dial: Dial;
+  /** Opens a connection for each stream or upload. */
+  readonly streamAgent: Agent;
+}
+
+/** All plaintext connections read into this buffer, which saves an allocation and a stream event for each read. */
+const readBuffer = Buffer.allocUnsafeSlow(64 * 1024);
+
 /** `ca`: PEM certificates. */
-export function createAgents(tls: boolean, ca: readonly string[] | undefined): Agents {
+export function createTransport(useTls: boolean, ca: readonly string[] | undefined): Transport {
   const resolving = hostNames.socketOptions(clientLimits.connectTimeoutMs / 2);
-  // The most recently used connection is reused first, so that the others become idle and the nodes close them.
-  const pooled: AgentOptions = { ...resolving, keepAlive: true, scheduling: 'lifo' };
-  if (!tls) return { calls: new Agent(pooled), fastPath: new Agent(pooled), streams: new Agent(resolving) };
+  const tuned = (socket: Socket): Socket => socket.setNoDelay(true).setKeepAlive(true, clientLimits.tcpKeepAliveMs);
+  if (!useTls) {
+    const dial: Dial = ({ host, port }, onBytes) => {
+      const callback = (length: number): boolean => {
+        onBytes(readBuffer.subarray(0, length));
+        return true;
+      };
+      return tuned(connect({ host, port, ...resolving, onread: { buffer: readBuffer, callback } }));
+    };
+    return { dial, streamAgent: new Agent(resolving) };
+  }
   // Loaded on demand, so that a plaintext command starts faster.
-  const https = process.getBuiltinModule('node:https');
+  const [https, tls] = [process.getBuiltinModule('node:https'), process.getBuiltinModule('node:tls')];
   // A cluster's CA may be an intermediate.
   const trust = ca && { ca: [...ca], allowPartialTrustChain: true };
-  const secureContext = process.getBuiltinModule('node:tls').createSecureContext(trust);
   // Explicit, because NODE_TLS_REJECT_UNAUTHORIZED=0 would otherwise hand the token to any server.
-  const verified = { secureContext, rejectUnauthorized: true };
-  return {
-    calls: new https.Agent({ ...pooled, ...verified }),
-    fastPath: new https.Agent({ ...pooled, ...verified }),
-    streams: new https.Agent({ ...resolving, ...verified }),
+  const verified = { ...resolving, secureContext: tls.createSecureContext(trust), rejectUnauthorized: true };
+  const dial: Dial = ({ host, port, tlsSession: session }, onBytes) => {
+    // SNI may not carry an IP address (RFC 6066, section 3).
+    const sni = isIP(host) === 0 && { servername: host };
+    return tuned(tls.connect({ host, port, session, ...sni, ...verified })).on('data', onBytes);
   };
+  return { dial, streamAgent: new https.Agent(verified) };
 }
 
 /** Validates the `tls` option and returns its CAs as PEM. Throws a FlotillaError (`invalid_argument`). */

@@ -1,7 +1,8 @@
 /** Asks addresses which cluster they belong to. */
 import { errorTable } from '../../api/errors.ts';
 import { prefixOf } from '../http/addresses.ts';
-import { failureOf, type NodeResponse, type HttpExchanger, type HttpFailure } from '../http/exchange.ts';
+import { failureOf, type NodeResponse, type HttpFailure } from '../http/exchange.ts';
+import type { HttpExchanger } from '../http/exchanger.ts';
 import { clientLimits } from '../limits.ts';
 
 export type Identity =

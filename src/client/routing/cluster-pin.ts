@@ -17,13 +17,8 @@ import { clearTimeout, setImmediate, setTimeout } from '../../base/real-timers.t
 import { hostOf } from '../http/addresses.ts';
 import { identify, mostCommonCluster, plaintextRefused, type Identity } from './cluster-identity.ts';
 import { exceedsProxyLimit, foreignReason } from '../http/foreign-response.ts';
-import {
-  failureOf,
-  type NodeResponse,
-  type HttpExchanger,
-  type HttpFailure,
-  type HttpRequest,
-} from '../http/exchange.ts';
+import { failureOf, type NodeResponse, type HttpFailure, type HttpRequest } from '../http/exchange.ts';
+import type { HttpExchanger } from '../http/exchanger.ts';
 import { clientLimits } from '../limits.ts';
 import type { Nodes } from './nodes.ts';
 import { openLines, type LineStream } from '../http/stream-exchange.ts';
@@ -74,7 +69,8 @@ export class ClusterPin {
   async send(request: HttpRequest): Promise<NodeResponse | HttpFailure> {
     const { node } = request;
     const isVerified = this.#exchanger.pooled.sessionWith(node)?.verified === true && this.#guard.allows(node);
-    const admitted = isVerified ? request : await this.#admit(request);
+    // Like a stream, an upload has its own connection.
+    const admitted = isVerified && request.upload === undefined ? request : await this.#admit(request);
     if ('type' in admitted) {
       // Deferred, so that the caller records the failure before a queued call chooses its node.
       if (request.unqueued !== true) setImmediate(() => this.#exchanger.connections.giveBack(node));

@@ -1,7 +1,7 @@
 /** Fetches the member list and the partition map in the background. A failure costs only redirects. */
 import { parseJson } from '../http/response-parts.ts';
 import type { ClusterPin } from './cluster-pin.ts';
-import type { HttpExchanger } from '../http/exchange.ts';
+import type { HttpExchanger } from '../http/exchanger.ts';
 import type { Leaders } from './leaders.ts';
 import { clientLimits } from '../limits.ts';
 import type { Nodes } from './nodes.ts';

@@ -11,7 +11,7 @@ import { throughTag } from '../../base/key-hash.ts';
 import { numberHeader } from '../http/response-parts.ts';
 import type { ClusterPin } from './cluster-pin.ts';
 import { foreignReason } from '../http/foreign-response.ts';
-import type { HttpExchanger } from '../http/exchange.ts';
+import type { HttpExchanger } from '../http/exchanger.ts';
 import { Leaders } from './leaders.ts';
 import { clientLimits } from '../limits.ts';
 import { MapLoader } from './map-loader.ts';

@@ -1,4 +1,4 @@
-/** Opens every connection that a node makes. */
+/** Opens every connection that a node makes, except for its request to join, which the client sends. */
 import { Agent } from 'node:http';
 import { Agent as HttpsAgent } from 'node:https';
 import { connect, isIP, type Socket } from 'node:net';
@@ -48,7 +48,7 @@ export function dialTls(
   return tls.connect({ host, port, ...sni, ...resolving, ...verified }).on('data', onBytes);
 }
 
-/** Opens the connections for a node's own HTTP requests, such as the request to join. */
+/** Opens the connections for HTTP requests that bypass the client, such as those of `flotilla doctor`. */
 export function createHttpAgent(): Agent {
   return new Agent({ keepAlive: true, ...hostNames.socketOptions(httpLookupWaitMs) });
 }

@@ -5,7 +5,7 @@ import { mkdirSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:
 import { createServer, get } from 'node:https';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { createAgents } from '../../../src/client/http/tls.ts';
+import { createTransport } from '../../../src/client/http/tls.ts';
 import { createHttpsAgent } from '../../../src/network/sockets/dial.ts';
 import { listen } from '../../../src/network/sockets/listen.ts';
 import { TlsFileError } from '../../../src/network/sockets/pem-files.ts';
@@ -141,12 +141,16 @@ it('needs only a server certificate when peers use no TLS, and warns if it lacks
   expect(warnings).toEqual([expect.stringContaining('clients will reject the TLS certificate at 127.0.0.1')]);
 });
 
-it('lets a joining node and the client trust an intermediate without its root', async () => {
-  const { cert, key } = await signed({ issuer: middle, dnsNames: ['db'] });
+it('lets the client and the doctor trust an intermediate without its root', async () => {
+  const { cert, key } = await signed({ issuer: middle, dnsNames: ['db', 'localhost'] });
   const server = createServer({ cert, key }, (_, response) => response.end());
   const port = await listen(server, { host: '127.0.0.1', port: 0 });
   onTestFinished(() => void server.close());
-  for (const agent of [createHttpsAgent([middle.cert]), createAgents(true, [middle.cert]).calls]) {
+  const transport = createTransport(true, [middle.cert]);
+  const socket = transport.dial({ host: 'localhost', port }, () => undefined);
+  await once(socket, 'secureConnect');
+  socket.destroy();
+  for (const agent of [createHttpsAgent([middle.cert]), transport.streamAgent]) {
     const [response] = (await once(get({ host: '127.0.0.1', port, servername: 'db', agent }), 'response')) as unknown[];
     expect(response).toMatchObject({ statusCode: 200 });
     agent.destroy();

@@ -1,0 +1,96 @@
+/** Sends a store's requests, except for streams, and owns its connections. */
+import type { Agent } from 'node:http';
+import { suitsFastPath } from '../../api/fast-path.ts';
+import { setImmediate } from '../../base/real-timers.ts';
+import { Attempt } from './attempt.ts';
+import { ConnectionLimiter } from './connection-limiter.ts';
+import { failureOf, type HttpFailure, type HttpRequest, type NodeResponse } from './exchange.ts';
+import { isSendable, PlainExchange } from './plain-exchange.ts';
+import { PooledConnections } from './pooled-connections.ts';
+import type { Transport } from './tls.ts';
+import { startUpload } from './upload.ts';
+
+export class HttpExchanger {
+  /** A sender takes a connection here first, so that its timeout does not run while it waits for one. */
+  readonly connections: ConnectionLimiter;
+  /** For streams and uploads, which have connections of their own. */
+  readonly streamAgent: Agent;
+  readonly pooled: PooledConnections;
+  /** Called when an abandonable request has had no response for `suspectSilenceMs`. */
+  onSuspect: ((node: string) => void) | undefined;
+  readonly #open = new Set<Attempt>();
+  #closed = false;
+
+  constructor(connectionsPerNode: number, { dial, streamAgent }: Transport) {
+    this.streamAgent = streamAgent;
+    this.pooled = new PooledConnections(dial);
+    this.connections = new ConnectionLimiter(connectionsPerNode);
+  }
+
+  get isClosed(): boolean {
+    return this.#closed;
+  }
+
+  /** Sends on a connection that the caller has taken from `connections`, and gives it back. Never rejects. */
+  send(request: HttpRequest): Promise<NodeResponse | HttpFailure> {
+    return this.#exchange(request, request.unqueued !== true);
+  }
+
+  /** Sends without taking a connection: the calls that wait for the response may hold all of them. Never rejects. */
+  probe(request: HttpRequest): Promise<NodeResponse | HttpFailure> {
+    return this.#exchange({ ...request, background: true, abandonable: true }, false);
+  }
+
+  /** Makes the abandonable requests to `node` time out now, unless their response has begun. */
+  abandon(node: string): void {
+    for (const attempt of this.#open) attempt.maybeAbandon(node);
+  }
+
+  /** Fails the requests in flight and those that wait for a connection. */
+  close(): void {
+    this.#closed = true;
+    this.connections.close();
+    for (const { carrier } of this.#open) carrier.destroy(new Error('the store was closed'));
+    this.pooled.discardIdle(Infinity);
+  }
+
+  #exchange(request: HttpRequest, givesBack: boolean): Promise<NodeResponse | HttpFailure> {
+    const { method, node, path, body, upload } = request;
+    if (this.#closed) return Promise.resolve({ ...failureOf('the store was closed'), neverSent: true });
+    if (!isSendable(request)) {
+      if (givesBack) this.connections.giveBack(node);
+      return Promise.resolve({ ...failureOf('the request has a character that HTTP forbids'), neverSent: true });
+    }
+    return new Promise((resolve) => {
+      let attempt: Attempt;
+      const finish = (result: NodeResponse | HttpFailure): void => {
+        if (!this.#open.delete(attempt)) return;
+        resolve(result);
+        if (result.type === 'failure') this.#failed(attempt, result, givesBack);
+        else if (givesBack) this.connections.giveBack(node);
+      };
+      if (upload === undefined) {
+        const connection = this.pooled.take(node, suitsFastPath(method, path, body?.length ?? 0));
+        attempt = new Attempt(request, connection, this.#suspect);
+        new PlainExchange(connection, attempt, finish).start();
+      } else {
+        attempt = startUpload({ ...request, upload }, this.streamAgent, finish);
+      }
+      this.#open.add(attempt);
+    });
+  }
+
+  readonly #suspect = ({ request, carrier, startedAtMs }: Attempt): void => {
+    // A request that bypasses the queue may be a long poll, so a late response is no sign of a dead connection.
+    if (request.unqueued === true) return;
+    if (carrier.isReused) this.pooled.discardIdle(startedAtMs, request.node);
+    if (request.abandonable === true && request.background !== true) this.onSuspect?.(request.node);
+  };
+
+  #failed({ request: { node }, startedAtMs }: Attempt, failure: HttpFailure, givesBack: boolean): void {
+    if (failure.wasSilent === true) this.pooled.discardIdle(startedAtMs);
+    if (failure.wasSilent === true || failure.onReusedConnection) this.pooled.discardIdle(Infinity, node);
+    // Deferred, so that the caller records the failure before a queued call chooses its node.
+    if (givesBack) setImmediate(() => this.connections.giveBack(node));
+  }
+}

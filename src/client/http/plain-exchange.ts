@@ -1,0 +1,119 @@
+/**
+ * Sends one request on a pooled connection and reads its response. `node:http` would double the CPU time of a call, and
+ * loading `undici` takes 220 ms, which every command would pay.
+ */
+import type { IncomingHttpHeaders } from 'node:http';
+import { StringDecoder } from 'node:string_decoder';
+import type { Attempt } from './attempt.ts';
+import type { HttpFailure, HttpRequest, NodeResponse } from './exchange.ts';
+import type { PooledConnection, Receiver } from './pooled-connections.ts';
+import { ResponseParser, type ResponseSink } from './response-parser.ts';
+
+/** Safety: a line break in a path or a header would start another header or request. The names are constants. */
+export function isSendable({ path, headers }: HttpRequest): boolean {
+  for (const name in headers) if (/[^\t\x20-\x7e\x80-\xff]/.test(headers[name] as string)) return false;
+  return !/[^\x21-\x7e\x80-\xff]/.test(path);
+}
+
+export class PlainExchange implements Receiver, ResponseSink {
+  readonly #connection: PooledConnection;
+  readonly #attempt: Attempt;
+  readonly #finish: (result: NodeResponse | HttpFailure) => void;
+  readonly #parser: ResponseParser;
+  readonly #chunks: Buffer[] = [];
+  #status = 0;
+  #headers: IncomingHttpHeaders = {};
+  /** Takes the body if it is read as lines. */
+  #readLines: ((bytes: Buffer) => void) | undefined;
+
+  /** The request must be sendable. `finish` is called once, after the connection has been released or closed. */
+  constructor(connection: PooledConnection, attempt: Attempt, finish: (result: NodeResponse | HttpFailure) => void) {
+    this.#connection = connection;
+    this.#attempt = attempt;
+    this.#finish = finish;
+    this.#parser = new ResponseParser(attempt.request.method, this);
+  }
+
+  start(): void {
+    const { socket } = this.#connection;
+    this.#connection.receiver = this;
+    if (this.#attempt.request.background === true) socket.unref();
+    else socket.ref();
+    this.#attempt.start(socket, () => this.#write());
+  }
+
+  onBytes(bytes: Buffer): void {
+    const progress = this.#parser.read(bytes);
+    if (progress === 'done') this.#complete();
+    else if (progress === 'invalid') this.#connection.destroy(errorOf('HPE_INVALID', 'invalid HTTP response'));
+  }
+
+  onEnd(): void {
+    if (this.#parser.endsAtClose) this.#complete();
+  }
+
+  onClose(error = errorOf('ECONNRESET', 'socket hang up')): void {
+    this.#finish(this.#attempt.failure(error));
+  }
+
+  onHead(status: number, headers: IncomingHttpHeaders): void {
+    this.#status = status;
+    this.#headers = headers;
+    this.#attempt.responded = true;
+    this.#connection.responded();
+    const { onLine, headers: sent } = this.#attempt.request;
+    // Lines take effect before `ClusterPin` sees the response, so its check of the sender is repeated here.
+    if (onLine === undefined || status !== 200 || !('flotilla-node' in headers)) return;
+    if (headers['flotilla-cluster'] === sent['Flotilla-Cluster']) this.#readLines = lineReader(onLine);
+  }
+
+  onBody(bytes: Buffer): void {
+    if (this.#readLines === undefined) this.#chunks.push(Buffer.from(bytes));
+    else this.#readLines(bytes);
+  }
+
+  #write(): void {
+    const { socket, address } = this.#connection;
+    const { method, path, headers, body } = this.#attempt.request;
+    let head = `${method} ${address.prefix}${path} HTTP/1.1\r\nHost: ${address.authority}\r\n`;
+    for (const name in headers) head += `${name}: ${headers[name]}\r\n`;
+    const length = body?.length ?? 0;
+    if (length > 0 || method === 'PUT' || method === 'POST') head += `Content-Length: ${length}\r\n`;
+    head += 'Connection: keep-alive\r\n\r\n';
+    if (body === undefined || length === 0) return void socket.write(head, 'latin1');
+    // One write, because a node's fast path takes only a request that arrives whole.
+    socket.cork();
+    socket.write(head, 'latin1');
+    socket.write(body);
+    socket.uncork();
+  }
+
+  #complete(): void {
+    const [connection, chunks] = [this.#connection, this.#chunks];
+    // The handler of a line may have closed the store.
+    if (connection.receiver !== this) return;
+    connection.receiver = undefined;
+    this.#attempt.end();
+    // After an early refusal, the server may read the rest of the body as a request.
+    if (this.#parser.keepsAlive && connection.socket.writableLength === 0) connection.release();
+    else connection.destroy();
+    const body = chunks.length === 1 ? (chunks[0] as Buffer) : Buffer.concat(chunks);
+    this.#finish({ type: 'answer', status: this.#status, headers: this.#headers, body });
+  }
+}
+
+function lineReader(onLine: (line: string) => void): (bytes: Buffer) => void {
+  const decoder = new StringDecoder();
+  let partial = '';
+  return (bytes) => {
+    const lines = decoder.write(bytes).split('\n');
+    lines[0] = partial + (lines[0] ?? '');
+    partial = lines.pop() ?? '';
+    for (const line of lines) onLine(line);
+  };
+}
+
+/** With a code like that of `node:http`, because applications see it as the `cause` of an error. */
+function errorOf(code: string, message: string): Error {
+  return Object.assign(new Error(message), { code });
+}
