@@ -247,7 +247,7 @@ export class Batcher {
     const onNoLeader = (refusal: Refusal): void => void (lane.obstacle = refusal);
     lane.requestsInFlight += 1;
     try {
-      await call.handOver((settings) => this.#single(call.operation, { ...settings, onStall, onNoLeader }));
+      await call.handOver((settings) => this.#single(call.operation, settings), { onStall, onNoLeader });
       lane.succeeded();
     } catch (error) {
       if (place.isHeld) lane.failed(error);

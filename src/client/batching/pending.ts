@@ -135,12 +135,22 @@ export class Pending {
   }
 
   /** Continues the call in a request of its own, which takes over the deadline, the signal and the outcome. */
-  handOver(send: (settings: WriteSettings) => Promise<SharedResult>): Promise<SharedResult> {
+  handOver(
+    send: (settings: WriteSettings) => Promise<SharedResult>,
+    { onNoLeader, onStall }: Pick<CallLimits, 'onNoLeader' | 'onStall'> = this.limits,
+  ): Promise<SharedResult> {
     this.#extendDeadline();
     this.#end();
     const obstacle = this.#queue?.obstacle;
+    const { timeoutMs, defaultTimeout, signal, trace } = this.limits;
+    // The fields are listed, because V8 makes a new shape for each object that extends a leading spread.
     const result = send({
-      ...this.limits,
+      timeoutMs,
+      defaultTimeout,
+      signal,
+      trace,
+      onNoLeader,
+      onStall,
       deadlineAtMs: this.#deadlineAtMs,
       sentAs: this.sentAs,
       earlier: this.earlier ?? (obstacle?.code === 'no_leader' ? obstacle : undefined),

@@ -288,7 +288,7 @@ export class Caller {
     const { timeoutMs, silenceMs } = isOnlyAttempt
       ? { timeoutMs: leftMs, silenceMs: leftMs }
       : attemptTimes(call, { leftMs, isOnlyNode, isFirst: attempts === 0 });
-    const headers: Record<string, string> = { ...call.headers, ...waitHeaders(silenceMs) };
+    const headers = Object.assign(waitHeaders(silenceMs), call.headers);
     if (target.forward) headers['Flotilla-Route'] = 'forward';
     if (call.idempotencyKey !== undefined) headers['Idempotency-Key'] = call.idempotencyKey;
     const { method, path, body, upload, unqueued } = call;

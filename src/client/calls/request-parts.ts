@@ -55,8 +55,12 @@ function wellFormed(text: string, what: string): string {
   throw invalidArgument(`The ${what} contains an unpaired surrogate. Pass valid Unicode or a Uint8Array.`);
 }
 
+const needsNoEscapes = /^[\w-][\w.-]*(?:\/[\w-][\w.-]*)*$/;
+
 /** The key's URL path: under `/v1/kv/` if a path can carry the bytes unchanged, and otherwise under `/v1/kv64/`. */
 export function keyPath(bytes: Buffer): string {
+  const ascii = bytes.toString('latin1');
+  if (needsNoEscapes.test(ascii)) return `/v1/kv/${ascii}`;
   const text = isUtf8(bytes) ? bytes.toString() : undefined;
   // Proxies normalize empty, `.` and `..` path segments, which would change the key.
   if (text === undefined || text.split('/').some((part) => part === '' || part === '.' || part === '..')) {

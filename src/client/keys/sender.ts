@@ -33,7 +33,7 @@ export class Sender {
   transaction(prepared: PreparedTransaction, settings: WriteSettings): Promise<TxnResult> {
     const partitions = this.#caller.routing.leaders.spreadOf(prepared.keys);
     const send = (policy: CallPolicy): Promise<TxnResult> =>
-      sendTransaction(this.#caller, prepared, { ...policy, partitions });
+      sendTransaction(this.#caller, prepared, { partitions, ...policy });
     // A read-only transaction needs no idempotency record.
     return prepared.writes ? this.once(settings, send) : send(limitsOf(settings));
   }
@@ -57,7 +57,7 @@ export class Sender {
     if (sentAs !== undefined) return send({ ...limits, idempotencyKey: sentAs, sentBefore: true });
     const ticket = this.#sessions.take();
     try {
-      const result = await send({ ...limits, idempotencyKey: ticket.key });
+      const result = await send({ idempotencyKey: ticket.key, ...limits });
       if (isFinal(result)) ticket.release();
       return result;
     } catch (error) {

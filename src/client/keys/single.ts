@@ -29,7 +29,7 @@ export async function sendSingle(caller: Caller, operation: KeyOperation, policy
     const { revision } = jsonOf(response, 'unknown') as ResponseBody<'deleteResult'>;
     return { type: 'delete', deleted: true, revision };
   }
-  const headers = headersOf({ ...conditions, 'Content-Type': operation.contentType });
+  const headers = headersOf({ 'Content-Type': operation.contentType, ...conditions });
   const query = putQuery(operation);
   const body = bytesOf(operation.value, 'value');
   const response = await caller
@@ -57,7 +57,7 @@ export async function readKey(
 ): Promise<Entry | undefined> {
   const call: Call = { method: 'GET', path: keyPath(key) + readQuery(options), ...policy };
   // A stale read needs no leader: any node serves it, or asks a node that has a replica.
-  const response = await unlessAbsent(caller, options.consistency === 'stale' ? call : { ...call, key });
+  const response = await unlessAbsent(caller, options.consistency === 'stale' ? call : { key, ...call });
   return response === undefined ? undefined : entryOf(response);
 }
 
@@ -86,8 +86,11 @@ function headersOf(given: Readonly<Record<string, string | undefined>>): Record<
 }
 
 function entryOf({ headers, body }: NodeResponse): Entry {
+  const { value, text, json } = contentOf(body);
   return withJson({
-    ...contentOf(body),
+    value,
+    text,
+    json,
     revision: numberHeader(headers, 'flotilla-revision') ?? 0,
     etag: headers.etag ?? '',
     contentType: headers['content-type'] ?? 'application/octet-stream',

@@ -86,7 +86,7 @@ export async function sendTransaction(
 ): Promise<TxnResult> {
   const key = homeKey(caller, prepared);
   const call = { method: 'POST', path: '/v1/txn', headers, body: prepared.body, ...policy } as const;
-  const response = await caller.call(key === undefined ? call : { ...call, key }).catch(explainOldNode);
+  const response = await caller.call(key === undefined ? call : { key, ...call }).catch(explainOldNode);
   const json = jsonOf(response, prepared.writes ? 'unknown' : 'not_applied') as ResponseBody<'transaction'>;
   return transactionResultOf(prepared, json, policy, response.resent === true);
 }

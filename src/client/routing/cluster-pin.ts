@@ -92,7 +92,7 @@ export class ClusterPin {
 
   #pinned(request: HttpRequest): HttpRequest {
     if (this.#clusterId === undefined) return request;
-    const headers = { ...request.headers, 'Flotilla-Cluster': this.#clusterId };
+    const headers = { 'Flotilla-Cluster': this.#clusterId, ...request.headers };
     this.#guard.authorize(request.node, headers);
     return { ...request, headers };
   }
