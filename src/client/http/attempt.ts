@@ -72,6 +72,8 @@ export class Attempt {
       else send();
     });
     socket.once('secureConnect', () => {
+      // The check of the host may have just failed.
+      if (socket.destroyed) return;
       this.#handshaking = undefined;
       send();
     });

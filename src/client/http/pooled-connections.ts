@@ -96,7 +96,9 @@ export class PooledConnection implements Carrier {
     this.#idle = idle;
     const onBytes = (bytes: Buffer): void => (this.receiver ? this.receiver.onBytes(bytes) : this.destroy());
     this.socket = dial({ ...pool.address, tlsSession: pool.tlsSession }, onBytes)
-      .on('session', (session: Buffer) => (pool.tlsSession = session))
+      .on('session', (session: Buffer) => {
+        if (!this.socket.destroyed) pool.tlsSession = session;
+      })
       .on('error', (error) => {
         pool.tlsSession = undefined;
         this.destroy(error);

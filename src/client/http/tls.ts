@@ -34,8 +34,9 @@ export function createTransport(useTls: boolean, ca: readonly string[] | undefin
   const tuned = (socket: Socket): Socket => socket.setNoDelay(true).setKeepAlive(true, clientLimits.tcpKeepAliveMs);
   if (!useTls) {
     const dial: Dial = ({ host, port }, onBytes) => {
-      const callback = (length: number): boolean => {
-        onBytes(readBuffer.subarray(0, length));
+      // Bun passes a buffer of its own.
+      const callback = (length: number, buffer: Uint8Array): boolean => {
+        onBytes((buffer as Buffer).subarray(0, length));
         return true;
       };
       return tuned(connect({ host, port, ...resolving, onread: { buffer: readBuffer, callback } }));
@@ -51,9 +52,16 @@ export function createTransport(useTls: boolean, ca: readonly string[] | undefin
   const dial: Dial = ({ host, port, tlsSession: session }, onBytes) => {
     // SNI may not carry an IP address (RFC 6066, section 3).
     const sni = isIP(host) === 0 && { servername: host };
-    return tuned(tls.connect({ host, port, session, ...sni, ...verified })).on('data', onBytes);
+    const socket = tls.connect({ host, port, session, ...sni, ...verified });
+    // Safety: Bun checks the CA but not the host. A resumed session has passed this check on an earlier connection.
+    socket.once('secureConnect', () => {
+      const error = socket.isSessionReused() ? undefined : tls.checkServerIdentity(host, socket.getPeerCertificate());
+      if (error !== undefined) socket.destroy(error);
+    });
+    return tuned(socket).on('data', onBytes);
   };
-  return { dial, streamAgent: new https.Agent(verified) };
+  // Bun's agent ignores `secureContext`.
+  return { dial, streamAgent: new https.Agent({ ...verified, ...trust }) };
 }
 
 /** Validates the `tls` option and returns its CAs as PEM. Throws a FlotillaError (`invalid_argument`). */
@@ -109,7 +117,8 @@ export function handshakeFailure(error: Error, certificateRejected: boolean): st
     const names = cert?.subjectaltname ?? 'no host';
     return `its certificate is for ${names}; connect by a name that it lists, or issue one for this address`;
   }
-  if (certificateRejected) return handshakeFailures[code] ?? `its certificate was rejected: ${message}`;
+  if (code in handshakeFailures) return handshakeFailures[code];
+  if (certificateRejected) return `its certificate was rejected: ${message}`;
   if (code !== 'EPROTO' && !code.startsWith('ERR_SSL_')) return undefined;
   return /wrong version number|packet length too long/.test(message)
     ? 'it does not speak TLS; check the port, or use http:// without a CA'
