@@ -32,7 +32,7 @@ function readByClient(method: string, text: string, cuts: readonly number[] = []
 function readByNode(method: string, text: string): Promise<Read | undefined> {
   const socket = new Duplex({ read: () => undefined, write: (_chunk, _encoding, done) => done() });
   return new Promise((resolve) => {
-    const outgoing = request({ method, createConnection: () => socket as never }, (incoming) => {
+    const outgoing = request({ method, createConnection: () => socket }, (incoming) => {
       let body = '';
       incoming.setEncoding('latin1').on('data', (chunk: string) => (body += chunk));
       incoming.on('error', () => resolve(undefined));
@@ -133,6 +133,7 @@ it.each([
   ['another coding', `${ok}Transfer-Encoding: gzip, chunked\r\n\r\n`],
   ['a 204 with a body', 'HTTP/1.1 204 No Content\r\nContent-Length: 1\r\n\r\n'],
   ['a change of protocol', 'HTTP/1.1 101 Switching Protocols\r\n\r\n'],
+  ['an interim response that closes', 'HTTP/1.1 102 Wait\r\nProxy-Connection: close\r\n\r\n'],
   ['surplus bytes', `${ok}Content-Length: 1\r\n\r\nab`],
   ['a chunk that is too long', `${chunked}1\r\nab\r\n`],
   ['an endless head', `${ok}A: ${'x'.repeat(maxHeaderSize)}`],

@@ -73,7 +73,7 @@ describe.skipIf(spawnSync('nginx', ['-v']).error !== undefined)('the client behi
     expect(entries.map((entry) => entry?.text())).toEqual(keys.map((_, n) => (n < 30 ? '2' : '1')));
     const large = Buffer.alloc(500_000, 'é\r\n0');
     for (const key of keys.slice(0, 12)) await store.set(key, large, { contentType: 'text/plain' });
-    expect((await store.get(keys[0]!))?.value.equals(large)).toBe(true);
+    expect(large.equals((await store.get(keys[0]!))!.value)).toBe(true);
     await vi.waitFor(() => {
       const log = readFileSync(join(shell.directory, 'access.log'), 'utf8');
       expect(log).toContain(`200 /${prefix}/v1/kv/${keys[0]!} ${framing}`);

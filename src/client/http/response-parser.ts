@@ -108,7 +108,8 @@ export class ResponseParser {
     if (coding !== undefined && (isHttp10 || coding.toLowerCase() !== 'chunked')) return 'invalid';
     this.#leftBytes = Number(length ?? Infinity);
     const announcesBody = coding !== undefined || (length !== undefined && this.#leftBytes > 0);
-    const closes = /close/i.test(connection) || (isHttp10 && !/^keep-alive$/i.test(connection));
+    const asksToClose = /close/i.test(connection) || /close/i.test(String(headers['proxy-connection']));
+    const closes = asksToClose || (isHttp10 && !/^keep-alive$/i.test(connection));
     if (status < 200) return status === 101 || announcesBody || closes ? 'invalid' : 'head';
     if (status === 204 && announcesBody) return 'invalid';
     // A server that closes idle connections within a second might do so just as the next request arrives.
