@@ -45,7 +45,7 @@ describe.skipIf(spawnSync('nginx', ['-v']).error !== undefined)('the client behi
     );
     const config = `daemon off; master_process off; pid nginx.pid; events {}
       http {
-        log_format brief '$status $uri $sent_http_transfer_encoding $sent_http_connection'; access_log access.log brief; ${paths.join(' ')}
+        log_format brief '$status $uri $sent_http_transfer_encoding $sent_http_content_length'; access_log access.log brief; ${paths.join(' ')}
         server {
           listen 127.0.0.1:${port} ssl; ssl_certificate cert.pem; ssl_certificate_key key.pem;
           proxy_http_version 1.1; proxy_buffering off; ${sites.join('\n')}
@@ -59,10 +59,10 @@ describe.skipIf(spawnSync('nginx', ['-v']).error !== undefined)('the client behi
   afterAll(() => Promise.all([shell.close(), cluster.close()]));
 
   it.each([
-    ['plain', '- keep-alive'],
-    ['chunked', 'chunked keep-alive'],
-    ['closing', '- close'],
-    ['brief', '- '],
+    ['plain', '- 500000'],
+    ['chunked', 'chunked -'],
+    ['closing', '- -'],
+    ['brief', '- 500000'],
   ] as const)('follows redirects, shares requests and reads large values: %s', async (prefix, framing) => {
     const store = storeAt(prefix);
     const keys = Array.from({ length: 100 }, (_, n) => `${prefix}/${n}`);
