@@ -33,6 +33,7 @@ export interface SimFlags {
   readonly partitions?: number;
   readonly faults?: readonly FaultKind[];
   readonly transactions?: boolean;
+  readonly coldReads?: boolean;
   readonly workers?: number;
 }
 
@@ -187,6 +188,7 @@ function swarmOf(flags: SimFlags): Partial<Swarm> {
     ...(flags.partitions === undefined ? {} : { partitions: flags.partitions }),
     ...(flags.faults === undefined ? {} : { faults: flags.faults }),
     ...(flags.transactions === true ? { transactional: true } : {}),
+    ...(flags.coldReads === true ? { coldReads: true } : {}),
   };
 }
 
@@ -200,6 +202,7 @@ function commandFor(seed: number, flags: SimFlags): string {
     faults: flags.faults?.map((kind) => `"${kind}"`).join(','),
   }).flatMap(([name, value]) => (value === undefined ? [] : [`--${name} ${value}`]));
   if (flags.transactions === true) options.push('--transactions');
+  if (flags.coldReads === true) options.push('--cold-reads');
   return [commandName(), 'sim', `--seed ${seed}`, ...options].join(' ');
 }
 

@@ -47,6 +47,14 @@ describe('no invariant is violated', () => {
     expect(output).toMatch(/ [1-9]\d+ multi-key transactions/);
   });
 
+  test('by late and failing prefetches, which a flag switches on', () => {
+    const [usual, cold] = [[], ['--cold-reads']].map((flag) =>
+      flotilla('sim', '--seed', '2', '--seconds', '5', ...flag),
+    );
+    expect(cold!.status, cold!.output).toBe(0);
+    expect(/trace \w+/.exec(cold!.output)![0]).not.toBe(/trace \w+/.exec(usual!.output)![0]);
+  });
+
   test('by a cluster with 64 partitions', () => {
     const { status, output } = flotilla('sim', '--seed', '2', '--partitions', '64', '--seconds', '15');
     expect(status, output).toBe(0);
