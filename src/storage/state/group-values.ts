@@ -110,7 +110,10 @@ export class GroupValues {
     const [database, partition, area] = [this.#database, this.#partition, this.#area];
     const index = (this.#index ??= new KeyIndex(this.#indexBudget));
     const isCold = (key: Uint8Array): boolean => this.#prefetcher.isCold(partition, { key, needsValue: true });
-    return readValues({ database, partition, area, index, isCold, overlay: this.#overlay, reader: this }, range);
+    // Safety: the cache serves a record only to its own group and revision, so one that arrives late is never used.
+    const group = this.#cacheGroup;
+    const cache = (key: Uint8Array, record: ValueRecord): void => this.#values.put(group, key, record);
+    return readValues({ database, partition, area, index, isCold, cache, overlay: this.#overlay, reader: this }, range);
   }
 
   /** A copy of the overlay. */

@@ -125,6 +125,8 @@ export class Page {
   folder: Buffer | undefined;
   /** How many keys were left out for that reason. */
   skipped = 0;
+  /** Receives the whole record of each value that the page takes. */
+  onValue: ((key: Buffer, record: ValueRecord) => void) | undefined;
   readonly #range: ValueRange;
   readonly #values: KeyValue[] = [];
   readonly #expired: ExpiringKey[] = [];
@@ -167,6 +169,7 @@ export class Page {
     if (this.#countedBytes > countedBytesMax) return false;
     if (this.#range.countOnly === true) this.#countedBytes += record.value.length;
     this.#values.push({ key, record: keysOnly ? { ...record, value: noBytes } : record });
+    this.onValue?.(key, record);
     this.#bytes += bytes;
     this.folder = folder;
     return true;

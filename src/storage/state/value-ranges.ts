@@ -17,6 +17,8 @@ export interface LiveValues extends Place {
   readonly reader: Pick<StateReader, 'get' | 'header'>;
   /** Whether a get of the key would probably wait for the disk. */
   readonly isCold: (key: Uint8Array) => boolean;
+  /** Adds a record to the value cache. It may be outdated by then. */
+  readonly cache: (key: Uint8Array, record: ValueRecord) => void;
 }
 
 /**
@@ -39,7 +41,11 @@ export async function readValues(live: LiveValues, range: ValueRange): Promise<V
     if (first.type === 'none') break;
     if (first.type === 'unknown') return scanRest(live, rest, page, index.missed() ? first.gap : undefined);
     const key = keyOfOverlay(first.name);
-    if (live.isCold(key)) return scanRest(live, rest, page, undefined);
+    if (live.isCold(key)) {
+      // The scan caches what the gets would have, or a range that is listed often would stay cold.
+      if (range.countOnly !== true) page.onValue = live.cache;
+      return scanRest(live, rest, page, undefined);
+    }
     gets += 1;
     bytes += reader.header(key)?.valueBytes ?? 0;
     if (gets > getsMax || bytes > getBytesMax) return scanRest(live, rest, page, undefined);

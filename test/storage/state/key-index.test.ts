@@ -1,6 +1,6 @@
 /** Range reads through the key index, compared with reads that scan the database. */
 import fc from 'fast-check';
-import { describe, expect, test, vi } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { Scratch } from '../../../src/base/bytes.ts';
 import type { ValuePage, ValueRange } from '../../../src/core/ports/storage.ts';
 import type { StateDatabase } from '../../../src/storage/database.ts';
@@ -42,11 +42,11 @@ class Group {
   #staged: StagedValues[] = [];
   #ordinal = 0;
 
-  constructor({ indexBytes = 1 << 20, headerBytes = 1 << 16 } = {}) {
+  constructor({ indexBytes = 1 << 20, headerBytes = 1 << 16, valueBytes = 0 } = {}) {
     this.budget = new KeyIndexBudget(indexBytes);
     const caches = {
       headers: new HeaderCache(headerBytes, [1, 2]),
-      values: new ValueCache(0),
+      values: new ValueCache(valueBytes),
       keys: this.budget,
       prefetcher,
     };
@@ -234,6 +234,21 @@ describe('a range that has been listed twice', () => {
     const gets = vi.spyOn(group.database, 'get');
     expect(keysOf(await group.read())).toEqual(numbered('k', count));
     expect(gets).toHaveBeenCalledTimes(getsMax);
+  });
+
+  test('caches the values of a scan for cold keys, but never serves one that was overwritten meanwhile', async () => {
+    const group = new Group({ valueBytes: 1 << 20 });
+    await group.warm();
+    group.put(['a', 'b'], { value: 'old' });
+    await group.flush();
+    const isCold = vi.spyOn(prefetcher, 'isCold').mockImplementation((_, read) => !!group.values.uncachedKey(read));
+    onTestFinished(() => isCold.mockRestore());
+    expect(await group.scans({ keysOnly: true, countOnly: true })).toBe(true);
+    const [before, listed] = [group.opened, group.read({ keysOnly: true })];
+    group.put(['b'], { value: 'new' });
+    await listed;
+    const values = (await group.read()).values.map((one) => String(one.record.value));
+    expect([values, group.opened - before]).toEqual([['old', 'new'], 1]);
   });
 });
 
