@@ -7,7 +7,8 @@ import { Random } from '../../src/testing/sim/random.ts';
 let store: Store;
 let leases: string[];
 beforeAll(async () => {
-  store = await open();
+  // Fifty transactions run at once, which can exceed the default timeout on a busy machine.
+  store = await open(undefined, { temporary: true, timeoutMs: 60_000 });
   leases = (await Promise.all([1, 2].map(() => store.leases.grant({ ttl: '1h' })))).map(({ id }) => id);
 });
 afterAll(() => store.close());
