@@ -29,6 +29,8 @@ const nodes = hosts.flatMap((host) =>
         FLOTILLA_PLACEMENT_REPLACE_DOWN_AFTER_MS: String(replaceDownAfterMs),
         FLOTILLA_PLACEMENT_IDLE_STEP_MS: '100',
         FLOTILLA_PLACEMENT_MOVES_MAX: '8',
+        // The default grows with the machine's memory, and so would the capacity that doctor reports.
+        FLOTILLA_STORAGE_HEADER_CACHE_BYTES: String(150 * 1024 * 1024),
         FLOTILLA_STORAGE_DISK_FREE_BYTES_MIN: '0',
         FLOTILLA_STORAGE_DISK_FREE_BYTES_STOP: '0',
       },
