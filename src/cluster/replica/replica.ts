@@ -27,6 +27,7 @@ import type { PendingInstall } from './applier.ts';
 import type { ChangeLog } from './change-log.ts';
 import { type Components, createComponents } from './components.ts';
 import { EarlyCampaign } from './early-campaign.ts';
+import type { LogClock } from './expiry/log-clock.ts';
 import type { ReplicaLeadership } from './leadership.ts';
 import type { AppliedRead } from './read/applied-read.ts';
 import { observe, type Observation } from './read/collections.ts';
@@ -306,6 +307,10 @@ export class Replica implements Driven {
 
   get isUnverified(): boolean {
     return this.#parts.raft.isUnverified;
+  }
+
+  get logClock(): Pick<LogClock, 'now' | 'advanceTo'> {
+    return this.#parts.logClock;
   }
 
   get logBytes(): number {

@@ -35,7 +35,7 @@ import {
 } from '../../storage/directory/quarantine-directory.ts';
 import type { PeerTls } from '../../network/transport/peer-tls.ts';
 import { systemClock } from './clock.ts';
-import type { NodeParts, NodeTransport, TransportBinding } from './composition.ts';
+import type { ComposedNode, NodeParts, NodeTransport, TransportBinding } from './composition.ts';
 import { ElectionLog } from './election-log.ts';
 import {
   addressesOfOthers,
@@ -84,6 +84,10 @@ export interface RunningNode {
   readonly services: Services;
   /** Unlike `services.admin`, it needs no token. */
   readonly admin: Admin;
+  /** For the owner of a standalone node, which counts the time that it was stopped and ends leases. */
+  readonly internals: Pick<ComposedNode, 'servicePorts' | 'replica'> & {
+    readonly identity: Pick<OpenIdentity, 'clockMark' | 'saveClockMark'>;
+  };
   readings(): NodeReadings;
   /** Every partition hosted here knows its leader. */
   readonly ready: Promise<void>;
@@ -161,6 +165,7 @@ async function startOn(options: NodeOptions, inherited: Inherited): Promise<Runn
       nodeId,
       clusterName: config.clusterName,
       logStore: config.storage.logStore,
+      keepsClockMark: options.isStandalone,
     });
     opened.identity = identity;
     if (options.isStandalone) checkStandalone(config.dataDir, identity);
@@ -264,6 +269,7 @@ async function startOn(options: NodeOptions, inherited: Inherited): Promise<Runn
       advertised,
       services: node.services,
       admin: node.admin,
+      internals: { servicePorts: node.servicePorts, replica: (partition) => node.replica(partition), identity },
       readings: () => node.readings(),
       ready: node.ready,
       failed: failure.failed,

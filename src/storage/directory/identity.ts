@@ -50,6 +50,16 @@ interface IdentityContent extends NodeIdentity {
   readonly lastRun?: PeerIncarnation | undefined;
   /** Where the node has listened, oldest first. Earlier versions neither write nor keep this field. */
   readonly listeners?: readonly Listeners[] | undefined;
+  /** Kept only by an embedded store. Any other start drops it, because its log clocks do not follow the mark. */
+  readonly clockMark?: ClockMark | undefined;
+}
+
+/** The machine's clocks and the log time of each partition at one moment, all in ms. */
+export interface ClockMark {
+  readonly wallMs: number;
+  /** Comparable between the processes of one boot. */
+  readonly uptimeMs: number;
+  readonly logTimes: Readonly<Record<number, number>>;
 }
 
 /** The bind addresses of one start, each as host:port. */
@@ -71,6 +81,8 @@ export interface OpenIdentity extends IdentityStore {
   lastRun(): PeerIncarnation | undefined;
   listeners(): readonly Listeners[];
   saveListeners(listeners: readonly Listeners[]): void;
+  clockMark(): ClockMark | undefined;
+  saveClockMark(mark: ClockMark): void;
   /** Call before connecting to any peer as a member. */
   markRunning(): void;
   /** Declares that the directory holds everything that the node ever acknowledged. */
@@ -90,6 +102,7 @@ export interface IdentityOptions {
   readonly clusterName: string;
   /** Used only if the directory is new. Default: `wal`. */
   readonly logStore?: LogStoreName;
+  readonly keepsClockMark?: boolean | undefined;
 }
 
 /**
@@ -129,6 +142,7 @@ export async function openIdentity(options: IdentityOptions): Promise<OpenIdenti
       run: isLiveCopy(directory) ? 'copied' : stored?.run,
       lastRun: stored?.lastRun,
       listeners: stored?.listeners,
+      clockMark: options.keepsClockMark === true ? stored?.clockMark : undefined,
       anchor: ensureAnchor(directory),
     });
   } catch (error) {
@@ -201,6 +215,14 @@ class StoredIdentity implements OpenIdentity {
 
   saveListeners(listeners: readonly Listeners[]): void {
     if (listeners !== this.#content.listeners) this.#save({ ...this.#content, listeners });
+  }
+
+  clockMark(): ClockMark | undefined {
+    return this.#content.clockMark;
+  }
+
+  saveClockMark(clockMark: ClockMark): void {
+    this.#save({ ...this.#content, clockMark });
   }
 
   markRunning(): void {

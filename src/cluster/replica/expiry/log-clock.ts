@@ -96,6 +96,11 @@ export class LogClock {
     this.#timeTerm = term;
   }
 
+  /** On a sole voter that leads, counts time during which no replica ran. The next command makes the step durable. */
+  advanceTo(logTime: number): void {
+    if (this.#leads && !this.#hasReached(logTime)) this.#take(logTime);
+  }
+
   /** Called after applying a command or installing a snapshot. */
   applied(point: TermTime): void {
     this.#appliedTime = Math.max(this.#appliedTime, point.logTime);

@@ -117,3 +117,15 @@ test('a follower whose clock is 400 ppm fast does not gain on its leader in a da
   expect(leader.now()).toBe(1000 + 86_400_000);
   expect(Math.abs(follower.now() - leader.now())).toBeLessThanOrEqual(3);
 });
+
+test('only a leader takes a step, and never backwards', () => {
+  const time = { now: 0 };
+  const clock = clockWith(at(1, 1000), time);
+  clock.advanceTo(5000);
+  expect(clock.now()).toBe(1000);
+  clock.lead(2 as Term);
+  clock.advanceTo(5000);
+  time.now += 10;
+  clock.advanceTo(2000);
+  expect(clock.reading()).toEqual(at(2, 5010));
+});
