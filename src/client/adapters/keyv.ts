@@ -12,7 +12,7 @@ import { EventEmitter } from 'node:events';
 import { ttlMsMax } from '../../api/ttl.ts';
 import type { ConnectOptions, Store } from '../connect.ts';
 import { invalidArgument } from '../flotilla-error.ts';
-import { Connection } from './connection.ts';
+import { Connection, type Source } from './connection.ts';
 import { hasExpired, Keyv5Layout, Keyv6Layout, type Layout, type Place } from './keyv-layouts.ts';
 import { PendingWrites } from './pending-writes.ts';
 
@@ -40,8 +40,8 @@ export class KeyvFlotilla extends EventEmitter {
   readonly #keyv5 = new Keyv5Layout();
   #layout: Layout = this.#keyv5;
 
-  /** Takes the arguments of `connect`. */
-  constructor(servers: string | readonly string[], options: KeyvFlotillaOptions = {}) {
+  /** Takes the arguments of `connect`, or a store, which it does not close. */
+  constructor(servers: Source, options: KeyvFlotillaOptions = {}) {
     super();
     if (Object.hasOwn(Object(options) as object, 'namespace')) {
       throw invalidArgument('Pass the namespace to Keyv, as in new Keyv(store, { namespace }), and not to the store.');
@@ -132,7 +132,7 @@ export class KeyvFlotilla extends EventEmitter {
     for await (const entry of entries) if (!hasExpired(entry[1])) yield entry;
   }
 
-  /** Waits for calls in flight and closes the connections. Later calls fail with `closed`. */
+  /** Waits for calls in flight and closes its own connections, after which calls on them fail with `closed`. */
   disconnect(): Promise<void> {
     return this.#connection.close();
   }

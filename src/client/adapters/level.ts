@@ -9,7 +9,7 @@ import { AbstractChainedBatch, AbstractLevel, type AbstractDatabaseOptions } fro
 import { operationsMax } from '../../api/limits.ts';
 import { FlotillaError, type ConnectOptions, type Store } from '../connect.ts';
 import { invalidArgument } from '../flotilla-error.ts';
-import { Connection } from './connection.ts';
+import { Connection, type Source } from './connection.ts';
 import { batchTooLarge, toLevelError } from './level-errors.ts';
 import { FlotillaIterator, type IteratorOptions } from './level-iterator.ts';
 import { bufferOf, rangeOf, readRange, type RangeOptions } from './level-range.ts';
@@ -64,8 +64,11 @@ export class FlotillaLevel<Key = string, Value = string> extends AbstractLevel<B
   /** Replaced on close, because the database can be reopened. */
   #connection: Connection;
 
-  /** `servers` and the other options are those of `connect`. Throws a FlotillaError if an argument is invalid. */
-  constructor(servers: string | readonly string[], options: FlotillaLevelOptions<Key, Value>) {
+  /**
+   * `servers` and the other options are those of `connect`. It may instead be a store, which `close` leaves open. Throws
+   * a FlotillaError if an argument is invalid.
+   */
+  constructor(servers: Source, options: FlotillaLevelOptions<Key, Value>) {
     // Arguments are checked first, because the base constructor schedules `open()`.
     const prefix = prefixOf(options);
     const connectOptions = without(options, levelOptions);
