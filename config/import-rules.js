@@ -12,8 +12,8 @@ const layers = [
   ['storage', 'network'],
   ['cluster'],
   ['server'],
-  ['testing'],
-  ['cli', 'embedded'],
+  ['testing', 'embedded'],
+  ['cli'],
   ['main', 'flotilla'],
 ];
 
@@ -162,7 +162,7 @@ const modules = {
   cli: {
     values: [
       ...['api', 'api/backup', 'client', 'client/import-export', 'config', 'network/sockets/dial', 'network/pki'],
-      ...['server/recovery', 'testing', 'testing/history', 'testing/sim', 'testing/chaos', ...shared],
+      ...['embedded/tool', 'server/recovery', 'testing', 'testing/history', 'testing/sim', 'testing/chaos', ...shared],
     ],
     packages: ['node:', 'commander'],
   },
@@ -173,7 +173,10 @@ const modules = {
   },
   /** Like `main`, it combines a node with its HTTP server. */
   embedded: {
-    values: ['client', 'server/node', 'server/http', 'server/metrics', 'storage', 'config', ...shared],
+    values: [
+      ...['api/limits', 'client', 'config', 'network/sockets/unix', 'storage'],
+      ...['server/node', 'server/http', 'server/metrics', 'server/service', ...shared],
+    ],
     packages: ['node:'],
   },
   /** The launcher runs before anything is built. */

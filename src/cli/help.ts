@@ -12,7 +12,7 @@ export const helpGroups: Readonly<Record<string, Examples>> = {
   },
   'Read and write keys': {
     put: ['flotilla put greeting hello --ttl 1h', 'flotilla put logo - --content-type image/png < logo.png'],
-    get: ['flotilla get greeting'],
+    get: ['flotilla get greeting', 'flotilla get greeting --data ./app-data'],
     del: ['flotilla del greeting visits', 'flotilla del --prefix session/ --dry-run'],
     increment: ['flotilla increment visits', 'flotilla increment stock -3'],
     touch: ['flotilla touch session/42 30m'],
@@ -51,6 +51,7 @@ export const helpGroups: Readonly<Record<string, Examples>> = {
   'Inspect the cluster': {
     status: ['flotilla status --server db1:7001'],
     doctor: ['flotilla doctor', 'flotilla doctor --strict --json'],
+    console: ['flotilla console --data ./app-data'],
     events: ['flotilla events'],
     history: ['flotilla history', 'flotilla history --last 30m --json'],
     ops: ['flotilla ops'],

@@ -6,6 +6,7 @@ import { addAuthCommands } from './auth/commands.ts';
 import { addBackupCommand } from './backup/backup-command.ts';
 import { addClientCommands, commandFirst } from './keys/commands.ts';
 import { addClusterCommands } from './cluster/commands.ts';
+import { addEmbeddedCommands } from './embedded/commands.ts';
 import { addHelp } from './help.ts';
 import { addInitCommands } from './init/commands.ts';
 import { addLeaseCommands } from './leases/commands.ts';
@@ -63,6 +64,7 @@ export function buildProgram(runNode: (start: NodeStart) => Promise<void>): Comm
   addChaos(program);
   addRecover(program);
   addToolCommands(program);
+  addEmbeddedCommands(program);
   addHelp(program);
   return program;
 }

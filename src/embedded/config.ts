@@ -20,7 +20,10 @@ const storage: StorageConfig = {
   mergeNiceness: 0,
 };
 
-/** A new store gets the identity and partitions of a node that `flotilla start` runs without a configuration. */
+/** In a new store, every listing and transaction is then a single step. An existing store has recorded its own count. */
+const partitions = 1;
+
+/** A new store gets the identity of a node that `flotilla start` runs without a configuration. */
 export function embeddedConfig({ dataDir, isTemporary }: { dataDir: string; isTemporary: boolean }): Config {
   const { nodeId = 'n1', clusterName = defaults.clusterName } = memberIn(dataDir) ?? {};
   const http = { host: '127.0.0.1', port: 7001, advertise: nodeUrl };
@@ -29,7 +32,7 @@ export function embeddedConfig({ dataDir, isTemporary }: { dataDir: string; isTe
   return {
     ...defaults,
     ...{ nodeId, clusterName, dataDir, http, peer },
-    bootstrap: { partitions: 12, replicationFactor: 1, nodes },
+    bootstrap: { partitions, replicationFactor: 1, nodes },
     storage: { ...storage, sync: !isTemporary },
   };
 }

@@ -4,15 +4,15 @@ import path from 'node:path';
 import { DataDirectoryError, prepareDirectory } from '../storage/directory/data-directory.ts';
 import { lockDirectory } from '../storage/directory/directory-lock.ts';
 import { isOwn, lockName } from '../storage/directory/layout.ts';
+import { checkCollisions } from './collisions.ts';
 import { claimInProcess } from './process-claim.ts';
+import { guardName } from './rendezvous.ts';
 
 export interface ClaimedDirectory {
   /** Without symbolic links. */
   readonly path: string;
   release(): Promise<void>;
 }
-
-const guardName = 'embedded';
 
 /**
  * Creates the directory if it is missing. Rejects with a DataDirectoryError.
@@ -24,6 +24,7 @@ const guardName = 'embedded';
 export async function claimDirectory(directory: string): Promise<ClaimedDirectory> {
   prepareDirectory(directory);
   const real = fs.realpathSync.native(directory);
+  checkCollisions(real);
   const guard = path.join(real, guardName);
   prepareDirectory(guard);
   const inUse = (user: string): Error =>

@@ -9,25 +9,27 @@ import { systemClock } from '../server/node/clock.ts';
 import { startNode, type RunningNode } from '../server/node/node.ts';
 import { processFigures } from '../server/node/process-figures.ts';
 import { embeddedConfig } from './config.ts';
-import { claimDirectory, keepPrivate } from './directory.ts';
-import type { ThreadData } from './messages.ts';
+import { keepPrivate } from './directory.ts';
+import { readyTimeoutMs, type ThreadData } from './messages.ts';
+import { Upkeep } from './upkeep.ts';
 
 export interface EmbeddedNode {
-  /** Every partition has a leader, and every feature is enabled. */
+  /** Every partition has a leader and has counted the closed time. For an application, every feature is enabled. */
   readonly ready: Promise<void>;
   /** Resolves when the node must stop. */
   readonly failed: Promise<Error>;
-  accept(socket: Socket): void;
+  /** Resolves when a command must make way for an application. */
+  readonly wanted: Promise<void>;
+  readonly accept: (socket: Socket) => void;
+  /** Closes all connections, without responses. */
+  disconnect(): void;
   close(): Promise<void>;
 }
 
-/** A sole voter needs one disk write to lead. This only keeps `open` from hanging on a partition that cannot start. */
-const readyTimeoutMs = 60_000;
-
-/** If it rejects, the end of the thread releases the directory. */
-export async function startEmbeddedNode({ directory, isTemporary }: ThreadData): Promise<EmbeddedNode> {
-  const claimed = await claimDirectory(directory);
-  const config = embeddedConfig({ dataDir: claimed.path, isTemporary });
+/** `dataDir` is the real path of the directory, which the caller has claimed. */
+export async function startEmbeddedNode(dataDir: string, data: ThreadData): Promise<EmbeddedNode> {
+  const { directory, role } = data;
+  const config = embeddedConfig({ dataDir, isTemporary: role === 'temporary' });
   const logger = await loggerOf(config.nodeId);
   const metrics = new Metrics(config.metrics);
   const starting = startNode({
@@ -46,14 +48,22 @@ export async function startEmbeddedNode({ directory, isTemporary }: ThreadData):
   });
   // The HTTP server loads while the node waits for its disk.
   const [node, { serveConnections }] = await Promise.all([starting, import('../server/http/server/server.ts')]);
-  keepPrivate(claimed.path);
+  keepPrivate(dataDir);
+  const upkeep = role === 'temporary' ? undefined : new Upkeep(node, { ...data, directory: dataDir }, logger);
+  const prepare = async (): Promise<void> => {
+    await node.ready;
+    await upkeep?.start();
+    // A command may be newer than the application, which could not open the directory afterwards.
+    if (role !== 'tool') await finalizeUpgrade(node);
+  };
   return {
-    ready: Promise.race([node.ready.then(() => finalizeUpgrade(node)), failWhenOverdue(node)]),
+    ready: Promise.race([prepare(), failWhenOverdue(node)]),
+    wanted: role === 'tool' && upkeep !== undefined ? upkeep.untilWanted() : new Promise(() => undefined),
     failed: Promise.race([node.failed, node.full]),
-    accept: serveConnections({ ...node.services, config, logger, metrics }),
-    async close() {
-      await node.close();
-      await claimed.release();
+    ...serveConnections({ ...node.services, config, logger, metrics }),
+    close() {
+      upkeep?.stop();
+      return node.close();
     },
   };
 }

@@ -7,7 +7,8 @@
  *     await store.set('greeting', 'hello');
  *     await store.close();
  *
- * A worker thread runs an ordinary node without peers, and the ordinary client speaks HTTP to it through message ports.
+ * A worker thread runs an ordinary node without peers, and the ordinary client speaks HTTP to it through message ports,
+ * or through a Unix socket if another store is the directory's host.
  * The store therefore behaves like one from `connect`, and `flotilla start` can serve its directory.
  */
 import { mkdtemp } from 'node:fs/promises';
@@ -18,8 +19,9 @@ import { optionCheckers } from '../client/arguments/arguments.ts';
 import { FlotillaError, invalidArgument } from '../client/flotilla-error.ts';
 import type { ConnectOptions } from '../client/options.ts';
 import type { Store } from '../client/store.ts';
-import { failureOf, type Failure } from './messages.ts';
-import { NodeThread } from './node-thread.ts';
+import { Link } from './link.ts';
+import { failureOf } from './messages.ts';
+import { openError, openLink } from './open-link.ts';
 
 export { FlotillaError, type Store };
 
@@ -29,6 +31,11 @@ export type OpenOptions = Pick<ConnectOptions, 'timeoutMs' | 'autoBatch' | 'toke
    * that is given is never deleted.
    */
   readonly temporary?: boolean;
+  /**
+   * Uses the directory together with other processes, threads and reloaded modules of the same user. One of them runs
+   * the node, and another takes over when it ends. It has no effect on a temporary store.
+   */
+  readonly shared?: boolean;
 };
 
 /**
@@ -41,17 +48,9 @@ export async function open(directory?: string | URL, options: OpenOptions = {}):
   const isTemporary = directory === undefined;
   // `open()` asks for a temporary store. `open(process.env.DATA_DIR)` may not mean to.
   if (isTemporary && arguments.length > 0) checkTemporary(options);
-  const thread = new NodeThread({ directory: isTemporary ? await makeTemporary() : pathOf(directory), isTemporary });
-  try {
-    // The client loads while the thread starts.
-    const { storeOn } = await import('./store.ts');
-    const failure = await Promise.race([thread.failed, thread.ready]);
-    if (failure !== undefined) throw openError(failure);
-    return storeOn(thread, options);
-  } catch (error) {
-    await thread.stop();
-    throw error;
-  }
+  if (isTemporary) return openLink(new Link({ directory: await makeTemporary(), role: 'temporary' }), options);
+  const role = options.shared === true ? 'shared' : 'exclusive';
+  return openLink(new Link({ directory: pathOf(directory), role }), options);
 }
 
 function checkTemporary({ temporary }: OpenOptions): void {
@@ -93,9 +92,4 @@ function makeTemporary(): Promise<string> {
   return mkdtemp(join(tmpdir(), 'flotilla-')).catch((error: unknown) => {
     throw openError(failureOf(error));
   });
-}
-
-function openError({ code, reason, cause }: Failure): FlotillaError {
-  const detail = `The store cannot be opened: ${reason}.`;
-  return new FlotillaError({ code, detail, cause, outcome: 'not_applied', retryable: code === 'directory_in_use' });
 }

@@ -1,38 +1,52 @@
 /** The client of an embedded node. */
-// oxlint-disable-next-line flotilla/sockets -- This agent opens no socket.
+// oxlint-disable-next-line flotilla/sockets -- The link opens the agent's connections.
 import { Agent } from 'node:http';
-import type { Socket } from 'node:net';
 import { Connection } from '../client/connection.ts';
 import { clientLimits } from '../client/limits.ts';
 import type { ConnectOptions } from '../client/options.ts';
 import { Store } from '../client/store.ts';
+import { LeaseJournal } from './lease-journal.ts';
+import type { Link } from './link.ts';
 import { nodeUrl, type Failure } from './messages.ts';
-import type { NodeThread } from './node-thread.ts';
 
-/** Closing the store stops the thread. Throws a FlotillaError (`invalid_argument`) for a malformed token. */
-export function storeOn(thread: NodeThread, options: ConnectOptions): Store {
-  return new Store(new ThreadConnection(thread, options));
+/** Closing the store closes the link. Throws a FlotillaError (`invalid_argument`) for a malformed token. */
+export function storeOn(link: Link, options: ConnectOptions): Store {
+  return new Store(new LinkConnection(link, options));
 }
 
-class ThreadConnection extends Connection {
-  readonly #thread: NodeThread;
+/** Sends each request to the directory's host, whatever its address says. */
+export function agentOn(link: Link): Agent {
+  return Object.assign(new Agent(), { createConnection: () => link.dial() });
+}
 
-  constructor(thread: NodeThread, { timeoutMs, autoBatch, token }: ConnectOptions) {
+class LinkConnection extends Connection {
+  readonly #link: Link;
+  readonly #journal: LeaseJournal | undefined;
+
+  constructor(link: Link, { timeoutMs, autoBatch, token }: ConnectOptions) {
     super({
       ...{ servers: [nodeUrl], connectionsPerNode: clientLimits.connectionsPerNodeDefault, failFast: false },
       ...{ timeoutMs, autoBatch, token },
       transport: {
-        dial: (_target, onBytes) => thread.connect().on('data', onBytes) as unknown as Socket,
-        streamAgent: Object.assign(new Agent(), { createConnection: () => thread.connect() }),
+        dial: (_target, onBytes) => link.dial(onBytes),
+        streamAgent: agentOn(link),
+        describe: () => link.describe(),
       },
     });
-    this.#thread = thread;
-    void thread.failed.then((failure) => this.#fail(failure));
+    this.#link = link;
+    const { directory, role } = link.opening;
+    // The next renewal may be too late to begin a takeover.
+    const onNoHost = (): void => {
+      if (this.keeper.hasLeases) link.maybeTakeOver();
+    };
+    this.keeper.observer = this.#journal = role === 'temporary' ? undefined : new LeaseJournal(directory, onNoHost);
+    void link.failed.then((failure) => this.#fail(failure));
   }
 
   override async close(): Promise<void> {
     await super.close();
-    await this.#thread.stop();
+    this.#journal?.close();
+    await this.#link.close();
   }
 
   /** Leases are left alone: their renewals fail, so each reports that it is lost. */

@@ -42,7 +42,7 @@ it.each(['', 'log', 'state', 'identity.json'])(
 it('stops when its directory is replaced by a copy, which it leaves alone', async () => {
   const directory = join(scratchDirectory(), 'data');
   const store = await opened(directory);
-  fs.cpSync(directory, `${directory}.copy`, { recursive: true });
+  fs.cpSync(directory, `${directory}.copy`, { recursive: true, filter: (path) => !path.endsWith('.sock') });
   fs.renameSync(directory, `${directory}.moved`);
   fs.renameSync(`${directory}.copy`, directory);
   const before = contentOf(directory);

@@ -123,7 +123,7 @@ it('takes a token for a directory that requires one', async () => {
 });
 
 describe("the application's process", () => {
-  it('gets no socket, handler or output, and exits after close, which deletes a temporary store', async () => {
+  it('gets no socket, output or handler but one for its exit, and exits after close, which deletes a temporary store', async () => {
     const temporary = join(scratchDirectory(), 'tmp');
     mkdirSync(temporary);
     const code = `
@@ -136,9 +136,10 @@ describe("the application's process", () => {
       require('flotilla/embedded').open().then(async (store) => {
         await store.mirror('');
         await store.lock('held');
-        require('node:assert').deepStrictEqual([handlers(), sockets()], before);
+        require('node:assert').deepStrictEqual([handlers().replace(',exit1', ''), sockets()], before);
         console.log(fs.readdirSync(process.env.TMPDIR).length);
         await store.close();
+        require('node:assert').deepStrictEqual([handlers(), sockets()], before);
         console.log(fs.readdirSync(process.env.TMPDIR).length);
       });`;
     const env = { TMPDIR: temporary, FLOTILLA_HTTP_PORT: 'ignored', NODE_OPTIONS: '--max-old-space-size=512' };

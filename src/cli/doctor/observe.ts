@@ -42,6 +42,8 @@ export interface Observation {
 export interface ProbeOptions {
   readonly ca: string[] | undefined;
   readonly timeoutMs: number;
+  /** Reaches the node of an embedded store, which does not listen at its address. */
+  readonly agent?: Agent | undefined;
 }
 
 const probeCharactersMax = 1024 * 1024;
@@ -69,14 +71,16 @@ function orError<Result>(call: Promise<Result>): Promise<Result | FlotillaError>
 }
 
 /** Bypasses the client, which would fail over to another node. The route is public, so no token is sent. */
-async function probe(address: string, { ca, timeoutMs }: ProbeOptions): Promise<Probe> {
-  const isTls = address.startsWith('https:');
-  const agent: Agent = isTls ? createHttpsAgent(ca) : createHttpAgent();
+async function probe(address: string, { ca, timeoutMs, agent: embedded }: ProbeOptions): Promise<Probe> {
+  const isTls = embedded === undefined && address.startsWith('https:');
+  const agent: Agent = embedded ?? (isTls ? createHttpsAgent(ca) : createHttpAgent());
   const signal = AbortSignal.timeout(Math.ceil(timeoutMs));
   try {
     const response = await new Promise<IncomingMessage>((resolve, reject) => {
       const request = isTls ? httpsRequest : httpRequest;
-      request(new URL('/readyz', address), { agent, signal }, resolve).on('error', reject).end();
+      request(new URL('/readyz', embedded ? 'http://localhost' : address), { agent, signal }, resolve)
+        .on('error', reject)
+        .end();
     });
     let body = '';
     for await (const text of response.setEncoding('utf8') as AsyncIterable<string>) {

@@ -41,9 +41,9 @@ export function diagnose(observed: Observation): NamedFinding[] {
 }
 
 export async function runDoctor(flags: DoctorFlags): Promise<void> {
-  await withStore(flags, async (store) => {
+  await withStore(flags, async (store, agent) => {
     const { tls } = await credentialsOf(flags, process.env);
-    const observed = await observe(store, { ca: tls && trustedCas(tls), timeoutMs: flags.timeout }).catch(
+    const observed = await observe(store, { ca: tls && trustedCas(tls), timeoutMs: flags.timeout, agent }).catch(
       async (error: unknown) => {
         // `withStore` explains the error and sets the exit code. A script still expects JSON.
         if (error instanceof FlotillaError && flags.json === true) await print(line(noStatus(error)));

@@ -206,8 +206,8 @@ export function commandFirst(program: Command, words: readonly string[]): readon
   for (let command: Command | undefined = program; command !== undefined && command.commands.length > 0;) {
     const [word] = rest;
     if (word === undefined) return names;
-    if (/^--(server|timeout|ca|token-file)$/.test(word)) options.push(...rest.splice(0, 2));
-    else if (/^--((json|allow-token-over-http)$|(server|timeout|ca|token-file)=)/.test(word))
+    if (/^--(server|data|timeout|ca|token-file)$/.test(word)) options.push(...rest.splice(0, 2));
+    else if (/^--((json|allow-token-over-http)$|(server|data|timeout|ca|token-file)=)/.test(word))
       options.push(...rest.splice(0, 1));
     else {
       names.push(...rest.splice(0, 1));

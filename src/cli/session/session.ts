@@ -1,4 +1,5 @@
 /** Shared by all commands that contact a cluster: the connection, output, error messages and exit codes. */
+import type { Agent } from 'node:http';
 import { asSentence } from '../../api/errors.ts';
 import { redactTokens } from '../../base/tokens.ts';
 import { connect, FlotillaError, type Store } from '../../client/connect.ts';
@@ -14,23 +15,45 @@ export interface ClientFlags extends CredentialFlags {
   /** In ms. */
   readonly timeout: number;
   readonly json?: boolean;
+  /** The directory of an embedded store, which replaces `server`. */
+  readonly data?: string;
+  /** The name of the command, if it takes `--data`. */
+  readonly command?: string;
 }
 
 export const exitCodes = { other: 1, notFound: 3, conflict: 4, unavailable: 5, denied: 6, lost: 75 } as const;
 
-/** Fails at once, without waiting for the timeout, if no node is reachable. */
-export async function withStore(flags: ClientFlags, work: (store: Store) => Promise<unknown>): Promise<void> {
-  const { server, serverIsDefault, timeout } = flags;
+/**
+ * Fails at once, without waiting for the timeout, if no node is reachable. With `--data`, `work` also gets an agent
+ * that sends any HTTP request to the embedded node.
+ */
+export async function withStore(
+  flags: ClientFlags,
+  work: (store: Store, agent?: Agent) => Promise<unknown>,
+): Promise<void> {
+  const { server, serverIsDefault, timeout, data, command } = flags;
   let store: Store | undefined;
   const stopFollowing = followTokenFile(flags, process.env, (token) => store?.auth.useToken(token));
   try {
     const credentials = await credentialsOf(flags, process.env);
+    if (data !== undefined) {
+      const { openForTool } = await import('../../embedded/tool.ts');
+      const opened = await openForTool(data, {
+        token: credentials.token,
+        timeoutMs: timeout,
+        mayCreate: command === 'restore' || command === 'import',
+        needsOneHost: command === 'restore' || command === 'backup',
+      });
+      store = opened.store;
+      await work(store, opened.agent);
+      return;
+    }
     const address = serverIsDefault === true ? await chooseServer(server, otherDevServers(server), timeout) : server;
     store = connect(address, { ...credentials, timeoutMs: timeout, failFast: true });
     await work(store);
   } catch (error) {
     if (!(error instanceof FlotillaError)) throw error;
-    refuse(error);
+    refuse(error, flags);
   } finally {
     stopFollowing();
     await store?.close();
@@ -60,14 +83,14 @@ const rewordings = [
   ['a lease from store.lease(), or its id', 'the id of a lease, as a string'],
 ] as const;
 
-function refuse(error: FlotillaError): void {
+function refuse(error: FlotillaError, { data }: ClientFlags): void {
   const { code, detail, idempotencyKey } = error;
   const message =
     idempotencyKey === undefined
       ? detail
       : detail.replace(/: repeat it with the idempotencyKey.*$/, '; read it to find out.');
   const reworded = rewordings.reduce((text, [from, to]) => text.replaceAll(from, to), message);
-  const hint = hints[code];
+  const hint = code === 'unreachable' && data !== undefined ? undefined : hints[code];
   printNotice((hint === undefined ? reworded : asSentence(reworded) + hint).replaceAll(/\s+/g, ' '));
   process.exitCode = exitCodeOf(error);
 }
@@ -97,6 +120,7 @@ function exitCodeOf({ code, status = 0 }: FlotillaError): number {
     case 'forbidden':
       return exitCodes.denied;
     case 'unreachable':
+    case 'directory_in_use':
     case 'deadline_exceeded':
     case 'not_leader':
     case 'overloaded':

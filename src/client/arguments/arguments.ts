@@ -202,7 +202,7 @@ const connection = {
 
 export const optionCheckers = {
   connect: optionsOf<Options.ConnectOptions>('connect', connection),
-  open: optionsOf<Options.ConnectOptions>('open', { ...connection, temporary: flag() }),
+  open: optionsOf<Options.ConnectOptions>('open', { ...connection, temporary: flag(), shared: flag() }),
   get: optionsOf<Options.GetOptions>('get', read),
   getJson: optionsOf<Options.GetOptions>('getJson', read),
   has: optionsOf<Options.GetOptions>('has', read),

@@ -87,7 +87,7 @@ export class Caller {
     const guard = new TokenGuard(servers, options);
     this.#exchanger = new HttpExchanger(connectionsPerNode, transport ?? createTransport(servers.some(usesTls), ca));
     this.#admission = new AdmissionControl(this.#exchanger.connections);
-    this.#nodes = new Nodes(servers, nowMs);
+    this.#nodes = new Nodes(servers, nowMs, transport?.describe);
     this.pin = new ClusterPin(this.#exchanger, this.#nodes, guard, clusterId);
     this.routing = new Routing({ pin: this.pin, guard, exchanger: this.#exchanger, nodes: this.#nodes });
     this.guard = guard;

@@ -23,6 +23,8 @@ export interface Transport {
   readonly dial: Dial;
   /** Opens a connection for each stream or upload. */
   readonly streamAgent: Agent;
+  /** Names the other end in errors, if its address would mislead. */
+  readonly describe?: () => string;
 }
 
 /** All plaintext connections read into this buffer, which saves an allocation and a stream event for each read. */

@@ -13,7 +13,16 @@ import { change, hasCode } from './requests.ts';
 
 type KeepAliveResult = ResponseBody<'leaseRenewals'>['results'][number];
 
+/** Learns which leases end with this store. An embedded store records them for its host. */
+export interface KeptLeases {
+  /** `all` are the leases that are being renewed, including this one. */
+  keep(id: string, all: ReadonlySet<{ readonly id: string }>): void;
+  /** The lease is meant to outlive the store. */
+  abandon(id: string): void;
+}
+
 export class LeaseKeeper {
+  observer: KeptLeases | undefined;
   readonly #caller: Caller;
   readonly #kept = new Set<LeaseState>();
   readonly #revoking = new Set<string>();
@@ -28,6 +37,10 @@ export class LeaseKeeper {
 
   get isClosed(): boolean {
     return this.#closed;
+  }
+
+  get hasLeases(): boolean {
+    return this.#kept.size > 0;
   }
 
   /** A grant whose response is lost leaves an empty lease behind, which expires. */
@@ -61,6 +74,7 @@ export class LeaseKeeper {
     const error = this.#closed ? new FlotillaError(closedRefusal) : lease.check();
     if (error !== undefined) throw error;
     this.#kept.add(lease);
+    this.observer?.keep(lease.id, this.#kept);
     this.#wakeBy(lease.renewAtMs);
     // Renewals must find another node when the only known one fails.
     if (!this.#caller.routing.leaders.hasMap) this.#learnNodes();

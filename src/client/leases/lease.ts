@@ -42,6 +42,7 @@ export class Lease implements AsyncDisposable {
   /** Stops renewing without revoking. The lease expires unless something else renews it, such as `leases.resume`. */
   abandon(): void {
     this.#stop('abandoned');
+    this.#connection.keeper.observer?.abandon(this.id);
     this.#needsRevoking = false;
   }
 

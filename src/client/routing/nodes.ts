@@ -21,14 +21,20 @@ export class Nodes {
   /** The addresses given to `connect`. */
   readonly named: readonly string[];
   readonly #nowMs: () => number;
+  readonly #nameOf: (url: string) => string;
   /** By URL, with the configured addresses first. */
   readonly #health = new Map<string, Health>();
   #turn = -1;
   #anyResponded = false;
 
-  constructor(named: readonly string[], nowMs: () => number) {
+  constructor(
+    named: readonly string[],
+    nowMs: () => number,
+    nameOf = (url: string) => url.replace(/^https?:\/\//, ''),
+  ) {
     this.named = named;
     this.#nowMs = nowMs;
+    this.#nameOf = nameOf;
     for (const url of named) this.add(url);
   }
 
@@ -158,7 +164,7 @@ export class Nodes {
   /** Lists the failed nodes for an error message, as in `127.0.0.1:7001: connection refused, …`. */
   describe(): string {
     const failed = [...this.#health].filter(([, { consecutiveFailures }]) => consecutiveFailures > 0);
-    return failed.map(([url, { reason }]) => `${url.replace(/^https?:\/\//, '')}: ${reason}`).join(', ');
+    return failed.map(([url, { reason }]) => `${this.#nameOf(url)}: ${reason}`).join(', ');
   }
 
   #preferred(except: ReadonlySet<string>): string[] {

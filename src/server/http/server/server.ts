@@ -71,10 +71,10 @@ export async function startHttp(options: HttpContext): Promise<HttpServer> {
   };
 }
 
-/** Serves the connections that are passed to the returned function, and listens nowhere. It lasts as long as the thread. */
-export function serveConnections(context: HttpContext): (socket: Socket) => void {
-  const { server } = new Listener(context);
-  return (socket) => void server.emit('connection', socket);
+/** Serves the connections that are passed to `accept`, and listens nowhere. It lasts as long as the thread. */
+export function serveConnections(context: HttpContext): { accept: (socket: Socket) => void; disconnect: () => void } {
+  const listener = new Listener(context);
+  return { accept: (socket) => void listener.server.emit('connection', socket), disconnect: () => listener.closeAll() };
 }
 
 /** The error that Node reports for a connection on which no request arrived in time. */
@@ -203,7 +203,7 @@ class Listener implements ExchangeHost {
     for (const connection of this.#connections.values()) {
       if (connection.pendingRequests === 0) closeIdleConnection(connection, this);
     }
-    const graceTimer = setTimeout(() => this.#closeAll(), graceMs);
+    const graceTimer = setTimeout(() => this.closeAll(), graceMs);
     await closed;
     clearTimeout(graceTimer);
     this.#cancelChecks();
@@ -242,7 +242,7 @@ class Listener implements ExchangeHost {
     });
   }
 
-  #closeAll(): void {
+  closeAll(): void {
     for (const socket of this.#connections.keys()) socket.destroy();
   }
 

@@ -1,0 +1,24 @@
+/** The steps that `open` and the commands share. */
+import { FlotillaError } from '../client/flotilla-error.ts';
+import type { ConnectOptions } from '../client/options.ts';
+import type { Store } from '../client/store.ts';
+import type { Link } from './link.ts';
+import type { Failure } from './messages.ts';
+
+/** Rejects with a FlotillaError, after closing the link. */
+export async function openLink(link: Link, options: ConnectOptions): Promise<Store> {
+  try {
+    // The client loads while the thread starts.
+    const [failure, { storeOn }] = await Promise.all([link.open(), import('./store.ts')]);
+    if (failure !== undefined) throw openError(failure);
+    return storeOn(link, options);
+  } catch (error) {
+    await link.close();
+    throw error;
+  }
+}
+
+export function openError({ code, reason, cause }: Failure): FlotillaError {
+  const detail = `The store cannot be opened: ${reason}.`;
+  return new FlotillaError({ code, detail, cause, outcome: 'not_applied', retryable: code === 'directory_in_use' });
+}

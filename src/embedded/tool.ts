@@ -1,0 +1,45 @@
+/** Opens a directory for a `flotilla` command, whether its application runs or not. */
+import fs from 'node:fs';
+import type { Agent } from 'node:http';
+import { join, resolve } from 'node:path';
+import { invalidArgument } from '../client/flotilla-error.ts';
+import type { ConnectOptions } from '../client/options.ts';
+import type { Store } from '../client/store.ts';
+import { Link } from './link.ts';
+import { openLink } from './open-link.ts';
+import { agentOn } from './store.ts';
+
+export interface ToolOptions extends ConnectOptions {
+  /** The command fills a store, so it may create one in an empty directory. */
+  readonly mayCreate: boolean;
+  /** See `Opening`. */
+  readonly needsOneHost: boolean;
+}
+
+/** `agent` sends HTTP requests to the store's node. Creates no directory. Rejects with a FlotillaError. */
+export async function openForTool(path: string, options: ToolOptions): Promise<{ store: Store; agent: Agent }> {
+  const directory = resolve(path);
+  checkDirectory(directory, options);
+  const link = new Link({ directory, role: 'tool', needsOneHost: options.needsOneHost });
+  return { store: await openLink(link, options), agent: agentOn(link) };
+}
+
+function checkDirectory(directory: string, { mayCreate }: ToolOptions): void {
+  let owner: number | undefined;
+  try {
+    const names = fs.readdirSync(directory);
+    if (mayCreate && names.every((name) => name === 'lost+found')) return;
+    if (names.includes('identity.json')) owner = fs.statSync(join(directory, 'identity.json')).uid;
+  } catch (error) {
+    const { code, message } = error as NodeJS.ErrnoException;
+    if (code !== 'ENOENT') throw invalidArgument(`--data ${directory} cannot be read: ${message}.`);
+  }
+  if (owner === undefined) {
+    const advice = mayCreate ? ' For a new store, create an empty directory first.' : '';
+    throw invalidArgument(`There is no store in ${directory}. Pass the directory that the application opens.${advice}`);
+  }
+  // Even root is refused, because the application could not use the files that it creates.
+  if (owner !== (process.geteuid?.() ?? owner)) {
+    throw invalidArgument(`The store in ${directory} belongs to user ${owner}. Run the command as that user.`);
+  }
+}

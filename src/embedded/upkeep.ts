@@ -1,0 +1,70 @@
+/** What the host of a lasting directory does besides serving: it counts closed time, and looks after other stores. */
+import fs from 'node:fs';
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { Logger } from '../base/logger.ts';
+import type { RunningNode } from '../server/node/node.ts';
+import { countClosedTime, updateMark } from './closed-time.ts';
+import { LeaseHolders } from './lease-holders.ts';
+import { toolGraceMs, type ThreadData } from './messages.ts';
+import { runPath, wantedName } from './rendezvous.ts';
+
+/** Polling costs less than the node's own ticks, and unlike `fs.watch` it has no limit per user. */
+const pollMs = 100;
+
+export class Upkeep {
+  readonly #node: RunningNode['internals'];
+  readonly #data: ThreadData;
+  readonly #logger: Logger;
+  readonly #holders: LeaseHolders;
+  #state: 'starting' | 'running' | 'stopped' = 'starting';
+
+  constructor({ internals }: RunningNode, data: ThreadData, logger: Logger) {
+    this.#node = internals;
+    this.#data = data;
+    this.#logger = logger;
+    this.#holders = new LeaseHolders(data.directory, internals.servicePorts);
+  }
+
+  /** Call it once the node is ready, and serve no request until it resolves. */
+  async start(): Promise<void> {
+    const { gone, hasLiving } = await this.#holders.survey().catch(() => ({ gone: [], hasLiving: false }));
+    if (this.#state === 'stopped') return;
+    this.#state = 'running';
+    countClosedTime(this.#node, { isTakeover: this.#data.isTakeover || hasLiving });
+    await Promise.all([this.#holders.endLeasesOf(gone).catch(this.#warn), this.#holders.expireOverdue()]);
+    void this.#poll();
+  }
+
+  stop(): void {
+    // Before the closed time is counted, a new mark would lose it.
+    if (this.#state === 'running') this.#updateMark();
+    this.#state = 'stopped';
+  }
+
+  /** Resolves when a command must make way for an application. */
+  async untilWanted(): Promise<void> {
+    while (!fs.existsSync(runPath(this.#data.directory, wantedName))) await sleep(pollMs);
+    if (this.#data.needsOneHost === true) await sleep(toolGraceMs);
+  }
+
+  async #poll(): Promise<void> {
+    for (await sleep(pollMs); this.#state === 'running'; await sleep(pollMs)) {
+      this.#updateMark();
+      await this.#holders
+        .survey()
+        .then(({ gone }) => this.#holders.endLeasesOf(gone))
+        .catch(this.#warn);
+    }
+  }
+
+  #updateMark(): void {
+    try {
+      updateMark(this.#node);
+    } catch (error) {
+      this.#warn(error);
+    }
+  }
+
+  /** The next poll tries again. The node notices by itself if its disk or directory has failed. */
+  readonly #warn = (error: unknown): void => this.#logger.warn({ err: error }, 'upkeep of the directory failed');
+}

@@ -1,0 +1,81 @@
+/** What an embedded store leaves behind in its process, and how it meets the application's own files and libraries. */
+import { existsSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import Keyv from 'keyv';
+import { expect, it, onTestFinished } from 'vitest';
+import { KeyvFlotilla } from '../../src/client/adapters/keyv.ts';
+import { FlotillaLevel } from '../../src/client/adapters/level.ts';
+import { open } from '../../src/embedded/open.ts';
+import { runModule, scratchDirectory } from './application.ts';
+
+it.runIf(existsSync('/proc/self/task'))('leaks no thread or descriptor when it is opened and closed', async () => {
+  const code = `
+    import { readdirSync } from 'node:fs';
+    for (let round = 0; round < 4; round += 1) {
+      const store = await open(directory, { timeoutMs: 30000 });
+      await store.lock('held');
+      // More than a memtable, so that LevelDB starts its compaction thread.
+      for (let n = 0; n < 6; n += 1) await store.set('key/' + n, crypto.getRandomValues(Buffer.alloc(65536)).toString('hex').repeat(8));
+      await store.close();
+      await new Promise((resolve) => setTimeout(resolve, 50));
+      console.log(readdirSync('/proc/self/task').length, readdirSync('/proc/self/fd').length);
+    }`;
+  const { stdout, ...rest } = await runModule(code, scratchDirectory()).exited;
+  expect(rest).toEqual({ code: 0, stderr: '' });
+  const counts = stdout.trim().split('\n').slice(1);
+  expect(counts).toEqual([counts[0], counts[0], counts[0]]);
+});
+
+it('exits with code 0 in the middle of writes and listings', async () => {
+  const code = `
+    const store = await open(directory, { timeoutMs: 30000 });
+    const repeat = async (work) => { for (let n = 0; ; n += 1) await work(n); };
+    let listings = 0;
+    for (let caller = 0; caller < 40; caller += 1) {
+      repeat(async () => {
+        for await (const _ of store.scan({ prefix: 'key/', limit: 2 }));
+        if ((listings += 1) === 200) setTimeout(() => process.exit(0), Math.random() * 10);
+      });
+    }
+    repeat((n) => store.set('key/' + n, 'x'.repeat(1000)));`;
+  const directory = scratchDirectory();
+  for (let round = 0; round < 10; round += 1) {
+    expect(await runModule(code, directory).exited).toEqual({ code: 0, stdout: '', stderr: '' });
+  }
+});
+
+it.each(['log/app.log', 'state/ui.json', 'lock', 'lock/app.pid', 'embedded/logo.png', 'map.json', 'identity.json'])(
+  "names the collision with the application's %s, and changes nothing",
+  async (file) => {
+    const directory = scratchDirectory();
+    mkdirSync(dirname(join(directory, file)), { recursive: true });
+    writeFileSync(join(directory, file), '{}');
+    const before = readdirSync(directory, { recursive: true });
+    const message = expect.stringContaining(`holds ${file}, but the store needs ${file.split('/')[0]}`) as string;
+    await expect(open(directory)).rejects.toMatchObject({ code: 'storage_failed', message });
+    expect(readdirSync(directory, { recursive: true })).toEqual(before);
+  },
+);
+
+it('serves Keyv and Level, which leave it open', async () => {
+  const opening = open();
+  expect(() => new KeyvFlotilla(opening as never)).toThrow('The store is a promise');
+  const store = await opening;
+  onTestFinished(() => store.close());
+  const keyv = new Keyv(new KeyvFlotilla(store.namespace('cache/')));
+  const level = new FlotillaLevel(store, { namespace: 'shop' });
+  await keyv.set('a', 1);
+  await level.put('b', '2');
+  await level.close();
+  await level.open();
+  expect([await keyv.get('a'), await level.iterator().all()]).toEqual([1, [['b', '2']]]);
+  await Promise.all([keyv.disconnect(), level.close()]);
+  expect([await store.count({ prefix: 'cache/' }), await store.has('level/{shop}/b')]).toEqual([1, true]);
+  expect(() => new FlotillaLevel(store, { namespace: 'shop', timeoutMs: 1 })).toThrow('timeoutMs cannot be used');
+});
+
+it('gives a new directory one partition', async () => {
+  const store = await open(scratchDirectory());
+  onTestFinished(() => store.close());
+  expect((await store.status()).partitions).toHaveLength(1);
+});

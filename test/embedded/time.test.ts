@@ -1,0 +1,128 @@
+/** What the end of an application does to TTLs and leases. */
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { describe, expect, it } from 'vitest';
+import { openIdentity } from '../../src/storage/directory/identity.ts';
+import type { NodeId } from '../../src/core/ports/ids.ts';
+import { scratchDirectory, startModule, type Driven } from './application.ts';
+
+const hourMs = 3_600_000;
+
+/** A machine whose wall clock the test sets, in every thread of its applications. */
+function machine() {
+  const [directory, folder] = [scratchDirectory(), scratchDirectory()];
+  const [offset, preload] = [join(folder, 'offset'), join(folder, 'clock.cjs')];
+  const read = `Number(require('fs').readFileSync(${JSON.stringify(offset)}, 'utf8'))`;
+  writeFileSync(preload, `const now = Date.now; Date.now = () => now() + ${read};`);
+  const setClock = (hours: number): void => writeFileSync(offset, String(hours * hourMs).padEnd(20), { flag: 'r+' });
+  writeFileSync(offset, '0');
+  const env = { NODE_OPTIONS: `--require ${JSON.stringify(preload)}` };
+  const start = (options = ''): Promise<Driven> =>
+    startModule(`const store = await open(directory, { timeoutMs: 30000, ${options} }); let held`, directory, { env });
+  return { directory, setClock, start };
+}
+
+const keysOf = (application: Driven): Promise<unknown> =>
+  application.ask('{ const keys = []; for await (const { key } of store.scan()) keys.push(key); return keys; }');
+
+const setKeys = (application: Driven): Promise<unknown> =>
+  application.ask(`Promise.all([1, 3, 5].map((hours) => store.set(hours + 'h', '', { ttl: hours + 'h' })))`);
+
+describe('the time that a store was closed', () => {
+  it.each(['closes', 'is killed'])('counts if it %s, adds up, and never runs backwards', async (end) => {
+    const { setClock, start } = machine();
+    let application = await start();
+    await setKeys(application);
+    await application.ask(`store.set('leased', '', { lease: (await store.leases.grant({ ttl: '1h' })).id })`);
+    const seen = [];
+    for (const hours of [2, -24, -22]) {
+      if (end === 'closes') await application.ask('store.close()');
+      await application.kill();
+      setClock(hours);
+      application = await start();
+      seen.push(await keysOf(application));
+    }
+    expect(seen).toEqual([['3h', '5h'], ['3h', '5h'], ['5h']]);
+  });
+
+  it('does not include a change of the clock while it was open', async () => {
+    const { setClock, start } = machine();
+    const application = await start();
+    await setKeys(application);
+    setClock(4);
+    await application.ask('store.close()');
+    expect(await keysOf(await start())).toEqual(['1h', '3h', '5h']);
+  });
+
+  it('is forgotten once a server has used the directory, whose keys would otherwise expire early', async () => {
+    const { directory, setClock, start } = machine();
+    const application = await start();
+    await setKeys(application);
+    await application.kill();
+    setClock(4);
+    await (await openIdentity({ directory, nodeId: 'n1' as NodeId, clusterName: 'dev' })).close();
+    expect(await keysOf(await start())).toEqual(['1h', '3h', '5h']);
+  });
+
+  it.each(['the survivor', 'a newcomer'])('is not read from the wall clock if %s takes over', async (heir) => {
+    const { setClock, start } = machine();
+    const [host, survivor] = [await start(), await start('shared: true')];
+    await setKeys(survivor);
+    if (heir === 'a newcomer') await survivor.ask(`(held = await store.lock('job', { ttl: '1h' }), 0)`);
+    survivor.child.kill('SIGSTOP');
+    await host.kill();
+    setClock(4);
+    if (heir === 'a newcomer') await start();
+    survivor.child.kill('SIGCONT');
+    expect(await keysOf(survivor)).toEqual(expect.arrayContaining(['1h', '3h', '5h']));
+    if (heir === 'a newcomer') expect(await survivor.ask(`(await store.leases.list()).length`)).toBe(1);
+  });
+});
+
+describe('the leases of a process that is gone', () => {
+  const take = `{
+    const set = (key, lease) => store.set(key, '', { lease });
+    const lease = () => store.lease({ ttl: '1h' });
+    await store.lock('job', { ttl: '1h' });
+    const renewed = await lease();
+    await set('renewed', renewed);
+    await set('granted', (await store.leases.grant({ ttl: '1h' })).id);
+    await set('resumed', await store.leases.resume((await store.leases.grant({ ttl: '1h' })).id));
+    const abandoned = await lease();
+    await set('abandoned', abandoned);
+    abandoned.abandon();
+    for (let n = 0; n < 300; n += 1) await (await lease()).revoke();
+    const late = await lease();
+    await set('abandoned late', late);
+    late.abandon();
+    return renewed.id;
+  }`.replaceAll('\n', ' ');
+
+  it('have ended when the directory is open again, if it renewed them automatically', async () => {
+    const { start } = machine();
+    const first = await start();
+    await first.ask(take);
+    await first.kill('SIGINT');
+    expect(await keysOf(await start())).toEqual(['abandoned', 'abandoned late', 'granted']);
+  });
+
+  it('end while the host runs, unless a living process has resumed them', async () => {
+    const { start } = machine();
+    const [host, guest] = [await start(), await start('shared: true')];
+    const id = await guest.ask(take);
+    await host.ask(`(await store.leases.resume('${String(id)}'), 0)`);
+    await guest.kill();
+    await expect.poll(() => keysOf(host)).toEqual(['abandoned', 'abandoned late', 'granted', 'renewed']);
+  });
+
+  it('do not include those of a frozen process', async () => {
+    const { start } = machine();
+    const [host, guest] = [await start(), await start('shared: true')];
+    for (const [key, holder] of Object.entries({ host, guest })) {
+      await holder.ask(`store.set('${key}', '', { lease: await store.lease({ ttl: '1h' }) })`);
+    }
+    guest.child.kill('SIGSTOP');
+    await host.kill();
+    expect(await keysOf(await start())).toEqual(['guest']);
+  });
+});
