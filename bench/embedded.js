@@ -1,57 +1,131 @@
 /**
- * Measures how long `open` of `flotilla/embedded` takes, and how much memory it adds.
+ * Compares `flotilla/embedded` with `classic-level` and `better-sqlite3`, and times `open` and a takeover.
  *
- *   npm run bench -- embedded [--rounds 5] [--keys 10000] [--out FILE]
+ *   npm run bench -- embedded [--rounds 3] [--seconds 2] [--keys 10000] [--stores LIST] [--calls LIST] [--out FILE]
  *
- * Each round starts two processes. The first opens a new directory, writes --keys values of 256 bytes and reads them
- * back; the second reopens it and does the same. The time runs from before the import until a first write has
- * succeeded. Memory is the growth of the resident set since before the import. The figures are medians.
+ * --stores: flotilla, shared (a store that uses another's socket), classic-level, better-sqlite3. The last one needs a
+ * compiler, so it is not a dependency: run `npm install --no-save better-sqlite3@12` first.
+ * --calls: get, set, sets (100 at once), list (10 keys), scan (all keys), transaction (reads and writes two keys).
+ *
+ * In each round, every store gets a process and a new directory with --keys values of 256 bytes, a multiple of 100. One
+ * caller repeats each call for --seconds to warm up, and as long again to be measured. All writes are synced. CPU time
+ * covers all threads. A second process then reopens the directory. Opening runs from before the import until a first
+ * write has succeeded, and memory is the growth of the resident set. A takeover runs from killing the host until a write
+ * of another process has succeeded. The figures are medians.
  */
-import { execFile } from 'node:child_process';
+import { execFile, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { createRequire } from 'node:module';
+import { loadavg } from 'node:os';
+import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { makeDirectory, removeDirectory } from './lib/processes.js';
 import { Bars, median, parseFlags, Table, writeReport } from './lib/report.js';
 
-const program = `
-  const [module, directory, keys] = process.argv.slice(1);
-  const [startedAt, cpu, rss] = [performance.now(), process.cpuUsage(), process.memoryUsage.rss()];
-  const addedMB = () => (process.memoryUsage.rss() - rss) / 1e6;
-  const store = await (await import(module)).open(directory);
-  await store.set('first', '');
-  const { user, system } = process.cpuUsage(cpu);
-  const ready = { readyMs: performance.now() - startedAt, cpuMs: (user + system) / 1000, openMB: addedMB() };
-  const value = 'x'.repeat(256);
-  await Promise.all(Array.from({ length: 64 }, async (_, caller) => {
-    for (let n = caller; n < Number(keys); n += 64) await store.set('key/' + n, value).then(() => store.get('key/' + n));
-  }));
-  console.log(JSON.stringify({ ...ready, usedMB: addedMB() }));
-  await store.close();
-`;
+const allStores = ['flotilla', 'shared', 'classic-level', 'better-sqlite3'];
+
+/** Each call with its limit of CPU time, as a multiple of that of `classic-level`. */
+const ratiosMax = { get: 4, set: 3, sets: 2, list: 4, scan: 5, transaction: 6 };
 
 export async function embedded(args) {
-  const flags = parseFlags(args, { rounds: 5, keys: 10_000 });
-  const runs = { new: [], reopened: [] };
+  const defaults = {
+    rounds: 3,
+    seconds: 2,
+    keys: 10_000,
+    stores: allStores.join(),
+    calls: Object.keys(ratiosMax).join(),
+  };
+  const flags = parseFlags(args, defaults);
+  const [stores, calls] = [choose(flags.stores, allStores), choose(flags.calls, Object.keys(ratiosMax))];
+  if (stores.includes('better-sqlite3')) requireSqlite();
+  const runs = Object.fromEntries(stores.map((store) => [store, { new: [], reopened: [] }]));
+  const takeoversMs = [];
   for (let round = 0; round < flags.rounds; round += 1) {
-    const directory = makeDirectory('flotilla-embedded-');
-    for (const figures of Object.values(runs)) figures.push(await measure(directory, flags.keys));
-    removeDirectory(directory);
+    for (const store of round % 2 === 0 ? stores : stores.toReversed()) {
+      const directory = makeDirectory('flotilla-embedded-');
+      runs[store].new.push(await turn(store, directory, { ...flags, only: calls }));
+      runs[store].reopened.push(await turn(store, directory, { ...flags, only: [] }));
+      if (store === 'flotilla') takeoversMs.push(await takeover(directory));
+      removeDirectory(directory);
+    }
   }
-  const table = new Table([['directory', 10], ['ready, ms'], ['CPU, ms'], ['added, MB'], ['after the calls, MB']]);
-  const medianOf = (kind, name) => Math.round(median(runs[kind].map((figures) => figures[name])));
-  for (const kind of Object.keys(runs)) {
-    table.row([kind, ...['readyMs', 'cpuMs', 'openMB', 'usedMB'].map((name) => medianOf(kind, name))]);
+
+  const medianOf = (store, kind, pick) => median(runs[store][kind].map(pick));
+  const shown = (figure) => (figure < 10 ? figure.toFixed(1) : Math.round(figure));
+  for (const [figure, caption] of Object.entries({ us: 'Time a call, µs', cpuUs: 'CPU time a call, µs' })) {
+    const table = new Table([['call', 12], ...stores.map((store) => [store, 8])], caption);
+    for (const call of calls) {
+      table.row([call, ...stores.map((store) => shown(medianOf(store, 'new', (run) => run[call][figure])))]);
+    }
   }
+  const opening = new Table([['store', 24], ['ready, ms'], ['CPU, ms'], ['added, MB'], ['at the end, MB']], 'Opening');
+  for (const store of stores.filter((one) => one !== 'shared')) {
+    for (const kind of ['new', 'reopened']) {
+      const figures = ['readyMs', 'cpuMs', 'openMB', 'usedMB'].map((name) => medianOf(store, kind, (run) => run[name]));
+      opening.row([`${store}, ${kind}`, ...figures.map(shown)]);
+    }
+  }
+  console.log(`\nLoad average: ${loadavg()[0].toFixed(1)}\n`);
+
   const bars = new Bars();
-  for (const kind of Object.keys(runs)) {
-    bars.check(`time until ready, ${kind}`, medianOf(kind, 'readyMs'), 1000, ' ms');
-    bars.check(`memory added, ${kind}`, medianOf(kind, 'openMB'), 100, ' MB');
+  if (stores.includes('flotilla')) {
+    for (const call of stores.includes('classic-level') ? calls : []) {
+      const ratio = (run, round) => run[call].cpuUs / runs['classic-level'].new[round][call].cpuUs;
+      bars.check(`CPU time against classic-level, ${call}`, medianOf('flotilla', 'new', ratio), ratiosMax[call]);
+    }
+    for (const kind of ['new', 'reopened']) {
+      bars.check(
+        `time until ready, ${kind}`,
+        medianOf('flotilla', kind, (run) => run.readyMs),
+        400,
+        ' ms',
+      );
+      bars.check(
+        `memory added, ${kind}`,
+        medianOf('flotilla', kind, (run) => run.openMB),
+        60,
+        ' MB',
+      );
+    }
+    bars.check('takeover', median(takeoversMs), 1500, ' ms');
   }
-  writeReport(flags, { runs, targets: bars.results });
+  writeReport(flags, { runs, takeoversMs, load: loadavg()[0], targets: bars.results });
   if (!bars.kept) process.exitCode = 1;
 }
 
-async function measure(directory, keys) {
-  const module = new URL('../dist/embedded/open.js', import.meta.url).href;
-  const words = ['--input-type=module', '-e', program, module, directory, String(keys)];
+function choose(list, known) {
+  const names = list.split(',');
+  const unknown = names.find((name) => !known.includes(name));
+  if (unknown !== undefined) throw new Error(`"${unknown}" is not one of ${known.join(', ')}`);
+  return names;
+}
+
+function requireSqlite() {
+  try {
+    createRequire(import.meta.url).resolve('better-sqlite3');
+  } catch {
+    throw new Error('better-sqlite3 is missing: run "npm install --no-save better-sqlite3@12", or use --stores');
+  }
+}
+
+async function turn(store, directory, flags) {
+  const program = fileURLToPath(new URL('lib/embedded-load.js', import.meta.url));
+  const words = [program, store, directory, JSON.stringify(flags)];
   return JSON.parse((await promisify(execFile)(process.execPath, words)).stdout);
+}
+
+async function takeover(directory) {
+  const module = new URL('../dist/embedded/open.js', import.meta.url).href;
+  const program = `await (await import(process.argv[1])).open(process.argv[2]); console.log(); process.stdin.resume();`;
+  const host = spawn(process.execPath, ['--input-type=module', '-e', program, module, directory]);
+  await once(host.stdout, 'data');
+  const store = await (await import(module)).open(directory, { shared: true });
+  await store.set('first', '');
+  const startedAt = performance.now();
+  host.kill('SIGKILL');
+  await once(host, 'exit');
+  await store.set('first', '');
+  const ms = performance.now() - startedAt;
+  await store.close();
+  return ms;
 }

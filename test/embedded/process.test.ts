@@ -6,7 +6,7 @@ import { expect, it, onTestFinished } from 'vitest';
 import { KeyvFlotilla } from '../../src/client/adapters/keyv.ts';
 import { FlotillaLevel } from '../../src/client/adapters/level.ts';
 import { open } from '../../src/embedded/open.ts';
-import { runModule, scratchDirectory } from './application.ts';
+import { root, runModule, scratchDirectory } from './application.ts';
 
 it.runIf(existsSync('/proc/self/task'))('leaks no thread or descriptor when it is opened and closed', async () => {
   const code = `
@@ -27,20 +27,28 @@ it.runIf(existsSync('/proc/self/task'))('leaks no thread or descriptor when it i
 });
 
 it('exits with code 0 in the middle of writes and listings', async () => {
+  // The addon copies this unused bound, so the node's thread spends most of its time creating iterators.
+  const preload = join(scratchDirectory(), 'slow-iterators.cjs');
+  writeFileSync(
+    preload,
+    `const binding = require(${JSON.stringify(join(root, 'node_modules/classic-level/binding.js'))});
+    const [init, lt] = [binding.iterator_init, Buffer.alloc(16 * 1024 * 1024, 255)];
+    binding.iterator_init = (db, state, options, snapshot) => init(db, state, { ...options, lt }, snapshot);`,
+  );
   const code = `
     const store = await open(directory, { timeoutMs: 30000 });
+    await Promise.all(Array.from({ length: 300 }, (_, n) => store.set('key/' + n, '')));
     const repeat = async (work) => { for (let n = 0; ; n += 1) await work(n); };
-    let listings = 0;
-    for (let caller = 0; caller < 40; caller += 1) {
-      repeat(async () => {
-        for await (const _ of store.scan({ prefix: 'key/', limit: 2 }));
-        if ((listings += 1) === 200) setTimeout(() => process.exit(0), Math.random() * 10);
+    for (let caller = 0; caller < 8; caller += 1) {
+      repeat(async (n) => {
+        for await (const _ of store.scan({ prefix: 'key/', limit: 300, pageSize: 300 }));
+        if (n === 1) setTimeout(() => process.exit(0), Math.random() * 50);
       });
     }
-    repeat((n) => store.set('key/' + n, 'x'.repeat(1000)));`;
-  const directory = scratchDirectory();
-  for (let round = 0; round < 10; round += 1) {
-    expect(await runModule(code, directory).exited).toEqual({ code: 0, stdout: '', stderr: '' });
+    repeat((n) => store.set('other/' + n, 'x'.repeat(1000)));`;
+  const env = { NODE_OPTIONS: `--require ${JSON.stringify(preload)}` };
+  for (let round = 0; round < 5; round += 1) {
+    expect(await runModule(code, scratchDirectory(), { env }).exited).toEqual({ code: 0, stdout: '', stderr: '' });
   }
 });
 
