@@ -20,7 +20,7 @@ export async function contend({ directory, role, isTakeover }: ThreadData): Prom
   let waitMs = role === 'exclusive' ? patienceMs.exclusive : patienceMs.shared;
   for (;;) {
     try {
-      return await claimDirectory(directory);
+      return await claimUnlessHosted(directory);
     } catch (error) {
       if (!(error instanceof DataDirectoryError && error.code === 'locked')) throw error;
       const host = await livingHost(directory);
@@ -37,4 +37,12 @@ export async function contend({ directory, role, isTakeover }: ThreadData): Prom
     }
     await sleep(retryMs);
   }
+}
+
+/** A process loses its locks when any of its code reads the lock files, as a copy of the directory does. */
+async function claimUnlessHosted(directory: string): Promise<ClaimedDirectory> {
+  const claimed = await claimDirectory(directory);
+  if ((await livingHost(directory)) === undefined) return claimed;
+  await claimed.release();
+  throw new DataDirectoryError('locked', `data directory ${claimed.path} is in use by another process`);
 }

@@ -55,7 +55,7 @@ export class NodeThread {
         if (message.type === 'failed') resolve(message.failure);
         else if (message.type === 'resigned') resolve(message.type);
       });
-      worker.on('error', (error) => resolve(failureOf(error)));
+      worker.on('error', (error) => resolve(explained(error)));
       worker.on('exit', (code) =>
         resolve(this.#isStopping ? 'resigned' : failureOf(`its thread exited with code ${code}`)),
       );
@@ -75,6 +75,12 @@ export class NodeThread {
     this.#worker.postMessage({ type: 'stop' } satisfies ToNode);
     return this.#exited;
   }
+}
+
+function explained(error: NodeJS.ErrnoException): Failure {
+  const failure = failureOf(error);
+  if (error.code?.endsWith('MODULE_NOT_FOUND') !== true) return failure;
+  return { ...failure, reason: `${failure.reason}. If the application is bundled, mark flotilla as external` };
 }
 
 const running = new Map<Worker, Int32Array>();

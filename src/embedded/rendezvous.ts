@@ -6,7 +6,7 @@
  *     embedded/run/wanted           asks a command that is the host to make way for an application
  *     embedded/run/ID.{leases,sock} see `lease-journal.ts`
  *
- * Safety: nothing here decides who may write. Only the lock does, so a stale or missing file costs a retry at most.
+ * Safety: nothing here lets a store write. Only the lock does, so a stale or missing file costs a retry at most.
  */
 import fs from 'node:fs';
 import { join } from 'node:path';
@@ -41,13 +41,14 @@ export function readHost(directory: string): Host | undefined {
   }
 }
 
-/** A frozen host counts as living. */
+/** The host, if its socket accepts a connection. That of a frozen host does. */
 export async function livingHost(directory: string): Promise<Host | undefined> {
   const host = readHost(directory);
   if (host === undefined) return undefined;
   const probed = await probeUnix(runPath(directory, host.socket));
-  if (typeof probed !== 'string') probed.destroy();
-  return probed === 'gone' ? undefined : host;
+  if (typeof probed === 'string') return undefined;
+  probed.destroy();
+  return host;
 }
 
 /** A reader sees the old text or the new one. Nothing in the folder has to survive a power loss. */

@@ -110,6 +110,6 @@ it('the examples in docs/guides/embedded.md work', async () => {
   const terminal = ManualTerminal.withoutCluster();
   onTestFinished(() => terminal.close());
   // The program writes the directory that the commands serve.
-  const [programs = '', commands = ''] = page.split('\n## Grow into a cluster\n');
-  expect([await terminal.runExamples(programs), await terminal.runExamples(commands)]).toEqual([1, 5]);
+  const [programs = '', commands = ''] = page.split('\n## Look inside\n');
+  expect([await terminal.runExamples(programs), await terminal.runExamples(commands)]).toEqual([2, 11]);
 });

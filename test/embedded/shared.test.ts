@@ -78,6 +78,15 @@ it('leaves the directory to a frozen host, and names it', async () => {
   expect(await store.has('key')).toBe(false);
 });
 
+it('leaves the directory to a host that has lost its locks by reading them', async () => {
+  const directory = scratchDirectory();
+  const host = await application(directory);
+  for (const lock of ['embedded/lock', 'lock', 'state']) {
+    await host.ask(`(await import('node:fs')).readFileSync(directory + '/${lock}/LOCK')`);
+  }
+  await expect(open(directory)).rejects.toMatchObject({ code: 'directory_in_use' });
+});
+
 it('does not take over a directory that was deleted', async () => {
   const directory = join(scratchDirectory(), 'data');
   const host = await application(directory);
