@@ -109,7 +109,9 @@ it('the examples in docs/guides/embedded.md work', async () => {
   const page = readFileSync(join(root, 'docs/guides/embedded.md'), 'utf8');
   const terminal = ManualTerminal.withoutCluster();
   onTestFinished(() => terminal.close());
-  // The program writes the directory that the commands serve.
-  const [programs = '', commands = ''] = page.split('\n## Look inside\n');
-  expect([await terminal.runExamples(programs), await terminal.runExamples(commands)]).toEqual([2, 11]);
+  // The programs write the directory that the commands serve.
+  const counts = [];
+  for (const part of page.split(/\n## (?:Share a directory|Look inside)\n/))
+    counts.push(await terminal.runExamples(part));
+  expect(counts).toEqual([1, 1, 11]);
 });

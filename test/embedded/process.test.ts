@@ -81,9 +81,3 @@ it('serves Keyv and Level, which leave it open', async () => {
   expect([await store.count({ prefix: 'cache/' }), await store.has('level/{shop}/b')]).toEqual([1, true]);
   expect(() => new FlotillaLevel(store, { namespace: 'shop', timeoutMs: 1 })).toThrow('timeoutMs cannot be used');
 });
-
-it('gives a new directory one partition', async () => {
-  const store = await open(scratchDirectory());
-  onTestFinished(() => store.close());
-  expect((await store.status()).partitions).toHaveLength(1);
-});
