@@ -36,7 +36,8 @@ const clientLayers = [
   ['connection'],
   ['store'],
   ['connect'],
-  ['adapters', 'import-export'],
+  ['adapters', 'import-export', 'collections'],
+  ['queue'],
 ];
 
 /**
@@ -49,6 +50,7 @@ const clientLayers = [
 
 const pure = ['base/assert', 'base/bytes', 'base/lists'];
 const shared = ['base', 'core/ports', 'config/config'];
+const library = ['client/flotilla-error', 'client/arguments/option-checker', 'api/ttl', 'base'];
 const consensus = ['core/raft', 'core/kv', 'cluster/replica', 'network/rpc', ...shared];
 const nodeParts = ['storage', 'network/transport', 'cluster', 'cluster/snapshot', 'cluster/scrub', 'server/service'];
 
@@ -68,6 +70,13 @@ const modules = {
   'client/adapters': {
     values: ['client/connect', 'client/flotilla-error', 'api/limits', 'api/ttl', 'base/real-timers'],
     packages: ['node:', 'abstract-level', 'express-session'],
+  },
+  /** These two reach the cluster only through the public calls of the store that they are given. */
+  'client/collections': { values: library, types: ['client'], packages: ['node:'] },
+  'client/queue': {
+    values: ['client/collections', 'client/leases/lease-signal', 'api/limits', ...library],
+    types: ['client'],
+    packages: ['node:'],
   },
   'client/import-export': { values: ['api/backup', 'client/connect', 'api/ttl', ...shared], packages: ['node:'] },
   /** Runs in the browser, and reaches the node only through the public API. */

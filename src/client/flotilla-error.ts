@@ -21,6 +21,16 @@ export type ClientErrorCode =
   | 'lease_lost'
   /** A lock's lease was lost, or its key was deleted. */
   | 'lock_lost'
+  /** A collection or queue refused a value that does not fit its schema, or would not read back from JSON. */
+  | 'invalid_value'
+  /** A stored record or job does not fit the schema. */
+  | 'invalid_record'
+  /** A collection already has a record with this id, or with this value of a unique index. */
+  | 'duplicate'
+  /** An index of a collection was used before `buildIndexes` had finished. */
+  | 'index_not_built'
+  /** A job has passed, or may pass, to another attempt. */
+  | 'claim_lost'
   /** `open`: another store or node uses the data directory. */
   | 'directory_in_use'
   /** `open`: the data directory belongs to a cluster with other members. */
@@ -43,6 +53,9 @@ export interface FlotillaErrorDetails {
   readonly idempotencyKey?: string | undefined;
   readonly deleted?: number | undefined;
   readonly keyBytesMax?: number | undefined;
+  readonly key?: string | undefined;
+  readonly index?: string | undefined;
+  readonly issues?: FlotillaError['issues'];
   readonly cause?: unknown;
 }
 
@@ -87,6 +100,11 @@ export class FlotillaError extends Error {
   declare readonly deleted?: number;
   /** Only if a bound of a range was too long: the node's limit. */
   declare readonly keyBytesMax?: number;
+  /** Only from a collection or queue: the key of the record or job, and the name of the index that refused. */
+  declare readonly key?: string;
+  declare readonly index?: string;
+  /** Only with `invalid_value` and `invalid_record`: what is wrong with which field. */
+  declare readonly issues?: readonly { readonly path: readonly PropertyKey[]; readonly message: string }[];
 
   constructor(details: FlotillaErrorDetails) {
     super(details.detail, details.cause === undefined ? undefined : { cause: details.cause });
@@ -102,6 +120,9 @@ export class FlotillaError extends Error {
     this.idempotencyKey = details.idempotencyKey;
     if (details.deleted !== undefined) this.deleted = details.deleted;
     if (details.keyBytesMax !== undefined) this.keyBytesMax = details.keyBytesMax;
+    if (details.key !== undefined) this.key = details.key;
+    if (details.index !== undefined) this.index = details.index;
+    if (details.issues !== undefined) this.issues = details.issues;
   }
 }
 

@@ -187,10 +187,13 @@ it('getJson and has tell an absent key from null and from an empty value', async
   await expect(space.has('empty', { stale: true } as object)).rejects.toThrow('options of has');
 });
 
-it('the results of batch and txn have the types of their operations, and released programs compile', async () => {
+it.each([
+  ['the results of batch and txn have the types of their operations, and released programs compile', 'typed-results'],
+  ['a wrong field, index name or job does not compile', 'library-types'],
+])('%s', async (_, file) => {
   const root = fileURLToPath(new URL('../..', import.meta.url));
   const options = '--ignoreConfig --noEmit --strict --skipLibCheck --module nodenext --lib es2023 --types node';
-  const words = [...options.split(' '), 'test/client/typed-results.ts'];
+  const words = [...options.split(' '), `test/client/${file}.ts`];
   const compiled = promisify(execFile)(`${root}node_modules/.bin/tsc`, words, { cwd: root });
   expect(await compiled.catch((error: unknown) => error)).toEqual({ stdout: '', stderr: '' });
 });

@@ -4,6 +4,6 @@ import { source } from '../client/store-setup.ts';
 
 source.name = 'open';
 
-describe.each(['store', 'calls', 'transaction', 'locks'])('client/%s.test.ts', async (name) => {
+describe.each(['store', 'calls', 'transaction', 'locks', 'collections', 'queue'])('client/%s.test.ts', async (name) => {
   await import(`../client/${name}.test.ts`);
 });

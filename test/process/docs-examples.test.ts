@@ -18,6 +18,8 @@ test.each([
   ['docs/guides/migration.md', 4],
   ['docs/operations/monitoring.md', 3],
   ['docs/guides/client.md', 15],
+  ['docs/guides/collections.md', 6],
+  ['docs/guides/queue.md', 3],
   ['docs/reference/client.md', 4],
   ['docs/operations/backup.md', 5],
 ])('the examples in %s work', async (page, examplesMin) => {

@@ -25,7 +25,7 @@ const { version, devDependencies } = JSON.parse(readFileSync(join(workingTree, '
   version: string;
   devDependencies: Record<string, string>;
 };
-const peers = ['keyv', 'express-session', 'express-rate-limit', '@types/express-session', '@types/node'];
+const peers = ['keyv', 'express-session', 'express-rate-limit', '@types/express-session', '@types/node', 'zod'];
 
 const root = mkdtempSync(join(tmpdir(), 'flotilla-packages-'));
 const checkout = join(root, 'checkout');
@@ -196,6 +196,30 @@ test.each([
   await run(project, 'node', tsc, ...options, '--module', module, '--moduleResolution', resolution, ...files);
   for (const file of files) expect(await run(project, 'node', file.replace(/ts$/, 'js'))).toBe('2 FlotillaLevel');
 });
+
+test.each(['cts', 'mts'])(
+  'collections and queues compile and run in a .%s file, also on an embedded store',
+  async (extension) => {
+    const body = `
+    for (const store of [connect(process.env.SERVER!).namespace('${extension}/'), await open() as unknown as Store]) {
+      const users = collection(store, 'users', { schema: z.object({ at: z.date() }), indexes: { at: { fields: ['at'] } } });
+      const mail = queue<string>(store, 'mail');
+      await users.buildIndexes();
+      await mail.add('ada');
+      await new Promise((resolve) => {
+        mail.work(({ data, commit }) => commit((tx) => users.in(tx).insert(data, { at: new Date(7) })).then(resolve));
+      });
+      console.log((await users.by('at').get(new Date(7)))?.value.at.getTime());
+      await store.close();
+    }`;
+    const imports = { 'connect, type Store': 'flotilla-client', open: 'flotilla/embedded', z: 'zod' };
+    const libraries = { collection: 'flotilla-client/collections', queue: 'flotilla-client/queue' };
+    const file = program(join(project, `libraries.${extension}`), { ...imports, ...libraries }, body);
+    const options = ['--strict', '--skipLibCheck', '--types', 'node', '--lib', 'es2023', '--module', 'nodenext'];
+    await run(project, join(workingTree, 'node_modules/.bin/tsc'), ...options, file);
+    expect(await run(project, 'node', file.replace(/ts$/, 'js'))).toBe('7\n7');
+  },
+);
 
 test('every copy of the client recognizes the errors of all others', async () => {
   const body = `

@@ -41,7 +41,7 @@ export class ManualTerminal {
     const directory = mkdtempSync(join(tmpdir(), 'flotilla-manual-'));
     mkdirSync(join(directory, 'node_modules'));
     symlinkSync(root, join(directory, 'node_modules/flotilla'));
-    for (const name of ['keyv', 'express', 'express-session', 'express-rate-limit', '@opentelemetry']) {
+    for (const name of ['keyv', 'express', 'express-session', 'express-rate-limit', '@opentelemetry', 'zod']) {
       symlinkSync(join(root, 'node_modules', name), join(directory, 'node_modules', name));
     }
     // Bypasses the launcher, which might rebuild dist/ under other tests.

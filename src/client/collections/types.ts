@@ -1,0 +1,119 @@
+/** The public types of `flotilla/collections`. */
+import type { CallOptions, Entry, FlotillaError, Page, Tx } from '../connect.ts';
+
+/** A [Standard Schema](https://standardschema.dev), as Zod, Valibot and ArkType create them. */
+export interface Schema<Input = unknown, Output = Input> {
+  readonly '~standard': {
+    readonly validate: (value: unknown) => SchemaResult<Output> | Promise<SchemaResult<Output>>;
+    readonly types?: { readonly input: Input; readonly output: Output } | undefined;
+  };
+}
+export type SchemaResult<Output> =
+  | { readonly value: Output; readonly issues?: undefined }
+  | { readonly issues: readonly { readonly message: string; readonly path?: SchemaPath | undefined }[] };
+type SchemaPath = readonly (PropertyKey | { readonly key: PropertyKey })[];
+
+export interface IndexDefinition<Field extends string = string> {
+  /** Top-level fields, in sort order. A record in which one of them is missing or null is not in the index. */
+  readonly fields: readonly [Field, ...Field[]];
+  readonly unique?: boolean;
+}
+export type IndexDefinitions<Value> = Readonly<Record<string, IndexDefinition<string & IndexableField<Value>>>>;
+type IndexableField<Value> = {
+  [Field in keyof Value]-?: NonNullable<Value[Field]> extends string | number | boolean | Date ? Field : never;
+}[keyof Value];
+
+export interface Item<Value> {
+  readonly id: string;
+  readonly value: Value;
+}
+
+export interface RecordOptions extends CallOptions {
+  /** The record's time to live: a number of seconds, or a duration such as `1h`. */
+  readonly ttl?: number | string;
+}
+
+export interface ListOptions extends CallOptions {
+  /** Default: no limit, or 100 for a page. */
+  readonly limit?: number;
+  readonly reverse?: boolean;
+  /** Receives each stored record that does not fit the schema, which is then skipped. By default the call fails. */
+  readonly onInvalid?: (error: FlotillaError, id: string) => void;
+}
+
+/** Strings are ordered by code point, and false comes before true. */
+export type Bounds<Type> = { readonly [Name in 'gt' | 'gte' | 'lt' | 'lte']?: Type | undefined } & {
+  readonly startsWith?: (Type extends string ? string : never) | undefined;
+};
+
+/** The values of an index's fields, as an array. A single value needs none. */
+export type IndexValue<Types> = Readonly<Types> | (Types extends readonly [infer Only] ? Only : never);
+
+/** `equals` gives the values of the index's first fields, and the bounds apply to the next field. */
+export type IndexRange<Types, Equal extends unknown[] = []> =
+  | ((Equal extends [] ? { readonly equals?: never } : { readonly equals: IndexValue<Equal> }) &
+      Bounds<Types extends readonly [infer Next, ...unknown[]] ? Next : never>)
+  | (Types extends readonly [infer Next, ...infer Rest] ? IndexRange<Rest, [...Equal, Next]> : never);
+
+export interface Listings<Value, Range> {
+  /** Iterates in order. Outside a transaction, an index may miss or repeat a record whose value changes meanwhile. */
+  list(options?: Range & ListOptions): AsyncIterable<Item<Value>>;
+  /** Pass the previous page's `cursor` for the next. Any page may be short, and only the last has no cursor. */
+  page(options?: Range & ListOptions & { readonly cursor?: string | null | undefined }): Promise<Page<Item<Value>>>;
+  count(options?: Range & CallOptions): Promise<number>;
+}
+
+export interface Index<Value, Types> extends Listings<Value, IndexRange<Types>> {
+  /** Returns the record with this value. If the index is not unique, it is the first by id. */
+  get(value: IndexValue<Types>, options?: CallOptions): Promise<Item<Value> | undefined>;
+}
+type TypesOf<Value, Fields> = { -readonly [At in keyof Fields]: NonNullable<Value[Fields[At] & keyof Value]> };
+type IndexOf<Value, Of> = Of extends IndexDefinition ? Index<Value, TypesOf<Value, Of['fields']>> : never;
+
+/** A read fails with `invalid_record`, and a write with `invalid_value`, if the value does not fit the schema. */
+export interface Records<Input, Value, Indexes> extends Listings<Value, Bounds<string>> {
+  get(id: string, options?: CallOptions): Promise<Value | undefined>;
+  getMany(ids: readonly string[], options?: CallOptions): Promise<(Value | undefined)[]>;
+  /** Returns the stored entry without checking it against the schema. */
+  getRaw(id: string, options?: CallOptions): Promise<Entry | undefined>;
+  /** Creates a record, and returns the schema's output. Fails with `duplicate` if its id or a unique value is taken. */
+  insert(id: string, value: Input, options?: RecordOptions): Promise<Value>;
+  /** Like `insert`, but replaces an existing record and its TTL. */
+  set(id: string, value: Input, options?: RecordOptions): Promise<Value>;
+  /**
+   * Atomically replaces the given fields, or the record with the result of a synchronous function, which may run
+   * several times. Keeps the TTL by default. Returns the new value, or undefined if the record does not exist.
+   */
+  update(id: string, change: Change<Input, Value>, options?: RecordOptions): Promise<Value | undefined>;
+  /** Returns whether the record existed. */
+  delete(id: string, options?: CallOptions): Promise<boolean>;
+  /** Looks records up by an index. Its calls fail with `index_not_built` until `buildIndexes` has finished. */
+  by<Name extends keyof Indexes>(index: Name): IndexOf<Value, Indexes[Name]>;
+}
+type Change<Input, Value> = Partial<Input> | ((value: Value) => Input);
+
+export interface Collection<Input, Value = Input, Indexes = unknown> extends Records<Input, Value, Indexes> {
+  /** The records within a transaction of the same store and namespace. Await each call. It has no pages. */
+  in(tx: Tx): Omit<Records<Input, Value, Indexes>, 'page'>;
+  /** Yields the changes to the records, in order per record. It starts at the first iteration. */
+  watch(options?: RecordWatchOptions): AsyncIterable<RecordEvent<Value>>;
+  /** Adds the existing records to each index that is not built yet. Call it once every writer declares the index. */
+  buildIndexes(options?: CallOptions): Promise<void>;
+  /** Deletes the entries of an index that no writer declares any more, or that is to be built again. */
+  dropIndex(definition: IndexDefinition, options?: CallOptions): Promise<void>;
+}
+
+export interface RecordWatchOptions extends CallOptions, Pick<ListOptions, 'onInvalid'> {
+  readonly id?: string;
+  /** First yields the current records as puts, and then `synced`. */
+  readonly initial?: boolean;
+  /** Resumes after the event with this cursor. */
+  readonly from?: string | undefined;
+}
+
+/** After `reset`, changes were missed: discard what earlier events told you. With `initial`, a new listing follows. */
+export type RecordEvent<Value> =
+  | { readonly type: 'put'; readonly id: string; readonly value: Value; readonly cursor: string }
+  | { readonly type: 'delete' | 'expire'; readonly id: string; readonly cursor: string }
+  | { readonly type: 'synced'; readonly cursor: string }
+  | { readonly type: 'reset' };

@@ -1,0 +1,96 @@
+/**
+ * Changes a record together with its index entries.
+ *
+ * Safety: every write reads the record in its transaction, so the entries that it deletes are those of the version that
+ * it replaces. It also reads each unique entry that it takes, so of two claimants only one commits.
+ */
+import { ttlMsMax } from '../../api/ttl.ts';
+import type { Entry, Tx } from '../connect.ts';
+import { maybeJson, refusal } from './codec.ts';
+import type { IndexKeys, recordKeys } from './layout.ts';
+import type { Schema } from './types.ts';
+
+export interface Definition<Value = unknown> {
+  readonly name: string;
+  readonly schema: Schema<unknown, Value>;
+  readonly records: ReturnType<typeof recordKeys>;
+  readonly indexes: readonly IndexKeys[];
+}
+
+interface Change {
+  readonly id: string;
+  /** The record as this transaction has read it, and its new JSON. Without `text`, the record is deleted. */
+  readonly stored: Entry | undefined;
+  readonly text?: string;
+  readonly ttlMs?: number | 'keep' | undefined;
+  /** The entry in this index is written even if it is unchanged. */
+  readonly building?: IndexKeys;
+}
+
+/**
+ * An entry outlives its record by this much, because each partition expires keys by its own clock. An entry without its
+ * record is ignored, whereas a record without its entry would lose its unique value.
+ */
+const entryGraceMs = 5 * 60_000;
+export const asJson = { contentType: 'application/json' };
+const lastWrites = new WeakMap<Tx, Promise<unknown>>();
+
+/**
+ * Runs a transaction's writes one at a time, because two concurrent ones would both find a unique value free. `reading`
+ * fetches the keys that the write needs, which the transaction remembers, so the writes share their round trips.
+ */
+export function inOrder<Result>(tx: Tx, reading: Promise<unknown>, write: () => Promise<Result>): Promise<Result> {
+  const result = Promise.allSettled([lastWrites.get(tx), reading]).then(write);
+  lastWrites.set(tx, result);
+  return result;
+}
+
+/** Buffers nothing if it fails with `duplicate`. */
+export async function applyChange(definition: Definition, tx: Tx, change: Change): Promise<void> {
+  const { id, stored, text, ttlMs, building } = change;
+  const key = definition.records.keyOf(id);
+  const [before, after] = [maybeJson(stored?.text()), maybeJson(text)];
+  const expires = stored?.expiresAt !== undefined;
+  const keepsExpiry = ttlMs === 'keep' || (ttlMs === undefined && !expires);
+  const added: string[] = [];
+  const removed: string[] = [];
+  for (const index of definition.indexes) {
+    const [from, to] = [index.entryOf(id, before), index.entryOf(id, after)];
+    if (from === to && keepsExpiry && index !== building) continue;
+    const [owner, holder] = await Promise.all([
+      index.unique && to !== undefined ? ownerOf(definition, tx, index, to) : undefined,
+      // Until a unique index is built, another record may hold the entry of this one's old value.
+      index.unique && from !== undefined ? tx.getJson(from) : id,
+    ]);
+    if (owner !== undefined && owner.id !== id) {
+      const values = JSON.stringify(index.valuesOf(after)).slice(1, -1);
+      const detail = `The unique index "${index.name}" of ${definition.name} already has the value ${values}.`;
+      throw refusal('duplicate', detail, { key: definition.records.keyOf(owner.id), index: index.name });
+    }
+    if (to !== undefined) added.push(to);
+    if (from !== undefined && from !== to && holder === id) removed.push(from);
+  }
+  const leftMs = ttlMs !== 'keep' ? ttlMs : expires && added.length > 0 ? await ttlLeftMs(tx, key) : undefined;
+  const expiry = (moreMs: number) => (leftMs === undefined ? {} : { ttl: `${Math.min(leftMs + moreMs, ttlMsMax)}ms` });
+  // In this order, a transaction that catches the error at its limit of writes leaves no record without its entries.
+  for (const entry of added) tx.setJson(entry, id, expiry(entryGraceMs));
+  if (text === undefined) tx.delete(key);
+  else if (ttlMs !== 'keep') tx.set(key, text, { ...asJson, ...expiry(0) });
+  else if (text !== stored?.text()) tx.set(key, text, { ...asJson, keepTtl: true });
+  for (const entry of removed) tx.delete(entry);
+}
+
+/** The record that holds a unique entry. An entry whose record has expired or has another value is free. */
+export async function ownerOf({ records }: Definition, reader: Pick<Tx, 'get'>, index: IndexKeys, entry: string) {
+  const id = (await reader.get(entry))?.json<string>();
+  if (id === undefined) return undefined;
+  const text = (await reader.get(records.keyOf(id)))?.text();
+  return text !== undefined && index.entryOf(id, maybeJson(text)) === entry ? { id, text } : undefined;
+}
+
+/** Unlike `expiresAt`, a scan's `ttlMs` does not depend on this machine's clock. */
+async function ttlLeftMs(tx: Tx, key: string): Promise<number> {
+  for await (const { metadata } of tx.scan(key, { limit: 1, metadata: true })) return Math.ceil(metadata?.ttlMs ?? 0);
+  // The record has just expired, so the transaction will run again.
+  return 0;
+}

@@ -1,0 +1,68 @@
+/**
+ * An application for `library-faults.test.ts`. It changes users, adds jobs in the same transactions, and works on them.
+ * It prints the id of each job whose transaction was acknowledged, and exits on an error that no fault explains.
+ */
+import { randomInt, randomUUID } from 'node:crypto';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { connect, FlotillaError } from 'flotilla';
+import { collection } from 'flotilla/collections';
+import { queue } from 'flotilla/queue';
+import { z } from 'zod';
+
+const [servers, role] = process.argv.slice(2);
+const store = connect(servers);
+const users = collection(store, 'users', {
+  schema: z.object({ email: z.string(), team: z.string(), age: z.number(), seen: z.date() }),
+  indexes: { email: { fields: ['email'], unique: true }, teamAge: { fields: ['team', 'age'] } },
+});
+const jobs = queue(store, 'jobs', { attempts: 4, backoff: '20ms' });
+process.on('disconnect', () => process.exit());
+
+jobs.work(
+  async ({ id, data, attempt, commit }) => {
+    if (data === 'poison') process.kill(process.pid, 'SIGKILL');
+    await sleep(randomInt(50));
+    if (data === 'hopeless' || (data === 'flaky' && attempt === 1)) throw new Error(data);
+    await commit((tx) => tx.increment(`done/${id}`));
+  },
+  { concurrency: 4, ttl: '2s', onError: () => undefined },
+);
+
+async function write() {
+  const [id, other] = [`u${randomInt(40)}`, `u${randomInt(40)}`];
+  const user = { email: `e${randomInt(60)}`, team: `t${randomInt(3)}`, age: randomInt(20), seen: new Date() };
+  const job = randomUUID();
+  const changes = [
+    (own) => own.set(id, user),
+    (own) => own.set(id, user),
+    (own) => own.update(id, { age: user.age }),
+    (own) => own.delete(id),
+    // Hands a unique value from one record to another.
+    async (own) => {
+      const giver = await own.get(other);
+      if (await own.delete(other)) await own.set(id, { ...user, email: giver.email });
+    },
+  ];
+  await store.transaction(async (tx) => {
+    await changes[randomInt(changes.length)](users.in(tx));
+    const kind = ['plain', 'plain', 'plain', 'flaky', 'hopeless'][randomInt(5)];
+    await jobs.in(tx).add(kind, { id: job });
+    tx.set(`added/${job}`, kind);
+  });
+  console.log(job);
+}
+
+function tolerate(error) {
+  if (!(error instanceof FlotillaError) || error.code.startsWith('invalid')) throw error;
+  return sleep(20, false);
+}
+
+async function build() {
+  while ((await users.buildIndexes().catch(tolerate)) === false);
+}
+
+async function keepWriting() {
+  for (;;) await write().catch(tolerate);
+}
+
+if (role === 'writer') await Promise.all([build(), keepWriting(), keepWriting()]);
