@@ -30,6 +30,7 @@ const benches = {
   cliffs: async () => (await import('./cliffs.js')).cliffs(args),
   overload: async () => (await import('./overload.js')).overload(args),
   elastic: async () => (await import('./elastic.js')).elastic(args),
+  queue: async () => (await import('./queue.js')).queue(args),
   embedded: async () => (await import('./embedded.js')).embedded(args),
 };
 
