@@ -159,8 +159,8 @@ export async function* scan(
  * sent alone, and the configuration rules ensure that it fits.
  */
 function pageSize({ partitions, limits, frameBytesMax }: ScanPorts, wanted: number): PageSize {
-  // Keys are spread by hash, so an even share plus a third is usually enough.
-  const share = Math.ceil((wanted / partitions.length) * 1.33) + pageKeysMin;
+  // Keys are spread by hash, so an even share plus a third is usually enough. A sole partition needs no third.
+  const share = Math.ceil(Math.min(wanted, (wanted / partitions.length) * 1.33)) + pageKeysMin;
   const keysInFrame = Math.floor(frameBytesMax / 4 / (limits.contentTypeBytesMax + valueFieldsBytes));
   const bytes = Math.max(pageBytesMin, Math.floor(limits.scanBytesMax / partitions.length));
   const limitMax = Math.max(1, Math.min(limits.scanPieceKeysMax, keysInFrame));
