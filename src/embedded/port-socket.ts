@@ -5,11 +5,19 @@
 import { Duplex } from 'node:stream';
 import type { MessagePort } from 'node:worker_threads';
 
-/** Data, the number of bytes that the reader has taken, or null for the end of the data. */
-type Message = ArrayBuffer | number | null;
+/** Data, as Latin-1 if it is short, the number of bytes that the reader has taken, or null for the end of the data. */
+type Message = ArrayBuffer | string | number | null;
+
+interface Chunk {
+  readonly chunk: Buffer | string;
+  readonly encoding: BufferEncoding;
+}
 
 /** A port queues without limit, so a writer waits while the reader has not taken this much. */
 const windowBytes = 256 * 1024;
+
+/** Up to this size, copying a string costs less than allocating and transferring a buffer. */
+const stringBytesMax = 16 * 1024;
 
 export class PortSocket extends Duplex {
   readonly #port: MessagePort;
@@ -20,7 +28,7 @@ export class PortSocket extends Duplex {
   #wantsData = false;
 
   constructor(port: MessagePort, options: { readonly allowHalfOpen: boolean }) {
-    super(options);
+    super({ ...options, decodeStrings: false });
     this.#port = port;
     port.on('message', (message: Message) => this.#receive(message));
     port.once('close', () => this.#peerClosed());
@@ -30,16 +38,22 @@ export class PortSocket extends Duplex {
     return this.#sentBytes + this.writableLength;
   }
 
-  override _writev(chunks: readonly { readonly chunk: Buffer }[], done: () => void): void {
-    // A buffer of its own, because a chunk may be a small view of a large or shared one.
-    const bytes = new Uint8Array(chunks.reduce((length, { chunk }) => length + chunk.length, 0));
-    let at = 0;
-    for (const { chunk } of chunks) {
-      bytes.set(chunk, at);
-      at += chunk.length;
+  override _writev(chunks: readonly Chunk[], done: () => void): void {
+    const isShort = chunks.reduce((length, { chunk }) => length + chunk.length, 0) <= stringBytesMax;
+    if (isShort) {
+      let text = '';
+      for (const one of chunks)
+        text += one.encoding === 'latin1' ? (one.chunk as string) : bytesOf(one).toString('latin1');
+      this.#sentBytes += text.length;
+      if (text !== '') this.#port.postMessage(text);
+    } else {
+      // A buffer of its own, because a chunk may be a small view of a large or shared one.
+      const parts = chunks.map(bytesOf);
+      const bytes = Buffer.allocUnsafeSlow(parts.reduce((length, part) => length + part.length, 0));
+      parts.reduce((at, part) => at + part.copy(bytes, at), 0);
+      this.#sentBytes += bytes.length;
+      this.#port.postMessage(bytes.buffer, [bytes.buffer]);
     }
-    this.#sentBytes += at;
-    if (at > 0) this.#port.postMessage(bytes.buffer, [bytes.buffer]);
     this.#resumeWriting = done;
     this.#maybeResumeWriting();
   }
@@ -95,9 +109,10 @@ export class PortSocket extends Duplex {
       this.#takenByPeerBytes += message;
       return this.#maybeResumeWriting();
     }
-    this.#unreportedBytes += message.byteLength;
+    const bytes = typeof message === 'string' ? Buffer.from(message, 'latin1') : Buffer.from(message);
+    this.#unreportedBytes += bytes.length;
     this.#wantsData = false;
-    if (this.push(Buffer.from(message))) this._read();
+    if (this.push(bytes)) this._read();
   }
 
   #maybeResumeWriting(): void {
@@ -126,4 +141,8 @@ export class PortSocket extends Duplex {
     this.once('end', () => this.destroy());
     this.#endReading();
   }
+}
+
+function bytesOf({ chunk, encoding }: Chunk): Buffer {
+  return typeof chunk === 'string' ? Buffer.from(chunk, encoding) : chunk;
 }

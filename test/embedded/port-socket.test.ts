@@ -22,6 +22,22 @@ it('delivers writes of any size in order, even if the writer closes at once', as
   await fc.assert(property, { seed: 1, numRuns: 40 });
 });
 
+it.each([1, 20_000])('delivers %i repeats of strings in their encodings, alone and together', async (count) => {
+  const [writer, reader] = pair();
+  const writes = [
+    ['ä€😀', 'utf8'],
+    ['ä\xff\0', 'latin1'],
+    ['ff80', 'hex'],
+  ] as const;
+  for (const isCorked of [false, true]) {
+    if (isCorked) writer.cork();
+    for (const [text, encoding] of writes) writer.write(text.repeat(count), encoding);
+  }
+  writer.end();
+  const bytes = writes.map(([text, encoding]) => Buffer.from(text.repeat(count), encoding));
+  expect((await buffer(reader)).equals(Buffer.concat([...bytes, ...bytes]))).toBe(true);
+});
+
 it('holds a writer back until the reader reads', async () => {
   const [writer, reader] = pair();
   const chunk = Buffer.alloc(200_000);
