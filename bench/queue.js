@@ -25,6 +25,8 @@ import { Bars, median, parseFlags, sleep, Table, writeReport } from './lib/repor
 const processes = 4;
 const workersPerProcess = 2;
 const shortLength = 1000;
+/** Lets all workers start before the first ones load the machine. */
+const holdMs = 2000;
 const idleSeconds = 10;
 /** A lease of 10 s is renewed after a third of that, so at most four times in `idleSeconds`. */
 const renewalsPerWorkerMax = 4;
@@ -119,9 +121,8 @@ class Contender {
   }
 
   async run(concurrency, seconds) {
-    await this.#askAll({ command: 'start', workers: workersPerProcess, concurrency, refill: true });
-    // The workers register first.
-    await sleep(2000);
+    await this.#askAll({ command: 'start', workers: workersPerProcess, concurrency, refill: true, holdMs });
+    await sleep(holdMs + 1000);
     const before = await this.#sample();
     await sleep(1000 * seconds);
     const after = await this.#sample();

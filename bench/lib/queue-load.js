@@ -9,7 +9,7 @@ const text = 'x'.repeat(200);
 /** Each gives `add(data)` and `work(handler, concurrency)`, which returns a function that stops the worker. */
 const libraries = {
   flotilla(urls) {
-    const jobs = queue(connect(urls), 'bench');
+    const jobs = queue(connect(urls, { timeoutMs: 30_000 }), 'bench');
     return {
       add: (data) => jobs.add(data),
       work(handler, concurrency) {
@@ -53,12 +53,14 @@ const commands = {
       await Promise.all(Array.from({ length: Math.min(left, jobsPerFill) }, () => library.add({ text })));
     }
   },
-  /** With `refill`, each job adds another, so the queue keeps its length. */
-  start({ workers, concurrency, refill }) {
+  /** With `refill`, each job adds another, so the queue keeps its length. No job finishes within `holdMs`. */
+  start({ workers, concurrency, refill, holdMs = 0 }) {
+    const held = sleep(holdMs);
     counts = Array.from({ length: workers }, () => 0);
     delaysMs = [];
     const handlerOf = (at) => async (data) => {
       if (data.atMs !== undefined) delaysMs.push(nowMs() - data.atMs);
+      await held;
       if (refill) await library.add({ text });
       counts[at] += 1;
     };
