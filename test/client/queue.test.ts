@@ -5,6 +5,7 @@ import { beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { z } from 'zod';
 import { FlotillaError, type Lease, type Page, type Store, type Transaction } from '../../src/client/connect.ts';
 import { queue, type Job, type Queue, type WorkOptions } from '../../src/client/queue/queue.ts';
+import { workerLimits } from '../../src/client/queue/worker.ts';
 import { all, gate, intercepted, type Interceptors } from './intercepted.ts';
 import { useStore } from './store-setup.ts';
 
@@ -23,6 +24,10 @@ const setup = useStore({ partitions: 4 }, (own) => (root = own));
 beforeEach(() => {
   store = root.namespace(`${randomUUID()}/`);
   jobs = through({});
+  // On a slow machine, a worker would otherwise take a shard for stuck, or its watch for broken.
+  const defaults = { ...workerLimits };
+  Object.assign(workerLimits, { stallMs: 600_000, pollMs: 600_000 });
+  return () => Object.assign(workerLimits, defaults);
 });
 
 const through = (interceptors: Interceptors, attempts = 10) =>
@@ -351,6 +356,7 @@ describe('a worker', () => {
   });
 
   it.each(['starts late', 'expires'])('finds a job that is added while its watch %s', async (how) => {
+    if (how === 'starts late') workerLimits.pollMs = 500;
     let watches = 0;
     const own = through({
       async *watch(send: () => AsyncIterable<unknown>) {

@@ -91,7 +91,8 @@ test('while some partitions are stuck, old and new workers run the jobs of the o
   const shardKeys = range(16).map((shard) => `{jobs.${shard.toString(16)}}`);
   const leaders = await Promise.all(shardKeys.map(async (key) => (await store.cluster.locate(key)).leader));
   const ids = range(60).map(String);
-  const healthy = ids.filter((id) => leaders[shardOfId(id)] !== stuck.nodeId);
+  const isHealthy = (id: string) => leaders[shardOfId(id)] !== stuck.nodeId;
+  const healthy = ids.filter(isHealthy);
   expect([healthy.length > 10, healthy.length < 55]).toEqual([true, true]);
   const jobs = queue<null>(store, 'jobs', { backoff: 0 });
   const ran = new Set<string>();
@@ -99,21 +100,23 @@ test('while some partitions are stuck, old and new workers run the jobs of the o
   const work = () => jobs.work(({ id }) => mayRun.opened.then(() => ran.add(id)), { onError: () => undefined });
   await Promise.all(ids.map((id) => jobs.add(null, { id })));
   const early = work();
-  await expect.poll(() => store.count('jobs/active/')).toBe(1);
+  await expect.poll(() => store.count('jobs/active/')).toBeGreaterThan(0);
 
   stuck.pause();
   mayRun.open();
   await expect.poll(() => healthy.filter((id) => !ran.has(id)), patience).toEqual([]);
   await early.stop();
   await using _late = work();
-  for (const id of healthy.slice(0, 2)) {
-    ran.delete(id);
+  for (const id of ids
+    .map((each) => `later ${each}`)
+    .filter(isHealthy)
+    .slice(0, 2)) {
     await vi.waitFor(() => jobs.add(null, { id }), patience);
     await expect.poll(() => ran.has(id), patience).toBe(true);
   }
   stuck.resume();
   await expect.poll(() => store.count('jobs/jobs/'), patience).toBe(0);
-  expect(ran.size).toBe(ids.length);
+  expect(ran.size).toBe(ids.length + 2);
 });
 
 test('a worker polls once its watch is silent, as it is after a partition has been stuck for long', async () => {

@@ -10,16 +10,19 @@ import { takeJob, type Candidate } from './backlog.ts';
 import { shardOfKey, shardsOf, watchedPrefix } from './layout.ts';
 import { Shard, type Session } from './shard.ts';
 
-/** The longest wait before a failed request is repeated, and the interval of scans while the worker has no watch. */
-const retryMs = 1000;
-/** A working watch yields a bookmark every 5 s. */
-const watchSilenceMs = 6000;
-/** A request that takes longer gives up its slot, so that an unavailable partition cannot occupy them all. */
-const stallMs = 1000;
-/** After losing a race, a worker chooses its jobs at random for this long, so that workers do not all want the same. */
-const contendedMs = 1000;
-/** The timer for a due job fires at least this often, because the wall clock may have been set meanwhile. */
-const dueTimerMsMax = 10_000;
+export const workerLimits = {
+  /** The longest wait before a failed request is repeated. */
+  retryMsMax: 1000,
+  /** A working watch yields a bookmark at least every 5 s. Without one, the worker scans every `pollMs`. */
+  watchSilenceMs: 6000,
+  pollMs: 1000,
+  /** A request that takes longer gives up its slot, so that an unavailable partition cannot occupy them all. */
+  stallMs: 1000,
+  /** After losing a race, a worker chooses its jobs at random for this long, so that workers want different ones. */
+  contendedMs: 1000,
+  /** The timer for a due job fires at least this often, because the wall clock may have been set meanwhile. */
+  dueTimerMsMax: 10_000,
+};
 
 export class QueueWorker {
   readonly #work: Work;
@@ -80,9 +83,9 @@ export class QueueWorker {
   async #follow({ store, name, lease: { signal } }: Session, shards: readonly Shard[]): Promise<void> {
     let isWatching = false;
     let heardAtMs = 0;
-    const isHearing = (): boolean => isWatching && performance.now() - heardAtMs < watchSilenceMs;
+    const isHearing = (): boolean => isWatching && performance.now() - heardAtMs < workerLimits.watchSilenceMs;
     const refresh = (): void => shards.forEach((shard) => shard.refresh());
-    const poll = setInterval(() => isHearing() || refresh(), retryMs).unref();
+    const poll = setInterval(() => isHearing() || refresh(), workerLimits.pollMs).unref();
     const watch = async (): Promise<void> => {
       for await (const event of store.watch(watchedPrefix(name), { bookmarks: true, signal })) {
         if (!isWatching) refresh();
@@ -111,7 +114,7 @@ export class QueueWorker {
     if (this.#current === undefined || this.#current.session.lease.signal.aborted || isStopping || !hasSlot()) return;
     const { session, shards, atMs } = this.#current;
     // At the start, the oldest job may be in a shard that is still loading.
-    const startsInMs = shards.every(({ isLoaded }) => isLoaded) ? 0 : atMs + stallMs - performance.now();
+    const startsInMs = shards.every(({ isLoaded }) => isLoaded) ? 0 : atMs + workerLimits.stallMs - performance.now();
     const usable = startsInMs > 0 ? [] : shards.filter(({ isLoaded, stalls }) => isLoaded && stalls === 0);
     // A job that kills its worker takes the other running jobs with it. After their second crash they run one at a
     // time, so the others do not follow it until their attempts are used up.
@@ -127,7 +130,7 @@ export class QueueWorker {
     for (const shard of usable) if (shard.backlog.isShort) void shard.sync();
     if (!hasSlot()) return;
     const later = usable.map(({ backlog }) => backlog.candidates.find(({ dueAtMs }) => dueAtMs > nowMs)?.dueAtMs);
-    const dueInMs = Math.min(dueTimerMsMax, ...later.map((dueAtMs = Infinity) => dueAtMs - nowMs));
+    const dueInMs = Math.min(workerLimits.dueTimerMsMax, ...later.map((dueAtMs = Infinity) => dueAtMs - nowMs));
     this.#dueTimer = setTimeout(this.#wake, startsInMs > 0 ? startsInMs : dueInMs).unref();
   }
 
@@ -144,7 +147,7 @@ export class QueueWorker {
         stalls = 1;
         shard.stalls += 1;
         hold(false);
-      }, stallMs);
+      }, workerLimits.stallMs);
       const result = await request;
       clearTimeout(timer);
       shard.stalls -= stalls;
@@ -154,7 +157,7 @@ export class QueueWorker {
 
     hold(true);
     const claim = await unlessStalled(shard.claim(job));
-    if (claim === undefined) this.#contendedUntilMs = performance.now() + contendedMs;
+    if (claim === undefined) this.#contendedUntilMs = performance.now() + workerLimits.contendedMs;
     else {
       const data = await unlessStalled(this.#persist(() => session.store.get(claim.keys.key('jobs', claim.id))));
       if (!slot.isHeld) {
@@ -185,7 +188,7 @@ export class QueueWorker {
 
   /** By default it ends with the worker. The end of the lease then frees whatever the worker still holds. */
   readonly #persist: Session['persist'] = async (send, until = this.#stopping.signal) => {
-    for (let waitMs = 50; ; waitMs = Math.min(2 * waitMs, retryMs)) {
+    for (let waitMs = 50; ; waitMs = Math.min(2 * waitMs, workerLimits.retryMsMax)) {
       try {
         return await send();
       } catch (error) {
