@@ -19,7 +19,7 @@ export class Backlog {
   /** In key order, which is the order of due times. */
   candidates: Candidate[] = [];
   #through = '';
-  /** The events that arrive during a scan. They may be newer than its result, so they are applied again after it. */
+  /** The events that arrive during a scan. They may be newer than its result, so they are applied after it. */
   #held: WatchChange[] | undefined;
 
   get isShort(): boolean {
@@ -43,7 +43,11 @@ export class Backlog {
 
   apply(change: WatchChange | ScanEntry): void {
     const { keyText: key, etag } = change;
-    if (this.#held !== undefined && 'type' in change) this.#held.push(change);
+    if (this.#held !== undefined && 'type' in change) {
+      this.#held.push(change);
+      // A put could overflow the view, and the scan would not return the jobs that it drops.
+      if (change.type === 'put') return;
+    }
     if (key > this.#through) return;
     const at = this.candidates.findLastIndex((each) => each.key < key) + 1;
     if (this.candidates[at]?.key === key) this.candidates.splice(at, 1);
