@@ -156,7 +156,7 @@ class Contender {
   }
 
   async idleCommits() {
-    await this.#askAll({ command: 'start', workers: workersPerProcess, concurrency: 1 });
+    await this.#askAll({ command: 'start', workers: workersPerProcess, concurrency: 1, ttl: '10s' });
     await sleep(5000);
     const before = await this.#server.commits();
     await sleep(1000 * idleSeconds);

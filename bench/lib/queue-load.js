@@ -6,14 +6,14 @@ import { queue } from '../../dist/client/queue/queue.js';
 const jobsPerFill = 1000;
 const text = 'x'.repeat(200);
 
-/** Each gives `add(data)` and `work(handler, concurrency)`, which returns a function that stops the worker. */
+/** Each gives `add(data)` and `work(handler, options)`, which returns a function that stops the worker. */
 const libraries = {
   flotilla(urls) {
     const jobs = queue(connect(urls, { timeoutMs: 30_000 }), 'bench');
     return {
       add: (data) => jobs.add(data),
-      work(handler, concurrency) {
-        const worker = jobs.work(({ data }) => handler(data), { concurrency, onError: fail });
+      work(handler, { concurrency, ttl }) {
+        const worker = jobs.work(({ data }) => handler(data), { concurrency, ttl, onError: fail });
         return () => worker.stop();
       },
     };
@@ -24,7 +24,7 @@ const libraries = {
     const jobs = new Queue('bench', { connection, defaultJobOptions: { removeOnComplete: true } });
     return {
       add: (data) => jobs.add('job', data),
-      work(handler, concurrency) {
+      work(handler, { concurrency }) {
         const worker = new Worker('bench', async ({ data }) => void (await handler(data)), { connection, concurrency });
         worker.on('error', fail).on('failed', (_, error) => fail(error));
         return () => worker.close();
@@ -53,8 +53,11 @@ const commands = {
       await Promise.all(Array.from({ length: Math.min(left, jobsPerFill) }, () => library.add({ text })));
     }
   },
-  /** With `refill`, each job adds another, so the queue keeps its length. No job finishes within `holdMs`. */
-  start({ workers, concurrency, refill, holdMs = 0 }) {
+  /**
+   * With `refill`, each job adds another, so the queue keeps its length. No job finishes within `holdMs`. The long TTL
+   * lets a run survive an overloaded machine.
+   */
+  start({ workers, concurrency, refill, ttl = '60s', holdMs = 0 }) {
     const held = sleep(holdMs);
     counts = Array.from({ length: workers }, () => 0);
     delaysMs = [];
@@ -64,7 +67,7 @@ const commands = {
       if (refill) await library.add({ text });
       counts[at] += 1;
     };
-    stops = counts.map((_, at) => library.work(handlerOf(at), concurrency));
+    stops = counts.map((_, at) => library.work(handlerOf(at), { concurrency, ttl }));
   },
   async trickle({ jobs, pauseMs }) {
     for (let n = 0; n < jobs; n += 1) await library.add({ text, atMs: nowMs() }).then(() => sleep(pauseMs));
