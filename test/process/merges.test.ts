@@ -50,6 +50,11 @@ test('when nodes compact at the same time, the last one starts a compaction earl
         body: Buffer.alloc(100_000, 1),
       });
       expect([200, 201]).toContain(status);
+      // A follower that lags behind on a busy machine would not be in step.
+      for (const node of cluster.nodes) {
+        const read = () => cluster.request('HEAD', `/v1/kv/${count}?consistency=stale`, { node });
+        await expect.poll(read, { interval: 5 }).toMatchObject({ status: 200 });
+      }
       expect(last.stderr()).toContain('scheduling the next compaction early');
     };
     await vi.waitFor(puts, { timeout: 60_000, interval: 30 });
