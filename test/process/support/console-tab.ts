@@ -58,7 +58,8 @@ export class ConsoleTab {
   row = (text: string): Locator => this.page.locator('tbody tr', { hasText: text });
   sees = (text: string | RegExp): Promise<void> =>
     this.page.getByText(text).filter({ visible: true }).first().waitFor();
-  dialogClosed = (): Promise<void> => this.page.locator('dialog').waitFor({ state: 'detached' });
+  /** Waits until no dialog is left. Dialogs can be stacked, and they close one after another. */
+  dialogClosed = (): Promise<void> => this.page.locator('dialog').first().waitFor({ state: 'detached' });
   isLive = (): Promise<void> => this.page.locator('.live', { hasText: /^Live$/ }).waitFor();
 
   /** Whether the element's top and bottom edges are inside the window, with nothing drawn over them. */
