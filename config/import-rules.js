@@ -36,6 +36,7 @@ const clientLayers = [
   ['connection'],
   ['store'],
   ['connect'],
+  ['library'],
   ['adapters', 'import-export', 'collections'],
   ['queue'],
 ];
@@ -71,10 +72,12 @@ const modules = {
     values: ['client/connect', 'client/flotilla-error', 'api/limits', 'api/ttl', 'base/real-timers'],
     packages: ['node:', 'abstract-level', 'express-session'],
   },
+  /** What collections and queues share. */
+  'client/library': { values: library, types: ['client'], packages: ['node:'] },
   /** These two reach the cluster only through the public calls of the store that they are given. */
-  'client/collections': { values: library, types: ['client'], packages: ['node:'] },
+  'client/collections': { values: ['client/library', ...library], types: ['client'], packages: ['node:'] },
   'client/queue': {
-    values: ['client/collections', 'client/leases/lease-signal', 'api/limits', ...library],
+    values: ['client/library', 'client/collections', 'client/leases/lease-signal', 'api/limits', ...library],
     types: ['client'],
     packages: ['node:'],
   },

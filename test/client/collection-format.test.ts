@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import * as v from 'valibot';
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
-import { decode, encode } from '../../src/client/collections/codec.ts';
+import { decode, encode } from '../../src/client/library/codec.ts';
 import { indexKeys, recordKeys } from '../../src/client/collections/layout.ts';
 import type { Schema } from '../../src/client/collections/types.ts';
 

@@ -1,17 +1,7 @@
 /** The public types of `flotilla/collections`. */
 import type { CallOptions, Entry, FlotillaError, Page, Tx } from '../connect.ts';
 
-/** A [Standard Schema](https://standardschema.dev), as Zod, Valibot and ArkType create them. */
-export interface Schema<Input = unknown, Output = Input> {
-  readonly '~standard': {
-    readonly validate: (value: unknown) => SchemaResult<Output> | Promise<SchemaResult<Output>>;
-    readonly types?: { readonly input: Input; readonly output: Output } | undefined;
-  };
-}
-export type SchemaResult<Output> =
-  | { readonly value: Output; readonly issues?: undefined }
-  | { readonly issues: readonly { readonly message: string; readonly path?: SchemaPath | undefined }[] };
-type SchemaPath = readonly (PropertyKey | { readonly key: PropertyKey })[];
+export type { Schema, SchemaResult } from '../library/schema.ts';
 
 export interface IndexDefinition<Field extends string = string> {
   /** Top-level fields, in sort order. A record in which one of them is missing or null is not in the index. */

@@ -6,6 +6,7 @@
  */
 import { ttlMsMax } from '../../api/ttl.ts';
 import type { Entry, Tx } from '../connect.ts';
+import { asJson } from '../library/json.ts';
 import { maybeJson, refusal } from './codec.ts';
 import type { IndexKeys, recordKeys } from './layout.ts';
 import type { Schema } from './types.ts';
@@ -32,18 +33,9 @@ interface Change {
  * record is ignored, whereas a record without its entry would lose its unique value.
  */
 const entryGraceMs = 5 * 60_000;
-export const asJson = { contentType: 'application/json' };
-const lastWrites = new WeakMap<Tx, Promise<unknown>>();
 
-/**
- * Runs a transaction's writes one at a time, because two concurrent ones would both find a unique value free. `reading`
- * fetches the keys that the write needs, which the transaction remembers, so the writes share their round trips.
- */
-export function inOrder<Result>(tx: Tx, reading: Promise<unknown>, write: () => Promise<Result>): Promise<Result> {
-  const result = Promise.allSettled([lastWrites.get(tx), reading]).then(write);
-  lastWrites.set(tx, result);
-  return result;
-}
+export { asJson } from '../library/json.ts';
+export { inOrder } from '../library/in-order.ts';
 
 /** Buffers nothing if it fails with `duplicate`. */
 export async function applyChange(definition: Definition, tx: Tx, change: Change): Promise<void> {

@@ -1,0 +1,120 @@
+/**
+ * Converts between a schema's values and plain JSON. A Standard Schema only goes from input to output. The output is
+ * stored, so that defaults are fixed and unknown fields are gone, and a read runs the schema again. That is correct
+ * only if the schema accepts its own output as JSON and leaves it unchanged, so every write checks it.
+ */
+import { isDate } from 'node:util/types';
+import { errorMessage } from '../../base/errors.ts';
+import { invalid, type Issues } from './errors.ts';
+import { isObject, maybeJson } from './json.ts';
+import type { Schema, SchemaResult } from './schema.ts';
+
+type Path = readonly PropertyKey[];
+
+/** A schema's output, and the JSON that is stored for it. */
+export interface Encoded<Value> {
+  readonly value: Value;
+  readonly text: string;
+}
+
+/** What `Date.prototype.toJSON` writes for the years 0 to 9999, in which the texts sort as the dates do. */
+export const isoDate = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z$/;
+const lossy =
+  'It would not read back from JSON as it was written. Store only JSON values and dates that a schema declares, ' +
+  'and use only transforms that accept their own output and leave it unchanged.';
+
+/** Fails with `invalid_value`. */
+export async function encode<Value>(
+  schema: Schema<unknown, Value>,
+  key: string,
+  input: unknown,
+): Promise<Encoded<Value>> {
+  const validated = schema['~standard'].validate(input);
+  // Nothing is awaited before the copy below, so a caller may change its object as soon as the call has returned.
+  const result = 'then' in validated ? await validated : validated;
+  if (result.issues !== undefined) throw invalid('invalid_value', key, issuesOf(result));
+  const given = copyOf(key, result.value);
+
+  const stored = await parse(schema, given.text);
+  if (stored.issues !== undefined) throw notReadBack(key, issuesOf(stored)[0]?.path ?? []);
+  const difference = firstDifference(given.value, stored.value, []);
+  if (difference !== undefined) throw notReadBack(key, difference);
+  return { value: stored.value, text: given.text };
+}
+
+/** Fails with `invalid_record`. */
+export async function decode<Value>(schema: Schema<unknown, Value>, key: string, text: string): Promise<Value> {
+  const result = await parse(schema, text);
+  if (result.issues === undefined) return result.value;
+  throw invalid('invalid_record', key, issuesOf(result));
+}
+
+/** Undefined if the text does not fit the schema. */
+export async function maybeDecode<Value>(schema: Schema<unknown, Value>, text: string): Promise<Value | undefined> {
+  const result = await parse(schema, text);
+  return result.issues === undefined ? result.value : undefined;
+}
+
+function copyOf(key: string, value: unknown): Encoded<unknown> {
+  try {
+    return { text: JSON.stringify(value), value: structuredClone(value) };
+  } catch (error) {
+    throw invalid('invalid_value', key, [{ path: [], message: `It is not JSON: ${errorMessage(error)}` }]);
+  }
+}
+
+function notReadBack(key: string, path: Path): Error {
+  return invalid('invalid_value', key, [{ path, message: lossy }]);
+}
+
+/**
+ * JSON has no dates, and a schema does not say where it expects one. So wherever it rejects a timestamp, it gets a
+ * `Date` in the next round. Each round converts at least one text, so the loop ends.
+ */
+async function parse<Value>(schema: Schema<unknown, Value>, text: string): Promise<SchemaResult<Value>> {
+  const root = { json: maybeJson(text) };
+  if (root.json === undefined) return { issues: [{ message: 'It is not JSON.' }] };
+  for (;;) {
+    const result = await schema['~standard'].validate(root.json);
+    const revived = issuesOf(result).filter(({ path }) => maybeReviveDates(root, ['json', ...path]));
+    if (revived.length === 0) return result;
+  }
+}
+
+/** Converts the timestamps at the path and below it, because a union reports its issues at its own path. */
+function maybeReviveDates(holder: unknown, [name, ...rest]: Path): boolean {
+  if (!isObject(holder)) return false;
+  if (name === undefined) return Object.keys(holder).filter((each) => maybeReviveDates(holder, [each])).length > 0;
+  if (!Object.hasOwn(holder, name)) return false;
+  const field = holder[name];
+  if (typeof field !== 'string' || !isoDate.test(field)) return maybeReviveDates(field, rest);
+  holder[name] = new Date(field);
+  return true;
+}
+
+/** A property that is undefined equals a missing one. Objects other than arrays, dates and plain ones always differ. */
+function firstDifference(one: unknown, other: unknown, path: Path): Path | undefined {
+  if (!isObject(one) || !isObject(other)) return one === other ? undefined : path;
+  if (isDate(one) && isDate(other)) return one.getTime() === other.getTime() ? undefined : path;
+  const kind = kindOf(one);
+  if (kind !== kindOf(other)) return path;
+  if (kind !== 'Object' && kind !== 'Array') return path;
+  for (const name of new Set([...Object.keys(one), ...Object.keys(other)])) {
+    const step = kind === 'Array' ? Number(name) : name;
+    const found = firstDifference(one[name], other[name], [...path, step]);
+    if (found !== undefined) return found;
+  }
+  return undefined;
+}
+
+function kindOf(value: object): string {
+  return Object.prototype.toString.call(value).slice('[object '.length, -1);
+}
+
+function issuesOf({ issues = [] }: SchemaResult<unknown>): Issues {
+  return issues.map(({ path = [], message }) => ({ path: Array.from(path, nameOfStep), message }));
+}
+
+function nameOfStep(step: PropertyKey | { readonly key: PropertyKey }): PropertyKey {
+  return typeof step === 'object' ? step.key : step;
+}
