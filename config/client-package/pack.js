@@ -39,8 +39,6 @@ async function bundle(format, extension) {
     input: Object.fromEntries(entries.map(({ name, module }) => [name, join(root, 'dist', `${module}.js`)])),
     cwd: root,
     platform: 'node',
-    experimental: { attachDebugInfo: 'none' },
-    plugins: [{ name: 'unindent', generateBundle: (_, files) => Object.values(files).forEach(unindent) }],
     external: /^[^./](?!:\\)/,
     output: {
       dir: directory,
@@ -49,20 +47,10 @@ async function bundle(format, extension) {
       esModule: true,
       entryFileNames: `[name].${extension}`,
       chunkFileNames: `lib/[name].${extension}`,
-      // Each file takes at least a block of the disk, so the entry points share one chunk.
       codeSplitting: { groups: [{ name: 'shared', minShareCount: 2 }] },
-      // The declarations have them.
-      comments: { jsdoc: false },
-      // Variables and private members get shorter names. Lines and other names stay, so stack traces remain readable.
-      minify: { compress: false, mangle: { toplevel: false, keepNames: true }, codegen: { removeWhitespace: false } },
     },
     logLevel: 'warn',
   });
-}
-
-/** Only the bundler indents with tabs, so no text of the source changes. */
-function unindent(chunk) {
-  chunk.code = chunk.code.replaceAll(/^\t+/gm, '');
 }
 
 /** Both module systems share one set of declarations, so a `Store` of one has the type of a `Store` of the other. */
@@ -70,24 +58,18 @@ function writeTypes() {
   const modules = new Set(entries.map(({ module }) => module));
   for (const module of modules) {
     const text = publicPartOf(module).replaceAll(/(from |import\()(['"])(\.[^'"]*)\.ts\2/g, (_, lead, __, path) => {
-      const imported = posix.join(posix.dirname(module), path);
-      modules.add(imported);
-      return `${lead}'./${flat(imported)}.js'`;
+      modules.add(posix.join(posix.dirname(module), path));
+      return `${lead}'${path}.js'`;
     });
-    write(`types/${flat(module)}.d.ts`, text);
+    write(`types/${module}.d.ts`, text);
   }
   for (const { name, module } of entries) {
-    const from = `from './types/${flat(module)}.js';\n`;
+    const from = `from './types/${module}.js';\n`;
     const byDefault = /^export default (\w+);/m.exec(declarationsOf(module))?.[1];
     const text = `export * ${from}${byDefault === undefined ? '' : `export { ${byDefault} as default } ${from}`}`;
     write(`${name}.d.ts`, text);
     write(`${name}.d.mts`, text);
   }
-}
-
-/** Each folder would take a block of the disk. */
-function flat(module) {
-  return module.replaceAll('/', '.');
 }
 
 /**

@@ -1,16 +1,6 @@
 /** Packs both packages, installs them outside the checkout, and uses them with the tools that applications use. */
 import { execFile } from 'node:child_process';
-import {
-  cpSync,
-  lstatSync,
-  mkdirSync,
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  symlinkSync,
-  writeFileSync,
-} from 'node:fs';
+import { cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
@@ -96,13 +86,17 @@ const writeAndReadLevel = (text: string) => `
   await db.close();`;
 
 describe('the client package alone', () => {
-  test('installs no other package, and takes less than 1 MB in blocks of 4 KiB', () => {
+  test('installs no other package', () => {
     const modules = join(alone, 'node_modules');
     expect(readdirSync(modules).filter((name) => !name.startsWith('.'))).toEqual(['flotilla-client']);
     const paths = readdirSync(modules, { recursive: true, encoding: 'utf8' });
     expect(paths).toEqual(expect.arrayContaining(['flotilla-client/README.md', 'flotilla-client/LICENSE']));
-    const blocks = paths.map((path) => Math.ceil(lstatSync(join(modules, path)).size / 4096));
-    expect(4096 * blocks.reduce((sum, count) => sum + count)).toBeLessThan(1_000_000);
+  });
+
+  test.each(['js', 'mjs'])('keeps the private names, comments and indentation of the source in .%s', (extension) => {
+    const code = readFileSync(join(alone, `node_modules/flotilla-client/lib/shared.${extension}`), 'utf8');
+    expect(code).toMatch(/^\s+this\.#[a-z]{6,} = /m);
+    expect(code).toMatch(/^\s+\/\*\* .* \*\/$/m);
   });
 
   test.each(['mjs', 'cjs'])('writes and reads under Node, in a .%s file', async (extension) => {
