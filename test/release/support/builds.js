@@ -1,7 +1,7 @@
 /** Runs nodes from any build of Flotilla: the working tree or a released commit. */
 import { execFile } from 'node:child_process';
-import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
 
@@ -10,7 +10,7 @@ const run = promisify(execFile);
 export const workingTree = fileURLToPath(new URL('../../..', import.meta.url));
 
 /** The released commits, oldest first. */
-export const releases = ['d795091', 'ead60f5', '996b77d4'];
+export const releases = ['d795091', 'ead60f5', '996b77d4', '1d702b92'];
 
 /** @type {(commit: string, name: string) => string} */
 export const recordedFile = (commit, name) => join(workingTree, 'test/release', commit, name);
@@ -26,6 +26,26 @@ export async function buildCommit(commit, directory) {
   await run('npm', ['ci', '--prefer-offline', '--include=dev'], { cwd: directory });
   // Except in the first release, `npm ci` has already built it.
   if (!existsSync(join(directory, 'dist'))) await run('npm', ['run', 'build'], { cwd: directory });
+}
+
+/** @type {(commit: string) => string} */
+export const cachedBuild = (commit) => join(workingTree, 'node_modules/.cache/releases', commit);
+
+/** Builds a commit in `cachedBuild(commit)`, unless an earlier test did. Tests share that build, so none may change it. */
+export async function buildOnce(commit) {
+  const target = cachedBuild(commit);
+  if (existsSync(target)) return;
+  mkdirSync(dirname(target), { recursive: true });
+  const directory = mkdtempSync(`${target}-`);
+  try {
+    await buildCommit(commit, directory);
+    // The rename is atomic, so the target is either absent or complete.
+    renameSync(directory, target);
+  } catch (error) {
+    rmSync(directory, { recursive: true });
+    // Another test may have finished the same build first.
+    if (!existsSync(target)) throw error;
+  }
 }
 
 /** Imports a compiled module of a build. */

@@ -1,19 +1,15 @@
 /** What the rolling upgrade tests of all releases share. */
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { afterAll, beforeAll, expect, onTestFinished } from 'vitest';
+import { readFileSync } from 'node:fs';
+import { beforeAll, expect, onTestFinished } from 'vitest';
 import type { connect, Store } from '../../../src/client/connect.ts';
 import type { startCluster, TestCluster, TestNode } from '../../../src/testing/cluster.ts';
 import type { NodeProcess } from '../../../src/testing/node-process.ts';
-import { buildCommit, launch, load } from './builds.js';
+import { buildOnce, cachedBuild, launch, load } from './builds.js';
 
-/** Builds a release for the tests of the calling suite, and returns its directory. */
+/** Builds a release for the tests of the calling suite, and returns its directory, which they must not change. */
 export function useRelease(commit: string) {
-  const directory = mkdtempSync(join(tmpdir(), 'flotilla-release-'));
-  beforeAll(() => buildCommit(commit, directory), 600_000);
-  afterAll(() => rmSync(directory, { recursive: true }));
-  return directory;
+  beforeAll(() => buildOnce(commit), 600_000);
+  return cachedBuild(commit);
 }
 
 /** Every write is conditional, so one that is lost or applied twice fails. A watch collects the counter's values. */
