@@ -8,9 +8,13 @@
 import { performance } from 'node:perf_hooks';
 import { sleep } from '../../base/real-timers.ts';
 import type { CallOptions, Store, Tx } from '../connect.ts';
-import { invalid, maybeDecode, maybeJson, refusal } from './codec.ts';
+import { maybeDecode } from '../library/codec.ts';
+import { invalid, refusal } from '../library/errors.ts';
+import { inOrder } from '../library/in-order.ts';
+import { asJson, maybeJson } from '../library/json.ts';
+import { applyChange } from './change.ts';
+import type { Definition } from './definition.ts';
 import type { IndexKeys } from './layout.ts';
-import { applyChange, asJson, inOrder, type Definition } from './writes.ts';
 
 /** `after` is the id of the last record that has been visited. */
 type Progress = Readonly<{ built: boolean; after?: string | undefined }>;

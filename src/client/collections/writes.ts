@@ -1,88 +1,88 @@
-/**
- * Changes a record together with its index entries.
- *
- * Safety: every write reads the record in its transaction, so the entries that it deletes are those of the version that
- * it replaces. It also reads each unique entry that it takes, so of two claimants only one commits.
- */
-import { ttlMsMax } from '../../api/ttl.ts';
-import type { Entry, Tx } from '../connect.ts';
-import { asJson } from '../library/json.ts';
-import { maybeJson, refusal } from './codec.ts';
-import type { IndexKeys, recordKeys } from './layout.ts';
-import type { Schema } from './types.ts';
+/** Writes one record. */
+import { isRecord } from '../arguments/option-checker.ts';
+import type { CallOptions, Entry, Tx } from '../connect.ts';
+import { invalidArgument } from '../flotilla-error.ts';
+import { durationMs, plainCall } from '../library/arguments.ts';
+import { refusal } from '../library/errors.ts';
+import { inOrder } from '../library/in-order.ts';
+import { maybeJson } from '../library/json.ts';
+import { applyChange } from './change.ts';
+import { decodeRecord, encodeRecord, type Definition } from './definition.ts';
+import { writeCall } from './options.ts';
+import type { Scope } from './scope.ts';
+import type { RecordOptions, Records } from './types.ts';
 
-export interface Definition<Value = unknown> {
-  readonly name: string;
-  readonly schema: Schema<unknown, Value>;
-  readonly records: ReturnType<typeof recordKeys>;
-  readonly indexes: readonly IndexKeys[];
-}
-
-interface Change {
-  readonly id: string;
-  /** The record as this transaction has read it, and its new JSON. Without `text`, the record is deleted. */
-  readonly stored: Entry | undefined;
-  readonly text?: string;
-  readonly ttlMs?: number | 'keep' | undefined;
-  /** The entry in this index is written even if it is unchanged. */
-  readonly building?: IndexKeys;
-}
-
-/**
- * An entry outlives its record by this much, because each partition expires keys by its own clock. An entry without its
- * record is ignored, whereas a record without its entry would lose its unique value.
- */
-const entryGraceMs = 5 * 60_000;
-
-export { asJson } from '../library/json.ts';
 export { inOrder } from '../library/in-order.ts';
+export { asJson } from '../library/json.ts';
 
-/** Buffers nothing if it fails with `duplicate`. */
-export async function applyChange(definition: Definition, tx: Tx, change: Change): Promise<void> {
-  const { id, stored, text, ttlMs, building } = change;
-  const key = definition.records.keyOf(id);
-  const [before, after] = [maybeJson(stored?.text()), maybeJson(text)];
-  const expires = stored?.expiresAt !== undefined;
-  const keepsExpiry = ttlMs === 'keep' || (ttlMs === undefined && !expires);
-  const added: string[] = [];
-  const removed: string[] = [];
-  for (const index of definition.indexes) {
-    const [from, to] = [index.entryOf(id, before), index.entryOf(id, after)];
-    if (from === to && keepsExpiry && index !== building) continue;
-    const [owner, holder] = await Promise.all([
-      index.unique && to !== undefined ? ownerOf(definition, tx, index, to) : undefined,
-      // Until a unique index is built, another record may hold the entry of this one's old value.
-      index.unique && from !== undefined ? tx.getJson(from) : id,
-    ]);
-    if (owner !== undefined && owner.id !== id) {
-      const values = JSON.stringify(index.valuesOf(after)).slice(1, -1);
-      const detail = `The unique index "${index.name}" of ${definition.name} already has the value ${values}.`;
-      throw refusal('duplicate', detail, { key: definition.records.keyOf(owner.id), index: index.name });
-    }
-    if (to !== undefined) added.push(to);
-    if (from !== undefined && from !== to && holder === id) removed.push(from);
+type RecordWrites<Input, Value> = Pick<Records<Input, Value, unknown>, 'insert' | 'set' | 'update' | 'delete'>;
+
+export function recordWrites<Input, Value>(definition: Definition<Value>, scope: Scope): RecordWrites<Input, Value> {
+  const { records, indexes } = definition;
+
+  function uniqueEntriesOf(id: string, text: string): string[] {
+    const json = maybeJson(text);
+    return indexes.filter(({ unique }) => unique).flatMap((index) => index.entryOf(id, json) ?? []);
   }
-  const leftMs = ttlMs !== 'keep' ? ttlMs : expires && added.length > 0 ? await ttlLeftMs(tx, key) : undefined;
-  const expiry = (moreMs: number) => (leftMs === undefined ? {} : { ttl: `${Math.min(leftMs + moreMs, ttlMsMax)}ms` });
-  // In this order, a transaction that catches the error at its limit of writes leaves no record without its entries.
-  for (const entry of added) tx.setJson(entry, id, expiry(entryGraceMs));
-  if (text === undefined) tx.delete(key);
-  else if (ttlMs !== 'keep') tx.set(key, text, { ...asJson, ...expiry(0) });
-  else if (text !== stored?.text()) tx.set(key, text, { ...asJson, keepTtl: true });
-  for (const entry of removed) tx.delete(entry);
-}
 
-/** The record that holds a unique entry. An entry whose record has expired or has another value is free. */
-export async function ownerOf({ records }: Definition, reader: Pick<Tx, 'get'>, index: IndexKeys, entry: string) {
-  const id = (await reader.get(entry))?.json<string>();
-  if (id === undefined) return undefined;
-  const text = (await reader.get(records.keyOf(id)))?.text();
-  return text !== undefined && index.entryOf(id, maybeJson(text)) === entry ? { id, text } : undefined;
-}
+  async function put(mode: 'insert' | 'set', id: string, input: Input, options: RecordOptions): Promise<Value> {
+    const call = writeCall(options);
+    const key = records.keyOf(id);
+    const ttlMs = durationMs(options.ttl);
+    const encoding = encodeRecord(definition, id, input);
+    // The transaction may refuse its options before it awaits this.
+    encoding.catch(() => undefined);
+    return scope.transact((tx) => {
+      const reading = encoding.then(({ text }) => tx.getMany([key, ...uniqueEntriesOf(id, text)]));
+      return inOrder(tx, reading, async () => {
+        const { value, text } = await encoding;
+        const stored = await tx.get(key);
+        if (mode === 'insert' && stored !== undefined) {
+          throw refusal('duplicate', `${definition.name} already has a record "${id}".`, { key });
+        }
+        await applyChange(definition, tx, { id, stored, text, ttlMs });
+        return value;
+      });
+    }, call);
+  }
 
-/** Unlike `expiresAt`, a scan's `ttlMs` does not depend on this machine's clock. */
-async function ttlLeftMs(tx: Tx, key: string): Promise<number> {
-  for await (const { metadata } of tx.scan(key, { limit: 1, metadata: true })) return Math.ceil(metadata?.ttlMs ?? 0);
-  // The record has just expired, so the transaction will run again.
-  return 0;
+  /** Undefined if the record does not exist. */
+  function ifStored<Result>(
+    id: string,
+    call: CallOptions,
+    write: (tx: Tx, stored: Entry) => Promise<Result>,
+  ): Promise<Result | undefined> {
+    const key = records.keyOf(id);
+    return scope.transact((tx) => {
+      return inOrder(tx, tx.get(key), async () => {
+        const stored = await tx.get(key);
+        return stored === undefined ? undefined : write(tx, stored);
+      });
+    }, call);
+  }
+
+  return {
+    insert: (id, input, options = {}) => put('insert', id, input, options),
+    set: (id, input, options = {}) => put('set', id, input, options),
+    async update(id, change, options = {}) {
+      const fields = isRecord(change) ? { ...change } : undefined;
+      if (fields === undefined && typeof change !== 'function') {
+        throw invalidArgument('Pass the fields to replace, or a function.');
+      }
+      return ifStored(id, writeCall(options), async (tx, stored) => {
+        const old = await decodeRecord(definition, { id, text: stored.text() });
+        const input = typeof change === 'function' ? change(old) : { ...old, ...fields };
+        const { value, text } = await encodeRecord(definition, id, input);
+        await applyChange(definition, tx, { id, stored, text, ttlMs: durationMs(options.ttl) ?? 'keep' });
+        return value;
+      });
+    },
+    async delete(id, options = {}) {
+      const deleted = await ifStored(id, plainCall(options), async (tx, stored) => {
+        await applyChange(definition, tx, { id, stored });
+        return true;
+      });
+      return deleted ?? false;
+    },
+  };
 }

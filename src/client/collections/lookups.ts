@@ -1,0 +1,44 @@
+/** The calls of one index. */
+import type { CallOptions } from '../connect.ts';
+import { invalidArgument } from '../flotilla-error.ts';
+import { plainCall } from '../library/arguments.ts';
+import { ownerOf } from './change.ts';
+import { decodeRecord, type Definition } from './definition.ts';
+import type { Query } from './layout.ts';
+import { listings, type Lookup } from './listings.ts';
+import type { Scope } from './scope.ts';
+import type { Item, Listings } from './types.ts';
+
+interface IndexCalls<Value> extends Listings<Value, Query> {
+  get(equals: unknown, options?: CallOptions): Promise<Item<Value> | undefined>;
+}
+
+export function indexCalls<Value>(definition: Definition<Value>, scope: Scope, lookup: Lookup): IndexCalls<Value> {
+  const { index } = lookup;
+  const lists = listings(definition, scope, lookup);
+
+  async function getFirst(equals: unknown, call: CallOptions): Promise<Item<Value> | undefined> {
+    for await (const item of lists.list({ equals, limit: 1, ...call })) return item;
+    return undefined;
+  }
+
+  async function getOwner(entry: string, call: CallOptions): Promise<Item<Value> | undefined> {
+    await lookup.checkBuilt(call);
+    let owner = await ownerOf(definition, scope.reader(call), index, entry);
+    // The value may pass to another record between the two reads. A transaction sees both at one moment.
+    owner ??= await scope.transact((tx) => ownerOf(definition, tx, index, entry), call);
+    return owner === undefined ? undefined : { id: owner.id, value: await decodeRecord(definition, owner) };
+  }
+
+  return {
+    ...lists,
+    async get(equals, options = {}) {
+      const call = plainCall(options);
+      const entry = index.rangeOf({ equals }).prefix;
+      if ([equals].flat().length < index.fields.length) {
+        throw invalidArgument(`Pass a value for each field of the index, as in get([${index.fields.join(', ')}]).`);
+      }
+      return index.unique ? getOwner(entry, call) : getFirst(equals, call);
+    },
+  };
+}
