@@ -1,6 +1,7 @@
 /** Runs nodes from any build of Flotilla: the working tree or a released commit. */
 import { execFile } from 'node:child_process';
 import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir, userInfo } from 'node:os';
 import { dirname, join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
@@ -28,14 +29,17 @@ export async function buildCommit(commit, directory) {
   if (!existsSync(join(directory, 'dist'))) await run('npm', ['run', 'build'], { cwd: directory });
 }
 
-/** @type {(commit: string) => string} */
-export const cachedBuild = (commit) => join(workingTree, 'node_modules/.cache/releases', commit);
+/**
+ * Not in `node_modules/.cache`, because the releases cannot be bundled below a folder of that name.
+ * @type {(commit: string) => string}
+ */
+export const cachedBuild = (commit) => join(tmpdir(), `flotilla-releases-${userInfo().uid}`, commit);
 
 /** Builds a commit in `cachedBuild(commit)`, unless an earlier test did. Tests share that build, so none may change it. */
 export async function buildOnce(commit) {
   const target = cachedBuild(commit);
   if (existsSync(target)) return;
-  mkdirSync(dirname(target), { recursive: true });
+  mkdirSync(dirname(target), { recursive: true, mode: 0o700 });
   const directory = mkdtempSync(`${target}-`);
   try {
     await buildCommit(commit, directory);
