@@ -15,7 +15,10 @@ export const unknownLevel = 0;
 /** The highest level that this build supports. */
 export const supportedLevel = 4;
 
-/** The level that enables each feature. An operation is listed under its `type`. A released entry never changes. */
+/**
+ * The level that enables each feature. An operation is listed under its `type`. Levels up to 4 are released and closed:
+ * their entries never change, and a new feature needs a higher level.
+ */
 export const featureLevels = {
   increment: 2,
   restore: 2,

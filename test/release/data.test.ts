@@ -12,13 +12,17 @@ import { gunzipSync } from 'node:zlib';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import type { BackupHeader } from '../../src/api/backup/format.ts';
 import { idOfSecret } from '../../src/base/tokens.ts';
+import { collection } from '../../src/client/collections/collection.ts';
 import { connect, type Store } from '../../src/client/connect.ts';
+import { queue } from '../../src/client/queue/queue.ts';
 import type { open } from '../../src/embedded/open.ts';
 import { startCluster } from '../../src/testing/cluster.ts';
+import { all } from '../client/intercepted.ts';
 import { checkThroughAdapters } from './support/adapters.js';
 import { load, recordedFile, workingTree } from './support/builds.js';
 import { sendInSession } from './support/record-level-2.js';
 import { describeItem } from './support/record-level-3.js';
+import { eventCount, eventsDefinition, userRecords, usersDefinition } from './support/record-level-4.js';
 import {
   expectEntry,
   hex,
@@ -50,7 +54,7 @@ type Level2 = Recording & {
   transactions: Record<'finished' | 'decided' | 'prepared', string[]>;
   cursor: string;
 };
-const level3 = readRecording('996b77d4') as Level2 & {
+type Level3 = Level2 & {
   tokens: Record<'backup' | 'replaced' | 'overlapping' | 'rotated', string>;
   revokedCertificates: object[];
   embedded: { key: string; etag: string }[];
@@ -62,13 +66,23 @@ function connectWith(urls: string[], token: string) {
   return store;
 }
 
+/** Opens a copy of the directory in `NAME.tar.gz`. */
+async function openRecorded(commit: string, name: 'embedded' | 'shared') {
+  const parent = mkdtempSync(join(tmpdir(), 'flotilla-release-'));
+  onTestFinished(() => rmSync(parent, { recursive: true }));
+  execFileSync('tar', ['-xzf', recordedFile(commit, `${name}.tar.gz`), '-C', parent]);
+  const embedded = (await load(workingTree, 'embedded/open.js')) as { open: typeof open };
+  const store = await embedded.open(join(parent, name), { shared: name === 'shared', timeoutMs: 30_000 });
+  onTestFinished(() => store.close());
+  return store;
+}
+
 async function statusOf(url: string, token: string | undefined) {
   return (await fetch(url, { headers: token === undefined ? {} : { Authorization: `Bearer ${token}` } })).status;
 }
 
 /** In a cluster that was opened, or restored from a backup. */
-async function expectLevel3Credentials(store: Store) {
-  const { tokens } = level3;
+async function expectLevel3Credentials(store: Store, { tokens }: Level3) {
   expect(await store.auth.getRole('limited')).toMatchObject({ read: ['app/'], rate: 500 });
   expect(await store.auth.getToken(tokens.backup)).toMatchObject({ roles: ['backup'] });
   const rotated = await store.auth.getToken(tokens.rotated);
@@ -81,10 +95,11 @@ async function expectLevel3Credentials(store: Store) {
   expect(credentials?.revoked).toContain(idOfSecret(tokens.revoked));
 }
 
-function testLevel3(store: Store, urls: string[]) {
+function testLevel3(store: Store, urls: string[], level3: Level3) {
   const { tokens } = level3;
 
-  test('rates, rotations, the backup role and the revocation list are kept', () => expectLevel3Credentials(store));
+  test('rates, rotations, the backup role and the revocation list are kept', () =>
+    expectLevel3Credentials(store, level3));
 
   test('every node accepts the secrets of a rotated token that have not ended', async () => {
     for (const url of urls) {
@@ -103,7 +118,7 @@ function testLevel3(store: Store, urls: string[]) {
     checkThroughAdapters(workingTree, urls[0], tokens.admin));
 }
 
-describe.each(['ead60f5', '996b77d4'])('%s, where n4 keeps its log in LevelDB', (commit) => {
+describe.each(['ead60f5', '996b77d4', '1d702b92'])('%s, where n4 keeps its log in LevelDB', (commit) => {
   const recording = readRecording(commit) as Level2;
   const { tokens, lease, lock, session, expiredSession, transactions } = recording;
   const { store, urls, restartAlone, logs } = useRecordedCluster(commit);
@@ -132,7 +147,7 @@ describe.each(['ead60f5', '996b77d4'])('%s, where n4 keeps its log in LevelDB', 
 
   testKeys(store, recording, 'account/');
 
-  if (commit === '996b77d4') testLevel3(store, urls);
+  if (commit !== 'ead60f5') testLevel3(store, urls, recording as Level3);
 
   test('the replication factor and the generation of its restore are kept', async () => {
     expect((await store.status()).replication).toMatchObject({ target: 3 });
@@ -183,7 +198,7 @@ describe.each(['ead60f5', '996b77d4'])('%s, where n4 keeps its log in LevelDB', 
 
   test('no node reported corruption or was rebuilt from its peers', () => expect(logs()).not.toMatch(corruption));
 
-  if (commit === '996b77d4') {
+  if (commit !== 'ead60f5') {
     test('without a quorum, a node serves metrics to the tokens in its released known-tokens.json', async () => {
       await restartAlone('known-tokens.json');
       await expect.poll(() => statusOf(`${urls[0]}/metrics`, tokens.admin)).toBe(200);
@@ -192,24 +207,64 @@ describe.each(['ead60f5', '996b77d4'])('%s, where n4 keeps its log in LevelDB', 
   }
 });
 
-test('an embedded store of 996b77d4 opens with every key, and takes writes', async () => {
-  const parent = mkdtempSync(join(tmpdir(), 'flotilla-release-'));
-  onTestFinished(() => rmSync(parent, { recursive: true }));
-  execFileSync('tar', ['-xzf', recordedFile('996b77d4', 'embedded.tar.gz'), '-C', parent]);
-  const embedded = (await load(workingTree, 'embedded/open.js')) as { open: typeof open };
-  const store = await embedded.open(join(parent, 'embedded'), { timeoutMs: 30_000 });
-  onTestFinished(() => store.close());
-  const entries = [];
-  for await (const item of store.scan({ metadata: true })) entries.push(describeItem(item));
-  expect(entries).toEqual(level3.embedded);
-  expect(await store.increment('first/counter', { keepLease: true })).toMatchObject({ value: '43' });
+test.each(['996b77d4', '1d702b92'])(
+  'an embedded store of %s opens with every key, and takes writes',
+  async (commit) => {
+    const store = await openRecorded(commit, 'embedded');
+    const entries = [];
+    for await (const item of store.scan({ metadata: true })) entries.push(describeItem(item));
+    expect(entries).toEqual((readRecording(commit) as Level3).embedded);
+    expect(await store.increment('first/counter', { keepLease: true })).toMatchObject({ value: '43' });
+  },
+);
+
+describe('the shared directory of 1d702b92, whose host and guest were killed', () => {
+  test('its collections keep their records and indexes, and an interrupted build finishes', async () => {
+    const store = await openRecorded('1d702b92', 'shared');
+    const users = collection(store, 'users', usersDefinition);
+    const idsOf = async (items: AsyncIterable<{ id: string }>) => (await all(items)).map(({ id }) => id);
+    for (const [id, value] of Object.entries(userRecords)) {
+      expect(await users.by('email').get(value.email)).toMatchObject({ id, value });
+    }
+    expect(await idsOf(users.by('teamAge').list())).toEqual(['expiring', 'b/{o}b %', 'ada']);
+    expect(await idsOf(users.by('adminJoined').list({ equals: true, gt: new Date(2000) }))).toEqual(['ada']);
+    expect((await users.getRaw('expiring'))?.expiresAt).toBeDefined();
+    await expect(users.insert('twin', userRecords.ada)).rejects.toMatchObject({ code: 'duplicate' });
+    for (const id of Object.keys(userRecords)) await users.delete(id);
+    expect([await store.count('users/unique/'), await store.count('users/index/')]).toEqual([0, 0]);
+
+    const events = collection(store, 'events', eventsDefinition);
+    await expect(events.by('at').count()).rejects.toMatchObject({ code: 'index_not_built' });
+    await events.buildIndexes();
+    expect(await events.by('at').count()).toBe(eventCount);
+  });
+
+  test('their locks are free, and a worker continues the jobs from every state', async () => {
+    const store = await openRecorded('1d702b92', 'shared');
+    expect(await store.count('locks/')).toBe(0);
+    const mail = queue<{ to: string }>(store, 'mail');
+    expect(await mail.counts()).toMatchObject({ delayed: 1, dead: 1 });
+    expect(await all(mail.deadLetters())).toMatchObject([{ id: 'dead', attempts: 1, error: 'status 503' }]);
+    await mail.retry('dead');
+
+    const runs: string[] = [];
+    const worker = mail.work(({ id, data, attempt }) => void runs.push(`${id} ${data.to} ${attempt}`), {
+      onError: () => undefined,
+    });
+    await expect.poll(() => store.count('mail/jobs/')).toBe(1);
+    await worker.stop();
+    const expected = ['dead dead 1', 'failed failed 2', 'guest guest 2', 'host host 2', 'waiting/{%} waiting 1'];
+    expect(runs.toSorted()).toEqual(expected);
+  });
 });
 
 test.each([
   ['restore', 'backup.ndjson.gz', 'ead60f5', ['admin', 'app']],
   ['restore', 'backup.ndjson.gz', '996b77d4', ['admin', 'app', 'backup', 'rotated']],
+  ['restore', 'backup.ndjson.gz', '1d702b92', ['admin', 'app', 'backup', 'rotated']],
   ['import', 'export.ndjson', 'ead60f5', []],
   ['import', 'export.ndjson', '996b77d4', []],
+  ['import', 'export.ndjson', '1d702b92', []],
 ])('%s reads every key without a lease from the %s of %s', async (command, file, commit, tokenNames) => {
   const recording = readRecording(commit) as Level2;
   const flags = command === 'restore' ? ['--credentials'] : [];
@@ -228,5 +283,5 @@ test.each([
   expect(keys).toEqual(entries.map(({ key }) => key));
   for (const entry of entries) await expectEntry(store, entry);
   expect((await store.auth.listTokens()).map(({ name }) => name).toSorted()).toEqual(tokenNames);
-  if (command === 'restore' && commit === '996b77d4') await expectLevel3Credentials(store);
+  if (command === 'restore' && commit !== 'ead60f5') await expectLevel3Credentials(store, recording as Level3);
 });

@@ -63,8 +63,10 @@ function startUser(store: Store, name: string, level: number) {
 describe.each([
   { commit: 'ead60f5', releasedVersion: '0.1.0', level: 2 },
   { commit: '996b77d4', releasedVersion: '0.2.0', level: 3 },
+  { commit: '1d702b92', releasedVersion: '0.3.0', level: 4 },
 ])('$commit', ({ commit, releasedVersion, level }) => {
   const release = useRelease(commit);
+  const raisesLevel = level < supportedLevel;
 
   test('a rolling upgrade, a rollback and finalizing disturb no write, watch, transaction, lease or lock', async () => {
     const { cluster, client, urls } = await startReleased(release);
@@ -90,7 +92,7 @@ describe.each([
     const [first, second, third] = cluster.nodes as [TestNode, TestNode, TestNode];
     const { store } = writers[1]!;
     const versions = async () => (await store.cluster.stats()).map((node) => node.version);
-    // Needs level 4. Only an upgraded node knows the option.
+    // Needs level 4. Below it, only an upgraded node knows the option.
     await store.set('leased-counter', '0', { lease: leases[1]! });
     const increment = async (node: TestNode) => {
       const body = JSON.stringify({ ops: [{ op: 'increment', key: 'leased-counter', keepLease: true }] });
@@ -104,28 +106,37 @@ describe.each([
     await expect.poll(versions).toEqual([version, version, releasedVersion]);
     const missing = level < 3 ? ['n3'] : [];
     await expect.poll(() => store.cluster.history(), { timeout: 60_000 }).toMatchObject({ missing });
-    expect(await increment(first)).toMatchObject({ code: 'feature_not_enabled' });
-    expect(await increment(third)).toMatchObject({ code: 'invalid_request' });
-    const early = await cluster.request('POST', '/v1/cluster/upgrade/finalize', { node: first, timeoutMs: 60_000 });
-    expect(early.json()).toMatchObject({ code: 'change_refused' });
+    if (level < 4) {
+      expect(await increment(first)).toMatchObject({ code: 'feature_not_enabled' });
+      expect(await increment(third)).toMatchObject({ code: 'invalid_request' });
+    }
+    if (raisesLevel) {
+      const early = await cluster.request('POST', '/v1/cluster/upgrade/finalize', { node: first, timeoutMs: 60_000 });
+      expect(early.json()).toMatchObject({ code: 'change_refused' });
+    }
     await replace(third, workingTree);
-    await expect(store.increment('leased-counter', { keepLease: true })).rejects.toMatchObject({
-      code: 'feature_not_enabled',
-    });
+    if (level < 4) {
+      await expect(store.increment('leased-counter', { keepLease: true })).rejects.toMatchObject({
+        code: 'feature_not_enabled',
+      });
+    }
     await replace(second, release);
     await replace(second, workingTree);
-    expect(await store.cluster.upgradeStatus()).toMatchObject({ state: 'pending', activeLevel: level });
+    const state = raisesLevel ? 'pending' : 'finalized';
+    expect(await store.cluster.upgradeStatus()).toMatchObject({ state, activeLevel: level });
     const finalize = () => store.cluster.finalizeUpgrade().catch((error: unknown) => error);
     await expect.poll(finalize, { timeout: 60_000 }).toMatchObject({ state: 'finalized', activeLevel: supportedLevel });
     for (const [index, node] of cluster.nodes.entries()) {
       expect(await increment(node)).toMatchObject({ results: [{ value: String(index + 1) }] });
     }
     expect((await store.leases.get(leases[1]!.id, { keys: true }))?.keys).toContain('leased-counter');
-    await expect(replace(second, release)).rejects.toThrow();
-    expect(second.stderr()).toContain(
-      `is at feature level ${supportedLevel}, but this version supports up to ${level}`,
-    );
-    await replace(second, workingTree);
+    if (raisesLevel) {
+      await expect(replace(second, release)).rejects.toThrow();
+      expect(second.stderr()).toContain(
+        `is at feature level ${supportedLevel}, but this version supports up to ${level}`,
+      );
+      await replace(second, workingTree);
+    }
 
     for (const worker of [...writers, ...users]) worker.stopped = true;
     await Promise.all([...writers, ...users].map(({ done }) => done));
@@ -150,23 +161,25 @@ describe.each([
       await checkThroughAdapters(release, urls[0]);
     });
 
-  test('concurrent calls of both clients are linearizable on a released, mixed and upgraded cluster', async () => {
-    const { cluster, client, urls } = await startReleased(release);
-    // Each client also retries the other's writes with their idempotency keys.
-    const shared = { callers: 24, increments: true, aborts: true };
-    const workloads = [
-      new ClientWorkload({ ...shared, prefix: 'old/', store: client.connect(urls), otherStore: connect(urls) }),
-      new ClientWorkload({ ...shared, prefix: 'new/', store: connect(urls), otherStore: client.connect(urls) }),
-    ];
-    for (const workload of workloads) onTestFinished(() => workload.stop());
-    const keepWriting = () => Promise.all(workloads.map((workload) => workload.progress(300)));
-    const replace = replacer(cluster, keepWriting);
+  // This takes long, and the client of 1d702b92 shares requests in the same way as its predecessor.
+  if (level < 4)
+    test('concurrent calls of both clients are linearizable on a released, mixed and upgraded cluster', async () => {
+      const { cluster, client, urls } = await startReleased(release);
+      // Each client also retries the other's writes with their idempotency keys.
+      const shared = { callers: 24, increments: true, aborts: true };
+      const workloads = [
+        new ClientWorkload({ ...shared, prefix: 'old/', store: client.connect(urls), otherStore: connect(urls) }),
+        new ClientWorkload({ ...shared, prefix: 'new/', store: connect(urls), otherStore: client.connect(urls) }),
+      ];
+      for (const workload of workloads) onTestFinished(() => workload.stop());
+      const keepWriting = () => Promise.all(workloads.map((workload) => workload.progress(300)));
+      const replace = replacer(cluster, keepWriting);
 
-    await keepWriting();
-    for (const member of cluster.nodes) await replace(member, workingTree);
-    for (const workload of workloads) {
-      await workload.finish();
-      expect(workload.seen.retriedElsewhere).toBeGreaterThan(0);
-    }
-  }, 600_000);
+      await keepWriting();
+      for (const member of cluster.nodes) await replace(member, workingTree);
+      for (const workload of workloads) {
+        await workload.finish();
+        expect(workload.seen.retriedElsewhere).toBeGreaterThan(0);
+      }
+    }, 600_000);
 });

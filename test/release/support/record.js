@@ -1,7 +1,7 @@
 /**
  * Pins a release: `node test/release/support/record.js BUILD OUT`, where BUILD is a built checkout of the released
  * commit. Writes its public surface and types, the data directories of a cluster it ran, what that cluster
- * acknowledged, a backup and an export of it, and the directory of an embedded store. Run it once per release; a
+ * acknowledged, a backup and an export of it, and the directories of embedded stores. Run it once per release; a
  * recorded release never changes.
  */
 import { execFileSync } from 'node:child_process';
@@ -13,6 +13,7 @@ import { writeThroughAdapters } from './adapters.js';
 import { launch, load } from './builds.js';
 import * as level2 from './record-level-2.js';
 import * as level3 from './record-level-3.js';
+import * as level4 from './record-level-4.js';
 import { openAccounts, stallableCopy, stallTransactions } from './record-transactions.js';
 import { recordTypes } from './record-types.js';
 import { surfaces } from './surface.js';
@@ -26,6 +27,7 @@ for (const [name, describe] of Object.entries(surfaces)) {
 }
 recordTypes(build, out);
 const embedded = await level3.recordEmbedded(build, out);
+await level4.recordShared(build, out);
 
 // Addresses are stored with the data. These ports lie below the range from which test clusters choose.
 const member = (n) => ({ nodeId: `n${n}`, http: `http://127.0.0.1:${14710 + n}`, peer: `127.0.0.1:${14810 + n}` });
@@ -117,6 +119,7 @@ await writeEveryKind('after-crash');
 
 await level2.useOperations(store);
 await store.set(lease.keys[1], 'kept in the log', { keepLease: true });
+await level4.incrementLeased(store, lease);
 for await (const { key } of store.scan()) {
   const { value, etag, contentType, expiresAt } = await store.get(key);
   const options = { contentType, ...(expiresAt && { ttl: 3600 * Math.round((expiresAt - Date.now()) / 3_600_000) }) };
