@@ -19,7 +19,7 @@ const layers = [
 
 /** The files and folders of `client/`, by the same rule. `options` is both a file and a folder. */
 const clientLayers = [
-  ['flotilla-error', 'limits'],
+  ['flotilla-error', 'library-hooks', 'limits'],
   ['abort', 'options'],
   ['typed-results'],
   ['arguments'],
@@ -51,7 +51,7 @@ const clientLayers = [
 
 const pure = ['base/assert', 'base/bytes', 'base/lists'];
 const shared = ['base', 'core/ports', 'config/config'];
-const library = ['client/flotilla-error', 'client/arguments/option-checker', 'api/ttl', 'base'];
+const library = ['client/flotilla-error', 'client/library-hooks', 'client/arguments/option-checker', 'api/ttl', 'base'];
 const consensus = ['core/raft', 'core/kv', 'cluster/replica', 'network/rpc', ...shared];
 const nodeParts = ['storage', 'network/transport', 'cluster', 'cluster/snapshot', 'cluster/scrub', 'server/service'];
 
@@ -77,7 +77,7 @@ const modules = {
   /** These two reach the cluster only through the public calls of the store that they are given. */
   'client/collections': { values: ['client/library', ...library], types: ['client'], packages: ['node:'] },
   'client/queue': {
-    values: ['client/library', 'client/collections', 'client/leases/lease-signal', 'api/limits', ...library],
+    values: ['client/library', 'client/leases/lease-signal', 'api/limits', ...library],
     types: ['client'],
     packages: ['node:'],
   },

@@ -16,6 +16,7 @@ import { LockCalls, takeLock, waitForLock, whileHolding } from './leases/lock-ca
 import { lockNameOf } from './leases/lock-names.ts';
 import { Lock, type LockWork } from './leases/lock.ts';
 import type { ElectionOptions, LeaseOptions, LockOptions, TryLockOptions } from './options/leases.ts';
+import { libraryHooks, type StoreHooks } from './library-hooks.ts';
 import { Mirror } from './watch/mirror.ts';
 import type {
   BackupOptions,
@@ -61,6 +62,7 @@ import { bytesOf, ownBytes } from './calls/request-parts.ts';
 import { withoutAfter } from './keys/key-range.ts';
 import { readPage } from './keys/page.ts';
 import { scanPages, type ScanItem } from './keys/scan.ts';
+import { keyHomeOf } from './transactions/connection.ts';
 import { runOptimistic } from './transactions/optimistic.ts';
 import { prepareTransaction } from './keys/txn.ts';
 import { Update } from './transactions/update.ts';
@@ -103,6 +105,22 @@ export class Store {
   readonly locks: LockCalls;
   readonly #connection: Connection;
   readonly #keys: KeySpace;
+
+  // The hooks are not a member, so that they are no part of the public type.
+  static {
+    Object.defineProperty(this.prototype, libraryHooks, {
+      get(this: Store): StoreHooks | undefined {
+        // An application's test double may inherit from a store, or be a proxy of one.
+        if (!(#connection in this)) return undefined;
+        const { nestedCalls } = this.#connection;
+        return {
+          ...keyHomeOf(this.#connection, this.#keys),
+          checkOutside: (call, instead) => nestedCalls.checkCall(call, instead),
+          unchecked: (start) => nestedCalls.unchecked(start),
+        };
+      },
+    });
+  }
 
   /** Use `connect`. */
   constructor(source: StoreOptions | Connection, keys = KeySpace.root) {

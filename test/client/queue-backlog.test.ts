@@ -2,13 +2,13 @@
 import { expect, it } from 'vitest';
 import type { Page, ScanEntry, WatchChange } from '../../src/client/connect.ts';
 import { Backlog } from '../../src/client/queue/backlog.ts';
-import { shardsOf } from '../../src/client/queue/layout.ts';
+import { ShardKeys } from '../../src/client/queue/layout.ts';
 
 it('loses no job when a burst of earlier ones overflows it during a scan', async () => {
   const backlog = new Backlog();
   const stored: ScanEntry[] = [];
   const store = (dueAtMs: number): ScanEntry => {
-    const entry = { keyText: shardsOf('q')[0]!.waiting('id', dueAtMs), etag: '', text: () => '{}' } as ScanEntry;
+    const entry = { keyText: new ShardKeys('q', 0).waiting('id', dueAtMs), etag: '', text: () => '{}' } as ScanEntry;
     stored.push(entry);
     return entry;
   };

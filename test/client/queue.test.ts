@@ -1,11 +1,13 @@
 /** Queues, on a client and, through `embedded/contract.test.ts`, on an embedded store. */
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
+import { syncBuiltinESMExports } from 'node:module';
+import os from 'node:os';
 import { beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { z } from 'zod';
 import { FlotillaError, type Lease, type Page, type Store, type Transaction } from '../../src/client/connect.ts';
 import { queue, type Job, type Queue, type WorkOptions } from '../../src/client/queue/queue.ts';
-import { workerLimits } from '../../src/client/queue/worker.ts';
+import { workerLimits } from '../../src/client/queue/limits.ts';
 import { all, gate, intercepted, type Interceptors } from './intercepted.ts';
 import { useStore } from './store-setup.ts';
 
@@ -157,12 +159,70 @@ describe('a job that fails', () => {
         [2, error],
       ],
     ]);
-    const letter = { id: 'x', data: 7, attempts: 3, error: 'refused', failedAt: expect.any(Date) as Date };
+    const errorDetails = { name: 'Error', message: 'refused', stack: error.stack!.slice(0, 2000) };
+    const letter = {
+      id: 'x',
+      data: 7,
+      attempts: 3,
+      error: 'refused',
+      errorDetails,
+      failedAt: expect.any(Date) as Date,
+    };
     expect(await all(limited.deadLetters())).toEqual([letter]);
     expect([await limited.retry('x'), await limited.retry('y')]).toEqual([true, false]);
     await expect.poll(() => runs.map(({ attempt }) => attempt)).toEqual([1, 2, 3, 1, 2, 3]);
     await expect.poll(() => limited.discard('x')).toBe(true);
     expect([await limited.discard('x'), await store.count('q/jobs/')]).toEqual([false, 0]);
+  });
+
+  it('keeps the name, code, stack and causes of its error', async () => {
+    const refused = (address: string) => Object.assign(new Error(`refused ${address}`), { code: 'ECONNREFUSED' });
+    const error = new TypeError('fetch failed', { cause: new AggregateError([refused('::1'), refused('127.0.0.1')]) });
+    await jobs.add(1);
+    work(through({}, 1), () => Promise.reject(error));
+    const member = { code: 'ECONNREFUSED', stack: matching(/queue\.test/) };
+    await expect.poll(async () => (await jobs.counts()).dead).toBe(1);
+    expect(await all(jobs.deadLetters())).toMatchObject([
+      {
+        error: 'fetch failed: AggregateError: refused ::1; refused 127.0.0.1',
+        errorDetails: { name: 'TypeError', cause: { name: 'AggregateError', errors: [member, member] } },
+      },
+    ]);
+  });
+
+  it('becomes a small dead letter, whatever it throws', async () => {
+    const fail = (): never => {
+      throw new Error('unreadable');
+    };
+    const loop = Object.assign(new Error('x'.repeat(2_000_000)), { errors: [] as unknown[] });
+    loop.cause = loop;
+    loop.errors = range(1000).map(() => loop);
+    const revoked = Proxy.revocable({}, {});
+    revoked.revoke();
+    const thrown = [Object.defineProperty(new Error(), 'message', { get: fail }), loop, revoked.proxy, null, Symbol()];
+    await addAll(thrown.length);
+    work(through({}, 1), ({ data }) => {
+      // oxlint-disable-next-line typescript/only-throw-error -- a handler may throw anything
+      throw thrown[data];
+    });
+    await expect.poll(async () => (await jobs.counts()).dead, { timeout: 20_000 }).toBe(thrown.length);
+    for (const { value } of await all(store.scan('q/dead/'))) expect(value.length).toBeLessThan(25_000);
+  });
+
+  it('reaches onError with its job, also after a crash', async () => {
+    await jobs.add(7, { id: 'x' });
+    const failures: unknown[] = [];
+    const onError: WorkOptions['onError'] = (error, job) => job && failures.push([(error as Error).message, job]);
+    const handler = ({ attempt }: Job<number>) => (attempt === 1 ? Promise.reject(new Error('no')) : gate().opened);
+    await work(through({}, 2), handler, { onError }).started(2);
+    await revokeHolder();
+    await expect.poll(async () => (await jobs.counts()).dead).toBe(1);
+    await expect
+      .poll(() => failures, { timeout: 10_000 })
+      .toEqual([
+        ['no', { id: 'x', data: 7, attempt: 1, dead: false }],
+        [matching(/crashed/), { id: 'x', data: 7, attempt: 2, dead: true }],
+      ]);
   });
 
   it('waits for its backoff, or dies at once if that is null', async () => {
@@ -265,6 +325,42 @@ describe('a claim', () => {
     expect(runs.map(({ attempt }) => attempt)).toEqual([1]);
   });
 
+  it.each([1, 2])('that never started uses none of %i attempts, even if another worker recovers it', async (most) => {
+    await jobs.add(1);
+    const late = gate();
+    const options = { attempts: most, backoff: '1h' };
+    const get = (send: () => unknown) => late.opened.then(send);
+    const { runs } = work(queue<number>(intercepted(store, { get }), 'q', options));
+    onTestFinished(late.open);
+    await expect.poll(async () => (await jobs.counts()).active).toBe(1);
+    const [claim] = await all(store.scan('q/active/'));
+    await revokeHolder();
+    const other = work(queue<number>(store, 'q', options));
+    await expect.poll(() => store.has(claim!.key)).toBe(false);
+    await other.worker.stop();
+    late.open();
+    await expect.poll(() => store.count('q/jobs/'), { timeout: 20_000 }).toBe(0);
+    expect(runs).toMatchObject([{ attempt: 1 }]);
+  });
+
+  it.each([
+    ['another suspect', { attempts: 2, crashes: 2 }],
+    ['a job that has crashed once', { attempts: 1, crashes: 1 }],
+  ])('of a suspect keeps %s of another queue waiting', async (_, state) => {
+    const others = queue<number>(store, 'others');
+    await Promise.all([jobs.add(1), others.add(1)]);
+    await store.setJson((await all(store.scan('q/waiting/')))[0]!.key, { attempts: 9, crashes: 1 });
+    await store.setJson((await all(store.scan('others/waiting/')))[0]!.key, state);
+    const finish = gate();
+    await work(jobs, () => finish.opened).started();
+    await others.add(2);
+    const { runs, started } = work(others);
+    await started();
+    expect(runs.map(({ data }) => data)).toEqual([2]);
+    finish.open();
+    await started(2);
+  });
+
   it('is not taken away by a worker whose clock is ahead', async () => {
     await jobs.add(1);
     const first = work(jobs, () => gate().opened);
@@ -346,8 +442,7 @@ describe('a worker', () => {
       async page(send: () => unknown, { prefix }: { prefix: string }) {
         const afterWatch = isWatching;
         const page = await send();
-        // The id "a" belongs to this shard.
-        if (afterWatch && prefix.includes('q.c')) await (adding ??= jobs.add(1, { id: 'a' }).then(() => heard.opened));
+        if (afterWatch && prefix === 'q/w') await (adding ??= jobs.add(1, { id: 'a' }).then(() => heard.opened));
         return page;
       },
     });
@@ -363,7 +458,7 @@ describe('a worker', () => {
         if ((watches += 1) === 1) {
           if (how === 'expires') yield { type: 'bookmark' };
           // Every shard has been scanned by then, so only a scan after the start of the watch can find the job.
-          await expect.poll(() => scans).toBeGreaterThanOrEqual(16);
+          await expect.poll(() => scans).toBeGreaterThanOrEqual(how === 'expires' ? 2 : 16);
           await jobs.add(1);
           if (how === 'expires') throw failed('cursor_expired');
         }
@@ -404,7 +499,7 @@ describe('a worker', () => {
     expect(workers.flatMap(({ runs }) => runs.map(({ data }) => data)).toSorted((a, b) => a - b)).toEqual(range(200));
   });
 
-  it('claims several jobs at once, and after a lost race no longer the oldest', async () => {
+  it('claims several jobs at once, and after lost races others of the oldest', async () => {
     await addAll(200);
     const allSent = gate();
     let claims = 0;
@@ -415,7 +510,103 @@ describe('a worker', () => {
     }
     const { runs, started } = work(through({ txn }), () => gate().opened, { concurrency: 10 });
     await started(10);
-    expect(Math.max(...runs.map(({ data }) => data))).toBeGreaterThan(40);
+    // Jobs 0 to 9 were lost, and widened the window to 51 jobs.
+    const newest = Math.max(...runs.map(({ data }) => data));
+    expect([newest > 19, newest < 71]).toEqual([true, true]);
+  });
+
+  it('takes one of the next few jobs after one lost race', async () => {
+    await addAll(400);
+    let claims = 0;
+    const txn = (send: () => unknown, transaction: Transaction) =>
+      isClaim(transaction) && (claims += 1) === 1 ? Promise.resolve({ succeeded: false }) : send();
+    const { runs, started } = work(through({ txn }));
+    await started(5);
+    expect(Math.max(...runs.slice(0, 5).map(({ data }) => data))).toBeLessThan(12);
+  });
+
+  it('lets the event loop turn between handlers that compute', async () => {
+    await addAll(6);
+    let turns = 0;
+    const timer = setInterval(() => (turns += 1), 1);
+    onTestFinished(() => clearInterval(timer));
+    const [allRead, turnsSeen] = [gate(), new Set<number>()];
+    let reads = 0;
+    async function get(send: () => unknown) {
+      const entry = await send();
+      if ((reads += 1) === 6) allRead.open();
+      return allRead.opened.then(() => entry);
+    }
+    const compute = () => {
+      turnsSeen.add(turns);
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 60);
+    };
+    work(through({ get }), compute, { concurrency: 6 });
+    await drained();
+    expect(turnsSeen.size).toBe(6);
+  });
+
+  it('claims no further job while the store is frozen', async () => {
+    workerLimits.stallMs = 20;
+    await addAll(40);
+    const thaw = gate();
+    const sent = { claims: 0, probes: 0 };
+    const frozen = through({
+      txn: (send: () => unknown) => ((sent.claims += 1), thaw.opened.then(send)),
+      get: (send: () => unknown) => ((sent.probes += 1), thaw.opened.then(send)),
+    });
+    work(frozen);
+    onTestFinished(thaw.open);
+    await expect.poll(() => sent.claims > 1 || (sent.claims === 1 && sent.probes === 15)).toBe(true);
+    expect(sent.claims).toBe(1);
+  });
+
+  it('passes over a slow shard, puts back the job that it cannot start, and returns to the shard', async () => {
+    workerLimits.stallMs = 300;
+    await jobs.add(1, { id: 'a', delay: new Date(1) });
+    await jobs.add(2, { id: 'b' });
+    const [slow, finish] = [gate(), gate()];
+    const txn = (send: () => unknown, { compare }: Transaction) =>
+      String(compare![0]!.key).includes('{q.c}') ? slow.opened.then(send) : send();
+    const waitingA = async () => (await all(store.scan('q/waiting/{q.c}/')))[0]?.etag;
+    const before = await waitingA();
+    const { runs, started } = work(through({ txn }, 1), () => finish.opened);
+    await started();
+    slow.open();
+    await expect.poll(async () => [undefined, before].includes(await waitingA())).toBe(false);
+    finish.open();
+    await drained();
+    expect(runs.map(({ id, attempt }) => `${id} ${attempt}`)).toEqual(['b 1', 'a 1']);
+  });
+
+  it('starts with a few requests, and only so many workers of a store start at once', async () => {
+    workerLimits.startMsMax = 600_000;
+    const [calls, mayStart] = [[] as string[], gate()];
+    const counted = (name: string) => (send: () => unknown) => (calls.push(name), send());
+    const lease = (send: () => unknown) => (calls.push('lease'), mayStart.opened.then(send));
+    const interceptors = { lease, page: counted('read'), scan: counted('read') };
+    const queues = range(20).map((n) => queue<number>(intercepted(store.namespace(`${n}/`), interceptors), 'q'));
+    const workers = queues.map((own) => work(own));
+    await store.count();
+    const starting = calls.length;
+    mayStart.open();
+    await Promise.all(queues.map((own) => own.add(1)));
+    await Promise.all(workers.map(({ started }) => started()));
+    expect([starting, calls.filter((call) => call === 'read').length]).toEqual([16, 2 * 20]);
+    // The first shard, and that of the job.
+    expect(await store.count('0/q/workers/')).toBeLessThanOrEqual(2);
+  });
+
+  it('runs where the host name is not available, as under Deno', async () => {
+    const hostname = vi.spyOn(os, 'hostname').mockImplementation(() => {
+      throw new Error('Requires sys access');
+    });
+    syncBuiltinESMExports();
+    onTestFinished(() => (hostname.mockRestore(), syncBuiltinESMExports()));
+    await jobs.add(1);
+    const { errors, runs } = work(jobs);
+    await expect.poll(() => errors.length + runs.length).toBeGreaterThan(0);
+    expect([errors, (await all(store.scan('q/workers/')))[0]?.json()]).toMatchObject([[], { host: 'unknown' }]);
   });
 
   it('stops after its running jobs, and takes no more', async () => {

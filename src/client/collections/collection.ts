@@ -1,7 +1,8 @@
 /** The entry point of `flotilla/collections`: typed records with indexes, on any store. */
 import type { Store } from '../connect.ts';
 import { invalidArgument } from '../flotilla-error.ts';
-import { checkOwner, checkTx, plainCall } from '../library/arguments.ts';
+import { checkOwner, plainCall } from '../library/arguments.ts';
+import { insideTransaction, outsideTransaction, type WriteGuard } from '../library/transactions.ts';
 import { buildIndex, builtCheck, dropIndex } from './build.ts';
 import type { Definition } from './definition.ts';
 import { indexKeys, recordKeys, type IndexKeys } from './layout.ts';
@@ -29,10 +30,10 @@ export function collection<Input, Value, const Indexes extends IndexDefinitions<
   const definition = { name, schema: options.schema, records: recordKeys(name), indexes };
   const lookups = indexes.map((index) => ({ index, checkBuilt: builtCheck(store, index) }));
   return {
-    ...recordCalls(definition, lookups, storeScope(store)),
+    ...recordCalls(definition, lookups, storeScope(store), outsideTransaction(store, name)),
     in(tx) {
-      checkTx(tx);
-      return recordCalls(definition, lookups, transactionScope(store, tx));
+      const guard = insideTransaction(store, name, tx);
+      return recordCalls(definition, lookups, transactionScope(store, tx), guard);
     },
     watch: (given = {}) => watch(store, definition, given),
     async buildIndexes(given = {}) {
@@ -52,11 +53,12 @@ function recordCalls<Input, Value, Indexes>(
   definition: Definition<Value>,
   lookups: readonly Lookup[],
   scope: Scope,
+  guard: WriteGuard,
 ): Records<Input, Value, Indexes> {
   return {
     ...listings(definition, scope),
     ...recordReads(definition, scope),
-    ...recordWrites(definition, scope),
+    ...guard(recordWrites<Input, Value>(definition, scope)),
     by(name) {
       const lookup = lookups.find(({ index }) => index.name === name);
       if (lookup !== undefined) return indexCalls(definition, scope, lookup) as never;

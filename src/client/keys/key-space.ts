@@ -16,6 +16,11 @@ export class KeySpace {
     this.#text = isUtf8(prefix) ? prefix.toString() : undefined;
   }
 
+  /** The prefix in Latin-1. Namespaces with the same name hold the same keys, however they were nested. */
+  get name(): string {
+    return this.#prefix.toString('latin1');
+  }
+
   child(prefix: Key): KeySpace {
     const bytes = bytesOf(prefix, 'prefix');
     if (bytes.length === 0) throw invalidArgument('The prefix is empty. Pass a prefix of at least one byte.');

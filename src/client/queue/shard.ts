@@ -1,113 +1,171 @@
 /**
- * A worker's dealings with one shard: it registers there, loads the waiting jobs, claims them, and recovers the jobs of
- * workers that are gone. Shards work independently, so an unavailable partition delays only its own jobs.
+ * A worker's dealings with one shard: it loads the waiting jobs, registers, claims jobs, and recovers those of workers
+ * that are gone. Shards work independently, so an unavailable partition delays only its own jobs.
  *
- * Safety: a worker has a key in each shard, under its lease, and a claim compares that key. Once the key is deleted,
- * the worker can claim nothing more there. A recovery that starts after the deletion therefore finds all its claims.
+ * Safety: before its first claim in a shard, a worker puts a key there under its lease, and every claim compares that
+ * key. Once the key is deleted, the worker can claim nothing more there. A recovery that starts after the deletion
+ * therefore finds all its claims.
  */
-import { randomUUID } from 'node:crypto';
 import { hostname } from 'node:os';
-import { refusal } from '../collections/codec.ts';
-import type { Lease, WatchChange } from '../connect.ts';
-import { failure, type Claim, type Work } from './attempt.ts';
+import type { Lease, Page, ScanEntry, WatchChange } from '../connect.ts';
+import { hasCode } from '../library/errors.ts';
 import { Backlog, type Candidate } from './backlog.ts';
-import { idOfKey, put, stateOf, type ShardKeys } from './layout.ts';
+import type { Claim } from './endings.ts';
+import { put, remove, stateOf, type ShardKeys } from './layout.ts';
+import type { Persist } from './persist.ts';
+import { claimOf, recoverClaim, refundClaim } from './recovery.ts';
+import type { Work } from './work.ts';
 
-/** What the shards of one lease share. */
-export interface Session extends Work {
-  readonly lease: Lease;
-  /** Repeats a request until it succeeds. Resolves to undefined if it fails once `until` has aborted. */
-  readonly persist: <Result>(send: () => Promise<Result>, until?: AbortSignal) => Promise<Result | undefined>;
+/** What a worker gives to its shards. */
+export interface ShardOwner {
+  readonly work: Work;
+  readonly persist: Persist;
   /** Called when there may be a job to claim. */
   readonly wake: () => void;
+  /** Whether the worker has the claim with this token and has not started its handler. It then ends the claim itself. */
+  readonly isUnstarted: (token: string) => boolean;
 }
 
+/** All waiting and active keys of the queue, or undefined if each shard must read its own. */
+export type Survey = Promise<readonly ScanEntry[] | undefined>;
+
 export class Shard {
+  readonly keys: ShardKeys;
   readonly backlog = new Backlog();
-  /** The number of this worker's requests to the shard that are overdue. It claims nothing there meanwhile. */
-  stalls = 0;
   isLoaded = false;
-  readonly #session: Session;
-  readonly #keys: ShardKeys;
-  readonly #todo = { register: true, restart: false, recover: false };
+  readonly #owner: ShardOwner;
+  readonly #lease: Lease;
+  readonly #workerKey: string;
+  #registering: Promise<void> | undefined;
+  #isRegistered = false;
+  #needsRestart = false;
+  #needsRecovery = false;
   #isSyncing = false;
 
-  constructor(session: Session, keys: ShardKeys) {
-    this.#session = session;
-    this.#keys = keys;
+  constructor(owner: ShardOwner, lease: Lease, keys: ShardKeys) {
+    this.keys = keys;
+    this.#owner = owner;
+    this.#lease = lease;
+    this.#workerKey = keys.key('workers', lease.id);
   }
 
-  /** Reads the shard again, because events may have been missed. */
-  refresh(): void {
-    this.#todo.restart = this.#todo.recover = true;
-    void this.sync();
+  /** Reads the shard again, because events may have been missed. A `survey` must have started in this same turn. */
+  refresh(survey?: Survey): void {
+    this.#needsRestart = true;
+    this.#needsRecovery = true;
+    void this.sync(survey);
   }
 
   apply(event: WatchChange): void {
-    if (!event.keyText.startsWith(this.#keys.prefix('workers'))) return this.backlog.apply(event);
-    if (event.type === 'put') return;
-    this.#todo.recover = true;
-    void this.sync();
+    if (event.keyText.startsWith(this.keys.prefix('waiting'))) {
+      this.backlog.apply(event);
+    } else if (event.type !== 'put' && event.keyText.startsWith(this.keys.prefix('workers'))) {
+      this.#needsRecovery = true;
+      void this.sync();
+    }
   }
 
   /** Does what is outstanding. A step that fails is repeated. */
-  async sync(): Promise<void> {
-    const { store, lease, persist, wake } = this.#session;
-    const [keys, todo] = [this.#keys, this.#todo];
+  async sync(survey?: Survey): Promise<void> {
     if (this.#isSyncing) return;
     this.#isSyncing = true;
-    while ((todo.restart || todo.recover || this.backlog.isShort) && !lease.signal.aborted) {
-      const { restart, recover } = todo;
-      todo.restart = todo.recover = false;
-      await persist(async () => {
-        const worker = { host: hostname(), pid: process.pid };
-        if (todo.register) await store.setJson(keys.key('workers', lease.id), worker, { lease });
-        todo.register = false;
-        const prefix = keys.prefix('waiting');
-        if (restart || this.backlog.isShort) await this.backlog.load(restart, (after) => store.page({ prefix, after }));
-        this.isLoaded = true;
-        wake();
-        if (recover) await this.#recover();
-      }, lease.signal);
+    const { signal } = this.#lease;
+    // Only the first step may use the survey. A later one would lose the events that were applied in between.
+    const surveys = [survey];
+    while ((this.#needsRestart || this.#needsRecovery || this.backlog.isShort) && !signal.aborted) {
+      const step = { restart: this.#needsRestart, recover: this.#needsRecovery };
+      this.#needsRestart = false;
+      this.#needsRecovery = false;
+      await this.#owner.persist(() => this.#step(step, surveys.pop()), signal);
     }
     this.#isSyncing = false;
   }
 
-  /** Undefined if another worker was faster. The attempt counts from here, so a job that kills its worker runs out. */
-  async claim({ key, etag, id, state: before }: Candidate): Promise<Claim | undefined> {
-    const { store, lease, persist } = this.#session;
-    const keys = this.#keys;
-    const state = { ...before, attempts: before.attempts + 1, worker: lease.id, claim: randomUUID() };
-    const active = keys.key('active', id);
-    const isRegistered = { key: keys.key('workers', lease.id), exists: true };
-    let sent = 0;
-    const claimed = await persist(async () => {
-      sent += 1;
-      const then = [put(active, state), { op: 'delete', key }] as const;
-      const result = await store.txn({ compare: [{ key, etag }, isRegistered], then });
-      if (result.succeeded) return result.results[0].etag;
-      // An earlier request may have been applied without a response. The job would stay active until the lease ends.
-      const entry = sent > 1 ? await store.get(active) : undefined;
-      return entry !== undefined && stateOf(entry.text()).claim === state.claim ? entry.etag : undefined;
-    });
-    return claimed === undefined ? undefined : { keys, id, etag: claimed, state };
+  /** Returns false if the lease has ended. */
+  async register(): Promise<boolean> {
+    if (!this.#isRegistered && !this.#lease.signal.aborted) {
+      this.#registering ??= this.#putWorkerKey().finally(() => (this.#registering = undefined));
+      await this.#registering;
+    }
+    return this.#isRegistered;
   }
 
-  async #recover(): Promise<void> {
-    const { store, lease } = this.#session;
-    const keys = this.#keys;
-    const claims: Claim[] = [];
-    for await (const { keyText, etag, text } of store.scan(keys.prefix('active'))) {
-      const state = stateOf(text());
-      claims.push({ keys, id: idOfKey(keyText), etag, state: { ...state, crashes: state.crashes + 1 } });
+  /** Undefined if another worker was faster. The attempt counts from here, so a job that kills its worker runs out. */
+  claim(job: Candidate, token: string): Promise<Claim | undefined> {
+    const { work, persist } = this.#owner;
+    const key = this.keys.key('active', job.id);
+    const state = { ...job.state, attempts: job.state.attempts + 1, worker: this.#lease.id, claim: token };
+    const claimed = (etag: string): Claim => ({ shard: this.keys, id: job.id, key, etag, state });
+    const compare = [
+      { key: job.key, etag: job.etag },
+      { key: this.#workerKey, exists: true },
+    ];
+    let sent = 0;
+    return persist(async () => {
+      if (!this.#isRegistered && !(await this.register())) return undefined;
+      sent += 1;
+      const result = await work.store.txn({ compare, then: [put(key, state), remove(job.key)] });
+      if (result.succeeded) return claimed(result.results[0].etag);
+      if (sent === 1) return undefined;
+      // An earlier request may have been applied without a response. The job would stay active until the lease ends.
+      const entry = await work.store.get(key);
+      if (entry !== undefined && stateOf(entry.text()).claim === token) return claimed(entry.etag);
+      await refundClaim(work, this.keys, job, token);
+      return undefined;
+    });
+  }
+
+  async #putWorkerKey(): Promise<void> {
+    try {
+      const worker = { host: hostOrUnknown(), pid: process.pid };
+      await this.#owner.work.store.setJson(this.#workerKey, worker, { lease: this.#lease });
+      this.#isRegistered = true;
+    } catch (error) {
+      if (!hasCode(error, 'lease_not_found')) throw error;
+      this.#lease.abandon();
     }
-    // The workers are read after the claims. Otherwise one that has just registered would count as gone.
-    const workers = [...new Set([lease.id, ...claims.map(({ state }) => String(state.worker))])];
-    const found = await store.getMany(workers.map((worker) => keys.key('workers', worker)));
+  }
+
+  async #step({ restart, recover }: { restart: boolean; recover: boolean }, survey: Survey | undefined): Promise<void> {
+    if (restart || this.backlog.isShort) await this.backlog.load(restart, (after) => this.#readWaiting(after, survey));
+    this.isLoaded = true;
+    this.#owner.wake();
+    if (recover) await this.#recover(await this.#readClaims(survey));
+  }
+
+  async #readWaiting(after: string, survey: Survey | undefined): Promise<Page> {
+    const prefix = this.keys.prefix('waiting');
+    const entries = (await survey)?.filter(({ keyText }) => keyText.startsWith(prefix));
+    return entries === undefined ? this.#owner.work.store.page({ prefix, after }) : { entries, cursor: undefined };
+  }
+
+  async #readClaims(survey: Survey | undefined): Promise<Claim[]> {
+    const prefix = this.keys.prefix('active');
+    const surveyed = (await survey)?.filter(({ keyText }) => keyText.startsWith(prefix));
+    const claims: Claim[] = [];
+    for await (const entry of surveyed ?? this.#owner.work.store.scan(prefix)) claims.push(claimOf(this.keys, entry));
+    return claims;
+  }
+
+  /** The workers are read after the claims. Otherwise one that has just registered would count as gone. */
+  async #recover(claims: readonly Claim[]): Promise<void> {
+    const { work, isUnstarted } = this.#owner;
+    const workers = new Set(claims.map(({ state }) => String(state.worker)));
+    if (this.#isRegistered) workers.add(this.#lease.id);
+    const entries = await work.store.getMany([...workers].map((worker) => this.keys.key('workers', worker)));
+    const gone = new Set([...workers].filter((_, at) => entries[at] === undefined));
     // This worker's lease was revoked, or its key was deleted. It continues under a new lease.
-    if (found[0] === undefined) return lease.abandon();
-    const cause = refusal('claim_lost', 'The worker crashed, froze or lost its connection while it ran the job.');
-    const abandoned = claims.filter(({ state }) => found[workers.indexOf(String(state.worker))] === undefined);
-    await Promise.all(abandoned.map((claim) => store.txn(failure(this.#session, claim, cause))));
+    if (gone.has(this.#lease.id)) return this.#lease.abandon();
+    const lost = claims.filter(({ state }) => gone.has(String(state.worker)) && !isUnstarted(String(state.claim)));
+    await Promise.all(lost.map((claim) => recoverClaim(work, claim)));
+  }
+}
+
+/** Deno refuses to tell without `--allow-sys`. */
+function hostOrUnknown(): string {
+  try {
+    return hostname();
+  } catch {
+    return 'unknown';
   }
 }

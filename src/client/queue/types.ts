@@ -1,6 +1,6 @@
 /** The public types of `flotilla/queue`. */
-import type { Schema } from '../collections/types.ts';
 import type { CallOptions, TransactionFunction, Tx } from '../connect.ts';
+import type { Schema } from '../library/schema.ts';
 
 /** A number of seconds, or a text such as `500ms`, `30s` or `1h30m`. */
 export type Duration = number | string;
@@ -41,7 +41,26 @@ export interface WorkOptions {
   /** How long the jobs of a dead or frozen worker wait for it: the TTL of its lease. Default 10 s. */
   readonly ttl?: Duration;
   /** Receives the errors of attempts, and of requests that the worker repeats. Default: a process warning. */
-  readonly onError?: (error: unknown, job?: Pick<Job<unknown>, 'id' | 'attempt'>) => void;
+  readonly onError?: (error: unknown, job?: FailedJob) => void;
+}
+
+/** The job of a failed attempt. */
+export interface FailedJob extends Pick<Job<unknown>, 'id' | 'attempt'> {
+  /** Undefined if the stored job does not fit the schema. */
+  readonly data?: unknown;
+  /** True if this failure makes the job a dead letter. */
+  readonly dead?: boolean;
+}
+
+/** An error as it is stored with a job. Long texts and long chains of causes are cut. */
+export interface ErrorDetails {
+  readonly name?: string;
+  readonly message: string;
+  readonly code?: string;
+  readonly stack?: string;
+  readonly cause?: ErrorDetails;
+  /** The members of an `AggregateError`. */
+  readonly errors?: readonly ErrorDetails[];
 }
 
 /** It keeps the process alive and outlasts outages, until it is stopped or its store is closed. */
@@ -55,15 +74,16 @@ export interface DeadLetter<Data> {
   /** Undefined if the stored job does not fit the schema. */
   readonly data: Data | undefined;
   readonly attempts: number;
-  /** The message of the last error. */
+  /** The message of the last error, followed by those of its causes. */
   readonly error: string;
+  readonly errorDetails?: ErrorDetails;
   readonly failedAt: Date;
 }
 
 export interface Queue<Input, Data = Input> {
   /** Fails with `invalid_value` if the job does not fit the schema, or would not read back from JSON. */
   add(job: Input, options?: AddOptions): Promise<{ readonly id: string; readonly added: boolean }>;
-  /** The queue within a transaction of the same store and namespace. Await `add`. */
+  /** The queue within a transaction of the same store and namespace. */
   in(tx: Tx): Pick<Queue<Input, Data>, 'add'>;
   /** Starts a worker. A job is complete when the handler returns, and is retried if it throws or its worker dies. */
   work(handler: (job: Job<Data>) => unknown, options?: WorkOptions): Worker;

@@ -1,102 +1,84 @@
-/** A worker: it holds a lease, follows the queue with one watch, and fills its free slots with due jobs. */
+/** A worker: it holds a lease, follows its queue, and fills its free slots with due jobs. */
 import { once } from 'node:events';
-import { performance } from 'node:perf_hooks';
-import { clearInterval, clearTimeout, setImmediate, setInterval, setTimeout, sleep } from '../../base/real-timers.ts';
-import { hasCode } from '../collections/codec.ts';
-import type { Transaction } from '../connect.ts';
-import { clockedController } from '../leases/lease-signal.ts';
-import { lose, release, runAttempt, type Claim, type Work } from './attempt.ts';
-import { takeJob, type Candidate } from './backlog.ts';
-import { shardOfKey, shardsOf, watchedPrefix } from './layout.ts';
-import { Shard, type Session } from './shard.ts';
+import { clearTimeout, setImmediate, setTimeout } from '../../base/real-timers.ts';
+import type { Lease } from '../connect.ts';
+import { hasCode } from '../library/errors.ts';
+import type { Candidate } from './backlog.ts';
+import { Chooser } from './chooser.ts';
+import { workerLimits } from './limits.ts';
+import { persistence } from './persist.ts';
+import { Session } from './session.ts';
+import type { Shard, ShardOwner } from './shard.ts';
+import { Slots } from './slots.ts';
+import { Stalls } from './stalls.ts';
+import { Starts } from './starts.ts';
+import * as suspects from './suspects.ts';
+import { Task, type TaskOwner } from './task.ts';
+import type { Work } from './work.ts';
 
-export const workerLimits = {
-  /** The longest wait before a failed request is repeated. */
-  retryMsMax: 1000,
-  /** A working watch yields a bookmark at least every 5 s. Without one, the worker scans every `pollMs`. */
-  watchSilenceMs: 6000,
-  pollMs: 1000,
-  /** A request that takes longer gives up its slot, so that an unavailable partition cannot occupy them all. */
-  stallMs: 1000,
-  /** After losing a race, a worker chooses its jobs at random for this long, so that workers want different ones. */
-  contendedMs: 1000,
-  /** The timer for a due job fires at least this often, because the wall clock may have been set meanwhile. */
-  dueTimerMsMax: 10_000,
-};
+/** A longer timer would fire at once. */
+const timerMsMax = 2 ** 31 - 1;
 
 export class QueueWorker {
-  readonly #work: Work;
-  /** One for each job, from its claim until its last transition. */
-  readonly #tasks = new Set<Promise<unknown>>();
-  readonly #running = new Set<{ session: Session; controller: AbortController; putBack: () => void }>();
-  /** The jobs whose claim was overdue, and that now wait for a slot. */
-  readonly #late: (() => void)[] = [];
+  readonly #parts: ShardOwner & TaskOwner;
+  /** By the token of their claim. */
+  readonly #tasks = new Map<string, Task>();
   readonly #stopping = new AbortController();
   readonly #finished: Promise<void>;
-  #current: { readonly session: Session; readonly shards: Shard[]; readonly atMs: number } | undefined;
-  #suspect: Candidate | undefined;
-  #slotsUsed = 0;
-  #contendedUntilMs = 0;
+  #session: Session | undefined;
   #isWoken = false;
   #dueTimer: NodeJS.Timeout | undefined;
 
   constructor(work: Work) {
-    this.#work = work;
+    this.#parts = {
+      work,
+      persist: persistence(work.report, this.#stopping),
+      slots: new Slots(work.concurrency, this.#wake),
+      stalls: new Stalls(work.store, this.#wake),
+      chooser: new Chooser(),
+      stopping: this.#stopping.signal,
+      wake: this.#wake,
+      isUnstarted: (token) => this.#tasks.has(token) && this.#tasks.get(token)?.attempt === undefined,
+    };
     this.#finished = this.#run();
   }
 
   async stop(timeoutMs: number | undefined): Promise<void> {
     this.#stopping.abort();
-    this.#wake();
-    const giveUp = (): void => this.#running.forEach(({ putBack }) => putBack());
-    const timer = timeoutMs === undefined ? undefined : setTimeout(giveUp, Math.min(timeoutMs, 2 ** 31 - 1));
+    const giveUp = (): void => this.#tasks.forEach((task) => task.putBack());
+    const timer = timeoutMs === undefined ? undefined : setTimeout(giveUp, Math.min(timeoutMs, timerMsMax));
     await this.#finished;
     clearTimeout(timer);
   }
 
   async #run(): Promise<void> {
-    const { store, name, ttlMs, onError } = this.#work;
-    const stopping = this.#stopping.signal;
-    const drained = once(stopping, 'abort').then(() => Promise.all(this.#tasks));
-    while (!stopping.aborted) {
-      const lease = await this.#persist(() => store.lease({ ttl: `${ttlMs}ms` }));
-      if (lease === undefined) break;
-      const session = { ...this.#work, lease, persist: this.#persist, wake: this.#wake };
-      const shards = shardsOf(name).map((keys) => new Shard(session, keys));
-      this.#current = { session, shards, atMs: performance.now() };
-      lease.signal.addEventListener('abort', () => {
-        const own = [...this.#running].filter((job) => job.session === session);
-        for (const { controller } of own) lose(controller, "The worker's lease has ended.", lease.signal.reason);
-        if (hasCode(lease.signal.reason, 'lease_lost')) onError(lease.signal.reason);
-      });
-      // The lease outlasts the running jobs, or other workers would take them.
-      await Promise.race([this.#follow(session, shards), drained]);
-      if (this.#stopping.signal.aborted) await lease.revoke().catch(() => undefined);
-    }
+    const { stopping } = this.#parts;
+    const drained = once(stopping, 'abort').then(() => Promise.all([...this.#tasks.values()].map((it) => it.finished)));
+    while (!stopping.aborted) await this.#runSession(drained);
     await drained;
+    clearTimeout(this.#dueTimer);
   }
 
-  /**
-   * The start of every watch is followed by a scan, so a job is either found or announced. While any partition is
-   * unavailable, a watch can neither start nor resume, and the worker polls instead.
-   */
-  async #follow({ store, name, lease: { signal } }: Session, shards: readonly Shard[]): Promise<void> {
-    let isWatching = false;
-    let heardAtMs = 0;
-    const isHearing = (): boolean => isWatching && performance.now() - heardAtMs < workerLimits.watchSilenceMs;
-    const refresh = (): void => shards.forEach((shard) => shard.refresh());
-    const poll = setInterval(() => isHearing() || refresh(), workerLimits.pollMs).unref();
-    const watch = async (): Promise<void> => {
-      for await (const event of store.watch(watchedPrefix(name), { bookmarks: true, signal })) {
-        if (!isWatching) refresh();
-        isWatching = true;
-        heardAtMs = performance.now();
-        if (event.type !== 'bookmark') shards[shardOfKey(event.keyText)]?.apply(event);
-        this.#wake();
-      }
-    };
-    while (!signal.aborted) await this.#persist(() => watch().finally(() => (isWatching = false)), signal);
-    clearInterval(poll);
+  /** Works under one lease, until the lease ends or the worker has stopped. */
+  async #runSession(drained: Promise<unknown>): Promise<void> {
+    const { work, persist, stopping } = this.#parts;
+    const endStart = await Starts.of(work.store).admit(stopping);
+    const lease = stopping.aborted ? undefined : await persist(() => work.store.lease({ ttl: `${work.ttlMs}ms` }));
+    if (lease === undefined) return endStart();
+    lease.signal.addEventListener('abort', () => this.#onLeaseEnded(lease));
+    this.#session = new Session(this.#parts, lease);
+    // The lease outlasts the running jobs, or other workers would take them.
+    await Promise.race([this.#session.follow(endStart), drained]);
+    endStart();
+    if (stopping.aborted) await lease.revoke().catch(() => undefined);
+  }
+
+  #onLeaseEnded(lease: Lease): void {
+    const reason: unknown = lease.signal.reason;
+    for (const task of this.#tasks.values()) {
+      if (task.lease === lease) task.attempt?.abort("The worker's lease has ended.", reason);
+    }
+    if (hasCode(reason, 'lease_lost')) this.#parts.work.report(reason);
   }
 
   /** Collects the causes of one turn of the event loop, so that their claims share a request. */
@@ -106,98 +88,45 @@ export class QueueWorker {
   };
 
   #fillSlots(): void {
+    const { slots, stalls, stopping } = this.#parts;
+    const session = this.#session;
     this.#isWoken = false;
     clearTimeout(this.#dueTimer);
-    const [isStopping, nowMs] = [this.#stopping.signal.aborted, Date.now()];
-    const hasSlot = (): boolean => this.#slotsUsed < this.#work.concurrency;
-    while (this.#late.length > 0 && (hasSlot() || isStopping)) this.#late.shift()?.();
-    if (this.#current === undefined || this.#current.session.lease.signal.aborted || isStopping || !hasSlot()) return;
-    const { session, shards, atMs } = this.#current;
-    // At the start, the oldest job may be in a shard that is still loading.
-    const startsInMs = shards.every(({ isLoaded }) => isLoaded) ? 0 : atMs + workerLimits.stallMs - performance.now();
-    const usable = startsInMs > 0 ? [] : shards.filter(({ isLoaded, stalls }) => isLoaded && stalls === 0);
-    // A job that kills its worker takes the other running jobs with it. After their second crash they run one at a
-    // time, so the others do not follow it until their attempts are used up.
-    const isSuspect = ({ state }: Candidate): boolean => state.crashes >= (session.attempts > 2 ? 2 : 1);
-    const mayRun = (job: Candidate): boolean => job.dueAtMs <= nowMs && !(this.#suspect && isSuspect(job));
-    while (hasSlot()) {
-      const next = takeJob(usable, mayRun, performance.now() < this.#contendedUntilMs);
-      if (next === undefined) break;
-      if (isSuspect(next.job)) this.#suspect = next.job;
-      const task: Promise<unknown> = this.#process(session, next.shard, next.job).then(() => this.#tasks.delete(task));
-      this.#tasks.add(task);
-    }
-    for (const shard of usable) if (shard.backlog.isShort) void shard.sync();
-    if (!hasSlot()) return;
-    const later = usable.map(({ backlog }) => backlog.candidates.find(({ dueAtMs }) => dueAtMs > nowMs)?.dueAtMs);
-    const dueInMs = Math.min(workerLimits.dueTimerMsMax, ...later.map((dueAtMs = Infinity) => dueAtMs - nowMs));
-    this.#dueTimer = setTimeout(this.#wake, startsInMs > 0 ? startsInMs : dueInMs).unref();
+    if (session === undefined || session.lease.signal.aborted || stopping.aborted || slots.freeCount === 0) return;
+    const { startsInMs } = session;
+    if (startsInMs > 0) return this.#wakeIn(startsInMs);
+
+    const nowMs = Date.now();
+    const shards = session.shards.filter((shard) => shard.isLoaded && stalls.allows(shard.keys));
+    this.#claimDueJobs(session.lease, shards, nowMs);
+    for (const shard of shards) if (shard.backlog.isShort) void shard.sync();
+    if (this.#parts.slots.freeCount > 0) this.#wakeIn(nextDueAtMs(shards, nowMs) - nowMs);
   }
 
-  async #process(session: Session, shard: Shard, job: Candidate): Promise<void> {
-    const slot = { isHeld: false };
-    const hold = (isHeld: boolean): void => {
-      this.#slotsUsed += Number(isHeld) - Number(slot.isHeld);
-      slot.isHeld = isHeld;
-      if (!isHeld) this.#wake();
-    };
-    const unlessStalled = async <Result>(request: Promise<Result>): Promise<Result> => {
-      let stalls = 0;
-      const timer = setTimeout(() => {
-        stalls = 1;
-        shard.stalls += 1;
-        hold(false);
-      }, workerLimits.stallMs);
-      const result = await request;
-      clearTimeout(timer);
-      shard.stalls -= stalls;
-      if (stalls > 0) this.#wake();
-      return result;
-    };
-
-    hold(true);
-    const claim = await unlessStalled(shard.claim(job));
-    if (claim === undefined) this.#contendedUntilMs = performance.now() + workerLimits.contendedMs;
-    else {
-      const data = await unlessStalled(this.#persist(() => session.store.get(claim.keys.key('jobs', claim.id))));
-      if (!slot.isHeld) {
-        this.#wake();
-        await new Promise((start) => this.#late.push(() => start(hold(true))));
-      }
-      const ending = await this.#attempt(session, claim, data?.text() ?? '');
-      if (ending !== undefined) await unlessStalled(this.#persist(() => session.store.txn(ending)));
+  #claimDueJobs(lease: Lease, shards: readonly Shard[], nowMs: number): void {
+    const { work, slots, chooser } = this.#parts;
+    const suspicionOf = (job: Candidate): suspects.Suspicion => suspects.suspicionOf(job.state, work.attempts);
+    const mayRun = (job: Candidate): boolean => job.dueAtMs <= nowMs && suspects.mayJoin(suspicionOf(job), this.#wake);
+    for (const { shard, job } of chooser.take(shards, slots.freeCount, mayRun)) {
+      const leaveSuspects = suspects.join(suspicionOf(job));
+      const task = new Task(this.#parts, lease, shard, job);
+      this.#tasks.set(task.token, task);
+      void task.finished.then(() => {
+        this.#tasks.delete(task.token);
+        leaveSuspects();
+      });
+      // Other suspects may have been chosen with this one, in place of jobs that can run beside it.
+      if (suspicionOf(job) !== 'none') this.#wake();
     }
-    if (this.#suspect === job) this.#suspect = undefined;
-    hold(false);
   }
 
-  async #attempt(session: Session, claim: Claim, text: string): Promise<Transaction | undefined> {
-    if (this.#stopping.signal.aborted || session.lease.signal.aborted) return release(claim);
-    // Reading the lease's signal checks its clock, so the job's signal is right even after the process was frozen.
-    const controller = clockedController(() => session.lease.signal.aborted);
-    const running = { session, controller, putBack: (): void => undefined };
-    this.#running.add(running);
-    return new Promise<Transaction | undefined>((resolve) => {
-      running.putBack = () => {
-        resolve(release(claim));
-        lose(controller, 'The worker was stopped.');
-      };
-      void runAttempt(session, claim, text, controller).then(resolve);
-    }).finally(() => this.#running.delete(running));
+  #wakeIn(ms: number): void {
+    this.#dueTimer = setTimeout(this.#wake, Math.min(ms, workerLimits.dueTimerMsMax)).unref();
   }
+}
 
-  /** By default it ends with the worker. The end of the lease then frees whatever the worker still holds. */
-  readonly #persist: Session['persist'] = async (send, until = this.#stopping.signal) => {
-    for (let waitMs = 50; ; waitMs = Math.min(2 * waitMs, workerLimits.retryMsMax)) {
-      try {
-        return await send();
-      } catch (error) {
-        const isClosed = hasCode(error, 'closed');
-        if (!isClosed && !until.aborted && !hasCode(error, 'cursor_expired')) this.#work.onError(error);
-        if (isClosed || hasCode(error, 'storage_failed')) this.#stopping.abort();
-      }
-      if (!until.aborted) await sleep(waitMs * (0.5 + Math.random() / 2));
-      if (until.aborted) return undefined;
-    }
-  };
+/** Infinity if no job in view is still to become due. */
+function nextDueAtMs(shards: readonly Shard[], nowMs: number): number {
+  const next = shards.map(({ backlog }) => backlog.candidates.find(({ dueAtMs }) => dueAtMs > nowMs));
+  return Math.min(...next.map((job) => job?.dueAtMs ?? Infinity));
 }

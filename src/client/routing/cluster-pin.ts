@@ -61,6 +61,11 @@ export class ClusterPin {
     exchanger.onSuspect = (node) => this.#suspect(node);
   }
 
+  /** Undefined until a call has pinned the cluster. */
+  get clusterId(): string | undefined {
+    return this.#clusterId;
+  }
+
   get tokenVersion(): number {
     return this.#guard.version;
   }

@@ -2,7 +2,7 @@
 import { operationsMax } from '../../api/limits.ts';
 import { optionCheckers, withAmount, withPrefix } from '../arguments/arguments.ts';
 import { bytesOf, keyBytes } from '../calls/request-parts.ts';
-import type { TransactionConnection } from './connection.ts';
+import { keyHomeOf, type TransactionConnection } from './connection.ts';
 import { invalidArgument } from '../flotilla-error.ts';
 import { amountText } from '../keys/batch.ts';
 import { keyList } from '../keys/get-many.ts';
@@ -12,8 +12,10 @@ import type { KeySpace } from '../keys/key-space.ts';
 import { checkedPageSize, fetchPage, type FetchedPage, type Listing, type PageRequest } from '../keys/scan.ts';
 import { jsonText } from '../keys/json-text.ts';
 import { contentOf, withJson } from '../keys/values.ts';
-import type { Entry, Key, Tx, TxIncrementOptions, TxSetOptions, Value } from '../options.ts';
+import { libraryHooks, type TxHooks } from '../library-hooks.ts';
+import type { Entry, Key, TransactionFunction, Tx, TxIncrementOptions, TxSetOptions, Value } from '../options.ts';
 import type { ConflictRetries } from './conflict-retries.ts';
+import { IncludedCalls } from './included-calls.ts';
 import { bytesNamed, nameOf, rangeName, storedName } from './key-names.ts';
 import { RangeReads, type ScannedRange } from './range-reads.ts';
 import { tooManyKeys, WriteBuffer, type Write } from './write-buffer.ts';
@@ -34,12 +36,20 @@ export class Attempt implements Tx {
   readonly #reads = new Map<string, Promise<Entry | undefined>>();
   readonly #buffer = new WriteBuffer();
   #ranges: RangeReads | undefined;
+  #included: IncludedCalls | undefined;
   #ended = false;
 
   constructor(keys: KeySpace, connection: TransactionConnection, retries: ConflictRetries) {
     this.#keys = keys;
     this.#connection = connection;
     this.#retries = retries;
+  }
+
+  get [libraryHooks](): TxHooks {
+    // After the end there is no commit to fail, so a call's error must reach the application by itself.
+    const include: TxHooks['include'] = (call) =>
+      this.#ended ? call : (this.#included ??= new IncludedCalls()).include(call);
+    return { ...keyHomeOf(this.#connection, this.#keys), include };
   }
 
   async get(key: Key): Promise<Entry | undefined> {
@@ -108,6 +118,13 @@ export class Attempt implements Tx {
     const options = withAmount(first, second, optionCheckers.txIncrement);
     const by = BigInt(amountText(options.by));
     this.#buffer.add(incrementOf(bytesNamed(this.#nameOf(key)), { ...options, by }));
+  }
+
+  /** Runs the application's function, and waits for the calls of collections and queues that it has started. */
+  async run<Result>(run: TransactionFunction<Result>): Promise<Result> {
+    const result = await run(this);
+    if (this.#included !== undefined) await this.#included.settle();
+    return result;
   }
 
   /** Rejects if a read failed, even one that the function caught: it would have acted on a key that it did not see. */

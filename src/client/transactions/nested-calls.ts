@@ -21,6 +21,7 @@ export class NestedCalls {
   #running = 0;
   #calls = 0;
   #warned = false;
+  #isSuspended = false;
 
   constructor() {
     const run: Runner = async (work) => {
@@ -36,14 +37,30 @@ export class NestedCalls {
 
   /** Call it at the start of a store's method. `instead` names the method of `tx`, if it has another name. */
   check(method: string, instead = method): void {
-    if (this.#running === 0 || this.#warned) return;
+    if (this.#running > 0) this.checkCall(`store.${method}`, `tx.${instead}`);
+  }
+
+  /** Like `check`, for a call on any object. */
+  checkCall(call: string, instead: string): void {
+    if (this.#running === 0 || this.#warned || this.#isSuspended) return;
     this.#calls += 1;
     if ((this.#calls > tracesMax && this.#calls % tracesMax !== 0) || !stackTrace().includes(this.#frame)) return;
     this.#warned = true;
     process.emitWarning(
-      `store.${method} was called inside a transaction's function, but is not part of the transaction. Use tx.${instead}.`,
+      `${call} was called inside a transaction's function, but is not part of the transaction. Use ${instead}.`,
       { type: 'FlotillaWarning', code: 'FLOTILLA_STORE_IN_TRANSACTION' },
     );
+  }
+
+  /** The calls that `start` makes before it returns cause no warning. */
+  unchecked<Result>(start: () => Result): Result {
+    const wasSuspended = this.#isSuspended;
+    this.#isSuspended = true;
+    try {
+      return start();
+    } finally {
+      this.#isSuspended = wasSuspended;
+    }
   }
 }
 

@@ -60,7 +60,7 @@ async function attemptUntilDone<Result>(
   let earlier: Versions = new Map();
   for (let runs = 1; ; runs += 1) {
     const attempt = new Attempt(keys, connection, retries);
-    const [ran] = await Promise.allSettled([retries.run(() => connection.nestedCalls.run(() => run(attempt)))]);
+    const [ran] = await Promise.allSettled([retries.run(() => connection.nestedCalls.run(() => attempt.run(run)))]);
     const ended = await attempt.end();
     const { versions, scans } = ended;
     const writes = ran.status === 'fulfilled' ? ended.writes : [];

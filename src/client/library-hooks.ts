@@ -1,0 +1,29 @@
+/**
+ * What collections and queues may ask of a store and a transaction besides their public calls. The hooks only detect
+ * mistakes of the application. They are found by a registered symbol, because the store may come from another copy of
+ * the client, and a store of an older release has none.
+ */
+
+export const libraryHooks = Symbol.for('flotilla.libraryHooks');
+
+/** Where a store or transaction keeps its keys. */
+export interface KeyHome {
+  /** The same object for a store, its namespaces and their transactions. */
+  readonly connection: object;
+  /** The prefix of the namespace, in Latin-1. */
+  readonly namespace: string;
+  /** Undefined until the store has reached its cluster. */
+  readonly clusterId: () => string | undefined;
+}
+
+export interface StoreHooks extends KeyHome {
+  /** Warns once if it is called inside a transaction's function. */
+  readonly checkOutside: (call: string, instead: string) => void;
+  /** Runs `start` without that warning, for reads that are deliberately not part of the transaction. */
+  readonly unchecked: <Result>(start: () => Result) => Result;
+}
+
+export interface TxHooks extends KeyHome {
+  /** Makes the commit wait for a call. The transaction fails with the call's error if the application ignores it. */
+  readonly include: <Result>(call: Promise<Result>) => Promise<Result>;
+}

@@ -1,0 +1,79 @@
+/** A worker's view of its queue under one lease. One watch keeps all shards current. */
+import { performance } from 'node:perf_hooks';
+import { clearInterval, setInterval } from '../../base/real-timers.ts';
+import type { Lease } from '../connect.ts';
+import { shardOfKey } from './layout.ts';
+import { workerLimits } from './limits.ts';
+import { Shard, type ShardOwner, type Survey } from './shard.ts';
+
+export class Session {
+  readonly lease: Lease;
+  readonly shards: readonly Shard[];
+  readonly #owner: ShardOwner;
+  readonly #startedAtMs = performance.now();
+  /** When the watch last yielded. Undefined while there is none. */
+  #heardAtMs: number | undefined;
+
+  constructor(owner: ShardOwner, lease: Lease) {
+    this.lease = lease;
+    this.shards = owner.work.keys.shards.map((keys) => new Shard(owner, lease, keys));
+    this.#owner = owner;
+  }
+
+  /** How long to wait before the first claim, because the oldest job may be in a shard that is still loading. */
+  get startsInMs(): number {
+    if (this.shards.every(({ isLoaded }) => isLoaded)) return 0;
+    return Math.max(0, this.#startedAtMs + workerLimits.stallMs - performance.now());
+  }
+
+  /**
+   * Resolves when the lease has ended. The start of every watch is followed by a scan, so a job is either found or
+   * announced. While any partition is unavailable, a watch can neither start nor resume, and the worker polls instead.
+   */
+  async follow(onWatching: () => void): Promise<void> {
+    const { persist } = this.#owner;
+    const { signal } = this.lease;
+    // One key shows that the worker exists. In the other shards, it registers when it finds a job there.
+    void persist(() => (this.shards[0] as Shard).register(), signal);
+    const poll = setInterval(() => this.#pollIfSilent(), workerLimits.pollMs).unref();
+    while (!signal.aborted) await persist(() => this.#watch(onWatching), signal);
+    clearInterval(poll);
+  }
+
+  async #watch(onWatching: () => void): Promise<void> {
+    const { store, keys } = this.#owner.work;
+    try {
+      for await (const event of store.watch(keys.watched, { bookmarks: true, signal: this.lease.signal })) {
+        if (this.#heardAtMs === undefined) this.#refresh(this.#survey().finally(onWatching));
+        this.#heardAtMs = performance.now();
+        if (event.type !== 'bookmark') this.shards[shardOfKey(event.keyText)]?.apply(event);
+        this.#owner.wake();
+      }
+    } finally {
+      this.#heardAtMs = undefined;
+    }
+  }
+
+  #pollIfSilent(): void {
+    if (performance.now() - (this.#heardAtMs ?? -Infinity) >= workerLimits.watchSilenceMs) this.#refresh();
+  }
+
+  #refresh(survey?: Survey): void {
+    for (const shard of this.shards) shard.refresh(survey);
+  }
+
+  /** Reads a short queue with two requests instead of two for each shard. It needs all partitions, as a watch does. */
+  async #survey(): Survey {
+    const { store, keys } = this.#owner.work;
+    try {
+      const pages = await Promise.all([
+        store.page({ prefix: keys.watched, end: keys.prefix('workers') }),
+        store.page({ prefix: keys.prefix('active') }),
+      ]);
+      return pages.every(({ cursor }) => cursor === undefined) ? pages.flatMap(({ entries }) => entries) : undefined;
+    } catch {
+      // The shards' own reads report an error that lasts.
+      return undefined;
+    }
+  }
+}

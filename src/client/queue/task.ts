@@ -1,0 +1,92 @@
+/** One job's way through a worker: the claim, the read of its data, the attempt, and the transition that ends it. */
+import { randomUUID } from 'node:crypto';
+import type { Lease } from '../connect.ts';
+import { Attempt } from './attempt.ts';
+import type { Candidate } from './backlog.ts';
+import type { Chooser } from './chooser.ts';
+import { endClaim, type Claim, type Ending } from './endings.ts';
+import type { Persist } from './persist.ts';
+import { refundClaim } from './recovery.ts';
+import type { Shard } from './shard.ts';
+import type { Slot, Slots } from './slots.ts';
+import type { Stalls } from './stalls.ts';
+import { waitForTurn } from './turns.ts';
+import type { Work } from './work.ts';
+
+/** What a worker gives to its tasks. */
+export interface TaskOwner {
+  readonly work: Work;
+  readonly persist: Persist;
+  readonly slots: Slots;
+  readonly stalls: Stalls;
+  readonly chooser: Chooser;
+  readonly stopping: AbortSignal;
+}
+
+export class Task {
+  /** Identifies the claim. */
+  readonly token = randomUUID();
+  readonly lease: Lease;
+  /** Undefined until the handler starts. */
+  attempt: Attempt | undefined;
+  /** Never rejects. */
+  readonly finished: Promise<void>;
+  readonly #owner: TaskOwner;
+  readonly #shard: Shard;
+  readonly #job: Candidate;
+  readonly #slot: Slot;
+
+  constructor(owner: TaskOwner, lease: Lease, shard: Shard, job: Candidate) {
+    this.lease = lease;
+    this.#owner = owner;
+    this.#shard = shard;
+    this.#job = job;
+    this.#slot = owner.slots.reserve();
+    this.finished = this.#run().finally(() => owner.slots.free(this.#slot));
+  }
+
+  /** Aborts a running handler, and puts its job back without using up the attempt. */
+  putBack(): void {
+    this.attempt?.interrupt(this.#unclaimed(), 'The worker was stopped.');
+  }
+
+  async #run(): Promise<void> {
+    const { work, persist, slots, chooser } = this.#owner;
+    const claim = await this.#timed(this.#shard.claim(this.#job, this.token));
+    chooser.countRace(claim !== undefined);
+    if (claim === undefined) return;
+
+    const data = await this.#timed(persist(() => work.store.get(claim.shard.key('jobs', claim.id))));
+    await waitForTurn();
+    if (!this.#maybeStart()) return this.#release(claim);
+    this.attempt = new Attempt(work, claim, this.lease);
+    const ending = await this.attempt.run(data?.text() ?? '');
+    slots.finish(this.#slot);
+    if (ending !== undefined) await this.#timed(persist(() => endClaim(work, claim, ending)));
+  }
+
+  #maybeStart(): boolean {
+    const { stopping, slots } = this.#owner;
+    return !stopping.aborted && !this.lease.signal.aborted && slots.maybeStart(this.#slot);
+  }
+
+  /** Ends a claim whose handler has not started. It uses no attempt, even if another worker has recovered it. */
+  async #release(claim: Claim): Promise<void> {
+    const { work, persist } = this.#owner;
+    const release = async (): Promise<void> => {
+      if (await endClaim(work, claim, this.#unclaimed())) return;
+      await refundClaim(work, claim.shard, this.#job, this.token);
+    };
+    await this.#timed(persist(release));
+  }
+
+  /** Returns the job to the state and the place in which it was claimed. */
+  #unclaimed(): Ending {
+    return { type: 'wait', dueAtMs: this.#job.dueAtMs, state: this.#job.state };
+  }
+
+  #timed<Result>(request: Promise<Result>): Promise<Result> {
+    const { stalls, slots } = this.#owner;
+    return stalls.time(this.#shard.keys, request, () => slots.free(this.#slot));
+  }
+}
