@@ -78,6 +78,17 @@ describe('values', () => {
     ],
     ['a date in a union', z.union([z.object({ n: z.number() }), z.object({ at: z.date() })]), { at }],
     ['a date in a union of Valibot', v.union([v.number(), v.array(v.date())]), [at, at]],
+    [
+      'a date beside a timestamp in a union',
+      z.union([z.object({ n: z.number() }), z.object({ at: z.date(), note: z.string() })]),
+      { at, note: stamp },
+    ],
+    [
+      'many dates beside timestamps in a union of Valibot',
+      v.array(v.union([v.number(), v.array(v.object({ at: v.date(), note: v.string() }))])),
+      Array.from({ length: 3 }, () => Array.from({ length: 20 }, () => ({ at, note: stamp }))),
+    ],
+    ['a tuple of a date and a timestamp in a union', z.union([z.null(), z.tuple([z.string(), z.date()])]), [stamp, at]],
     ['a date in an async schema', v.objectAsync({ at: v.pipeAsync(v.date()) }), { at }],
     ['a date by itself', z.date(), at],
     ['an undefined property', z.object({ n: z.number().optional() }), { n: undefined }],

@@ -124,6 +124,156 @@ describe('records', () => {
 
 const outcomeOf = (call: Promise<unknown>) => call.catch((error: unknown) => error);
 
+/** Collects the codes of the process's warnings until the test ends. */
+function warningCodes(): unknown[] {
+  const codes: unknown[] = [];
+  const warn = vi.spyOn(process, 'emitWarning');
+  warn.mockImplementation((_, options) => void codes.push((options as { code?: string }).code));
+  onTestFinished(() => warn.mockRestore());
+  return codes;
+}
+
+describe('promises', () => {
+  const accountsOf = (own: Store) =>
+    collection(own, 'accounts', {
+      schema: z.object({
+        credits: z.number().default(0),
+        limits: z.object({ daily: z.number() }).partial().optional(),
+      }),
+    });
+
+  it("of update's function are awaited, and a rejection writes nothing", async () => {
+    const accounts = accountsOf(store);
+    await accounts.insert('a', { credits: 5, limits: { daily: 1 } });
+    const updated = await accounts.update('a', (old) => Promise.resolve({ ...old, credits: old.credits + 1 }));
+    await expect(accounts.update('a', () => Promise.reject(new Error('no')))).rejects.toThrow('no');
+    expect([updated, await accounts.get('a')]).toEqual(range(2).map(() => ({ credits: 6, limits: { daily: 1 } })));
+  });
+
+  it("let update's function write other records of its transaction, and run it once for each call", async () => {
+    const accounts = accountsOf(store);
+    await accounts.insert('a', {});
+    await store.transaction(async (tx) => {
+      const pay = async (old: { credits: number }) => {
+        await accounts.in(tx).insert(randomUUID(), {});
+        return { credits: old.credits + 1 };
+      };
+      await Promise.all(range(3).map(() => accounts.in(tx).update('a', pay)));
+    });
+    expect([await accounts.get('a'), await accounts.count()]).toEqual([{ credits: 3 }, 4]);
+  });
+
+  it('fail a function that waits for a write of its own record, instead of hanging', async () => {
+    const accounts = accountsOf(store);
+    await accounts.insert('a', { credits: 1 });
+    const nested = (tx: Tx) => accounts.in(tx).update('a', () => accounts.in(tx).set('a', {}, { timeoutMs: 20 }));
+    await expect(store.transaction(nested)).rejects.toThrow('must not write its own record');
+    expect(await accounts.get('a')).toEqual({ credits: 1 });
+  });
+
+  it('are refused as a record and as a field', async () => {
+    const accounts = accountsOf(store);
+    const promise = Promise.resolve({ daily: 1 }) as never;
+    await expect(accounts.set('a', promise)).rejects.toThrow('It is a promise');
+    await expect(accounts.set('a', { limits: promise })).rejects.toThrow('Field limits: It is a promise');
+    expect(await accounts.count()).toBe(0);
+  });
+
+  it('of onInvalid are awaited by listings and watches', async () => {
+    await store.set('users/records/ada', 'not JSON');
+    const onInvalid = () => Promise.reject(new Error('not repaired'));
+    await expect(all(users.list({ onInvalid }))).rejects.toThrow('not repaired');
+    await expect(users.page({ onInvalid })).rejects.toThrow('not repaired');
+    await expect(all(users.watch({ initial: true, onInvalid }))).rejects.toThrow('not repaired');
+  });
+});
+
+it('an update that erases a field with undefined warns once', async () => {
+  const codes = warningCodes();
+  const people = collection(store, 'people', { schema: z.object({ name: z.string(), phone: z.string() }).partial() });
+  for (const id of ['a', 'b', 'c']) await people.insert(id, { phone: '1' });
+  await people.update('a', { name: undefined });
+  await people.update('a', ({ phone: _, ...rest }) => rest);
+  expect(codes).toEqual([]);
+  for (const id of ['b', 'c']) await people.update(id, { name: id, phone: undefined });
+  expect([await people.get('c'), codes]).toEqual([{ name: 'c' }, ['FLOTILLA_UNDEFINED_FIELD']]);
+});
+
+describe('many records with TTLs', () => {
+  const member = (n: number) => ({ email: `e${n}`, team: 'red', age: 1 });
+  const insertAll = (numbers: number[], ttlOf: (n: number) => string) =>
+    store.transaction((tx) =>
+      Promise.all(numbers.map((n) => users.in(tx).insert(`u${n}`, member(n), { ttl: ttlOf(n) }))),
+    );
+
+  it('do not hide the next record from a lookup when they have just expired', async () => {
+    await users.buildIndexes();
+    for (const part of range(4)) await insertAll(range(1200).slice(part * 300, part * 300 + 300), () => '1ms');
+    await users.insert('v', member(-1));
+    await expect.poll(() => users.count()).toBe(1);
+    const codes = warningCodes();
+    const inside = await store.transaction(async (tx) => {
+      const by = users.in(tx).by('teamAge');
+      return [(await by.get(['red', 1]))?.id, await by.count()];
+    });
+    expect([inside, codes]).toEqual([['v', 1], []]);
+
+    let reads = 0;
+    const getMany = (send: () => unknown) => ((reads += 1), send());
+    expect(await usersOf(intercepted(store, { getMany })).by('teamAge').get(['red', 1])).toMatchObject({ id: 'v' });
+    expect(reads).toBeLessThan(30);
+  });
+
+  it('change an indexed field in one transaction, and each entry follows its own record', async () => {
+    await insertAll(range(120), (n) => `${n + 1}h`);
+    const codes = warningCodes();
+    let scans = 0;
+    const scan = (send: () => unknown) => ((scans += 1), send());
+    const counted = usersOf(intercepted(store, { scan }));
+    await store.transaction((tx) =>
+      Promise.all(range(120).map((n) => counted.in(tx).update(`u${119 - n}`, { age: 2 }))),
+    );
+    const indexed = await all(store.scan('users/index/team,age/', { metadata: true }));
+    const hours = indexed.map(({ json, metadata }) => [json(), Math.floor(metadata!.ttlMs! / 3_600_000)]);
+    expect(Object.fromEntries(hours)).toEqual(Object.fromEntries(range(120).map((n) => [`u${n}`, n + 1])));
+    expect([scans < 10, codes]).toEqual([true, []]);
+  });
+
+  it('can be inserted and changed by the same transaction', async () => {
+    await store.transaction(async (tx) => {
+      await Promise.all(range(120).map((n) => users.in(tx).insert(`u${n}`, member(n), { ttl: '1h' })));
+      await Promise.all(range(120).map((n) => users.in(tx).update(`u${n}`, { age: 2 })));
+    });
+    const indexed = await all(store.scan('users/index/team,age/', { metadata: true }));
+    expect(indexed.map(({ metadata }) => Math.floor(metadata!.ttlMs! / 3_600_000))).toEqual(range(120).map(() => 1));
+  });
+});
+
+it('concurrent writes of a transaction share their rounds of reads', async () => {
+  await store.transaction((tx) => Promise.all(range(60).map((n) => users.in(tx).insert(`u${n}`, { email: `e${n}` }))));
+  const writeOf = (tx: Tx, n: number) => {
+    if (n % 3 === 0) return users.in(tx).delete(`u${n}`);
+    return n % 3 === 1
+      ? users.in(tx).update(`u${n}`, { email: `F${n}` })
+      : users.in(tx).set(`u${n}`, { email: `f${n}` });
+  };
+  const rounds = await store.transaction(async (tx) => {
+    const seen = new Set<unknown>();
+    const state = { rounds: 0, inFlight: 0 };
+    const get = tx.get.bind(tx);
+    tx.get = (key) => {
+      if (seen.has(key)) return get(key);
+      seen.add(key);
+      if (state.inFlight === 0) state.rounds += 1;
+      state.inFlight += 1;
+      return get(key).finally(() => (state.inFlight -= 1));
+    };
+    await Promise.all(range(60).map((n) => writeOf(tx, n)));
+    return state.rounds;
+  });
+  expect([rounds < 10, await users.count(), (await entries()).length]).toEqual([true, 40, 40]);
+});
+
 describe('indexes', () => {
   beforeEach(() => users.buildIndexes());
 
@@ -160,6 +310,30 @@ describe('indexes', () => {
     ]);
     const { cursor } = await by.page({ equals: 'red', limit: 3 });
     expect(await by.page({ equals: 'red', cursor })).toMatchObject({ entries: [{ id: 'a' }], cursor: undefined });
+  });
+
+  it('return pages in reverse, by id and by value', async () => {
+    for (const id of ['a', 'b', 'c']) await users.insert(id, { email: id });
+    for (const listing of [users, users.by('email')]) {
+      const first = await listing.page({ reverse: true, limit: 2 });
+      const second = await listing.page({ reverse: true, cursor: first.cursor });
+      expect([...first.entries, ...second.entries].map(({ id }) => id)).toEqual(['c', 'b', 'a']);
+    }
+  });
+
+  it('refuse a number as the bound of a date, and warn of other bounds that can match nothing', async () => {
+    const codes = warningCodes();
+    const joined = users.by('joined');
+    const teamAge = users.by('teamAge');
+    expect(await joined.count({ gte: 0 as never })).toBe(0);
+    await users.insert('ada', { email: 'a', team: 'red', age: 1, joined: new Date() });
+    await expect(joined.count({ gte: 0 as never })).rejects.toThrow('holds dates in joined');
+    await expect(joined.page({ lt: Date.now() as never })).rejects.toThrow('holds dates in joined');
+    await expect(all(teamAge.list({ equals: 'red', lt: new Date() as never }))).rejects.toThrow('holds numbers in age');
+    expect([await joined.count({ lt: new Date(0) }), await teamAge.count({ equals: 'red', gt: 5 })]).toEqual([0, 0]);
+    expect(codes).toEqual([]);
+    for (const _ of range(2)) expect(await teamAge.count({ equals: 'red', gte: '0' as never })).toBe(0);
+    expect(codes).toEqual(['FLOTILLA_BOUND_TYPE']);
   });
 
   it('give a unique value to one of many claimants, and name the index and the value to the others', async () => {

@@ -41,8 +41,9 @@ export async function records(): Promise<void> {
   await notes.set('a', { text: 'a', at: 'today' });
   // @ts-expect-error A field is misspelled.
   await users.update('ada', { mail: 'a' });
-  // @ts-expect-error The function must be synchronous.
   await users.update('ada', (user) => Promise.resolve(user));
+  // @ts-expect-error The promise must be of a record.
+  await users.update('ada', (user) => Promise.resolve(user.email));
   // @ts-expect-error A field is missing, also in a transaction.
   await store.transaction((tx) => users.in(tx).insert('ada', { email: 'a' }));
 }
@@ -72,6 +73,23 @@ export async function indexes(): Promise<void> {
   collection(store, 'users', { schema: User, indexes: { mail: { fields: ['mail'] } } });
   // @ts-expect-error An array cannot be indexed.
   collection(store, 'users', { schema: User, indexes: { tags: { fields: ['tags'] } } });
+}
+
+export async function unknownFields(): Promise<void> {
+  const shape = { email: z.string(), age: z.number().optional(), tags: z.array(z.string()) };
+  const both = { email: { fields: ['email'], unique: true }, age: { fields: ['age'] } } as const;
+  const loose = collection(store, 'users', { schema: z.looseObject(shape), indexes: both });
+  const caught = collection(store, 'users', { schema: z.object(shape).catchall(z.unknown()), indexes: both });
+  const rest = collection(store, 'users', { schema: v.looseObject({ age: v.number() }), indexes: { age: both.age } });
+  collection(store, 'labels', { schema: z.record(z.string(), z.string()), indexes: { any: { fields: ['any'] } } });
+  is<string | undefined>((await loose.by('email').get('a'))?.value.email);
+  is<number>(await caught.by('age').count({ gte: 1 }), await rest.by('age').count({ gte: 1 }));
+  // @ts-expect-error An age is a number.
+  await loose.by('age').get('1');
+  // @ts-expect-error There is no such field.
+  collection(store, 'users', { schema: z.looseObject(shape), indexes: { mail: { fields: ['mail'] } } });
+  // @ts-expect-error An array cannot be indexed.
+  collection(store, 'users', { schema: z.looseObject(shape), indexes: { tags: { fields: ['tags'] } } });
 }
 
 export async function jobs(): Promise<void> {

@@ -1,78 +1,56 @@
 /**
- * Builds and drops indexes.
+ * Builds, repairs and drops indexes. A build adds the entries that records lack, and then deletes the entries that no
+ * record has. Neither pass compares a record, so writers cannot starve it.
  *
- * Safety: every writer already maintains the index, so a record that is written during the build has its entry, or
- * keeps its value and is still to be visited. The build adds an entry in a transaction that reads the record, so it
- * never adds one for a replaced value. Writers do not read the build's key, which therefore locks none of them.
+ * Safety: every writer already maintains the index, and writes an entry whenever it gives a record that value or another
+ * expiry. The first pass may add an entry for a value that has just been replaced, but only while the build's key is
+ * unchanged. That key changes before the second pass starts, so the second pass sees every such entry and deletes it.
+ * Writers do not read the build's key, which therefore locks none of them.
  */
-import { performance } from 'node:perf_hooks';
 import { sleep } from '../../base/real-timers.ts';
-import type { CallOptions, Store, Tx } from '../connect.ts';
-import { maybeDecode } from '../library/codec.ts';
-import { invalid, refusal } from '../library/errors.ts';
-import { inOrder } from '../library/in-order.ts';
-import { asJson, maybeJson } from '../library/json.ts';
-import { applyChange } from './change.ts';
+import type { CallOptions, Store } from '../connect.ts';
+import type { FlotillaError } from '../flotilla-error.ts';
+import { asJson } from '../library/json.ts';
+import { addEntries, type BuildStep } from './add-entries.ts';
+import {
+  buildVersion,
+  builtTrustMs,
+  isFinished,
+  isUsable,
+  type BuildPosition,
+  type BuildState,
+} from './build-state.ts';
 import type { Definition } from './definition.ts';
+import { Pace } from './groups.ts';
+import { afterTerminator } from './key-parts.ts';
 import type { IndexKeys } from './layout.ts';
+import { normalizeRecords } from './normalize.ts';
+import { sweepEntries } from './sweep.ts';
+import { warn } from './warnings.ts';
 
-/** `after` is the id of the last record that has been visited. */
-type Progress = Readonly<{ built: boolean; after?: string | undefined }>;
-
-const recordsPerStep = 200;
-/** Few enough that the application's writes rarely make a transaction start again. */
-const recordsPerTransaction = 20;
-/** How long lookups rely on having seen that an index is built. */
-const builtTrustMs = 1000;
-
-export async function buildIndex(store: Store, definition: Definition, index: IndexKeys, call: CallOptions) {
-  const { records } = definition;
-  const key = index.buildKey;
-  for (;;) {
-    const marker = await store.get(key, call);
-    let progress = marker?.json<Progress>() ?? { built: false };
-    if (progress.built) return;
-    // The key is created before the first step, so that its ETag shows whether the index was dropped during any step.
-    if (marker !== undefined) {
-      const range = records.rangeOf({ gt: progress.after });
-      const { entries, cursor } = await store.page({ ...range, ...call, keysOnly: true, limit: recordsPerStep });
-      const ids = entries.map(({ keyText }) => records.idOf(keyText));
-      progress = cursor === undefined ? { built: true } : { built: false, after: ids.at(-1) };
-      const groups = [];
-      while (ids.length > 0) groups.push(ids.splice(0, recordsPerTransaction));
-      const add = (group: string[]) => (tx: Tx) => allOf(group.map((id) => addEntry(definition, tx, index, id)));
-      await allOf(groups.map((group) => store.transaction(add(group), call)));
-    }
-    // If this fails, another process is building too, and the next step continues from its progress.
-    const then = [{ op: 'put', key, value: JSON.stringify(progress), ...asJson } as const];
-    await store.txn({ compare: [{ key, etag: marker?.etag ?? null }], then }, call);
-  }
+/** What a call has found in indexes that were already in use. It goes on past a problem there. */
+interface Findings {
+  repaired: number;
+  firstProblem?: FlotillaError;
 }
 
-/**
- * An older record may get an indexed field from a default of the schema. Entries follow the stored JSON, so the field
- * is stored now. A record that does not fit the schema is indexed as it is.
- */
-async function addEntry(definition: Definition, tx: Tx, index: IndexKeys, id: string): Promise<void> {
-  const key = definition.records.keyOf(id);
-  const stored = await tx.get(key);
-  if (stored === undefined) return;
-  const json = maybeJson(stored.text());
-  const decoded = await maybeDecode(definition.schema, stored.text());
-  const issues = index.issuesOf(id, decoded);
-  if (issues.length > 0) throw invalid('invalid_record', key, issues);
-  const value = decoded ?? json;
-  const entry = index.entryOf(id, value);
-  const fields = Object.fromEntries(index.valuesOf(value).map((each, at) => [index.fields[at] as string, each]));
-  const text = entry === index.entryOf(id, json) ? stored.text() : JSON.stringify({ ...(json as object), ...fields });
-  const change = { id, stored, text, ttlMs: 'keep', building: index } as const;
-  const reading = tx.getMany(index.unique && entry !== undefined ? [entry] : []);
-  await inOrder(tx, reading, () => applyChange(definition, tx, change));
+/** An interruption repeats at most this much work. */
+const recordsPerStepMax = 200;
+const entriesPerStepMax = 1000;
+
+export async function buildIndexes(definition: Definition, call: CallOptions): Promise<void> {
+  const findings: Findings = { repaired: 0 };
+  for (const index of definition.indexes) await new IndexBuild(definition, index, call, findings).finish();
+  // A program that calls this at every start must still start.
+  if (findings.firstProblem === undefined) return;
+  warn('FLOTILLA_INDEX_INCOMPLETE', `${findings.firstProblem.message} Correct it, and call repairIndexes().`);
 }
 
-/** Unlike `Promise.all`, it leaves nothing running when it fails. */
-async function allOf(steps: readonly Promise<unknown>[]): Promise<void> {
-  for (const step of await Promise.allSettled(steps)) if (step.status === 'rejected') throw step.reason;
+export async function repairIndexes(definition: Definition, call: CallOptions): Promise<{ repaired: number }> {
+  const findings: Findings = { repaired: 0 };
+  for (const index of definition.indexes) await new IndexBuild(definition, index, call, findings).restart();
+  if (findings.firstProblem !== undefined) throw findings.firstProblem;
+  return { repaired: findings.repaired };
 }
 
 export async function dropIndex(store: Store, index: IndexKeys, call: CallOptions): Promise<void> {
@@ -83,17 +61,85 @@ export async function dropIndex(store: Store, index: IndexKeys, call: CallOption
   await store.delete(index.buildKey, call);
 }
 
-/** Returns a function that fails with `index_not_built` unless the index is complete. */
-export function builtCheck(store: Store, index: IndexKeys): (call: CallOptions) => Promise<void> {
-  let trustedUntilMs = 0;
-  return async (call) => {
-    const nowMs = performance.now();
-    if (nowMs < trustedUntilMs) return;
-    // This read stays outside a caller's transaction, which would lock the key. Unlike `get`, `batch` allows that.
-    const [read] = await store.batch([{ op: 'get', key: index.buildKey }], call);
-    if (read.type === 'failed') throw read.error;
-    const detail = `The index "${index.name}" is not built. Call buildIndexes() once every writer declares it.`;
-    if (read.entry?.json<Progress>().built !== true) throw refusal('index_not_built', detail, { index: index.name });
-    trustedUntilMs = nowMs + builtTrustMs;
-  };
+class IndexBuild {
+  readonly #definition: Definition;
+  readonly #index: IndexKeys;
+  readonly #call: CallOptions;
+  readonly #findings: Findings;
+  readonly #recordPace = new Pace(recordsPerStepMax, recordsPerStepMax);
+  readonly #entryPace = new Pace(entriesPerStepMax);
+
+  constructor(definition: Definition, index: IndexKeys, call: CallOptions, findings: Findings) {
+    this.#definition = definition;
+    this.#index = index;
+    this.#call = call;
+    this.#findings = findings;
+  }
+
+  /** Builds the index from its first record, even if it has been built. */
+  async restart(): Promise<void> {
+    for (;;) {
+      const { state, etag } = await this.#load();
+      if (await this.#maybeSave(await this.#firstState(state), etag)) return this.finish();
+    }
+  }
+
+  async finish(): Promise<void> {
+    for (;;) {
+      const { state, etag } = await this.#load();
+      if (isFinished(state)) return;
+      // The key is written before the first step, so that its ETag shows whether the index was dropped during any step.
+      const hasStarted = etag !== null && state.position !== undefined;
+      const next = hasStarted ? await this.#step(state, state.position, etag) : await this.#firstState(state);
+      // If this fails, another process is building too, and the next step continues from its progress.
+      await this.#maybeSave(next, etag);
+    }
+  }
+
+  async #firstState(state: BuildState): Promise<BuildState> {
+    const built = await isUsable(this.#definition, this.#index, state, this.#call);
+    return { built, version: buildVersion, position: { pass: 'records' }, after: state.after };
+  }
+
+  async #step(state: BuildState, { pass, after }: BuildPosition, etag: string): Promise<BuildState> {
+    const step: BuildStep = {
+      definition: this.#definition,
+      index: this.#index,
+      call: this.#call,
+      etag,
+      report: (problem) => {
+        if (!state.built) throw problem;
+        this.#findings.firstProblem ??= problem;
+      },
+    };
+    if (pass === 'records') return { ...state, position: await this.#visitRecords(step, after) };
+    const { deleted, last } = await sweepEntries(step, this.#entryPace, after);
+    this.#findings.repaired += deleted;
+    return last === undefined ? { built: true, version: buildVersion } : { ...state, position: { pass, after: last } };
+  }
+
+  async #visitRecords(step: BuildStep, after: string | undefined): Promise<BuildPosition> {
+    const { store, records } = this.#definition;
+    const range = { prefix: records.prefix, ...(after !== undefined && { start: after + afterTerminator }) };
+    const limit = this.#recordPace.count;
+    const { entries, cursor } = await store.page({ ...range, ...this.#call, limit, metadata: true });
+    this.#recordPace.hasRead(entries);
+    // Only another program can have written a key that no id leads to.
+    const own = entries.filter(({ keyText }) => records.isKey(keyText));
+    const { rewritten, current } = await normalizeRecords(step, own);
+    this.#findings.repaired += rewritten + (await addEntries(step, current));
+    const last = entries.at(-1)?.keyText;
+    return cursor === undefined || last === undefined ? { pass: 'entries' } : { pass: 'records', after: last };
+  }
+
+  async #load(): Promise<{ state: BuildState; etag: string | null }> {
+    const stored = await this.#definition.store.get(this.#index.buildKey, this.#call);
+    return { state: stored?.json<BuildState>() ?? { built: false }, etag: stored?.etag ?? null };
+  }
+
+  async #maybeSave(state: BuildState, etag: string | null): Promise<boolean> {
+    const key = this.#index.buildKey;
+    const then = [{ op: 'put', key, value: JSON.stringify(state), ...asJson } as const];
+    return (await this.#definition.store.txn({ compare: [{ key, etag }], then }, this.#call)).succeeded;
+  }
 }

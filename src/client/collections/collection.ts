@@ -3,7 +3,9 @@ import type { Store } from '../connect.ts';
 import { invalidArgument } from '../flotilla-error.ts';
 import { checkOwner, plainCall } from '../library/arguments.ts';
 import { insideTransaction, outsideTransaction, type WriteGuard } from '../library/transactions.ts';
-import { buildIndex, builtCheck, dropIndex } from './build.ts';
+import { boundCheck } from './bound-check.ts';
+import { builtCheck } from './build-state.ts';
+import { buildIndexes, dropIndex, repairIndexes } from './build.ts';
 import type { Definition } from './definition.ts';
 import { indexKeys, recordKeys, type IndexKeys } from './layout.ts';
 import { listings, type Lookup } from './listings.ts';
@@ -27,18 +29,21 @@ export function collection<Input, Value, const Indexes extends IndexDefinitions<
   checkCollection(options);
   const declared = Object.entries<IndexDefinition>(options.indexes ?? {});
   const indexes = declared.map(([indexName, index]) => checkedIndex(name, indexName, index));
-  const definition = { name, schema: options.schema, records: recordKeys(name), indexes };
-  const lookups = indexes.map((index) => ({ index, checkBuilt: builtCheck(store, index) }));
+  const definition = { store, name, schema: options.schema, records: recordKeys(name), indexes };
+  const lookups = indexes.map((index) => ({
+    index,
+    checkBuilt: builtCheck(definition, index),
+    checkBound: boundCheck(definition, index),
+  }));
   return {
     ...recordCalls(definition, lookups, storeScope(store), outsideTransaction(store, name)),
     in(tx) {
       const guard = insideTransaction(store, name, tx);
-      return recordCalls(definition, lookups, transactionScope(store, tx), guard);
+      return recordCalls(definition, lookups, transactionScope(tx), guard);
     },
-    watch: (given = {}) => watch(store, definition, given),
-    async buildIndexes(given = {}) {
-      for (const index of indexes) await buildIndex(store, definition, index, plainCall(given));
-    },
+    watch: (given = {}) => watch(definition, given),
+    buildIndexes: async (given = {}) => buildIndexes(definition, plainCall(given)),
+    repairIndexes: async (given = {}) => repairIndexes(definition, plainCall(given)),
     dropIndex: async (index, given = {}) => dropIndex(store, checkedIndex(name, '', index), plainCall(given)),
   };
 }

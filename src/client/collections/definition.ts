@@ -1,11 +1,14 @@
 /** A declared collection, and the conversion between its values and their stored JSON. */
+import type { Store } from '../connect.ts';
 import type { FlotillaError } from '../flotilla-error.ts';
 import { decode, encode, type Encoded } from '../library/codec.ts';
-import { hasCode, invalid } from '../library/errors.ts';
-import type { IndexKeys, RecordKeys } from './layout.ts';
+import { hasCode, invalid, type Issues } from '../library/errors.ts';
+import { elementsMax, type IndexKeys, type RecordKeys } from './layout.ts';
 import type { Item, ListOptions, Schema } from './types.ts';
+import { warnOnce } from './warnings.ts';
 
 export interface Definition<Value = unknown> {
+  readonly store: Store;
   readonly name: string;
   readonly schema: Schema<unknown, Value>;
   readonly records: RecordKeys;
@@ -19,15 +22,32 @@ export interface StoredRecord {
 
 /** Fails with `invalid_value` unless the input fits the schema and every index. */
 export async function encodeRecord<Value>(
-  { schema, records, indexes }: Definition<Value>,
+  definition: Definition<Value>,
   id: string,
   input: unknown,
 ): Promise<Encoded<Value>> {
-  const key = records.keyOf(id);
-  const encoded = await encode(schema, key, input);
-  const issues = indexes.flatMap((index) => index.issuesOf(id, encoded.value));
+  const key = definition.records.keyOf(id);
+  const encoded = await encode(definition.schema, key, input);
+  const issues = definition.indexes.flatMap((index) => indexIssuesOf(definition, index, id, encoded.value));
   if (issues.length > 0) throw invalid('invalid_value', key, issues);
   return encoded;
+}
+
+/** Why a record cannot be in an index. */
+export function indexIssuesOf(definition: Definition, index: IndexKeys, id: string, value: unknown): Issues {
+  const omitted = index.omittedFieldOf(value);
+  if (omitted !== undefined) {
+    const problem = `The index "${index.name}" of ${definition.name} omits records whose ${omitted} is an object or array.`;
+    warnOnce(definition, 'FLOTILLA_NOT_INDEXED', `${problem} To index an array's elements, declare multiEntry: true.`);
+  }
+  const issues = index.issuesOf(id, value);
+  if (issues.length > 0 || !index.multiEntry) return issues;
+  // One transaction must be able to replace or delete all of a record's entries.
+  const elements = definition.indexes.flatMap((each) => (each.multiEntry ? each.entriesOf(id, value) : []));
+  if (elements.length <= elementsMax) return [];
+  return [
+    { path: [index.fields.join(',')], message: `All indexes together take ${elementsMax} elements of a record.` },
+  ];
 }
 
 /** Fails with `invalid_record`. */
@@ -45,7 +65,7 @@ export async function maybeItemOf<Value>(
     return { id: record.id, value: await decodeRecord(definition, record) };
   } catch (error) {
     if (onInvalid === undefined || !hasCode(error, 'invalid_record')) throw error;
-    onInvalid(error as FlotillaError, record.id);
+    await onInvalid(error as FlotillaError, record.id);
     return undefined;
   }
 }

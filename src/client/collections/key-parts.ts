@@ -1,6 +1,6 @@
 /** Writes ids and indexed values into keys, so that the keys sort as the values do. This is a stored format. */
 import { isDate } from 'node:util/types';
-import { isoDate } from '../library/codec.ts';
+import { isoDate } from '../library/parse.ts';
 
 /** Ends each value. It sorts before every character of an escaped text, so a text sorts before its extensions. */
 export const terminator = '!';

@@ -2,10 +2,12 @@
  * The keys of a collection: a stored format, which `docs/guides/collections.md` describes. An index entry is a function
  * of the record's stored JSON, so it can be found and deleted even if the record no longer fits the schema.
  */
+import { isDate } from 'node:util/types';
 import { invalidArgument } from '../flotilla-error.ts';
 import { checkedId } from '../library/arguments.ts';
 import type { Issues } from '../library/errors.ts';
 import { isObject } from '../library/json.ts';
+import { fieldValue, isNested } from './fields.ts';
 import { afterTerminator, escape, maybePartOf, terminator, typeOfPart, unescape } from './key-parts.ts';
 import type { IndexDefinition } from './types.ts';
 
@@ -16,62 +18,126 @@ export interface RecordKeys {
   readonly prefix: string;
   readonly keyOf: (id: string) => string;
   readonly idOf: (key: string) => string;
+  /** Whether a key below the prefix is that of an id. */
+  readonly isKey: (key: string) => boolean;
   readonly rangeOf: (query: Query) => KeyRange;
+}
+
+/** The entries that a lookup selects. */
+export interface IndexSelection {
+  readonly range: KeyRange;
+  /** The start of all entries with the values of `equals`. */
+  readonly head: string;
+  /** The field after those values, if there is one. */
+  readonly nextField: string | undefined;
+  /** One of the bounds for that field, as a part of a key. */
+  readonly bound: string | undefined;
 }
 
 export interface IndexKeys {
   readonly name: string;
   readonly fields: readonly string[];
   readonly unique: boolean;
+  readonly multiEntry: boolean;
   readonly prefix: string;
   /** Holds the progress of the index's build. */
   readonly buildKey: string;
-  readonly valuesOf: (json: unknown) => unknown[];
-  /** The key of a record's entry. Undefined if the record lacks a field, or has a value that cannot be indexed. */
+  /** The keys of a record's entries. It has none if it lacks a field, or has a value that cannot be indexed. */
+  readonly entriesOf: (id: string, json: unknown) => string[];
+  /** The first of those keys. */
   readonly entryOf: (id: string, json: unknown) => string | undefined;
+  /** The values from which one of the record's entries was made. */
+  readonly valuesOf: (id: string, json: unknown, entry: string) => unknown[];
   /** Objects to a record that has all the fields, but would be missing from the index. */
   readonly issuesOf: (id: string, value: unknown) => Issues;
+  /** A nested field that holds an object or array. Released programs store such records, so they are only omitted. */
+  readonly omittedFieldOf: (value: unknown) => string | undefined;
+  readonly select: (query: Query) => IndexSelection;
   readonly rangeOf: (query: Query) => KeyRange;
 }
 
 /** Leaves a quarter of the default key size limit to namespaces. */
 const entryBytesMax = 768;
+/** Replacing a unique element reads up to three keys, and a transaction may read 1,000. */
+export const elementsMax = 300;
 const indexable = 'well-formed strings, finite numbers, booleans and dates of the years 0 to 9999';
 
 export function recordKeys(collection: string): RecordKeys {
   const prefix = `${collection}/records/`;
   const boundOf = (id: unknown): string => (id === '' ? '' : escape(checkedId(id)));
+  const keyOf = (id: string): string => prefix + escape(checkedId(id));
+  const idOf = (key: string): string => unescape(key.slice(prefix.length));
   return {
     prefix,
-    keyOf: (id) => prefix + escape(checkedId(id)),
-    idOf: (key) => unescape(key.slice(prefix.length)),
+    keyOf,
+    idOf,
+    isKey: (key) => key !== prefix && keyOf(idOf(key)) === key,
     rangeOf: (query) => boundedRange(prefix, query, boundOf),
   };
 }
 
 /** The keys name an index by its definition, so a changed definition is another index and cannot mix with the old. */
-export function indexKeys(collection: string, name: string, { fields, unique = false }: IndexDefinition): IndexKeys {
-  const kind = unique ? 'unique' : 'index';
+export function indexKeys(collection: string, name: string, definition: IndexDefinition): IndexKeys {
+  const { fields, unique = false, multiEntry = false } = definition;
+  const kind = (multiEntry ? 'multi-' : '') + (unique ? 'unique' : 'index');
   const path = `${kind}/${fields.map(encodeURIComponent).join(',')}`;
   const prefix = `${collection}/${path}/`;
 
-  function valuesOf(json: unknown): unknown[] {
-    return fields.map((field) => (isObject(json) && Object.hasOwn(json, field) ? json[field] : null));
+  /** The values of the fields, once for each element of the first array. A second array makes them unindexable. */
+  function rowsOf(json: unknown): unknown[][] {
+    const values = fields.map((field) => fieldValue(json, field));
+    const arrayAt = multiEntry ? values.findIndex((value) => Array.isArray(value)) : -1;
+    const rows = arrayAt === -1 ? [values] : (values[arrayAt] as unknown[]).map((each) => values.with(arrayAt, each));
+    return rows.filter((row) => row.every((value) => value !== undefined && value !== null));
   }
 
-  function entryOf(id: string, json: unknown): string | undefined {
-    const parts = valuesOf(json).map(maybePartOf);
+  function maybeKeyOf(id: string, row: readonly unknown[]): string | undefined {
+    const parts = row.map(maybePartOf);
     if (parts.includes(undefined)) return undefined;
     const key = prefix + parts.join(terminator) + terminator + (unique ? '' : escape(id));
     return Buffer.byteLength(key) > entryBytesMax ? undefined : key;
   }
 
-  function issuesOf(id: string, value: unknown): Issues {
-    const lacksField = valuesOf(value).some((each) => each === undefined || each === null);
-    if (lacksField || entryOf(id, value) !== undefined) return [];
-    const message = `The index "${name}" takes ${indexable}, in a key of up to ${entryBytesMax} bytes.`;
-    return [{ path: [fields.join(',')], message }];
+  function entriesOf(id: string, json: unknown): string[] {
+    const keys = new Set(rowsOf(json).flatMap((row) => maybeKeyOf(id, row) ?? []));
+    return keys.size > elementsMax ? [] : [...keys];
   }
+
+  function omittedFieldOf(record: unknown): string | undefined {
+    if (multiEntry) return undefined;
+    const isContainer = (value: unknown): boolean => isObject(value) && !isDate(value);
+    return fields.find((field) => isNested(record, field) && isContainer(fieldValue(record, field)));
+  }
+
+  function issuesOf(id: string, value: unknown): Issues {
+    const keys = new Set(rowsOf(value).map((row) => maybeKeyOf(id, row)));
+    const issue = (takes: string): Issues => [{ path: [fields.join(',')], message: `The index "${name}" ${takes}.` }];
+    if (keys.size > elementsMax) return issue(`takes up to ${elementsMax} elements of a record`);
+    if (!keys.has(undefined) || omittedFieldOf(value) !== undefined) return [];
+    const arrays = multiEntry ? ', and one array of them' : '';
+    return issue(`takes ${indexable}${arrays}, in a key of up to ${entryBytesMax} bytes`);
+  }
+
+  const select = (query: Query): IndexSelection => selectEntries({ name, fields, prefix }, query);
+  return {
+    name,
+    fields,
+    unique,
+    multiEntry,
+    prefix,
+    buildKey: `${collection}/builds/${path}`,
+    entriesOf,
+    entryOf: (id, json) => entriesOf(id, json)[0],
+    valuesOf: (id, json, entry) => rowsOf(json).find((row) => maybeKeyOf(id, row) === entry) ?? [],
+    issuesOf,
+    omittedFieldOf,
+    select,
+    rangeOf: (query) => select(query).range,
+  };
+}
+
+function selectEntries(index: Pick<IndexKeys, 'name' | 'fields' | 'prefix'>, query: Query): IndexSelection {
+  const { name, fields, prefix } = index;
 
   function partOf(value: unknown): string {
     const part = maybePartOf(value);
@@ -79,24 +145,35 @@ export function indexKeys(collection: string, name: string, { fields, unique = f
     return part;
   }
 
-  function rangeOf(query: Query): KeyRange {
-    // An `equals` that is undefined is refused, because ignoring it would select the records of every value.
-    const equal = 'equals' in query ? [query.equals].flat().map(partOf) : [];
-    const bound = firstBound(query);
-    const valueCount = equal.length + (bound === undefined ? 0 : 1);
-    if (valueCount > fields.length) {
-      throw invalidArgument(`The lookup has more values than the index "${name}" has fields.`);
-    }
-    const head = prefix + equal.map((part) => part + terminator).join('');
-    // No entry has such a long value, or starts with the terminator.
-    if (Buffer.byteLength(head) > entryBytesMax) return { prefix: prefix + terminator };
-    // An open range ends where the type of its bound does.
-    const type = bound === undefined ? '' : typeOfPart(partOf(bound));
-    return boundedRange(head, query, partOf, type);
+  // An `equals` that is undefined is refused, because ignoring it would select the records of every value.
+  const equal = 'equals' in query ? [query.equals].flat().map(partOf) : [];
+  const given = firstBound(query);
+  const valueCount = equal.length + (given === undefined ? 0 : 1);
+  if (valueCount > fields.length) {
+    throw invalidArgument(`The lookup has more values than the index "${name}" has fields.`);
   }
+  const nextField = fields[equal.length];
+  const head = prefix + equal.map((part) => part + terminator).join('');
+  if (Buffer.byteLength(head) > entryBytesMax) {
+    // No entry has such a long value, or starts with the terminator.
+    const nothing = prefix + terminator;
+    return { range: { prefix: nothing }, head: nothing, nextField, bound: undefined };
+  }
+  const bound = given === undefined ? undefined : partOf(given);
+  // An open range ends where the type of its bound does.
+  const type = bound === undefined ? '' : typeOfPart(bound);
+  return { range: boundedRange(head, query, partOf, type), head, nextField, bound };
+}
 
-  const buildKey = `${collection}/builds/${path}`;
-  return { name, fields, unique, prefix, buildKey, valuesOf, entryOf, issuesOf, rangeOf };
+/** The store orders keys by their bytes, and JavaScript orders some texts differently. */
+export function compareKeys(one: string, other: string): number {
+  return Buffer.compare(Buffer.from(one), Buffer.from(other));
+}
+
+export function isInRange({ prefix, start, end }: KeyRange, key: string): boolean {
+  if (!key.startsWith(prefix)) return false;
+  if (start !== undefined && compareKeys(key, start) < 0) return false;
+  return end === undefined || compareKeys(key, end) < 0;
 }
 
 function firstBound({ gt, gte, lt, lte, startsWith }: Query): unknown {

@@ -3,70 +3,101 @@ import type { CallOptions, ScanEntry } from '../connect.ts';
 import { invalidArgument } from '../flotilla-error.ts';
 import { maybeJson } from '../library/json.ts';
 import { maybeItemOf, type Definition, type StoredRecord } from './definition.ts';
-import type { IndexKeys, KeyRange, Query } from './layout.ts';
+import { withoutExpired } from './expiry.ts';
+import { compareKeys, isInRange, type IndexKeys, type IndexSelection, type KeyRange, type Query } from './layout.ts';
 import { listCall } from './options.ts';
-import type { Reader, Scope } from './scope.ts';
-import type { Item, Listings } from './types.ts';
+import { collect, type Reader, type Scope } from './scope.ts';
+import type { Item, Listings, ListOptions } from './types.ts';
 
 export interface Lookup {
   readonly index: IndexKeys;
   readonly checkBuilt: (call: CallOptions) => Promise<void>;
+  /** Call it when a lookup has found nothing. */
+  readonly checkBound: (selection: IndexSelection, call: CallOptions) => Promise<void>;
 }
 
 interface Selection {
   readonly call: CallOptions;
   readonly range: KeyRange;
+  readonly reverse: boolean;
   readonly reader: Reader;
+  /** A record can have several entries in the range. */
+  readonly mayRepeat: boolean;
+  readonly checkBound: () => Promise<void>;
 }
 
 const recordsPerRead = 100;
 const keysPerCount = 1000;
 
 export function listings<Value>(definition: Definition<Value>, scope: Scope, lookup?: Lookup): Listings<Value, Query> {
-  const { records } = definition;
+  const { store, records } = definition;
 
-  async function select(query: Query): Promise<Selection> {
+  async function select(query: Query & ListOptions): Promise<Selection> {
     const call = listCall(query);
-    if (lookup === undefined && 'equals' in query) throw invalidArgument('To look up a value, call by(index) first.');
-    const range = (lookup?.index ?? records).rangeOf(query);
-    await lookup?.checkBuilt(call);
-    return { call, range, reader: scope.reader(call) };
+    const common = { call, reverse: query.reverse ?? false, reader: scope.reader(call) };
+    if (lookup === undefined) {
+      if ('equals' in query) throw invalidArgument('To look up a value, call by(index) first.');
+      return { ...common, range: records.rangeOf(query), mayRepeat: false, checkBound: () => Promise.resolve() };
+    }
+    const selected = lookup.index.select(query);
+    await lookup.checkBuilt(call);
+    const mayRepeat = lookup.index.multiEntry && selected.nextField !== undefined;
+    return { ...common, range: selected.range, mayRepeat, checkBound: () => lookup.checkBound(selected, call) };
   }
 
   /** A record may change or expire after its entry was read, so each is checked against its entry. */
-  async function recordsOf(reader: Reader, entries: ScanEntry[]): Promise<StoredRecord[]> {
-    if (lookup === undefined) return entries.map(({ keyText, text }) => ({ id: records.idOf(keyText), text: text() }));
+  async function recordsOf(selection: Selection, scanned: ScanEntry[]): Promise<StoredRecord[]> {
+    if (lookup === undefined) return scanned.map(({ keyText, text }) => ({ id: records.idOf(keyText), text: text() }));
+    const entries = scope.isTransaction ? await withoutExpired(definition, scanned, selection.call) : scanned;
     const ids = entries.map((entry) => entry.json<string>());
-    const stored = await reader.getMany(ids.map(records.keyOf));
+    const stored = await selection.reader.getMany(ids.map(records.keyOf));
     const found = ids.map((id, at) => ({ id, text: stored[at]?.text() ?? '' }));
-    return found.filter(({ id, text }, at) => lookup.index.entryOf(id, maybeJson(text)) === entries[at]?.keyText);
+    return found.filter((record, at) => listedEntryOf(lookup.index, record, selection) === entries[at]?.keyText);
+  }
+
+  /** Any item may be skipped, so the scan must go on in large pages however few items the caller wants. */
+  async function* scan({ reader, range, reverse }: Selection, wanted: number): AsyncGenerator<ScanEntry> {
+    // A second scan would also list what the transaction has written since the first.
+    if (scope.isTransaction) return yield* reader.scan({ ...range, reverse, metadata: lookup !== undefined });
+    const limit = Math.min(wanted, recordsPerRead);
+    const first = await collect(reader.scan({ ...range, reverse, limit }));
+    yield* first;
+    const last = first[limit - 1];
+    if (last !== undefined) yield* reader.scan({ ...range, reverse, after: last.key });
   }
 
   return {
     async *list(options = {}) {
-      const { range, reader } = await select(options);
-      let left = options.limit ?? Infinity;
-      if (left === 0) return;
-      const size = (): number => Math.min(left, recordsPerRead);
-      const scanned = reader.scan({ ...range, reverse: options.reverse ?? false, pageSize: size() });
-      for await (const entries of chunksOf(scanned, size)) {
-        for (const record of await recordsOf(reader, entries)) {
+      const selection = await select(options);
+      const { limit = Infinity } = options;
+      if (limit === 0) return;
+      let listed = 0;
+      let skipped = 0;
+      // The more entries have been skipped, the more are read beyond those that are still wanted.
+      const size = (): number => Math.min(limit - listed + skipped, recordsPerRead);
+      for await (const entries of chunksOf(scan(selection, limit), size)) {
+        skipped += entries.length;
+        for (const record of await recordsOf(selection, entries)) {
           const item = await maybeItemOf(definition, record, options);
           if (item === undefined) continue;
           yield item;
-          left -= 1;
+          skipped -= 1;
+          listed += 1;
+          if (listed === limit) return;
         }
-        if (left === 0) return;
       }
+      if (listed === 0) await selection.checkBound();
     },
 
     async page(options = {}) {
       if (scope.isTransaction) throw invalidArgument('A transaction has no pages. Use list with a limit.');
-      const { call, range, reader } = await select(options);
-      const { limit = recordsPerRead, reverse = false } = options;
-      const { entries, cursor } = await scope.store.page({ ...range, ...call, limit, reverse, cursor: options.cursor });
+      const selection = await select(options);
+      const { call, range, reverse } = selection;
+      const { limit = recordsPerRead } = options;
+      const { entries, cursor } = await store.page({ ...range, ...call, limit, reverse, cursor: options.cursor });
+      if (entries.length === 0) await selection.checkBound();
       const items: Item<Value>[] = [];
-      for (const record of await recordsOf(reader, entries)) {
+      for (const record of await recordsOf(selection, entries)) {
         const item = await maybeItemOf(definition, record, options);
         if (item !== undefined) items.push(item);
       }
@@ -74,19 +105,27 @@ export function listings<Value>(definition: Definition<Value>, scope: Scope, loo
     },
 
     async count(options = {}) {
-      const { call, range, reader } = await select(options);
-      if (lookup === undefined && !scope.isTransaction) return scope.store.count({ ...range, ...call });
-      const scanned = reader.scan({ ...range, pageSize: keysPerCount });
+      const selection = await select(options);
+      const { call, range, reader, mayRepeat } = selection;
+      if (lookup === undefined && !scope.isTransaction) return store.count({ ...range, ...call });
+      const scanned = reader.scan({ ...range, pageSize: keysPerCount, metadata: scope.isTransaction });
       let count = 0;
       for await (const entries of chunksOf(scanned, () => keysPerCount)) {
         // Only an entry that expires can have outlived its record.
-        const expiring = entries.filter(({ expiresAt }) => expiresAt !== undefined);
-        const living = await recordsOf(reader, expiring);
-        count += entries.length - expiring.length + living.length;
+        const uncertain = entries.filter(({ expiresAt }) => mayRepeat || expiresAt !== undefined);
+        const confirmed = await recordsOf(selection, uncertain);
+        count += entries.length - uncertain.length + confirmed.length;
       }
+      if (count === 0) await selection.checkBound();
       return count;
     },
   };
+}
+
+/** A listing returns a record at the first of its entries that it meets. That needs no state, so it holds across pages. */
+function listedEntryOf(index: IndexKeys, { id, text }: StoredRecord, selection: Selection): string | undefined {
+  const entries = index.entriesOf(id, maybeJson(text)).filter((entry) => isInRange(selection.range, entry));
+  return entries.sort(compareKeys).at(selection.reverse ? -1 : 0);
 }
 
 async function* chunksOf(entries: AsyncIterable<ScanEntry>, size: () => number): AsyncGenerator<ScanEntry[]> {

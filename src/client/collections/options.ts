@@ -10,6 +10,7 @@ export const checkCollection = optionsOf('collection', {
 export const checkIndex = optionsOf('an index', {
   fields: { ...is.rule('an array of field names', isFieldList, 'on'), required: true },
   unique: is.type('boolean'),
+  multiEntry: is.type('boolean', 'multikey'),
 });
 
 export const writeCall = optionsOf('a write', {

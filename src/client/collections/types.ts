@@ -4,14 +4,56 @@ import type { CallOptions, Entry, FlotillaError, Page, Tx } from '../connect.ts'
 export type { Schema, SchemaResult } from '../library/schema.ts';
 
 export interface IndexDefinition<Field extends string = string> {
-  /** Top-level fields, in sort order. A record in which one of them is missing or null is not in the index. */
+  /**
+   * Fields or paths such as `profile.email`, in sort order. A record in which one of them is missing or null is not in
+   * the index.
+   */
   readonly fields: readonly [Field, ...Field[]];
   readonly unique?: boolean;
+  /** One of the fields may hold an array. The record then has an entry for each element. */
+  readonly multiEntry?: boolean;
 }
-export type IndexDefinitions<Value> = Readonly<Record<string, IndexDefinition<string & IndexableField<Value>>>>;
-type IndexableField<Value> = {
-  [Field in keyof Value]-?: NonNullable<Value[Field]> extends string | number | boolean | Date ? Field : never;
+export type IndexDefinitions<Value> = Readonly<
+  Record<string, IndexDefinition<string & (ScalarField<Value> | ScalarPath<Value, never>)> | MultiEntryIndex<Value>>
+>;
+interface MultiEntryIndex<Value> extends IndexDefinition<string & ScalarPath<Value, readonly unknown[]>> {
+  readonly multiEntry: true;
+}
+
+type Scalar = string | number | boolean | Date;
+/** It includes any name that an index signature gives a scalar type. */
+type ScalarField<Value> = {
+  [Field in keyof Value]-?: NonNullable<Value[Field]> extends Scalar ? Field : never;
 }[keyof Value];
+/** Removes the index signature of a loose object, which would hide its declared fields. */
+type Declared<Value> = { [Field in keyof Value as string extends Field ? never : Field]: Value[Field] };
+/** The paths to scalars, which may lead through the types in `Arrays`. The depth is bounded for recursive types. */
+type ScalarPath<Value, Arrays, Depth extends unknown[] = []> = Depth['length'] extends 5
+  ? never
+  : Value extends Scalar | readonly unknown[]
+    ? never
+    : {
+        [Field in keyof Declared<Value> & string]: PathsFrom<
+          Field,
+          ElementOf<NonNullable<Declared<Value>[Field]>, Arrays>,
+          Arrays,
+          Depth
+        >;
+      }[keyof Declared<Value> & string];
+type PathsFrom<Field extends string, Type, Arrays, Depth extends unknown[]> = [Type] extends [Scalar]
+  ? Field
+  : `${Field}.${string & ScalarPath<Type, Arrays, [...Depth, unknown]>}`;
+type ElementOf<Type, Arrays = readonly unknown[]> = Type extends Arrays & readonly unknown[]
+  ? NonNullable<Type[number]>
+  : Type;
+/** The type by which a field is looked up. */
+type TypeAt<Value, Field> = Value extends unknown
+  ? Field extends keyof Declared<Value>
+    ? ElementOf<NonNullable<Declared<Value>[Field]>>
+    : Field extends `${infer Head extends keyof Declared<Value> & string}.${infer Rest}`
+      ? TypeAt<TypeAt<Value, Head>, Rest>
+      : NonNullable<Value[Field & keyof Value]>
+  : never;
 
 export interface Item<Value> {
   readonly id: string;
@@ -28,7 +70,7 @@ export interface ListOptions extends CallOptions {
   readonly limit?: number;
   readonly reverse?: boolean;
   /** Receives each stored record that does not fit the schema, which is then skipped. By default the call fails. */
-  readonly onInvalid?: (error: FlotillaError, id: string) => void;
+  readonly onInvalid?: (error: FlotillaError, id: string) => unknown;
 }
 
 /** Strings are ordered by code point, and false comes before true. */
@@ -57,7 +99,7 @@ export interface Index<Value, Types> extends Listings<Value, IndexRange<Types>> 
   /** Returns the record with this value. If the index is not unique, it is the first by id. */
   get(value: IndexValue<Types>, options?: CallOptions): Promise<Item<Value> | undefined>;
 }
-type TypesOf<Value, Fields> = { -readonly [At in keyof Fields]: NonNullable<Value[Fields[At] & keyof Value]> };
+type TypesOf<Value, Fields> = { -readonly [At in keyof Fields]: TypeAt<Value, Fields[At]> };
 type IndexOf<Value, Of> = Of extends IndexDefinition ? Index<Value, TypesOf<Value, Of['fields']>> : never;
 
 /** A read fails with `invalid_record`, and a write with `invalid_value`, if the value does not fit the schema. */
@@ -71,8 +113,9 @@ export interface Records<Input, Value, Indexes> extends Listings<Value, Bounds<s
   /** Like `insert`, but replaces an existing record and its TTL. */
   set(id: string, value: Input, options?: RecordOptions): Promise<Value>;
   /**
-   * Atomically replaces the given fields, or the record with the result of a synchronous function, which may run
-   * several times. Keeps the TTL by default. Returns the new value, or undefined if the record does not exist.
+   * Atomically replaces the given fields, or the record with the result of a function, which may run several times. A
+   * field that is given as undefined is removed. Keeps the TTL by default. Returns the new value, or undefined if the
+   * record does not exist.
    */
   update(id: string, change: Change<Input, Value>, options?: RecordOptions): Promise<Value | undefined>;
   /** Returns whether the record existed. */
@@ -80,15 +123,20 @@ export interface Records<Input, Value, Indexes> extends Listings<Value, Bounds<s
   /** Looks records up by an index. Its calls fail with `index_not_built` until `buildIndexes` has finished. */
   by<Name extends keyof Indexes>(index: Name): IndexOf<Value, Indexes[Name]>;
 }
-type Change<Input, Value> = Partial<Input> | ((value: Value) => Input);
+type Change<Input, Value> = Partial<Input> | ((value: Value) => Input | PromiseLike<Input>);
 
 export interface Collection<Input, Value = Input, Indexes = unknown> extends Records<Input, Value, Indexes> {
   /** The records within a transaction of the same store and namespace. Await each call. It has no pages. */
   in(tx: Tx): Omit<Records<Input, Value, Indexes>, 'page'>;
   /** Yields the changes to the records, in order per record. It starts at the first iteration. */
   watch(options?: RecordWatchOptions): AsyncIterable<RecordEvent<Value>>;
-  /** Adds the existing records to each index that is not built yet. Call it once every writer declares the index. */
+  /** Makes each index that is not built yet agree with the records. Call it once every writer declares the index. */
   buildIndexes(options?: CallOptions): Promise<void>;
+  /**
+   * Checks every record and entry, and corrects those that disagree, as after a change to the schema's transforms. The
+   * indexes stay usable. If a record cannot be indexed, it repairs the others and then fails as `buildIndexes` does.
+   */
+  repairIndexes(options?: CallOptions): Promise<{ readonly repaired: number }>;
   /** Deletes the entries of an index that no writer declares any more, or that is to be built again. */
   dropIndex(definition: IndexDefinition, options?: CallOptions): Promise<void>;
 }

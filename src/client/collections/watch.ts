@@ -1,5 +1,4 @@
 /** Watches the records of a collection. */
-import type { Store } from '../connect.ts';
 import { hasCode } from '../library/errors.ts';
 import type { WatchEvent } from '../options/watch.ts';
 import { maybeItemOf, type Definition } from './definition.ts';
@@ -7,12 +6,11 @@ import { watchCall } from './options.ts';
 import type { RecordEvent, RecordWatchOptions } from './types.ts';
 
 export async function* watch<Value>(
-  store: Store,
   definition: Definition<Value>,
   options: RecordWatchOptions,
 ): AsyncGenerator<RecordEvent<Value>> {
   const call = watchCall(options);
-  const { records } = definition;
+  const { store, records } = definition;
   const { id, initial = false } = options;
   const target = id === undefined ? { prefix: records.prefix } : { key: records.keyOf(id) };
   let start = options.from === undefined ? {} : { from: options.from };

@@ -2,87 +2,157 @@
 import { isRecord } from '../arguments/option-checker.ts';
 import type { CallOptions, Entry, Tx } from '../connect.ts';
 import { invalidArgument } from '../flotilla-error.ts';
-import { durationMs, plainCall } from '../library/arguments.ts';
+import { checkedId, durationMs, plainCall } from '../library/arguments.ts';
+import type { Encoded } from '../library/codec.ts';
 import { refusal } from '../library/errors.ts';
 import { inOrder } from '../library/in-order.ts';
-import { maybeJson } from '../library/json.ts';
-import { applyChange } from './change.ts';
+import { isObject, isThenable, maybeJson } from '../library/json.ts';
+import { applyChange, planChange, type RecordChange } from './change.ts';
 import { decodeRecord, encodeRecord, type Definition } from './definition.ts';
 import { writeCall } from './options.ts';
 import type { Scope } from './scope.ts';
+import { holdRecord, inTurn } from './turns.ts';
 import type { RecordOptions, Records } from './types.ts';
+import { warnOnce } from './warnings.ts';
 
 export { inOrder } from '../library/in-order.ts';
 export { asJson } from '../library/json.ts';
 
 type RecordWrites<Input, Value> = Pick<Records<Input, Value, unknown>, 'insert' | 'set' | 'update' | 'delete'>;
 
+export interface RecordPut<Value> {
+  readonly mode: 'insert' | 'set';
+  readonly id: string;
+  readonly encoding: Promise<Encoded<Value>>;
+  readonly ttlMs: number | undefined;
+  readonly call: CallOptions;
+}
+
+interface RecordUpdate<Value> {
+  readonly id: string;
+  /** Returns the new input, or a promise of it. */
+  readonly change: (old: Value) => unknown;
+  /** `change` has no effects, so it may also run early to show which keys the write will need. */
+  readonly isPure: boolean;
+  readonly ttlMs: number | undefined;
+  readonly call: CallOptions;
+}
+
 export function recordWrites<Input, Value>(definition: Definition<Value>, scope: Scope): RecordWrites<Input, Value> {
-  const { records, indexes } = definition;
-
-  function uniqueEntriesOf(id: string, text: string): string[] {
-    const json = maybeJson(text);
-    return indexes.filter(({ unique }) => unique).flatMap((index) => index.entryOf(id, json) ?? []);
-  }
-
   async function put(mode: 'insert' | 'set', id: string, input: Input, options: RecordOptions): Promise<Value> {
     const call = writeCall(options);
-    const key = records.keyOf(id);
-    const ttlMs = durationMs(options.ttl);
-    const encoding = encodeRecord(definition, id, input);
+    const encoding = encodeRecord(definition, checkedId(id), input);
     // The transaction may refuse its options before it awaits this.
     encoding.catch(() => undefined);
-    return scope.transact((tx) => {
-      const reading = encoding.then(({ text }) => tx.getMany([key, ...uniqueEntriesOf(id, text)]));
-      return inOrder(tx, reading, async () => {
-        const { value, text } = await encoding;
-        const stored = await tx.get(key);
-        if (mode === 'insert' && stored !== undefined) {
-          throw refusal('duplicate', `${definition.name} already has a record "${id}".`, { key });
-        }
-        await applyChange(definition, tx, { id, stored, text, ttlMs });
-        return value;
-      });
-    }, call);
-  }
-
-  /** Undefined if the record does not exist. */
-  function ifStored<Result>(
-    id: string,
-    call: CallOptions,
-    write: (tx: Tx, stored: Entry) => Promise<Result>,
-  ): Promise<Result | undefined> {
-    const key = records.keyOf(id);
-    return scope.transact((tx) => {
-      return inOrder(tx, tx.get(key), async () => {
-        const stored = await tx.get(key);
-        return stored === undefined ? undefined : write(tx, stored);
-      });
-    }, call);
+    const ttlMs = durationMs(options.ttl);
+    return scope.transact((tx) => putRecord(definition, tx, { mode, id, encoding, ttlMs, call }), call);
   }
 
   return {
     insert: (id, input, options = {}) => put('insert', id, input, options),
     set: (id, input, options = {}) => put('set', id, input, options),
-    async update(id, change, options = {}) {
-      const fields = isRecord(change) ? { ...change } : undefined;
-      if (fields === undefined && typeof change !== 'function') {
-        throw invalidArgument('Pass the fields to replace, or a function.');
-      }
-      return ifStored(id, writeCall(options), async (tx, stored) => {
-        const old = await decodeRecord(definition, { id, text: stored.text() });
-        const input = typeof change === 'function' ? change(old) : { ...old, ...fields };
-        const { value, text } = await encodeRecord(definition, id, input);
-        await applyChange(definition, tx, { id, stored, text, ttlMs: durationMs(options.ttl) ?? 'keep' });
-        return value;
-      });
+    async update(id, given, options = {}) {
+      const isFunction = typeof given === 'function';
+      if (!isFunction && !isRecord(given)) throw invalidArgument('Pass the fields to replace, or a function.');
+      const call = writeCall(options);
+      const change = isFunction ? given : mergerOf(definition, { ...given });
+      const isPure = !isFunction && scope.isTransaction;
+      const update = { id: checkedId(id), change, isPure, ttlMs: durationMs(options.ttl), call };
+      return scope.transact((tx) => updateRecord(definition, tx, update), call);
     },
     async delete(id, options = {}) {
-      const deleted = await ifStored(id, plainCall(options), async (tx, stored) => {
-        await applyChange(definition, tx, { id, stored });
-        return true;
-      });
-      return deleted ?? false;
+      const call = plainCall(options);
+      checkedId(id);
+      return scope.transact((tx) => deleteRecord(definition, tx, id, call), call);
     },
+  };
+}
+
+export function putRecord<Value>(definition: Definition<Value>, tx: Tx, put: RecordPut<Value>): Promise<Value> {
+  const { mode, id, encoding, ttlMs, call } = put;
+  const key = definition.records.keyOf(id);
+  const reading = encoding.then(async ({ text }) => {
+    const json = maybeJson(text);
+    const wanted = definition.indexes.flatMap((index) => (index.unique ? index.entriesOf(id, json) : []));
+    const [stored] = await tx.getMany([key, ...wanted]);
+    await readAhead(definition, tx, { id, stored, text, ttlMs });
+  });
+  return inTurn({ tx, key, call, reading }, async () => {
+    const { value, text } = await encoding;
+    const stored = await tx.get(key);
+    if (mode === 'insert' && stored !== undefined) {
+      throw refusal('duplicate', `${definition.name} already has a record "${id}".`, { key });
+    }
+    await applyChange(definition, tx, { id, stored, text, ttlMs });
+    return value;
+  });
+}
+
+/** Returns whether the record existed. */
+export function deleteRecord(definition: Definition, tx: Tx, id: string, call: CallOptions): Promise<boolean> {
+  const key = definition.records.keyOf(id);
+  const reading = tx.get(key).then((stored) => readAhead(definition, tx, { id, stored }));
+  return inTurn({ tx, key, call, reading }, async () => {
+    const stored = await tx.get(key);
+    if (stored === undefined) return false;
+    await applyChange(definition, tx, { id, stored });
+    return true;
+  });
+}
+
+/** Undefined if the record does not exist. */
+async function updateRecord<Value>(
+  definition: Definition<Value>,
+  tx: Tx,
+  { id, change, isPure, ttlMs, call }: RecordUpdate<Value>,
+): Promise<Value | undefined> {
+  const key = definition.records.keyOf(id);
+  const oldValueOf = (stored: Entry): Promise<Value> => decodeRecord(definition, { id, text: stored.text() });
+
+  async function write(stored: Entry, input: unknown): Promise<Value> {
+    const { value, text } = await encodeRecord(definition, id, input);
+    await applyChange(definition, tx, { id, stored, text, ttlMs: ttlMs ?? 'keep' });
+    return value;
+  }
+
+  const reading = tx.get(key).then(async (stored) => {
+    if (stored === undefined || !isPure || !hasUniqueIndex(definition)) return;
+    const { text } = await encodeRecord(definition, id, change(await oldValueOf(stored)));
+    await readAhead(definition, tx, { id, stored, text, ttlMs: ttlMs ?? 'keep' });
+  });
+  const turn = { tx, key, call, reading };
+  // The result is wrapped, so that the turn ends without waiting for an asynchronous function.
+  const { result } = await inTurn(turn, async (): Promise<{ result?: Value | Promise<Value> }> => {
+    const stored = await tx.get(key);
+    if (stored === undefined) return {};
+    const input = change(await oldValueOf(stored));
+    if (!isThenable(input)) return { result: await write(stored, input) };
+    const writing = Promise.resolve(input).then((awaited) => inOrder(tx, reading, () => write(stored, awaited)));
+    holdRecord(turn, writing);
+    return { result: writing };
+  });
+  return result;
+}
+
+/** Fetches the unique entries and their owners before the write's turn, so that concurrent writes share requests. */
+async function readAhead(definition: Definition, tx: Tx, change: RecordChange): Promise<void> {
+  if (hasUniqueIndex(definition)) await planChange(definition, tx, change);
+}
+
+function hasUniqueIndex({ indexes }: Definition): boolean {
+  return indexes.some(({ unique }) => unique);
+}
+
+/** Released programs may remove a field by passing undefined, but a handler of a PATCH request rarely means to. */
+function mergerOf<Value>(definition: Definition<Value>, fields: Record<string, unknown>): (old: Value) => unknown {
+  return (old) => {
+    const isErased = (name: string): boolean => fields[name] === undefined && isObject(old) && old[name] !== undefined;
+    const erased = Object.keys(fields).find(isErased);
+    if (erased !== undefined) {
+      const effect = `An update of ${definition.name} passed undefined for ${JSON.stringify(erased)}, which removes it.`;
+      const advice = 'To keep a field, omit it. To remove one without this warning, pass a function.';
+      warnOnce(definition, 'FLOTILLA_UNDEFINED_FIELD', `${effect} ${advice}`);
+    }
+    return { ...old, ...fields };
   };
 }

@@ -39,8 +39,12 @@ export function durationMs(duration: unknown): number | undefined {
   return isZero ? 0 : parseTtl(text);
 }
 
+export function isId(id: unknown): id is string {
+  return typeof id === 'string' && id !== '' && !/\p{Surrogate}/u.test(id);
+}
+
 export function checkedId(id: unknown): string {
-  if (typeof id === 'string' && id !== '' && !/\p{Surrogate}/u.test(id)) return id;
+  if (isId(id)) return id;
   throw invalidArgument('An id must be a well-formed string that is not empty.');
 }
 

@@ -5,11 +5,10 @@
  */
 import { isDate } from 'node:util/types';
 import { errorMessage } from '../../base/errors.ts';
-import { invalid, type Issues } from './errors.ts';
-import { isObject, maybeJson } from './json.ts';
-import type { Schema, SchemaResult } from './schema.ts';
-
-type Path = readonly PropertyKey[];
+import { invalid } from './errors.ts';
+import { isObject, isThenable } from './json.ts';
+import { issuesOf, parse, type Path } from './parse.ts';
+import type { Schema } from './schema.ts';
 
 /** A schema's output, and the JSON that is stored for it. */
 export interface Encoded<Value> {
@@ -17,8 +16,6 @@ export interface Encoded<Value> {
   readonly text: string;
 }
 
-/** What `Date.prototype.toJSON` writes for the years 0 to 9999, in which the texts sort as the dates do. */
-export const isoDate = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z$/;
 const lossy =
   'It would not read back from JSON as it was written. Store only JSON values and dates that a schema declares, ' +
   'and use only transforms that accept their own output and leave it unchanged.';
@@ -29,11 +26,14 @@ export async function encode<Value>(
   key: string,
   input: unknown,
 ): Promise<Encoded<Value>> {
+  if (isThenable(input)) throw notAwaited(key, []);
   const validated = schema['~standard'].validate(input);
   // Nothing is awaited before the copy below, so a caller may change its object as soon as the call has returned.
   const result = 'then' in validated ? await validated : validated;
   if (result.issues !== undefined) throw invalid('invalid_value', key, issuesOf(result));
   const given = copyOf(key, result.value);
+  const promise = firstPromise(input, given.value, []);
+  if (promise !== undefined) throw notAwaited(key, promise);
 
   const stored = await parse(schema, given.text);
   if (stored.issues !== undefined) throw notReadBack(key, issuesOf(stored)[0]?.path ?? []);
@@ -67,29 +67,20 @@ function notReadBack(key: string, path: Path): Error {
   return invalid('invalid_value', key, [{ path, message: lossy }]);
 }
 
-/**
- * JSON has no dates, and a schema does not say where it expects one. So wherever it rejects a timestamp, it gets a
- * `Date` in the next round. Each round converts at least one text, so the loop ends.
- */
-async function parse<Value>(schema: Schema<unknown, Value>, text: string): Promise<SchemaResult<Value>> {
-  const root = { json: maybeJson(text) };
-  if (root.json === undefined) return { issues: [{ message: 'It is not JSON.' }] };
-  for (;;) {
-    const result = await schema['~standard'].validate(root.json);
-    const revived = issuesOf(result).filter(({ path }) => maybeReviveDates(root, ['json', ...path]));
-    if (revived.length === 0) return result;
-  }
+function notAwaited(key: string, path: Path): Error {
+  return invalid('invalid_value', key, [{ path, message: 'It is a promise. Await it first.' }]);
 }
 
-/** Converts the timestamps at the path and below it, because a union reports its issues at its own path. */
-function maybeReviveDates(holder: unknown, [name, ...rest]: Path): boolean {
-  if (!isObject(holder)) return false;
-  if (name === undefined) return Object.keys(holder).filter((each) => maybeReviveDates(holder, [each])).length > 0;
-  if (!Object.hasOwn(holder, name)) return false;
-  const field = holder[name];
-  if (typeof field !== 'string' || !isoDate.test(field)) return maybeReviveDates(field, rest);
-  holder[name] = new Date(field);
-  return true;
+/** A schema takes a promise for an object without fields. Fields that the schema has stripped do not matter. */
+function firstPromise(input: unknown, output: unknown, path: Path): Path | undefined {
+  if (isThenable(input)) return path;
+  if (!isObject(input) || !isObject(output)) return undefined;
+  for (const name of Object.keys(output)) {
+    if (!isObject(input[name])) continue;
+    const found = firstPromise(input[name], output[name], [...path, name]);
+    if (found !== undefined) return found;
+  }
+  return undefined;
 }
 
 /** A property that is undefined equals a missing one. Objects other than arrays, dates and plain ones always differ. */
@@ -109,12 +100,4 @@ function firstDifference(one: unknown, other: unknown, path: Path): Path | undef
 
 function kindOf(value: object): string {
   return Object.prototype.toString.call(value).slice('[object '.length, -1);
-}
-
-function issuesOf({ issues = [] }: SchemaResult<unknown>): Issues {
-  return issues.map(({ path = [], message }) => ({ path: Array.from(path, nameOfStep), message }));
-}
-
-function nameOfStep(step: PropertyKey | { readonly key: PropertyKey }): PropertyKey {
-  return typeof step === 'object' ? step.key : step;
 }

@@ -1,0 +1,79 @@
+/** The key that says whether an index is built, and how far its build has come. Its JSON is a stored format. */
+import { performance } from 'node:perf_hooks';
+import type { CallOptions } from '../connect.ts';
+import { refusal } from '../library/errors.ts';
+import { maybeJson } from '../library/json.ts';
+import type { Definition } from './definition.ts';
+import { fieldValue, isNested } from './fields.ts';
+import type { IndexKeys } from './layout.ts';
+import { outside } from './scope.ts';
+
+/** A build first visits the records, and then the entries. `after` is the last key that it has visited. */
+export interface BuildPosition {
+  readonly pass: 'records' | 'entries';
+  readonly after?: string;
+}
+
+export interface BuildState {
+  /** Lookups may use the index. */
+  readonly built: boolean;
+  /** Version 0.3 does not write it. Its builds left wrong entries in place, and did not look into nested fields. */
+  readonly version?: typeof buildVersion;
+  /** Absent once the build has finished. */
+  readonly position?: BuildPosition | undefined;
+  /** The progress of a build of version 0.3. It is passed on, so that such a build finishes beside a new one. */
+  readonly after?: string | undefined;
+}
+
+export const buildVersion = 2;
+/** How long lookups rely on having seen that an index is built. */
+export const builtTrustMs = 1000;
+
+export function isFinished({ built, version, position }: BuildState): boolean {
+  return built && version === buildVersion && position === undefined;
+}
+
+/**
+ * Version 0.3 took a name with dots for a top-level field. If it was meant as a path, that version's build indexed
+ * nothing. The first record that has the field shows which it is.
+ */
+export async function isUsable(
+  { store, records }: Definition,
+  index: IndexKeys,
+  state: BuildState,
+  call: CallOptions,
+): Promise<boolean> {
+  const dotted = index.fields.filter((field) => field.includes('.'));
+  if (!state.built || state.version !== undefined || dotted.length === 0) return state.built;
+  for await (const { text } of store.scan(records.prefix, call)) {
+    const json = maybeJson(text());
+    const hasFields = dotted.every((field) => fieldValue(json, field) !== undefined);
+    if (hasFields) return !dotted.some((field) => isNested(json, field));
+  }
+  return true;
+}
+
+/** Returns a function that fails with `index_not_built` unless the index is complete. */
+export function builtCheck(definition: Definition, index: IndexKeys): (call: CallOptions) => Promise<void> {
+  let trustedUntilMs = 0;
+  let usableEtag: string | undefined;
+
+  async function isBuilt(call: CallOptions): Promise<boolean> {
+    const stored = await definition.store.get(index.buildKey, call);
+    if (stored === undefined) return false;
+    if (stored.etag !== usableEtag && !(await isUsable(definition, index, stored.json(), call))) return false;
+    usableEtag = stored.etag;
+    return true;
+  }
+
+  return async (call) => {
+    const nowMs = performance.now();
+    if (nowMs < trustedUntilMs) return;
+    // A caller's transaction would lock the key.
+    if (!(await outside(() => isBuilt(call)))) {
+      const detail = `The index "${index.name}" is not built. Call buildIndexes() once every writer declares it.`;
+      throw refusal('index_not_built', detail, { index: index.name });
+    }
+    trustedUntilMs = nowMs + builtTrustMs;
+  };
+}

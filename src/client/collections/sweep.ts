@@ -1,0 +1,73 @@
+/**
+ * The second pass of a build: deletes the entries that no record has.
+ *
+ * Safety: a record is read after its entry, and the entry is deleted only if it is unchanged. A writer that has given
+ * the record that value since has also written the entry.
+ */
+import type { CallOptions, Entry, ScanEntry } from '../connect.ts';
+import { isId } from '../library/arguments.ts';
+import { maybeJson } from '../library/json.ts';
+import type { Definition, StoredRecord } from './definition.ts';
+import type { Pace } from './groups.ts';
+import type { IndexKeys } from './layout.ts';
+import { collect } from './scope.ts';
+
+interface Sweep {
+  readonly definition: Definition;
+  readonly index: IndexKeys;
+  readonly call: CallOptions;
+}
+
+interface Swept {
+  /** It omits the entries of records that have just expired, which are no fault. */
+  readonly deleted: number;
+  /** The last key that was visited. Undefined at the end of the index. */
+  readonly last: string | undefined;
+}
+
+/** Visits the next entries after the key `after`. */
+export async function sweepEntries(sweep: Sweep, pace: Pace, after: string | undefined): Promise<Swept> {
+  const { definition, index, call } = sweep;
+  const limit = pace.count;
+  const range = { prefix: index.prefix, ...(after !== undefined && { after }) };
+  const entries = await collect(definition.store.scan({ ...range, ...call, limit, pageSize: limit }));
+  const records = await recordsOfEntries(definition, entries, call);
+  pace.hasRead(records);
+
+  const stale = entries.filter(({ keyText }, at) => {
+    const record = records[at];
+    return record === undefined || !index.entriesOf(record.id, maybeJson(record.text)).includes(keyText);
+  });
+  const deleted = await deleteUnchanged(sweep, stale);
+  return {
+    deleted: deleted.filter(({ expiresAt }) => expiresAt === undefined).length,
+    last: entries[limit - 1]?.keyText,
+  };
+}
+
+/** The record that each entry names, if it exists. An entry that another program wrote may name none. */
+export async function recordsOfEntries(
+  { store, records }: Definition,
+  entries: readonly (Pick<Entry, 'text'> | undefined)[],
+  call: CallOptions,
+): Promise<((StoredRecord & Pick<Entry, 'value'>) | undefined)[]> {
+  const named = entries.map((entry) => maybeJson(entry?.text()));
+  const ids = [...new Set(named.filter(isId))];
+  const stored = await store.getMany(ids.map(records.keyOf), call);
+  const found = new Map<unknown, StoredRecord & Pick<Entry, 'value'>>();
+  for (const [at, id] of ids.entries()) {
+    const record = stored[at];
+    if (record !== undefined) found.set(id, { id, text: record.text(), value: record.value });
+  }
+  return named.map((id) => found.get(id));
+}
+
+async function deleteUnchanged({ definition, call }: Sweep, entries: ScanEntry[]): Promise<ScanEntry[]> {
+  if (entries.length === 0) return [];
+  const deletes = entries.map(({ key, etag }) => ({ op: 'delete', key, ifMatch: etag }) as const);
+  const results = await definition.store.batch(deletes, call);
+  for (const result of results) {
+    if (result.type === 'failed' && result.error.code !== 'precondition_failed') throw result.error;
+  }
+  return entries.filter((_, at) => results[at]?.type === 'delete');
+}

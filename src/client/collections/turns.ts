@@ -1,0 +1,53 @@
+/**
+ * Orders a transaction's writes around the asynchronous functions of `update`. Such a function may itself write other
+ * records, so it cannot keep the transaction's turn while it runs. It holds only its own record.
+ */
+import { clearTimeout, setTimeout } from '../../base/real-timers.ts';
+import type { CallOptions, Tx } from '../connect.ts';
+import { invalidArgument } from '../flotilla-error.ts';
+import { inOrder } from '../library/in-order.ts';
+
+export interface Turn {
+  readonly tx: Tx;
+  /** The key of the record. */
+  readonly key: string;
+  readonly call: CallOptions;
+  /** Fetches what the write needs, as for `inOrder`. */
+  readonly reading: Promise<unknown>;
+}
+
+/** As long as a transaction may take by default. */
+const waitMsDefault = 60_000;
+const holds = new WeakMap<Tx, Map<string, Promise<unknown>>>();
+
+/** Like `inOrder`, but first waits until no function holds the record. */
+export async function inTurn<Result>({ tx, key, call, reading }: Turn, write: () => Promise<Result>): Promise<Result> {
+  for (;;) {
+    const outcome = await inOrder(tx, reading, async () => {
+      const released = holds.get(tx)?.get(key);
+      if (released !== undefined) return { type: 'held', released } as const;
+      return { type: 'written', result: await write() } as const;
+    });
+    if (outcome.type === 'written') return outcome.result;
+    await waitForRelease(outcome.released, key, call);
+  }
+}
+
+/** Call it during a turn. Other writes of the record then wait until `work` has ended. */
+export function holdRecord({ tx, key }: Turn, work: Promise<unknown>): void {
+  const held = holds.get(tx) ?? new Map<string, Promise<unknown>>();
+  const released = Promise.allSettled([work]).then(() => held.delete(key));
+  holds.set(tx, held.set(key, released));
+}
+
+/** The wait is bounded, because the function that holds the record may be waiting for this very write. */
+function waitForRelease(released: Promise<unknown>, key: string, call: CallOptions): Promise<void> {
+  const detail = `An update of ${JSON.stringify(key)} has not returned. Its function must not write its own record.`;
+  return new Promise((resolve, reject) => {
+    const timer = setTimeout(() => reject(invalidArgument(detail)), call.timeoutMs ?? waitMsDefault);
+    void released.then(() => {
+      clearTimeout(timer);
+      resolve();
+    });
+  });
+}
