@@ -4,6 +4,7 @@ import { deleteEntry } from '../api/keys.ts';
 import { FormDialog } from '../ui/dialog.tsx';
 import { KeyName } from './entry-parts.tsx';
 import type { Key } from './key.ts';
+import { LibraryWarning } from './library-warning.tsx';
 
 interface DeleteDialogProps {
   readonly name: Key;
@@ -30,6 +31,7 @@ export function DeleteDialog({ name, etag, onDeleted, onClose }: DeleteDialogPro
       <p>
         <KeyName name={name} />
       </p>
+      <LibraryWarning name={name} />
       <p class="muted">This cannot be undone.</p>
     </FormDialog>
   );

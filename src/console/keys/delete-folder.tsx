@@ -7,6 +7,7 @@ import { Dialog } from '../ui/dialog.tsx';
 import { Button, ErrorNote } from '../ui/parts.tsx';
 import { KeyName } from './entry-parts.tsx';
 import type { Key } from './key.ts';
+import { FolderWarning } from './library-warning.tsx';
 
 interface DeleteFolderProps {
   readonly folder: Key;
@@ -68,6 +69,7 @@ function DeleteFolderDialog({ folder, onDeleted, onClose }: DeleteFolderProps & 
       <p>
         <KeyName name={folder} />
       </p>
+      {task === 'count' && <FolderWarning folder={folder} />}
       <p role="status">
         <strong>{describe(progress)}</strong>
       </p>

@@ -11,7 +11,7 @@ import { CurlDialog } from './curl-dialog.tsx';
 import { DeleteDialog } from './delete-dialog.tsx';
 import { DraftFields } from './draft-fields.tsx';
 import { draftOf, useDraft, writeOf } from './drafts.ts';
-import { useJsonGuard } from './json-guard.tsx';
+import { useWriteGuard } from './write-guard.tsx';
 import { folderOf, type Key } from './key.ts';
 import { LeaseWarning } from './lease-warning.tsx';
 
@@ -35,7 +35,7 @@ export function Editor({ name, delimiter, entry, isStale = false, refresh }: Edi
   const [dialog, setDialog] = useState<'delete' | 'curl' | { readonly conflict: Entry | null }>();
   const [message, setMessage] = useState('');
   const action = useAction();
-  const jsonGuard = useJsonGuard();
+  const writeGuard = useWriteGuard();
   const close = (): void => setDialog(undefined);
   // A conditional write needs the read grant.
   const base = canRead ? draft.base : undefined;
@@ -45,7 +45,7 @@ export function Editor({ name, delimiter, entry, isStale = false, refresh }: Edi
     if (entry && edited === undefined) return setMessage('No changes to save');
     setMessage('');
     const write = writeOf(name, draft, replaced);
-    if (!(await jsonGuard.allows(write, replaced))) return close();
+    if (!(await writeGuard.allows(write, replaced))) return close();
     try {
       await writeEntry(write);
     } catch (error) {
@@ -103,7 +103,7 @@ export function Editor({ name, delimiter, entry, isStale = false, refresh }: Edi
           onClose={close}
         />
       )}
-      {jsonGuard.dialog}
+      {writeGuard.dialog}
     </>
   );
 }

@@ -11,7 +11,7 @@ import { DraftFields } from './draft-fields.tsx';
 import { draftOf, useDraft, writeOf } from './drafts.ts';
 import { Editor } from './editor.tsx';
 import { Breadcrumbs, EntryFacts } from './entry-parts.tsx';
-import { useJsonGuard } from './json-guard.tsx';
+import { useWriteGuard } from './write-guard.tsx';
 import { joinKey, keyLabel, type Key } from './key.ts';
 import { EntryProblem, useEntry } from './use-entry.tsx';
 
@@ -77,14 +77,14 @@ export function NewKeyView({ folder, delimiter }: { readonly folder: Key; readon
   const [edited, setEdited] = useDraft(`new ${folder}`);
   const draft = edited ?? draftOf(null);
   const action = useAction();
-  const jsonGuard = useJsonGuard();
+  const writeGuard = useWriteGuard();
   const key = joinKey(folder, name);
 
   async function create(): Promise<void> {
     if (!covers(write, key))
       throw new Error(`Your token may write only keys that start with ${write.map(keyLabel).join(' or ')}`);
     const request = writeOf(key, draft, covers(read, key) ? null : undefined);
-    if (!(await jsonGuard.allows(request, null))) return;
+    if (!(await writeGuard.allows(request, null))) return;
     try {
       await writeEntry(request);
     } catch (error) {
@@ -130,7 +130,7 @@ export function NewKeyView({ folder, delimiter }: { readonly folder: Key; readon
           </div>
         </Form>
       </div>
-      {jsonGuard.dialog}
+      {writeGuard.dialog}
     </>
   );
 }

@@ -3,7 +3,7 @@ import { useEffect, useState } from 'preact/hooks';
 import { isLeased, readEntry, writeEntry, type Expiry, type Write } from '../api/keys.ts';
 import { DeleteDialog } from '../keys/delete-dialog.tsx';
 import { EntryFacts, KeyName, ValuePreview } from '../keys/entry-parts.tsx';
-import { useJsonGuard, type JsonGuard } from '../keys/json-guard.tsx';
+import { useWriteGuard, type WriteGuard } from '../keys/write-guard.tsx';
 import { encodeUtf8, keyFromText, keyLabel, type Key } from '../keys/key.ts';
 import { EntryProblem, useEntry } from '../keys/use-entry.tsx';
 import { defaultContentType } from '../keys/value.ts';
@@ -28,7 +28,7 @@ export function QuickPanel() {
   const [outcome, setOutcome] = useState<Outcome>();
   const [isDeleting, setDeleting] = useState(false);
   const action = useAction();
-  const jsonGuard = useJsonGuard();
+  const writeGuard = useWriteGuard();
   const key = keyFromText(name);
 
   /** Runs `task` if the token may, and shows the message that it returns. */
@@ -44,7 +44,7 @@ export function QuickPanel() {
     });
   const get = (): void => run('read', () => '');
   const set = (): void =>
-    run('write', () => quickSet({ key, value, ttl: ttl.trim(), canRead: covers(read, key) }, jsonGuard));
+    run('write', () => quickSet({ key, value, ttl: ttl.trim(), canRead: covers(read, key) }, writeGuard));
   const askToDelete = (): void =>
     run('write', () => {
       setDeleting(true);
@@ -95,7 +95,7 @@ export function QuickPanel() {
           onClose={() => setDeleting(false)}
         />
       )}
-      {jsonGuard.dialog}
+      {writeGuard.dialog}
     </Panel>
   );
 }
@@ -108,7 +108,7 @@ interface QuickWrite {
 }
 
 /** Changes only what the form shows: an existing key keeps its content type and, unless a TTL is given, its expiry. */
-async function quickSet({ key, value, ttl, canRead }: QuickWrite, jsonGuard: JsonGuard): Promise<string> {
+async function quickSet({ key, value, ttl, canRead }: QuickWrite, writeGuard: WriteGuard): Promise<string> {
   const current = canRead ? await readEntry(key) : null;
   if (value === '' && (!canRead || (current?.bytes.length ?? 0) > 0)) {
     throw new Error('Enter a value. To empty a key, use the editor.');
@@ -122,7 +122,7 @@ async function quickSet({ key, value, ttl, canRead }: QuickWrite, jsonGuard: Jso
     expiry: ttl === '' ? kept : { type: 'after', ttl },
     expected: undefined,
   };
-  if (!(await jsonGuard.allows(write, current))) return '';
+  if (!(await writeGuard.allows(write, current))) return '';
   if (current !== null && (await isLeased(key))) {
     throw new Error('Setting this key would detach it from its lease. To do that, use the editor.');
   }
