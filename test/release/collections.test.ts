@@ -8,7 +8,11 @@ import { startCluster, type TestCluster } from '../../src/testing/cluster.ts';
 import { all, intercepted } from '../client/intercepted.ts';
 import { buildOnce, cachedBuild, load } from './support/builds.js';
 
-const schema = z.looseObject({ email: z.string(), team: z.string(), profile: z.object({ nick: z.string() }).optional() });
+const schema = z.looseObject({
+  email: z.string(),
+  team: z.string(),
+  profile: z.object({ nick: z.string() }).optional(),
+});
 const indexes = { email: { fields: ['email'], unique: true }, team: { fields: ['team'] } } as const;
 const range = (length: number) => Array.from({ length }, (_, n) => n);
 
@@ -39,21 +43,29 @@ async function expectAgreement(): Promise<void> {
     `users/index/team/s:${value.team}!${id}`,
     `users/unique/email/s:${value.email}!`,
   ]);
-  const entries = [...(await all(stores.current.scan('users/index/'))), ...(await all(stores.current.scan('users/unique/')))];
+  const entries = [
+    ...(await all(stores.current.scan('users/index/'))),
+    ...(await all(stores.current.scan('users/unique/'))),
+  ];
   expect(entries.map(({ keyText }) => keyText)).toEqual(expected.toSorted());
 }
 
 test('both build, write and look up at once, and a unique value has one owner', async () => {
   const plain = collection(stores.current, 'users', { schema });
   await Promise.all(range(250).map((n) => plain.insert(`u${n}`, { email: `e${n}`, team: 'red' })));
-  const both = [oldCollection(stores.old, 'users', { schema, indexes }), collection(stores.current, 'users', { schema, indexes })];
+  const both = [
+    oldCollection(stores.old, 'users', { schema, indexes }),
+    collection(stores.current, 'users', { schema, indexes }),
+  ];
   const write = (n: number) => {
     const users = both[n % 2]!;
     return n % 3 === 0 ? users.delete(`u${n}`) : users.update(`u${n}`, { email: `new${n}`, team: 'blue' });
   };
   await Promise.all([...both.map((users) => users.buildIndexes()), ...range(30).map(write)]);
 
-  const claims = await Promise.allSettled(range(10).map((n) => both[n % 2]!.insert(`c${n}`, { email: 'one', team: 'x' })));
+  const claims = await Promise.allSettled(
+    range(10).map((n) => both[n % 2]!.insert(`c${n}`, { email: 'one', team: 'x' })),
+  );
   expect(claims.filter(({ status }) => status === 'fulfilled')).toHaveLength(1);
   for (const users of both) expect(await users.by('team').count({ equals: 'blue' })).toBe(20);
   await expectAgreement();
@@ -70,7 +82,9 @@ test("today's build corrects what the old build left, and the old application ke
 
   const txn = async (send: () => unknown) => {
     const result = await send();
-    expect(await oldCollection(stores.old, 'users', { schema, indexes }).by('email').get('ada')).toMatchObject({ id: 'ada' });
+    expect(await oldCollection(stores.old, 'users', { schema, indexes }).by('email').get('ada')).toMatchObject({
+      id: 'ada',
+    });
     return result;
   };
   await collection(intercepted(stores.current, { txn }), 'users', { schema, indexes }).buildIndexes();

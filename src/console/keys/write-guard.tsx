@@ -58,8 +58,8 @@ function InvalidJson({ write, problem }: { readonly write: Write; readonly probl
     <>
       <Note tone="bad">The new value is not valid JSON. {problem}</Note>
       <p>
-        {isJsonType(write.contentType) ? 'Its content type is JSON' : 'The value that it replaces is JSON'}, so programs that
-        read this key may fail.
+        {isJsonType(write.contentType) ? 'Its content type is JSON' : 'The value that it replaces is JSON'}, so programs
+        that read this key may fail.
       </p>
     </>
   );
