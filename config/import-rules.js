@@ -75,7 +75,11 @@ const modules = {
   /** What collections and queues share. */
   'client/library': { values: library, types: ['client'], packages: ['node:'] },
   /** These two reach the cluster only through the public calls of the store that they are given. */
-  'client/collections': { values: ['client/library', ...library], types: ['client'], packages: ['node:'] },
+  'client/collections': {
+    values: ['client/library', 'api/limits', ...library],
+    types: ['client'],
+    packages: ['node:'],
+  },
   'client/queue': {
     values: ['client/library', 'client/leases/lease-signal', 'api/limits', ...library],
     types: ['client'],

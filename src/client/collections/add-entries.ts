@@ -67,7 +67,7 @@ export async function readAgain({ definition, call }: BuildStep, records: readon
   const keys = records.map(({ keyText }) => keyText).sort(compareKeys);
   const [start] = keys;
   if (start === undefined) return [];
-  const end = keys.at(-1) + afterTerminator;
+  const end = (keys.at(-1) ?? start) + afterTerminator;
   const found = await collect(definition.store.scan({ ...call, start, end, metadata: true }));
   return found.filter(({ keyText }) => keys.includes(keyText));
 }

@@ -56,9 +56,12 @@ export function listings<Value>(definition: Definition<Value>, scope: Scope, loo
   }
 
   /** Any item may be skipped, so the scan must go on in large pages however few items the caller wants. */
-  async function* scan({ reader, range, reverse }: Selection, wanted: number): AsyncGenerator<ScanEntry> {
+  async function* scan({ reader, range, reverse }: Selection, wanted: number): AsyncGenerator<ScanEntry, void> {
     // A second scan would also list what the transaction has written since the first.
-    if (scope.isTransaction) return yield* reader.scan({ ...range, reverse, metadata: lookup !== undefined });
+    if (scope.isTransaction) {
+      yield* reader.scan({ ...range, reverse, metadata: lookup !== undefined });
+      return;
+    }
     const limit = Math.min(wanted, recordsPerRead);
     const first = await collect(reader.scan({ ...range, reverse, limit }));
     yield* first;

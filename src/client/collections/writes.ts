@@ -15,9 +15,6 @@ import { holdRecord, inTurn } from './turns.ts';
 import type { RecordOptions, Records } from './types.ts';
 import { warnOnce } from './warnings.ts';
 
-export { inOrder } from '../library/in-order.ts';
-export { asJson } from '../library/json.ts';
-
 type RecordWrites<Input, Value> = Pick<Records<Input, Value, unknown>, 'insert' | 'set' | 'update' | 'delete'>;
 
 export interface RecordPut<Value> {

@@ -77,7 +77,7 @@ function* guessesFor(slots: readonly Slot[]): Generator<void> {
   }
 }
 
-function* subsetsOf(items: readonly string[], size: number): Generator<string[]> {
+function* subsetsOf(items: readonly string[], size: number): Generator<string[], void, void> {
   if (size === 0) return yield [];
   for (const [at, item] of items.entries()) {
     for (const rest of subsetsOf(items.slice(at + 1), size - 1)) yield [item, ...rest];
