@@ -45,7 +45,7 @@ function askForPreVote(member: Member, to: ReplicaId): void {
 
 /** See `RaftCore.askStranger`. Safety: a grant is ignored, because only this member's configuration has voters. */
 export function askStranger(member: Member, to: ReplicaId): void {
-  if (member.removed || leaderOf(member) !== noReplica || member.membership.peers.includes(to)) return;
+  if (member.removed || leaderOf(member) !== noReplica || member.membership.voterPeers.includes(to)) return;
   askForPreVote(member, to);
 }
 

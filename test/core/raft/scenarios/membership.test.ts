@@ -459,6 +459,15 @@ describe('a removed replica', () => {
     expect(member.raft.removed).toBe(true);
   });
 
+  test('contacts a member that it knows only as a learner, which no election would ask', () => {
+    const member = new TestMember({ id: 3, configuration: withLearner, term: 1 });
+    const [learner] = withLearner.learners;
+    member.raft.askStranger(learner!);
+    expect(member.settle().messages).toEqual([preVoteRequest({ from: 3, to: learner!, term: 2, last: [0, 0] })]);
+    member.receive(removedWord({ from: learner!, to: 3, term: 9 }));
+    expect(member.raft.removed).toBe(true);
+  });
+
   test('notifies other removed replicas that contact it', () => {
     const member = new TestMember({ configuration: configurationOf([2, 3, 5]), term: 1 });
     expect(member.raft.removed).toBe(true);
