@@ -250,6 +250,7 @@ export class Replica implements Driven {
 
   /** The event loop stalled for about an election timeout, so another replica may lead by now. */
   stalled(): void {
+    this.#parts.leases.stalled();
     this.#stalled = true;
     this.#wakeForEvent();
   }

@@ -316,7 +316,8 @@ export class Raft implements RaftCore {
   stalled(): void {
     const member = this.#member;
     wake(member);
-    if (member.role.name === 'leader') becomeFollower(member, member.hardState.currentTerm, noReplica);
+    const mayBeDeposed = member.role.name === 'leader' && member.membership.voterPeers.length > 0;
+    if (mayBeDeposed) becomeFollower(member, member.hardState.currentTerm, noReplica);
     this.#invariants.check(member);
   }
 

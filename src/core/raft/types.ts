@@ -405,14 +405,14 @@ export interface RaftCore {
    */
   leaderGone(leader: ReplicaId): boolean;
   /**
-   * If there is no leader, requests a pre-vote from a reported member that the local configuration does not list. This
-   * is how a replica learns of its removal when all the peers that it knows have been removed too.
+   * If there is no leader, requests a pre-vote from a reported member that is no voter in the local configuration.
+   * This is how a replica learns of its removal when all the voters that it knows have been removed too.
    */
   askStranger(replica: ReplicaId): void;
   /** `leaderGone` was reported for this member's leader, which has sent nothing since. */
   readonly leaderIsGone: boolean;
   readonly term: Term;
-  /** Reports that the node stalled for too long to rely on its leadership. A leader steps down. */
+  /** The node stalled for too long to rely on its leadership. A leader steps down, unless it is the only voter. */
   stalled(): void;
   /** Reports that the node is shutting down. This member then campaigns only after a long time without a leader. */
   prepareShutdown(): void;

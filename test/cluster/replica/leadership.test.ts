@@ -187,6 +187,22 @@ describe('a leader that stalled for an election timeout', () => {
     expect(put.outcomes).toEqual([expect.objectContaining({ type: 'result' })]);
   });
 
+  test('keeps leading as the only voter, and gives the holders of leases time to renew them', async () => {
+    const world = await World.start(['n1']);
+    const leader = await world.elect('n1');
+    world.propose('n1', { type: 'lease', step: 'grant', home: 1, ttlMs: 3000, owner: '' });
+    await world.ticks(2);
+    const { term } = leader.status();
+    world.now += 3000;
+    const range = world.range('n1');
+    leader.stalled();
+    await world.ticks(10);
+    expect(range.outcomes).toMatchObject([{ type: 'values', term }]);
+    expect(world.leasesDue).toBe(0);
+    await world.ticks(12);
+    expect(world.leasesDue).toBeGreaterThan(0);
+  });
+
   test('processes its messages first, so that a read does not overtake the message of a new leader', async () => {
     const world = await World.start();
     await world.elect('n1');

@@ -55,6 +55,8 @@ export class World {
   /** Nodes whose state databases stall: applied state stays in memory. */
   readonly stateStalled = new Set<NodeId>();
   readonly snapshots = new Map<NodeId, Snapshots>();
+  /** How often a leader has asked for leases to be expired or cleaned up. */
+  leasesDue = 0;
   readonly #limits: Partial<Limits>;
   readonly #snapshotLimits: SnapshotLimits;
   readonly #timers = new Set<{ readonly at: number; readonly callback: () => void }>();
@@ -142,7 +144,7 @@ export class World {
       stamps: this.stamps.get(nodeId),
       onTransactionOverdue: () => Promise.resolve(),
       onLockWait: () => undefined,
-      onLeasesDue: () => Promise.resolve(),
+      onLeasesDue: async () => void (this.leasesDue += 1),
       onFailure: (error) => {
         throw error;
       },

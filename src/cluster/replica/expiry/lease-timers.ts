@@ -95,6 +95,16 @@ export class LeaseTimers {
     this.#leading = undefined;
   }
 
+  /** No holder could renew while the node stalled. If this leader stays, they get the grace of a new one. */
+  stalled(): void {
+    const leading = this.#leading;
+    if (leading === undefined) return;
+    leading.since = undefined;
+    for (const timer of leading.timers.values()) {
+      if (timer.record.state === 'active' && !isStub(timer.record)) this.#schedule(leading, timer);
+    }
+  }
+
   applied(writes: readonly StateWrite[]): void {
     const leading = this.#leading;
     if (leading === undefined) return;
