@@ -160,6 +160,18 @@ describe('a mirror', () => {
     expect(mirror).toMatchObject({ closed: true, size: 3, error: undefined });
   });
 
+  it('counts a new bookmark as progress of its listing, but not a repeated one', async () => {
+    const timers = Object.getPrototypeOf(setTimeout(() => undefined)) as NodeJS.Timeout;
+    let restarts = 0;
+    vi.spyOn(timers, 'refresh').mockImplementation(function (this: NodeJS.Timeout) {
+      if (inspect(this).includes('_idleTimeout: 54321')) restarts += 1;
+      return this;
+    });
+    const node = await watchStub(() => watched([...[0, 1, 1, 2, 2].map((step) => bookmark(listing(step))), synced]));
+    await storeOf(node.url).mirror('', { timeoutMs: 54_321 });
+    expect(restarts).toBe(3);
+  });
+
   it('fails to open if the listing stalls, is refused, or the store is closed', async () => {
     const stalls = await watchStub(() => watched([started, entry('a', 1)]));
     const store = storeOf(stalls.url);

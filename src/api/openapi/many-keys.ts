@@ -41,7 +41,7 @@ export const manyKeysRoutes: readonly RouteDescription[] = [
           {
             status: 200,
             description:
-              'A page of keys, with a cursor if more may follow. Among many expired keys, it can be short or empty.',
+              'A page of keys, with a cursor if more may follow. It can be short or empty if reading is slow.',
             headers: ['Flotilla-Scan', 'Flotilla-Consistency'],
             content: { type: 'json', schema: 'scan', lines: 'scanLine' },
           },

@@ -162,6 +162,7 @@ export class Mirror extends EventEmitter implements ReadonlyMap<MirrorKey, Mirro
   async #follow(): Promise<void> {
     let listed: Entries | undefined = new Map();
     let stall: NodeJS.Timeout | undefined;
+    let bookmark: string | undefined;
     try {
       for await (const event of this.#source.watch(this.#stop.signal)) {
         if (event.type === 'synced') {
@@ -173,6 +174,9 @@ export class Mirror extends EventEmitter implements ReadonlyMap<MirrorKey, Mirro
           if (listed === undefined) this.#confirmedAtMs = Date.now();
           // Until this first bookmark, the watch has its own deadline and a more specific error.
           else if (this.#opening !== undefined) stall ??= setTimeout(() => this.#failStalled(), this.#source.timeoutMs);
+          // A listing that passes only expired keys shows its progress with new bookmarks.
+          if (listed !== undefined && event.cursor !== bookmark) stall?.refresh();
+          bookmark = event.cursor;
         } else if (listed === undefined) {
           this.#emitChange(apply(this.#entries, event));
         } else {

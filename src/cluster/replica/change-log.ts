@@ -66,13 +66,17 @@ export class ChangeLog {
     return this.#read(after, bytesMax, undefined);
   }
 
-  /** Like `read`, but returns only the keys, and includes those whose TTL may have changed. Undefined if too old. */
+  /**
+   * Like `read`, but returns only the keys. It includes those whose TTL may have changed, and omits the removal of
+   * expired ones, which reads already treated as absent. Undefined if too old.
+   */
   readKeys(after: ChangePoint, bytesMax: number): KeySlice | undefined {
     const entries: (readonly Uint8Array[] | undefined)[] = [];
     let bytes = 0;
     const outcome = this.#read(after, bytesMax, ({ kind, body }, changes, keptBytes) => {
       const touched = kind === EntryKind.command ? touchedKeys(body, (revision) => this.#bodyOf(revision)) : [];
-      entries.push(touched && [...changes.map(({ key }) => key), ...touched]);
+      const written = changes.filter(({ type }) => type !== 'expire');
+      entries.push(touched && [...written.map(({ key }) => key), ...touched]);
       bytes += body.length + keptBytes;
     });
     return outcome.type === 'changes' ? { entries, bytes } : undefined;

@@ -173,6 +173,7 @@ export function createComponents(options: ReplicaOptions, wake: () => void): Com
     storage,
     clock,
     now: () => logClock.now(),
+    appliedTime: () => applier.state.logTime,
     limits,
     term: () => leadership.term,
     leads: (): boolean => reads.isServing,

@@ -88,7 +88,7 @@ export class Router {
       return;
     }
     const state = beginRouting(request, options, partition);
-    const wait = this.#deadlines.begin(options.deadlineAt, () => answer(giveUp(state)));
+    const wait = this.#deadlines.begin(options.deadlineAt, () => answer(this.#giveUp(state)));
     const settle = (outcome: KvOutcome): void => {
       if (this.#deadlines.end(wait)) answer(outcome);
     };
@@ -139,7 +139,16 @@ export class Router {
       } else if (outcome !== 'again') return outcome;
       if (clock.monotonicMs() >= state.options.deadlineAt) break;
     }
-    return giveUp(state);
+    return this.#giveUp(state);
+  }
+
+  /** A leader on this node is not missing. A busy event loop can keep it from saying in time that it is slow. */
+  #giveUp(state: RoutingState): KvOutcome {
+    const { replicas, nodeId } = this.#ports;
+    const partition = state.partition.id;
+    if (state.request.type !== 'range' || replicas.leader(partition)?.nodeId !== nodeId) return giveUp(state);
+    const detail = `the leader of partition ${partition} did not read the range within the timeout`;
+    return state.refusal ?? { type: 'overloaded', partition, detail, retryAfterMs: 0 };
   }
 
   #attempt(state: RoutingState): Promise<KvOutcome | Next> | KvOutcome | Next {

@@ -8,7 +8,7 @@ export const state = section(description, {
     // Other writes run between sweeps.
     default: 1000,
     range: [1, 10_000],
-    description: 'Items removed by one sweep.',
+    description: 'Items removed by one sweep, and expired keys passed by one step of a scan.',
   }),
   sweepItemsUnhurried: integer({
     // Each item costs about 50 µs of CPU time across all replicas.

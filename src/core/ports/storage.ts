@@ -205,6 +205,10 @@ export interface ValueRange extends KeyRange {
   readonly expiredBy: number;
   /** The maximum number of expired keys, at least 1. */
   readonly expiredMax: number;
+  /** Log time in ms. The page ends with the first expired key whose expiry time is later. */
+  readonly endsAtExpiryAfter?: number;
+  /** Once this is true, the page ends after the records that were read from the database so far. */
+  readonly isLate?: () => boolean;
 }
 
 export interface ValuePage extends RangePage {

@@ -1,6 +1,6 @@
 /** Routes the calls of a restore to the partition leaders, and serves them where this node is the leader. */
 import { generationMax } from '../../api/limits.ts';
-import { asBuffer } from '../../base/bytes.ts';
+import { asBuffer, successor } from '../../base/bytes.ts';
 import type { LiveMap } from '../../cluster/map/live-map.ts';
 import { metadataPartition } from '../../cluster/map/records.ts';
 import type { MetadataState } from '../../cluster/metadata/state.ts';
@@ -163,6 +163,9 @@ export class RestoreHost implements RestoreBackend {
       ...leftoversPage,
     };
     const { values, moreAfter } = await this.#ports.storage.values(replica.partition, range);
+    // A page can end among keys that were just deleted, but the caller continues after a key that it was given.
+    if (values.length === 0 && moreAfter !== undefined)
+      return this.#listKeys(replica, { attempt, from: successor(moreAfter) });
     return { type: 'keys', keys: values.map(({ key }) => key), more: moreAfter !== undefined };
   }
 

@@ -3,9 +3,10 @@
  *
  * The default timeout applies to each step, so one request completes a delete of any size. A timeout set by the client
  * bounds the whole request. With a cursor, the request stops early and returns the position of the first unfinished
- * partition. Keys that a stalled transaction has locked come last, so that they do not block the others.
+ * partition, and how far that is done: passing its deleted or expired keys again could take the next request's whole
+ * time. Keys that a stalled transaction has locked come last, so that they do not block the others.
  */
-import { successor } from '../../base/bytes.ts';
+import { asBuffer, prefixEnd, successor } from '../../base/bytes.ts';
 import type { KvOutcome, KvRequest } from '../../cluster/routing/requests.ts';
 import { encodeCommand } from '../../core/kv/command.ts';
 import { unconditional } from '../../core/kv/types.ts';
@@ -14,8 +15,8 @@ import type { AccessKind, KeyBounds } from './access.ts';
 import type { Recheck } from './auth/streams.ts';
 import type { ServicePorts } from './backend.ts';
 import { forwarded, timeoutOf, type RequestContext } from './context.ts';
-import { refusal, type Refusal } from './refusal.ts';
-import { prefixBounds } from './scan/merge.ts';
+import { isRefusal, refusal, type Refusal } from './refusal.ts';
+import { formatStepCursor, parseStepCursor } from './scan/count.ts';
 
 export interface PrefixDeleteRequest {
   readonly prefix: Uint8Array;
@@ -55,10 +56,9 @@ export async function deletePrefix(
     return refusal('invalid_request', 'A prefix delete does not support an idempotency key.');
   }
   const partitions = backend.partitions();
-  const start = Number(cursor ?? 0);
-  if (cursor !== undefined && !(/^\d{1,9}$/.test(cursor) && start < partitions.length)) {
-    return refusal('invalid_request', 'Invalid cursor. Pass 0 to start, then the cursor of the previous response.');
-  }
+  const query = { from: asBuffer(prefix), to: prefixEnd(prefix), reverse: false, keysOnly: true };
+  const start = parseStepCursor(query, cursor ?? '0', partitions.length);
+  if (isRefusal(start)) return start;
 
   const timeoutMs = timeoutOf(ports, context);
   const startedAt = clock.monotonicMs();
@@ -67,8 +67,16 @@ export async function deletePrefix(
   const removal: Removal = {
     deleted: 0,
     failures: [],
-    execute: (request) =>
-      backend.execute(request, forwarded(context, (timesSteps ? clock.monotonicMs() : startedAt) + timeoutMs)),
+    doneThrough: new Map(),
+    execute: async (request) => {
+      const now = clock.monotonicMs();
+      const deadlineAt = (timesSteps ? now : startedAt) + timeoutMs;
+      const outcome = await backend.execute(request, forwarded(context, deadlineAt));
+      // A leader is not to blame for a step that started with little time left.
+      if (outcome.type !== 'no_leader' || deadlineAt - now >= timeoutMs / 2) return outcome;
+      const detail = 'the delete was not complete within the timeout';
+      return { type: 'overloaded', partition: outcome.partition, detail, retryAfterMs: 0 };
+    },
     shouldStop: () => {
       // The caller may have lost access, and a delete of many keys takes long.
       refused ??= recheck();
@@ -78,14 +86,17 @@ export async function deletePrefix(
       return elapsedMs >= timeoutMs && (removal.failures.length > 0 || mayBeAbandoned());
     },
   };
-  const unfinished = await removeAll(partitions.slice(start), prefixBounds(prefix), removal);
+  const unfinished = await removeAll(partitions.slice(start.at), query, start.from, removal);
   const { deleted, failures } = removal;
   if (unfinished === -1) return { type: 'deleted', deleted, cursor: undefined };
   // An unknown outcome takes precedence over failures that certainly changed nothing.
   const unknown = failures.find(({ kind, outcome }) => kind === 'write' && outcome.type === 'unknown');
   const cause = unknown ?? (refused === undefined ? failures[0] : { kind: 'write' as const, outcome: refused });
-  if (cursor !== undefined && (cause === undefined || deleted > 0)) {
-    return { type: 'deleted', deleted, cursor: String(start + unfinished) };
+  const at = start.at + unfinished;
+  const last = removal.doneThrough.get(partitions[at] as PartitionId);
+  if (cursor !== undefined && (cause === undefined || deleted > 0 || last !== undefined)) {
+    const isUnmoved = unfinished === 0 && last === undefined;
+    return { type: 'deleted', deleted, cursor: isUnmoved ? cursor : formatStepCursor(query, at, last) };
   }
   return { type: 'incomplete', deleted, cause };
 }
@@ -93,13 +104,20 @@ export async function deletePrefix(
 interface Removal {
   deleted: number;
   readonly failures: StepFailure[];
+  /** The key up to which this request has finished a partition. */
+  readonly doneThrough: Map<PartitionId, Uint8Array>;
   readonly execute: (request: KvRequest) => Promise<KvOutcome>;
   /** Checked after each step, so every request makes progress. */
   readonly shouldStop: () => boolean;
 }
 
-/** Returns the position of the first unfinished partition, or -1. */
-async function removeAll(partitions: readonly PartitionId[], range: KeyBounds, removal: Removal): Promise<number> {
+/** The first partition starts at `resumeAt`. Returns the position of the first unfinished partition, or -1. */
+async function removeAll(
+  partitions: readonly PartitionId[],
+  range: KeyBounds,
+  resumeAt: Uint8Array,
+  removal: Removal,
+): Promise<number> {
   const finished = new Set<PartitionId>();
   const waiting = partitions.values();
   const firstSkipped = new Map<PartitionId, Uint8Array>();
@@ -110,7 +128,8 @@ async function removeAll(partitions: readonly PartitionId[], range: KeyBounds, r
   const work = async (): Promise<void> => {
     for (const partition of waiting) {
       const skipped: Uint8Array[] = [];
-      const result = await removeFrom(partition, range, removal, skipped);
+      const rest = partition === partitions[0] ? { ...range, from: resumeAt } : range;
+      const result = await removeFrom(partition, rest, removal, skipped);
       if (skipped[0] === undefined || typeof result !== 'string') settle(partition, result);
       else firstSkipped.set(partition, skipped[0]);
       if (removal.shouldStop()) return;
@@ -156,6 +175,7 @@ async function removeFrom(
     if (lockedAt !== undefined) skipped?.push(lockedAt);
     const last = lockedAt ?? moreAfter;
     if (last === undefined) return 'finished';
+    if (skipped?.[0] === undefined) removal.doneThrough.set(partition, last);
     if (removal.shouldStop()) return 'stopped';
     next = successor(last);
   }

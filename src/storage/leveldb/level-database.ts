@@ -185,7 +185,8 @@ async function* verified(
   range: ScanRange,
   tables: LiveTables,
 ): AsyncGenerator<readonly DatabaseRecord[]> {
-  const { limit = Infinity, atOnce = Infinity, reverse = false } = range;
+  const { limit = Infinity, reverse = false } = range;
+  let { atOnce = Infinity } = range;
   let rest = { from: range.from, to: range.to, reverse };
   let held: (readonly DatabaseRecord[])[] = [];
   let [heldBytes, heldRecords, records] = [0, 0, 0];
@@ -202,6 +203,8 @@ async function* verified(
       yield* held;
       if (records >= limit) return;
       [held, heldBytes, heldRecords] = [[], 0, 0];
+      // The caller takes more than it expected, for example because it passes expired keys.
+      atOnce *= 2;
     }
   } catch (error) {
     if (mayBeCorruption(error)) await tables.verifyScan(rest);
@@ -267,13 +270,15 @@ function scanChunks(
  * that it read last. Steps are therefore short, and a final read of one entry releases the copies. Without this,
  * scanning a million keys in pages retained 100 MiB.
  */
-async function* inSteps<Item>(iterator: Steps<Item>, step: number): AsyncGenerator<readonly Item[]> {
+async function* inSteps<Item>(iterator: Steps<Item>, first: number): AsyncGenerator<readonly Item[]> {
+  let step = first;
   let more = true;
   try {
     while (more) {
       const items = await iterator.nextv(step);
       more = items.length > 0;
       if (more) yield items;
+      step = Math.min(2 * step, readAtOnceMax);
     }
   } catch (error) {
     throw asCorruption(error);

@@ -30,6 +30,7 @@ export async function readRange(source: RangeSource, range: ValueRange, page = n
   const atOnce = range.limit + 1 + staged.length;
   const chunks =
     range.folding === undefined ? storedWithin(source, range, { atOnce }) : skipFolders(source, range, page);
+  let last: Buffer | undefined;
   for await (const chunk of chunks) {
     for (const [storedKey, value] of chunk) {
       const stored = storedKey.subarray(areaPrefixBytes);
@@ -44,7 +45,10 @@ export async function readRange(source: RangeSource, range: ValueRange, page = n
         if (!page.add(key, record)) return page.partial();
       }
       if (!isShadowed && !page.add(stored, decodeValue(storedKey, value))) return page.partial();
+      if (isShadowed && !page.charge(value.length)) return page.partial(stored);
+      last = stored;
     }
+    if (last !== undefined && range.isLate?.() === true) return page.partial(last);
   }
   for (; next < staged.length; next += 1) {
     const [key, record] = staged[next] as StagedValue;
@@ -117,8 +121,8 @@ function compare(one: Uint8Array, other: Uint8Array, { reverse }: ValueRange): n
 
 /** Each folder can cost a seek, so this bounds the duration of one read. */
 const pageFoldersMax = 100;
-/** A count returns no values but has to read them, so this bounds the duration of one step. */
-const countedBytesMax = 4 * 1024 * 1024;
+/** Bounds the values that one read loads but does not return: those of listed, expired and just overwritten keys. */
+const unusedBytesMax = 4 * 1024 * 1024;
 
 export class Page {
   /** The folder of the last value, whose other keys are left out. */
@@ -132,7 +136,7 @@ export class Page {
   readonly #expired: ExpiringKey[] = [];
   #bytes = 0;
   #folders = 0;
-  #countedBytes = 0;
+  #unusedBytes = 0;
   #last: Buffer | undefined;
 
   constructor(range: ValueRange) {
@@ -144,8 +148,11 @@ export class Page {
     if (record === undefined) return true;
     if (isInFolder(key, this.folder)) {
       this.skipped += 1;
+      this.charge(record.value.length);
       return true;
     }
+    if (this.#unusedBytes > unusedBytesMax) return false;
+    if ((this.#expired.at(-1)?.expiresAt ?? 0) > (this.#range.endsAtExpiryAfter ?? Infinity)) return false;
     const taken = isExpired(record, this.#range.expiredBy)
       ? this.#addExpired(key, record)
       : this.#addValue(key, record);
@@ -153,9 +160,16 @@ export class Page {
     return taken;
   }
 
-  #addExpired(key: Buffer, { revision, incarnation, expiresAt }: ValueRecord): boolean {
+  /** Counts a value that was read and is not returned. Returns whether the page may read on. */
+  charge(bytes: number): boolean {
+    this.#unusedBytes += bytes;
+    return this.#unusedBytes <= unusedBytesMax;
+  }
+
+  #addExpired(key: Buffer, { value, revision, incarnation, expiresAt }: ValueRecord): boolean {
     if (this.#expired.length >= this.#range.expiredMax) return false;
     this.#expired.push({ key, revision, incarnation, expiresAt });
+    this.charge(value.length);
     return true;
   }
 
@@ -166,8 +180,7 @@ export class Page {
     const bytes = key.length + (keysOnly ? 0 : record.value.length);
     if (this.#values.length > 0 && (this.#values.length >= limit || this.#bytes + bytes > bytesMax)) return false;
     if (folder !== undefined && ++this.#folders > pageFoldersMax) return false;
-    if (this.#countedBytes > countedBytesMax) return false;
-    if (this.#range.countOnly === true) this.#countedBytes += record.value.length;
+    if (keysOnly) this.charge(record.value.length);
     this.#values.push({ key, record: keysOnly ? { ...record, value: noBytes } : record });
     this.onValue?.(key, record);
     this.#bytes += bytes;
@@ -175,9 +188,9 @@ export class Page {
     return true;
   }
 
-  /** The page is full, and the next one starts after its last key. */
-  partial(): ValuePage {
-    return { values: this.#values, expired: this.#expired, moreAfter: this.#last };
+  /** The page ends early, and the next one starts after `last`. */
+  partial(last = this.#last): ValuePage {
+    return { values: this.#values, expired: this.#expired, moreAfter: last };
   }
 
   complete(): ValuePage {

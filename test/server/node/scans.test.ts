@@ -57,7 +57,7 @@ function shown(outcome: PageOutcome): string {
 describe('a scan over many expired keys', () => {
   const folding = { delimiter: Buffer.from('/'), prefixBytes: 2 };
   const expiring = Array.from({ length: 600 }, (_, n) => put(`k/b/m${n}`, 'v', { ttlMs: 2000 }));
-  /** The sweeper is too slow to matter, and each read removes two keys. */
+  /** The sweeper is too slow to matter, and each read passes two keys. */
   const state = { sweepItemsMax: 2, sweepItemsUnhurried: 1, sweepPercent: 1 };
 
   test.each([
@@ -80,7 +80,7 @@ describe('a scan over many expired keys', () => {
     expect(pages).toContain('');
   });
 
-  test('does not blame the leader if a removal takes too long', async () => {
+  test('does not blame the leader if committing the time takes too long', async () => {
     const { nodes, done, page, write } = await start({ state });
     await write(expiring);
     await nodes.run(2100);

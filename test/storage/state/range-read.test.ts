@@ -55,6 +55,24 @@ async function read(range: Partial<ValueRange> = {}): Promise<string> {
 }
 
 describe('a range', () => {
+  test.each([
+    ['listed', { keysOnly: true }, 0, false],
+    ['expired', { expiredBy: 5 }, 5, false],
+    ['deleted', {}, 0, true],
+  ])('reads a bounded number of bytes of %s keys', async (_, range, expiresAt, isDeleted) => {
+    const keys = [...'0123456789'];
+    const value = Buffer.alloc(1024 * 1024);
+    const puts = keys.map((key): StateWrite => {
+      return { type: 'put', key: bytes(key), record: { ...record('v'), value, expiresAt }, expiresBefore: 0 };
+    });
+    storage.stageState(p2, puts, stateOf({}, 2));
+    await settled(storage);
+    const deletes = keys.map((key) => del(key));
+    if (isDeleted) storage.stageState(p2, deletes, stateOf({}, 3));
+    const { moreAfter } = await storage.values(p2, { ...all, bytesMax: 1000, ...range });
+    expect(['3', '4']).toContain(String(moreAfter));
+  });
+
   test('of folders in reverse ends if its lowest value is larger than a page', async () => {
     const folding = { delimiter: bytes('/'), prefixBytes: 0 };
     const page = await storage.values(p2, { ...all, folding, reverse: true, keysOnly: true, bytesMax: 5 });
@@ -147,6 +165,7 @@ describe('a range', () => {
     expect(await page({ expiredBy: 0 })).toBe('bcdegh due');
     expect(await page({ expiredBy: 100 })).toBe('bdg due ceh');
     expect(await page({ expiredBy: 100, expiredMax: 2 })).toBe('bdg due ce … g');
+    expect(await page({ expiredBy: 100, endsAtExpiryAfter: 0 })).toBe('b due c … c');
     expect(await page({ expiredBy: 100, limit: 1 })).toBe('b due c … c');
     expect(await page({ expiredBy: 100, expiredMax: 1, reverse: true })).toBe('g due h … g');
     expect(await page({ expiredBy: 1000, expiredMax: 2, from: bytes('c'), to: bytes('i') })).toBe('due cd … d');

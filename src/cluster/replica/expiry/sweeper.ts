@@ -58,9 +58,14 @@ export class Sweeper {
   #stopped = false;
   /** Monotonic ms. Ignored while items are long overdue. */
   #restsUntil = -Infinity;
+  /** Monotonic ms. */
+  readonly #startedAt: number;
+  /** The expiring keys and idempotency records when the last sweep began. */
+  #itemsBefore = Infinity;
 
   constructor(options: SweeperOptions) {
     this.#options = options;
+    this.#startedAt = options.clock.monotonicMs();
   }
 
   /** An entry may add an item that expires before all known ones. */
@@ -106,7 +111,7 @@ export class Sweeper {
 
   #hasItemsToSweep(state: MachineState, logTime: number): boolean {
     const lateMs = this.#lateMs(state, logTime);
-    return lateMs >= 0 && (this.#isUrgent(lateMs) || this.#options.clock.monotonicMs() >= this.#restsUntil);
+    return lateMs >= 0 && (this.#isUrgent(state, lateMs) || this.#options.clock.monotonicMs() >= this.#restsUntil);
   }
 
   /** How long the oldest item has been expired, in ms. Negative if none has. */
@@ -118,15 +123,22 @@ export class Sweeper {
       : ofKeys;
   }
 
-  #isUrgent(lateMs: number): boolean {
-    return lateMs >= this.#options.limits.sweepLateMs;
+  /**
+   * Items that were overdue at the start, as in an embedded store that was closed, do not show that the sweeper is too
+   * slow. Hurrying would starve the first requests, so it does that only if their number stops falling.
+   */
+  #isUrgent({ expiring, remembered }: MachineState, lateMs: number): boolean {
+    const { clock, limits } = this.#options;
+    if (lateMs < limits.sweepLateMs) return false;
+    return clock.monotonicMs() - this.#startedAt >= limits.sweepLateMs || expiring + remembered >= this.#itemsBefore;
   }
 
   /** Call it on a leader when `isDue` is true. */
   sweep(state: MachineState, logTime: number): void {
     if (!this.#hasItemsToSweep(state, logTime)) return this.#checkpointClock();
     const { sweepItemsMax, sweepItemsUnhurried } = this.#options.limits;
-    const limit = this.#isUrgent(this.#lateMs(state, logTime)) ? sweepItemsMax : sweepItemsUnhurried;
+    const limit = this.#isUrgent(state, this.#lateMs(state, logTime)) ? sweepItemsMax : sweepItemsUnhurried;
+    this.#itemsBefore = state.expiring + state.remembered;
     this.#busy = true;
     this.#sweep(logTime, Math.min(limit, sweepItemsMax)).catch((error: unknown) => {
       this.#busy = false;

@@ -75,8 +75,8 @@ export class RangeChecks {
     if (ranges.some(({ incarnation, index }) => incarnation !== applied.incarnation || index > applied.index)) {
       return respond('too_old');
     }
-    // The log shows an expiry only once the key is swept, which can be much later. It does show a touch, so the
-    // scan's expiry times are still the current ones if the rest of this check passes.
+    // Safety: this alone finds an expiry, because a sweep can be much later, and also removes keys that the scan
+    // omitted. The log does show a touch, so the scan's expiry times are the current ones if the rest passes.
     if (ranges.some(({ expiresAt }) => expiresAt !== 0 && expiresAt <= now())) return respond('changed');
     const names = ranges.map(({ from, to, index }) => ({ from: lockName(from), to: to && lockName(to), index }));
     const locks = this.#checkLocks(names, own);

@@ -1,14 +1,15 @@
 /**
  * Answers the linearizable reads that go to storage: pages of a key range, and lease queries.
  *
- * A read holds one of the partition's slots only while storage works for it, not while it waits for a lock or for the
- * removal of expired keys. A read that runs out of time says why, shortly before the router would report `no_leader`.
+ * A read holds one of the partition's slots only while storage works for it, not while it waits for a lock or for a
+ * log entry. Storage ends a page once half of the read's time is used, so a slow disk gives short pages. A read that
+ * still runs out of time says why, shortly before the router would report `no_leader`.
  */
 import { successor } from '../../../base/bytes.ts';
 import { isRestoring } from '../../../core/kv/restore-record.ts';
 import type { LeaseQuery } from '../../../core/kv/leases.ts';
 import { lockName } from '../../../core/kv/transaction-table.ts';
-import type { ExpiringKey, KeyRange, RangePage, StateReader } from '../../../core/kv/types.ts';
+import type { KeyRange, RangePage, StateReader } from '../../../core/kv/types.ts';
 import type { ChangePoint } from '../change-log.ts';
 import type { ReplicaLimits, ReplicaOutcome } from '../options.ts';
 import type { WaitingRead } from '../pending.ts';
@@ -30,6 +31,8 @@ export interface RangeReadsOptions {
   readonly clock: Clock;
   /** Log time now, ms. */
   readonly now: () => number;
+  /** The log time of the newest applied command, ms. */
+  readonly appliedTime: () => number;
   readonly limits: Pick<ReplicaLimits, 'rangeReadsMax' | 'pendingRequestsMax' | 'sweepItemsMax' | 'tickMs'>;
   readonly term: () => number;
   /** The applied position. */
@@ -42,28 +45,28 @@ export interface RangeReadsOptions {
   readonly onFailure: (error: unknown) => void;
 }
 
-/** A read, and when it stops waiting for a slot or a removal. */
+/** A read, and when it stops waiting for a slot, storage or a log entry. */
 interface TimedRead extends Read {
   readonly giveUpAt: number;
 }
 
 /** What a range read must do before it can return a page. */
 type Obstacle =
-  | { readonly type: 'expired'; readonly expired: readonly ExpiringKey[]; readonly moreAfter: Uint8Array | undefined }
+  | { readonly type: 'expired' }
   | { readonly type: 'locked'; readonly range: KeyRange; readonly isStalled: boolean };
 
 const notLeader: ReplicaOutcome = { type: 'not_leader' };
 const restoring: ReplicaOutcome = { type: 'restoring' };
-const removalTooSlow: ReplicaOutcome = {
+const tooSlow: ReplicaOutcome = {
   type: 'overloaded',
-  detail: 'the range has many expired keys, and removing them took longer than the timeout',
+  detail: "the partition's leader is too slow to read the range within the timeout; retry, or raise the timeout",
 };
 
 export class RangeReads {
   readonly #options: RangeReadsOptions;
   readonly #slots: ReadSlots;
-  /** The removals in flight, by their first key. Concurrent scans of one range share them. */
-  readonly #removals = new Map<string, Promise<ReplicaOutcome | undefined>>();
+  /** The clock checkpoint in flight, which concurrent reads share. */
+  #checkpoint: Promise<unknown> | undefined;
 
   constructor(options: RangeReadsOptions) {
     this.#options = options;
@@ -75,60 +78,62 @@ export class RangeReads {
     const marginMs = Math.min(2 * limits.tickMs, (request.deadlineAt - clock.monotonicMs()) / 4);
     const read = { giveUpAt: request.deadlineAt - marginMs, ...request };
     const reading = query.type === 'range' ? this.#readRange(query.range, read) : this.#readLeases(query.query, read);
-    void reading
-      .catch((error: unknown) => {
-        // Any other error means that storage has failed or closed, which stops the node.
-        if (error instanceof Error && error.name === 'StorageCorruption') onFailure(error);
-        return notLeader;
-      })
-      .then(request.answer);
+    void reading.catch((error: unknown) => failedBy(error, onFailure)).then(request.answer);
   }
 
   /**
-   * Returns the range as it was at one applied index. Safety: a page with expired keys is read again after their
-   * removal. Leaving them out instead would be wrong if an entry in flight still saw or renewed one and also changed
-   * another key.
+   * Returns the range as it was at one applied index, and leaves the removal of its expired keys to the sweeper.
    *
-   * The loop terminates: entries after the first removal are stamped at `logTime` or later, so they add no key that
-   * expires by then, and the range shrinks to the first page.
+   * Safety: a page omits a key only if it had expired by the log time of an applied entry. Every later entry has at
+   * least that time, under any leader, so none can see or renew the key. If a key expired after that, an entry in flight
+   * still could. The read then commits the current time, and starts again.
+   *
+   * - A mark stays exact, because an omitted key returns only by a write, which its check finds in the log.
+   * - A watch misses nothing. It may get the `expire` event of a key that its listing omitted, which changes no copy.
+   *
+   * The loop terminates: a checkpoint that is proposed after the read began is stamped at `beganAt` or later.
    */
-  async #readRange(requested: KeyRange, read: TimedRead): Promise<ReplicaOutcome> {
-    const logTime = this.#options.now();
-    let moreAfter: Uint8Array | undefined;
+  async #readRange(range: KeyRange, read: TimedRead): Promise<ReplicaOutcome> {
+    const beganAt = this.#options.now();
     const attempt = (): Promise<ReplicaOutcome | Obstacle> =>
-      this.#inSlot(read, () => this.#readPage(requested, moreAfter, logTime));
+      this.#inSlot(read, () => this.#readPage(range, beganAt, read));
     for (let found = await attempt(); ;) {
       if (found.type === 'locked') found = await this.#whenUnlocked(found, read, attempt);
-      else if (found.type === 'expired') {
-        ({ moreAfter } = found);
-        found = (await this.#remove(found.expired, read)) ?? (await attempt());
-      } else return found;
+      else if (found.type === 'expired')
+        found = (await this.#inTime(this.#commitTime(read), read)) ?? (await attempt());
+      else return found;
     }
   }
 
   /**
-   * Reads up to `last`, or else up to the first key that a stalled transaction has locked.
+   * Reads at most up to the first key that a stalled transaction has locked.
    *
    * Safety: locks are checked in the same turn in which storage takes its snapshot, so no key in the part that is read
    * is locked. A page says nothing about the keys beyond its end, so their locks do not matter.
    */
-  async #readPage(
-    requested: KeyRange,
-    last: Uint8Array | undefined,
-    logTime: number,
-  ): Promise<ReplicaOutcome | Obstacle> {
-    const { partition, storage, limits, term } = this.#options;
-    const whole = last === undefined ? requested : through(requested, last);
+  async #readPage(whole: KeyRange, beganAt: number, { giveUpAt }: TimedRead): Promise<ReplicaOutcome | Obstacle> {
+    const { partition, storage, clock, limits, term } = this.#options;
     const lockedAt = this.#firstLock(whole, stalledMs);
     const range = lockedAt === undefined ? whole : before(whole, lockedAt);
     if (this.#firstLock(range, -Infinity) !== undefined) return { type: 'locked', range, isStalled: false };
     // Safety: a position taken after the snapshot could include a change that is neither in the page nor checked later.
     const point = range.reportsPoint && this.#options.point();
-    const found = await storage.values(partition, { expiredBy: logTime, expiredMax: limits.sweepItemsMax, ...range });
-    const { values, expired } = found;
-    if (expired.length > 0) return { type: 'expired', expired, moreAfter: found.moreAfter ?? last };
-    let page: RangePage = { values, moreAfter: found.moreAfter ?? last };
-    if (lockedAt !== undefined && found.moreAfter === undefined) {
+    const appliedTime = this.#options.appliedTime();
+    // Safety: an earlier time could show a key that another read has omitted, together with a write that followed it.
+    const logTime = Math.max(beganAt, appliedTime);
+    const halfTimeAt = (clock.monotonicMs() + giveUpAt) / 2;
+    const isLate = (): boolean => clock.monotonicMs() > halfTimeAt;
+    const found = await storage.values(partition, {
+      expiredBy: logTime,
+      expiredMax: limits.sweepItemsMax,
+      endsAtExpiryAfter: appliedTime,
+      isLate,
+      ...range,
+    });
+    const { values, expired, moreAfter } = found;
+    if (expired.some(({ expiresAt }) => expiresAt > appliedTime)) return { type: 'expired' };
+    let page: RangePage = { values, moreAfter };
+    if (lockedAt !== undefined && moreAfter === undefined) {
       if (range.stopsAtLock === true) page = { values, moreAfter: undefined, lockedAt };
       else if (values.length >= range.limit) page = { values, moreAfter: values.at(-1)?.key };
       else return { type: 'locked', range: through(whole, lockedAt), isStalled: true };
@@ -165,29 +170,15 @@ export class RangeReads {
     });
   }
 
-  /** Resolves with undefined when the range should be read again. */
-  async #remove(
-    expired: readonly ExpiringKey[],
-    { deadlineAt, giveUpAt }: TimedRead,
-  ): Promise<ReplicaOutcome | undefined> {
-    const { clock, leads, propose } = this.#options;
-    const name = lockName((expired[0] as ExpiringKey).key);
+  /** Proposes a sweep without keys. Resolves with undefined when the range should be read again. */
+  #commitTime({ deadlineAt }: Read): Promise<ReplicaOutcome | undefined> {
     // Another read's failure, such as its timeout, is not this one's.
-    let removal = this.#removals.get(name)?.then((): ReplicaOutcome | undefined => undefined);
-    if (removal === undefined) {
-      removal = new Promise<ReplicaOutcome | undefined>((resolve) => {
-        removeExpired(propose, expired, deadlineAt, resolve);
-      }).finally(() => this.#removals.delete(name));
-      this.#removals.set(name, removal);
-    }
-    let cancelTimer = (): void => undefined;
-    const timeout = new Promise<ReplicaOutcome>((resolve) => {
-      const delayMs = Math.max(0, giveUpAt - clock.monotonicMs());
-      cancelTimer = clock.after(delayMs, () => resolve(leads() ? removalTooSlow : notLeader));
-    });
-    const failure = await Promise.race([removal, timeout]);
-    cancelTimer();
-    return failure ?? (clock.monotonicMs() < deadlineAt ? undefined : removalTooSlow);
+    if (this.#checkpoint !== undefined) return this.#checkpoint.then(() => undefined);
+    const checkpoint = new Promise<ReplicaOutcome | undefined>((resolve) => {
+      removeExpired(this.#options.propose, [], deadlineAt, resolve);
+    }).finally(() => (this.#checkpoint = undefined));
+    this.#checkpoint = checkpoint;
+    return checkpoint;
   }
 
   /** Safety: a replica that was deposed meanwhile may have replaced the state that it was reading, and missed rows. */
@@ -204,22 +195,46 @@ export class RangeReads {
   }
 
   /** Starts `work` in this turn if a slot is free. Safety: a replica that stopped meanwhile may have lost its state. */
-  async #inSlot<Found>({ giveUpAt }: TimedRead, work: () => Promise<Found>): Promise<Found | ReplicaOutcome> {
+  async #inSlot<Found>(read: TimedRead, work: () => Promise<Found>): Promise<Found | ReplicaOutcome> {
     const { state, limits, leads } = this.#options;
     const slots = this.#slots;
+    const { giveUpAt } = read;
     if (!slots.maybeTake() && (slots.waiting >= limits.pendingRequestsMax || !(await slots.wait(giveUpAt)))) {
       return {
         type: 'overloaded',
         detail: `${limits.rangeReadsMax + slots.waiting} range reads are in flight or waiting on this partition`,
       };
     }
-    try {
-      if (!leads()) return notLeader;
-      return isRestoring(state.restoreRecord()) ? restoring : await work();
-    } finally {
-      slots.release();
-    }
+    const run = async (): Promise<Found | ReplicaOutcome> => {
+      try {
+        if (!leads()) return notLeader;
+        return isRestoring(state.restoreRecord()) ? restoring : await work();
+      } finally {
+        slots.release();
+      }
+    };
+    return this.#inTime(run(), read);
   }
+
+  /** Work that is late continues and keeps its slot, but the read no longer waits for it. */
+  #inTime<Found>(work: Promise<Found>, { giveUpAt }: TimedRead): Promise<Found | ReplicaOutcome> {
+    const { clock, leads, onFailure } = this.#options;
+    return new Promise((resolve) => {
+      const delayMs = Math.max(0, giveUpAt - clock.monotonicMs());
+      const cancelTimer = clock.after(delayMs, () => resolve(leads() ? tooSlow : notLeader));
+      const end = (found: Found | ReplicaOutcome): void => {
+        cancelTimer();
+        resolve(found);
+      };
+      work.then(end, (error: unknown) => end(failedBy(error, onFailure)));
+    });
+  }
+}
+
+/** Any error but corruption means that storage has failed or closed, which stops the node. */
+function failedBy(error: unknown, onFailure: RangeReadsOptions['onFailure']): ReplicaOutcome {
+  if (error instanceof Error && error.name === 'StorageCorruption') onFailure(error);
+  return notLeader;
 }
 
 /** The part of a range up to and including `last`, in the direction of reading. */

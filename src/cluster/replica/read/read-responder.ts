@@ -1,8 +1,8 @@
 /**
  * Answers linearizable reads once leadership is confirmed and everything committed before them is applied.
  *
- * Safety: a read reports an expired key as absent only after a log entry has removed it. Otherwise a later leader with
- * a slower clock could return the key again, or a write that was stamped earlier could still find it.
+ * Safety: a read reports an expired key as absent only after a log entry has passed its time. Otherwise a later leader
+ * with a slower clock could return the key again, or a write that was stamped earlier could still find it.
  *
  * Safety: a read waits for the locks on its keys, and a log position waits for or reports them. Their transactions may
  * already be acknowledged, and visible in other partitions.

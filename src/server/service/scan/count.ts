@@ -33,7 +33,7 @@ export type CountOutcome =
   | { readonly type: 'failed'; readonly outcome: KvOutcome }
   | Refusal;
 
-/** Where a count continues: in the partition at this place in the list, from this key on. */
+/** Where a count or a prefix delete continues: in the partition at this place in the list, from this key on. */
 interface Position {
   readonly type: 'position';
   readonly at: number;
@@ -56,7 +56,7 @@ export async function countKeys(
   const { scanPiecesAtOnce, scanPieceKeysMax } = ports.limits;
   const query = { ...request.range, reverse: false, keysOnly: true };
   const partitions = partitionsOf(ports.backend, query);
-  const start = parseCursor(query, request.cursor ?? '0', partitions.length);
+  const start = parseStepCursor(query, request.cursor ?? '0', partitions.length);
   if (isRefusal(start)) return start;
   const steps = stepsOf(ports, request, context);
   const firstSteps: KvOutcome[] = [];
@@ -82,8 +82,7 @@ export async function countKeys(
     const needsStep = at < partitions.length && (!isFirst || firstSteps.length === 0);
     if (!needsStep || !steps.shouldStop()) continue;
     if (request.cursor === undefined) return { type: 'failed', outcome: tooSlow(partition) };
-    const cursor = moreAfter === undefined ? String(at) : `${at}.${formatScanCursor(query, moreAfter)}`;
-    return { type: 'counted', count, cursor };
+    return { type: 'counted', count, cursor: formatStepCursor(query, at, moreAfter) };
   }
   return { type: 'counted', count, cursor: undefined };
 }
@@ -129,8 +128,12 @@ function tooSlow(partition: PartitionId): KvOutcome {
   return { type: 'overloaded', partition, detail, retryAfterMs: 0 };
 }
 
+export function formatStepCursor(query: ScanQuery, at: number, after: Uint8Array | undefined): string {
+  return after === undefined ? String(at) : `${at}.${formatScanCursor(query, after)}`;
+}
+
 /** Safety: the client controls the cursor, and only `query` is authorized, so a key below the range is refused. */
-function parseCursor(query: ScanQuery, cursor: string, partitions: number): Position | Refusal {
+export function parseStepCursor(query: ScanQuery, cursor: string, partitions: number): Position | Refusal {
   const [, at, key] = /^(\d{1,9})(?:\.(.+))?$/.exec(cursor) ?? [];
   const rest = key === undefined ? query : resumeScan(query, key);
   if (Number(at) < Math.max(1, partitions) && !('type' in rest) && rest.from.compare(query.from) >= 0) {

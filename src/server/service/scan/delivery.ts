@@ -33,12 +33,14 @@ export interface PageRequest extends ScanRequest {
   readonly partitions?: readonly PartitionId[];
   /** Sets `Page.mark`. */
   readonly marked?: boolean;
+  /** A short page is of little use to the caller, so it ends for lack of time only among folders or expired keys. */
+  readonly prefersWhole?: boolean;
 }
 
 export interface Page {
   readonly type: 'page';
   readonly items: readonly ScanItem[];
-  /** The range may have keys after the last item. It certainly has, unless it has folders, expired or locked keys. */
+  /** The range may have keys after the last item.  */
   readonly more: boolean;
   /** Set if the page ends among expired keys. The next one starts after this key. */
   readonly passed?: Uint8Array | undefined;
@@ -58,9 +60,9 @@ export type ScanEvent =
   | { readonly type: 'failed'; readonly outcome: KvOutcome | Refusal };
 
 /**
- * A page ends at its limit or at `limits.scanPageBytesMax`. One deadline covers all of it. A folder can cost a seek in
- * every partition, and expired keys must be removed first. A page with folders or many expired keys therefore also ends
- * once half its time is used: it could otherwise fail on every retry.
+ * A page ends at its limit or at `limits.scanPageBytesMax`. One deadline covers all of it. Folders, expired keys and
+ * the values of listed keys all cost reads that those limits do not bound. A page therefore also ends once half its time
+ * is used: it could otherwise fail on every retry.
  *
  * A page that needs a key of a stalled transaction drops all that it has read, waits for that key, and starts again.
  */
@@ -98,7 +100,7 @@ type Lock = NonNullable<ScanProgress['lock']>;
 
 async function fillPage(
   { limits }: ServicePorts,
-  { query, limit = limits.scanKeysDefault, mayBeEmpty = false }: PageRequest,
+  { query, limit = limits.scanKeysDefault, mayBeEmpty = false, prefersWhole = false }: PageRequest,
   source: ScanPorts,
   isLate: () => boolean,
 ): Promise<Page | ({ readonly type: 'locked' } & Lock)> {
@@ -109,6 +111,8 @@ async function fillPage(
     const passed = mayBeEmpty ? progress.passed : undefined;
     return items.length > 0 || passed !== undefined ? { type: 'page', items, more: true, passed } : undefined;
   };
+  const isOutOfTime = (): boolean =>
+    (!prefersWhole || query.folding !== undefined || progress.isSlow === true) && isLate();
   let bytes = 0;
   try {
     for await (const found of scan(query, source, limit + 1, progress)) {
@@ -118,14 +122,14 @@ async function fillPage(
         if (isFull) return { type: 'page', items, more: true };
         items.push(item);
       }
-      const isSlow = query.folding !== undefined || progress.isSlow === true;
-      const endsHere = (isSlow && isLate()) || (items.length === limit && progress.passed !== undefined);
+      if (progress.hasEnded === true) break;
+      const endsHere = isOutOfTime() || (items.length === limit && progress.passed !== undefined);
       const page = endsHere ? shortPage() : undefined;
       if (page !== undefined) return page;
     }
   } catch (error) {
-    const isOutOfTime = error instanceof ScanFailure && error.outcome.type === 'overloaded' && isLate();
-    const page = isOutOfTime && progress.isSlow === true ? shortPage() : undefined;
+    const wasTooSlow = error instanceof ScanFailure && error.outcome.type === 'overloaded' && isOutOfTime();
+    const page = wasTooSlow ? shortPage() : undefined;
     if (page === undefined) throw error;
     return page;
   }

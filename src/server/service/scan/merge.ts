@@ -81,8 +81,10 @@ export interface ScanItem extends KeyValue {
 export interface ScanProgress {
   /** Set if expired keys follow the last item: every key up to and including this one is done. */
   passed?: Uint8Array | undefined;
-  /** The scan has met more expired keys than a partition removes at once. */
+  /** A partition's page has ended among expired or deleted keys. */
   isSlow?: boolean;
+  /** No read follows the items that were yielded. */
+  hasEnded?: boolean;
   /** Set if the scan has ended at this locked key. Every key before it is done. */
   lock?: { readonly partition: PartitionId; readonly key: Uint8Array };
 }
@@ -151,6 +153,7 @@ export async function* scan(
     }
     add(stream);
   }
+  progress.hasEnded = true;
   if (ready.length > 0) yield ready;
 }
 

@@ -53,7 +53,7 @@ async function attempt(
   memory: RequestMemory,
 ): Promise<PageOutcome | 'changed'> {
   const deadlineAt = deadlineOf(ports, context);
-  const page = await readPage(ports, { ...request, marked: true }, context, memory);
+  const page = await readPage(ports, { ...request, marked: true, prefersWhole: true }, context, memory);
   if (page.type !== 'page' || page.mark === undefined) return page;
   // One read is a snapshot already. For metadata, a leader of an earlier version may read some keys again.
   if (page.isOneRead === true && request.query.metadata !== true) return page;

@@ -14,6 +14,9 @@
  * change, and any other key had one state throughout. So the page is exact at the new position, and every later event
  * is newer than the listed entry. Memory is one page, and the log is needed for only one step at a time.
  *
+ * A page omits the keys that have expired but are not removed yet. No entry can renew such a key, so its next event is
+ * a put, or an `expire` that finds nothing to remove.
+ *
  * The invariant holds after every event, so a step can stop anywhere. It does when its reader is slow and other
  * listings wait for memory: the page is dropped, and the next step reads the rest of it again.
  */

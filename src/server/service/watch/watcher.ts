@@ -132,8 +132,11 @@ export class Watcher {
 
   /** All keys below `next` are listed. Undefined completes the listing. */
   finishPage(next: Uint8Array | undefined): void {
+    const listed = this.#unlisted;
     this.#unlisted = next;
     if (next === undefined) this.sink.synced(this.cursor());
+    // The page ended among expired keys, so no event has told the reader of its progress.
+    else if (listed === undefined || Buffer.compare(listed, next) < 0) this.sink.bookmark(this.cursor());
   }
 
   /**

@@ -27,7 +27,10 @@ export class ListingChecker {
     const key = textOf(change.key);
     if (this.#isCorrupt(key)) return;
     const versions = this.#checker.histories(partition).get(key) ?? [];
-    const previous = this.#delivered.get(key);
+    // The listing may have omitted a key that had expired.
+    const omitted =
+      change.type === 'expire' ? versions.findLast(({ revision }) => revision < change.revision) : undefined;
+    const previous = this.#delivered.get(key) ?? (omitted?.hasExpired === true ? omitted : undefined);
     const expected =
       previous === undefined
         ? versions.find(({ revision, value }) => revision === change.revision && value !== undefined)
@@ -49,7 +52,7 @@ export class ListingChecker {
       for (const [key, versions] of this.#checker.histories(partition)) {
         const stored = versions.findLast((version) => version.index <= index);
         const delivered = this.#delivered.get(key);
-        const isUnlisted = delivered === undefined && stored?.value === undefined;
+        const isUnlisted = delivered === undefined && (stored?.value === undefined || stored.hasExpired === true);
         if (delivered === stored || isUnlisted || this.#isCorrupt(key)) continue;
         const difference = `${describe(delivered)} for ${JSON.stringify(key)}, instead of ${describe(stored)}`;
         throw violation(`ends at entry ${index} with ${difference}`, partition);

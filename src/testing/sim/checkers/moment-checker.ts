@@ -4,7 +4,7 @@
  *
  * An entry counts from when the first replica applies it. It is committed by then, so every read that is sent later
  * includes it, and no read that has ended does. A read that promises one moment must therefore equal a state between
- * its request and its response. Reads remove the expired keys that they meet, so a stored key is never omitted.
+ * its request and its response. A state lacks the keys that have expired by the log time of an applied entry.
  */
 import { formatLeaseId, type Attachment } from '../../../core/kv/leases.ts';
 import { isExpired, type MachineState, type StateWrite, type ValueRecord } from '../../../core/kv/types.ts';
@@ -48,6 +48,8 @@ export function ttlHoursOf(expiresAt: number, logTime: number): number | undefin
 export class MomentChecker {
   readonly prefix: string;
   readonly #checkWrite: WriteCheck;
+  /** Includes expired keys. */
+  readonly #stored = new Map<string, StoredKey>();
   readonly #states: KeyStates[] = [new Map()];
   readonly #attachments = new Map<string, Attachment | undefined>();
   readonly #applied = new Map<PartitionId, Pick<MachineState, 'appliedIndex' | 'logTime'>>();
@@ -58,7 +60,7 @@ export class MomentChecker {
   }
 
   get current(): KeyStates {
-    return this.#states.at(-1) as KeyStates;
+    return new Map(this.#stored);
   }
 
   /** Some replica has applied an entry. Entries are first applied in order, and repeats are ignored. */
@@ -77,8 +79,7 @@ export class MomentChecker {
       if (write.type === 'attachment') this.#attachments.set(key, write.attachment);
       else records.set(key, write.type === 'put' ? write.record : undefined);
     }
-    if (records.size === 0) return;
-    const state = new Map(this.current);
+    const state = this.#stored;
     for (const [key, record] of records) {
       if (record === undefined) {
         state.delete(key);
@@ -92,15 +93,13 @@ export class MomentChecker {
       this.#checkWrite(key, state.get(key), after, logTime);
       state.set(key, after);
     }
-    this.#states.push(state);
+    const live = [...state].filter(([, key]) => !isExpired(key, this.#applied.get(key.partition)?.logTime ?? 0));
+    if (records.size > 0 || live.length !== this.#states.at(-1)?.size) this.#states.push(new Map(live));
   }
 
   /** Call it when a read, or a transaction that validates earlier reads, is sent. */
   beginRead(): ReadChecks {
     const first = this.#states.length - 1;
-    const applied = new Map(this.#applied);
-    // No leader's log time is below that of an applied entry.
-    const wasExpired = (stored: StoredKey): boolean => isExpired(stored, applied.get(stored.partition)?.logTime ?? 0);
     const violation = (what: string): Violation => {
       const states = this.#states.slice(first).map(describe);
       return new Violation('one moment', `${what}, but during the request the keys were\n${states.join('\nthen ')}`);
@@ -108,8 +107,7 @@ export class MomentChecker {
     return {
       oneMoment: (source, found) => {
         const fits = (state: KeyStates): boolean =>
-          state.size === found.size &&
-          [...state].every(([key, stored]) => !wasExpired(stored) && matches(found.get(key), stored));
+          state.size === found.size && [...state].every(([key, stored]) => matches(found.get(key), stored));
         if (!this.#states.slice(first).some(fits)) throw violation(`${source} found ${describe(found)}`);
       },
       count: (count, steps) => {

@@ -5,7 +5,7 @@
 import { asBuffer } from '../../../base/bytes.ts';
 import type { Positions } from '../../../server/service/watch/cursor.ts';
 import type { Change } from '../../../core/kv/changes.ts';
-import type { StateWrite } from '../../../core/kv/types.ts';
+import type { MachineState, StateWrite } from '../../../core/kv/types.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
 import { Violation } from '../violation.ts';
 
@@ -17,6 +17,8 @@ export interface KeyVersion {
   readonly revision: number;
   /** Undefined if the entry removed the key. */
   readonly value: string | undefined;
+  /** Set once the value has expired by the log time of an applied entry. */
+  hasExpired?: boolean;
 }
 
 /** The keys that an entry changed. */
@@ -47,12 +49,19 @@ class Prepares {
   }
 }
 
+/** The expiry times of a partition's keys, as of one entry. */
+interface Expiries {
+  readonly appliedIndex: number;
+  readonly byKey: Map<string, number>;
+}
+
 export class WatchChecker {
   readonly #prepares = new Map<PartitionId, Prepares>();
   readonly #partitions = new Map<PartitionId, Map<number, Entry>>();
   readonly #histories = new Map<PartitionId, Map<string, KeyVersion[]>>();
   /** The highest index that changed something. */
   readonly #last = new Map<PartitionId, number>();
+  readonly #expiries = new Map<PartitionId, Expiries>();
 
   /** Some replica has applied the entry at `index`. */
   applied(partition: PartitionId, index: number, writes: readonly StateWrite[]): void {
@@ -81,6 +90,22 @@ export class WatchChecker {
       const versions = histories.get(key) ?? [];
       versions.push(version);
       histories.set(key, versions);
+    }
+  }
+
+  /** Call it after `applied`, for the same entry. */
+  timePassed(partition: PartitionId, { appliedIndex, logTime }: MachineState, writes: readonly StateWrite[]): void {
+    const expiries = this.#expiries.get(partition) ?? { appliedIndex: 0, byKey: new Map<string, number>() };
+    if (appliedIndex <= expiries.appliedIndex) return;
+    this.#expiries.set(partition, { ...expiries, appliedIndex });
+    for (const write of writes) {
+      if (write.type === 'put' && write.record.expiresAt !== 0)
+        expiries.byKey.set(textOf(write.key), write.record.expiresAt);
+      else if (write.type === 'put' || write.type === 'delete') expiries.byKey.delete(textOf(write.key));
+    }
+    for (const [key, expiresAt] of expiries.byKey) {
+      const version = expiresAt <= logTime ? this.histories(partition).get(key)?.at(-1) : undefined;
+      if (version !== undefined) version.hasExpired = true;
     }
   }
 

@@ -117,6 +117,7 @@ export function observedStorage(
       if (partition === metadataPartition)
         for (const write of writes) checkRecord(raftChecker, write, machineState.appliedIndex);
       else watches.applied(partition, machineState.appliedIndex, writes);
+      watches.timePassed(partition, machineState, writes);
       for (const checker of moments) checker.applied(partition, machineState, writes);
       storage.stageState(partition, writes, machineState, configuration, kept);
     },

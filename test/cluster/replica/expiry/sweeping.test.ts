@@ -144,6 +144,24 @@ test('many keys that expire together are removed in batches, with writes in betw
   expect(Math.max(...steps)).toBeLessThanOrEqual(10);
 });
 
+test('keys that became overdue while no replica ran are removed at the usual pace, unless more are added', async () => {
+  const world = await ledByN1({ sweepItemsUnhurried: 10, sweepItemsMax: 50 });
+  const add = (prefix: string, count: number): void => {
+    for (let key = 0; key < count; key += 1) world.propose('n1', put(`${prefix} ${key}`, 'v', { ttlMs: 500 }));
+  };
+  add('old', 95);
+  await world.settle();
+  const { logClock } = world.node('n1');
+  logClock.advanceTo(logClock.now() + 86_400_000);
+  await world.ticks(3);
+  const left = keysOn(world, 'n1').expiring;
+  expect(left).toBeGreaterThanOrEqual(65);
+  add('new', 20);
+  await world.settle();
+  await world.ticks(1);
+  expect(keysOn(world, 'n1').expiring).toBe(left + 20 - 50);
+});
+
 test('a slow sweep is followed by a pause, except for keys that are long overdue', async () => {
   const world = await ledByN1({ sweepItemsUnhurried: 10, sweepItemsMax: 20, sweepPercent: 10, sweepLateMs: 4000 });
   for (let key = 0; key < 95; key += 1) world.propose('n1', put(`key ${key}`, 'v', { ttlMs: 500 }));

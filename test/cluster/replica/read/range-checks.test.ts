@@ -92,6 +92,19 @@ describe('the log', () => {
     leader.logTime = 2000;
     expect(await leader.check([mark])).toBe('changed');
   });
+
+  test('may show the removal of an expired key that the scan omitted, but not its replacement', async () => {
+    const leader = withKey();
+    const revision = leader.apply(put('r/swept', 'v', { ttlMs: 1 }));
+    leader.apply(put('r/replaced', 'v', { ttlMs: 1 }));
+    leader.logTime += 1;
+    const mark = leader.mark('r/');
+    const expire = [{ key: Buffer.from('r/swept'), version: { revision, incarnation: 1 } }];
+    leader.apply({ type: 'sweep', expire, forget: [] });
+    expect(await leader.check([mark])).toBe('unchanged');
+    leader.apply(put('r/replaced', 'v'));
+    expect(await leader.check([mark])).toBe('changed');
+  });
 });
 
 describe('unknown history fails:', () => {

@@ -54,7 +54,7 @@ describe('a range read', () => {
     expect(shown(asked)).toBe('not_leader');
   });
 
-  test('removes expired keys before it omits them', async () => {
+  test('commits a log time after an expiry before it omits the key', async () => {
     const world = await ledByN1();
     world.propose('n1', put('b', 'soon', { ttlMs: 1000 }));
     world.put('n1', 'a', 'stays');
@@ -65,10 +65,42 @@ describe('a range read', () => {
     expect(world.node('n1').machineState()).toMatchObject({ keys: 3, expiring: 2 });
     expect(await rangeOf(world)).toBe('a=stays c=late');
     // A leader with a slower clock cannot return it again.
-    expect(world.node('n1').machineState()).toMatchObject({ keys: 2, expiring: 1 });
+    const { logTime } = world.node('n1').machineState();
+    expect(logTime).toBe(world.node('n1').logClock.now());
   });
 
-  test('does not omit an expired key while its removal is uncertain', async () => {
+  test('needs one entry for any number of expired keys and concurrent reads', async () => {
+    const world = await ledByN1({ sweepItemsMax: 2 });
+    for (const key of ['a', 'b', 'c', 'd']) world.propose('n1', put(key, 'soon', { ttlMs: 1000 }));
+    await world.settle();
+    await world.advance(1000);
+    const { lastIndex } = world.node('n1').status();
+    const asked = ['a', 'b'].map((from) => world.range('n1', { from: Buffer.from(from) }));
+    for (const one of asked) await settled(world, one);
+    expect(asked.map(shown)).toEqual([' … b', ' … c']);
+    expect(await rangeOf(world, 'n1', { from: Buffer.from('c') })).toBe('');
+    expect(world.node('n1').status().lastIndex).toBe(lastIndex + 1);
+  });
+
+  test('omits a key that expires while it waits for its entry, if the page shows a later write', async () => {
+    const world = await ledByN1();
+    world.propose('n1', put('a', 'soon', { ttlMs: 10 }));
+    world.propose('n1', put('b', 'later', { ttlMs: 20 }));
+    await world.settle();
+    await world.advance(10);
+    world.stalled.add('n2' as NodeId).add('n3' as NodeId);
+    const asked = await settled(world, world.range('n1'));
+    await world.advance(10);
+    world.put('n1', 'c', 'new');
+    world.isLost = ({ message }) => message.type === 'AppendEntriesResponse';
+    world.stalled.clear();
+    await world.settle();
+    world.isLost = () => false;
+    await world.ticks(8);
+    expect(shown(await settled(world, asked))).toBe('c=new');
+  });
+
+  test('does not omit an expired key while that time is uncommitted', async () => {
     const world = await ledByN1();
     world.propose('n1', put('b', 'soon', { ttlMs: 1000 }));
     await world.settle();
@@ -116,7 +148,7 @@ describe('a range read', () => {
     expect(shown(await settled(world, asked))).toBe('c=new');
   });
 
-  test('passes over more expired keys than one entry removes', async () => {
+  test('passes over more expired keys than one read does', async () => {
     const world = await ledByN1({ sweepItemsMax: 2 });
     for (const key of ['a', 'b', 'c', 'd', 'e']) world.propose('n1', put(key, 'soon', { ttlMs: 1000 }));
     world.put('n1', 'f', 'stays');

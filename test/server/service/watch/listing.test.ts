@@ -75,3 +75,19 @@ test.each<[string, Polled, number, string]>([
 ])('the page is not sent if %s', async (_, polled, incarnation, end) => {
   expect(await list(polled, incarnation)).toEqual([end]);
 });
+
+test('a page without entries sends a bookmark, which shows the reader that the listing advances', () => {
+  const cursors: string[] = [];
+  const sink = {
+    bookmark: (cursor: string) => void cursors.push(cursor),
+    event: () => undefined,
+  } as unknown as WatchSink;
+  const target = { type: 'prefix', bytes: Buffer.alloc(0) } as const;
+  const positions = new Map([[partition, { incarnation: 1, index: 10, done: 0 }]]);
+  const watcher = new Watcher({ sink, cluster: 7, nowMs: 0, unlistedSuffix: Buffer.alloc(0), target, positions });
+  watcher.list(put('a', 1), partition);
+  watcher.finishPage(Buffer.from('a\0'));
+  expect(cursors).toEqual([]);
+  watcher.finishPage(Buffer.from('m'));
+  expect(cursors).toEqual([watcher.cursor()]);
+});
