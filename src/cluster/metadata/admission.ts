@@ -25,7 +25,7 @@ import { allPartitions, placementOf, placementWithout } from './placements.ts';
 import { memberNodes, onlyCopiesOn } from '../map/partition-map.ts';
 import { incarnationOf, levelKey, mayReturn, type MoveRecord, type NodeRecord, type Revised } from '../map/records.ts';
 import type { MetadataState } from './state.ts';
-import { removeUnlistedLearner } from './unlisted-learners.ts';
+import { removeUnlistedMember } from './unlisted-learners.ts';
 import type { MetadataWriter, RecordChange } from './writer.ts';
 import { tryCall } from '../../network/rpc/rpc.ts';
 import { tooOld, type NodeLevels } from '../features/node-levels.ts';
@@ -243,7 +243,7 @@ export class Admission {
         const view = await members.view(partition, deadlineAt);
         if (isUnanswered(view) || !view.committed) return false;
         if ([...view.configuration.hosts.values()].includes(nodeId)) {
-          await removeUnlistedLearner(this.#ports, { partition, nodeId }, deadlineAt);
+          await removeUnlistedMember(this.#ports, { partition, nodeId }, deadlineAt);
           return false;
         }
         found.push({ partition, configuration: view.configuration });

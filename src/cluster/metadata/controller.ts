@@ -48,7 +48,7 @@ import {
   type NodeRecord,
   type Revised,
 } from '../map/records.ts';
-import { removeUnlistedLearner } from './unlisted-learners.ts';
+import { removeUnlistedMember } from './unlisted-learners.ts';
 import type { Written } from './writer.ts';
 import { LevelRaiser, type LevelRaiserPorts } from '../features/level-raiser.ts';
 
@@ -397,7 +397,7 @@ export class Controller {
       const isDone = reports.get(nodeId)?.length === 0 || isDead || isWiped;
       if (!isDone) {
         const partition = reports.get(nodeId)?.[0]?.partition;
-        if (partition !== undefined) await removeUnlistedLearner(this.#ports, { partition, nodeId }, this.#deadline());
+        if (partition !== undefined) await removeUnlistedMember(this.#ports, { partition, nodeId }, this.#deadline());
         continue;
       }
       const removed = { type: 'node', record: { ...record, standing: 'removed' } } as const;

@@ -128,7 +128,8 @@ export function targetsOf(cluster: Pick<Cluster, 'map' | 'moves' | 'isLost'>, { 
  * may return, because its replica may be quarantined and must then be replaced, not kept.
  *
  * The exception is a move that cannot finish, because the destination that `target` gives up cannot take the replica,
- * or because most of the nodes that it keeps are down.
+ * because most of the nodes that it keeps are down, or because it drops live replicas and one that it keeps is down.
+ * A draining node counts as down, because it may be connected but wiped, and is then not admitted again.
  * Safety: a quarantined replica that is kept this way stays silent, and repeats its request to be removed.
  */
 export function mayRedirect({ map, moves, isUp, isLow }: Cluster, { partition, target }: Target): boolean {
@@ -137,7 +138,11 @@ export function mayRedirect({ map, moves, isUp, isLow }: Cluster, { partition, t
   const returns = target.some((nodeId) => held.includes(nodeId) && !current.includes(nodeId));
   const abandoned = current.filter((nodeId) => !held.includes(nodeId) && !target.includes(nodeId));
   const lacksMajority = current.filter(isUp).length < majority(current.length);
-  return !returns || lacksMajority || abandoned.some((nodeId) => !isUp(nodeId) || isLow(nodeId));
+  const isDown = (nodeId: NodeId): boolean =>
+    !isUp(nodeId) || map.nodes.some((node) => node.nodeId === nodeId && node.standing === 'draining');
+  const purged = moves.get(partition)?.record.reason === 'purge' ? 1 : 0;
+  const isStuckShrink = current.length < held.length - purged && current.some(isDown);
+  return !returns || lacksMajority || isStuckShrink || abandoned.some((nodeId) => isDown(nodeId) || isLow(nodeId));
 }
 
 export function summaryOf(cluster: Cluster, plan: Plan): PlanSummary {

@@ -18,7 +18,7 @@ import { isBytes, isNodeId, isPartitionId } from '../../network/rpc/shapes.ts';
 import { placementOf, placementWithout } from './placements.ts';
 import type { MoveRecord } from '../map/records.ts';
 import type { MetadataState } from './state.ts';
-import { removeUnlistedLearner } from './unlisted-learners.ts';
+import { removeUnlistedMember } from './unlisted-learners.ts';
 import type { MetadataWriter } from './writer.ts';
 
 export interface LeaveRequest {
@@ -42,10 +42,11 @@ export interface ReplicaRemovalPorts {
 
 /** Call only on the metadata leader, after it has read its group. Idempotent. */
 export async function removeFromGroup(
-  { map, state, writer, members, clock }: ReplicaRemovalPorts,
+  ports: ReplicaRemovalPorts,
   { partition, nodeId, replicaId }: LeaveRequest,
   deadlineAt: number,
 ): Promise<LeaveResponse> {
+  const { map, state, writer, members, clock } = ports;
   // Use only half of the time, so that the caller is still waiting when an unresponsive group is reported.
   const now = clock.monotonicMs();
   const view = await members.view(partition, now + (deadlineAt - now) / 2);
@@ -57,7 +58,7 @@ export async function removeFromGroup(
   const move = state.moves.get(partition);
   const placement = placementOf({ map, moves: state.moves }, partition);
   if (!placement.includes(nodeId)) {
-    if (move === undefined) await removeUnlistedLearner({ members, state }, { partition, nodeId }, deadlineAt);
+    if (move === undefined) await removeUnlistedMember(ports, { partition, nodeId }, deadlineAt);
     return notYet('its removal from the group is in progress');
   }
   // A voter that another purge is removing has lost its data, so it must not be kept as a substitute.

@@ -204,3 +204,91 @@ describe('a learner that the directory does not list is removed', () => {
     expect(answer?.type).toBe('left_out');
   });
 });
+
+describe('a voter that the directory does not list is removed', () => {
+  /** Delayed steps of an abandoned move replace a voter with one on n4. */
+  async function withUnlistedVoter() {
+    const world = await fourNodes();
+    const [partition, group] = [...world.groups].find(([, one]) => !one.hosts().includes(n4))!;
+    group.apply({ type: 'addLearner', host: n4 });
+    const [replicaId] = [...group.learners.keys()] as [ReplicaId];
+    const staying = [...group.voters.keys()].slice(0, 2) as ReplicaId[];
+    group.apply({ type: 'changeVoters', voters: [...staying, replicaId] });
+    return { world, request: { partition, nodeId: n4, replicaId } };
+  }
+
+  test('when it is quarantined', async () => {
+    const { world, request } = await withUnlistedVoter();
+    const answers: (string | undefined)[] = [];
+    for (let attempt = 0; attempt < 3; attempt += 1) {
+      answers.push((await world.controller.removeReplica(request, world.clock.monotonicMs() + 1000))?.type);
+      await world.rest();
+    }
+    expect(answers.at(-1)).toBe('left_out');
+    expectBalanced(world);
+  });
+
+  test('when its node is drained', async () => {
+    const { world, request } = await withUnlistedVoter();
+    await world.remove('n4');
+    await world.rest();
+    expect([world.standing('n4'), world.astray()]).toEqual(['removed', []]);
+    expect(world.group(request.partition).fewestVoters).toBe(3);
+  });
+
+  test('when its node rejoins with an empty disk', async () => {
+    const { world } = await withUnlistedVoter();
+    world.join('n4', new Joiner('wiped'));
+    await world.add('n4');
+    await world.rest();
+    expectBalanced(world);
+  });
+});
+
+test('a move is rolled back when its destination is drained, although that is wiped and connected', async () => {
+  const world = new ControllerWorld();
+  world.group(1).quick = false;
+  world.join('n4', new Joiner('wiped'));
+  world.mute.add('n4');
+  await world.record(
+    { type: 'node', record: { ...nodeRecord('n4'), standing: 'draining' } },
+    { type: 'move', record: moveRecord(1, ['n1', 'n2', 'n4']) },
+  );
+  await world.rest();
+  expect([world.state.moves.size, world.astray(), world.standing('n4')]).toEqual([0, [], 'removed']);
+});
+
+describe('a shrink from five replicas to three ends although one of the three', () => {
+  /** The move that keeps n1, n2 and n3 waits, because n3 does not respond. */
+  async function shrinking(): Promise<ControllerWorld> {
+    const world = new ControllerWorld(1);
+    for (const name of ['n4', 'n5']) {
+      world.join(name);
+      await world.add(name);
+    }
+    await world.rest();
+    await world.ask({ type: 'set_replicas', factor: 5 });
+    await world.rest();
+    moveLeadersToN1(world);
+    world.up.delete('n3');
+    const moves = [0, 1].map((id) => ({ type: 'move', record: moveRecord(id, ['n1', 'n2', 'n3']) }) as const);
+    const factor = { type: 'replication', record: { factor: 3 } } as const;
+    const changes = [
+      ...moves.map((record) => ({ type: 'put', record, revision: 0 }) as const),
+      { type: 'put', record: factor, revision: world.state.replication!.revision } as const,
+    ];
+    await world.writer.write(changes, Infinity);
+    await world.rest();
+    expect([world.state.moves.size, world.group(1).voters.size]).toEqual([2, 5]);
+    return world;
+  }
+
+  test.each(['is lost', 'is drained'])('%s', async (fate) => {
+    const world = await shrinking();
+    if (fate === 'is drained') await world.remove('n3');
+    else await world.rest(replaceDownAfterMs);
+    await world.rest();
+    expect([world.state.moves.size, world.astray(), world.loads()['n3']]).toEqual([0, [], undefined]);
+    expect([world.group(1).voters.size, world.group(1).fewestVoters]).toEqual([3, 3]);
+  });
+});
