@@ -24,7 +24,8 @@ async function slowNode() {
         pending.push({ key: url.searchParams.get('key'), response }),
   );
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'setInterval', 'clearInterval'] });
-  let nowMs = performance.now();
+  // With a fraction, 100 ms from now can be 100.0000000000001 ms away, and its timer would be set for 101.
+  let nowMs = Math.ceil(performance.now());
   vi.spyOn(performance, 'now').mockImplementation(() => nowMs);
   return {
     store: storeOf(node.url),
