@@ -1,11 +1,12 @@
 /** Requests that wait for a prefetch. `test/seeded/reads.ts` has the get that reaches a deposed leader. */
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { writeSlotsMax } from '../../../src/cluster/replica/prefetch-gate.ts';
+import { LockQueue } from '../../../src/cluster/replica/write/lock-queue.ts';
 import type { Command, Operation } from '../../../src/core/kv/commands/table.ts';
 import type { TransactionCommand } from '../../../src/core/kv/commands/transaction.ts';
 import type { PartitionId } from '../../../src/core/ports/ids.ts';
 import { GroupValues } from '../../../src/storage/state/group-values.ts';
-import { queuedKeysMax } from '../../../src/storage/state/prefetcher.ts';
+import { activeMs, queuedKeysMax } from '../../../src/storage/state/prefetcher.ts';
 import { smallCacheConfig } from '../../../src/testing/sim/memory-storage.ts';
 import { batch, del, get, increment, put, transaction } from '../../core/kv/partition.ts';
 import { ColdDisk } from '../../storage/cold-disk.ts';
@@ -133,6 +134,39 @@ describe('a write', () => {
     expect(stored(world, 'b')).toBe('second');
   });
 
+  it('does not overtake a held one after prefetching has stopped', async () => {
+    const { world, disk } = await coldWorld();
+    world.put('n1', 'a', 'first');
+    disk.now += activeMs;
+    stored(world, 'b');
+    expect(world.storage('n1').prefetcher.isActive).toBe(false);
+    world.put('n1', 'a', 'second');
+    await world.settle();
+    await disk.finish('a');
+    await world.settle();
+    expect(stored(world, 'a')).toBe('second');
+  });
+
+  it('frees its share of the limit when it leaves, while others are still held', async () => {
+    const { world, disk } = await coldWorld();
+    for (let count = 1; count < writeSlotsMax; count += 1) world.put('n1', 'a', 'new', 1000);
+    const held = [world.put('n1', 'b', 'new', 10_000)];
+    await world.advance(500);
+    held.push(world.put('n1', 'b', 'newer'));
+    await world.settle();
+    expect([held.flatMap(seen), disk.started.length > 0]).toEqual([[], true]);
+  });
+
+  it('reports a corrupt record that it meets when it leaves', async () => {
+    const { world } = await coldWorld();
+    world.put('n1', 'a', 'new');
+    const failing = vi.spyOn(LockQueue.prototype, 'write').mockImplementation(() => {
+      throw new Error('corrupt');
+    });
+    onTestFinished(() => failing.mockRestore());
+    await expect(world.advance(500)).rejects.toThrow('corrupt');
+  });
+
   it('stops waiting after half of its time, and takes earlier writes along', async () => {
     const { world, disk } = await coldWorld();
     const writes = [world.put('n1', 'a', 'first', 10_000), world.put('n1', 'a', 'second', 200)];
@@ -165,6 +199,12 @@ it('a replica that stops responds once to the requests that it holds', async () 
   await disk.finish('a');
   await world.advance(2000);
   expect(asked.flatMap(seen)).toEqual(['not_leader', 'not_leader']);
+});
+
+it('a follower refuses requests at once, without a prefetch', async () => {
+  const { world, followerDisk } = await coldWorld();
+  const asked = [world.get('n2', 'a'), world.put('n2', 'a', 'new')];
+  expect([asked.flatMap(seen), followerDisk.started]).toEqual([['not_leader', 'not_leader'], []]);
 });
 
 it('a follower prefetches what it appends, and applies it without waiting', async () => {

@@ -5,6 +5,7 @@ import type { Message } from '../../../src/core/raft/types.ts';
 import type { ReplicaOutcome } from '../../../src/cluster/replica/options.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
 import { batch, touch } from '../../core/kv/partition.ts';
+import { heartbeat } from '../../core/raft/member.ts';
 import { World } from './world.ts';
 
 const [n1, n2, n3] = ['n1', 'n2', 'n3'] as NodeId[] as [NodeId, NodeId, NodeId];
@@ -393,4 +394,10 @@ describe('when the state is written slowly', () => {
     expect(get.outcomes.map(valueOf)).toEqual(['']);
     expect(refused.outcomes[0]?.type).toBe('overloaded');
   });
+});
+
+test('a full mailbox drops further messages', async () => {
+  const world = await World.start(undefined, { mailboxMessagesMax: 2 });
+  for (let count = 0; count < 3; count += 1) world.node('n2').receive(n1, heartbeat({ from: 1, to: 2, term: 1 }));
+  expect(world.node('n2').queues().messages).toBe(2);
 });

@@ -106,7 +106,7 @@ describe.each([1, 3])('on %i nodes, where reading a range takes six timeouts,', 
     expect(await page(whole, true)).toMatchObject(tooSlow);
     expect(await count(undefined)).toMatchObject(tooSlow);
     const removal = await remove(undefined);
-    expect(removal).toMatchObject({ type: 'incomplete', deleted: expect.toSatisfy((deleted) => deleted > 0) });
+    expect(removal.type === 'incomplete' && removal.deleted).toBeGreaterThan(0);
     expect(JSON.stringify(removal)).not.toContain('no_leader');
   });
 });

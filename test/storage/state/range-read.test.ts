@@ -60,7 +60,7 @@ describe('a range', () => {
     ['expired', { expiredBy: 5 }, 5, false],
     ['deleted', {}, 0, true],
   ])('reads a bounded number of bytes of %s keys', async (_, range, expiresAt, isDeleted) => {
-    const keys = [...'0123456789'];
+    const keys = Array.from({ length: 10 }, (_, digit) => String(digit));
     const value = Buffer.alloc(1024 * 1024);
     const puts = keys.map((key): StateWrite => {
       return { type: 'put', key: bytes(key), record: { ...record('v'), value, expiresAt }, expiresBefore: 0 };

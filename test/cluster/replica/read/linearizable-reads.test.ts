@@ -100,3 +100,14 @@ test('a read counts against the limit until it is confirmed', () => {
   leader.read();
   expect(leader.events).toEqual(['n2@20', 'overloaded', 'served', 'n2@20']);
 });
+
+test.each([
+  [5, ['served']],
+  [4, ['n2@20']],
+])("a read that brings a follower's stamp, with index %i of 5 applied: %j", (appliedIndex, expected) => {
+  const leader = new Leader();
+  leader.appliedIndex = appliedIndex;
+  const read = { query: { type: 'point' }, deadlineAt: Infinity, answer: () => undefined } as const;
+  leader.reads.add(read, { nodeId: 'n2' as NodeId, termStamp: 20 });
+  expect(leader.events).toEqual(expected);
+});

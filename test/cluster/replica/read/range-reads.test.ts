@@ -1,5 +1,5 @@
 /** Range reads from a replica are linearizable, ordered, and omit expired keys. */
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { del, get, put } from '../../../core/kv/partition.ts';
 import type { NodeId } from '../../../../src/core/ports/ids.ts';
 import { World, type Asked } from '../world.ts';
@@ -92,11 +92,11 @@ describe('a range read', () => {
     const asked = await settled(world, world.range('n1'));
     await world.advance(10);
     world.put('n1', 'c', 'new');
-    world.isLost = ({ message }) => message.type === 'AppendEntriesResponse';
-    world.stalled.clear();
     await world.settle();
-    world.isLost = () => false;
-    await world.ticks(8);
+    // Both entries commit at once.
+    const { lastIndex } = world.node('n1').status();
+    world.isLost = ({ message }) => message.type === 'AppendEntriesResponse' && message.index < lastIndex;
+    world.stalled.clear();
     expect(shown(await settled(world, asked))).toBe('c=new');
   });
 
@@ -177,5 +177,38 @@ describe('a range read', () => {
     for (const one of asked) await settled(world, one);
     expect(asked.map(shown).sort()).toEqual(['a=x', 'a=x', 'a=x']);
     expect(await rangeOf(world)).toBe('a=x');
+  });
+});
+
+describe('a replica whose state may have been replaced', () => {
+  /** Makes a storage method wait until the returned function is called. */
+  function hold(world: World, method: 'values' | 'leaseIndex', result: unknown): () => void {
+    let release = (): void => undefined;
+    const held = new Promise((resolve) => (release = () => resolve(result)));
+    vi.spyOn(world.storage('n1'), method).mockReturnValueOnce(held as never);
+    return release;
+  }
+
+  test('does not start a range read that was waiting for a slot', async () => {
+    const world = await ledByN1({ rangeReadsMax: 1 });
+    const release = hold(world, 'values', { values: [], expired: [], moreAfter: undefined });
+    world.range('n1');
+    const waiting = await settled(world, world.range('n1'));
+    world.node('n1').stop();
+    release();
+    expect(shown(await settled(world, waiting))).toBe('not_leader');
+  });
+
+  test('does not return a list of leases that it read across a change of term', async () => {
+    const world = await ledByN1();
+    const release = hold(world, 'leaseIndex', []);
+    const asked: Asked = { outcomes: [] };
+    const query = { type: 'leases', query: { type: 'list', after: 0, limit: 10 } } as const;
+    world.node('n1').read(query, world.now + 60_000, (outcome) => asked.outcomes.push(outcome));
+    await world.settle();
+    world.node('n1').leadership.transfer('n2' as NodeId);
+    await world.elect('n2');
+    release();
+    expect(shown(await settled(world, asked))).toBe('not_leader');
   });
 });
