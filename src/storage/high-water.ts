@@ -10,6 +10,7 @@
 import fs from 'node:fs';
 import { crc32 } from 'node:zlib';
 import { readU64, writeU64 } from '../base/bytes.ts';
+import { giveToOwner } from './directory/ownership.ts';
 
 export interface Mark {
   /** The batch's number; 0 before the first. */
@@ -32,6 +33,7 @@ const slotDistance = 512;
 /** Creates the file if it is missing. */
 export function openHighWaterFile(path: string): HighWaterMark {
   const file = fs.openSync(path, fs.constants.O_RDWR | fs.constants.O_CREAT, 0o600);
+  giveToOwner(path);
   const slot = Buffer.alloc(slotBytes);
   return {
     read: () => [readSlot(file, 0), readSlot(file, 1)].reduce(newer),

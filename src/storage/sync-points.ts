@@ -15,6 +15,7 @@ import path from 'node:path';
 import { endOfFragments } from './leveldb/level-format.ts';
 import { endOfFrames } from './wal/frames.ts';
 import { parseSegmentName } from './wal/segment.ts';
+import { giveToOwner } from './directory/ownership.ts';
 
 /** Lengths in bytes by file name, within the database's directory. */
 export type SyncPoints = Readonly<Record<string, number>>;
@@ -29,6 +30,7 @@ export function recordSyncPoints(databaseDirectory: string): void {
   }
   const file = syncPointsFile(databaseDirectory);
   fs.writeFileSync(`${file}.new`, JSON.stringify(points));
+  giveToOwner(`${file}.new`);
   fs.renameSync(`${file}.new`, file);
 }
 

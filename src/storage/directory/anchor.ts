@@ -5,6 +5,7 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { anchorName } from './layout.ts';
+import { giveToOwner } from './ownership.ts';
 
 /** Undefined if the directory has no anchor. */
 export function readAnchor(directory: string): string | undefined {
@@ -14,6 +15,8 @@ export function readAnchor(directory: string): string | undefined {
 
 /** Creates the anchor if it is missing. Losing it only turns off detection for one start, so it is not synced. */
 export function ensureAnchor(directory: string): string | undefined {
-  if (readAnchor(directory) === undefined) fs.writeFileSync(path.join(directory, anchorName), '', { mode: 0o600 });
+  const anchor = path.join(directory, anchorName);
+  if (readAnchor(directory) === undefined) fs.writeFileSync(anchor, '', { mode: 0o600 });
+  giveToOwner(anchor);
   return readAnchor(directory);
 }

@@ -3,6 +3,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { crc32 } from 'node:zlib';
 import { syncDirectory } from './data-directory.ts';
+import { giveToOwner } from './ownership.ts';
 
 /** Undefined when the file is corrupt. Throws when it can't be read. */
 export function readChecked(file: string): unknown {
@@ -13,6 +14,7 @@ export function readChecked(file: string): unknown {
 export function writeChecked(file: string, content: object): string {
   const text = `${JSON.stringify({ checksum: crc32(JSON.stringify(content)), content }, undefined, 2)}\n`;
   const handle = fs.openSync(`${file}.new`, 'w', 0o600);
+  giveToOwner(`${file}.new`);
   try {
     fs.writeFileSync(handle, text);
     fs.fsyncSync(handle);

@@ -2,7 +2,8 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { ClassicLevel } from 'classic-level';
 import { DataDirectoryError, unusableError } from './data-directory.ts';
-import { lockName } from './layout.ts';
+import { isOwn, lockName } from './layout.ts';
+import { giveAllToOwner } from './ownership.ts';
 import { openFailure } from '../leveldb/level-errors.ts';
 
 /**
@@ -29,6 +30,12 @@ export async function lockDirectory(directory: string): Promise<() => Promise<vo
     } catch {
       throw unusableError(directory, failure.cause);
     }
+  } finally {
+    // Even an attempt that fails creates files.
+    giveAllToOwner(directory, isOwn);
   }
-  return () => lock.close();
+  return () => {
+    giveAllToOwner(directory, isOwn);
+    return lock.close();
+  };
 }

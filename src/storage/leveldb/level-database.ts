@@ -20,6 +20,7 @@ import { LevelFiles } from './level-files.ts';
 import { LiveTables } from './live-tables.ts';
 import { tableDescriptors, type TableDescriptors } from './table-descriptors.ts';
 import { TableLinks } from './table-links.ts';
+import { giveAllToOwner, giveToOwner } from '../directory/ownership.ts';
 
 export interface LevelDatabase extends StateDatabase {
   getUnverified(key: Buffer): Buffer | undefined;
@@ -60,6 +61,7 @@ export async function openLevelDatabase(options: LevelDatabaseOptions): Promise<
   const { directory, config, after, onFailure, descriptors = tableDescriptors(1) } = options;
   // Opening below a path that cannot be created never returns, so that is checked first.
   prepareDirectory(directory);
+  giveToOwner(directory);
   const links = new TableLinks(directory, options.onLinksUnsupported);
   let level: Opened['level'] | undefined;
   try {
@@ -93,6 +95,7 @@ async function openLevel(options: LevelDatabaseOptions, maxOpenFiles: number): P
   });
   try {
     await level.open();
+    giveAllToOwner(directory);
   } catch (error) {
     throw openFailure(directory, error);
   }

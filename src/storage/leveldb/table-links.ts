@@ -12,6 +12,7 @@ import path from 'node:path';
 import { StorageCorruption } from '../corruption.ts';
 import { liveTables, tableName, type LiveTable } from './manifest.ts';
 import { checkTableFile } from './table-check.ts';
+import { giveToOwner } from '../directory/ownership.ts';
 
 /** How file systems refuse hard links. */
 const unsupportedCodes: readonly unknown[] = ['EPERM', 'ENOTSUP', 'ENOSYS', 'EXDEV', 'EMLINK', 'EISDIR', 'EINVAL'];
@@ -61,7 +62,10 @@ export class TableLinks {
   add({ number, file }: LiveTable): string | undefined {
     const link = this.#pathOf(number);
     if (this.#linked.has(number)) return link;
-    if (!fs.existsSync(this.#directory)) fs.mkdirSync(this.#directory, { mode: 0o700 });
+    if (!fs.existsSync(this.#directory)) {
+      fs.mkdirSync(this.#directory, { mode: 0o700 });
+      giveToOwner(this.#directory);
+    }
     try {
       fs.linkSync(file, link);
     } catch (error) {

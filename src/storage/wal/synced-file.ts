@@ -7,6 +7,7 @@ import fs from 'node:fs';
 import { PinnedFile } from '../directory/pinned-file.ts';
 import { releaseAlignedMemory, acquireAlignedMemory } from './aligned-memory.ts';
 import { blockBytes } from './frames.ts';
+import { giveToOwner } from '../directory/ownership.ts';
 
 /** On other systems, O_DSYNC may leave data in the disk's cache. They use Node's fdatasync, which flushes it. */
 const syncsByFlag = process.platform === 'linux';
@@ -56,6 +57,7 @@ export class SyncedFile {
 
     async function openWith(flags: number, { path }: SyncedFileOptions): Promise<SyncedFile> {
       const file = new SyncedFile(fs.openSync(path, flags, 0o600), options);
+      giveToOwner(path);
       try {
         await file.#writeZeros(0, blockBytes);
         return file;

@@ -26,6 +26,7 @@ import { replay } from './replay.ts';
 import { Segment, segmentNumberMax } from './segment.ts';
 import { SyncedFile } from './synced-file.ts';
 import { UnusedSegments } from './unused-segments.ts';
+import { giveToOwner } from '../directory/ownership.ts';
 
 export interface WriteAheadLogOptions {
   readonly directory: string;
@@ -53,6 +54,7 @@ const unindexedBytesMax = 512 * 1024;
 /** Rejects with a DataDirectoryError or a StorageCorruption. */
 export async function openWriteAheadLog(options: WriteAheadLogOptions): Promise<WriteAheadLog> {
   prepareDirectory(options.directory);
+  giveToOwner(options.directory);
   const log = new WriteAheadLog(options);
   await log.open();
   return log;
