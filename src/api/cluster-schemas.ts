@@ -31,15 +31,18 @@ const partition = object(
   { keys: count, bytes: count, restoring: flag },
 );
 
-const member = object({
-  nodeId: name,
-  http: text,
-  peer: text,
-  labels: { type: 'object', additionalProperties: text },
-  state: { enum: ['up', 'down', 'joining', 'draining', 'removed'] },
-  leads: count,
-  replicas: count,
-});
+const member = object(
+  {
+    nodeId: name,
+    http: text,
+    peer: text,
+    labels: { type: 'object', additionalProperties: text },
+    state: { enum: ['up', 'down', 'joining', 'draining', 'removed'] },
+    leads: count,
+    replicas: count,
+  },
+  { embedded: { ...flag, description: 'The node runs an embedded store, so nothing listens at its addresses.' } },
+);
 
 const replication = object({
   target: { ...count, description: 'The replication factor.' },

@@ -375,6 +375,8 @@ export interface NodeStatus {
   /** The number of partitions that the node leads. */
   readonly leads: number;
   readonly replicas: number;
+  /** The node runs an embedded store, so nothing listens at its addresses. */
+  readonly embedded?: boolean;
 }
 
 export interface PartitionStatus {

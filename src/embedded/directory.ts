@@ -4,6 +4,7 @@ import path from 'node:path';
 import { DataDirectoryError, prepareDirectory } from '../storage/directory/data-directory.ts';
 import { lockDirectory } from '../storage/directory/directory-lock.ts';
 import { isOwn, lockName } from '../storage/directory/layout.ts';
+import { giveAllToOwner, giveToOwner } from '../storage/directory/ownership.ts';
 import { checkCollisions } from './collisions.ts';
 import { claimInProcess } from './process-claim.ts';
 import { guardName } from './rendezvous.ts';
@@ -27,6 +28,7 @@ export async function claimDirectory(directory: string): Promise<ClaimedDirector
   checkCollisions(real);
   const guard = path.join(real, guardName);
   prepareDirectory(guard);
+  giveToOwner(guard);
   const inUse = (user: string): Error =>
     new DataDirectoryError('locked', `data directory ${real} is in use by ${user}`);
   const lockFiles = [guard, real].map((locked) => path.join(locked, lockName, 'LOCK'));
@@ -48,8 +50,17 @@ export async function claimDirectory(directory: string): Promise<ClaimedDirector
  * it: the node creates its own entries without access for others.
  */
 export function keepPrivate(directory: string): void {
-  if (!fs.readdirSync(directory).every((name) => isOwn(name) || name === guardName)) return;
+  if (!fs.readdirSync(directory).every(isOfStore)) return;
   const { mode, uid } = fs.statSync(directory);
   // Only the owner may change the mode. A volume often belongs to root.
   if (uid === process.geteuid?.() && (mode & 0o077) !== 0) fs.chmodSync(directory, mode & ~0o077);
+}
+
+/** See `ownership.ts`. */
+export function giveStoreToOwner(directory: string): void {
+  giveAllToOwner(directory, isOfStore);
+}
+
+function isOfStore(name: string): boolean {
+  return isOwn(name) || name === guardName;
 }

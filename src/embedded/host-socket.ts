@@ -2,30 +2,40 @@
 import { randomBytes } from 'node:crypto';
 import fs from 'node:fs';
 import type { Server, Socket } from 'node:net';
-import { listenUnix } from '../network/sockets/unix.ts';
-import { hostName, removeFiles, replaceFile, runPath, wantedName, type Host } from './rendezvous.ts';
+import { giveToOwner } from '../storage/directory/ownership.ts';
+import { Guests } from './handover.ts';
+import { hostName, listenAt, removeFiles, replaceFile, runPath, wantedName, type Host } from './rendezvous.ts';
 
 export class HostSocket {
+  /** Why it does not listen, if the system has said so. */
+  readonly problem: unknown;
   readonly #directory: string;
   readonly #host: Host;
   readonly #waiting: Socket[] = [];
   #accept = (socket: Socket): void => void this.#waiting.push(socket.on('error', () => socket.destroy()));
   #server: Server | undefined;
+  #guests: Guests | undefined;
 
   /** Listens before the node starts, so that other stores wait for this one instead of contending. Never throws. */
   constructor(directory: string, { isTool }: { readonly isTool: boolean }) {
     this.#directory = directory;
-    this.#host = { pid: process.pid, socket: `host-${randomBytes(6).toString('hex')}.sock`, isTool, isReady: false };
+    const name = `host-${randomBytes(6).toString('hex')}`;
+    this.#host = { pid: process.pid, socket: `${name}.sock`, isTool, isReady: false };
     try {
       const folder = runPath(directory);
       fs.mkdirSync(folder, { recursive: true, mode: 0o700 });
       // Safety: this mode is all that keeps other users out, and a copy or `chmod -R` may have widened it.
-      fs.chmodSync(folder, 0o700);
-      const stale = fs.readdirSync(folder).filter((name) => name.startsWith('host') || name === wantedName);
-      removeFiles(...stale.map((name) => runPath(directory, name)));
-      this.#server = listenUnix(runPath(directory, this.#host.socket), (socket) => this.#accept(socket));
+      if ((fs.statSync(folder).mode & 0o777) !== 0o700) fs.chmodSync(folder, 0o700);
+      giveToOwner(folder);
+      const stale = fs.readdirSync(folder).filter((one) => one.startsWith('host-') || one === wantedName);
+      removeFiles(runPath(directory, `${hostName}.new`));
+      this.#server = listenAt(runPath(directory, this.#host.socket), (socket) => this.#accept(socket));
+      this.#guests = new Guests(directory, this.#host.socket);
       this.#announce(this.#host);
-    } catch {
+      // Only now, because one of them is the turn for which the other stores wait.
+      removeFiles(...stale.map((one) => runPath(directory, one)));
+    } catch (error) {
+      this.problem = error;
       this.close();
     }
   }
@@ -36,16 +46,39 @@ export class HostSocket {
   }
 
   serve(accept: (socket: Socket) => void): void {
-    this.#accept = accept;
-    for (const socket of this.#waiting.splice(0)) if (!socket.destroyed) accept(socket);
+    this.#accept = (socket) => {
+      accept(socket);
+      // Connections start paused. On Node.js the server has taken the handle, but on Bun it reads this socket.
+      socket.resume();
+    };
+    for (const socket of this.#waiting.splice(0)) if (!socket.destroyed) this.#accept(socket);
     this.#announce({ ...this.#host, isReady: true });
   }
 
+  /** Whether another store has made a call lately, and so still has a connection. */
+  hasCallers(): Promise<boolean> {
+    return new Promise((resolve) => {
+      if (this.#server === undefined) resolve(false);
+      else this.#server.getConnections((_error, count) => resolve(count > 0));
+    });
+  }
+
+  async findSuccessor(): Promise<void> {
+    await this.#guests?.findSuccessor();
+  }
+
   /** Call it before the lock is released. The record stays, because the path may lead to another directory by now. */
-  close(): void {
+  stopListening(): void {
     this.#server?.close();
     this.#server = undefined;
     removeFiles(runPath(this.#directory, this.#host.socket));
+  }
+
+  /** Tells the successor to contend. */
+  close(): void {
+    this.stopListening();
+    this.#guests?.close();
+    this.#guests = undefined;
   }
 
   #announce(host: Host): void {

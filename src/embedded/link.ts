@@ -2,28 +2,45 @@
  * A store's way to the node of its directory: a thread of its own, or the socket of another host. When that host is
  * gone, the store contends for the directory. The client retries its calls meanwhile, as during any failover.
  */
-import fs from 'node:fs';
 import type { Socket } from 'node:net';
-import { join } from 'node:path';
 import { performance } from 'node:perf_hooks';
 import { sleep } from '../base/real-timers.ts';
 import { dialUnix } from '../network/sockets/unix.ts';
+import { offerToSucceed } from './handover.ts';
 import { failureOf, readyTimeoutMs, type Failure, type Opening } from './messages.ts';
 import { NodeThread } from './node-thread.ts';
-import { livingHost, readHost, runPath } from './rendezvous.ts';
+import { PinnedStore } from './pinned-store.ts';
+import { livingHost, readHost, runPath, type Host } from './rendezvous.ts';
+import { takeTurn } from './turn.ts';
 
-const pollMs = 20;
+const pollMs = 10;
 
-/** A store does not contend for this long after it has made way for an application, or has failed to get the lock. */
-const restMs = 2000;
+/** A store does not contend for this long after it has made way for an application. */
+const makeWayMs = 2000;
+
+/** The pause after a takeover that has failed. It doubles with each further one. */
+const restMs = { min: 125, max: 2000 };
+
+/** After this wait, a store contends out of turn, because the store that has the turn may be frozen. */
+const turnTimeoutMs = 3000;
 
 export class Link {
   readonly opening: Opening;
   /** Resolves if the store cannot go on. */
   readonly failed: Promise<Failure>;
+  /** Called when the directory has a host again. */
+  onHost: (() => void) | undefined;
+  /** If set, it is called in place of a takeover. */
+  insteadOfTakeover: (() => void) | undefined;
+  readonly #openedAtMs = Date.now();
   #fail: (failure: Failure) => void = () => undefined;
   #thread: NodeThread | undefined;
+  /** Set once a store that may use other hosts is open. */
+  #pinned: PinnedStore | undefined;
+  #offer: { readonly hostSocket: string; readonly socket: Socket } | undefined;
+  #obstacle: Failure | undefined;
   #isTakingOver = false;
+  #failedTakeovers = 0;
   #restsUntilMs = 0;
   #isClosed = false;
 
@@ -32,9 +49,20 @@ export class Link {
     this.failed = new Promise((resolve) => (this.#fail = resolve));
   }
 
-  /** Resolves with undefined once a host is ready. */
-  open(): Promise<Failure | undefined> {
-    return this.#findHost({ isTakeover: false });
+  /** Why the last takeover failed, if no host has been reached since. */
+  get obstacle(): Failure | undefined {
+    return this.#obstacle;
+  }
+
+  /** Resolves with undefined once a host is ready. Never rejects. */
+  async open(): Promise<Failure | undefined> {
+    try {
+      const failure = await this.#findHost();
+      if (failure === undefined && this.#mayUseOthers) this.#pinned = new PinnedStore(this.opening.directory);
+      return failure;
+    } catch (error) {
+      return failureOf(error);
+    }
   }
 
   /** Opens a connection to the host. The bytes that `onBytes` receives are valid only during the call. */
@@ -43,71 +71,134 @@ export class Link {
       const socket = this.#thread.connect() as unknown as Socket;
       return onBytes === undefined ? socket : socket.on('data', onBytes);
     }
-    const { directory } = this.opening;
-    const socket = dialUnix(runPath(directory, readHost(directory)?.socket ?? 'no-host'), onBytes);
+    const host = this.#lastHost();
+    const socket = dialUnix(runPath(this.opening.directory, host?.socket ?? 'no-host'), onBytes);
     // A store that makes no calls does not contend, so the stores that reloaded modules leave behind cost nothing.
-    return socket.once('error', () => this.maybeTakeOver());
+    socket.once('error', () => this.maybeTakeOver());
+    try {
+      // Safety: the system call has been made, so this check shows whose host the socket has reached.
+      this.#pinned?.check();
+    } catch (error) {
+      return socket.destroy(error as Error);
+    }
+    return socket.once('connect', () => this.#reached(host));
   }
 
   /** Names the host in the error of a call. */
   describe(): string {
-    const { directory } = this.opening;
-    const pid = this.#thread?.isHost === true ? process.pid : readHost(directory)?.pid;
-    return `the host of ${directory}${pid === undefined ? '' : `, process ${pid}`}`;
+    const pid = this.#thread?.isHost === true ? process.pid : this.#lastHost()?.pid;
+    return `the host of ${this.opening.directory}${pid === undefined ? '' : `, process ${pid}`}`;
   }
 
   /** Contends for the directory in the background, unless it has a living host. */
   maybeTakeOver(): void {
-    if (!this.#mayUseOthers || this.#isTakingOver || this.#thread?.isHost === true) return;
-    if (performance.now() < this.#restsUntilMs) return;
-    this.#isTakingOver = true;
-    void this.#findHost({ isTakeover: true })
-      .catch(failureOf)
-      .then((failure) => {
-        this.#isTakingOver = false;
-        if (failure?.code === 'directory_in_use') this.#restsUntilMs = performance.now() + restMs;
-        else if (failure !== undefined) this.#stop(failure);
-      });
+    if (this.insteadOfTakeover !== undefined) this.insteadOfTakeover();
+    else if (performance.now() >= this.#restsUntilMs) void this.#takeOver(() => this.#findHost());
   }
 
   /** Resolves once this store has released the directory. Never rejects. */
   async close(): Promise<void> {
     this.#isClosed = true;
+    this.#offer?.socket.destroy();
     await this.#thread?.stop();
+    this.#pinned?.close();
   }
 
   get #mayUseOthers(): boolean {
     return this.opening.role === 'shared' || this.opening.role === 'tool';
   }
 
-  async #findHost({ isTakeover }: { readonly isTakeover: boolean }): Promise<Failure | undefined> {
-    const { directory, role } = this.opening;
-    for (const deadlineMs = performance.now() + readyTimeoutMs; ;) {
-      const host = this.#mayUseOthers ? await livingHost(directory) : undefined;
-      if (this.#isClosed || (host !== undefined && isTakeover)) return undefined;
-      if (host === undefined || (host.isTool && role !== 'tool')) {
-        const outcome = await this.#contend(isTakeover);
-        if (outcome !== 'resigned') return outcome;
-      } else if (host.isReady) return undefined;
-      if (performance.now() > deadlineMs) {
-        return { code: 'directory_in_use', reason: `${this.describe()}, is not ready after ${readyTimeoutMs} ms` };
-      }
-      await sleep(pollMs);
+  /** For hints and messages, which can do without it. */
+  #lastHost(): Host | undefined {
+    try {
+      return readHost(this.opening.directory);
+    } catch {
+      return undefined;
     }
   }
 
-  async #contend(isTakeover: boolean): Promise<Failure | 'resigned' | undefined> {
-    const { directory } = this.opening;
-    // Safety: a takeover must not continue with an empty store.
-    if (isTakeover && !fs.existsSync(join(directory, 'identity.json'))) {
-      return failureOf(`${directory} was deleted, moved or unmounted while in use`);
+  #reached(host: Host | undefined): void {
+    this.#obstacle = undefined;
+    this.#failedTakeovers = 0;
+    if (host === undefined || this.opening.role !== 'shared' || this.#isClosed) return;
+    const hostSocket = host.socket;
+    if (this.#offer?.hostSocket === hostSocket) return;
+    const succeed = (): Promise<void> => this.#takeOver(() => this.#succeed(hostSocket));
+    const socket = offerToSucceed(this.opening.directory, { hostSocket, openedAtMs: this.#openedAtMs, succeed });
+    this.#offer = { hostSocket, socket };
+  }
+
+  /** Never rejects. */
+  async #takeOver(attempt: () => Promise<Failure | undefined>): Promise<void> {
+    if (!this.#mayUseOthers || this.#isClosed || this.#isTakingOver || this.#thread?.isHost === true) return;
+    this.#isTakingOver = true;
+    const failure = await attempt().catch(failureOf);
+    this.#isTakingOver = false;
+    if (failure?.isFinal === true) return this.#stop(failure);
+    this.#obstacle = failure;
+    if (failure === undefined) return this.onHost?.();
+    this.#restsUntilMs = performance.now() + Math.min(restMs.max, restMs.min * 2 ** this.#failedTakeovers);
+    this.#failedTakeovers += 1;
+  }
+
+  async #findHost(): Promise<Failure | undefined> {
+    const { directory, role } = this.opening;
+    const isTakeover = this.#pinned !== undefined;
+    const startedAtMs = performance.now();
+    for (; !this.#isClosed; await sleep(pollMs)) {
+      const waitedMs = performance.now() - startedAtMs;
+      if (waitedMs > readyTimeoutMs) {
+        return { code: 'directory_in_use', reason: `${this.describe()}, is not ready after ${readyTimeoutMs} ms` };
+      }
+      this.#pinned?.check();
+      const host = this.#mayUseOthers ? await livingHost(directory) : undefined;
+      const replacesTool = host?.isTool === true && role !== 'tool' && !isTakeover;
+      if (host === undefined || replacesTool) {
+        const needsTurn = this.#mayUseOthers && waitedMs < turnTimeoutMs;
+        const outcome = await (needsTurn ? this.#contendInTurn(host) : this.#contend());
+        if (outcome !== 'resigned') return outcome;
+      } else if (host.isReady || isTakeover) {
+        this.#reached(host);
+        return undefined;
+      }
     }
-    const thread = new NodeThread({ ...this.opening, isTakeover });
+    return undefined;
+  }
+
+  /** `replaced` is the command that is the host, if any. */
+  async #contendInTurn(replaced: Host | undefined): Promise<Failure | 'resigned' | undefined> {
+    const { directory } = this.opening;
+    const endTurn = await takeTurn(directory);
+    if (endTurn === undefined) return 'resigned';
+    try {
+      // The last holder of the turn may have just become the host.
+      const host = await livingHost(directory);
+      return host?.socket === replaced?.socket ? await this.#contend() : 'resigned';
+    } finally {
+      endTurn();
+    }
+  }
+
+  async #succeed(predecessor: string): Promise<Failure | undefined> {
+    // A store that is closing declines.
+    if (this.insteadOfTakeover !== undefined) return undefined;
+    const endTurn = await takeTurn(this.opening.directory);
+    const outcome = await this.#contend(predecessor).finally(endTurn);
+    return outcome === 'resigned' ? undefined : outcome;
+  }
+
+  async #contend(predecessor?: string): Promise<Failure | 'resigned' | undefined> {
+    if (this.#isClosed) return 'resigned';
+    const stamp = this.#pinned?.check();
+    const thread = new NodeThread({ ...this.opening, isTakeover: stamp !== undefined, stamp, predecessor });
     this.#thread = thread;
     const outcome = await Promise.race([thread.ended, thread.ready]);
-    if (outcome !== 'ready') return outcome;
+    if (outcome !== 'ready') {
+      await thread.stop();
+      return outcome;
+    }
     void thread.ended.then((end) => {
-      if (end === 'resigned') this.#restsUntilMs = performance.now() + restMs;
+      if (end === 'resigned') this.#restsUntilMs = performance.now() + makeWayMs;
       else this.#stop(end);
     });
     return undefined;
@@ -115,6 +206,7 @@ export class Link {
 
   #stop(failure: Failure): void {
     this.#isClosed = true;
+    this.#offer?.socket.destroy();
     this.#fail(failure);
   }
 }

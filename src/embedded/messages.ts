@@ -1,6 +1,8 @@
 /** What the application's thread and the node's thread share. */
 import type { MessagePort } from 'node:worker_threads';
 import { asError } from '../base/errors.ts';
+import { FileLost } from '../storage/directory/pinned-file.ts';
+import type { StoreStamp } from './pinned-store.ts';
 
 /** The node's address in status and in its data directory: the default of `flotilla start`. Nothing listens there. */
 export const nodeUrl = 'http://127.0.0.1:7001';
@@ -23,6 +25,10 @@ export interface Opening {
 export interface ThreadData extends Opening {
   /** The store has used another host, so the directory was not closed in between. */
   readonly isTakeover: boolean;
+  /** In a takeover, the only store that the thread may run. */
+  readonly stamp?: StoreStamp | undefined;
+  /** The socket of the host that has chosen this store as its successor. */
+  readonly predecessor?: string | undefined;
 }
 
 /** The thread sets `exited[0]` to 1 when it will run no more code. */
@@ -41,9 +47,11 @@ export interface Failure {
   /** A clause, without a full stop. */
   readonly reason: string;
   readonly cause?: Error;
+  /** Waiting cannot help. After any other failure, a takeover is tried again. */
+  readonly isFinal?: boolean;
 }
 
 export function failureOf(error: unknown): Failure {
   const cause = asError(error);
-  return { code: 'storage_failed', reason: cause.message, cause };
+  return { code: 'storage_failed', reason: cause.message, cause, isFinal: error instanceof FileLost };
 }

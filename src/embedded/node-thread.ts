@@ -56,10 +56,13 @@ export class NodeThread {
         else if (message.type === 'resigned') resolve(message.type);
       });
       worker.on('error', (error) => resolve(explained(error)));
+      worker.on('exit', () => (this.isHost = false));
       worker.on('exit', (code) =>
         resolve(this.#isStopping ? 'resigned' : failureOf(`its thread exited with code ${code}`)),
       );
     });
+    // No call has asked for a successor's thread.
+    if (data.predecessor !== undefined) worker.unref();
   }
 
   connect(): PortSocket {

@@ -1,9 +1,9 @@
 /** Starts the node of an embedded store: the parts that `main.ts` combines, without listeners. */
-import type { Socket } from 'node:net';
 import { debuglog } from 'node:util';
 import { sleep } from '../base/clock.ts';
 import type { Logger } from '../base/logger.ts';
 import { version } from '../base/version.ts';
+import type { ConnectionServer } from '../server/http/server/server.ts';
 import { Metrics } from '../server/metrics/metrics.ts';
 import { systemClock } from '../server/node/clock.ts';
 import { startNode, type RunningNode } from '../server/node/node.ts';
@@ -13,17 +13,19 @@ import { keepPrivate } from './directory.ts';
 import { readyTimeoutMs, type ThreadData } from './messages.ts';
 import { Upkeep } from './upkeep.ts';
 
-export interface EmbeddedNode {
+export interface EmbeddedNode extends ConnectionServer {
   /** Every partition has a leader and has counted the closed time. For an application, every feature is enabled. */
   readonly ready: Promise<void>;
   /** Resolves when the node must stop. */
   readonly failed: Promise<Error>;
   /** Resolves when a command must make way for an application. */
   readonly wanted: Promise<void>;
-  readonly accept: (socket: Socket) => void;
-  /** Closes all connections, without responses. */
-  disconnect(): void;
   close(): Promise<void>;
+}
+
+/** Loads the modules that a start would load on demand. */
+export async function loadNode(): Promise<void> {
+  await Promise.all([import('../server/node/composition.ts'), import('../server/http/server/server.ts')]);
 }
 
 /** `dataDir` is the real path of the directory, which the caller has claimed. */
@@ -51,16 +53,16 @@ export async function startEmbeddedNode(dataDir: string, data: ThreadData): Prom
   keepPrivate(dataDir);
   const upkeep = role === 'temporary' ? undefined : new Upkeep(node, { ...data, directory: dataDir }, logger);
   const prepare = async (): Promise<void> => {
-    await node.ready;
+    await Promise.race([node.ready, failWhenOverdue(node)]);
     await upkeep?.start();
     // A command may be newer than the application, which could not open the directory afterwards.
     if (role !== 'tool') await finalizeUpgrade(node);
   };
   return {
-    ready: Promise.race([prepare(), failWhenOverdue(node)]),
+    ready: prepare(),
     wanted: role === 'tool' && upkeep !== undefined ? upkeep.untilWanted() : new Promise(() => undefined),
     failed: Promise.race([node.failed, node.full]),
-    ...serveConnections({ ...node.services, config, logger, metrics }),
+    ...serveConnections({ ...node.services, config, logger, metrics, isEmbedded: true }),
     close() {
       upkeep?.stop();
       return node.close();

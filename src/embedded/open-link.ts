@@ -1,9 +1,12 @@
 /** The steps that `open` and the commands share. */
+import { mkdtemp } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { FlotillaError } from '../client/flotilla-error.ts';
 import type { ConnectOptions } from '../client/options.ts';
 import type { Store } from '../client/store.ts';
 import type { Link } from './link.ts';
-import type { Failure } from './messages.ts';
+import { failureOf, type Failure, type Opening } from './messages.ts';
 
 /** Rejects with a FlotillaError, after closing the link. */
 export async function openLink(link: Link, options: ConnectOptions): Promise<Store> {
@@ -18,7 +21,16 @@ export async function openLink(link: Link, options: ConnectOptions): Promise<Sto
   }
 }
 
-export function openError({ code, reason, cause }: Failure): FlotillaError {
+/** Creates the directory. Rejects with a FlotillaError. */
+export async function temporaryOpening(): Promise<Opening> {
+  try {
+    return { directory: await mkdtemp(join(tmpdir(), 'flotilla-')), role: 'temporary' };
+  } catch (error) {
+    throw openError(failureOf(error));
+  }
+}
+
+function openError({ code, reason, cause }: Failure): FlotillaError {
   const detail = `The store cannot be opened: ${reason}.`;
   return new FlotillaError({ code, detail, cause, outcome: 'not_applied', retryable: code === 'directory_in_use' });
 }

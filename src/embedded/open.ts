@@ -11,17 +11,17 @@
  * or through a Unix socket if another store is the directory's host.
  * The store therefore behaves like one from `connect`, and `flotilla start` can serve its directory.
  */
-import { mkdtemp } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { existsSync } from 'node:fs';
+import { realpath } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { optionCheckers } from '../client/arguments/arguments.ts';
 import { FlotillaError, invalidArgument } from '../client/flotilla-error.ts';
 import type { ConnectOptions } from '../client/options.ts';
 import type { Store } from '../client/store.ts';
+import { buildFolderAround } from './build-folders.ts';
 import { Link } from './link.ts';
-import { failureOf } from './messages.ts';
-import { openError, openLink } from './open-link.ts';
+import { openLink, temporaryOpening } from './open-link.ts';
 
 export { FlotillaError, type Store };
 
@@ -48,9 +48,23 @@ export async function open(directory?: string | URL, options: OpenOptions = {}):
   const isTemporary = directory === undefined;
   // `open()` asks for a temporary store. `open(process.env.DATA_DIR)` may not mean to.
   if (isTemporary && arguments.length > 0) checkTemporary(options);
-  if (isTemporary) return openLink(new Link({ directory: await makeTemporary(), role: 'temporary' }), options);
+  if (isTemporary) return openLink(new Link(await temporaryOpening()), options);
   const role = options.shared === true ? 'shared' : 'exclusive';
-  return openLink(new Link({ directory: pathOf(directory), role }), options);
+  const path = pathOf(directory);
+  const isNew = !existsSync(join(path, 'identity.json'));
+  const store = await openLink(new Link({ directory: path, role }), options);
+  if (isNew) checkPlace(await realpath(path).catch(() => path));
+  return store;
+}
+
+function checkPlace(directory: string): void {
+  const folder = buildFolderAround(directory);
+  if (folder === undefined) return;
+  warnOnce(
+    'FLOTILLA_BUILD_DIRECTORY',
+    `open() has created a store in ${JSON.stringify(directory)}. The next build or install may delete ` +
+      `${JSON.stringify(folder)}, and the data with it. Pass an absolute path outside that folder.`,
+  );
 }
 
 function checkTemporary({ temporary }: OpenOptions): void {
@@ -86,10 +100,4 @@ const warned = new Set<string>();
 function warnOnce(code: string, message: string): void {
   if (!warned.has(code)) process.emitWarning(message, { type: 'FlotillaWarning', code });
   warned.add(code);
-}
-
-function makeTemporary(): Promise<string> {
-  return mkdtemp(join(tmpdir(), 'flotilla-')).catch((error: unknown) => {
-    throw openError(failureOf(error));
-  });
 }

@@ -1,16 +1,20 @@
 /**
  * The private folder through which the stores of one directory find each other:
  *
- *     embedded/run/host.json        names the host, which holds the directory's lock
- *     embedded/run/host-ID.sock     its HTTP socket
- *     embedded/run/wanted           asks a command that is the host to make way for an application
- *     embedded/run/ID.{leases,sock} see `lease-journal.ts`
+ *     embedded/run/host.json            names the host, which holds the directory's lock
+ *     embedded/run/host-ID.sock         its HTTP socket
+ *     embedded/run/host-ID-guests.sock  see `handover.ts`
+ *     embedded/run/host-ID-turnN.sock   see `turn.ts`
+ *     embedded/run/wanted               asks a command that is the host to make way for an application
+ *     embedded/run/ID.{leases,sock}     see `lease-journal.ts`
  *
  * Safety: nothing here lets a store write. Only the lock does, so a stale or missing file costs a retry at most.
  */
 import fs from 'node:fs';
+import type { Server, Socket } from 'node:net';
 import { join } from 'node:path';
-import { probeUnix } from '../network/sockets/unix.ts';
+import { listenUnix, probeUnix } from '../network/sockets/unix.ts';
+import { giveToOwner } from '../storage/directory/ownership.ts';
 
 export interface Host {
   readonly pid: number;
@@ -31,29 +35,51 @@ export function runPath(directory: string, name = ''): string {
   return join(directory, guardName, runName, name);
 }
 
-/** The last host, which may be gone. */
+/** The path of another socket that belongs to the host with this one. The next host removes it. */
+export function sidePath(directory: string, hostSocket: string, purpose: string): string {
+  return runPath(directory, hostSocket.replace('.sock', `-${purpose}.sock`));
+}
+
+/** The last host, which may be gone. Throws if it cannot tell, as when the process has no descriptor left. */
 export function readHost(directory: string): Host | undefined {
   try {
-    const host = JSON.parse(fs.readFileSync(runPath(directory, hostName), 'utf8')) as Host;
-    return /^host-\w+\.sock$/.test(host.socket) ? host : undefined;
-  } catch {
-    return undefined;
+    const host = JSON.parse(fs.readFileSync(runPath(directory, hostName), 'utf8')) as Host | null;
+    return host !== null && /^host-\w+\.sock$/.test(host.socket) ? host : undefined;
+  } catch (error) {
+    const { code } = error as NodeJS.ErrnoException;
+    // A power loss may leave the file empty.
+    if (error instanceof SyntaxError || code === 'ENOENT' || code === 'ENOTDIR') return undefined;
+    throw error;
   }
 }
 
-/** The host, if its socket accepts a connection. That of a frozen host does. */
+/** The host, if its socket listens. That of a frozen host does. Rejects if it cannot tell. */
 export async function livingHost(directory: string): Promise<Host | undefined> {
   const host = readHost(directory);
-  if (host === undefined) return undefined;
-  const probed = await probeUnix(runPath(directory, host.socket));
-  if (typeof probed === 'string') return undefined;
-  probed.destroy();
-  return host;
+  return host !== undefined && (await isListening(runPath(directory, host.socket))) ? host : undefined;
+}
+
+/** Rejects if it cannot tell. */
+export async function isListening(path: string): Promise<boolean> {
+  const probed = await probeUnix(path);
+  if (probed === 'gone') return false;
+  // The listener's queue is full.
+  if (probed instanceof Error && probed.code !== 'EAGAIN') throw probed;
+  if (!(probed instanceof Error)) probed.destroy();
+  return true;
+}
+
+/** Like `listenUnix`. The directory's owner can connect even if this process is root's. */
+export function listenAt(path: string, onConnection: (socket: Socket) => void): Server | undefined {
+  const server = listenUnix(path, onConnection);
+  giveToOwner(path);
+  return server;
 }
 
 /** A reader sees the old text or the new one. Nothing in the folder has to survive a power loss. */
 export function replaceFile(path: string, text: string): void {
   fs.writeFileSync(`${path}.new`, text, { mode: 0o600 });
+  giveToOwner(`${path}.new`);
   fs.renameSync(`${path}.new`, path);
 }
 

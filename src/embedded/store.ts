@@ -1,6 +1,7 @@
 /** The client of an embedded node. */
 // oxlint-disable-next-line flotilla/sockets -- The link opens the agent's connections.
 import { Agent } from 'node:http';
+import type { Refusal } from '../client/calls/responses.ts';
 import { Connection } from '../client/connection.ts';
 import { clientLimits } from '../client/limits.ts';
 import type { ConnectOptions } from '../client/options.ts';
@@ -31,6 +32,7 @@ class LinkConnection extends Connection {
         dial: (_target, onBytes) => link.dial(onBytes),
         streamAgent: agentOn(link),
         describe: () => link.describe(),
+        explain: (refusal) => explained(refusal, link),
       },
     });
     this.#link = link;
@@ -40,10 +42,13 @@ class LinkConnection extends Connection {
       if (this.keeper.hasLeases) link.maybeTakeOver();
     };
     this.keeper.observer = this.#journal = role === 'temporary' ? undefined : new LeaseJournal(directory, onNoHost);
+    link.onHost = () => this.caller.retryNow();
     void link.failed.then((failure) => this.#fail(failure));
   }
 
   override async close(): Promise<void> {
+    // Starting a node only to revoke leases is needless: the next host ends them, according to the journal.
+    if (this.#journal?.isComplete === true) this.#link.insteadOfTakeover = () => this.caller.close();
     await super.close();
     this.#journal?.close();
     await this.#link.close();
@@ -57,4 +62,17 @@ class LinkConnection extends Connection {
     this.caller.close(refusal);
     this.operations.close();
   }
+}
+
+/** Names the host instead of an address at which nothing listens, and says why a takeover has failed. */
+function explained(refusal: Refusal, link: Link): Refusal {
+  const { obstacle } = link;
+  const isWithoutHost = refusal.code === 'unreachable' || refusal.code === 'deadline_exceeded';
+  if (isWithoutHost && obstacle !== undefined) {
+    const detail = `The store has no host, and cannot take over: ${obstacle.reason}. The next call tries again.`;
+    const code = obstacle.code === 'storage_failed' ? obstacle.code : refusal.code;
+    return { ...refusal, code, detail, cause: obstacle.cause };
+  }
+  const detail = refusal.detail.replace(' Check the addresses and that the nodes are running.', '');
+  return { ...refusal, detail: detail.replaceAll(nodeUrl, () => link.describe()) };
 }

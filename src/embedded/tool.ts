@@ -6,29 +6,39 @@ import { invalidArgument } from '../client/flotilla-error.ts';
 import type { ConnectOptions } from '../client/options.ts';
 import type { Store } from '../client/store.ts';
 import { Link } from './link.ts';
-import { openLink } from './open-link.ts';
+import { openLink, temporaryOpening } from './open-link.ts';
+import { guardName } from './rendezvous.ts';
 import { agentOn } from './store.ts';
 
 export interface ToolOptions extends ConnectOptions {
   /** The command fills a store, so it may create one in an empty directory. */
   readonly mayCreate: boolean;
+  /** The command writes nothing, so a temporary store stands in for the one that it would create. */
+  readonly isDryRun?: boolean | undefined;
   /** See `Opening`. */
   readonly needsOneHost: boolean;
 }
 
+/** A command that is interrupted before it has created the store leaves these. */
+const namesOfEmpty = new Set(['lost+found', guardName, 'lock', 'anchor', 'identity.json.new']);
+
 /** `agent` sends HTTP requests to the store's node. Creates no directory. Rejects with a FlotillaError. */
 export async function openForTool(path: string, options: ToolOptions): Promise<{ store: Store; agent: Agent }> {
   const directory = resolve(path);
-  checkDirectory(directory, options);
-  const link = new Link({ directory, role: 'tool', needsOneHost: options.needsOneHost });
+  const isEmpty = checkDirectory(directory, options) === 'empty';
+  const link = new Link(
+    isEmpty && options.isDryRun === true
+      ? await temporaryOpening()
+      : { directory, role: 'tool', needsOneHost: options.needsOneHost },
+  );
   return { store: await openLink(link, options), agent: agentOn(link) };
 }
 
-function checkDirectory(directory: string, { mayCreate }: ToolOptions): void {
+function checkDirectory(directory: string, { mayCreate }: ToolOptions): 'empty' | 'store' {
   let owner: number | undefined;
   try {
     const names = fs.readdirSync(directory);
-    if (mayCreate && names.every((name) => name === 'lost+found')) return;
+    if (mayCreate && names.every((name) => namesOfEmpty.has(name))) return 'empty';
     if (names.includes('identity.json')) owner = fs.statSync(join(directory, 'identity.json')).uid;
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException;
@@ -38,8 +48,10 @@ function checkDirectory(directory: string, { mayCreate }: ToolOptions): void {
     const advice = mayCreate ? ' For a new store, create an empty directory first.' : '';
     throw invalidArgument(`There is no store in ${directory}. Pass the directory that the application opens.${advice}`);
   }
-  // Even root is refused, because the application could not use the files that it creates.
-  if (owner !== (process.geteuid?.() ?? owner)) {
+  // Only root can give the files that it creates to the owner.
+  const user = process.geteuid?.() ?? owner;
+  if (user !== owner && user !== 0) {
     throw invalidArgument(`The store in ${directory} belongs to user ${owner}. Run the command as that user.`);
   }
+  return 'store';
 }

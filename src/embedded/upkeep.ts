@@ -4,12 +4,15 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Logger } from '../base/logger.ts';
 import type { RunningNode } from '../server/node/node.ts';
 import { countClosedTime, updateMark } from './closed-time.ts';
+import { giveStoreToOwner } from './directory.ts';
 import { LeaseHolders } from './lease-holders.ts';
 import { toolGraceMs, type ThreadData } from './messages.ts';
 import { runPath, wantedName } from './rendezvous.ts';
 
 /** Polling costs less than the node's own ticks, and unlike `fs.watch` it has no limit per user. */
 const pollMs = 100;
+const pollsPerOwnerCheck = 10;
+const roundPauseMs = 5;
 
 export class Upkeep {
   readonly #node: RunningNode['internals'];
@@ -27,11 +30,13 @@ export class Upkeep {
 
   /** Call it once the node is ready, and serve no request until it resolves. */
   async start(): Promise<void> {
-    const { gone, hasLiving } = await this.#holders.survey().catch(() => ({ gone: [], hasLiving: false }));
+    // A survey that fails does not show that no store lives.
+    const { hasLiving } = await this.#holders.survey().catch(() => ({ hasLiving: true }));
     if (this.#state === 'stopped') return;
     this.#state = 'running';
     countClosedTime(this.#node, { isTakeover: this.#data.isTakeover || hasLiving });
-    await Promise.all([this.#holders.endLeasesOf(gone).catch(this.#warn), this.#holders.expireOverdue()]);
+    // This has no deadline, because reads would see what is left. Each round makes progress unless the node has failed.
+    while (this.#isRunning() && !(await this.#removeLeases())) await sleep(roundPauseMs);
     void this.#poll();
   }
 
@@ -47,13 +52,28 @@ export class Upkeep {
     if (this.#data.needsOneHost === true) await sleep(toolGraceMs);
   }
 
+  #isRunning(): boolean {
+    return this.#state === 'running';
+  }
+
+  /** Returns whether no lease is left that has expired or whose store is gone. */
+  async #removeLeases(): Promise<boolean> {
+    const haveEnded = await this.#endLeasesOfGone();
+    return (await this.#holders.removeExpired()) && haveEnded;
+  }
+
+  async #endLeasesOfGone(): Promise<boolean> {
+    const { gone } = await this.#holders.survey();
+    return this.#holders.endLeasesOf(gone);
+  }
+
   async #poll(): Promise<void> {
-    for (await sleep(pollMs); this.#state === 'running'; await sleep(pollMs)) {
+    for (let polls = 0; this.#isRunning(); polls += 1) {
+      await sleep(pollMs);
+      if (!this.#isRunning()) return;
       this.#updateMark();
-      await this.#holders
-        .survey()
-        .then(({ gone }) => this.#holders.endLeasesOf(gone))
-        .catch(this.#warn);
+      if (polls % pollsPerOwnerCheck === 0) giveStoreToOwner(this.#data.directory);
+      await this.#endLeasesOfGone().catch(this.#warn);
     }
   }
 

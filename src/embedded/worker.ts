@@ -4,17 +4,25 @@
  */
 import type { Socket } from 'node:net';
 import { parentPort, workerData, type MessagePort } from 'node:worker_threads';
+import { errorMessage } from '../base/errors.ts';
 import { NotStandalone } from '../server/node/lifecycle/standalone.ts';
+import { DirectoryQuarantined } from '../server/node/quarantine/quarantined-directory.ts';
 import { DataDirectoryError } from '../storage/directory/data-directory.ts';
 import { contend } from './contention.ts';
-import type { ClaimedDirectory } from './directory.ts';
+import { giveStoreToOwner, type ClaimedDirectory } from './directory.ts';
+import { awaitHandover } from './handover.ts';
 import { HostSocket } from './host-socket.ts';
 import { failureOf, type Failure, type FromNode, type ToNode, type WorkerData } from './messages.ts';
 import { keepLevelLoaded } from './native-addon.ts';
+import type { EmbeddedNode } from './node.ts';
+import { checkStore } from './pinned-store.ts';
 import { PortSocket } from './port-socket.ts';
 
 /** The time for the final disk writes. They only shorten the next start: acknowledged writes are in the log. */
 const closeTimeoutMs = 10_000;
+
+/** How long a closing host works on the calls that it has. New calls wait meanwhile. */
+const finishTimeoutMs = 2000;
 
 const parent = parentPort as MessagePort;
 const tell = (message: FromNode): void => parent.postMessage(message);
@@ -22,6 +30,7 @@ const data = workerData as WorkerData;
 
 let hostSocket: HostSocket | undefined;
 process.on('exit', () => {
+  if (hostSocket?.isListening === true) giveStoreToOwner(data.directory);
   hostSocket?.close();
   Atomics.store(data.exited, 0, 1);
   Atomics.notify(data.exited, 0);
@@ -39,7 +48,7 @@ const stopped = new Promise<undefined>((resolve) => {
 
 try {
   keepLevelLoaded();
-  const claimed = await Promise.race([contend(data), stopped]);
+  const claimed = await Promise.race([claim(), stopped]);
   if (claimed === undefined) tell({ type: 'resigned' });
   else await host(claimed);
 } catch (error) {
@@ -48,40 +57,67 @@ try {
 // The end of the thread releases the directory.
 process.exit();
 
+async function claim(): Promise<ClaimedDirectory | undefined> {
+  if (data.predecessor !== undefined) {
+    await (await import('./node.ts')).loadNode();
+    await awaitHandover(data.directory, data.predecessor);
+  }
+  return contend(data);
+}
+
 async function host(claimed: ClaimedDirectory): Promise<void> {
+  const checkPath = (): unknown => data.stamp && checkStore(claimed.path, data.stamp);
+  checkPath();
   if (data.role !== 'temporary') hostSocket = new HostSocket(claimed.path, { isTool: data.role === 'tool' });
   if (data.role === 'shared' && hostSocket?.isListening !== true) {
-    throw new Error(`no Unix socket can be created in ${claimed.path}, so it cannot be shared. Use a local disk`);
+    const cause = hostSocket?.problem;
+    const advice = cause === undefined ? 'Use a local disk' : errorMessage(cause);
+    throw new Error(`no Unix socket can be created in ${claimed.path}, so it cannot be shared. ${advice}`, { cause });
   }
   tell({ type: 'claimed' });
-  // Loaded only now, because most contenders lose.
+  // Loaded only now, so that other stores see this host early.
   const { startEmbeddedNode } = await import('./node.ts');
+  checkPath();
   const node = await startEmbeddedNode(claimed.path, data);
   const serve = async (): Promise<void> => {
     await node.ready;
+    // Safety: from its start the node watches its own files, so this shows that they are the store's.
+    checkPath();
     accept = node.accept;
     for (const socket of waiting.splice(0)) accept(socket);
     hostSocket?.serve(accept);
     tell({ type: 'ready' });
-    await node.wanted;
-    tell({ type: 'resigned' });
+    await Promise.race([stopped, node.wanted.then(() => tell({ type: 'resigned' }))]);
+    await handOver(node);
   };
+  const stoppedEarly = stopped.then(() => (accept === node.accept ? new Promise(() => undefined) : undefined));
   try {
-    await Promise.race([serve(), stopped, node.failed.then((error) => Promise.reject(error))]);
-    // Other stores then take over at once. A response of a closing node would make them wait before they retry.
+    await Promise.race([serve(), stoppedEarly, node.failed.then((error) => Promise.reject(error))]);
+    // Other stores then retry at once. A response of a closing node would make them wait.
+    hostSocket?.stopListening();
     node.disconnect();
   } catch (error) {
     // Before the node closes, so that calls report the cause instead of a lost connection.
     tell({ type: 'failed', failure: failureOf(error) });
+    hostSocket?.stopListening();
   }
-  hostSocket?.close();
   setTimeout(() => process.exit(1), closeTimeoutMs);
   await node.close();
   await claimed.release();
+  hostSocket?.close();
+}
+
+/** Serves until a successor is loaded, and then finishes the calls in flight. */
+async function handOver(node: EmbeddedNode): Promise<void> {
+  if (hostSocket === undefined || !(await hostSocket.hasCallers())) return;
+  await hostSocket.findSuccessor();
+  hostSocket.stopListening();
+  await node.finishRequests(finishTimeoutMs);
 }
 
 function startFailure(error: unknown): Failure {
-  if (error instanceof NotStandalone) return { code: 'cluster_member', reason: error.message };
+  if (error instanceof NotStandalone) return { code: 'cluster_member', reason: error.message, isFinal: true };
+  if ((error as Error).cause instanceof DirectoryQuarantined) return { ...failureOf(error), isFinal: true };
   if (!(error instanceof DataDirectoryError && error.code === 'locked')) return failureOf(error);
   const advice = {
     shared:

@@ -1,7 +1,7 @@
 /** Runs application processes that import the built package by its name. */
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, realpathSync, rmSync } from 'node:fs';
+import { cpSync, mkdirSync, mkdtempSync, readdirSync, realpathSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
@@ -28,6 +28,10 @@ interface Options {
   /** Shell commands that run first. */
   readonly setup?: string;
   readonly env?: NodeJS.ProcessEnv;
+  /** The folder of the package that `flotilla` names. */
+  readonly cwd?: string;
+  /** Replaces Node.js. */
+  readonly runtime?: string;
 }
 
 export function scratchDirectory(): string {
@@ -72,14 +76,40 @@ export async function startModule(code: string, directory: string, options?: Opt
   };
 }
 
+/** An application that has opened the directory as `store`, with `shared: true`. It has a variable `held` to spare. */
+export function startShared(directory: string, options?: Options): Promise<Driven> {
+  const code = 'const store = await open(directory, { shared: true, timeoutMs: 30000 }); let held';
+  return startModule(code, directory, options);
+}
+
+/** Runs `script`, which is CommonJS, first in every thread of an application. */
+export function preloading(script: string): NodeJS.ProcessEnv {
+  const file = join(scratchDirectory(), 'preload.cjs');
+  writeFileSync(file, script);
+  return { NODE_OPTIONS: `--require ${JSON.stringify(file)}` };
+}
+
+/** Copies the built package, and returns its folder. The copy has a LevelDB of its own. */
+export function installCopy(): string {
+  const copy = scratchDirectory();
+  mkdirSync(join(copy, 'node_modules'));
+  const copied = ['package.json', 'dist', 'node_modules/classic-level'];
+  for (const path of copied) cpSync(join(root, path), join(copy, path), { recursive: true });
+  for (const path of readdirSync(join(root, 'node_modules')).map((name) => `node_modules/${name}`)) {
+    if (!copied.includes(path)) symlinkSync(join(root, path), join(copy, path));
+  }
+  return copy;
+}
+
 /** The process id that the directory's last host has announced. */
 export function hostPid(directory: string): number | undefined {
   return readHost(directory)?.pid;
 }
 
-export function runNode(words: readonly string[], { setup = '', env = {} }: Options = {}): Application {
-  const child = spawn('sh', ['-c', `${setup}\nexec "$@"`, 'sh', process.execPath, ...words], {
-    cwd: root,
+export function runNode(words: readonly string[], options: Options = {}): Application {
+  const { setup = '', env = {}, cwd = root, runtime = process.execPath } = options;
+  const child = spawn('sh', ['-c', `${setup}\nexec "$@"`, 'sh', runtime, ...words], {
+    cwd,
     env: { PATH: process.env['PATH'], ...env },
   });
   const printed = { stdout: '', stderr: '' };

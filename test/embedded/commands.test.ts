@@ -1,9 +1,12 @@
 /** `flotilla … --data`, with and without a running application. */
 import { execFileSync } from 'node:child_process';
-import { chownSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
+import { claimDirectory } from '../../src/embedded/directory.ts';
 import { open, type Store } from '../../src/embedded/open.ts';
+import { lockDirectory } from '../../src/storage/directory/directory-lock.ts';
 import { recordedFile } from '../release/support/builds.js';
 import { hostPid, root, runNode, scratchDirectory, type Application } from './application.ts';
 
@@ -68,11 +71,32 @@ it('creates nothing where there is no store', async () => {
   });
 });
 
-it.runIf(process.geteuid?.() === 0)("refuses another user's store, whose files root would take over", async () => {
+it('creates no store for a dry run', async () => {
+  const [directory, file] = [scratchDirectory(), join(scratchDirectory(), 'export.jsonl')];
+  const source = scratchDirectory();
+  await (await opened(source)).set('key', 'value');
+  await output('export', '--output', file, '--data', source, '--timeout', '30s');
+  const summary = await output('import', file, '--dry-run', '--data', directory, '--timeout', '30s');
+  expect(summary).toBe('would import 1 key: 1 new, 0 replaced\n');
+  expect(readdirSync(directory)).toEqual([]);
+});
+
+it('restores into a directory in which an interrupted restore has left its locks', async () => {
+  const [directory, file] = [scratchDirectory(), join(scratchDirectory(), 'backup.gz')];
+  const source = await opened(scratchDirectory());
+  await source.set('key', 'value');
+  await writeFile(file, source.backup());
+  await (await claimDirectory(directory)).release();
+  const unlock = await lockDirectory(directory);
+  await unlock();
+  await output('restore', file, '--data', directory, '--timeout', '30s');
+  expect(await output('get', 'key', '--data', directory)).toBe('value');
+});
+
+it('shows no address in the status, because none is open', async () => {
   const directory = scratchDirectory();
-  await (await open(directory)).close();
-  chownSync(join(directory, 'identity.json'), 65_534, 65_534);
-  expect((await flotilla('get', 'key', '--data', directory).exited).stderr).toContain('belongs to user 65534');
+  await opened(directory);
+  expect(await output('status', '--data', directory, '--timeout', '30s')).toMatch(/n1 +up +embedded /);
 });
 
 it('finalizes no upgrade, unlike an application', async () => {

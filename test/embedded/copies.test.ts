@@ -1,23 +1,11 @@
 /** Two installed copies of the package in one process. Each has its own LevelDB, and so its own table of locks. */
 import { ClassicLevel } from 'classic-level';
-import { cpSync, mkdirSync, readdirSync, symlinkSync } from 'node:fs';
+import { symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { expect, it } from 'vitest';
 import { open } from '../../src/embedded/open.ts';
-import { root, runModule, scratchDirectory } from './application.ts';
-
-/** Returns the URL of the copy's `flotilla/embedded`. */
-function installCopy(): string {
-  const copy = scratchDirectory();
-  mkdirSync(join(copy, 'node_modules'));
-  const copied = ['package.json', 'dist', 'node_modules/classic-level'];
-  for (const path of copied) cpSync(join(root, path), join(copy, path), { recursive: true });
-  for (const path of readdirSync(join(root, 'node_modules')).map((name) => `node_modules/${name}`)) {
-    if (!copied.includes(path)) symlinkSync(join(root, path), join(copy, path));
-  }
-  return pathToFileURL(join(copy, 'dist/embedded/open.js')).href;
-}
+import { installCopy, runModule, scratchDirectory } from './application.ts';
 
 it('lets one of them open a directory, from any thread and by any path, and keeps it locked', async () => {
   const [directory, link] = [scratchDirectory(), join(scratchDirectory(), 'link')];
@@ -26,7 +14,7 @@ it('lets one of them open a directory, from any thread and by any path, and keep
     import { execFileSync } from 'node:child_process';
     import { once } from 'node:events';
     import { Worker } from 'node:worker_threads';
-    const [url, link] = ${JSON.stringify([installCopy(), link])};
+    const [url, link] = ${JSON.stringify([pathToFileURL(join(installCopy(), 'dist/embedded/open.js')).href, link])};
     const copy = await import(url);
     const outcomeOf = (opening) => opening.then(() => 'opened', (error) => error.code);
     const attempt = (from, report) => 'import(' + JSON.stringify(from) + ').then(({ open }) => open(' +

@@ -93,6 +93,19 @@ it.each([
   expect(stderr.match(/FLOTILLA_\w+/g) ?? []).toEqual(code === undefined ? [] : [code]);
 });
 
+it.each([
+  ['.next/standalone/data', true],
+  ['dist/data', true],
+  ['storage/dist', false],
+])('warns when it creates a store in %s of a package: %s', async (path, warns) => {
+  const directory = scratchDirectory();
+  writeFileSync(join(directory, 'package.json'), '{}');
+  const program = `process.chdir(directory); await (await open('./${path}')).close();`;
+  const { stderr } = await runModule(program, directory).exited;
+  expect(stderr.match(/FLOTILLA_\w+/g) ?? []).toEqual(warns ? ['FLOTILLA_BUILD_DIRECTORY'] : []);
+  if (warns) expect(await runModule(program, directory).exited).toEqual(quiet(''));
+});
+
 it('never deletes a directory that it was given, and needs one with temporary: false', async () => {
   const directory = scratchDirectory();
   await (await open(directory, { temporary: true })).close();

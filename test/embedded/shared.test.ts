@@ -5,16 +5,12 @@ import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { open, type Store } from '../../src/embedded/open.ts';
 import { readHost, runPath } from '../../src/embedded/rendezvous.ts';
-import { hostPid, runNode, scratchDirectory, startModule, type Driven } from './application.ts';
+import { hostPid, runNode, scratchDirectory, startModule, startShared } from './application.ts';
 
 async function shared(directory: string, timeoutMs = 30_000): Promise<Store> {
   const store = await open(directory, { shared: true, timeoutMs });
   onTestFinished(() => store.close());
   return store;
-}
-
-function application(directory: string): Promise<Driven> {
-  return startModule('const store = await open(directory, { shared: true, timeoutMs: 30000 })', directory);
 }
 
 it('lets a reloaded module open the directory with the option that the error names', async () => {
@@ -35,7 +31,7 @@ it.each(['SIGKILL', 'exit', 'close'])(
   'keeps a watch, a lease and a lock through the %s of the host, at a path of 300 characters',
   async (end) => {
     const directory = join(scratchDirectory(), 'ä'.repeat(100), 'x'.repeat(200));
-    const host = await application(directory);
+    const host = await startShared(directory);
     const store = await shared(directory);
     const [lock, lease] = [await store.lock('job', { ttl: '1m' }), await store.lease({ ttl: '1m' })];
     const mirror = await store.mirror('seen/');
@@ -52,14 +48,14 @@ it.each(['SIGKILL', 'exit', 'close'])(
     await expect.poll(() => [...mirror.keys()].sort()).toEqual(['seen/after', 'seen/before']);
     expect(hostPid(directory)).toBe(process.pid);
     expect([lock.signal.aborted, lease.signal.aborted]).toEqual([false, false]);
-    const newcomer = await application(directory);
+    const newcomer = await startShared(directory);
     expect(await newcomer.ask(`(await store.tryLock('job')) === undefined`)).toBe(true);
   },
 );
 
 it('takes over without a call if it holds a lease', async () => {
   const directory = scratchDirectory();
-  const host = await application(directory);
+  const host = await startShared(directory);
   const store = await shared(directory);
   await store.lease({ ttl: '1h' });
   await host.kill();
@@ -68,7 +64,7 @@ it('takes over without a call if it holds a lease', async () => {
 
 it('leaves the directory to a frozen host, and names it', async () => {
   const directory = scratchDirectory();
-  const host = await application(directory);
+  const host = await startShared(directory);
   host.child.kill('SIGSTOP');
   const store = await shared(directory);
   await expect(store.set('key', '', { timeoutMs: 1500 })).rejects.toThrow(`process ${host.child.pid}`);
@@ -78,9 +74,33 @@ it('leaves the directory to a frozen host, and names it', async () => {
   expect(await store.has('key')).toBe(false);
 });
 
+it('names the host in errors, and not an address at which nothing listens', async () => {
+  const directory = scratchDirectory();
+  const host = await startShared(directory);
+  const store = await shared(directory);
+  await store.set('key', '');
+  host.child.kill('SIGSTOP');
+  const options = { timeoutMs: 500 };
+  const calls = [store.deletePrefix('key', options), ...Array.from({ length: 300 }, () => store.count(options))];
+  const messages = await Promise.all(calls.map((call) => call.then(String, String)));
+  expect(messages.filter((message) => message.includes('7001'))).toEqual([]);
+  expect(messages.join()).toContain(`process ${host.child.pid}`);
+});
+
+it.runIf(spawnSync('bun', ['--version']).status === 0)('reaches a host that runs on Bun', async () => {
+  const directory = scratchDirectory();
+  const host = await startShared(directory, { runtime: 'bun' });
+  const store = await shared(directory);
+  const mirror = await store.mirror('seen/');
+  await store.set('seen/key', 'value', { lease: await store.lease() });
+  expect(await host.ask(`(await store.get('seen/key')).text()`)).toBe('value');
+  await expect.poll(() => mirror.size).toBe(1);
+  expect(hostPid(directory)).toBe(host.child.pid);
+});
+
 it('leaves the directory to a host that has lost its locks by reading them', async () => {
   const directory = scratchDirectory();
-  const host = await application(directory);
+  const host = await startShared(directory);
   for (const lock of ['embedded/lock', 'lock', 'state']) {
     await host.ask(`(await import('node:fs')).readFileSync(directory + '/${lock}/LOCK')`);
   }
@@ -89,7 +109,7 @@ it('leaves the directory to a host that has lost its locks by reading them', asy
 
 it('does not take over a directory that was deleted', async () => {
   const directory = join(scratchDirectory(), 'data');
-  const host = await application(directory);
+  const host = await startShared(directory);
   const store = await shared(directory);
   await host.kill();
   rmSync(directory, { recursive: true });

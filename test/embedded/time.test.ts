@@ -1,10 +1,11 @@
 /** What the end of an application does to TTLs and leases. */
-import { writeFileSync } from 'node:fs';
+import { mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { openIdentity } from '../../src/storage/directory/identity.ts';
 import type { NodeId } from '../../src/core/ports/ids.ts';
-import { scratchDirectory, startModule, type Driven } from './application.ts';
+import { runPath } from '../../src/embedded/rendezvous.ts';
+import { hostPid, preloading, root, scratchDirectory, startModule, startShared, type Driven } from './application.ts';
 
 const hourMs = 3_600_000;
 
@@ -43,6 +44,55 @@ describe('the time that a store was closed', () => {
       seen.push(await keysOf(application));
     }
     expect(seen).toEqual([['3h', '5h'], ['3h', '5h'], ['5h']]);
+  });
+
+  it('does not include the correction of a clock that was set back', async () => {
+    const { setClock, start } = machine();
+    const seen = [];
+    for (const hours of [0, -24 * 365, 0, 2]) {
+      setClock(hours);
+      const application = await start();
+      if (seen.length === 0) await setKeys(application);
+      seen.push(await keysOf(application));
+      await application.ask('store.close()');
+    }
+    expect(seen.slice(2)).toEqual([
+      ['1h', '3h', '5h'],
+      ['3h', '5h'],
+    ]);
+  });
+
+  it('does not end the lease of a living store if all clocks of the next host are ahead', async () => {
+    const directory = scratchDirectory();
+    const [host, survivor] = [await startShared(directory), await startShared(directory)];
+    await survivor.ask(`store.set('leased', '', { lease: await store.lease({ ttl: '1h' }) })`);
+    survivor.child.kill('SIGSTOP');
+    await host.kill();
+    const env = preloading(`
+      const [now, bigint] = [Date.now, process.hrtime.bigint];
+      Date.now = () => now() + ${4 * hourMs};
+      process.hrtime.bigint = () => bigint() + ${4 * hourMs}000000n;`);
+    expect(await keysOf(await startShared(directory, { env }))).toEqual(['leased']);
+  });
+
+  it('ends every lease that has expired before a read is served, however long that takes', async () => {
+    const { directory, start } = machine();
+    const application = await start();
+    const leaseKey = `async (_, n) => store.set('key/' + n, '', { lease: (await store.leases.grant({ ttl: '1h' })).id })`;
+    await application.ask(`(await Promise.all(Array.from({ length: 100 }, ${leaseKey})), store.close())`);
+    // The first lookup of leases takes longer than any request may.
+    const env = preloading(`
+      const now = Date.now;
+      Date.now = () => now() + ${24 * hourMs};
+      const binding = require(${JSON.stringify(join(root, 'node_modules/classic-level/binding.js'))});
+      const next = binding.iterator_nextv;
+      let stall;
+      binding.iterator_nextv = async (...args) => {
+        const { content } = JSON.parse(require('fs').readFileSync(${JSON.stringify(join(directory, 'identity.json'))}));
+        if (content.clockMark.wallMs > now() + ${hourMs}) await (stall ??= require('timers/promises').setTimeout(5500));
+        return next(...args);
+      };`);
+    expect(await keysOf(await startShared(directory, { env }))).toEqual([]);
   });
 
   it('does not include a change of the clock while it was open', async () => {
@@ -113,6 +163,49 @@ describe('the leases of a process that is gone', () => {
     await host.ask(`(await store.leases.resume('${String(id)}'), 0)`);
     await guest.kill();
     await expect.poll(() => keysOf(host)).toEqual(['abandoned', 'abandoned late', 'granted', 'renewed']);
+  });
+
+  it('include those that it could not revoke when it closed, because the host was frozen', async () => {
+    const { start } = machine();
+    const [host, guest] = [await start(), await start('shared: true')];
+    await guest.ask(`store.set('leased', '', { lease: await store.lease({ ttl: '1h' }) })`);
+    // The host's connections are lost, so that it cannot serve the revocation late.
+    host.child.kill('SIGSTOP');
+    await guest.ask('store.close()');
+    await host.kill();
+    expect(await keysOf(await start())).toEqual([]);
+  });
+
+  it('are left to the next host by a store that closes without one', async () => {
+    const { directory, start } = machine();
+    const [host, guest] = [await start(), await start('shared: true')];
+    await guest.ask(`store.set('leased', '', { lease: await store.lease({ ttl: '1h' }) })`);
+    await guest.ask(`(process.kill(${host.child.pid}, 'SIGKILL'), store.close())`);
+    expect(hostPid(directory)).toBe(host.child.pid);
+    expect(await keysOf(await start())).toEqual([]);
+    expect(readdirSync(runPath(directory)).filter((name) => name.endsWith('.leases'))).toEqual([]);
+  });
+
+  it('end although another journal cannot be read', async () => {
+    const { directory, start } = machine();
+    const [host, guest] = [await start(), await start('shared: true')];
+    mkdirSync(runPath(directory, 'unreadable.leases'));
+    await guest.ask(`store.set('leased', '', { lease: await store.lease({ ttl: '1h' }) })`);
+    await guest.kill();
+    await expect.poll(() => keysOf(host)).toEqual([]);
+  });
+
+  it('end although its journal could not be written at first', async () => {
+    const { directory, start } = machine();
+    const [host, guest] = [await start(), await start('shared: true')];
+    await guest.ask(
+      `(held = (await import('node:fs')).default, held.rename = held.renameSync, held.renameSync = null)`,
+    );
+    await guest.ask(`store.set('leased', '', { lease: await store.lease({ ttl: '1h' }) })`);
+    await guest.ask('(held.renameSync = held.rename, 0)');
+    await expect.poll(() => readdirSync(runPath(directory)).join()).toMatch(/\.leases(,|$)/);
+    await guest.kill();
+    await expect.poll(() => keysOf(host)).toEqual([]);
   });
 
   it('do not include those of a frozen process', async () => {

@@ -9,10 +9,10 @@ export function statusLines(status: StoreStatus): string[] {
   const members = nodes.filter(({ state }) => state !== 'removed').length;
   const leaderless = partitions.filter(({ leader }) => leader === null).map(({ id }) => id);
   const restoring = partitions.filter((partition) => partition.restoring === true);
-  const rows = nodes.map(({ nodeId, state, http, leads, replicas }) => [
+  const rows = nodes.map(({ nodeId, state, http, embedded, leads, replicas }) => [
     nodeId,
     state,
-    http,
+    embedded === true ? 'embedded' : http,
     String(leads),
     String(replicas),
   ]);

@@ -19,6 +19,7 @@ export interface ClientFlags extends CredentialFlags {
   readonly data?: string;
   /** The name of the command, if it takes `--data`. */
   readonly command?: string;
+  readonly dryRun?: boolean | undefined;
 }
 
 export const exitCodes = { other: 1, notFound: 3, conflict: 4, unavailable: 5, denied: 6, lost: 75 } as const;
@@ -42,6 +43,7 @@ export async function withStore(
         token: credentials.token,
         timeoutMs: timeout,
         mayCreate: command === 'restore' || command === 'import',
+        isDryRun: flags.dryRun,
         needsOneHost: command === 'restore' || command === 'backup',
       });
       store = opened.store;

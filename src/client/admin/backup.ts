@@ -30,7 +30,7 @@ export class Backups {
       yield* stream.chunks(clientLimits.backupSilenceMs);
       const reason = stream.broken();
       if (reason === undefined) return;
-      const detail = `The backup from ${node} is incomplete (${reason}). That node's log may say why. Take it again.`;
+      const detail = `The backup from ${this.#parts.nodes.nameOf(node)} is incomplete (${reason}). That node's log may say why. Take it again.`;
       throw new FlotillaError({ code: 'backup_failed', detail, outcome: 'not_applied', retryable: true });
     } catch (error) {
       if (!stop.signal.aborted) throw error;

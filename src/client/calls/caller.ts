@@ -65,7 +65,12 @@ export interface CallerOptions extends TokenOptions {
   /** The trusted CAs as PEM, if `servers` use TLS. */
   readonly ca?: readonly string[] | undefined;
   /** Opens the connections. An embedded store passes its own. */
-  readonly transport?: Transport;
+  readonly transport?: EmbeddedTransport;
+}
+
+export interface EmbeddedTransport extends Transport {
+  /** Rewords the reason for which a call fails. */
+  readonly explain: (refusal: Refusal) => Refusal;
 }
 
 export class Caller {
@@ -73,6 +78,8 @@ export class Caller {
   readonly pin: ClusterPin;
   readonly routing: Routing;
   readonly guard: TokenGuard;
+  /** Undefined unless the store is embedded. */
+  readonly embedded: EmbeddedTransport | undefined;
   readonly #exchanger: HttpExchanger;
   readonly #nodes: Nodes;
   readonly #admission: AdmissionControl;
@@ -91,6 +98,7 @@ export class Caller {
     this.pin = new ClusterPin(this.#exchanger, this.#nodes, guard, clusterId);
     this.routing = new Routing({ pin: this.pin, guard, exchanger: this.#exchanger, nodes: this.#nodes });
     this.guard = guard;
+    this.embedded = transport;
     this.#failFast = failFast;
   }
 
@@ -211,6 +219,11 @@ export class Caller {
     this.#closed = true;
     this.#admission.close();
     this.#exchanger.close();
+    this.retryNow();
+  }
+
+  /** Ends the pause of each call that is waiting to retry. */
+  retryNow(): void {
     for (const wake of this.#sleepers) wake();
   }
 
@@ -416,7 +429,7 @@ export class Caller {
   }
 
   #error(state: CallState, refusal: Refusal): FlotillaError {
-    return labelledError(refusal, state.call, state.mayApply);
+    return labelledError(this.embedded?.explain(refusal) ?? refusal, state.call, state.mayApply);
   }
 }
 

@@ -12,7 +12,8 @@ const retryDelayMs = 100;
 
 /**
  * Safety: a request whose response is lost is not resent (`once`). A frozen node could still run it after this call had
- * reported success, and delete keys written since.
+ * reported success, and delete keys written since. An embedded host that has closed the connection cannot: it stops
+ * before its successor starts.
  */
 export async function deletePrefix(caller: Caller, prefix: Key, limits: CallLimits): Promise<DeletePrefixResult> {
   const bytes = bytesOf(prefix, 'prefix');
@@ -47,7 +48,9 @@ export async function deletePrefix(caller: Caller, prefix: Key, limits: CallLimi
       deleted += reported;
       if (reported > 0) progressAtMs = performance.now();
       mayHaveDeleted ||= deleted > 0 || error.outcome === 'unknown';
-      if (error.code !== 'outcome_unknown' || performance.now() - progressAtMs >= limits.timeoutMs) {
+      const hasEnded =
+        error.code === 'outcome_unknown' || (error.code === 'unreachable' && caller.embedded !== undefined);
+      if (!hasEnded || performance.now() - progressAtMs >= limits.timeoutMs) {
         throw mayHaveDeleted ? incomplete(error, deleted) : error;
       }
       await sleep(retryDelayMs);

@@ -15,8 +15,9 @@ type KeepAliveResult = ResponseBody<'leaseRenewals'>['results'][number];
 
 /** Learns which leases end with this store. An embedded store records them for its host. */
 export interface KeptLeases {
-  /** `all` are the leases that are being renewed, including this one. */
-  keep(id: string, all: ReadonlySet<{ readonly id: string }>): void;
+  keep(id: string): void;
+  /** The cluster has confirmed that the lease is gone. */
+  ended(id: string): void;
   /** The lease is meant to outlive the store. */
   abandon(id: string): void;
 }
@@ -60,10 +61,12 @@ export class LeaseKeeper {
     this.#revoking.add(id);
     try {
       await this.#caller.call({ ...change('DELETE', leasePath(id)), ...limits });
+      this.observer?.ended(id);
       return true;
     } catch (error) {
-      if (hasCode(error, 'lease_not_found')) return false;
-      throw error;
+      if (!hasCode(error, 'lease_not_found')) throw error;
+      this.observer?.ended(id);
+      return false;
     } finally {
       this.#revoking.delete(id);
     }
@@ -74,7 +77,7 @@ export class LeaseKeeper {
     const error = this.#closed ? new FlotillaError(closedRefusal) : lease.check();
     if (error !== undefined) throw error;
     this.#kept.add(lease);
-    this.observer?.keep(lease.id, this.#kept);
+    this.observer?.keep(lease.id);
     this.#wakeBy(lease.renewAtMs);
     // Renewals must find another node when the only known one fails.
     if (!this.#caller.routing.leaders.hasMap) this.#learnNodes();
@@ -168,6 +171,7 @@ export class LeaseKeeper {
     const code = result?.code ?? 'unexpected_answer';
     if (code === 'lease_not_found') {
       this.drop(lease);
+      this.observer?.ended(lease.id);
       return lease.lose('has expired or was revoked.');
     }
     const detail = `The last keepalive failed with ${code}.`;

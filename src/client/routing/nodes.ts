@@ -161,6 +161,11 @@ export class Nodes {
     if (health !== undefined) health.coolUntilMs = Math.max(health.coolUntilMs, this.#nowMs() + ms);
   }
 
+  /** Names a node in an error message. */
+  nameOf(url: string): string {
+    return this.#nameOf(url);
+  }
+
   /** Lists the failed nodes for an error message, as in `127.0.0.1:7001: connection refused, …`. */
   describe(): string {
     const failed = [...this.#health].filter(([, { consecutiveFailures }]) => consecutiveFailures > 0);

@@ -40,6 +40,7 @@ export function NodesPanel({ rowAction }: NodesPanelProps) {
       >
         {cluster?.nodes.map((node) => {
           const own = stats.find(({ id }) => id === node.nodeId);
+          const address = node.embedded === true ? 'embedded' : node.http.split('//').at(-1);
           const labels = Object.entries(node.labels).map(([name, value]) => `${name}=${value}`);
           return (
             <tr key={node.nodeId}>
@@ -47,7 +48,7 @@ export function NodesPanel({ rowAction }: NodesPanelProps) {
                 <strong>
                   <NodeLink id={node.nodeId} />
                 </strong>{' '}
-                <small>{[node.http.split('//').at(-1), ...labels].join(' · ')}</small>
+                <small>{[address, ...labels].join(' · ')}</small>
                 <small class="narrow">{own && resourceSummary(own)}</small>
               </th>
               <td>

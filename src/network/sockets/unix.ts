@@ -12,6 +12,8 @@ import { sharedBufferReader, type OnBytes } from './read-in-place.ts';
 /** The limit on macOS. Linux allows 107. Node.js cuts a longer path without an error. */
 const pathBytesMax = 103;
 
+const goneCodes: readonly unknown[] = ['ECONNREFUSED', 'ENOENT', 'ENOTSOCK'];
+
 /** Listens before it returns. Undefined if it cannot, as on a file system without sockets. Connections start paused. */
 export function listenUnix(path: string, onConnection: (socket: Socket) => void): Server | undefined {
   const server = createServer({ allowHalfOpen: true, pauseOnConnect: true }, onConnection);
@@ -28,16 +30,15 @@ export function dialUnix(path: string, onBytes?: OnBytes): Socket {
 }
 
 /**
- * Resolves with a connection, or `gone` if it is certain that nothing listens. The kernel responds for a frozen process,
- * and closes the socket of a process or thread that has ended. Unlike a process id, this works across containers.
+ * Resolves with a connection, with `gone` if it is certain that nothing listens, or with an error. The kernel responds
+ * for a frozen process, and closes the socket of a process or thread that has ended. Unlike a process id, this works
+ * across containers.
  */
-export function probeUnix(path: string): Promise<Socket | 'gone' | 'unknown'> {
+export function probeUnix(path: string): Promise<Socket | 'gone' | NodeJS.ErrnoException> {
   return new Promise((resolve) => {
     const socket = dialUnix(path);
     socket.on('connect', () => resolve(socket));
-    socket.on('error', ({ code }: NodeJS.ErrnoException) =>
-      resolve(code === 'ECONNREFUSED' || code === 'ENOENT' ? 'gone' : 'unknown'),
-    );
+    socket.on('error', (error: NodeJS.ErrnoException) => resolve(goneCodes.includes(error.code) ? 'gone' : error));
   });
 }
 

@@ -9,6 +9,8 @@ export interface HttpContext extends Services {
   readonly config: Config;
   /** Required unless `tls.http` is off. */
   readonly certificates?: Pick<Certificates, 'current'> | undefined;
+  /** The node runs an embedded store, and opens no port. */
+  readonly isEmbedded?: true;
   readonly logger: Logger;
   readonly metrics: HttpMetrics;
 }

@@ -54,12 +54,19 @@ interface IdentityContent extends NodeIdentity {
   readonly clockMark?: ClockMark | undefined;
 }
 
-/** The machine's clocks and the log time of each partition at one moment, all in ms. */
-export interface ClockMark {
+/** The wall clock and the log time of each partition at one moment, in ms. */
+export interface ClockSetting {
   readonly wallMs: number;
+  readonly logTimes: Readonly<Record<number, number>>;
+}
+
+/** Version 0.3 neither writes nor keeps the optional fields. */
+export interface ClockMark extends ClockSetting {
   /** Comparable between the processes of one boot. */
   readonly uptimeMs: number;
-  readonly logTimes: Readonly<Record<number, number>>;
+  readonly systemUptimeMs?: number | undefined;
+  /** The settings from which the wall clock was set back. */
+  readonly earlier?: readonly ClockSetting[];
 }
 
 /** The bind addresses of one start, each as host:port. */

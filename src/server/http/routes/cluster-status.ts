@@ -103,7 +103,7 @@ async function clusterStatus(request: Request): Promise<ClusterStatus | Refusal>
   const status = await request.admin.clusterStatus(request.principal);
   if (isRefusal(status)) return status;
   const nodes = status.nodes.map((node) => ({ ...node, http: memberUrl(request, request.exchange, node.http) }));
-  return { ...status, nodes };
+  return { ...status, nodes: request.isEmbedded ? nodes.map((node) => ({ ...node, embedded: true })) : nodes };
 }
 
 function parseLast(text: string | undefined): number | Failure {

@@ -71,10 +71,22 @@ export async function startHttp(options: HttpContext): Promise<HttpServer> {
   };
 }
 
+export interface ConnectionServer {
+  readonly accept: (socket: Socket) => void;
+  /** Drops new requests, and resolves when those in flight have been sent their responses, or after `timeoutMs`. */
+  readonly finishRequests: (timeoutMs: number) => Promise<void>;
+  /** Closes all connections, without responses. */
+  readonly disconnect: () => void;
+}
+
 /** Serves the connections that are passed to `accept`, and listens nowhere. It lasts as long as the thread. */
-export function serveConnections(context: HttpContext): { accept: (socket: Socket) => void; disconnect: () => void } {
+export function serveConnections(context: HttpContext): ConnectionServer {
   const listener = new Listener(context);
-  return { accept: (socket) => void listener.server.emit('connection', socket), disconnect: () => listener.closeAll() };
+  return {
+    accept: (socket) => void listener.server.emit('connection', socket),
+    finishRequests: (timeoutMs) => listener.finishRequests(timeoutMs),
+    disconnect: () => listener.closeAll(),
+  };
 }
 
 /** The error that Node reports for a connection on which no request arrived in time. */
@@ -112,6 +124,7 @@ class Listener implements ExchangeHost {
   #requests = 0;
   #closesConnections = false;
   #draining = false;
+  #dropsRequests = false;
   readonly #cancelChecks: () => void;
   /** The time of the last check, and a clock in ms for client timeouts that excludes stalls of this process. */
   #checkedAt = performance.now();
@@ -242,6 +255,15 @@ class Listener implements ExchangeHost {
     });
   }
 
+  async finishRequests(timeoutMs: number): Promise<void> {
+    this.#dropsRequests = true;
+    const deadlineMs = performance.now() + timeoutMs;
+    const isSending = (): boolean => [...this.#connections.keys()].some((socket) => socket.writableLength > 0);
+    while ((this.#requests > 0 || isSending()) && performance.now() < deadlineMs) {
+      await new Promise((resolve) => setTimeout(resolve, drainPollMs));
+    }
+  }
+
   closeAll(): void {
     for (const socket of this.#connections.keys()) socket.destroy();
   }
@@ -338,7 +360,7 @@ class Listener implements ExchangeHost {
     awaitsContinue: boolean,
   ): Exchange | undefined {
     // No request is served after the response that closes a connection (RFC 9112, section 9.6).
-    if (connection === undefined || connection.closing) return undefined;
+    if (connection === undefined || connection.closing || this.#dropsRequests) return undefined;
     this.#requests += 1;
     return new Exchange({ carrier, connection, awaitsContinue, host: this });
   }
