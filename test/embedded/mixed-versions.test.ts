@@ -1,0 +1,103 @@
+/** Processes of the last release and of the working tree use one directory, as they do during a deployment. */
+import { cpSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { beforeAll, expect, it } from 'vitest';
+import { buildOnce, cachedBuild } from '../release/support/builds.js';
+import { hostPid, installCopy, root, scratchDirectory, startModule, startShared, type Driven } from './application.ts';
+
+const release = '1d702b92';
+const builds = { released: cachedBuild(release), current: root };
+
+beforeAll(() => buildOnce(release), 600_000);
+
+/** A job counts itself in the transaction that completes it, so `done/ID` shows how often that has happened. */
+const program = `
+  import { collection } from 'flotilla/collections';
+  import { queue } from 'flotilla/queue';
+  import { z } from 'zod';
+  const store = await open(directory, { shared: true, timeoutMs: 60000 });
+  const users = collection(store, 'users', {
+    schema: z.object({ email: z.string(), team: z.string() }),
+    indexes: { email: { fields: ['email'], unique: true }, team: { fields: ['team'] } },
+  });
+  await users.buildIndexes();
+  const mail = queue(store, 'mail');
+  const complete = ({ data, commit }) => commit((tx) => void tx.increment('done/' + data.id));
+  const work = () => mail.work(complete, { concurrency: 2, ttl: '1m', onError: () => undefined });
+  const register = async (id) => {
+    await users.insert(id, { email: id + '@example.com', team: 'red' });
+    await mail.add({ id });
+    await store.increment('registered');
+  };
+  let worker, lock;`;
+
+it.each([
+  ['released', 'current'],
+  ['current', 'released'],
+] as const)(
+  'shares a collection and a queue while the host changes from %s to %s and back',
+  async (one, other) => {
+    const directory = scratchDirectory();
+    const start = (build: keyof typeof builds): Promise<Driven> =>
+      startModule(program, directory, { cwd: builds[build] });
+    const ids: string[] = [];
+    const register = (application: Driven): Promise<unknown> => {
+      const added = Array.from({ length: 10 }, (_, n) => `user${ids.length + n}`);
+      ids.push(...added);
+      return application.ask(`{ for (const id of ${JSON.stringify(added)}) await register(id); }`);
+    };
+    const expectDone = async (application: Driven): Promise<void> => {
+      const counts = `(await store.getMany(${JSON.stringify(ids.map((id) => `done/${id}`))})).map((one) => one?.text())`;
+      await expect.poll(() => application.ask(counts), { timeout: 90_000 }).toEqual(ids.map(() => '1'));
+      expect(await application.ask(`users.by('team').count({ equals: 'red' })`)).toBe(ids.length);
+      expect(await application.ask(`(await store.get('registered')).text()`)).toBe(String(ids.length));
+    };
+
+    let host = await start(one);
+    for (const build of [other, one]) {
+      const guest = await start(build);
+      // Only the guest works at first, so it runs the jobs that the other version has added.
+      await guest.ask(`{ worker = work(); lock = await store.lock('${build}', { ttl: '1h' }); }`);
+      await Promise.all([register(host), register(guest)]);
+      await expectDone(host);
+      expect(hostPid(directory)).toBe(host.child.pid);
+      const duplicate = `users.insert('twin', { email: '${ids.at(-1)}@example.com', team: 'red' }).catch((e) => e.code)`;
+      expect(await host.ask(duplicate)).toBe('duplicate');
+      expect(await host.ask(`(await store.tryLock('${build}')) === undefined`)).toBe(true);
+
+      await Promise.all([register(guest), host.ask('{ await worker?.stop(); await store.close(); }')]);
+      await expectDone(guest);
+      expect(hostPid(directory)).toBe(guest.child.pid);
+      expect(await guest.ask('lock.signal.aborted')).toBe(false);
+      host = guest;
+    }
+
+    // The journal of a killed host frees its lock for the other version too.
+    const survivor = await start(other);
+    await host.kill();
+    expect(await survivor.ask(`(await store.tryLock('${one}')) !== undefined`)).toBe(true);
+    await expectDone(survivor);
+  },
+  300_000,
+);
+
+it.each([
+  ['released', 'current'],
+  ['current', 'released'],
+] as const)(
+  'takes over in a process of the %s version, whose files the %s one has replaced',
+  async (loaded, installed) => {
+    const [directory, cwd] = [scratchDirectory(), installCopy()];
+    const install = (build: keyof typeof builds): void => {
+      rmSync(join(cwd, 'dist'), { recursive: true });
+      cpSync(join(builds[build], 'dist'), join(cwd, 'dist'), { recursive: true });
+    };
+    install(loaded);
+    const [host, guest] = [await startShared(directory), await startShared(directory, { cwd })];
+    await guest.ask(`store.increment('count')`);
+    install(installed);
+    await host.kill();
+    expect(await guest.ask(`(await store.increment('count')).value`)).toBe('2');
+    expect(hostPid(directory)).toBe(guest.child.pid);
+  },
+);
