@@ -56,6 +56,8 @@ export interface FlotillaErrorDetails {
   readonly key?: string | undefined;
   readonly index?: string | undefined;
   readonly issues?: FlotillaError['issues'];
+  readonly written?: readonly string[] | undefined;
+  readonly undecided?: readonly string[] | undefined;
   readonly cause?: unknown;
 }
 
@@ -96,7 +98,7 @@ export class FlotillaError extends Error {
   readonly retryAfterMs: number | undefined;
   /** Set for writes. Retrying with this key is safe for ten minutes by default, whatever the outcome. */
   readonly idempotencyKey: string | undefined;
-  /** Only after a prefix delete: at least this many keys were deleted. */
+  /** Only after a prefix delete or a collection's `clear`: at least this many keys or records were deleted. */
   declare readonly deleted?: number;
   /** Only if a bound of a range was too long: the node's limit. */
   declare readonly keyBytesMax?: number;
@@ -105,6 +107,9 @@ export class FlotillaError extends Error {
   declare readonly index?: string;
   /** Only with `invalid_value` and `invalid_record`: what is wrong with which field. */
   declare readonly issues?: readonly { readonly path: readonly PropertyKey[]; readonly message: string }[];
+  /** Only from a bulk write of a collection: the ids that were written, and those that may have been. */
+  declare readonly written?: readonly string[];
+  declare readonly undecided?: readonly string[];
 
   constructor(details: FlotillaErrorDetails) {
     super(details.detail, details.cause === undefined ? undefined : { cause: details.cause });
@@ -123,6 +128,8 @@ export class FlotillaError extends Error {
     if (details.key !== undefined) this.key = details.key;
     if (details.index !== undefined) this.index = details.index;
     if (details.issues !== undefined) this.issues = details.issues;
+    if (details.written !== undefined) this.written = details.written;
+    if (details.undecided !== undefined) this.undecided = details.undecided;
   }
 }
 

@@ -44,6 +44,15 @@ export async function records(): Promise<void> {
   await users.update('ada', (user) => Promise.resolve(user));
   // @ts-expect-error The promise must be of a record.
   await users.update('ada', (user) => Promise.resolve(user.email));
+  is<User>(await users.upsert('ada', (user) => user ?? { email: 'a', joined }));
+  is<User[]>(await users.insertMany([{ id: 'ada', value: { email: 'a', joined } }]), await users.setMany([]));
+  is<number>(await users.deleteMany(new Set(['ada'])), await users.clear());
+  // @ts-expect-error The record may be missing.
+  await users.upsert('ada', (user) => user);
+  // @ts-expect-error A field is missing.
+  await users.setMany([{ id: 'ada', value: { email: 'a' } }]);
+  // @ts-expect-error One id is not a list.
+  await users.deleteMany('ada');
   // @ts-expect-error A field is missing, also in a transaction.
   await store.transaction((tx) => users.in(tx).insert('ada', { email: 'a' }));
 }
@@ -90,6 +99,44 @@ export async function unknownFields(): Promise<void> {
   collection(store, 'users', { schema: z.looseObject(shape), indexes: { mail: { fields: ['mail'] } } });
   // @ts-expect-error An array cannot be indexed.
   collection(store, 'users', { schema: z.looseObject(shape), indexes: { tags: { fields: ['tags'] } } });
+}
+
+export async function pathsAndArrays(): Promise<void> {
+  const schema = z.object({
+    profile: z.looseObject({ email: z.string(), seen: z.object({ at: z.date() }).nullable() }).optional(),
+    tags: z.array(z.enum(['a', 'b'])),
+    lines: z.array(z.object({ sku: z.number() })),
+    'x.y': z.boolean(),
+  });
+  const orders = collection(store, 'orders', {
+    schema,
+    indexes: {
+      email: { fields: ['profile.email'], unique: true },
+      tagSeen: { fields: ['tags', 'profile.seen.at'], multiEntry: true },
+      sku: { fields: ['lines.sku'], multiEntry: true },
+      dotted: { fields: ['x.y'] },
+    },
+  });
+  await Promise.all([orders.by('email').get('a'), orders.by('sku').get(1), orders.by('dotted').get(true)]);
+  await orders.by('tagSeen').count({ equals: 'a', gte: joined });
+  // @ts-expect-error An address is a string.
+  await orders.by('email').get(1);
+  // @ts-expect-error There is no such tag.
+  await orders.by('tagSeen').count({ equals: 'c' });
+  // @ts-expect-error There is no such field.
+  collection(store, 'orders', { schema, indexes: { mail: { fields: ['profile.mail'] } } });
+  // @ts-expect-error An object cannot be indexed.
+  collection(store, 'orders', { schema, indexes: { lines: { fields: ['lines'], multiEntry: true } } });
+  // @ts-expect-error A path through an array needs multiEntry.
+  collection(store, 'orders', { schema, indexes: { sku: { fields: ['lines.sku'] } } });
+
+  interface Tree {
+    readonly name: string;
+    readonly parent?: Tree;
+  }
+  const trees = is<z.ZodType<Tree>>();
+  collection(store, 'trees', { schema: trees, indexes: { up: { fields: ['parent.parent.name'] } } });
+  collection(store, 'anything', { schema: z.any(), indexes: { any: { fields: ['a.b'] } } });
 }
 
 export async function jobs(): Promise<void> {

@@ -18,7 +18,7 @@ test.each([
   ['docs/guides/migration.md', 4],
   ['docs/operations/monitoring.md', 3],
   ['docs/guides/client.md', 15],
-  ['docs/guides/collections.md', 8],
+  ['docs/guides/collections.md', 9],
   ['docs/guides/queue.md', 3],
   ['docs/reference/client.md', 4],
   ['docs/operations/backup.md', 5],

@@ -25,7 +25,7 @@ import { Pace } from './groups.ts';
 import { afterTerminator } from './key-parts.ts';
 import type { IndexKeys } from './layout.ts';
 import { normalizeRecords } from './normalize.ts';
-import { sweepEntries } from './sweep.ts';
+import { entriesPerSweepMax, sweepEntries } from './sweep.ts';
 import { warn } from './warnings.ts';
 
 /** What a call has found in indexes that were already in use. It goes on past a problem there. */
@@ -36,7 +36,6 @@ interface Findings {
 
 /** An interruption repeats at most this much work. */
 const recordsPerStepMax = 200;
-const entriesPerStepMax = 1000;
 
 export async function buildIndexes(definition: Definition, call: CallOptions): Promise<void> {
   const findings: Findings = { repaired: 0 };
@@ -67,7 +66,7 @@ class IndexBuild {
   readonly #call: CallOptions;
   readonly #findings: Findings;
   readonly #recordPace = new Pace(recordsPerStepMax, recordsPerStepMax);
-  readonly #entryPace = new Pace(entriesPerStepMax);
+  readonly #entryPace = new Pace(entriesPerSweepMax);
 
   constructor(definition: Definition, index: IndexKeys, call: CallOptions, findings: Findings) {
     this.#definition = definition;

@@ -6,6 +6,7 @@ import { insideTransaction, outsideTransaction, type WriteGuard } from '../libra
 import { boundCheck } from './bound-check.ts';
 import { builtCheck } from './build-state.ts';
 import { buildIndexes, dropIndex, repairIndexes } from './build.ts';
+import { bulkWrites, clear } from './bulk.ts';
 import type { Definition } from './definition.ts';
 import { indexKeys, recordKeys, type IndexKeys } from './layout.ts';
 import { listings, type Lookup } from './listings.ts';
@@ -37,6 +38,7 @@ export function collection<Input, Value, const Indexes extends IndexDefinitions<
   }));
   return {
     ...recordCalls(definition, lookups, storeScope(store), outsideTransaction(store, name)),
+    clear: async (given = {}) => clear(definition, plainCall(given)),
     in(tx) {
       const guard = insideTransaction(store, name, tx);
       return recordCalls(definition, lookups, transactionScope(tx), guard);
@@ -64,6 +66,7 @@ function recordCalls<Input, Value, Indexes>(
     ...listings(definition, scope),
     ...recordReads(definition, scope),
     ...guard(recordWrites<Input, Value>(definition, scope)),
+    ...guard(bulkWrites<Input, Value>(definition, scope)),
     by(name) {
       const lookup = lookups.find(({ index }) => index.name === name);
       if (lookup !== undefined) return indexCalls(definition, scope, lookup) as never;

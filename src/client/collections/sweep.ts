@@ -4,6 +4,7 @@
  * Safety: a record is read after its entry, and the entry is deleted only if it is unchanged. A writer that has given
  * the record that value since has also written the entry.
  */
+import { operationsMax } from '../../api/limits.ts';
 import type { CallOptions, Entry, ScanEntry } from '../connect.ts';
 import { isId } from '../library/arguments.ts';
 import { maybeJson } from '../library/json.ts';
@@ -24,6 +25,9 @@ interface Swept {
   /** The last key that was visited. Undefined at the end of the index. */
   readonly last: string | undefined;
 }
+
+/** One batch deletes them. */
+export const entriesPerSweepMax = operationsMax;
 
 /** Visits the next entries after the key `after`. */
 export async function sweepEntries(sweep: Sweep, pace: Pace, after: string | undefined): Promise<Swept> {

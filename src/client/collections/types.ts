@@ -118,8 +118,23 @@ export interface Records<Input, Value, Indexes> extends Listings<Value, Bounds<s
    * record does not exist.
    */
   update(id: string, change: Change<Input, Value>, options?: RecordOptions): Promise<Value | undefined>;
+  /** Like `update` with a function, but if the record does not exist, the function gets undefined and creates it. */
+  upsert(
+    id: string,
+    change: (value: Value | undefined) => Input | PromiseLike<Input>,
+    options?: RecordOptions,
+  ): Promise<Value>;
   /** Returns whether the record existed. */
   delete(id: string, options?: CallOptions): Promise<boolean>;
+  /**
+   * Checks all items, and then inserts them in order. Outside a transaction it is not atomic: an error's `written` has
+   * the ids that were written, and `undecided` those that may have been. `timeoutMs` applies to each commit.
+   */
+  insertMany(items: Iterable<Item<Input>>, options?: RecordOptions): Promise<Value[]>;
+  /** Like `insertMany`, but replaces existing records and their TTLs. */
+  setMany(items: Iterable<Item<Input>>, options?: RecordOptions): Promise<Value[]>;
+  /** Returns the number of records that existed. It fails as `insertMany` does. */
+  deleteMany(ids: Iterable<string> & object, options?: CallOptions): Promise<number>;
   /** Looks records up by an index. Its calls fail with `index_not_built` until `buildIndexes` has finished. */
   by<Name extends keyof Indexes>(index: Name): IndexOf<Value, Indexes[Name]>;
 }
@@ -128,6 +143,8 @@ type Change<Input, Value> = Partial<Input> | ((value: Value) => Input | PromiseL
 export interface Collection<Input, Value = Input, Indexes = unknown> extends Records<Input, Value, Indexes> {
   /** The records within a transaction of the same store and namespace. Await each call. It has no pages. */
   in(tx: Tx): Omit<Records<Input, Value, Indexes>, 'page'>;
+  /** Deletes all records, and returns their number. The indexes stay built. A record written meanwhile may survive. */
+  clear(options?: CallOptions): Promise<number>;
   /** Yields the changes to the records, in order per record. It starts at the first iteration. */
   watch(options?: RecordWatchOptions): AsyncIterable<RecordEvent<Value>>;
   /** Makes each index that is not built yet agree with the records. Call it once every writer declares the index. */

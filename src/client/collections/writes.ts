@@ -15,7 +15,10 @@ import { holdRecord, inTurn } from './turns.ts';
 import type { RecordOptions, Records } from './types.ts';
 import { warnOnce } from './warnings.ts';
 
-type RecordWrites<Input, Value> = Pick<Records<Input, Value, unknown>, 'insert' | 'set' | 'update' | 'delete'>;
+type RecordWrites<Input, Value> = Pick<
+  Records<Input, Value, unknown>,
+  'insert' | 'set' | 'update' | 'upsert' | 'delete'
+>;
 
 export interface RecordPut<Value> {
   readonly mode: 'insert' | 'set';
@@ -29,6 +32,8 @@ interface RecordUpdate<Value> {
   readonly id: string;
   /** Returns the new input, or a promise of it. */
   readonly change: (old: Value) => unknown;
+  /** Takes the place of `change` if the record does not exist. Without it, nothing is written then. */
+  readonly create?: () => unknown;
   /** `change` has no effects, so it may also run early to show which keys the write will need. */
   readonly isPure: boolean;
   readonly ttlMs: number | undefined;
@@ -56,6 +61,13 @@ export function recordWrites<Input, Value>(definition: Definition<Value>, scope:
       const isPure = !isFunction && scope.isTransaction;
       const update = { id: checkedId(id), change, isPure, ttlMs: durationMs(options.ttl), call };
       return scope.transact((tx) => updateRecord(definition, tx, update), call);
+    },
+    async upsert(id, change, options = {}) {
+      if (typeof change !== 'function') throw invalidArgument('Pass a function, as in upsert(id, (old) => value).');
+      const call = writeCall(options);
+      const create = (): unknown => change(undefined);
+      const update = { id: checkedId(id), change, create, isPure: false, ttlMs: durationMs(options.ttl), call };
+      return (await scope.transact((tx) => updateRecord(definition, tx, update), call)) as Value;
     },
     async delete(id, options = {}) {
       const call = plainCall(options);
@@ -97,18 +109,18 @@ export function deleteRecord(definition: Definition, tx: Tx, id: string, call: C
   });
 }
 
-/** Undefined if the record does not exist. */
+/** Undefined if the record does not exist, and is not to be created. */
 async function updateRecord<Value>(
   definition: Definition<Value>,
   tx: Tx,
-  { id, change, isPure, ttlMs, call }: RecordUpdate<Value>,
+  { id, change, create, isPure, ttlMs, call }: RecordUpdate<Value>,
 ): Promise<Value | undefined> {
   const key = definition.records.keyOf(id);
   const oldValueOf = (stored: Entry): Promise<Value> => decodeRecord(definition, { id, text: stored.text() });
 
-  async function write(stored: Entry, input: unknown): Promise<Value> {
+  async function write(stored: Entry | undefined, input: unknown): Promise<Value> {
     const { value, text } = await encodeRecord(definition, id, input);
-    await applyChange(definition, tx, { id, stored, text, ttlMs: ttlMs ?? 'keep' });
+    await applyChange(definition, tx, { id, stored, text, ttlMs: stored === undefined ? ttlMs : (ttlMs ?? 'keep') });
     return value;
   }
 
@@ -121,8 +133,8 @@ async function updateRecord<Value>(
   // The result is wrapped, so that the turn ends without waiting for an asynchronous function.
   const { result } = await inTurn(turn, async (): Promise<{ result?: Value | Promise<Value> }> => {
     const stored = await tx.get(key);
-    if (stored === undefined) return {};
-    const input = change(await oldValueOf(stored));
+    if (stored === undefined && create === undefined) return {};
+    const input = stored === undefined ? create?.() : change(await oldValueOf(stored));
     if (!isThenable(input)) return { result: await write(stored, input) };
     const writing = Promise.resolve(input).then((awaited) => inOrder(tx, reading, () => write(stored, awaited)));
     holdRecord(turn, writing);

@@ -1,0 +1,154 @@
+/** Writes many records. Outside a transaction that takes several commits, so an error says how far the call came. */
+import { isRecord } from '../arguments/option-checker.ts';
+import type { CallOptions, Tx } from '../connect.ts';
+import { FlotillaError, invalidArgument, type FlotillaErrorDetails } from '../flotilla-error.ts';
+import { checkedId, durationMs, plainCall } from '../library/arguments.ts';
+import { maybeJson } from '../library/json.ts';
+import { allOf } from './change.ts';
+import { encodeRecord, type Definition } from './definition.ts';
+import { Pace, writeInGroups, type GroupedWrite } from './groups.ts';
+import type { IndexKeys } from './layout.ts';
+import { writeCall } from './options.ts';
+import type { Scope } from './scope.ts';
+import { entriesPerSweepMax, sweepEntries } from './sweep.ts';
+import type { Item, RecordOptions, Records } from './types.ts';
+import { deleteRecord, putRecord, type RecordPut } from './writes.ts';
+
+type BulkWrites<Input, Value> = Pick<Records<Input, Value, unknown>, 'insertMany' | 'setMany' | 'deleteMany'>;
+
+/** The largest page. It holds only keys. */
+const idsPerPage = 10_000;
+
+export function bulkWrites<Input, Value>(definition: Definition<Value>, scope: Scope): BulkWrites<Input, Value> {
+  function writeAll<Result>(writes: readonly GroupedWrite<Result>[], call: CallOptions): Promise<Result[]> {
+    if (!scope.isTransaction) return commitAll(definition, writes, call);
+    return scope.transact((tx) => allOf(writes.map(({ run }) => run(tx))), call);
+  }
+
+  async function putMany(
+    mode: 'insert' | 'set',
+    given: Iterable<Item<Input>>,
+    options: RecordOptions,
+  ): Promise<Value[]> {
+    const call = writeCall(options);
+    const ttlMs = durationMs(options.ttl);
+    const items = listOf(given, 'items, as in [{ id, value }]').map(checkedItem);
+    const puts = items.map(({ id, value }) => ({
+      mode,
+      id,
+      encoding: encodeRecord(definition, id, value),
+      ttlMs,
+      call,
+    }));
+    // Every value is checked before the first is written.
+    const writes = await allOf(puts.map((put) => groupedPut(definition, put))).catch((error: unknown) => {
+      throw partialFailure(error, { written: [], failed: [], total: items.length });
+    });
+    return writeAll(writes, call);
+  }
+
+  return {
+    insertMany: (items, options = {}) => putMany('insert', items, options),
+    setMany: (items, options = {}) => putMany('set', items, options),
+    async deleteMany(ids, options = {}) {
+      const call = plainCall(options);
+      const writes = listOf(ids, 'ids').map((id) => groupedDelete(definition, checkedId(id), call));
+      const existed = await writeAll(writes, call);
+      return existed.filter(Boolean).length;
+    },
+  };
+}
+
+/** Each record goes together with its entries, so the indexes are correct throughout, whatever else is written. */
+export async function clear(definition: Definition, call: CallOptions): Promise<number> {
+  const { store, records, indexes } = definition;
+  if (indexes.length === 0) return (await store.deletePrefix(records.prefix, call)).deleted;
+  let deleted = 0;
+  let cursor: string | undefined;
+  try {
+    do {
+      const page = await store.page({ ...call, prefix: records.prefix, cursor, keysOnly: true, limit: idsPerPage });
+      const ids = page.entries
+        .filter(({ keyText }) => records.isKey(keyText))
+        .map(({ keyText }) => records.idOf(keyText));
+      const outcome = await writeInGroups(
+        definition,
+        ids.map((id) => groupedDelete(definition, id, call)),
+        call,
+      );
+      deleted += outcome.results.filter(Boolean).length;
+      if (outcome.type === 'failed') throw outcome.error;
+      cursor = page.cursor;
+    } while (cursor !== undefined);
+    for (const index of indexes) await sweepAll(definition, index, call);
+    return deleted;
+  } catch (error) {
+    if (!(error instanceof FlotillaError)) throw error;
+    const outcome = deleted > 0 ? 'unknown' : error.outcome;
+    const detail = `${error.detail} At least ${deleted} records were deleted.`;
+    throw new FlotillaError({ ...detailsOf(error), detail, outcome, deleted });
+  }
+}
+
+/** Deletes the entries that records have left behind, such as those that have just expired. */
+async function sweepAll(definition: Definition, index: IndexKeys, call: CallOptions): Promise<void> {
+  const pace = new Pace(entriesPerSweepMax);
+  let after: string | undefined;
+  do {
+    after = (await sweepEntries({ definition, index, call }, pace, after)).last;
+  } while (after !== undefined);
+}
+
+async function groupedPut<Value>(definition: Definition<Value>, put: RecordPut<Value>): Promise<GroupedWrite<Value>> {
+  const { id } = put;
+  const { text } = await put.encoding;
+  const json = maybeJson(text);
+  const entries = definition.indexes.flatMap((index) => index.entriesOf(id, json));
+  const bytes = Buffer.byteLength(text) + Buffer.byteLength(entries.join(id));
+  return { id, bytes, keys: 1 + entries.length, run: (tx) => putRecord(definition, tx, put) };
+}
+
+function groupedDelete(definition: Definition, id: string, call: CallOptions): GroupedWrite<boolean> {
+  const run = (tx: Tx): Promise<boolean> => deleteRecord(definition, tx, id, call);
+  return { id, bytes: id.length, keys: 1 + definition.indexes.length, run };
+}
+
+async function commitAll<Result>(
+  definition: Definition,
+  writes: readonly GroupedWrite<Result>[],
+  call: CallOptions,
+): Promise<Result[]> {
+  const outcome = await writeInGroups(definition, writes, call);
+  if (outcome.type === 'done') return outcome.results;
+  const written = writes.slice(0, outcome.results.length).map(({ id }) => id);
+  throw partialFailure(outcome.error, { written, failed: outcome.ids, total: writes.length });
+}
+
+/** `failed` are the ids of the transaction that the error ended. */
+function partialFailure(error: unknown, progress: { written: string[]; failed: string[]; total: number }): unknown {
+  if (!(error instanceof FlotillaError)) return error;
+  const { written, failed, total } = progress;
+  const undecided = error.outcome === 'unknown' ? failed : [];
+  const isUntouched = written.length === 0 && undecided.length === 0;
+  const place = failed.length === 0 ? '' : ` The call stopped at ${JSON.stringify(failed[0])}.`;
+  const maybe = undecided.length === 0 ? '' : `, and the next ${undecided.length} may have been`;
+  const detail = `${error.detail}${place} Of its ${total} records, ${written.length} were written${maybe}.`;
+  const effect = isUntouched ? {} : ({ outcome: 'unknown', retryable: false } as const);
+  return new FlotillaError({ ...detailsOf(error), ...effect, detail, written, undecided });
+}
+
+function detailsOf(cause: FlotillaError): FlotillaErrorDetails {
+  const { code, detail, outcome, retryable, status, requestId, retryAfterMs, key, index, issues } = cause;
+  return { code, detail, outcome, retryable, status, requestId, retryAfterMs, key, index, issues, cause };
+}
+
+/** A string is iterable too, but is one id given in place of a list. */
+function listOf<Element>(given: Iterable<Element>, elements: string): Element[] {
+  if (typeof given === 'object' && Symbol.iterator in Object(given)) return Array.from(given);
+  throw invalidArgument(`Pass an array of ${elements}.`);
+}
+
+function checkedItem<Input>(item: Item<Input>): Item<Input> {
+  if (isRecord(item) && 'value' in item) return { id: checkedId(item.id), value: item.value };
+  throw invalidArgument('Each item needs an id and a value, as in [{ id, value }].');
+}
