@@ -19,6 +19,9 @@ const entries = Object.entries(main.exports).flatMap(([subpath, target]) => {
   return module === undefined ? [] : { subpath, module, name: subpath === '.' ? 'index' : subpath.slice(2) };
 });
 
+/** They are copied into the package with their licenses, so that it installs no other. */
+const bundledPackages = ['croner'];
+
 const directory = mkdtempSync(join(tmpdir(), 'flotilla-client-'));
 try {
   await bundle('cjs', 'js');
@@ -26,6 +29,9 @@ try {
   writeTypes();
   write('package.json', `${JSON.stringify(manifest(), undefined, 2)}\n`);
   cpSync(join(root, 'LICENSE'), join(directory, 'LICENSE'));
+  for (const name of bundledPackages) {
+    cpSync(join(root, 'node_modules', name, 'LICENSE'), join(directory, `LICENSE-${name}`));
+  }
   cpSync(new URL('README.md', import.meta.url), join(directory, 'README.md'));
   const words = [process.env.npm_execpath, 'pack', '--silent', '--pack-destination', root];
   execFileSync(process.execPath, words, { cwd: directory, stdio: 'inherit' });
@@ -39,7 +45,7 @@ async function bundle(format, extension) {
     input: Object.fromEntries(entries.map(({ name, module }) => [name, join(root, 'dist', `${module}.js`)])),
     cwd: root,
     platform: 'node',
-    external: /^[^./](?!:\\)/,
+    external: (id) => /^[^./](?!:\\)/.test(id) && !bundledPackages.includes(id),
     output: {
       dir: directory,
       format,

@@ -31,6 +31,10 @@ export type ClientErrorCode =
   | 'index_not_built'
   /** A job has passed, or may pass, to another attempt. */
   | 'claim_lost'
+  /** `result`: the job is a dead letter. */
+  | 'job_failed'
+  /** `result`: there is no such job, and no kept result of one. */
+  | 'job_not_found'
   /** `open`: another store or node uses the data directory. */
   | 'directory_in_use'
   /** `open`: the data directory belongs to a cluster with other members. */

@@ -1,8 +1,8 @@
 /** A worker's view of a shard loses no job, however events and scans interleave. */
 import { expect, it } from 'vitest';
 import type { Page, ScanEntry, WatchChange } from '../../src/client/connect.ts';
-import { Backlog } from '../../src/client/queue/backlog.ts';
-import { ShardKeys } from '../../src/client/queue/layout.ts';
+import { Backlog } from '../../src/client/queue/worker/backlog.ts';
+import { ShardKeys } from '../../src/client/queue/jobs/layout.ts';
 
 it('loses no job when a burst of earlier ones overflows it during a scan', async () => {
   const backlog = new Backlog();

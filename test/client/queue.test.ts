@@ -7,8 +7,9 @@ import { beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { z } from 'zod';
 import { FlotillaError, type Lease, type Page, type Store, type Transaction } from '../../src/client/connect.ts';
 import { queue, type Job, type Queue, type WorkOptions } from '../../src/client/queue/queue.ts';
-import { workerLimits } from '../../src/client/queue/limits.ts';
+import { workerLimits } from '../../src/client/queue/worker/limits.ts';
 import { all, gate, intercepted, type Interceptors } from './intercepted.ts';
+import { work } from './queue-workers.ts';
 import { useStore } from './store-setup.ts';
 
 const none = { waiting: 0, delayed: 0, active: 0, dead: 0 };
@@ -16,7 +17,7 @@ const range = (length: number) => Array.from({ length }, (_, n) => n);
 const failed = (code: FlotillaError['code']) =>
   new FlotillaError({ code, detail: code, outcome: 'unknown', retryable: false });
 const matching = (pattern: RegExp) => expect.stringMatching(pattern) as string;
-const isClaim = ({ compare }: Transaction) => compare?.length === 2;
+const isClaim = ({ compare }: Transaction) => compare?.length === 3;
 const drained = () => expect.poll(() => store.count('q/jobs/')).toBe(0);
 
 let root: Store;
@@ -35,18 +36,6 @@ beforeEach(() => {
 const through = (interceptors: Interceptors, attempts = 10) =>
   queue<number>(intercepted(store, interceptors), 'q', { backoff: 0, attempts });
 const addAll = (count: number) => store.transaction((tx) => Promise.all(range(count).map((n) => jobs.in(tx).add(n))));
-
-/** Starts a worker that records its runs and errors, and ends with the test. */
-function work<Data>(own: Queue<never, Data>, handler?: (job: Job<Data>) => unknown, options: WorkOptions = {}) {
-  const runs: Job<Data>[] = [];
-  const errors: unknown[] = [];
-  const worker = own.work((job) => runs.push(job) && handler?.(job), {
-    onError: (error) => errors.push(error),
-    ...options,
-  });
-  onTestFinished(() => worker.stop({ timeoutMs: 0 }));
-  return { runs, errors, worker, started: (count = 1) => expect.poll(() => runs.length).toBeGreaterThanOrEqual(count) };
-}
 
 /** Ends the lease of the worker that runs the only active job, as a crash would. */
 async function revokeHolder(): Promise<void> {
@@ -68,9 +57,11 @@ describe('jobs', () => {
   it('have the keys that the guide describes, and can be added without the library', async () => {
     await jobs.add(7, { id: 'a/{b}', delay: new Date(1_900_000_000_000) });
     expect((await all(store.scan())).map(({ key, text }) => `${String(key)} ${text()}`)).toEqual([
+      'q/due/{q.0}/a%2F%7Bb%7D 1900000000000',
       'q/jobs/{q.0}/a%2F%7Bb%7D 7',
       'q/waiting/{q.0}/0001900000000000/a%2F%7Bb%7D {}',
     ]);
+    expect((await store.get('q/due/{q.0}/a%2F%7Bb%7D'))!.expiresAt).toBeInstanceOf(Date);
     await store.set('q/waiting/{q.c}/malformed', '');
     await store.set('q/jobs/{q.c}/a', '8');
     await store.set('q/waiting/{q.c}/0000000000000000/a', '{}');

@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { parse } from 'yaml';
+import { metricsText } from '../../src/client/queue/metrics.ts';
 
 const pathOf = (relative: string): string => fileURLToPath(new URL(relative, import.meta.url));
 const read = (relative: string): unknown => parse(readFileSync(pathOf(relative), 'utf8'));
@@ -55,6 +56,15 @@ test('every alert names a section of the manual', () => {
 });
 
 describe.skipIf(spawnSync('promtool', ['--version']).error !== undefined)('with promtool', () => {
+  test('the metrics of queues are valid', () => {
+    const counts = { waiting: 2, delayed: 0, active: 1, dead: 0 };
+    const input = metricsText(
+      ['mail.eu', 'a:b-c'].map((name) => ({ name, counts, oldestWaitMs: 1500, paused: false })),
+    );
+    const { status, stdout, stderr } = spawnSync('promtool', ['check', 'metrics'], { input, encoding: 'utf8' });
+    expect(status, stdout + stderr).toBe(0);
+  });
+
   test('the alerts pass their cases', () => {
     expectPromtoolToPass('test', 'rules', ...caseFiles.map(pathOf));
   });

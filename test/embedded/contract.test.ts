@@ -4,6 +4,9 @@ import { source } from '../client/store-setup.ts';
 
 source.name = 'open';
 
-describe.each(['store', 'calls', 'transaction', 'locks', 'collections', 'queue'])('client/%s.test.ts', async (name) => {
-  await import(`../client/${name}.test.ts`);
-});
+describe.each(['store', 'calls', 'transaction', 'locks', 'collections', 'queue', 'queue-calls'])(
+  'client/%s.test.ts',
+  async (name) => {
+    await import(`../client/${name}.test.ts`);
+  },
+);

@@ -19,7 +19,7 @@ test.each([
   ['docs/operations/monitoring.md', 3],
   ['docs/guides/client.md', 15],
   ['docs/guides/collections.md', 9],
-  ['docs/guides/queue.md', 3],
+  ['docs/guides/queue.md', 8],
   ['docs/reference/client.md', 4],
   ['docs/operations/backup.md', 5],
 ])('the examples in %s work', async (page, examplesMin) => {

@@ -1,6 +1,8 @@
 /** Collections and queues keep their promises while nodes and application processes are killed, and partitions stall. */
 import { fork, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
+import { readFileSync, statfsSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import { expect, onTestFinished, test, vi } from 'vitest';
@@ -8,7 +10,7 @@ import { z } from 'zod';
 import { collection } from '../../src/client/collections/collection.ts';
 import { indexKeys } from '../../src/client/collections/layout.ts';
 import { connect, type Store } from '../../src/client/connect.ts';
-import { shardOfId } from '../../src/client/queue/layout.ts';
+import { shardOfId } from '../../src/client/queue/jobs/layout.ts';
 import { queue } from '../../src/client/queue/queue.ts';
 import { startCluster, type ClusterOptions, type TestCluster } from '../../src/testing/cluster.ts';
 import { all, gate, intercepted } from '../client/intercepted.ts';
@@ -157,6 +159,66 @@ test('a token for the prefix of a namespace is enough, and a worker reports a mi
   await using _other = queue(store, 'other').work(() => undefined, { onError });
   await expect.poll(() => errors[0]).toMatchObject({ code: 'forbidden' });
 });
+
+test('a token for one queue is enough to operate it', async () => {
+  const { cluster, store: admin } = await start({ nodes: 1, partitions: 2, secure: true });
+  const clientWith = async (name: string, write: string[]) => {
+    await admin.auth.putRole(name, { read: ['mail/'], write });
+    const { token } = await admin.auth.createToken({ name, roles: [name] });
+    return connect(cluster.nodes[0]!.url, { token, tls: { ca: cluster.ca! } });
+  };
+  await using operator = await clientWith('operator', ['mail/']);
+  const mail = queue(operator, 'mail');
+  for (const id of ['a', 'b', 'c']) await mail.add(id, { id, key: 'k' });
+  await mail.schedule('nightly', { cron: '@daily' });
+  await mail.pause();
+  expect([await mail.cancel('b'), await mail.cancel('a'), await mail.retryAll()]).toEqual([true, true, 0]);
+
+  await using viewer = await clientWith('viewer', []);
+  const seen = queue(viewer, 'mail');
+  expect(await Promise.all([seen.get('c'), seen.status(), seen.workers(), seen.schedules()])).toMatchObject([
+    { state: 'waiting' },
+    { paused: true },
+    [],
+    [{ name: 'nightly' }],
+  ]);
+  expect([await mail.clear({ state: 'waiting' }), await mail.unschedule('nightly')]).toEqual([1, true]);
+});
+
+const { bavail, bsize } = statfsSync(tmpdir());
+/** The largest reserve that a node accepts. A disk with more free space cannot be made to look full. */
+const reserveBytesMax = 2 ** 40;
+
+test.runIf(bavail * bsize < reserveBytesMax)(
+  'on a full disk, a backlog can be cleared, or run with a lower reserve',
+  async () => {
+    const { cluster, store } = await start({ nodes: 1, partitions: 2 });
+    const node = cluster.nodes[0]!;
+    async function restartWith(diskFreeBytesMin: number): Promise<void> {
+      const file = `${node.dataDir}.json`;
+      const config = JSON.parse(readFileSync(file, 'utf8')) as { storage?: object };
+      const storage = { ...config.storage, diskFreeBytesMin, diskFreeBytesStop: 0 };
+      writeFileSync(file, JSON.stringify({ ...config, storage }));
+      await node.restart();
+    }
+    const [unwanted, wanted] = [queue<number>(store, 'unwanted'), queue<number>(store, 'wanted')];
+    await Promise.all(range(20).map((n) => unwanted.add(n, { id: `${n}`, ...(n < 10 && { key: 'k' }) })));
+    await Promise.all([
+      unwanted.add(0, { delay: '1h', key: 'later' }),
+      unwanted.add(0, { key: 'later' }),
+      wanted.add(0),
+    ]);
+    await restartWith(reserveBytesMax);
+    const refusal = () => store.set('k', '', { timeoutMs: 500 }).catch((error: unknown) => error);
+    await expect.poll(refusal, patience).toMatchObject({ code: 'disk_full' });
+    await using _worker = wanted.work(() => undefined, { onError: () => undefined });
+
+    expect([await unwanted.clear({ state: 'waiting' }), await unwanted.clear({ state: 'delayed' })]).toEqual([21, 1]);
+    expect([await store.count('unwanted/'), await store.count('wanted/jobs/')]).toEqual([0, 1]);
+    await restartWith(0);
+    await expect.poll(() => store.count('wanted/jobs/'), patience).toBe(0);
+  },
+);
 
 async function start(options: ClusterOptions) {
   const cluster = await startCluster({ ...options, timeoutMs: 60_000 });

@@ -1,27 +1,91 @@
-/** Checks the options of a queue's calls. Each function returns the options that go on to the store. */
+/** Checks the options of a queue's calls. Each check returns the options that go on to the store. */
 import { isDate } from 'node:util/types';
 import { leaseTtlMsMax, leaseTtlMsMin } from '../../api/limits.ts';
+import type { Rule } from '../arguments/option-checker.ts';
+import { invalidArgument } from '../flotilla-error.ts';
 import { durationMs, is, optionsOf } from '../library/arguments.ts';
+import { nextTime, type Timing } from './jobs/timing.ts';
+import type { ScheduleOptions } from './types.ts';
 
-export const checkQueue = optionsOf('queue', {
+/** Timers reach no further. */
+const timeoutMsMax = 24 * 86_400_000;
+const jobsPerPageMax = 1000;
+
+const timeout = durationRule('a duration from 1 ms to 24 days', 1, timeoutMsMax);
+const listed = stateRule('waiting', 'delayed', 'active', 'dead', 'completed');
+
+export const queue = optionsOf('queue', {
   schema: is.schema,
   attempts: is.whole(1, 'retries'),
   backoff: is.rule('seconds, a duration or a function', (it) => typeof it === 'function' || isWait(it)),
+  timeout,
+  keepFor: durationRule('a duration such as "1h"', 1, Infinity),
 });
 
-export const checkAdd = optionsOf('add', {
+export const add = optionsOf('add', {
   id: is.any('jobId'),
   delay: is.rule('seconds, a duration or a date', isDelay, 'delayMs'),
+  key: is.rule('a well-formed string that is not empty', isKey),
+  replace: is.type('boolean'),
   ...is.call,
 });
 
-export const checkWork = optionsOf('work', {
+export const work = optionsOf('work', {
   concurrency: is.whole(1),
-  ttl: is.rule('from 1 s to 24 h', isLeaseTtl),
+  ttl: durationRule('from 1 s to 24 h', leaseTtlMsMin, leaseTtlMsMax),
+  timeout,
   onError: is.type('function'),
 });
 
-export const checkStop = optionsOf('stop', { timeoutMs: is.whole(0, 'timeout') });
+export const stop = optionsOf('stop', { timeoutMs: is.whole(0, 'timeout') });
+
+export const list = optionsOf('list', { state: listed, ...is.call });
+
+export const page = optionsOf('page', {
+  state: listed,
+  limit: is.rule(`an integer from 1 to ${jobsPerPageMax}`, isPageLimit),
+  cursor: is.rule("the previous page's cursor", (it) => it === null || typeof it === 'string'),
+  ...is.call,
+});
+
+export const clear = optionsOf('clear', { state: stateRule('waiting', 'delayed', 'dead'), ...is.call });
+
+export const result = optionsOf('result', { ...is.call, timeoutMs: is.whole(0, 'timeout') });
+
+export const schedule = optionsOf('schedule', {
+  cron: is.type('string', 'pattern'),
+  every: durationRule('a duration such as "5m"', 1, Infinity),
+  timeZone: is.type('string', 'tz'),
+  data: is.any(),
+  ...is.call,
+});
+
+/** Throws `invalid_argument` with the cause, before anything is stored. */
+export function timingOf({ cron, every, timeZone }: ScheduleOptions<unknown>): Timing {
+  const everyMs = durationMs(every);
+  if (everyMs !== undefined && cron === undefined) {
+    if (timeZone !== undefined) throw invalidArgument('timeZone applies only to cron. An interval ignores local time.');
+    return { everyMs };
+  }
+  if (cron === undefined || everyMs !== undefined) {
+    throw invalidArgument("Pass either cron or every, as in { cron: '30 2 * * *' } or { every: '5m' }.");
+  }
+  const timing = { cron, timeZone: timeZone ?? 'UTC' };
+  nextTime(timing, Date.now(), 0);
+  return timing;
+}
+
+function durationRule(expected: string, msMin: number, msMax: number): Rule {
+  return is.rule(expected, (value) => {
+    const ms = durationMs(value);
+    return ms !== undefined && ms >= msMin && ms <= msMax;
+  });
+}
+
+function stateRule(...states: string[]): Rule {
+  const rule = is.rule(`one of ${states.join(', ')}`, (value) => states.includes(value as string), 'status');
+  return { ...rule, required: true };
+}
 
 function isWait(value: unknown): boolean {
   return durationMs(value) !== undefined;
@@ -31,7 +95,10 @@ function isDelay(value: unknown): boolean {
   return isDate(value) ? !Number.isNaN(value.getTime()) : isWait(value);
 }
 
-function isLeaseTtl(value: unknown): boolean {
-  const ms = durationMs(value) ?? 0;
-  return ms >= leaseTtlMsMin && ms <= leaseTtlMsMax;
+function isKey(value: unknown): boolean {
+  return typeof value === 'string' && value !== '' && !/\p{Surrogate}/u.test(value);
+}
+
+function isPageLimit(value: unknown): boolean {
+  return Number.isInteger(value) && Number(value) >= 1 && Number(value) <= jobsPerPageMax;
 }

@@ -1,34 +1,42 @@
 /** The entry point of `flotilla/queue`: a work queue on any store. */
-import { randomUUID } from 'node:crypto';
-import { isDate } from 'node:util/types';
-import type { CallOptions, Store, Tx } from '../connect.ts';
+import type { CallOptions, Store } from '../connect.ts';
 import { invalidArgument } from '../flotilla-error.ts';
 import { checkedId, checkOwner, durationMs, plainCall } from '../library/arguments.ts';
 import { encode, maybeDecode } from '../library/codec.ts';
-import { inOrder } from '../library/in-order.ts';
-import { asJson } from '../library/json.ts';
 import type { Schema } from '../library/schema.ts';
 import { insideTransaction, outsideTransaction } from '../library/transactions.ts';
-import { defaultBackoff } from './endings.ts';
-import { idOfKey, put, QueueKeys, remove, stateOf, type Write } from './layout.ts';
-import { checkAdd, checkQueue, checkStop, checkWork } from './options.ts';
-import { reporter } from './reporter.ts';
-import type { AddOptions, Queue, QueueOptions } from './types.ts';
-import { QueueWorker } from './worker.ts';
+import { QueueAdmin } from './jobs/admin.ts';
+import { QueueKeys } from './jobs/layout.ts';
+import { removeSchedule, setSchedule } from './jobs/schedules.ts';
+import { metricsText } from './metrics.ts';
+import * as check from './options.ts';
+import { Producer } from './producer.ts';
+import { waitForResult } from './results.ts';
+import { portOf } from './store-port.ts';
+import type { DeadLetter, JobInfo, ListOptions, Queue, QueueOptions, Worker, WorkOptions } from './types.ts';
+import { defaultBackoff } from './worker/endings.ts';
+import { reporter } from './worker/reporter.ts';
+import type { Work } from './worker/work.ts';
+import { QueueWorker } from './worker/worker.ts';
 
 export type * from './types.ts';
 
+type Writes<Input> = Pick<
+  Queue<Input>,
+  'add' | 'cancel' | 'retry' | 'retryAll' | 'discard' | 'clear' | 'pause' | 'resume' | 'schedule' | 'unschedule'
+>;
+type Reads<Data> = Omit<Queue<never, Data>, keyof Writes<never> | 'in' | 'work'>;
+
+interface Declaration<Data> {
+  readonly store: Store;
+  readonly keys: QueueKeys;
+  readonly schema: Schema<unknown, Data>;
+}
+
 const attemptsDefault = 10;
 const ttlMsDefault = 10_000;
+const jobsPerPageDefault = 100;
 const anyJson: Schema<unknown, never> = { '~standard': { validate: (value) => ({ value: value as never }) } };
-
-let idsMade = 0;
-
-/** It starts with a count, so that the jobs which a process adds in one millisecond keep their order. */
-function newId(): string {
-  idsMade += 1;
-  return `${idsMade.toString(36).padStart(7, '0')}-${randomUUID()}`;
-}
 
 /** Declares a queue, whose keys begin with `name/`. It sends no request. */
 export function queue<Input = unknown, Data = Input>(
@@ -37,82 +45,117 @@ export function queue<Input = unknown, Data = Input>(
   options: QueueOptions<Input, Data> = {},
 ): Queue<Input, Data> {
   checkOwner('queue', store, name);
-  checkQueue(options);
-  const { schema = anyJson, attempts = attemptsDefault, backoff = defaultBackoff } = options;
-  const keys = new QueueKeys(name);
+  check.queue(options);
+  const { schema = anyJson, attempts = attemptsDefault, backoff = defaultBackoff, timeout, keepFor } = options;
+  const declaration: Declaration<Data> = { store, keys: new QueueKeys(name), schema };
+  const producer = new Producer(store, declaration.keys, schema);
+  const rules = { ...declaration, attempts, backoff, timeoutMs: durationMs(timeout), keepMs: durationMs(keepFor) };
+  return {
+    ...readsOf(declaration),
+    ...outsideTransaction(store, name)(writesOf<Input>(declaration, producer)),
+    in(tx) {
+      const guard = insideTransaction(store, name, tx);
+      return guard<Pick<Queue<Input>, 'add' | 'cancel'>>({
+        add: (input, given = {}) => producer.addWithin(tx, input, given),
+        cancel: (id, given = {}) => producer.cancelWithin(tx, id, given),
+      });
+    },
+    work: (handler, given = {}) => startWorker(rules, handler, given),
+  };
+}
 
-  async function newJob(input: Input, given: AddOptions) {
-    const call = checkAdd(given);
-    const { id = newId(), delay } = given;
-    const dueAtMs = isDate(delay) ? Math.max(0, delay.getTime()) : Date.now() + (durationMs(delay) ?? 0);
-    const shard = keys.ofJob(checkedId(id));
-    const key = shard.key('jobs', id);
-    const { text } = await encode<Data>(schema, key, input);
-    return { call, id, key, text, waiting: shard.waiting(id, dueAtMs) };
-  }
+/** Like `metrics()`, for several queues. Their texts cannot be joined, because a metric may be declared only once. */
+export async function queueMetrics(
+  queues: readonly Pick<Queue<never, unknown>, 'status'>[],
+  options: CallOptions = {},
+): Promise<string> {
+  const statuses = await Promise.all(queues.map((each) => each.status(options)));
+  if (new Set(statuses.map(({ name }) => name)).size === statuses.length) return metricsText(statuses);
+  throw invalidArgument('Two of the queues have the same name, so their metrics would have the same labels.');
+}
 
-  async function addWithin(tx: Tx, input: Input, given: AddOptions) {
-    const { id, key, text, waiting } = await newJob(input, given);
-    const exists = async (): Promise<boolean> => given.id !== undefined && tx.has(key);
-    return inOrder(tx, exists(), async () => {
-      if (await exists()) return { id, added: false };
-      tx.set(key, text, asJson);
-      tx.setJson(waiting, {});
-      return { id, added: true };
-    });
-  }
+function readsOf<Data>(declaration: Declaration<Data>): Reads<Data> {
+  const { store, keys } = declaration;
+  const admin = (given: CallOptions = {}): QueueAdmin<Data> => adminOf(declaration, plainCall(given));
 
-  async function endDeadLetter(id: string, given: CallOptions, write: Write): Promise<boolean> {
-    const key = keys.ofJob(id).key('dead', id);
-    const transaction = { compare: [{ key, exists: true }], then: [remove(key), write] };
-    return (await store.txn(transaction, plainCall(given))).succeeded;
-  }
-
-  async function add(input: Input, given: AddOptions = {}) {
-    const { call, id, key, text, waiting } = await newJob(input, given);
-    const then = [put(key, text), put(waiting, {})];
-    return { id, added: (await store.txn({ compare: [{ key, exists: false }], then }, call)).succeeded };
+  async function* list(given: ListOptions): AsyncGenerator<JobInfo<Data>> {
+    const own = adminOf(declaration, check.list(given));
+    let cursor: string | undefined;
+    do {
+      const page = await own.page({ state: given.state, limit: jobsPerPageDefault, cursor });
+      yield* page.jobs;
+      cursor = page.cursor;
+    } while (cursor !== undefined);
   }
 
   return {
-    ...outsideTransaction(store, name)({ add }),
-    in(tx) {
-      const guard = insideTransaction(store, name, tx);
-      return guard({ add: (input: Input, given: AddOptions = {}) => addWithin(tx, input, given) });
-    },
-    work(handler, given = {}) {
-      if (typeof handler !== 'function') throw invalidArgument('Pass a function, as in work(async (job) => { … }).');
-      checkWork(given);
-      const { concurrency = 1 } = given;
-      const ttlMs = durationMs(given.ttl) ?? ttlMsDefault;
-      const report = reporter(name, given.onError);
-      const worker = new QueueWorker({ store, keys, schema, attempts, backoff, handler, concurrency, ttlMs, report });
-      const stop = async (stopOptions = {}) => worker.stop(checkStop(stopOptions).timeoutMs);
-      return { stop, [Symbol.asyncDispose]: () => stop() };
-    },
-    async counts(given = {}) {
-      const call = plainCall(given);
-      const endMs = Date.now() + 1;
-      const sum = async (bound: 'start' | 'end'): Promise<number> => {
-        const ranges = keys.shards.map((shard) => ({ prefix: shard.prefix('waiting'), [bound]: shard.dueAt(endMs) }));
-        const counts = await Promise.all(ranges.map((range) => store.count({ ...range, ...call })));
-        return counts.reduce((all, count) => all + count);
-      };
-      const of = (folder: 'active' | 'dead'): Promise<number> => store.count(keys.prefix(folder), call);
-      const [waiting, delayed, active, dead] = await Promise.all([sum('end'), sum('start'), of('active'), of('dead')]);
-      return { waiting, delayed, active, dead };
+    get: async (id, given) => admin(given).get(checkedId(id)),
+    list,
+    async page(given) {
+      const own = adminOf(declaration, check.page(given));
+      const { state, limit = jobsPerPageDefault } = given;
+      const cursor = given.cursor ?? '';
+      return own.page({ state, limit, cursor: cursor === '' ? undefined : cursor });
     },
     async *deadLetters(given = {}) {
-      for await (const { keyText, text } of store.scan(keys.prefix('dead'), plainCall(given))) {
-        const id = idOfKey(keyText);
-        const { attempts: used, error = '', errorDetails = { message: error }, failedAt = 0 } = stateOf(text());
-        const job = await store.get(keys.ofJob(id).key('jobs', id), plainCall(given));
-        const data = await maybeDecode<Data>(schema, job?.text() ?? '');
-        yield { id, data, attempts: used, error, errorDetails, failedAt: new Date(failedAt) };
-      }
+      for await (const job of list({ state: 'dead', ...plainCall(given) })) yield deadLetterOf(job);
     },
-    retry: async (id, given = {}) =>
-      endDeadLetter(id, given, put(keys.ofJob(checkedId(id)).waiting(id, Date.now()), {})),
-    discard: async (id, given = {}) => endDeadLetter(id, given, remove(keys.ofJob(checkedId(id)).key('jobs', id))),
+    result: async (id, given = {}) => waitForResult(store, keys, checkedId(id), check.result(given)),
+    counts: async (given) => admin(given).counts(),
+    status: async (given) => admin(given).status(),
+    metrics: async (given) => metricsText([await admin(given).status()]),
+    workers: async (given) => admin(given).workers(),
+    schedules: async (given) => admin(given).schedules(),
   };
+}
+
+function writesOf<Input>(declaration: Declaration<unknown>, producer: Producer): Writes<Input> {
+  const { store, keys, schema } = declaration;
+  const admin = (given: CallOptions = {}): QueueAdmin<unknown> => adminOf(declaration, plainCall(given));
+  return {
+    add: (input, given = {}) => producer.add(input, given),
+    cancel: async (id, given) => admin(given).cancel(checkedId(id)),
+    retry: async (id, given) => admin(given).retry(checkedId(id)),
+    retryAll: async (given) => admin(given).retryAll(),
+    discard: async (id, given) => admin(given).discard(checkedId(id)),
+    clear: async (given) => adminOf(declaration, check.clear(given)).clear(given.state),
+    pause: async (given) => admin(given).pause(),
+    resume: async (given) => admin(given).resume(),
+    async schedule(name, given) {
+      const port = portOf(store, check.schedule(given));
+      const timing = check.timingOf(given);
+      const { data = {} } = given;
+      const { text } = await encode(schema, keys.schedule(checkedId(name)), data);
+      await setSchedule(port, keys, name, { timing, data: text });
+    },
+    unschedule: async (name, given = {}) => removeSchedule(portOf(store, plainCall(given)), keys, checkedId(name)),
+  };
+}
+
+function adminOf<Data>({ store, keys, schema }: Declaration<Data>, call: CallOptions): QueueAdmin<Data> {
+  return new QueueAdmin(portOf(store, call), keys, (text) => maybeDecode(schema, text));
+}
+
+function deadLetterOf<Data>(job: JobInfo<Data>): DeadLetter<Data> {
+  const { id, data, attempts, error = '', errorDetails = { message: error }, failedAt = new Date(0) } = job;
+  return { id, data, attempts, error, errorDetails, failedAt };
+}
+
+function startWorker(
+  rules: Omit<Work, 'handler' | 'concurrency' | 'ttlMs' | 'report'>,
+  handler: Work['handler'],
+  options: WorkOptions,
+): Worker {
+  if (typeof handler !== 'function') throw invalidArgument('Pass a function, as in work(async (job) => { … }).');
+  check.work(options);
+  const worker = new QueueWorker({
+    ...rules,
+    handler,
+    concurrency: options.concurrency ?? 1,
+    ttlMs: durationMs(options.ttl) ?? ttlMsDefault,
+    timeoutMs: durationMs(options.timeout) ?? rules.timeoutMs,
+    report: reporter(rules.keys.name, options.onError),
+  });
+  const stop = async (given = {}): Promise<void> => worker.stop(check.stop(given).timeoutMs);
+  return { stop, [Symbol.asyncDispose]: () => stop() };
 }

@@ -1,6 +1,18 @@
 /** The public types of `flotilla/queue`. */
 import type { CallOptions, TransactionFunction, Tx } from '../connect.ts';
 import type { Schema } from '../library/schema.ts';
+import type {
+  ErrorDetails,
+  JobCounts,
+  JobInfo,
+  JobPage,
+  JobState,
+  QueueStatus,
+  ScheduleInfo,
+  WorkerInfo,
+} from './jobs/records.ts';
+
+export type * from './jobs/records.ts';
 
 /** A number of seconds, or a text such as `500ms`, `30s` or `1h30m`. */
 export type Duration = number | string;
@@ -12,6 +24,10 @@ export interface QueueOptions<Input, Data> {
   readonly attempts?: number;
   /** The wait after a failed attempt. Null makes the job a dead letter. Default: up to 1 s, doubling up to an hour. */
   readonly backoff?: Duration | ((attempt: number, error: unknown) => Duration | null);
+  /** An attempt that takes longer fails: its signal aborts, and it can no longer commit. Default: no limit. */
+  readonly timeout?: Duration;
+  /** How long workers keep the result of a completed job, for `result` and `get`. Default: not at all. */
+  readonly keepFor?: Duration;
 }
 
 export interface AddOptions extends CallOptions {
@@ -19,6 +35,42 @@ export interface AddOptions extends CallOptions {
   readonly delay?: Duration | Date;
   /** While a job with this id is waiting, running or dead, nothing is added and `added` is false. Default: a new id. */
   readonly id?: string;
+  /** Cancels the job with this `id`, if there is one, and adds this one in the same commit. Default false. */
+  readonly replace?: boolean;
+  /** Jobs with the same key run one at a time, in the order in which they were added. */
+  readonly key?: string;
+}
+
+export interface Added {
+  readonly id: string;
+  readonly added: boolean;
+}
+
+export interface ListOptions extends CallOptions {
+  readonly state: JobState;
+}
+
+export interface JobPageOptions extends ListOptions {
+  /** From 1 to 1,000. Default 100. */
+  readonly limit?: number;
+  /** The previous page's cursor. Undefined, null and `''` select the first page. */
+  readonly cursor?: string | null | undefined;
+}
+
+export interface ClearOptions extends CallOptions {
+  readonly state: 'waiting' | 'delayed' | 'dead';
+}
+
+/** It needs either `cron` or `every`. */
+export interface ScheduleOptions<Input> extends CallOptions {
+  /** Five fields, as in `30 2 * * *`, or six that start with the second. */
+  readonly cron?: string;
+  /** The IANA time zone of `cron`, such as `Europe/Berlin`. Default `UTC`. */
+  readonly timeZone?: string;
+  /** The interval between occurrences. The first is one interval from now. */
+  readonly every?: Duration;
+  /** The data of each job. Default `{}`. */
+  readonly data?: Input;
 }
 
 export interface Job<Data> {
@@ -26,7 +78,10 @@ export interface Job<Data> {
   readonly data: Data;
   /** Counts from 1. */
   readonly attempt: number;
-  /** Aborts with `claim_lost` when another worker may take the job, or when `stop` gives up waiting for it. */
+  /**
+   * Aborts with `claim_lost` when the job is cancelled, when another worker may take it, or when `stop` gives up waiting
+   * for it. Aborts with `deadline_exceeded` at the `timeout`.
+   */
   readonly signal: AbortSignal;
   /**
    * Runs a transaction that also completes the job, so its writes happen exactly once. Fails with `claim_lost` if the
@@ -40,6 +95,8 @@ export interface WorkOptions {
   readonly concurrency?: number;
   /** How long the jobs of a dead or frozen worker wait for it: the TTL of its lease. Default 10 s. */
   readonly ttl?: Duration;
+  /** Overrides the queue's `timeout`. */
+  readonly timeout?: Duration;
   /** Receives the errors of attempts, and of requests that the worker repeats. Default: a process warning. */
   readonly onError?: (error: unknown, job?: FailedJob) => void;
 }
@@ -50,17 +107,6 @@ export interface FailedJob extends Pick<Job<unknown>, 'id' | 'attempt'> {
   readonly data?: unknown;
   /** True if this failure makes the job a dead letter. */
   readonly dead?: boolean;
-}
-
-/** An error as it is stored with a job. Long texts and long chains of causes are cut. */
-export interface ErrorDetails {
-  readonly name?: string;
-  readonly message: string;
-  readonly code?: string;
-  readonly stack?: string;
-  readonly cause?: ErrorDetails;
-  /** The members of an `AggregateError`. */
-  readonly errors?: readonly ErrorDetails[];
 }
 
 /** It keeps the process alive and outlasts outages, until it is stopped or its store is closed. */
@@ -82,17 +128,48 @@ export interface DeadLetter<Data> {
 
 export interface Queue<Input, Data = Input> {
   /** Fails with `invalid_value` if the job does not fit the schema, or would not read back from JSON. */
-  add(job: Input, options?: AddOptions): Promise<{ readonly id: string; readonly added: boolean }>;
+  add(job: Input, options?: AddOptions): Promise<Added>;
+  /** Deletes a job in any state. A running one is aborted, and cannot commit. Returns false if there is none. */
+  cancel(id: string, options?: CallOptions): Promise<boolean>;
   /** The queue within a transaction of the same store and namespace. */
-  in(tx: Tx): Pick<Queue<Input, Data>, 'add'>;
+  in(tx: Tx): Pick<Queue<Input, Data>, 'add' | 'cancel'>;
   /** Starts a worker. A job is complete when the handler returns, and is retried if it throws or its worker dies. */
   work(handler: (job: Job<Data>) => unknown, options?: WorkOptions): Worker;
+  /** Undefined if there is no job with this id, and no kept result of one. */
+  get(id: string, options?: CallOptions): Promise<JobInfo<Data> | undefined>;
+  /** Iterates over the jobs in one state. Waiting and delayed jobs come in the order of their due times. */
+  list(options: ListOptions): AsyncIterable<JobInfo<Data>>;
+  /** Returns one page of `list`. */
+  page(options: JobPageOptions): Promise<JobPage<Data>>;
+  /**
+   * Waits for a job, by default without a time limit, and returns what its handler or its `commit` returned. It needs
+   * workers with `keepFor`. Fails with `job_failed` for a dead letter, and otherwise with `job_not_found`.
+   */
+  result(id: string, options?: CallOptions): Promise<unknown>;
   /** Not a snapshot. A job is `delayed` until its delay or backoff has passed, and then `waiting`. */
-  counts(options?: CallOptions): Promise<Record<'waiting' | 'delayed' | 'active' | 'dead', number>>;
+  counts(options?: CallOptions): Promise<JobCounts>;
+  /** The counts, the wait of the oldest due job, and whether the queue is paused. */
+  status(options?: CallOptions): Promise<QueueStatus>;
+  /** The status in the Prometheus text format. */
+  metrics(options?: CallOptions): Promise<string>;
+  /** The workers that hold a lease, in all processes. */
+  workers(options?: CallOptions): Promise<WorkerInfo[]>;
   /** Iterates over the jobs that have used up their attempts, in no particular order. */
   deadLetters(options?: CallOptions): AsyncIterable<DeadLetter<Data>>;
   /** Gives a dead letter all its attempts again. Returns false if there is none with this id. */
   retry(id: string, options?: CallOptions): Promise<boolean>;
+  /** Retries every dead letter, and returns their number. */
+  retryAll(options?: CallOptions): Promise<number>;
   /** Deletes a dead letter. Returns false if there is none with this id. */
   discard(id: string, options?: CallOptions): Promise<boolean>;
+  /** Deletes the jobs in one state, except those of schedules, and returns their number. It is not atomic. */
+  clear(options: ClearOptions): Promise<number>;
+  /** Once it has returned, no worker claims a job until `resume`. Running jobs continue, and jobs can be added. */
+  pause(options?: CallOptions): Promise<void>;
+  resume(options?: CallOptions): Promise<void>;
+  /** Stores a repeating job under a name. Storing the same schedule again changes nothing. */
+  schedule(name: string, options: ScheduleOptions<Input>): Promise<void>;
+  /** Deletes a schedule, and its job unless that is running. Returns false if there is none with this name. */
+  unschedule(name: string, options?: CallOptions): Promise<boolean>;
+  schedules(options?: CallOptions): Promise<ScheduleInfo<Data>[]>;
 }

@@ -4,9 +4,9 @@
  * and a frozen cluster collects no claims that would all succeed when it resumes.
  */
 import { performance } from 'node:perf_hooks';
-import { clearTimeout, setTimeout, sleep } from '../../base/real-timers.ts';
-import type { Store } from '../connect.ts';
-import type { ShardKeys } from './layout.ts';
+import { clearTimeout, setTimeout, sleep } from '../../../base/real-timers.ts';
+import type { Store } from '../../connect.ts';
+import type { ShardKeys } from '../jobs/layout.ts';
 import { workerLimits } from './limits.ts';
 
 export class Stalls {

@@ -1,13 +1,13 @@
 /** One job's way through a worker: the claim, the read of its data, the attempt, and the transition that ends it. */
 import { randomUUID } from 'node:crypto';
-import type { Lease } from '../connect.ts';
+import type { Lease } from '../../connect.ts';
 import { Attempt } from './attempt.ts';
 import type { Candidate } from './backlog.ts';
 import type { Chooser } from './chooser.ts';
 import { endClaim, type Claim, type Ending } from './endings.ts';
 import type { Persist } from './persist.ts';
 import { refundClaim } from './recovery.ts';
-import type { Shard } from './shard.ts';
+import type { ClaimHolder, Shard } from './shard.ts';
 import type { Slot, Slots } from './slots.ts';
 import type { Stalls } from './stalls.ts';
 import { waitForTurn } from './turns.ts';
@@ -23,10 +23,11 @@ export interface TaskOwner {
   readonly stopping: AbortSignal;
 }
 
-export class Task {
+export class Task implements ClaimHolder {
   /** Identifies the claim. */
   readonly token = randomUUID();
   readonly lease: Lease;
+  claim: Claim | undefined;
   /** Undefined until the handler starts. */
   attempt: Attempt | undefined;
   /** Never rejects. */
@@ -35,6 +36,7 @@ export class Task {
   readonly #shard: Shard;
   readonly #job: Candidate;
   readonly #slot: Slot;
+  #isRemoved = false;
 
   constructor(owner: TaskOwner, lease: Lease, shard: Shard, job: Candidate) {
     this.lease = lease;
@@ -43,6 +45,15 @@ export class Task {
     this.#job = job;
     this.#slot = owner.slots.reserve();
     this.finished = this.#run().finally(() => owner.slots.free(this.#slot));
+  }
+
+  get hasStarted(): boolean {
+    return this.attempt !== undefined;
+  }
+
+  noticeRemoval(): void {
+    this.#isRemoved = true;
+    this.attempt?.noticeRemoval();
   }
 
   /** Aborts a running handler, and puts its job back without using up the attempt. */
@@ -56,18 +67,32 @@ export class Task {
     chooser.countRace(claim !== undefined);
     if (claim === undefined) return;
 
-    const data = await this.#timed(persist(() => work.store.get(claim.shard.key('jobs', claim.id))));
+    this.claim = claim;
+    const text = await this.#timed(persist(() => this.#readData(claim)));
     await waitForTurn();
-    if (!this.#maybeStart()) return this.#release(claim);
-    this.attempt = new Attempt(work, claim, this.lease);
-    const ending = await this.attempt.run(data?.text() ?? '');
+    if (text === undefined || !this.#maybeStart()) return this.#release(claim);
+
+    const attempt = new Attempt(work, claim, this.lease, text);
+    this.attempt = attempt;
+    const ending = await attempt.ending;
+    if (attempt.hasTimedOut) void slots.abandon(attempt.returned);
     slots.finish(this.#slot);
     if (ending !== undefined) await this.#timed(persist(() => endClaim(work, claim, ending)));
   }
 
+  /** Undefined if the job has been cancelled or replaced since its claim. A replacement's data may not be due yet. */
+  async #readData({ shard, id, key, etag, revision }: Claim): Promise<string | undefined> {
+    const { store } = this.#owner.work;
+    const data = await store.get(shard.key('jobs', id));
+    if (data !== undefined && data.revision < revision) return data.text();
+    // If the claim still holds, the data was changed by hand. Missing data then fails the attempt.
+    return (await store.get(key))?.etag === etag ? (data?.text() ?? '') : undefined;
+  }
+
   #maybeStart(): boolean {
     const { stopping, slots } = this.#owner;
-    return !stopping.aborted && !this.lease.signal.aborted && slots.maybeStart(this.#slot);
+    if (this.#isRemoved || stopping.aborted || this.lease.signal.aborted) return false;
+    return slots.maybeStart(this.#slot);
   }
 
   /** Ends a claim whose handler has not started. It uses no attempt, even if another worker has recovered it. */
@@ -75,7 +100,7 @@ export class Task {
     const { work, persist } = this.#owner;
     const release = async (): Promise<void> => {
       if (await endClaim(work, claim, this.#unclaimed())) return;
-      await refundClaim(work, claim.shard, this.#job, this.token);
+      await refundClaim(work, this.#job, this.token);
     };
     await this.#timed(persist(release));
   }

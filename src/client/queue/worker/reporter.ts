@@ -1,7 +1,7 @@
 /** Passes a worker's errors to the application, or else turns them into process warnings. */
 import { performance } from 'node:perf_hooks';
 import { detailsOf, summaryOf } from './error-details.ts';
-import type { FailedJob, WorkOptions } from './types.ts';
+import type { FailedJob, WorkOptions } from '../types.ts';
 
 /** Never throws. */
 export type Report = (error: unknown, job?: FailedJob) => void;

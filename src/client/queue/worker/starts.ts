@@ -2,9 +2,9 @@
  * Limits how many workers of one store are starting at once. Each needs a lease, a watch and a few reads, and hundreds
  * that started together would time out the application's own calls.
  */
-import { clearTimeout, setTimeout } from '../../base/real-timers.ts';
-import type { Store } from '../connect.ts';
-import { hooksOf } from '../library/transactions.ts';
+import { clearTimeout, setTimeout } from '../../../base/real-timers.ts';
+import type { Store } from '../../connect.ts';
+import { hooksOf } from '../../library/transactions.ts';
 import { workerLimits } from './limits.ts';
 
 const byConnection = new WeakMap<object, Starts>();

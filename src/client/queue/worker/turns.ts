@@ -3,7 +3,7 @@
  * batches. If handlers that compute all started in one turn, no lease could be renewed until the last had returned.
  */
 import { performance } from 'node:perf_hooks';
-import { setImmediate, sleep } from '../../base/real-timers.ts';
+import { setImmediate, sleep } from '../../../base/real-timers.ts';
 import { workerLimits } from './limits.ts';
 
 /** When the first handler of this turn started. */

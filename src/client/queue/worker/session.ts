@@ -1,8 +1,8 @@
 /** A worker's view of its queue under one lease. One watch keeps all shards current. */
 import { performance } from 'node:perf_hooks';
-import { clearInterval, setInterval } from '../../base/real-timers.ts';
-import type { Lease } from '../connect.ts';
-import { shardOfKey } from './layout.ts';
+import { clearInterval, setInterval } from '../../../base/real-timers.ts';
+import type { Lease } from '../../connect.ts';
+import { shardOfKey } from '../jobs/layout.ts';
 import { workerLimits } from './limits.ts';
 import { Shard, type ShardOwner, type Survey } from './shard.ts';
 

@@ -5,8 +5,8 @@
  * It is only a hint, because a claim compares the job's key. It must not lack a job, though: every waiting key up to
  * `#through` is in the view, is being claimed, or has an event on its way.
  */
-import type { Page, ScanEntry, WatchChange } from '../connect.ts';
-import { dueAtOfKey, idOfKey, stateOf, type StoredState } from './layout.ts';
+import type { Page, ScanEntry, WatchChange } from '../../connect.ts';
+import { dueAtOfKey, idOfKey, stateOf, type StoredState } from '../jobs/layout.ts';
 
 /** A job's waiting key. */
 export interface Candidate {

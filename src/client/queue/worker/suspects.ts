@@ -5,7 +5,7 @@
  *
  * Jobs that have crashed once run together, because most crashes are a kill or a power cut, and no job's fault.
  */
-import type { StoredState } from './layout.ts';
+import type { StoredState } from '../jobs/layout.ts';
 
 export type Suspicion = 'none' | 'crashed' | 'suspect';
 

@@ -1,15 +1,20 @@
 /** Ends the claims of workers that have disappeared, and returns the attempt of a job that had not started. */
-import type { ScanEntry } from '../connect.ts';
-import { FlotillaError } from '../flotilla-error.ts';
-import { maybeDecode } from '../library/codec.ts';
-import { refusal } from '../library/errors.ts';
+import type { ScanEntry } from '../../connect.ts';
+import { FlotillaError } from '../../flotilla-error.ts';
+import { maybeDecode } from '../../library/codec.ts';
+import { refusal } from '../../library/errors.ts';
+import { enterWaiting } from '../jobs/due-hints.ts';
+import { idOfKey, stateOf, type ShardKeys } from '../jobs/layout.ts';
+import { locate } from '../jobs/locate.ts';
+import { write } from '../jobs/port.ts';
+import { leaveState } from '../jobs/transitions.ts';
+import { portOf } from '../store-port.ts';
 import type { Candidate } from './backlog.ts';
 import { endClaim, failure, type Claim } from './endings.ts';
-import { idOfKey, put, remove, stateOf, type ShardKeys } from './layout.ts';
 import type { Work } from './work.ts';
 
-export function claimOf(shard: ShardKeys, { keyText: key, etag, text }: ScanEntry): Claim {
-  return { shard, id: idOfKey(key), key, etag, state: stateOf(text()) };
+export function claimOf(shard: ShardKeys, { keyText: key, etag, revision, text }: ScanEntry): Claim {
+  return { shard, id: idOfKey(key), key, etag, revision, state: stateOf(text()) };
 }
 
 /** Counts the attempt as a crash. Of the workers that try, the one that succeeds reports it. */
@@ -34,14 +39,12 @@ export async function recoverClaim(work: Work, claim: Claim): Promise<void> {
  * Undoes the recovery of a claim whose handler never started, which only its own worker knows. The job returns to the
  * state in which it was claimed, unless it has been claimed again.
  */
-export async function refundClaim({ store }: Work, shard: ShardKeys, job: Candidate, token: string): Promise<void> {
-  const keys = [shard.key('dead', job.id)];
-  for await (const { keyText } of store.scan(shard.prefix('waiting'), { keysOnly: true })) {
-    if (idOfKey(keyText) === job.id) keys.push(keyText);
-  }
-  for (const key of keys) {
-    const entry = await store.get(key);
-    if (entry === undefined || stateOf(entry.text()).lostClaim !== token) continue;
-    await store.txn({ compare: [{ key, etag: entry.etag }], then: [remove(key), put(job.key, job.state)] });
-  }
+export function refundClaim({ store, keys }: Work, job: Candidate, token: string): Promise<void> {
+  return store.transaction(async (tx) => {
+    const located = (await locate(portOf(store), tx, keys, job.id))?.located;
+    if (located?.state.lostClaim !== token || located.folder === 'active') return;
+    // Its chain has gone on without it, and it must not run out of turn.
+    if (located.folder === 'dead' && job.state.chain !== undefined) return;
+    write(tx, [...leaveState(located), ...enterWaiting(located.shard, job.id, job.dueAtMs, job.state)]);
+  });
 }

@@ -1,8 +1,8 @@
 /** A worker: it holds a lease, follows its queue, and fills its free slots with due jobs. */
 import { once } from 'node:events';
-import { clearTimeout, setImmediate, setTimeout } from '../../base/real-timers.ts';
-import type { Lease } from '../connect.ts';
-import { hasCode } from '../library/errors.ts';
+import { clearTimeout, setImmediate, setTimeout } from '../../../base/real-timers.ts';
+import type { Lease } from '../../connect.ts';
+import { hasCode } from '../../library/errors.ts';
 import type { Candidate } from './backlog.ts';
 import { Chooser } from './chooser.ts';
 import { workerLimits } from './limits.ts';
@@ -38,7 +38,7 @@ export class QueueWorker {
       chooser: new Chooser(),
       stopping: this.#stopping.signal,
       wake: this.#wake,
-      isUnstarted: (token) => this.#tasks.has(token) && this.#tasks.get(token)?.attempt === undefined,
+      tasks: this.#tasks,
     };
     this.#finished = this.#run();
   }
@@ -97,7 +97,7 @@ export class QueueWorker {
     if (startsInMs > 0) return this.#wakeIn(startsInMs);
 
     const nowMs = Date.now();
-    const shards = session.shards.filter((shard) => shard.isLoaded && stalls.allows(shard.keys));
+    const shards = session.shards.filter((shard) => shard.isLoaded && !shard.isPaused && stalls.allows(shard.keys));
     this.#claimDueJobs(session.lease, shards, nowMs);
     for (const shard of shards) if (shard.backlog.isShort) void shard.sync();
     if (this.#parts.slots.freeCount > 0) this.#wakeIn(nextDueAtMs(shards, nowMs) - nowMs);

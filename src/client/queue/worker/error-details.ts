@@ -1,6 +1,6 @@
 /** Describes what a handler has thrown. That may be any value, even one whose getters throw or whose causes loop. */
 import { inspect } from 'node:util';
-import type { ErrorDetails } from './types.ts';
+import type { ErrorDetails } from '../types.ts';
 
 /** These bound the size of a job's state, whatever the error. */
 const errorsMax = 6;

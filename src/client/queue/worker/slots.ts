@@ -5,6 +5,7 @@
  * ready gets to run, and the other is put back. A reservation never keeps a job from starting: otherwise, on a slow
  * cluster, each claim would be put back in favour of the next.
  */
+import { workerLimits } from './limits.ts';
 
 export interface Slot {
   /** `reserved` while the job waits for the store, and `running` while it has a handler. */
@@ -15,6 +16,7 @@ export class Slots {
   readonly #concurrency: number;
   readonly #onFree: () => void;
   readonly #counts = { reserved: 0, running: 0 };
+  #abandoned = 0;
 
   constructor(concurrency: number, onFree: () => void) {
     this.#concurrency = concurrency;
@@ -22,7 +24,8 @@ export class Slots {
   }
 
   get freeCount(): number {
-    return Math.max(0, this.#concurrency - this.#counts.running - this.#counts.reserved);
+    const hung = Math.max(0, this.#abandoned - workerLimits.abandonedMax);
+    return Math.max(0, this.#concurrency - this.#counts.running - this.#counts.reserved - hung);
   }
 
   reserve(): Slot {
@@ -40,6 +43,14 @@ export class Slots {
   /** The handler has ended, and the job's last transition follows. */
   finish(slot: Slot): void {
     if (slot.state === 'running') this.#move(slot, 'reserved');
+  }
+
+  /** Counts a handler that has timed out until it returns. It cannot be stopped, and holds memory meanwhile. */
+  async abandon(returned: Promise<void>): Promise<void> {
+    this.#abandoned += 1;
+    await returned;
+    this.#abandoned -= 1;
+    this.#onFree();
   }
 
   free(slot: Slot): void {

@@ -1,9 +1,9 @@
 /** What a worker is to do: the options of its queue and its own, with their defaults applied. */
-import type { Store } from '../connect.ts';
-import type { Schema } from '../library/schema.ts';
-import type { QueueKeys } from './layout.ts';
+import type { Store } from '../../connect.ts';
+import type { Schema } from '../../library/schema.ts';
+import type { QueueKeys } from '../jobs/layout.ts';
 import type { Report } from './reporter.ts';
-import type { Job, QueueOptions } from './types.ts';
+import type { Job, QueueOptions } from '../types.ts';
 
 export interface Work {
   readonly store: Store;
@@ -11,6 +11,8 @@ export interface Work {
   readonly schema: Schema;
   readonly attempts: number;
   readonly backoff: NonNullable<QueueOptions<unknown, unknown>['backoff']>;
+  readonly timeoutMs: number | undefined;
+  readonly keepMs: number | undefined;
   readonly handler: (job: Job<never>) => unknown;
   readonly concurrency: number;
   readonly ttlMs: number;

@@ -16,4 +16,6 @@ export const workerLimits = {
   /** Once handlers have started for this long in one turn of the event loop, the next ones wait for `restMs`. */
   turnMsMax: 50,
   restMs: 5,
+  /** The handlers that have timed out and not returned, beyond which each of them occupies a slot. */
+  abandonedMax: 100,
 };

@@ -7,11 +7,12 @@
  * therefore finds all its claims.
  */
 import { hostname } from 'node:os';
-import type { Lease, Page, ScanEntry, WatchChange } from '../connect.ts';
-import { hasCode } from '../library/errors.ts';
+import type { Entry, Lease, Page, ScanEntry, WatchChange } from '../../connect.ts';
+import { hasCode } from '../../library/errors.ts';
+import { leaveWaiting } from '../jobs/due-hints.ts';
+import { idOfKey, put, stateOf, type ShardKeys } from '../jobs/layout.ts';
 import { Backlog, type Candidate } from './backlog.ts';
 import type { Claim } from './endings.ts';
-import { put, remove, stateOf, type ShardKeys } from './layout.ts';
 import type { Persist } from './persist.ts';
 import { claimOf, recoverClaim, refundClaim } from './recovery.ts';
 import type { Work } from './work.ts';
@@ -22,17 +23,28 @@ export interface ShardOwner {
   readonly persist: Persist;
   /** Called when there may be a job to claim. */
   readonly wake: () => void;
-  /** Whether the worker has the claim with this token and has not started its handler. It then ends the claim itself. */
-  readonly isUnstarted: (token: string) => boolean;
+  /** By the token of their claim. */
+  readonly tasks: ReadonlyMap<string, ClaimHolder>;
 }
 
-/** All waiting and active keys of the queue, or undefined if each shard must read its own. */
+export interface ClaimHolder {
+  /** Undefined until the claim has succeeded. */
+  readonly claim: Claim | undefined;
+  /** Until then, the worker ends the claim itself, and no attempt is used. */
+  readonly hasStarted: boolean;
+  /** The claim's active key is gone. */
+  noticeRemoval(): void;
+}
+
+/** All waiting, active and pause keys of the queue, or undefined if each shard must read its own. */
 export type Survey = Promise<readonly ScanEntry[] | undefined>;
 
 export class Shard {
   readonly keys: ShardKeys;
   readonly backlog = new Backlog();
   isLoaded = false;
+  /** Only a hint, because a claim compares the key. */
+  isPaused = false;
   readonly #owner: ShardOwner;
   readonly #lease: Lease;
   readonly #workerKey: string;
@@ -57,9 +69,16 @@ export class Shard {
   }
 
   apply(event: WatchChange): void {
-    if (event.keyText.startsWith(this.keys.prefix('waiting'))) {
+    const { keyText: key, type } = event;
+    if (key.startsWith(this.keys.prefix('waiting'))) {
       this.backlog.apply(event);
-    } else if (event.type !== 'put' && event.keyText.startsWith(this.keys.prefix('workers'))) {
+    } else if (key === this.keys.paused) {
+      // The claims that failed because of a pause have taken their jobs out of the backlog.
+      if (type === 'put') this.isPaused = true;
+      this.refresh();
+    } else if (key.startsWith(this.keys.prefix('withdrawn'))) {
+      if (type === 'put') this.#owner.tasks.get(idOfKey(key))?.noticeRemoval();
+    } else if (type !== 'put' && key.startsWith(this.keys.prefix('workers'))) {
       this.#needsRecovery = true;
       void this.sync();
     }
@@ -93,32 +112,41 @@ export class Shard {
   /** Undefined if another worker was faster. The attempt counts from here, so a job that kills its worker runs out. */
   claim(job: Candidate, token: string): Promise<Claim | undefined> {
     const { work, persist } = this.#owner;
-    const key = this.keys.key('active', job.id);
+    const key = this.keys.key('active', job.id, job.state.chain !== undefined);
     const state = { ...job.state, attempts: job.state.attempts + 1, worker: this.#lease.id, claim: token };
-    const claimed = (etag: string): Claim => ({ shard: this.keys, id: job.id, key, etag, state });
+    const claimed = ({ etag, revision }: Pick<Entry, 'etag' | 'revision'>): Claim => ({
+      shard: this.keys,
+      id: job.id,
+      key,
+      etag,
+      revision,
+      state,
+    });
     const compare = [
       { key: job.key, etag: job.etag },
       { key: this.#workerKey, exists: true },
+      { key: this.keys.paused, exists: false },
     ];
     let sent = 0;
     return persist(async () => {
       if (!this.#isRegistered && !(await this.register())) return undefined;
       sent += 1;
-      const result = await work.store.txn({ compare, then: [put(key, state), remove(job.key)] });
-      if (result.succeeded) return claimed(result.results[0].etag);
+      const result = await work.store.txn({ compare, then: [put(key, state), ...leaveWaiting(this.keys, job)] });
+      if (result.succeeded) return claimed(result.results[0]);
       if (sent === 1) return undefined;
       // An earlier request may have been applied without a response. The job would stay active until the lease ends.
       const entry = await work.store.get(key);
-      if (entry !== undefined && stateOf(entry.text()).claim === token) return claimed(entry.etag);
-      await refundClaim(work, this.keys, job, token);
+      if (entry !== undefined && stateOf(entry.text()).claim === token) return claimed(entry);
+      await refundClaim(work, job, token);
       return undefined;
     });
   }
 
   async #putWorkerKey(): Promise<void> {
     try {
-      const worker = { host: hostOrUnknown(), pid: process.pid };
-      await this.#owner.work.store.setJson(this.#workerKey, worker, { lease: this.#lease });
+      const { store, concurrency } = this.#owner.work;
+      const worker = { host: hostOrUnknown(), pid: process.pid, concurrency };
+      await store.setJson(this.#workerKey, worker, { lease: this.#lease });
       this.#isRegistered = true;
     } catch (error) {
       if (!hasCode(error, 'lease_not_found')) throw error;
@@ -127,10 +155,23 @@ export class Shard {
   }
 
   async #step({ restart, recover }: { restart: boolean; recover: boolean }, survey: Survey | undefined): Promise<void> {
+    // Only a claim that has succeeded before the read is certain to be in it.
+    const holders = recover ? [...this.#owner.tasks].filter(([, task]) => task.claim?.shard === this.keys) : [];
     if (restart || this.backlog.isShort) await this.backlog.load(restart, (after) => this.#readWaiting(after, survey));
+    if (restart) this.isPaused = await this.#readPause(survey);
     this.isLoaded = true;
     this.#owner.wake();
-    if (recover) await this.#recover(await this.#readClaims(survey));
+    if (!recover) return;
+
+    const claims = await this.#readClaims(survey);
+    const tokens = new Set(claims.map(({ state }) => state.claim));
+    for (const [token, task] of holders) if (!tokens.has(token)) task.noticeRemoval();
+    await this.#recover(claims);
+  }
+
+  async #readPause(survey: Survey | undefined): Promise<boolean> {
+    const { paused } = this.keys;
+    return (await survey)?.some(({ keyText }) => keyText === paused) ?? this.#owner.work.store.has(paused);
   }
 
   async #readWaiting(after: string, survey: Survey | undefined): Promise<Page> {
@@ -149,14 +190,15 @@ export class Shard {
 
   /** The workers are read after the claims. Otherwise one that has just registered would count as gone. */
   async #recover(claims: readonly Claim[]): Promise<void> {
-    const { work, isUnstarted } = this.#owner;
+    const { work, tasks } = this.#owner;
     const workers = new Set(claims.map(({ state }) => String(state.worker)));
     if (this.#isRegistered) workers.add(this.#lease.id);
     const entries = await work.store.getMany([...workers].map((worker) => this.keys.key('workers', worker)));
     const gone = new Set([...workers].filter((_, at) => entries[at] === undefined));
     // This worker's lease was revoked, or its key was deleted. It continues under a new lease.
     if (gone.has(this.#lease.id)) return this.#lease.abandon();
-    const lost = claims.filter(({ state }) => gone.has(String(state.worker)) && !isUnstarted(String(state.claim)));
+    const isUnstarted = ({ state }: Claim): boolean => tasks.get(String(state.claim))?.hasStarted === false;
+    const lost = claims.filter((claim) => gone.has(String(claim.state.worker)) && !isUnstarted(claim));
     await Promise.all(lost.map((claim) => recoverClaim(work, claim)));
   }
 }

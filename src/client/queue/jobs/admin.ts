@@ -1,0 +1,174 @@
+/**
+ * The calls that inspect and repair a queue. The library, the command line and the console all use these, and they
+ * touch no key outside the queue's prefix. Arguments are checked by the caller.
+ */
+import { hasCode } from '../../library/errors.ts';
+import { maybeJson } from '../../library/json.ts';
+import { changeAll, type BulkChange } from './bulk.ts';
+import { infoOf, infoOfResult } from './job-info.ts';
+import { dueAtOfKey, idOfKey, put, remove, type QueueKeys, type ShardKeys } from './layout.ts';
+import { listEntries, sectionsOf, type ListRequest } from './listing.ts';
+import { isStateKey, locate, locatedAt, type Located, type StoredJob } from './locate.ts';
+import type { StoredSchedule } from './occurrences.ts';
+import { pagesOf, write, type QueueStore, type StoredEntry } from './port.ts';
+import type { JobCounts, JobInfo, JobPage, QueueStatus, ScheduleInfo, WorkerInfo } from './records.ts';
+import { cancelJob, findDeadLetter, removeJob, retryJob } from './transitions.ts';
+
+export type ClearedState = 'waiting' | 'delayed' | 'dead';
+
+/** Turns a job's JSON text into its `data`. */
+export type Decode<Data> = (text: string) => Data | undefined | Promise<Data | undefined>;
+
+/** A job that changes its state between the reads this often in a row fails `get` with `txn_conflict`. */
+const lookupsMax = 20;
+
+export class QueueAdmin<Data> {
+  readonly #store: QueueStore;
+  readonly #keys: QueueKeys;
+  readonly #decode: Decode<Data>;
+
+  constructor(store: QueueStore, keys: QueueKeys, decode: Decode<Data>) {
+    this.#store = store;
+    this.#keys = keys;
+    this.#decode = decode;
+  }
+
+  async get(id: string): Promise<JobInfo<Data> | undefined> {
+    const job = await this.#locate(id);
+    if (job !== undefined) return job.located && infoOf(job.located, await this.#decode(job.text));
+    const result = await this.#store.get(this.#keys.shardOf(id).key('results', id));
+    return result && infoOfResult(id, result.text());
+  }
+
+  async page(request: ListRequest): Promise<JobPage<Data>> {
+    const { entries, cursor } = await listEntries(this.#store, this.#keys, request);
+    if (request.state === 'completed') {
+      return { jobs: entries.map(({ keyText, text }) => infoOfResult(idOfKey(keyText), text())), cursor };
+    }
+    const jobs = entries.filter(({ keyText }) => isStateKey(this.#keys, keyText)).map((entry) => this.#infoOf(entry));
+    return { jobs: await Promise.all(jobs), cursor };
+  }
+
+  async counts(): Promise<JobCounts> {
+    const nowMs = Date.now();
+    const countOf = async (state: keyof JobCounts): Promise<number> => {
+      const ranges = sectionsOf(this.#keys, state, nowMs).flat();
+      const counts = await Promise.all(ranges.map((range) => this.#store.count(range)));
+      return counts.reduce((sum, count) => sum + count);
+    };
+    const [waiting, delayed, active, dead] = await Promise.all([
+      countOf('waiting'),
+      countOf('delayed'),
+      countOf('active'),
+      countOf('dead'),
+    ]);
+    return { waiting, delayed, active, dead };
+  }
+
+  async status(): Promise<QueueStatus> {
+    const [counts, oldestWaitMs, paused] = await Promise.all([
+      this.counts(),
+      this.#oldestWaitMs(),
+      this.#store.get((this.#keys.shards[0] as ShardKeys).paused),
+    ]);
+    return { name: this.#keys.name, counts, oldestWaitMs, paused: paused !== undefined };
+  }
+
+  async workers(): Promise<WorkerInfo[]> {
+    // A worker has a key in each shard in which it has claimed a job.
+    const workers = new Map<string, WorkerInfo>();
+    for await (const page of pagesOf(this.#store, { prefix: this.#keys.prefix('workers') })) {
+      for (const { keyText, text } of page) {
+        const { host = 'unknown', pid = 0, concurrency } = Object(maybeJson(text())) as Partial<WorkerInfo>;
+        const id = idOfKey(keyText);
+        workers.set(id, { id, host, pid, concurrency });
+      }
+    }
+    return [...workers.values()];
+  }
+
+  async schedules(): Promise<ScheduleInfo<Data>[]> {
+    const schedules: ScheduleInfo<Data>[] = [];
+    for await (const page of pagesOf(this.#store, { prefix: this.#keys.prefix('schedules') })) {
+      for (const { keyText, text } of page) {
+        const stored = maybeJson(text()) as StoredSchedule | undefined;
+        if (stored?.timing === undefined || stored.isRemoved === true) continue;
+        const { timing, jobId, dueAtMs } = stored;
+        const data = await this.#decode(stored.data);
+        schedules.push({ name: idOfKey(keyText), ...timing, data, jobId, nextAt: new Date(dueAtMs) });
+      }
+    }
+    return schedules;
+  }
+
+  cancel(id: string): Promise<boolean> {
+    return this.#store.transaction((tx) => cancelJob(this.#store, tx, this.#keys, id));
+  }
+
+  retry(id: string): Promise<boolean> {
+    return this.#changeDeadLetter(id, retryJob);
+  }
+
+  discard(id: string): Promise<boolean> {
+    return this.#changeDeadLetter(id, removeJob);
+  }
+
+  retryAll(): Promise<number> {
+    const apply: BulkChange['apply'] = (tx, job) => retryJob(tx, this.#keys, job);
+    return changeAll(this.#store, this.#keys, { prefix: this.#keys.prefix('dead') }, { selects: () => true, apply });
+  }
+
+  /** It leaves the occurrences of schedules, because removing one would add the next. */
+  async clear(state: ClearedState): Promise<number> {
+    const selects = ({ state: { chain } }: Located): boolean => chain === undefined || 'key' in chain;
+    const apply: BulkChange['apply'] = (tx, job) => removeJob(tx, this.#keys, job);
+    // Blocked jobs go first. No job is then left to unblock, so there are only deletes, which work on a full disk.
+    const ranges = sectionsOf(this.#keys, state, Date.now()).reverse().flat();
+    let cleared = 0;
+    for (const range of ranges) cleared += await changeAll(this.#store, this.#keys, range, { selects, apply });
+    return cleared;
+  }
+
+  /** Safety: every claim compares its shard's key, so none succeeds after this has committed. */
+  pause(): Promise<void> {
+    const writes = this.#keys.shards.map(({ paused }) => put(paused, {}));
+    return this.#store.transaction(async (tx) => write(tx, writes));
+  }
+
+  resume(): Promise<void> {
+    const writes = this.#keys.shards.map(({ paused }) => remove(paused));
+    return this.#store.transaction(async (tx) => write(tx, writes));
+  }
+
+  async #locate(id: string): Promise<StoredJob | undefined> {
+    for (let lookups = 1; ; lookups += 1) {
+      try {
+        return await locate(this.#store, this.#store, this.#keys, id);
+      } catch (error) {
+        if (!hasCode(error, 'txn_conflict') || lookups === lookupsMax) throw error;
+      }
+    }
+  }
+
+  async #infoOf(entry: StoredEntry): Promise<JobInfo<Data>> {
+    const job = locatedAt(this.#keys, entry.keyText, entry);
+    const data = await this.#store.get(job.shard.key('jobs', job.id));
+    return infoOf(job, data && (await this.#decode(data.text())));
+  }
+
+  async #oldestWaitMs(): Promise<number | undefined> {
+    const nowMs = Date.now();
+    const [due = []] = sectionsOf(this.#keys, 'waiting', nowMs);
+    const firstKeys = await Promise.all(due.map((range) => this.#store.keys({ ...range, limit: 1 })));
+    const dueTimes = firstKeys.flat().map(dueAtOfKey).filter(Number.isFinite);
+    return dueTimes.length === 0 ? undefined : nowMs - Math.min(...dueTimes);
+  }
+
+  #changeDeadLetter(id: string, change: typeof retryJob): Promise<boolean> {
+    return this.#store.transaction(async (tx) => {
+      const job = await findDeadLetter(tx, this.#keys, id);
+      if (job !== undefined) await change(tx, this.#keys, job);
+      return job !== undefined;
+    });
+  }
+}

@@ -1,0 +1,73 @@
+/**
+ * The part of a store that this folder needs. The folder uses no Node.js API, so that the console can run the library's
+ * own transitions in a browser.
+ */
+import type { Write } from './layout.ts';
+
+const entriesPerPage = 1000;
+
+export interface StoredValue {
+  readonly etag: string;
+  readonly text: () => string;
+}
+
+export interface StoredEntry extends StoredValue {
+  readonly keyText: string;
+}
+
+export interface KeyRange {
+  readonly prefix: string;
+  /** Inclusive. */
+  readonly start?: string;
+  /** Exclusive. */
+  readonly end?: string;
+}
+
+export interface PageRequest extends KeyRange {
+  /** Continues after this key, or after its folder. */
+  readonly after?: string;
+  readonly limit: number;
+}
+
+export interface Reader {
+  get(key: string): Promise<StoredValue | undefined>;
+}
+
+export interface QueueStore extends Reader {
+  /** A page has fewer than `limit` items only at the end of the range. */
+  entries(request: PageRequest): Promise<readonly StoredEntry[]>;
+  /** Like `entries`, without values. With a delimiter, a folder takes the place of its keys. */
+  keys(request: PageRequest & { readonly delimiter?: string }): Promise<readonly string[]>;
+  count(range: KeyRange): Promise<number>;
+  /** Like `store.transaction`: it runs the function again if a key that it has read with `get` has changed. */
+  transaction<Result>(run: (tx: QueueTx) => Promise<Result>): Promise<Result>;
+}
+
+/** `get` sees the transaction's own writes. */
+export interface QueueTx extends Reader {
+  /** The commit need not compare the range, because the caller also reads the keys on which it depends. */
+  scan(range: KeyRange & { readonly limit: number }): AsyncIterable<{ readonly keyText: string }>;
+  set(key: string, value: string, options: { readonly contentType: string; readonly ttl?: string }): void;
+  delete(key: string): void;
+}
+
+export function write(tx: QueueTx, writes: readonly Write[]): void {
+  for (const each of writes) {
+    if (each.op === 'delete') {
+      tx.delete(each.key);
+    } else {
+      const { op: _op, key, value, ...options } = each;
+      tx.set(key, value, options);
+    }
+  }
+}
+
+export async function* pagesOf(store: QueueStore, range: KeyRange): AsyncGenerator<readonly StoredEntry[]> {
+  const limit = entriesPerPage;
+  let page = await store.entries({ ...range, limit });
+  yield page;
+  while (page.length === limit) {
+    page = await store.entries({ ...range, after: (page.at(-1) as StoredEntry).keyText, limit });
+    yield page;
+  }
+}

@@ -1,0 +1,110 @@
+/** Adds and cancels jobs, by themselves or within the application's transaction. */
+import { randomUUID } from 'node:crypto';
+import { isDate } from 'node:util/types';
+import type { CallOptions, Store, Tx } from '../connect.ts';
+import { invalidArgument } from '../flotilla-error.ts';
+import { checkedId, durationMs, plainCall } from '../library/arguments.ts';
+import { encode } from '../library/codec.ts';
+import { inOrder } from '../library/in-order.ts';
+import type { Schema } from '../library/schema.ts';
+import { generatedId } from './jobs/due-hints.ts';
+import type { QueueKeys } from './jobs/layout.ts';
+import { addJob, cancelJob, writesToAdd, type NewJob } from './jobs/transitions.ts';
+import { KeyedAdds, type Addition } from './keyed-adds.ts';
+import * as check from './options.ts';
+import { portOf } from './store-port.ts';
+import type { Added, AddOptions } from './types.ts';
+
+/** Percent-encoded. A blocked job's later keys are longer than its first, and must not exceed the store's limit. */
+const keyedIdCharactersMax = 400;
+
+let idsGenerated = 0;
+
+export class Producer {
+  readonly #store: Store;
+  readonly #keys: QueueKeys;
+  readonly #schema: Schema;
+  readonly #keyedAdds: KeyedAdds;
+
+  constructor(store: Store, keys: QueueKeys, schema: Schema) {
+    this.#store = store;
+    this.#keys = keys;
+    this.#schema = schema;
+    this.#keyedAdds = new KeyedAdds((additions, call) => this.#commit(additions, call));
+  }
+
+  async add(input: unknown, options: AddOptions): Promise<Added> {
+    const call = check.add(options);
+    const { key, replace = false } = options;
+    const preparing = this.#prepare(input, options);
+    if (key !== undefined) return this.#keyedAdds.add(key, preparing, call);
+    const addition = await preparing;
+    if (replace) return (await this.#commit([addition], call))[0] as Added;
+    const compare = [{ key: this.#dataKey(addition.id), exists: false }];
+    const { succeeded } = await this.#store.txn({ compare, then: writesToAdd(this.#keys, addition) }, call);
+    return { id: addition.id, added: succeeded };
+  }
+
+  async addWithin(tx: Tx, input: unknown, options: AddOptions): Promise<Added> {
+    check.add(options);
+    const preparing = this.#prepare(input, options);
+    const reading = preparing.then((addition) => this.#exists(tx, addition));
+    return inOrder(tx, reading, async () => this.#apply(tx, await preparing));
+  }
+
+  async cancelWithin(tx: Tx, id: string, options: CallOptions): Promise<boolean> {
+    const port = portOf(this.#store, plainCall(options));
+    return inOrder(tx, tx.get(this.#dataKey(checkedId(id))), () => cancelJob(port, tx, this.#keys, id));
+  }
+
+  async #prepare(input: unknown, { id: given, key, delay, replace = false }: AddOptions): Promise<Addition> {
+    if (replace && given === undefined) throw invalidArgument('replace needs the id of the job to replace.');
+    const dueAtMs = isDate(delay) ? Math.max(0, delay.getTime()) : Date.now() + (durationMs(delay) ?? 0);
+    const id = given === undefined ? this.#newId(dueAtMs, key) : checkedId(given);
+    if (key !== undefined && [key, id].some((text) => encodeURIComponent(text).length > keyedIdCharactersMax)) {
+      throw invalidArgument(
+        `A key, and the id of its job, may have ${keyedIdCharactersMax} characters when URL-encoded.`,
+      );
+    }
+    const { text } = await encode(this.#schema, this.#dataKey(id), input);
+    return { id, text, dueAtMs, key, isNamed: given !== undefined, replace };
+  }
+
+  /** A job with a key gets an id in the shard of its line, so that its transitions stay within one partition. */
+  #newId(dueAtMs: number, key: string | undefined): string {
+    idsGenerated += 1;
+    const shard = key === undefined ? undefined : this.#keys.shardOf(key);
+    for (;;) {
+      const id = generatedId(idsGenerated, dueAtMs, randomUUID());
+      if (shard === undefined || this.#keys.shardOf(id) === shard) return id;
+    }
+  }
+
+  #commit(additions: readonly Addition[], call: CallOptions): Promise<Added[]> {
+    return this.#store.transaction(async (tx) => {
+      // The transaction remembers what it has read, so the additions share this round trip.
+      await Promise.all(additions.map((addition) => this.#exists(tx, addition)));
+      const results: Added[] = [];
+      for (const addition of additions) results.push(await this.#apply(tx, addition, call));
+      return results;
+    }, call);
+  }
+
+  async #apply(tx: Tx, addition: Addition, call: CallOptions = {}): Promise<Added> {
+    const { id, replace } = addition;
+    if (await this.#exists(tx, addition)) {
+      if (!replace) return { id, added: false };
+      await cancelJob(portOf(this.#store, call), tx, this.#keys, id);
+    }
+    await addJob(tx, this.#keys, addition);
+    return { id, added: true };
+  }
+
+  async #exists(tx: Tx, { id, isNamed }: NewJob): Promise<boolean> {
+    return isNamed && tx.has(this.#dataKey(id));
+  }
+
+  #dataKey(id: string): string {
+    return this.#keys.shardOf(id).key('jobs', id);
+  }
+}

@@ -1,0 +1,117 @@
+/**
+ * The transitions that end a claim.
+ *
+ * Safety: each compares the ETag of the claim. So it applies at most once however often it is sent, and a worker that
+ * was paused cannot end a job that has passed to another attempt. No rule here depends on a clock.
+ */
+import type { Tx } from '../../connect.ts';
+import { invalidArgument } from '../../flotilla-error.ts';
+import { durationMs } from '../../library/arguments.ts';
+import { refusal } from '../../library/errors.ts';
+import { enterWaiting } from '../jobs/due-hints.ts';
+import type { StoredResult } from '../jobs/job-info.ts';
+import { put, remove, type ShardKeys, type StoredState, type Write } from '../jobs/layout.ts';
+import { write } from '../jobs/port.ts';
+import { advanceChain } from '../jobs/transitions.ts';
+import { detailsOf, summaryOf } from './error-details.ts';
+import type { Work } from './work.ts';
+
+/** A job's active key. */
+export interface Claim {
+  readonly shard: ShardKeys;
+  readonly id: string;
+  readonly key: string;
+  readonly etag: string;
+  readonly revision: number;
+  readonly state: StoredState;
+}
+
+export type Ending =
+  | Completion
+  | { readonly type: 'wait'; readonly dueAtMs: number; readonly state: StoredState }
+  | { readonly type: 'dead'; readonly state: StoredState };
+
+interface Completion {
+  readonly type: 'complete';
+  /** Stores the job's result. */
+  readonly kept?: Write;
+}
+
+const backoffSecondsMax = 3600;
+const resultBytesMax = 256 * 1024;
+
+/** Returns false if the claim had ended already. */
+export async function endClaim(work: Work, claim: Claim, ending: Ending): Promise<boolean> {
+  if (claim.state.chain !== undefined) return work.store.transaction((tx) => endWithin(tx, work, claim, ending));
+  const compare = [{ key: claim.key, etag: claim.etag }];
+  return (await work.store.txn({ compare, then: writesOf(claim, ending) })).succeeded;
+}
+
+/** Like `endClaim`. A job that waits for another attempt keeps its place, so only its last ending starts the next job. */
+export async function endWithin(tx: Tx, { keys }: Work, claim: Claim, ending: Ending): Promise<boolean> {
+  const { id, key, etag, state } = claim;
+  if ((await tx.get(key))?.etag !== etag) return false;
+  write(tx, writesOf(claim, ending));
+  if (state.chain !== undefined && ending.type !== 'wait') await advanceChain(tx, keys, id, state.chain);
+  return true;
+}
+
+/** A result that cannot be stored is reported, but does not fail a job whose work is done. */
+export function completion({ keepMs, report }: Work, { shard, id, state }: Claim, result: unknown): Completion {
+  if (keepMs === undefined) return { type: 'complete' };
+  const stored: StoredResult = { attempts: state.attempts, completedAt: new Date().toISOString() };
+  const keeping = (value: object | string): Completion => ({
+    type: 'complete',
+    kept: put(shard.key('results', id), value, keepMs),
+  });
+  try {
+    const text = JSON.stringify({ ...stored, result });
+    if (Buffer.byteLength(text) > resultBytesMax) throw new Error(`It has more than ${resultBytesMax} bytes as JSON.`);
+    return keeping(text);
+  } catch (cause) {
+    const error = `Job ${id} is complete, but its result could not be kept. ${summaryOf(detailsOf(cause))}`;
+    report(refusal('invalid_value', error, { cause }));
+    return keeping({ ...stored, error });
+  }
+}
+
+/** Schedules the next attempt, or makes the job a dead letter. `lostClaim` is set if the worker has disappeared. */
+export function failure(work: Work, active: StoredState, cause: unknown, lostClaim?: string): Ending {
+  const errorDetails = detailsOf(cause);
+  const { attempts, crashes, chain } = active;
+  const state = { attempts, crashes, chain, error: summaryOf(errorDetails), errorDetails, lostClaim };
+  const waitMs = attempts < work.attempts ? backoffMs(work, attempts, cause) : null;
+  if (waitMs !== null) return { type: 'wait', dueAtMs: Date.now() + waitMs, state };
+  // A dead letter keeps its key, for a retry. A schedule goes on without it.
+  const kept = chain !== undefined && 'key' in chain ? chain : undefined;
+  return { type: 'dead', state: { ...state, chain: kept, failedAt: new Date().toISOString() } };
+}
+
+/** In seconds. The jitter separates jobs that failed together. */
+export function defaultBackoff(attempt: number): number {
+  return Math.min(2 ** (attempt - 1), backoffSecondsMax) * (0.5 + Math.random() / 2);
+}
+
+function writesOf({ shard, id, key }: Claim, ending: Ending): Write[] {
+  switch (ending.type) {
+    case 'complete':
+      return [remove(key), remove(shard.key('jobs', id)), ...(ending.kept === undefined ? [] : [ending.kept])];
+    case 'wait':
+      return [remove(key), ...enterWaiting(shard, id, ending.dueAtMs, ending.state)];
+    case 'dead':
+      return [remove(key), put(shard.key('dead', id, ending.state.chain !== undefined), ending.state)];
+  }
+}
+
+/** Null if the application gives up on the job. A faulty `backoff` is reported, and the default takes its place. */
+function backoffMs({ backoff, report }: Work, attempt: number, cause: unknown): number | null {
+  try {
+    const wait = typeof backoff === 'function' ? backoff(attempt, cause) : backoff;
+    const waitMs = wait === null ? null : durationMs(wait);
+    if (waitMs !== undefined) return waitMs;
+    report(invalidArgument('backoff must return seconds, a duration such as "30s", or null.'));
+  } catch (error) {
+    report(error);
+  }
+  return Math.round(1000 * defaultBackoff(attempt));
+}

@@ -1,0 +1,68 @@
+/**
+ * An application for `queue.test.ts`: `node queue-app.js BUILD SERVERS old|new`. It adds jobs and works on them with the
+ * queue of that build. Each job commits a count of its runs, and one with a key also commits its number.
+ */
+import { randomInt, randomUUID } from 'node:crypto';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { load } from './builds.js';
+
+const [build, servers, age] = process.argv.slice(2);
+const { connect, FlotillaError } = await load(build, 'client/connect.js');
+const { queue } = await load(build, 'client/queue/queue.js');
+const store = connect(servers);
+const jobs = queue(store, 'jobs', { attempts: 1000, backoff: '10ms' });
+process.on('disconnect', () => process.exit());
+
+jobs.work(
+  async ({ id, data, attempt, commit }) => {
+    await sleep(randomInt(40));
+    if (data.isFlaky && attempt === 1) throw new Error('flaky');
+    await commit(async (tx) => {
+      tx.increment(`done/${id}`);
+      if (age === 'old' && (data.key ?? data.isTick) !== undefined) tx.set(`mishandled/${id}`, '');
+      if (data.key === undefined) return;
+      const numbers = (await tx.getJson(`order/${data.key}`)) ?? [];
+      tx.setJson(`order/${data.key}`, [...numbers, data.number]);
+    });
+  },
+  { concurrency: 3, ttl: '3s', onError: () => undefined },
+);
+
+/** Returns undefined once the test has set the key `stop`. */
+function add() {
+  const id = randomUUID();
+  const key = age === 'new' && randomInt(3) > 0 ? `k${randomInt(3)}` : undefined;
+  return store.transaction(async (tx) => {
+    if (await tx.has('stop')) return undefined;
+    const number = key === undefined ? undefined : ((await tx.getJson(`last/${key}`)) ?? 0) + 1;
+    if (key !== undefined) tx.setJson(`last/${key}`, number);
+    tx.setJson(`added/${id}`, { key, number });
+    await jobs.in(tx).add({ key, number, isFlaky: randomInt(5) === 0 }, key === undefined ? { id } : { id, key });
+    return id;
+  });
+}
+
+/** It may cancel a job of any producer, in any state. */
+async function cancelOne() {
+  const { jobs: listed } = await jobs.page({ state: randomInt(2) === 0 ? 'active' : 'waiting', limit: 5 });
+  const id = listed[randomInt(5)]?.id;
+  if (id === undefined) return;
+  await store.transaction(async (tx) => {
+    if (await jobs.in(tx).cancel(id)) tx.set(`cancelled/${id}`, '');
+  });
+}
+
+function tolerate(error) {
+  if (!(error instanceof FlotillaError) || error.code.startsWith('invalid')) throw error;
+  return false;
+}
+
+// Like an application, each process declares the schedule when it starts.
+while (
+  age === 'new' &&
+  (await jobs.schedule('tick', { every: '300ms', data: { isTick: true } }).catch(tolerate)) === false
+);
+while ((await add().catch(tolerate)) !== undefined) {
+  if (age === 'new' && randomInt(3) === 0) await cancelOne().catch(tolerate);
+  await sleep(100);
+}
