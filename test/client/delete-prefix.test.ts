@@ -89,8 +89,9 @@ describe('DELETE /v1/kv', () => {
   it('returns a cursor on request, and refuses one that it never returned', async () => {
     const { url } = await slowNode([0, 300]);
     const page = (cursor: string) => send(url, { ...request, path: `${request.path}&cursor=${cursor}` });
-    expect(expectJson(await page('0'), 'prefixDelete')).toMatchObject({ cursor: '1' });
-    for (const cursor of ['2', '-1', 'x', '']) expectProblem(await page(cursor), 'invalid_request');
+    expect(expectJson(await page('0'), 'prefixDelete').cursor).toMatch(/^1\./);
+    expectJson(await page('1'), 'prefixDelete');
+    for (const cursor of ['2', '-1', 'x', '', '1.x']) expectProblem(await page(cursor), 'invalid_request');
   });
 });
 

@@ -142,11 +142,12 @@ export class Router {
     return this.#giveUp(state);
   }
 
-  /** A leader on this node is not missing. A busy event loop can keep it from saying in time that it is slow. */
+  /** A sole replica on this node is not missing. A busy event loop can keep it from saying in time that it is slow. */
   #giveUp(state: RoutingState): KvOutcome {
     const { replicas, nodeId } = this.#ports;
     const partition = state.partition.id;
-    if (state.request.type !== 'range' || replicas.leader(partition)?.nodeId !== nodeId) return giveUp(state);
+    const leadsAlone = state.partition.replicas.length === 1 && replicas.leader(partition)?.nodeId === nodeId;
+    if (state.request.type !== 'range' || !leadsAlone) return giveUp(state);
     const detail = `the leader of partition ${partition} did not read the range within the timeout`;
     return state.refusal ?? { type: 'overloaded', partition, detail, retryAfterMs: 0 };
   }

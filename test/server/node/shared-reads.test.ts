@@ -71,17 +71,20 @@ test('a stamp does not confirm a leader that has not applied all that is committ
   expect(await list(nodes, 'n1', 'k')).toBe('no_leader');
 });
 
-test('a key that has expired is removed by a log entry before a listing omits it', async () => {
+test('a log entry passes the time of an expired key before a listing omits it', async () => {
   const nodes = await twoLeaders();
   await write(nodes, 'n2', put(keyIn(nodes, 2, 'k'), 'v', { ttlMs: 1000 }));
   await warmUp(nodes);
   // No sweep runs without ticks.
   Object.assign(nodes.node('n2').replica(2 as PartitionId)!, { tick: () => undefined });
   await nodes.run(600);
-  const keys = () =>
+  const state = () =>
     nodes
       .node('n2')
       .replica(2 as PartitionId)!
-      .machineState().keys;
-  expect([keys(), await list(nodes, 'n1', 'k'), keys()]).toEqual([1, '', 0]);
+      .machineState();
+  const before = state();
+  expect([before.keys, await list(nodes, 'n1', 'k')]).toEqual([1, '']);
+  expect(state().appliedIndex).toBe(before.appliedIndex + 1);
+  expect(state().logTime).toBeGreaterThan(before.logTime);
 });

@@ -75,7 +75,9 @@ export class RangeReads {
 
   answer(query: RangeQuery, request: Read): void {
     const { clock, limits, onFailure } = this.#options;
-    const marginMs = Math.min(2 * limits.tickMs, (request.deadlineAt - clock.monotonicMs()) / 4);
+    const leftMs = request.deadlineAt - clock.monotonicMs();
+    // A node that is too slow for a read also runs its timers late.
+    const marginMs = Math.min(Math.max(2 * limits.tickMs, leftMs / 10), leftMs / 4);
     const read = { giveUpAt: request.deadlineAt - marginMs, ...request };
     const reading = query.type === 'range' ? this.#readRange(query.range, read) : this.#readLeases(query.query, read);
     void reading.catch((error: unknown) => failedBy(error, onFailure)).then(request.answer);
