@@ -1,6 +1,7 @@
 /** Where the Keyv adapter stores a key. Both versions of Keyv use `keyv/NAMESPACE/NAMESPACE:KEY`. */
 import type { Entry, SetOptions, Store } from '../connect.ts';
 import { FlotillaError } from '../flotilla-error.ts';
+import { BareKeys } from './keyv-bare-keys.ts';
 
 export interface Place {
   /** The key as Keyv passed it. */
@@ -79,6 +80,7 @@ const legacyPrefix = prefixOf('');
  * until it is deleted or expires, so that processes of version 0.2 go on sharing it.
  */
 export class Keyv6Layout implements Layout {
+  readonly bareKeys = new BareKeys();
   /** False once a read was forbidden: a role needs a grant only for its namespace. */
   #mayReadLegacy = true;
 
@@ -99,7 +101,10 @@ export class Keyv6Layout implements Layout {
   }
 
   async write(store: Store, place: Place, text: string, options: SetOptions): Promise<void> {
-    const [legacy] = await this.#readLegacy(store, [place]);
+    const [[legacy]] = await Promise.all([
+      this.#readLegacy(store, [place]),
+      looksNamespaced(place.given) ? this.bareKeys.add(store, place.given, options) : this.bareKeys.confirm(store),
+    ]);
     // An older value must not reappear when the legacy key expires.
     if (legacy !== undefined) await store.delete(place.stored);
     await store.set(legacy === undefined ? place.stored : legacyPrefix + place.given, text, options);
@@ -109,6 +114,7 @@ export class Keyv6Layout implements Layout {
     const [[legacy], current] = await Promise.all([this.#readLegacy(store, [place]), store.get(place.stored)]);
     if (current !== undefined) await store.delete(place.stored);
     if (legacy !== undefined) await store.delete(legacyPrefix + place.given);
+    if (looksNamespaced(place.given)) await this.bareKeys.remove(store, place.given);
     const entry = legacy ?? current;
     return entry !== undefined && !hasExpired(entry.text());
   }
@@ -123,12 +129,25 @@ export class Keyv6Layout implements Layout {
     for await (const [rest, text] of entriesUnder(store, this.placeOf(start).stored)) {
       if (!listed.has(start + rest)) yield [start + rest, text];
     }
+    if (start !== '') return;
+    await this.bareKeys.confirm(store);
+    for await (const keys of this.bareKeys.pages(store)) {
+      const texts = await this.read(
+        store,
+        keys.map((key) => this.placeOf(key)),
+      );
+      for (const [at, text] of texts.entries()) if (text !== undefined) yield [keys[at] as string, text];
+    }
   }
 
   /** Keyv 6 clears a namespace itself, by deleting what `list` yields. */
   async clear(store: Store): Promise<void> {
     await store.deletePrefix(prefixOf(defaultNamespace));
     for await (const [key] of this.#listLegacy(store, '')) await store.delete(legacyPrefix + key);
+    await this.bareKeys.confirm(store);
+    for await (const keys of this.bareKeys.pages(store)) {
+      await Promise.all(keys.map((key) => this.delete(store, this.placeOf(key))));
+    }
   }
 
   async #readLegacy(store: Store, places: readonly Place[]): Promise<(Entry | undefined)[]> {
@@ -145,7 +164,7 @@ export class Keyv6Layout implements Layout {
     if (!this.#mayReadLegacy) return;
     try {
       for await (const [rest, text] of entriesUnder(store, legacyPrefix + start)) {
-        if (start !== '' || rest.indexOf(separator) < 1) yield [start + rest, text];
+        if (start !== '' || !looksNamespaced(rest)) yield [start + rest, text];
       }
     } catch (error) {
       this.#allowForbidden(error);
@@ -156,6 +175,10 @@ export class Keyv6Layout implements Layout {
     if (!(error instanceof FlotillaError) || error.code !== 'forbidden') throw error;
     this.#mayReadLegacy = false;
   }
+}
+
+function looksNamespaced(key: string): boolean {
+  return key.indexOf(separator) > 0;
 }
 
 /**

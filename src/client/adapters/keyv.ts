@@ -64,7 +64,8 @@ export class KeyvFlotilla extends EventEmitter {
    * `namespace`, after which reading this changes nothing.
    */
   get capabilities(): undefined {
-    if (this.#layout === this.#keyv5 && !this.#keyv5.isAssigned) this.#layout = new Keyv6Layout();
+    if (this.#layout instanceof Keyv6Layout) this.#layout.bareKeys.share();
+    else if (!this.#keyv5.isAssigned) this.#layout = new Keyv6Layout();
     return undefined;
   }
 

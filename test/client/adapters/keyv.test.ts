@@ -114,6 +114,46 @@ describe('Keyv 5 and 6', () => {
     }
   });
 
+  describe('Keyv 6 without a namespace has ordinary keys that contain "::"', () => {
+    const keys = ['2001:db8::1', '2001:db8::2', 'fe80::', '::1', 'six::mine', 'a::b::c'];
+    const keysOf = async (keyv: Keyv) => (await entriesOf(keyv)).map((entry) => (entry as string[])[0]!).toSorted();
+
+    it.each(['iterator', 'clear'])('if %s is its first other call', async (first) => {
+      const [keyv, namespaced] = [new Keyv6(newStore()), new Keyv6(newStore(), { namespace: 'six' })];
+      await namespaced.set('k', 'kept');
+      await keyv.setMany(keys.map((key) => ({ key, value: 1 })));
+      if (first === 'iterator') expect(await keysOf(keyv)).toEqual(keys.toSorted());
+      await keyv.clear();
+      expect([await keyv.get(keys), await keysOf(keyv)]).toEqual([keys.map(() => undefined), []]);
+      expect([await namespaced.get('k'), await client.count('keyv/')]).toEqual(['kept', 1]);
+    });
+
+    it('also for another process, and leaves nothing after a delete or a TTL', async () => {
+      const [writer, other] = [new Keyv6(newStore()), new Keyv6(newStore())];
+      for (const key of ['before::1', 'deleted::1', '10.0.0.1', 'after::1']) await writer.set(key, 1);
+      await writer.set('expired::1', 1, 1);
+      await writer.delete('deleted::1');
+      await expect.poll(() => keysOf(other)).toEqual(['10.0.0.1', 'after::1', 'before::1']);
+      await expect.poll(() => client.count('keyv/')).toBe(5);
+      await other.clear();
+      expect([await writer.get('before::1'), await client.count('keyv/')]).toEqual([undefined, 0]);
+    });
+
+    it('but claims none in a shared store, where they may be those of a namespace', async () => {
+      const shared = newStore();
+      const [keyv, namespaced] = [new Keyv6(shared), new Keyv6(shared, { namespace: 'six' })];
+      await Promise.all([keyv.set('k', 1), namespaced.set('k', 'kept')]);
+      await keyv.clear();
+      expect(await namespaced.get('k')).toBe('kept');
+    });
+
+    it('and so has the namespace "keyv", which shares its other keys', async () => {
+      const keyv = new Keyv6(newStore(), { namespace: 'keyv' });
+      await Promise.all([keyv.set('fe80::1', 1), new Keyv6(newStore()).set('k', 1)]);
+      expect(await keysOf(new Keyv6(newStore(), { namespace: 'keyv' }))).toEqual(['fe80::1', 'k']);
+    });
+  });
+
   it('Keyv 6 keeps using the keys that version 0.2 stored for it', async () => {
     for (const key of ['old::a', 'old::b', 'old::c', 'plain']) await client.set(`keyv//${key}`, '{"value":1}');
     const [keyv, plain] = [new Keyv6(newStore(), { namespace: 'old' }), new Keyv6(newStore())];

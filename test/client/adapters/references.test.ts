@@ -124,7 +124,7 @@ describe.each(packageNames['express-rate-limit'])('%s', (name) => {
 });
 
 describe.each(packageNames.keyv)('%s', (name) => {
-  const key = fc.constantFrom('k', 'l', 'x:k', 'ä/{k}');
+  const key = fc.constantFrom('k', 'l', 'x:k', 'x::k', 'ä/{k}');
   // No key is read in the millisecond of its deadline, in which the Map still has it.
   const entry = fc.record({
     key,

@@ -30,6 +30,9 @@ export class SimulatedStore {
     deletePrefix: this.#call('delete', (prefix: string) => this.keys(prefix).map((key) => this.#delete(key))),
     count: this.#call('count', (prefix: string) => this.keys(prefix).length),
     txn: this.#call('txn', this.#txn.bind(this)),
+    page: this.#call('scan', ({ prefix }: { prefix: string }) => ({
+      entries: this.keys(prefix).map((keyText) => ({ keyText })),
+    })),
     scan: this.#scan.bind(this),
     close: async () => {},
   } as unknown as Store;
