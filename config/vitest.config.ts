@@ -20,7 +20,7 @@ const long = [
   /^release\/(?!(surface|parsed-texts)$)/,
   /^(lint$|seeded-)/,
   /^cli\/(installed|launcher|client|cluster|delete|import-export|lock|tools)$/,
-  /^client\/(adapters\/.*|buffered-writes|collection-(builds|bulk)|failures|locks|node-lost|ranges|stale-pool)$/,
+  /^client\/(adapters\/.*|blocked-loop|buffered-writes|collection-(builds|bulk)|failures|locks|node-lost|ranges|stale-pool)$/,
   /^cluster\/placement\/planner-scale$/,
   /^embedded\/(?!contract$|port-socket$)/,
   /^core\/raft\/random-faults$/,

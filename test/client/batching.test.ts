@@ -401,6 +401,8 @@ it('a call with the default timeout expires in the queue of a stalled partition'
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'], shouldAdvanceTime: true });
   onTestFinished(() => void vi.useRealTimers());
   const { scripts, sent, setAll } = await started({});
+  // A store that has just connected would take the jump of the clock for a stall of its event loop.
+  vi.advanceTimersByTime(5000);
   scripts['/v1/batches'] = () => 'never';
   const calls = setAll(keysIn(2, 100)).map(errorOf);
   await expect.poll(() => sent('/v1/batches').length).toBe(1);

@@ -1,11 +1,13 @@
 /** A store stays in one cluster, whatever takes over one of its addresses. */
 import type { RequestListener } from 'node:http';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import type { Store } from '../../src/client/connect.ts';
+import { Caller } from '../../src/client/calls/caller.ts';
+import { connect, type Store } from '../../src/client/connect.ts';
 import { expectProblem } from '../server/http/expect-response.ts';
 import { send } from '../server/http/http-client.ts';
 import { startFront, type Front } from '../server/http/start-front.ts';
 import { addressOf, nodeOf, otherId, ourId, relayTo, served } from './reused-address.ts';
+import { useFakeTimersInSteps } from './stepped-clock.ts';
 import { refusal } from './stub-node.ts';
 import { closeAll, storeOf, toClose } from './watch-stub.ts';
 
@@ -117,6 +119,75 @@ it('checks an address once for all its connections', async () => {
   const store = storeOf(address.url);
   for (const length of [3, 12]) await Promise.all(Array.from({ length }, () => store.get('k')));
   expect(address.paths.filter((path) => path !== '/v1/kv/k')).toEqual(['/livez']);
+});
+
+/** Like a proxy without keep-alive. */
+function closingRelayTo(front: Front): RequestListener {
+  return (request, response) => {
+    request.headers.connection = 'close';
+    relayTo(front)(request, response);
+  };
+}
+
+it('checks a proxy that closes each connection once, and again after a failure', async () => {
+  const proxy = await addressOf(closingRelayTo(ours));
+  const store = storeOf(proxy.url, { failFast: true });
+  for (let count = 0; count < 5; count += 1) await store.get('k');
+  expect(proxy.paths.filter((path) => path === '/livez')).toHaveLength(1);
+  proxy.replace(closingRelayTo(other));
+  for (let count = 0; count < 2; count += 1) await expect(store.get('k')).rejects.toThrow(otherId);
+  expect([proxy.paths, served(other)]).toEqual([['/v1/kv/k', '/livez'], 0]);
+});
+
+it('checks an address again if it closes a connection that it had kept open, as a stopping node does', async () => {
+  const address = await addressOf(relayTo(ours));
+  const store = storeOf(address.url, { failFast: true });
+  await store.status();
+  address.replace(closingRelayTo(ours), { keepConnections: true });
+  await store.status();
+  address.replace(relayTo(other));
+  await expect(store.status()).rejects.toThrow(otherId);
+  expect(address.paths).toEqual(['/livez']);
+});
+
+it.each([
+  { timeoutMs: 30_000, delayMs: 4000 },
+  { timeoutMs: undefined, delayMs: 2400 },
+])('a majority that takes $delayMs ms is still the majority', async ({ timeoutMs, delayMs }) => {
+  useFakeTimersInSteps();
+  const awake = new Promise((resolve) => setTimeout(resolve, delayMs));
+  const slow: RequestListener = (request, response) => void awake.then(() => relayTo(ours)(request, response));
+  const addresses = await Promise.all([relayTo(other), slow, slow].map(addressOf));
+  const store = connect(
+    addresses.map(({ url }) => url),
+    timeoutMs === undefined ? {} : { timeoutMs },
+  );
+  toClose.push(store);
+  await store.set('k', 'v');
+  expect([served(ours), served(other)]).toEqual([1, 0]);
+});
+
+it.each([0, 2])('the first call succeeds if of three addresses only number %i responds', async (position) => {
+  useFakeTimersInSteps();
+  const listeners = [0, 1, 2].map((at) => (at === position ? relayTo(ours) : () => undefined));
+  const store = connect((await Promise.all(listeners.map(addressOf))).map(({ url }) => url));
+  toClose.push(store);
+  await store.set('k', 'v');
+  expect(served(ours)).toBe(1);
+});
+
+it('does not take the results of a shared request from another cluster', async () => {
+  const address = await addressOf(relayTo(ours));
+  const caller = new Caller({ servers: [address.url], connectionsPerNode: 4, failFast: true });
+  toClose.push({ close: async () => caller.close() });
+  await caller.call({ method: 'GET', path: '/v1/cluster', timeoutMs: 30_000 });
+  const headers = { 'Flotilla-Node': 'n1', 'Flotilla-Cluster': otherId };
+  address.replace((_, response) => void response.writeHead(200, headers).end('{}\n'), { keepConnections: true });
+  const lines: string[] = [];
+  const times = { timeoutMs: 30_000, deadlineAtMs: Infinity };
+  const request = { path: '/v1/batches', body: Buffer.from('{}'), onLine: (line: string) => lines.push(line) };
+  expect([await caller.attempt(address.url, { ...request, ...times }), lines]).toEqual([{ mayApply: true }, []]);
+  expect(address.paths).toContain('/v1/batches');
 });
 
 it('pins the cluster through a proxy that exposes only keys', async () => {

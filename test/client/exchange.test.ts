@@ -1,6 +1,7 @@
 /** When the client reuses a connection, and what it writes, against a server that sends raw bytes. */
 import { once } from 'node:events';
 import { createServer, type AddressInfo, type Socket } from 'node:net';
+import { Readable } from 'node:stream';
 import { createServer as createTlsServer, type TLSSocket } from 'node:tls';
 import { expect, it, onTestFinished } from 'vitest';
 import type { HttpRequest } from '../../src/client/http/exchange.ts';
@@ -51,6 +52,9 @@ it.each([
   ['a keep-alive timeout of 10 s', 1, echo('/a', 'Keep-Alive: timeout=10\r\n')],
   ['a keep-alive timeout of 1 s', 2, echo('/a', 'Keep-Alive: timeout=1\r\n')],
   ['Connection: close', 2, echo('/a', 'Connection: Close\r\n')],
+  ['Proxy-Connection: close', 2, echo('/a', 'Proxy-Connection: close\r\n')],
+  ['an empty line after the body', 1, `${echo('/a')}\r\n`],
+  ['HTTP/1.0 with keep-alive', 1, echo('/a', 'Connection: Keep-Alive\r\n', '1.0')],
   ['HTTP/1.0', 2, echo('/a', '', '1.0')],
 ])('after %s, two requests have used %i connections', async (_name, connections, response) => {
   const { send, sockets } = await started((socket) => socket.write(response));
@@ -151,4 +155,88 @@ it('names the host in the TLS handshake, and resumes the session on the next con
     ['localhost', false],
     ['localhost', true],
   ]);
+});
+
+it('does not reuse a connection after a 204 that announced a body, which may still come', async () => {
+  const { send, sockets } = await started((socket) => socket.write('HTTP/1.1 204 OK\r\nContent-Length: 1\r\n\r\n'));
+  expect([await send('/a'), await send('/a')]).toMatchObject([{ status: 204 }, { status: 204 }]);
+  expect(sockets).toHaveLength(2);
+});
+
+it.each([
+  ['this cluster', 200, 'Flotilla-Node: n1\r\nFlotilla-Cluster: ours\r\n', ['a']],
+  ['another cluster', 200, 'Flotilla-Node: n1\r\nFlotilla-Cluster: other\r\n', []],
+  ['a node without a cluster', 200, 'Flotilla-Node: n1\r\n', []],
+  ['a server that is no node', 200, 'Flotilla-Cluster: ours\r\n', []],
+  ['an error', 503, 'Flotilla-Node: n1\r\nFlotilla-Cluster: ours\r\n', []],
+])('from %s, it passes on only the lines that are results', async (_name, status, headers, expected) => {
+  const { send } = await started((socket) => socket.write(echo('a\n', headers).replace('200', String(status))));
+  const lines: string[] = [];
+  const response = await send('/a', { headers: { 'Flotilla-Cluster': 'ours' }, onLine: (line) => lines.push(line) });
+  expect(lines).toEqual(expected);
+  expect(response).toMatchObject({ status, body: Buffer.from(expected.length === 0 ? 'a\n' : '') });
+});
+
+it('abandons only the abandonable requests to that node whose response has not begun', async () => {
+  const held: Socket[] = [];
+  const head = 'HTTP/1.1 200 OK\r\nFlotilla-Node: n1\r\nContent-Length: 3\r\n\r\na\n';
+  const { send, exchanger, node } = await started((socket, path) => {
+    held.push(socket);
+    if (path === '/begun') socket.write(head);
+  });
+  const lines: string[] = [];
+  const results = Promise.all([
+    send('/silent', { abandonable: true }),
+    send('/begun', { abandonable: true, onLine: (line) => lines.push(line) }),
+    send('/once'),
+    send('/other', { abandonable: true, node: `${node}/other` }),
+  ]);
+  await expect.poll(() => [held.length, lines.length]).toEqual([4, 1]);
+  exchanger.abandon(node);
+  for (const socket of held) socket.write(socket.bytesWritten > 0 ? '\n' : echo('/a'));
+  const abandoned = { abandoned: true, timedOut: true, neverSent: false };
+  expect(await results).toMatchObject([abandoned, answer(''), answer('/a'), answer('/a')]);
+});
+
+it('gives back its place among the connections after a response, a failure and a request that cannot be sent', async () => {
+  const { send, exchanger, node } = await started((socket, path) =>
+    path === '/fails' ? socket.destroy() : socket.write(echo(path)),
+  );
+  const { connections } = exchanger;
+  for (let count = 1; count < connections.perNode; count += 1) connections.maybeTake(node);
+  for (const path of ['/a', '/fails', '/a b']) {
+    expect(connections.maybeTake(node)).toBe(true);
+    await send('/unqueued');
+    expect(connections.isAnyFree(node)).toBe(false);
+    await send(path, { unqueued: undefined });
+    await expect.poll(() => connections.isAnyFree(node)).toBe(true);
+  }
+});
+
+it('ends the session with the last connection, and sends nothing after it was closed', async () => {
+  const { send, exchanger, node, sockets } = await started((socket, path) => socket.write(echo(path)));
+  await Promise.all([send('/a'), send('/b')]);
+  const session = exchanger.pooled.sessionWith(node);
+  sockets[0]!.write('unasked');
+  await once(sockets[0]!, 'close');
+  expect(exchanger.pooled.sessionWith(node)).toBe(session);
+  sockets[1]!.end();
+  await expect.poll(() => exchanger.pooled.sessionWith(node)).toBeUndefined();
+  exchanger.close();
+  expect(await send('/c')).toMatchObject({ reason: 'the store was closed', neverSent: true });
+  expect(sockets).toHaveLength(2);
+});
+
+it('an upload has had no effect until the server asks for its body', async () => {
+  const { send, sockets, received } = await started((socket, path) =>
+    path === '/unasked' ? socket.destroy() : socket.write('HTTP/1.1 100 Continue\r\n\r\n'),
+  );
+  const request = () => ({ method: 'POST', headers: { Expect: '100-continue' }, upload: Readable.from(['body']) });
+  const unasked = request();
+  expect(await send('/unasked', unasked)).toMatchObject({ type: 'failure', noEffect: true });
+  expect(unasked.upload.readableDidRead).toBe(false);
+  const asked = send('/asked', request());
+  await expect.poll(() => received.join('')).toContain('body');
+  sockets[1]!.destroy();
+  expect(await asked).toMatchObject({ type: 'failure', neverSent: false, noEffect: false });
 });

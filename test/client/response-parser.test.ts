@@ -58,27 +58,32 @@ const bodies = ['x', '{"a":1}\n', '\r\n', '0\r\n\r\n', 'HTTP/1.1 200 OK\r\n\r\n'
 
 function validResponse(random: Random, method: string): string {
   const some = (max: number, make: () => string): string[] => Array.from({ length: random.whole(0, max) }, make);
+  const zeros = (): string => '0'.repeat(random.pick([0, 0, 2, 20]));
+  const spaces = (): string => random.pick(['', '', ' ', '  ']);
+  const emptyLines = (): string => random.pick(['', '', '', '\r\n', '\n', '\r\n\r\n']);
   const few = [random.pick(names), random.pick(names), random.pick(names)];
   const header = (): string =>
     `${random.pick(few)}:${random.pick(blanks)}${random.pick(values)}${random.pick(blanks)}\r\n`;
   const interim = some(2, () => `HTTP/1.1 ${random.pick([100, 102, 103])} Wait\r\n${some(1, header).join('')}\r\n`);
   const status = random.pick([200, 200, 200, 204, 205, 304, 307, 404, 503]);
   const parts = some(3, () => random.pick(bodies));
-  const framing = status === 204 ? 'close' : random.pick(['length', 'chunked', 'close']);
+  const framing = random.pick(['length', 'chunked', 'close']);
   const lines = some(5, header);
   let body = parts.join('');
   if (random.chance(0.4)) lines.push(`Connection: ${random.pick(['close', 'keep-alive', 'Upgrade, Keep-Alive'])}\r\n`);
-  if (framing === 'length') lines.push(`Content-Length: ${random.pick(['', '00'])}${body.length}\r\n`);
+  if (framing === 'length') lines.push(`Content-Length: ${zeros()}${body.length}${spaces()}\r\n`);
   if (framing === 'chunked') {
-    const extension = (): string => random.pick(['', '', '', ';a', ';a=b;c', ';a="b; \\"c"']);
-    lines.push(random.pick(['Transfer-Encoding: chunked\r\n', 'transfer-encoding:\tChunked\r\n']));
-    body = parts.map((part) => `${part.length.toString(16)}${extension()}\r\n${part}\r\n`).join('');
+    const extension = (): string => random.pick(['', '', '', ';a', ';a=', ';a=b;c', ';a="b; \\"c"']);
+    lines.push(`${random.pick(['Transfer-Encoding: chunked', 'transfer-encoding:\tChunked'])}${spaces()}\r\n`);
+    body = parts.map((part) => `${zeros()}${part.length.toString(16)}${extension()}\r\n${part}\r\n`).join('');
     body += `${random.pick(['0', '000'])}${extension()}\r\n${some(2, header).join('')}\r\n`;
   }
+  if (framing === 'close' && random.chance(0.2)) lines.push('Transfer-Encoding: identity\r\n');
   const version = framing !== 'chunked' && random.chance(0.2) ? '1.0' : '1.1';
   const statusLine = `HTTP/${version} ${status}${random.pick([' OK', ' ', '', ' Tr\xe8s bien'])}\r\n`;
   const hasBody = method !== 'HEAD' && status !== 204 && status !== 304;
-  return `${random.chance(0.3) ? interim.join('') : ''}${statusLine}${random.shuffle(lines).join('')}\r\n${hasBody ? body : ''}`;
+  const head = `${emptyLines()}${statusLine}${random.shuffle(lines).join('')}\r\n`;
+  return `${random.chance(0.3) ? interim.join('') : ''}${head}${hasBody ? body : ''}${emptyLines()}`;
 }
 
 const strays = ['\r', '\n', '\r\n', ' ', '\t', '\0', '\x7f', '\xff', ':', ';', ',', '"', '=', '0', '1', 'f', '+', '-'];
@@ -131,7 +136,12 @@ it.each([
   ['two equal lengths', `${ok}Content-Length: 1\r\nContent-Length: 1\r\n\r\n`],
   ['a length and a coding', `${ok}Content-Length: 1\r\nTransfer-Encoding: chunked\r\n\r\n`],
   ['another coding', `${ok}Transfer-Encoding: gzip, chunked\r\n\r\n`],
-  ['a 204 with a body', 'HTTP/1.1 204 No Content\r\nContent-Length: 1\r\n\r\n'],
+  ['a 204 with a body', 'HTTP/1.1 204 No Content\r\nContent-Length: 1\r\n\r\na'],
+  ['a tab after the coding', `${ok}Transfer-Encoding: chunked\t\r\n\r\n`],
+  ['chunks in HTTP/1.0', 'HTTP/1.0 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n'],
+  ['a length that no number holds exactly', `${ok}Content-Length: ${'9'.repeat(16)}\r\n\r\n`],
+  ['such a chunk size', `${chunked}${'f'.repeat(14)}\r\n`],
+  ['endless empty lines', '\r\n'.repeat(maxHeaderSize)],
   ['a change of protocol', 'HTTP/1.1 101 Switching Protocols\r\n\r\n'],
   ['an interim response that closes', 'HTTP/1.1 102 Wait\r\nProxy-Connection: close\r\n\r\n'],
   ['surplus bytes', `${ok}Content-Length: 1\r\n\r\nab`],

@@ -1,12 +1,13 @@
 /** The messages on the diagnostics channel. */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
-import { afterAll, afterEach, beforeAll, beforeEach, expect, it, onTestFinished } from 'vitest';
+import { afterAll, afterEach, beforeAll, beforeEach, expect, it, onTestFinished, vi } from 'vitest';
 import { currentTrace } from '../../src/client/calls/tracing.ts';
-import { connect, type CallTrace, type Store } from '../../src/client/connect.ts';
+import { connect, type CallStart, type CallTrace, type Store } from '../../src/client/connect.ts';
+import { HttpExchanger } from '../../src/client/http/exchanger.ts';
 import { startCluster, type TestCluster } from '../../src/testing/cluster.ts';
 import { RequestsSeen } from './requests-seen.ts';
-import { refusal, startStub, written, type Script } from './stub-node.ts';
+import { put, refusal, startStub, watched, written, type Script } from './stub-node.ts';
 
 const caller = new AsyncLocalStorage<number>();
 let cluster: TestCluster;
@@ -130,4 +131,54 @@ it('a call has no trace without a subscriber', async () => {
   unsubscribe('flotilla:call', record);
   await store.get('k', options);
   expect(found.pop()).toBe(false);
+});
+
+function onStart(listener: (start: CallStart) => void): void {
+  const typed = (message: unknown): void => listener(message as CallStart);
+  subscribe('flotilla:call:start', typed);
+  onTestFinished(() => void unsubscribe('flotilla:call:start', typed));
+}
+
+it("a subscriber's headers go with every request of that call, also when it has waited", async () => {
+  unsubscribe('flotilla:call', record);
+  onStart(({ operation, headers }) => (headers['traceparent'] = `${operation}-${caller.getStore()}`));
+  const seen: string[] = [];
+  const { stub } = await stubbed(({ url, headers }, count) => {
+    if (url.pathname.startsWith('/v1/cluster')) return written;
+    seen.push(`${url.pathname} ${String(headers['traceparent'])}`);
+    if (url.pathname.startsWith('/v1/kv/')) return count === 1 ? refusal('no_leader') : written;
+    return watched([put('k', 'v', 'c1')], (response) => response.end());
+  });
+  await caller.run(1, () => stub.set('retried', 'v'));
+  await Promise.all([2, 3].map((n) => caller.run(n, () => stub.set(`k${n}`, 'v'))));
+  for await (const _ of caller.run(4, () => stub.watch('k'))) break;
+  for await (const _ of caller.run(5, () => stub.backup())) break;
+  expect(seen.toSorted()).toEqual([
+    ...['/v1/backup backup-5', '/v1/kv/k2 set-2', '/v1/kv/k3 set-3'],
+    ...['/v1/kv/retried set-1', '/v1/kv/retried set-1', '/v1/watch watch-4'],
+  ]);
+});
+
+it('a shared request has the headers of its first call', async () => {
+  await Promise.all(Array.from({ length: 100 }, (_, n) => store.set(`warm/${n}`, 'v')));
+  onStart(({ headers }) => (headers['traceparent'] = String(caller.getStore())));
+  const send = vi.spyOn(HttpExchanger.prototype, 'send');
+  onTestFinished(() => send.mockRestore());
+  await Promise.all([1, 2, 3].map((n) => caller.run(n, () => store.set(`{shared}/${n}`, 'v'))));
+  expect(send.mock.calls).toMatchObject([[{ path: '/v1/batches', headers: { traceparent: '1' } }]]);
+});
+
+it('a header that could change or break the request is omitted, with one warning', async () => {
+  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => undefined);
+  onTestFinished(() => warn.mockRestore());
+  const unusable = { authorization: 'x', 'If-Match': '*', 'x-a: b\r\nx-c': 'd', 'x-e': 'f\r\n', 'x-g': 7 };
+  const tooLong = { baggage: 'x'.repeat(20_000) };
+  onStart(({ headers }) => Object.assign(headers, unusable, tooLong, { 'X-B3-TraceId': 'kept' }));
+  const names: string[][] = [];
+  const { stub } = await stubbed(({ headers }) => (names.push(Object.keys(headers)), written));
+  await Promise.all([stub.set('a', 'v'), stub.set('b', 'v')]);
+  expect(names[0]!.filter((name) => /^(x-|if-|baggage)/.test(name))).toEqual(['x-b3-traceid']);
+  expect(warn.mock.calls).toMatchObject([
+    [expect.stringContaining('authorization'), { code: 'FLOTILLA_TRACE_HEADER' }],
+  ]);
 });

@@ -116,3 +116,12 @@ export async function released(operations: BatchOperation[], transaction: Transa
   // @ts-expect-error A transaction's operations still take no conditions.
   await store.txn({ then: [{ op: 'delete', key: 'k', ifMatch: '*' }] });
 }
+
+/** The break that `upgrade.md` lists, and its fix. */
+export async function tuples(report: (pair: [BatchResult, BatchResult, ...BatchResult[]]) => void): Promise<void> {
+  const results = await store.batch([put, get]);
+  // @ts-expect-error The results are an array.
+  report(results);
+  const [first, second] = results;
+  report([first, second]);
+}

@@ -49,12 +49,12 @@ export class Backups {
 
   async #begin(
     path: string,
-    { timeoutMs, trace }: CallLimits,
+    { timeoutMs, defaultTimeout, trace }: CallLimits,
     signal: AbortSignal,
   ): Promise<{ node: string; stream: LineStream }> {
     const { nodes, pin, failFast, learnNodes } = this.#parts;
     const { attemptShare, nodeTimeoutShare, connectTimeoutMs, backOffMsMax } = clientLimits;
-    const deadlineAtMs = performance.now() + timeoutMs;
+    let deadlineAtMs = performance.now() + timeoutMs;
     const tried = new Set<string>();
     let last: Refusal | undefined;
     for (;;) {
@@ -62,12 +62,17 @@ export class Backups {
       const node = nodes.next(tried);
       const leftMs = Math.max(1, deadlineAtMs - performance.now());
       const attemptMs = nodes.count === 1 ? leftMs : Math.min(leftMs, timeoutMs * attemptShare);
-      const headers = { 'Flotilla-Timeout-Ms': String(Math.max(1, Math.floor(attemptMs * nodeTimeoutShare))) };
+      const headers = {
+        ...trace?.headers,
+        'Flotilla-Timeout-Ms': String(Math.max(1, Math.floor(attemptMs * nodeTimeoutShare))),
+      };
       const request = { method: 'GET', node, path, headers, body: undefined, timeoutMs: attemptMs, connectTimeoutMs };
       trace?.countAttempt(node);
       const response = await pin.openLines(request, signal);
       signal.throwIfAborted();
+      if (defaultTimeout === true) deadlineAtMs = pin.stalls.extend(deadlineAtMs, timeoutMs);
       if (response.type === 'failure') {
+        if (response.blameless === true && performance.now() < deadlineAtMs) continue;
         const { reason, tlsFailed, timedOut, neverSent, cause } = response;
         nodes.failed(node, reason, tlsFailed);
         if (nodes.blockedByTls()) throw new FlotillaError(tlsRefusal(nodes.describe(), cause));

@@ -65,7 +65,8 @@ export class Batcher {
     if (this.#closed || limits.signal?.aborted === true || (!this.#canShare() && this.#discovery === undefined)) {
       return this.#single(operation, limits);
     }
-    return new Promise((resolve, reject) => this.#enqueue(new Pending({ operation, key, limits }, resolve, reject)));
+    const call = { operation, key, limits, stalls: this.#parts.caller.pin.stalls };
+    return new Promise((resolve, reject) => this.#enqueue(new Pending(call, resolve, reject)));
   }
 
   /** Call it after closing `Caller`, which then fails the queued calls with the right outcome. */

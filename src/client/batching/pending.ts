@@ -6,6 +6,7 @@ import { abortedRefusal, onAbort } from '../abort.ts';
 import type { Refusal } from '../calls/responses.ts';
 import { operationInJson } from '../keys/batch.ts';
 import type { CallLimits } from '../calls/caller.ts';
+import type { LoopStalls } from '../http/loop-stalls.ts';
 import type { KeyOperation } from '../keys/key-operation.ts';
 import type { TxnResult } from '../options.ts';
 import type { Latency } from '../calls/latency.ts';
@@ -48,6 +49,7 @@ export class Pending {
   weight = 1;
   readonly #resolve: (result: SharedResult | Promise<SharedResult>) => void;
   readonly #reject: (error: unknown) => void;
+  readonly #stalls: LoopStalls;
   readonly #stopListening: (() => void) | undefined;
   #queue: QueueProgress | undefined;
   #burst: Burst | undefined;
@@ -57,7 +59,7 @@ export class Pending {
   #isOver = false;
 
   constructor(
-    { operation, key, limits }: Pick<Pending, 'operation' | 'key' | 'limits'>,
+    { operation, key, limits, stalls }: Pick<Pending, 'operation' | 'key' | 'limits'> & { readonly stalls: LoopStalls },
     resolve: (result: SharedResult | Promise<SharedResult>) => void,
     reject: (error: unknown) => void,
   ) {
@@ -65,6 +67,7 @@ export class Pending {
     this.json = operation.op === 'txn' ? operation.json : operationInJson(operation);
     this.key = key;
     this.limits = limits;
+    this.#stalls = stalls;
     this.#resolve = resolve;
     this.#reject = reject;
     this.#deadlineAtMs = limits.deadlineAtMs ?? performance.now() + limits.timeoutMs;
@@ -160,7 +163,9 @@ export class Pending {
   }
 
   #extendDeadline(): void {
-    if (this.#queue === undefined || this.limits.defaultTimeout !== true) return;
+    if (this.limits.defaultTimeout !== true) return;
+    this.#deadlineAtMs = this.#stalls.extend(this.#deadlineAtMs, this.limits.timeoutMs);
+    if (this.#queue === undefined) return;
     const progressAtMs = Math.max(this.#burst?.endedAtMs ?? -Infinity, this.#queue.succeededAtMs);
     this.#deadlineAtMs = Math.max(this.#deadlineAtMs, progressAtMs + this.limits.timeoutMs);
   }

@@ -66,7 +66,9 @@ export class SharedRequest {
       for (const call of calls) deadlineAtMs = Math.min(deadlineAtMs, call.respondByMs);
     const body = Buffer.from(JSON.stringify({ batches: this.#batches.map((batch) => this.#begin(batch)) }));
     const onLine = (text: string): void => this.#receive(text);
-    const attempt = await caller.attempt(this.#node, { path: '/v1/batches', body, timeoutMs, deadlineAtMs, onLine });
+    const headers = this.#batches[0]?.calls[0]?.limits.trace?.headers;
+    const request = { path: '/v1/batches', headers, body, timeoutMs, deadlineAtMs, onLine };
+    const attempt = await caller.attempt(this.#node, request);
     if (attempt.status === 404 || attempt.status === 405) sessions.suspend();
     for (const batch of this.#outstanding) {
       for (const call of batch.calls) this.#retry(batch, call, attempt.mayApply);

@@ -3,6 +3,7 @@ import { performance } from 'node:perf_hooks';
 import type { Problem } from '../../api/errors.ts';
 import type { Refusal } from './responses.ts';
 import type { NodeResponse } from '../http/exchange.ts';
+import type { LoopStalls } from '../http/loop-stalls.ts';
 import type { RetryPolicy } from './outcome.ts';
 import type { Target } from '../routing/routing.ts';
 import type { Trace } from './tracing.ts';
@@ -12,6 +13,7 @@ export interface CallLimits {
   /**
    * The application set no timeout. The time that it takes to make a burst of calls then does not count, nor does time
    * spent queued behind the store's own calls as long as those succeed. A burst of any size therefore completes.
+   * The timeout also starts again if the event loop stalls while the store connects.
    */
   readonly defaultTimeout?: boolean | undefined;
   readonly signal?: AbortSignal | undefined;
@@ -23,7 +25,7 @@ export interface CallLimits {
   readonly onNoLeader?: ((refusal: Refusal) => void) | undefined;
   /** Called when the call starts to wait for a stalled transaction's lock. */
   readonly onStall?: (() => void) | undefined;
-  /** Set only while the diagnostics channel has a subscriber. */
+  /** Set only while a diagnostics channel has a subscriber. */
   readonly trace?: Trace | undefined;
 }
 
@@ -71,11 +73,14 @@ export interface SingleAttempt {
   readonly timeoutMs: number;
   /** The node must respond by then, on the clock of `performance.now`, even if its share is not used up. */
   readonly deadlineAtMs: number;
+  /** The tracing headers of its first call. */
+  readonly headers?: Readonly<Record<string, string>> | undefined;
   readonly onLine: (line: string) => void;
 }
 
 export interface CallState {
   readonly call: Call;
+  readonly stalls: LoopStalls;
   deadlineAtMs: number;
   target: Target;
   redirects: number;
@@ -93,6 +98,7 @@ export interface CallState {
   isStalled: boolean;
 }
 
-export function leftMsOf({ deadlineAtMs }: CallState): number {
-  return deadlineAtMs - performance.now();
+export function leftMsOf({ call, stalls, deadlineAtMs }: CallState): number {
+  const { defaultTimeout, timeoutMs, waitMs = 0 } = call;
+  return (defaultTimeout === true ? stalls.extend(deadlineAtMs, timeoutMs + waitMs) : deadlineAtMs) - performance.now();
 }

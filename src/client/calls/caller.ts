@@ -188,7 +188,7 @@ export class Caller {
     const isTaken = !this.#closed && (await this.#exchanger.connections.take(node, waitLimitsOf(times.timeoutMs)));
     if (!isTaken) return { mayApply: false };
     const nodeMs = Math.min(times.silenceMs, deadlineAtMs - performance.now());
-    const headers = { 'Content-Type': 'application/json', ...waitHeaders(nodeMs) };
+    const headers = { 'Content-Type': 'application/json', ...waitHeaders(nodeMs), ...single.headers };
     const { connectTimeoutMs } = clientLimits;
     const response = await this.pin.send({
       method: 'POST',
@@ -202,7 +202,7 @@ export class Caller {
       abandonable: true,
     });
     if (response.type === 'failure') {
-      if (!response.onReusedConnection) {
+      if (!response.onReusedConnection && response.blameless !== true) {
         this.#nodes.failed(node, response.reason, response.tlsFailed);
         this.routing.leaders.dropNode(node);
       }
@@ -230,6 +230,7 @@ export class Caller {
   #begin(call: Call): CallState {
     const state: CallState = {
       call,
+      stalls: this.pin.stalls,
       deadlineAtMs: call.deadlineAtMs ?? performance.now() + call.timeoutMs + (call.waitMs ?? 0),
       target: { node: '', forward: false },
       redirects: 0,
@@ -301,7 +302,7 @@ export class Caller {
     const { timeoutMs, silenceMs } = isOnlyAttempt
       ? { timeoutMs: leftMs, silenceMs: leftMs }
       : attemptTimes(call, { leftMs, isOnlyNode, isFirst: attempts === 0 });
-    const headers = Object.assign(waitHeaders(silenceMs), call.headers);
+    const headers = Object.assign(waitHeaders(silenceMs), call.headers, call.trace?.headers);
     if (target.forward) headers['Flotilla-Route'] = 'forward';
     if (call.idempotencyKey !== undefined) headers['Idempotency-Key'] = call.idempotencyKey;
     const { method, path, body, upload, unqueued } = call;
@@ -335,6 +336,7 @@ export class Caller {
       const code = timedOut ? 'deadline_exceeded' : 'unreachable';
       throw this.#error(state, { code, detail, outcome: 'unknown', retryable: false, cause });
     }
+    if (failure.blameless === true) return { type: 'follow' };
     if (onReusedConnection && !state.retriedReusedConnection) {
       state.retriedReusedConnection = true;
       return { type: 'follow' };
@@ -406,7 +408,7 @@ export class Caller {
     const waitMs = Math.max(retryAfterMs, hasUntried ? 0 : backOffMs(state.attempts));
     if (!hasUntried || retryAfterMs > 0) state.refusedBy.clear();
     if (waitMs === 0) return;
-    if (performance.now() + waitMs >= state.deadlineAtMs) throw this.#giveUp(state);
+    if (waitMs >= leftMsOf(state)) throw this.#giveUp(state);
     await this.#sleep(waitMs);
   }
 

@@ -1,11 +1,19 @@
 /**
- * Publishes each call on a diagnostics channel when it ends. A message never holds a key, a value, a token or an error
- * message. Node's `TracingChannel` is not used, because it would publish results and errors.
+ * Publishes each call on diagnostics channels when it starts and ends. A message never holds a key, a value, a token or
+ * an error message. Node's `TracingChannel` is not used, because it would publish results and errors.
  */
 import { channel } from 'node:diagnostics_channel';
 import { performance } from 'node:perf_hooks';
 import { isPromise } from 'node:util/types';
 import { FlotillaError } from '../flotilla-error.ts';
+import { usableHeaders } from './trace-headers.ts';
+
+/** A message on the diagnostics channel `flotilla:call:start`. */
+export interface CallStart {
+  readonly operation: string;
+  /** Empty. The tracing headers that a subscriber adds, such as `traceparent`, are sent with the call's requests. */
+  readonly headers: Record<string, string>;
+}
 
 /** A message on the diagnostics channel `flotilla:call`. */
 export interface CallTrace {
@@ -26,18 +34,24 @@ export interface CallTrace {
 
 type Method = (this: unknown, ...parameters: unknown[]) => unknown;
 
+const starts = channel('flotilla:call:start');
 const calls = channel('flotilla:call');
 let current: Trace | undefined;
 
 /** Travels with a call's limits to every place that sends a request for it. */
 export class Trace {
+  readonly headers: Readonly<Record<string, string>>;
   readonly #operation: string;
   readonly #startedAtMs = performance.now();
   #attempts = 0;
   #node: string | undefined;
   #hasEnded = false;
 
+  /** Publishes the start. Headers are collected now, because a queued request is sent in another async context. */
   constructor(operation: string) {
+    const start: CallStart = { operation, headers: {} };
+    starts.publish(start);
+    this.headers = usableHeaders(start.headers);
     this.#operation = operation;
   }
 
@@ -80,7 +94,8 @@ export function traceMethods<Instance extends object>(
     if (typeof value !== 'function' || name === 'constructor' || untraced.includes(name as keyof Instance)) continue;
     const method = value as Method;
     const traced: Method = function (...parameters) {
-      if (!calls.hasSubscribers || current !== undefined) return method.apply(this, parameters);
+      const hasSubscribers = calls.hasSubscribers || starts.hasSubscribers;
+      if (!hasSubscribers || current !== undefined) return method.apply(this, parameters);
       return runTraced(new Trace(prefix + name), () => method.apply(this, parameters.map(outsideTrace)));
     };
     Object.defineProperty(prototype, name, { value: Object.defineProperty(traced, 'name', { value: name }) });

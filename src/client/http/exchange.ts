@@ -48,6 +48,8 @@ export interface HttpFailure {
   readonly onReusedConnection: boolean;
   /** The request timed out on a reused connection, before any response. */
   readonly wasSilent?: boolean;
+  /** The time ran out through no fault of the node: this process stalled, or the cluster is not pinned yet. */
+  readonly blameless?: boolean;
   /** `abandon` ended the request. It also counts as timed out. */
   readonly abandoned?: boolean;
   readonly cause: Error;

@@ -5,6 +5,7 @@ import { setImmediate } from '../../base/real-timers.ts';
 import { Attempt } from './attempt.ts';
 import { ConnectionLimiter } from './connection-limiter.ts';
 import { failureOf, type HttpFailure, type HttpRequest, type NodeResponse } from './exchange.ts';
+import { LoopStalls } from './loop-stalls.ts';
 import { isSendable, PlainExchange } from './plain-exchange.ts';
 import { PooledConnections } from './pooled-connections.ts';
 import type { Transport } from './tls.ts';
@@ -16,6 +17,7 @@ export class HttpExchanger {
   /** For streams and uploads, which have connections of their own. */
   readonly streamAgent: Agent;
   readonly pooled: PooledConnections;
+  readonly stalls = new LoopStalls();
   /** Called when an abandonable request has had no response for `suspectSilenceMs`. */
   onSuspect: ((node: string) => void) | undefined;
   readonly #open = new Set<Attempt>();
@@ -50,6 +52,7 @@ export class HttpExchanger {
   close(): void {
     this.#closed = true;
     this.connections.close();
+    this.stalls.close();
     for (const { carrier } of this.#open) carrier.destroy(new Error('the store was closed'));
     this.pooled.discardIdle(Infinity);
   }

@@ -96,7 +96,9 @@ export class PlainExchange implements Receiver, ResponseSink {
     this.#attempt.end();
     // After an early refusal, the server may read the rest of the body as a request.
     if (this.#parser.keepsAlive && connection.socket.writableLength === 0) connection.release();
-    else connection.destroy();
+    // A node that is stopping responds with 503 and closes the connection, and another server may take its address.
+    else if (this.#status === 503) connection.destroy();
+    else connection.retire();
     const body = chunks.length === 1 ? (chunks[0] as Buffer) : Buffer.concat(chunks);
     this.#finish({ type: 'answer', status: this.#status, headers: this.#headers, body });
   }

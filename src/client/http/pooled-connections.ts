@@ -9,13 +9,18 @@ import type { Socket } from 'node:net';
 import { performance } from 'node:perf_hooks';
 import { addressOf, type Address } from './addresses.ts';
 import type { Carrier } from './attempt.ts';
+import { isLineBreak } from './response-parser.ts';
 import type { Dial } from './tls.ts';
 
 /** Calls that bypass the queue, such as waits for locks, may open any number of connections. */
 const idleConnectionsMax = 256;
 
-/** Lasts while at least one connection to an address is open. */
+/**
+ * Lasts while at least one connection to an address is open. If the server closes each one after its first response, as
+ * some proxies do, their end is no sign of a restart, and the session outlasts them.
+ */
 export interface Session {
+  hasKeptConnection: boolean;
   /** The address has passed the identity check of `ClusterPin`. */
   verified: boolean;
   /** When a response last arrived on any of the connections. */
@@ -94,7 +99,10 @@ export class PooledConnection implements Carrier {
     this.host = pool.address.host;
     this.#pool = pool;
     this.#idle = idle;
-    const onBytes = (bytes: Buffer): void => (this.receiver ? this.receiver.onBytes(bytes) : this.destroy());
+    const onBytes = (bytes: Buffer): void => {
+      if (this.receiver !== undefined) this.receiver.onBytes(bytes);
+      else if (!bytes.every(isLineBreak)) this.destroy();
+    };
     this.socket = dial({ ...pool.address, tlsSession: pool.tlsSession }, onBytes)
       .on('session', (session: Buffer) => {
         if (!this.socket.destroyed) pool.tlsSession = session;
@@ -108,7 +116,7 @@ export class PooledConnection implements Carrier {
         this.destroy();
       })
       .on('close', () => this.destroy());
-    this.#session = pool.session ??= { verified: false, respondedAtMs: -Infinity };
+    this.#session = pool.session ??= { hasKeptConnection: false, verified: false, respondedAtMs: -Infinity };
     pool.open.add(this);
   }
 
@@ -120,8 +128,15 @@ export class PooledConnection implements Carrier {
   release(): void {
     if (this.#idle.length >= idleConnectionsMax) return this.destroy();
     this.isReused = true;
+    this.#session.hasKeptConnection = true;
     this.socket.unref();
     this.#idle.push(this);
+  }
+
+  /** Closes the connection after a complete response that does not allow another request. */
+  retire(): void {
+    this.destroy();
+    if (!this.#session.hasKeptConnection) this.#pool.session ??= this.#session;
   }
 
   /** Safety: takes effect before the `close` event, so that no request can rely on a session that has ended. */

@@ -3,7 +3,8 @@
  *
  * Safety: a call must never get a part of another's response. The parser therefore accepts only a subset of what Node's
  * parser accepts, and reads that subset in the same way. It refuses everything that parsers could disagree on: folded
- * lines, bare line feeds, repeated or conflicting lengths, codings other than `chunked`, and bytes after the end.
+ * lines, bare line feeds, repeated or conflicting lengths, compressing codings, and bytes after the end. Empty lines
+ * between responses, which some proxies add, belong to neither and are skipped.
  */
 import { maxHeaderSize, type IncomingHttpHeaders } from 'node:http';
 
@@ -22,7 +23,7 @@ const token = "[!#$%&'*+.^_`|~0-9A-Za-z-]+";
 const text = String.raw`[\t\x20-\x7e\x80-\xff]*`;
 const quoted = String.raw`"(?:[\t !#-\[\]-~\x80-\xff]|\\[\t -~])*"`;
 const headText = new RegExp(String.raw`^HTTP/1\.[01] [1-9]\d\d(?: ${text})?(?:\r\n${token}:${text})*$`);
-const chunkSizeLine = new RegExp(`^[0-9A-Fa-f]{1,12}(?:;${token}(?:=(?:${token}|${quoted}))?)*$`);
+const chunkSizeLine = new RegExp(`^0*[0-9A-Fa-f]{1,12}(?:;${token}(?:=(?:${token}|${quoted})?)?)*$`);
 const trailerLine = new RegExp(`^(?!content-length:|transfer-encoding:|(?:proxy-)?connection:)${token}:${text}$`, 'i');
 const [headEnd, lineEnd] = [Buffer.from('\r\n\r\n'), Buffer.from('\r\n')];
 
@@ -62,11 +63,18 @@ export class ResponseParser {
     this.#partial = undefined;
     for (let at = 0; at < bytes.length;) {
       const state = this.#state;
-      if (state === 'done' || state === 'invalid') return (this.#state = 'invalid');
-      const isBody = state === 'body' || state === 'chunk' || state === 'until-close';
-      at = isBody ? this.#readBody(bytes, at) : this.#readText(bytes, at);
+      if ((state === 'head' || state === 'done') && isLineBreak(bytes[at] as number)) at = this.#skipByte(at);
+      else if (state === 'done' || state === 'invalid') return (this.#state = 'invalid');
+      else if (state === 'body' || state === 'chunk' || state === 'until-close') at = this.#readBody(bytes, at);
+      else at = this.#readText(bytes, at);
     }
     return this.#state === 'done' || this.#state === 'invalid' ? this.#state : 'more';
+  }
+
+  #skipByte(at: number): number {
+    this.#headerBytes += 1;
+    if (this.#headerBytes > maxHeaderSize) this.#state = 'invalid';
+    return at + 1;
   }
 
   #readBody(bytes: Buffer, at: number): number {
@@ -104,19 +112,21 @@ export class ResponseParser {
     const [status, isHttp10] = [Number(head.slice(9, 12)), head[7] === '0'];
     const { 'content-length': length, 'transfer-encoding': coding, connection = '' } = headers;
     // Repeated ones have been joined, and so fail here too.
-    if (length !== undefined && (coding !== undefined || !/^\d{1,15}$/.test(length))) return 'invalid';
-    if (coding !== undefined && (isHttp10 || coding.toLowerCase() !== 'chunked')) return 'invalid';
+    if (length !== undefined && (coding !== undefined || !/^0*\d{1,15}$/.test(length))) return 'invalid';
+    const isChunked = coding?.toLowerCase() === 'chunked';
+    if (isChunked ? isHttp10 : coding !== undefined && coding.toLowerCase() !== 'identity') return 'invalid';
     this.#leftBytes = Number(length ?? Infinity);
-    const announcesBody = coding !== undefined || (length !== undefined && this.#leftBytes > 0);
+    const announcesBody = isChunked || (length !== undefined && this.#leftBytes > 0);
     const asksToClose = /close/i.test(connection) || /close/i.test(String(headers['proxy-connection']));
     const closes = asksToClose || (isHttp10 && !/^keep-alive$/i.test(connection));
-    if (status < 200) return status === 101 || announcesBody || closes ? 'invalid' : 'head';
-    if (status === 204 && announcesBody) return 'invalid';
+    if (status < 200) return status === 101 || announcesBody || coding !== undefined || closes ? 'invalid' : 'head';
     // A server that closes idle connections within a second might do so just as the next request arrives.
     this.keepsAlive = !closes && !/^timeout=[01]\b/.test(String(headers['keep-alive']));
+    // A 204 has no body, but a server that announces one may still send it.
+    if (status === 204 && announcesBody) this.keepsAlive = false;
     this.#sink.onHead(status, headers);
     if (status === 204 || status === 304 || this.#method === 'HEAD' || this.#leftBytes === 0) return 'done';
-    if (announcesBody) return coding === undefined ? 'body' : 'chunk-size';
+    if (announcesBody) return isChunked ? 'chunk-size' : 'body';
     this.keepsAlive = false;
     return 'until-close';
   }
@@ -141,8 +151,9 @@ function headersOf(head: string): IncomingHttpHeaders | undefined {
     while (from < to && isBlank(head.charCodeAt(from))) from += 1;
     const untrimmedTo = to;
     while (from < to && isBlank(head.charCodeAt(to - 1))) to -= 1;
-    // Versions of Node's parser differ on blanks after the headers that delimit the body.
-    const isUnclear = to < untrimmedTo && (name === 'content-length' || name === 'transfer-encoding');
+    // Node's parser takes a tab after these headers for a part of the value, and so would delimit the body differently.
+    const delimitsBody = name === 'content-length' || name === 'transfer-encoding';
+    const isUnclear = delimitsBody && head.slice(to, untrimmedTo).includes('\t');
     if (isUnclear || count > headersMax) return undefined;
     const [value, earlier] = [head.slice(from, to), headers[name]];
     if (name === 'set-cookie') (headers['set-cookie'] ??= []).push(value);
@@ -150,6 +161,10 @@ function headersOf(head: string): IncomingHttpHeaders | undefined {
     else if (!singleHeaders.has(name)) headers[name] = earlier + (name === 'cookie' ? '; ' : ', ') + value;
   }
   return headers;
+}
+
+export function isLineBreak(code: number): boolean {
+  return code === 0x0d || code === 0x0a;
 }
 
 function isBlank(code: number): boolean {

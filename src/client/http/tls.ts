@@ -27,22 +27,13 @@ export interface Transport {
   readonly describe?: () => string;
 }
 
-/** All plaintext connections read into this buffer, which saves an allocation and a stream event for each read. */
-const readBuffer = Buffer.allocUnsafeSlow(64 * 1024);
-
 /** `ca`: PEM certificates. */
 export function createTransport(useTls: boolean, ca: readonly string[] | undefined): Transport {
   const resolving = hostNames.socketOptions(clientLimits.connectTimeoutMs / 2);
   const tuned = (socket: Socket): Socket => socket.setNoDelay(true).setKeepAlive(true, clientLimits.tcpKeepAliveMs);
   if (!useTls) {
-    const dial: Dial = ({ host, port }, onBytes) => {
-      // Bun passes a buffer of its own.
-      const callback = (length: number, buffer: Uint8Array): boolean => {
-        onBytes((buffer as Buffer).subarray(0, length));
-        return true;
-      };
-      return tuned(connect({ host, port, ...resolving, onread: { buffer: readBuffer, callback } }));
-    };
+    // The `onread` option would save an allocation, but the sockets of nock and msw ignore it.
+    const dial: Dial = ({ host, port }, onBytes) => tuned(connect({ host, port, ...resolving })).on('data', onBytes);
     return { dial, streamAgent: new Agent(resolving) };
   }
   // Loaded on demand, so that a plaintext command starts faster.
@@ -56,10 +47,12 @@ export function createTransport(useTls: boolean, ca: readonly string[] | undefin
     const sni = isIP(host) === 0 && { servername: host };
     const socket = tls.connect({ host, port, session, ...sni, ...verified });
     // Safety: Bun checks the CA but not the host. A resumed session has passed this check on an earlier connection.
-    socket.once('secureConnect', () => {
+    const checkHost = (): void => {
       const error = socket.isSessionReused() ? undefined : tls.checkServerIdentity(host, socket.getPeerCertificate());
       if (error !== undefined) socket.destroy(error);
-    });
+    };
+    // Other runtimes check it themselves, and there nock and msw report a connection before it has a certificate.
+    if ('bun' in process.versions) socket.once('secureConnect', checkHost);
     return tuned(socket).on('data', onBytes);
   };
   // Bun's agent ignores `secureContext`.

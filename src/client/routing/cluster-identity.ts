@@ -53,7 +53,7 @@ export function plaintextRefused({ status, body }: NodeResponse): HttpFailure | 
 
 /**
  * The cluster that most addresses belong to, given the id that one reported and a way to ask each of the others. A tie
- * goes to `first`. Resolves as soon as `first` cannot lose, so one unresponsive address in three costs no time.
+ * goes to `first`. Resolves as soon as one cannot lose, so one unresponsive address in three costs no time.
  */
 export function mostCommonCluster(first: string, others: readonly (() => Promise<Identity>)[]): Promise<string> {
   const votes = [first];
@@ -64,7 +64,8 @@ export function mostCommonCluster(first: string, others: readonly (() => Promise
     const counted = others.map(async (ask) => {
       const identity = await ask();
       if (identity.type === 'node' && identity.clusterId !== '') votes.push(identity.clusterId);
-      if (firstWins()) resolve(first);
+      const winner = firstWins() ? first : votes.find((id) => 2 * votesFor(id) > others.length + 1);
+      if (winner !== undefined) resolve(winner);
     });
     void Promise.all(counted).then(() => {
       resolve(votes.reduce((best, id) => (votesFor(id) > votesFor(best) ? id : best)));

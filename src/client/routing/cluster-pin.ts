@@ -19,6 +19,7 @@ import { identify, mostCommonCluster, plaintextRefused, type Identity } from './
 import { exceedsProxyLimit, foreignReason } from '../http/foreign-response.ts';
 import { failureOf, type NodeResponse, type HttpFailure, type HttpRequest } from '../http/exchange.ts';
 import type { HttpExchanger } from '../http/exchanger.ts';
+import type { LoopStalls } from '../http/loop-stalls.ts';
 import { clientLimits } from '../limits.ts';
 import type { Nodes } from './nodes.ts';
 import { openLines, type LineStream } from '../http/stream-exchange.ts';
@@ -26,8 +27,11 @@ import type { TokenGuard } from '../http/token-guard.ts';
 
 /** Calls share one identity check per address, so it has a timeout of its own. */
 const identifyTimeoutMs = 5000;
-/** How long the first call waits for each response of the other configured addresses. */
-const voteTimeoutMs = 500;
+/**
+ * The least time that the configured addresses get to vote. A call with a long timeout gives them `identifyTimeoutMs`.
+ * It is below the default timeout, so that a first call still succeeds if most addresses are frozen.
+ */
+const voteMsMin = 3000;
 
 /** Takes the place of the response to a request that was not sent. */
 type Rejection = NodeResponse | HttpFailure;
@@ -41,6 +45,7 @@ interface Check {
 }
 
 export class ClusterPin {
+  readonly stalls: LoopStalls;
   readonly #exchanger: HttpExchanger;
   readonly #nodes: Nodes;
   readonly #guard: TokenGuard;
@@ -52,6 +57,7 @@ export class ClusterPin {
 
   /** Without `clusterId`, the first call pins the cluster that most configured addresses belong to. */
   constructor(exchanger: HttpExchanger, nodes: Nodes, guard: TokenGuard, clusterId: string | undefined) {
+    this.stalls = exchanger.stalls;
     this.#exchanger = exchanger;
     this.#nodes = nodes;
     this.#guard = guard;
@@ -73,26 +79,44 @@ export class ClusterPin {
   /** Like `HttpExchanger.send`: returns the connection that the caller took, and never rejects. */
   async send(request: HttpRequest): Promise<NodeResponse | HttpFailure> {
     const { node } = request;
+    const startedAtMs = performance.now();
     const isVerified = this.#exchanger.pooled.sessionWith(node)?.verified === true && this.#guard.allows(node);
     // Like a stream, an upload has its own connection.
     const admitted = isVerified && request.upload === undefined ? request : await this.#admit(request);
     if ('type' in admitted) {
       // Deferred, so that the caller records the failure before a queued call chooses its node.
       if (request.unqueued !== true) setImmediate(() => this.#exchanger.connections.giveBack(node));
-      return admitted;
+      return this.#excuse(admitted, startedAtMs);
     }
     const response = await this.#exchanger.send(this.#pinned(admitted));
-    return this.#checkResponse(request, response) ?? response;
+    return this.#excuse(this.#checkResponse(request, response) ?? response, startedAtMs);
   }
 
   /** Like `openLines`. Always checks: a stream has its own connection, so it would not notice dead pooled ones. */
   async openLines(request: HttpRequest, signal: AbortSignal): Promise<LineStream | NodeResponse | HttpFailure> {
+    const startedAtMs = performance.now();
     const admitted = await this.#admit(request, signal);
-    if ('type' in admitted) return admitted;
+    if ('type' in admitted) return this.#excuse(admitted, startedAtMs);
     const response = await openLines(this.#pinned(admitted), this.#exchanger.streamAgent, signal);
     const failure = this.#checkResponse(request, response);
     if (failure !== undefined && response.type === 'stream') response.close();
-    return failure ?? response;
+    return this.#excuse(failure ?? response, startedAtMs);
+  }
+
+  /** Marks a timeout during which this process stalled. */
+  #excuse<Result extends LineStream | NodeResponse | HttpFailure>(result: Result, startedAtMs: number): Result {
+    const isExcused = result.type === 'failure' && result.timedOut && this.stalls.endedAtMs > startedAtMs;
+    return isExcused ? { ...result, blameless: true } : result;
+  }
+
+  /** Like `identify`, but a timeout that is not the address's fault does not count. */
+  async #identify(node: string, timeoutMs: number): Promise<Identity> {
+    for (;;) {
+      const startedAtMs = performance.now();
+      const identity = await identify(this.#exchanger, node, timeoutMs);
+      if (identity.type !== 'failure' || identity.abandoned === true) return identity;
+      if (this.#excuse(identity, startedAtMs).blameless !== true) return identity;
+    }
   }
 
   #pinned(request: HttpRequest): HttpRequest {
@@ -107,6 +131,7 @@ export class ClusterPin {
     const { node } = request;
     let { timeoutMs } = request;
     if (!this.#guard.allows(node)) return { ...failureOf('is not a member of the cluster'), noEffect: true };
+    this.stalls.connecting();
     if (!hostNames.hasAddress(hostOf(node))) {
       // Nothing is sent until the application yields; that time does not count against DNS either.
       await Promise.resolve();
@@ -122,16 +147,20 @@ export class ClusterPin {
     const deadlineAtMs = performance.now() + timeoutMs;
     if (request.background !== true) this.#race(node, check);
     const rejection = await within(check.result, { timeoutMs, background: request.background }, signal);
-    if (rejection?.type === 'failure') return this.#failed(node, { ...rejection, noEffect: true });
+    if (rejection?.type === 'failure') {
+      const awaitsVote = rejection.timedOut && !check.isPending && this.#checks.get(node) === check;
+      return this.#failed(node, { ...rejection, noEffect: true, blameless: awaitsVote });
+    }
     if (rejection !== undefined) return rejection;
+    this.stalls.connected();
     return { ...request, timeoutMs: Math.max(1, deadlineAtMs - performance.now()) };
   }
 
-  /** Starts the identity check of an address, or joins the one in flight. `timeoutMs` bounds only the vote. */
-  #check(node: string, timeoutMs = identifyTimeoutMs): Check {
+  /** Starts the identity check of an address, or joins the one in flight. `timeoutMs` matters only to the vote. */
+  #check(node: string, timeoutMs = voteMsMin): Check {
     const running = this.#checks.get(node);
     if (running !== undefined) return running;
-    const result = identify(this.#exchanger, node, identifyTimeoutMs).then((identity) => {
+    const result = this.#identify(node, identifyTimeoutMs).then((identity) => {
       check.isPending = false;
       clearTimeout(check.rivalsTimer);
       return this.#judge(node, identity, timeoutMs);
@@ -192,9 +221,9 @@ export class ClusterPin {
   }
 
   async #pinByVote(first: { node: string; clusterId: string; timeoutMs: number }): Promise<void> {
-    const timeoutMs = Math.min(voteTimeoutMs, first.timeoutMs / 2);
+    const timeoutMs = Math.min(identifyTimeoutMs, Math.max(voteMsMin, first.timeoutMs));
     const others = this.#nodes.named.filter((node) => node !== first.node);
-    const queries = others.map((node) => () => identify(this.#exchanger, node, timeoutMs));
+    const queries = others.map((node) => () => this.#identify(node, timeoutMs));
     const winner = await (this.#vote ??= mostCommonCluster(first.clusterId, queries));
     this.#clusterId ??= winner;
   }

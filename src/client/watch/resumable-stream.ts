@@ -88,11 +88,12 @@ export class ResumableStream {
       if (release === undefined && this.#stopped()) return;
       if (release === undefined) throw this.#giveUp();
       const node = this.#parts.nodes.next(this.#refusedBy);
-      const leftMs = this.#begun ? this.#request.timeoutMs : Math.max(1, this.#deadlineAtMs - performance.now());
+      const leftMs = this.#begun ? this.#request.timeoutMs : Math.max(1, this.#leftToStartMs());
       const { tokenVersion } = this.#parts.pin;
       let retryAfterMs = 0;
       try {
         const response = await this.#open(node, leftMs);
+        if (response.type === 'failure' && response.blameless === true && this.#leftToStartMs() > 0) continue;
         if (response.type === 'stream') yield* this.#readStream(node, response, () => release(true));
         else if (response.type === 'failure') this.#failed(node, response, leftMs);
         else retryAfterMs = response.retryAfterMs;
@@ -114,11 +115,10 @@ export class ResumableStream {
     const { path, defaultTimeout } = this.#request;
     const queuedAtMs = performance.now();
     // The default timeout does not count the time in the queue up to the last successful start of another watch.
-    const deadlineAtMs = (): number =>
-      this.#deadlineAtMs + (defaultTimeout ? Math.max(0, this.#starts.succeededAtMs - queuedAtMs) : 0);
-    const leftMs = (): number => (this.#begun ? Infinity : deadlineAtMs() - performance.now());
+    const extraMs = (): number => (defaultTimeout ? Math.max(0, this.#starts.succeededAtMs - queuedAtMs) : 0);
+    const leftMs = (): number => (this.#begun ? Infinity : this.#leftToStartMs() + extraMs());
     const release = await this.#starts.take({ target: path, signal: this.#signal, leftMs });
-    this.#deadlineAtMs = deadlineAtMs();
+    this.#deadlineAtMs += extraMs();
     return release;
   }
 
@@ -132,6 +132,7 @@ export class ResumableStream {
     const path = this.#request.path + (this.#isListing() ? '&initial=true' : '');
     const timeoutMs = nodes.count === 1 ? leftMs : Math.min(leftMs, this.#request.timeoutMs * attemptShare);
     const headers: Record<string, string> = {
+      ...this.#request.trace?.headers,
       Accept: 'application/x-ndjson',
       'Flotilla-Timeout-Ms': String(Math.max(1, Math.floor(timeoutMs * nodeTimeoutShare))),
     };
@@ -147,7 +148,7 @@ export class ResumableStream {
     if (response.headers['flotilla-node'] !== undefined) nodes.responded(node);
     if (response.type === 'stream' && verdict.type === 'result') {
       learnNodes(node);
-      if (!this.#begun) this.#request.onBegun?.(this.#deadlineAtMs - performance.now());
+      if (!this.#begun) this.#request.onBegun?.(this.#leftToStartMs());
       this.#begun = true;
       return response;
     }
@@ -222,10 +223,16 @@ export class ResumableStream {
     const longest = Math.min(watchBackOffMsMax, backOffMsMin * 2 ** this.#attempts);
     const waitMs = Math.max(hasUntried ? 0 : retryAfterMs, longest * (0.5 + Math.random() / 2));
     if (!this.#begun) {
-      const late = performance.now() + waitMs >= this.#deadlineAtMs;
+      const late = waitMs >= this.#leftToStartMs();
       if (late || (failFast && nodes.allFailed())) throw this.#giveUp();
     }
     await this.#sleep(waitMs);
+  }
+
+  #leftToStartMs(): number {
+    const { defaultTimeout, timeoutMs } = this.#request;
+    if (defaultTimeout) this.#deadlineAtMs = this.#parts.pin.stalls.extend(this.#deadlineAtMs, timeoutMs);
+    return this.#deadlineAtMs - performance.now();
   }
 
   #isListing(): boolean {
