@@ -5,8 +5,8 @@ import { statsMissing } from './cluster-checks.ts';
 import { orOk, skip, warn, type Check } from './finding.ts';
 
 const MiB = 1024 * 1024;
-/** An entry of the header cache, with room to grow by half. */
-const advisedBytesPerKey = 45;
+/** A key takes 30 bytes of the header cache (see `cachedKeysMax`). The advice leaves room to grow by half. */
+const advisedBytesPerKey = 1.5 * 30;
 
 export const capacity: Check = ({ status: { partitions }, stats }) => {
   if (stats instanceof FlotillaError) return [statsMissing(stats)];

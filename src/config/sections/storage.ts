@@ -108,7 +108,7 @@ export const storage = section(description, {
     range: [0, 64 * GiB],
     public: true,
     description:
-      'Cache of record headers, which speeds up gets and writes. It grows by 28 bytes per key, so the default ' +
+      'Cache of record headers, which speeds up gets and writes. It grows with the keys, and the default ' +
       'covers about 5 million. A server raises the default to an eighth of its memory, up to 1 GiB. 0 disables it.',
   }),
   headerReadPauseMs: milliseconds({
