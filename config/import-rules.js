@@ -60,7 +60,7 @@ const modules = {
   base: { values: [], packages: ['node:', 'pino'] },
 
   'core/raft': { values: pure },
-  'core/kv': { values: pure },
+  'core/kv': { values: ['base/key-hash', ...pure] },
   'core/ports': { values: [], types: ['base', 'core/raft/types', 'core/kv/types', 'core/kv/key-reads'] },
 
   api: { values: shared, types: ['core/kv/types'], packages: ['node:', 'ajv'] },

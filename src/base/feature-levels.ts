@@ -15,6 +15,9 @@ export const unknownLevel = 0;
 /** The highest level that this build supports. */
 export const supportedLevel = 4;
 
+/** The level of splits, which a node supports only with the switch of `splits-switch.ts`. */
+export const splitsLevel = 5;
+
 /**
  * The level that enables each feature. An operation is listed under its `type`. Levels up to 4 are released and closed:
  * their entries never change, and a new feature needs a higher level.

@@ -21,9 +21,13 @@ const earlierSettingsMax = 8;
 export function countClosedTime(node: Internals, { isTakeover }: { readonly isTakeover: boolean }): void {
   const mark = node.identity.clockMark();
   if (mark !== undefined) {
-    for (const [partition, logTime] of Object.entries(logTimesAt(mark, readClocks(node), isTakeover))) {
-      const id = node.servicePorts.backend.partitions().find((one) => one === Number(partition));
-      if (id !== undefined) node.replica(id)?.logClock.advanceTo(logTime);
+    const logTimes = logTimesAt(mark, readClocks(node), isTakeover);
+    for (const { id, parent } of node.servicePorts.backend.layout().partitions) {
+      // A child that is newer than the mark runs on its parent's clock.
+      const logTime = logTimes[id] ?? (parent === undefined ? undefined : logTimes[parent]);
+      if (logTime === undefined) continue;
+      logTimes[id] = logTime;
+      node.replica(id)?.logClock.advanceTo(logTime);
     }
   }
   updateMark(node);

@@ -17,13 +17,13 @@ export function surveyLines({ replicas }: Survey): string[] {
   return table([headings.filter((heading) => heading !== 'left'), ...rows]);
 }
 
-export function decisionLines({ verdicts, lost }: Decision): string[] {
+export function decisionLines({ verdicts, lost, emptied }: Decision): string[] {
   const rows = verdicts.map((verdict) => {
     const best = bestOf(verdict);
     const left = verdict.held.map(({ nodeId }) => nodeId).join(' ');
     const cells = best === undefined ? ['', left, '', '', '', ''] : [votersOf(best.replica).join(' '), left];
     const more = best === undefined ? [] : replicaCells(best.replica);
-    return [String(verdict.partition), ...cells, ...more, outcome(verdict)];
+    return [String(verdict.partition), ...cells, ...more, outcome(verdict, emptied.includes(verdict.partition))];
   });
   return [
     ...table([[...headings, 'action'], ...rows]),
@@ -31,6 +31,7 @@ export function decisionLines({ verdicts, lost }: Decision): string[] {
     ...summaryLines(
       verdicts,
       lost.map(({ nodeId }) => nodeId),
+      emptied.length,
     ),
   ];
 }
@@ -43,30 +44,33 @@ function replicaCells({ lastIndex, lastTerm, appliedIndex, keys, bytes }: Survey
   return [`${lastIndex} (term ${lastTerm})`, String(appliedIndex), String(keys), shownBytes(bytes)];
 }
 
-function outcome(verdict: Verdict): string {
+function outcome(verdict: Verdict, isEmptied: boolean): string {
   switch (verdict.type) {
     case 'alive':
       return 'none: the survivors have a majority';
     case 'stuck':
       return 'none: it has no majority, but none of its voters is named as lost';
     case 'recover':
-      return `recover on ${verdict.beginning.nodeId}, as incarnation ${verdict.beginning.incarnation}`;
-    case 'empty':
-      return `NO REPLICA LEFT: recreate empty on ${verdict.beginning.nodeId}, as incarnation ${verdict.beginning.incarnation}`;
+    case 'empty': {
+      const place = `on ${verdict.beginning.nodeId}, as incarnation ${verdict.beginning.incarnation}`;
+      if (!isEmptied) return verdict.type === 'recover' ? `recover ${place}` : `fill from its parent ${place}`;
+      return verdict.type === 'recover'
+        ? `NO COMPLETE REPLICA LEFT: recover ${place}`
+        : `NO REPLICA LEFT: recreate empty ${place}`;
+    }
   }
 }
 
-function summaryLines(verdicts: readonly Verdict[], lost: readonly string[]): string[] {
-  const recovered = verdicts.filter(({ type }) => type === 'recover').length;
-  const empty = verdicts.filter(({ type }) => type === 'empty').length;
-  if (recovered + empty === 0) return ['No partition has lost its majority to these nodes: there is nothing to do.'];
+function summaryLines(verdicts: readonly Verdict[], lost: readonly string[], empty: number): string[] {
+  const recovered = verdicts.filter((verdict) => 'beginning' in verdict).length;
+  if (recovered === 0) return ['No partition has lost its majority to these nodes: there is nothing to do.'];
   const uncertain = verdicts.flatMap((verdict) =>
     verdict.type === 'recover' ? verdict.from.replica.lastIndex - verdict.from.replica.appliedIndex : [],
   );
   const entries = uncertain.reduce((sum, count) => sum + count, 0);
   const caveat = 'They may include writes that returned an error.';
   return [
-    `${recovered + empty} of ${verdicts.length} partitions have lost their majority.`,
+    `${recovered} of ${verdicts.length} partitions have lost their majority.`,
     ...(empty === 0 ? [] : [`${empty} of them have no surviving replica: their data is lost.`]),
     'Lost: any writes acknowledged after the end of these logs. Their number cannot be determined.',
     entries === 0

@@ -75,9 +75,8 @@ async function recover(survivor: Survivor, flags: RecoverFlags, plans: readonly 
 
 async function maybeApply(survivor: Survivor, flags: RecoverFlags, decision: Decision): Promise<void> {
   const { nodeId, clusterName } = survivor.survey;
-  const hasEmpty = decision.verdicts.some(({ type }) => type === 'empty');
   if (flags.unsafe !== true) return say(['', 'Nothing was done. To recover, run the command again with --unsafe.']);
-  if (hasEmpty && flags.beginEmpty !== true) {
+  if (decision.emptied.length > 0 && flags.beginEmpty !== true) {
     return refuse(['some partitions have no surviving replica: add --begin-empty to recreate them empty']);
   }
   const confirmed = await confirm(clusterName, flags.clusterNameIs);

@@ -34,6 +34,7 @@ export interface SimFlags {
   readonly faults?: readonly FaultKind[];
   readonly transactions?: boolean;
   readonly coldReads?: boolean;
+  readonly splits?: boolean;
   readonly workers?: number;
 }
 
@@ -189,6 +190,7 @@ function swarmOf(flags: SimFlags): Partial<Swarm> {
     ...(flags.faults === undefined ? {} : { faults: flags.faults }),
     ...(flags.transactions === true ? { transactional: true } : {}),
     ...(flags.coldReads === true ? { coldReads: true } : {}),
+    ...(flags.splits === true ? { splits: true } : {}),
   };
 }
 
@@ -203,6 +205,7 @@ function commandFor(seed: number, flags: SimFlags): string {
   }).flatMap(([name, value]) => (value === undefined ? [] : [`--${name} ${value}`]));
   if (flags.transactions === true) options.push('--transactions');
   if (flags.coldReads === true) options.push('--cold-reads');
+  if (flags.splits === true) options.push('--splits');
   return [commandName(), 'sim', `--seed ${seed}`, ...options].join(' ');
 }
 

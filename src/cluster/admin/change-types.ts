@@ -36,6 +36,7 @@ export type ClusterChange =
   | { readonly type: 'readmit_node'; readonly nodeId: NodeId }
   | ({ readonly type: 'revoke_certificate' } & Revocation)
   | { readonly type: 'set_replicas'; readonly factor: number }
+  | { readonly type: 'split_partition'; readonly partition: PartitionId }
   | { readonly type: 'rebalance' };
 
 export interface ChangeOptions {

@@ -6,6 +6,7 @@ import type { Clock } from '../../base/clock.ts';
 import type { LeaderHint, NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { PartitionDescriptor } from '../map/descriptors.ts';
 import type { LiveMap } from '../map/live-map.ts';
+import { allGroups } from '../map/partition-map.ts';
 import type { NodeStanding } from '../map/records.ts';
 import { trimEvents, type Observation } from './events.ts';
 
@@ -51,7 +52,7 @@ export class EventLog {
     this.#map = map;
     this.#clock = clock;
     this.#onElection = onElection;
-    this.#groups = [map.metadata, ...map.partitions];
+    this.#groups = allGroups(map);
     this.#nodes = map.nodes;
     map.onChange(() => {
       this.#recordMembers();
@@ -139,7 +140,7 @@ export class EventLog {
       const detail = `partition ${partition} ${moveDetail(removed.join(', '), added.join(', '))}`;
       this.#record({ id: `move ${partition} ${epoch}`, type: 'move', partition, node: added[0] ?? removed[0], detail });
     }
-    this.#groups = [this.#map.metadata, ...this.#map.partitions];
+    this.#groups = allGroups(this.#map);
   }
 
   #record(event: Omit<Observation, 'atMs'>): Observation {

@@ -18,6 +18,7 @@ import { isCount, isFields, type Fields } from '../../base/shapes.ts';
 import { isBytes, isNodeId } from '../../network/rpc/shapes.ts';
 import type { LocalReplicas } from '../routing/local-replicas.ts';
 import type { RpcRegistry } from '../../network/rpc/server.ts';
+import { isMoved } from '../routing/requests.ts';
 
 /** One member as its leader sees it. */
 export interface MemberProgress {
@@ -108,8 +109,8 @@ export class GroupMembers {
     const { replicas, groups } = this.#ports;
     if (groups.groupView(partition) === undefined) return undefined;
     const read = await replicas.execute(partition, { type: 'read', key: confirmingKey }, deadlineAt);
-    // Replicas must stay movable during a restore.
-    if (read.type !== 'value' && read.type !== 'restoring') return undefined;
+    // Replicas must stay movable during a restore, and whichever keys the partition owns.
+    if (read.type !== 'value' && read.type !== 'restoring' && !isMoved(read)) return undefined;
     const view = groups.groupView(partition);
     return view === undefined ? undefined : encodeView(view);
   }

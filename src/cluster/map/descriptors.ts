@@ -16,6 +16,10 @@ export interface PartitionDescriptor {
   readonly replicas: readonly ReplicaDescriptor[];
   /** Campaigns first at bootstrap, so that leaders start out evenly spread. */
   readonly preferredLeader: NodeId;
+  /** The partition that it was split from. Absent for one of the bootstrap map. */
+  readonly parent?: PartitionId;
+  /** How many partitions have taken a part of its range. Absent for none. */
+  readonly splits?: number;
 }
 
 /** `http` is a URL without a trailing slash, and `peer` is host:port. */

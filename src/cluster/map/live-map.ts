@@ -15,17 +15,22 @@ import type {
 import { createPartitionMap, type MapNode, type PartitionMap } from './partition-map.ts';
 import { compareText } from '../placement/ring.ts';
 import type { NodeAddresses, PartitionDescriptor } from './descriptors.ts';
+import { childOf, narrowed, type SplitRecord } from './split-records.ts';
 
 export class LiveMap implements PartitionMap {
   /** The bootstrap map, which never changes. */
   readonly initial: PartitionMap;
   readonly #nodes = new Map<NodeId, Revised<NodeRecord>>();
   readonly #partitions = new Map<PartitionId, Revised<PartitionRecord>>();
+  readonly #splits = new Map<PartitionId, Revised<SplitRecord>>();
+  /** The children that are known to own their range, from their parents' logs. Their records may not say so yet. */
+  readonly #handedOver = new Set<PartitionId>();
   readonly #announced = new Map<NodeId, NodeAddresses>();
   readonly #listeners: (() => void)[] = [];
   readonly #addressListeners: (() => void)[] = [];
   #replication: Revised<ReplicationRecord> | undefined;
   #revocations: Revised<RevocationsRecord> | undefined;
+  #sortedSplits: readonly SplitRecord[] = [];
   #current: PartitionMap;
 
   constructor(initial: PartitionMap) {
@@ -53,6 +58,34 @@ export class LiveMap implements PartitionMap {
 
   get partitions(): PartitionMap['partitions'] {
     return this.#current.partitions;
+  }
+
+  get forming(): PartitionMap['forming'] {
+    return this.#current.forming;
+  }
+
+  /** The map as it is now. Later changes do not affect it. */
+  get snapshot(): PartitionMap {
+    return this.#current;
+  }
+
+  /** In the order in which they began. */
+  get splits(): readonly SplitRecord[] {
+    return this.#sortedSplits;
+  }
+
+  /** The partition as it was created, by the bootstrap or by a split. Its replicas are the group's initial voters. */
+  created(id: PartitionId): PartitionDescriptor | undefined {
+    const split = this.#splits.get(id)?.record;
+    return split === undefined ? this.initial.partition(id) : childOf(split);
+  }
+
+  /** A parent has given up the ranges of these children. Requests go to them even while the metadata group is down. */
+  learnSplits(children: readonly { readonly partition: number }[]): void {
+    const known = this.#handedOver.size;
+    for (const { partition } of children) this.#handedOver.add(partition as PartitionId);
+    if (this.#handedOver.size > known && this.forming.some(({ id }) => this.#handedOver.has(id)))
+      this.#changed(this.epoch);
   }
 
   get metadata(): PartitionDescriptor {
@@ -111,17 +144,24 @@ export class LiveMap implements PartitionMap {
   }
 
   /** Merges the newer records, which may arrive in any order and from any node. Returns whether there were any. */
-  merge({ nodes, partitions, replication, revocations }: MapChange): boolean {
+  merge({ nodes, partitions, splits = [], replication, revocations }: MapChange): boolean {
     const newerNodes = mergeNewer(this.#nodes, ({ nodeId }) => nodeId, nodes);
     const newerPartitions = mergeNewer(this.#partitions, ({ id }) => id, partitions);
+    const newerSplits = mergeNewer(this.#splits, ({ child }) => child, splits);
+    if (newerSplits > 0) this.#sortedSplits = [...this.#splits.values()].map(({ record }) => record).sort(byChild);
     const isNewFactor = replication !== undefined && replication.revision > (this.#replication?.revision ?? 0);
     if (isNewFactor) this.#replication = replication;
     const isNewList = revocations !== undefined && revocations.revision > (this.#revocations?.revision ?? 0);
     if (isNewList) this.#revocations = revocations;
-    if (newerNodes === 0 && newerPartitions === 0 && !isNewFactor && !isNewList) return false;
-    const revisions = [newerNodes, newerPartitions, replication?.revision ?? 0, revocations?.revision ?? 0];
-    this.#current = this.#build(Math.max(this.epoch, ...revisions));
-    for (const listener of this.#listeners) listener();
+    if (newerNodes === 0 && newerPartitions === 0 && newerSplits === 0 && !isNewFactor && !isNewList) return false;
+    const revisions = [
+      newerNodes,
+      newerPartitions,
+      newerSplits,
+      replication?.revision ?? 0,
+      revocations?.revision ?? 0,
+    ];
+    this.#changed(Math.max(this.epoch, ...revisions));
     return true;
   }
 
@@ -134,9 +174,15 @@ export class LiveMap implements PartitionMap {
     return {
       nodes: [...this.#nodes.values()].filter(isNewer),
       partitions: [...this.#partitions.values()].filter(isNewer),
+      ...(this.#splits.size > 0 && { splits: [...this.#splits.values()].filter(isNewer) }),
       ...(this.#replication && { replication: this.#replication }),
       ...(this.#revocations && isNewer(this.#revocations) && { revocations: this.#revocations }),
     };
+  }
+
+  #changed(epoch: number): void {
+    this.#current = this.#build(epoch);
+    for (const listener of this.#listeners) listener();
   }
 
   #build(epoch: number): PartitionMap {
@@ -153,11 +199,14 @@ export class LiveMap implements PartitionMap {
       const { epoch: own, incarnation, replicas, preferredLeader } = record;
       return { ...partition, epoch: own, incarnation, replicas, preferredLeader };
     };
+    const isForming = ({ child, phase }: SplitRecord): boolean => phase === 'copy' && !this.#handedOver.has(child);
+    const children = this.splits.filter((split) => !isForming(split)).map(childOf);
     return createPartitionMap({
       epoch,
       replicationFactor: this.#replication?.record.factor ?? initial.replicationFactor,
       nodes,
-      partitions: initial.partitions.map(current),
+      partitions: narrowed([...initial.partitions, ...children]).map(current),
+      forming: this.splits.filter(isForming).map(childOf).map(current),
       metadata: current(initial.metadata),
     });
   }
@@ -166,6 +215,10 @@ export class LiveMap implements PartitionMap {
 /** Enabling TLS does not move a node, so the scheme is ignored. */
 export function haveSameAddresses(one: NodeAddresses, other: NodeAddresses): boolean {
   return one.peer === other.peer && isSameAddress(one.http, other.http);
+}
+
+function byChild(one: SplitRecord, other: SplitRecord): number {
+  return one.child - other.child;
 }
 
 /** Returns the highest revision that was merged, or 0 if no record was newer. */

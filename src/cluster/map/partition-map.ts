@@ -29,11 +29,13 @@ export interface PartitionMap {
   readonly nodes: readonly MapNode[];
   /** The data partitions, sorted by range. */
   readonly partitions: readonly PartitionDescriptor[];
+  /** The children that are still being filled. They are placed like any group, but own no hashes yet. */
+  readonly forming: readonly PartitionDescriptor[];
   /** The metadata group, which holds no user keys. */
   readonly metadata: PartitionDescriptor;
   /** The owner of `hash` (0 to 2^32 - 1), found by binary search. */
   partitionOf(hash: number): PartitionDescriptor;
-  /** Also finds the metadata group. */
+  /** Also finds the metadata group and forming children. */
   partition(id: PartitionId): PartitionDescriptor | undefined;
   node(nodeId: NodeId): MapNode | undefined;
 }
@@ -43,16 +45,29 @@ export function memberNodes({ nodes }: Pick<PartitionMap, 'nodes'>): readonly Ma
   return nodes.filter(({ standing }) => standing !== 'removed');
 }
 
+/** Every Raft group, with the metadata group first. */
+export function allGroups(
+  map: Pick<PartitionMap, 'metadata' | 'partitions' | 'forming'>,
+): readonly PartitionDescriptor[] {
+  return [map.metadata, ...map.partitions, ...map.forming];
+}
+
+/** The partition of the bootstrap map that this one descends from, or is. Every version of the map agrees on it. */
+export function rootOf(map: Pick<PartitionMap, 'partition'>, id: PartitionId): PartitionId {
+  const parent = map.partition(id)?.parent;
+  return parent === undefined ? id : rootOf(map, parent);
+}
+
 /** The groups, including the metadata group, that lack replicas although enough nodes are up to hold more. */
 export function lackingReplicas(map: PartitionMap): readonly PartitionId[] {
   const holders = map.nodes.filter(({ standing }) => standing === 'up').length;
   const wanted = Math.min(map.replicationFactor, holders);
-  return [map.metadata, ...map.partitions].flatMap(({ id, replicas }) => (replicas.length < wanted ? [id] : []));
+  return allGroups(map).flatMap(({ id, replicas }) => (replicas.length < wanted ? [id] : []));
 }
 
 /** The groups whose only replica is on this node. */
 export function onlyCopiesOn(map: PartitionMap, nodeId: NodeId): readonly PartitionId[] {
-  return [map.metadata, ...map.partitions].flatMap(({ id, replicas }) =>
+  return allGroups(map).flatMap(({ id, replicas }) =>
     replicas.length === 1 && replicas[0]?.nodeId === nodeId ? [id] : [],
   );
 }
@@ -104,7 +119,8 @@ function rangeStart(i: number, count: number): number {
   return Math.floor((i * hashSpace) / count);
 }
 
-export type MapContent = Pick<PartitionMap, 'epoch' | 'replicationFactor' | 'nodes' | 'partitions' | 'metadata'>;
+export type MapContent = Pick<PartitionMap, 'epoch' | 'replicationFactor' | 'nodes' | 'partitions' | 'metadata'> &
+  Partial<Pick<PartitionMap, 'forming'>>;
 
 /** Indexes a map's content. Its ranges must cover the hash space without gap or overlap. */
 export function createPartitionMap({
@@ -112,6 +128,7 @@ export function createPartitionMap({
   replicationFactor,
   nodes,
   partitions,
+  forming = [],
   metadata,
 }: MapContent): PartitionMap {
   let next = 0;
@@ -121,14 +138,15 @@ export function createPartitionMap({
   }
   assert(next === hashSpace, () => `the partitions end at ${next - 1}`);
   const starts = Uint32Array.from(partitions, ({ from }) => from);
-  const byId = new Map([metadata, ...partitions].map((partition) => [partition.id, partition]));
+  const byId = new Map([metadata, ...partitions, ...forming].map((partition) => [partition.id, partition]));
   const nodesById = new Map(nodes.map((node) => [node.nodeId, node]));
-  assert(byId.size === partitions.length + 1, 'a partition id is used twice');
+  assert(byId.size === partitions.length + forming.length + 1, 'a partition id is used twice');
   return {
     epoch,
     replicationFactor,
     nodes,
     partitions,
+    forming,
     metadata,
     partitionOf: (hash) => partitions[lastAtOrBefore(starts, hash)] as PartitionDescriptor,
     partition: (id) => byId.get(id),

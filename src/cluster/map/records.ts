@@ -11,6 +11,8 @@ import { isNodeId, isPartitionId } from '../../network/rpc/shapes.ts';
 import type { MoveReason, RevokedCertificate } from '../admin/change-types.ts';
 import { decodePolicy, type Policy } from '../auth/policy.ts';
 import type { NodeDescriptor } from './descriptors.ts';
+import { toReplicas } from './replica-lists.ts';
+import { splitKey, toSplitRecord, type SplitRecord } from './split-records.ts';
 
 /** The metadata group is an ordinary Raft group that holds no user keys. */
 export const metadataPartition = 0 as PartitionId;
@@ -84,6 +86,7 @@ export type MetadataRecord =
   | { readonly type: 'policy'; readonly record: Policy }
   | { readonly type: 'node'; readonly record: NodeRecord }
   | { readonly type: 'partition'; readonly record: PartitionRecord }
+  | { readonly type: 'split'; readonly record: SplitRecord }
   | { readonly type: 'move'; readonly record: MoveRecord }
   | { readonly type: 'balance'; readonly record: BalanceRecord };
 
@@ -96,6 +99,8 @@ export interface Revised<T> {
 export interface MapChange {
   readonly nodes: readonly Revised<NodeRecord>[];
   readonly partitions: readonly Revised<PartitionRecord>[];
+  /** Absent if there are none. */
+  readonly splits?: readonly Revised<SplitRecord>[];
   readonly replication?: Revised<ReplicationRecord>;
   readonly revocations?: Revised<RevocationsRecord>;
 }
@@ -147,6 +152,8 @@ export function keyOfRecord({ type, record }: MetadataRecord): Buffer {
       return nodeKey(record.nodeId);
     case 'partition':
       return partitionKey(record.id);
+    case 'split':
+      return splitKey(record.child);
     case 'move':
       return moveKey(record.partition);
     case 'balance':
@@ -187,6 +194,7 @@ export function decodeRecord(key: Uint8Array, value: Uint8Array): MetadataRecord
 const decoders: ReadonlyMap<string, (fields: Fields) => MetadataRecord | undefined> = new Map([
   ['node', (fields) => tagged('node', toNodeRecord(fields))],
   ['partition', (fields) => tagged('partition', toPartitionRecord(fields))],
+  ['split', (fields) => tagged('split', toSplitRecord(fields))],
   ['move', (fields) => tagged('move', toMoveRecord(fields))],
   ['level', (fields) => tagged('level', toLevelRecord(fields))],
   ['replication', (fields) => tagged('replication', toReplicationRecord(fields))],
@@ -235,20 +243,10 @@ function isLabels(value: unknown): value is Readonly<Record<string, string>> {
 
 function toPartitionRecord(fields: Fields): PartitionRecord | undefined {
   // Records that predate forced recovery have no generation.
-  const { id, epoch, incarnation = 1, replicas, preferredLeader } = fields;
+  const { id, epoch, incarnation = 1, preferredLeader } = fields;
   if (!isPartitionId(id) || !isCount(epoch) || !isCount(incarnation) || !isNodeId(preferredLeader)) return undefined;
-  if (!Array.isArray(replicas) || !replicas.every(isReplica)) return undefined;
-  return {
-    id,
-    epoch,
-    incarnation,
-    replicas: replicas.map(({ replicaId, nodeId }) => ({ replicaId, nodeId })),
-    preferredLeader,
-  };
-}
-
-function isReplica(value: unknown): value is ReplicaDescriptor {
-  return isFields(value) && isCount(value['replicaId']) && isNodeId(value['nodeId']);
+  const replicas = toReplicas(fields['replicas']);
+  return replicas && { id, epoch, incarnation, replicas, preferredLeader };
 }
 
 function toLevelRecord({ level, phase }: Fields): LevelRecord | undefined {
@@ -276,8 +274,14 @@ function toMoveRecord(fields: Fields): MoveRecord | undefined {
 }
 
 /** Encodes plain values, suitable for both peer messages (MessagePack) and the node's stored map (JSON). */
-export function encodeMapChange({ nodes, partitions, replication, revocations }: MapChange): Fields {
-  return { nodes, partitions, ...(replication && { replication }), ...(revocations && { revocations }) };
+export function encodeMapChange({ nodes, partitions, splits, replication, revocations }: MapChange): Fields {
+  return {
+    nodes,
+    partitions,
+    ...(splits && { splits }),
+    ...(replication && { replication }),
+    ...(revocations && { revocations }),
+  };
 }
 
 export function decodeMapChange(payload: unknown): MapChange | undefined {
@@ -289,7 +293,15 @@ export function decodeMapChange(payload: unknown): MapChange | undefined {
   const revocations = decodeRevised(payload['revocations'], toRevocationsRecord);
   if (replication === undefined && payload['replication'] !== undefined) return undefined;
   if (revocations === undefined && payload['revocations'] !== undefined) return undefined;
-  return { nodes, partitions, ...(replication && { replication }), ...(revocations && { revocations }) };
+  const splits = decodeList(payload['splits'], toSplitRecord);
+  if (splits === undefined && payload['splits'] !== undefined) return undefined;
+  return {
+    nodes,
+    partitions,
+    ...(splits && { splits }),
+    ...(replication && { replication }),
+    ...(revocations && { revocations }),
+  };
 }
 
 function decodeList<T>(list: unknown, toRecord: (fields: Fields) => T | undefined): readonly Revised<T>[] | undefined {

@@ -104,10 +104,12 @@ function decodeChangeRequest({ change, dryRun }: Fields): ChangeRequest | undefi
   return decoded === undefined || typeof dryRun !== 'boolean' ? undefined : { change: decoded, dryRun };
 }
 
-function decodeChange({ type, nodeId, node, factor, serial, force }: Fields): ClusterChange | undefined {
+function decodeChange({ type, nodeId, node, factor, serial, force, partition }: Fields): ClusterChange | undefined {
   switch (type) {
     case 'rebalance':
       return { type };
+    case 'split_partition':
+      return isPartitionId(partition) ? { type, partition } : undefined;
     case 'set_replicas':
       return isReplicationFactor(factor) ? { type, factor } : undefined;
     case 'revoke_certificate':

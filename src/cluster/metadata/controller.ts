@@ -48,6 +48,7 @@ import {
   type NodeRecord,
   type Revised,
 } from '../map/records.ts';
+import { Splits, type SplitsPorts } from './splits.ts';
 import { removeUnlistedMember } from './unlisted-learners.ts';
 import type { Written } from './writer.ts';
 import { LevelRaiser, type LevelRaiserPorts } from '../features/level-raiser.ts';
@@ -55,6 +56,7 @@ import { LevelRaiser, type LevelRaiserPorts } from '../features/level-raiser.ts'
 export interface ControllerPorts
   extends Omit<AdmissionPorts, 'limits'>, Omit<MovesPorts, 'limits' | 'confirm' | 'isUp' | 'map'> {
   readonly config: Pick<Config, 'placement' | 'raft'>;
+  readonly splitHost: SplitsPorts['splitHost'];
   readonly levels: AdmissionPorts['levels'] & LevelRaiserPorts['levels'];
   readonly levelExchange: LevelRaiserPorts['levelExchange'];
   readonly revocations: Pick<Revocations, 'revoke'>;
@@ -74,6 +76,7 @@ const drainedDownMsMax = 30_000;
 export class Controller {
   readonly #ports: ControllerPorts;
   readonly #moves: Moves;
+  readonly #splits: Splits;
   readonly #admission: Admission;
   readonly #levelRaiser: LevelRaiser;
   readonly #plans: Plans;
@@ -101,6 +104,7 @@ export class Controller {
       isUp: (nodeId) => this.#cluster().isUp(nodeId),
       confirm: () => this.#confirm(),
     });
+    this.#splits = new Splits(ports);
     this.#admission = new Admission({ ...ports, limits: config.placement });
     this.#levelRaiser = new LevelRaiser({ ...ports, confirm: (deadlineAt) => this.#confirm(deadlineAt) });
     this.#plans = new Plans(ports);
@@ -183,6 +187,8 @@ export class Controller {
         return this.#serialized(options, () => this.#ports.revocations.revoke(change, options));
       case 'set_replicas':
         return this.#serialized(options, () => this.#setReplicas(change.factor, options));
+      case 'split_partition':
+        return this.#serialized(options, () => this.#splits.begin(change.partition, this.#cluster(), options));
       case 'rebalance':
         return this.#rebalance(options);
     }
@@ -316,7 +322,7 @@ export class Controller {
       ({ record }) => record.standing === 'joining' || record.standing === 'draining',
     );
     const movesLeaders = (state.balance !== undefined && !this.#leadersStuck) || this.#leaders.isGathering;
-    return state.moves.size > 0 || movesLeaders || hasNodeInTransition;
+    return state.moves.size > 0 || this.#splits.areInFlight || movesLeaders || hasNodeInTransition;
   }
 
   /** Each phase has its own deadline, so a phase that times out in every pass cannot starve the later ones. */
@@ -330,7 +336,8 @@ export class Controller {
     this.#leadersStuck = false;
     const planned = await this.#startMoves(this.#deadline());
     await this.#moves.step();
-    if (planned !== 'settled' || this.#ports.state.moves.size > 0) return;
+    if (this.#splits.areInFlight) await this.#splits.step(this.#deadline());
+    if (planned !== 'settled' || this.#ports.state.moves.size > 0 || this.#splits.isCopying) return;
     if (this.#plans.needsRebalance(this.#cluster())) await this.#startRebalance(this.#deadline());
     else await this.#balanceLeaders();
   }

@@ -3,12 +3,12 @@ import { hostsOf, minority, replicasThatFit, spansEnoughHosts } from '../../base
 import type { Configuration } from '../../core/raft/types.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import { planMoves, type Plan, type PlanNode } from '../placement/planner.ts';
-import type { MapNode, PartitionMap } from '../map/partition-map.ts';
+import { allGroups, type MapNode, type PartitionMap } from '../map/partition-map.ts';
 import type { MoveReason, PlanSummary } from '../admin/change-types.ts';
 import type { MoveRecord } from '../map/records.ts';
 
 export interface Cluster {
-  readonly map: Pick<PartitionMap, 'nodes' | 'partitions' | 'metadata' | 'partition'>;
+  readonly map: Pick<PartitionMap, 'nodes' | 'partitions' | 'forming' | 'metadata' | 'partition'>;
   readonly moves: ReadonlyMap<PartitionId, { readonly record: MoveRecord }>;
   /** Reachable from the controller. */
   readonly isUp: (nodeId: NodeId) => boolean;
@@ -84,7 +84,7 @@ function standingOf(cluster: Cluster, node: MapNode, leaving: NodeId | undefined
 
 /** The metadata group is placed like any other. */
 export function allPartitions({ map }: Pick<Cluster, 'map'>): readonly PartitionId[] {
-  return [map.metadata, ...map.partitions].map(({ id }) => id);
+  return allGroups(map).map(({ id }) => id);
 }
 
 /** The nodes that hold the partition once its move in flight, if any, has finished. */

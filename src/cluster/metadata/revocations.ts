@@ -10,7 +10,7 @@ import { tryCall, type Rpc } from '../../network/rpc/rpc.ts';
 import type { RpcRegistry } from '../../network/rpc/server.ts';
 import type { CertificateStatus, ChangeOptions, ClusterChangeOutcome, Revocation } from '../admin/change-types.ts';
 import type { LiveMap } from '../map/live-map.ts';
-import { memberNodes } from '../map/partition-map.ts';
+import { allGroups, memberNodes } from '../map/partition-map.ts';
 import type { MetadataState } from './state.ts';
 import { notWritten, withoutMoves } from './outcomes.ts';
 import type { MetadataWriter } from './writer.ts';
@@ -99,7 +99,7 @@ export class Revocations {
     const loses = (members: readonly NodeId[]): boolean =>
       members.some((nodeId) => holders.includes(nodeId)) &&
       2 * members.filter((nodeId) => staying.has(nodeId)).length <= members.length;
-    return [map.metadata, ...map.partitions]
+    return allGroups(map)
       .filter(
         ({ id, replicas }) =>
           loses(replicas.map(({ nodeId }) => nodeId)) || loses(state.moves.get(id)?.record.target ?? []),

@@ -19,6 +19,7 @@ import {
   type Revised,
   type RevocationsRecord,
 } from '../map/records.ts';
+import type { SplitRecord } from '../map/split-records.ts';
 
 export interface MetadataStateOptions {
   readonly storage: Pick<Storage, 'values'>;
@@ -34,6 +35,7 @@ const pageBytes = 1024 * 1024;
 export class MetadataState {
   readonly nodes = new Map<NodeId, Revised<NodeRecord>>();
   readonly partitions = new Map<PartitionId, Revised<PartitionRecord>>();
+  readonly splits = new Map<PartitionId, Revised<SplitRecord>>();
   readonly moves = new Map<PartitionId, Revised<MoveRecord>>();
   balance: Revised<BalanceRecord> | undefined;
   replication: Revised<ReplicationRecord> | undefined;
@@ -113,6 +115,7 @@ export class MetadataState {
   #clear(): void {
     this.nodes.clear();
     this.partitions.clear();
+    this.splits.clear();
     this.moves.clear();
     this.balance = undefined;
     this.replication = undefined;
@@ -123,7 +126,7 @@ export class MetadataState {
 
   #apply(writes: readonly StateWrite[]): void {
     const change = { nodes: [] as Revised<NodeRecord>[], partitions: [] as Revised<PartitionRecord>[] };
-    let singles: Pick<MapChange, 'replication' | 'revocations'> | undefined;
+    let optional: Pick<MapChange, 'replication' | 'revocations' | 'splits'> | undefined;
     for (const write of writes) {
       if (write.type === 'delete') this.#delete(write.key);
       if (write.type !== 'put') continue;
@@ -134,10 +137,14 @@ export class MetadataState {
         this.balance = { record: decoded.record, revision };
       } else if (decoded.type === 'replication') {
         this.replication = { record: decoded.record, revision };
-        singles = { ...singles, replication: this.replication };
+        optional = { ...optional, replication: this.replication };
       } else if (decoded.type === 'revocations') {
         this.revocations = { record: decoded.record, revision };
-        singles = { ...singles, revocations: this.revocations };
+        optional = { ...optional, revocations: this.revocations };
+      } else if (decoded.type === 'split') {
+        const split = { record: decoded.record, revision };
+        this.splits.set(decoded.record.child, split);
+        optional = { ...optional, splits: [...(optional?.splits ?? []), split] };
       } else if (decoded.type === 'level') {
         this.level = { record: decoded.record, revision };
       } else if (decoded.type === 'policy') {
@@ -152,7 +159,7 @@ export class MetadataState {
         change.partitions.push({ record: decoded.record, revision });
       }
     }
-    if (singles !== undefined) this.#options.onMapChange({ ...change, ...singles });
+    if (optional !== undefined) this.#options.onMapChange({ ...change, ...optional });
     else if (change.nodes.length + change.partitions.length > 0) this.#options.onMapChange(change);
   }
 

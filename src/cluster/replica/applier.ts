@@ -4,6 +4,7 @@
  */
 import { assert } from '../../base/assert.ts';
 import { type Applied, applyCommand, applyNoop } from '../../core/kv/machine.ts';
+import type { RangeRecord } from '../../core/kv/range-record.ts';
 import type { MachineState, StateReader, StateWrite } from '../../core/kv/types.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
 import type { InstallOutcome, StagedSnapshot } from '../../core/ports/snapshot.ts';
@@ -13,15 +14,18 @@ import { type Entry, EntryKind, type LogIndex } from '../../core/raft/types.ts';
 import type { LeaseTimers } from './expiry/lease-timers.ts';
 import { type LogClock, timeOf } from './expiry/log-clock.ts';
 import type { Sweeper } from './expiry/sweeper.ts';
-import type { ReplicaLimits, StateObserver } from './options.ts';
+import type { ReplicaLimits, ReplicaOptions, StateObserver } from './options.ts';
 import type { LockQueue } from './write/lock-queue.ts';
 import type { OwnerQuotas } from './write/owner-quotas.ts';
 import type { Proposals } from './write/proposals.ts';
+import type { SplitAccess } from './write/split-access.ts';
 
 export interface ApplierOptions {
   readonly partition: PartitionId;
   /** The range epoch: see `PartitionDescriptor.epoch`. */
   readonly epoch: number;
+  /** In force until the state has a range record. */
+  readonly initial: RangeRecord;
   readonly recovered: MachineState;
   readonly reader: StateReader;
   readonly storage: Pick<Storage, 'stageState' | 'stagedBytes'>;
@@ -32,6 +36,8 @@ export interface ApplierOptions {
   readonly leases: Pick<LeaseTimers, 'applied'>;
   readonly quotas: Pick<OwnerQuotas, 'applied'>;
   readonly locks: Pick<LockQueue, 'applied'>;
+  readonly split: Pick<SplitAccess, 'applied'>;
+  readonly onSplitStep: ReplicaOptions['onSplitStep'];
   readonly observer: StateObserver | undefined;
   readonly limits: Pick<ReplicaLimits, 'pendingBytesMax'>;
 }
@@ -135,10 +141,12 @@ export class Applier {
   }
 
   #applyCommand(entry: Entry): void {
-    const { epoch, reader, logClock, proposals, locks } = this.#options;
-    const applied = applyCommand({ epoch }, reader, this.#state, entry);
+    const { epoch, initial, reader, logClock, proposals, locks, split, onSplitStep } = this.#options;
+    const applied = applyCommand({ epoch, initial }, reader, this.#state, entry);
     logClock.applied(timeOf(applied.state));
     this.#stage(applied.writes, applied.state, undefined, applied.kept);
+    split.applied(applied.writes);
+    if (applied.result.type === 'split') onSplitStep?.();
     proposals.settle(entry, applied);
     locks.applied(applied.writes);
   }

@@ -7,12 +7,14 @@
  */
 import { appended, emptyList } from '../../base/lists.ts';
 import { changesOf, type Change } from '../../core/kv/changes.ts';
+import type { RangeRecord } from '../../core/kv/range-record.ts';
 import { revisionOf } from '../../core/kv/revision.ts';
 import { touchedKeys } from '../../core/kv/touches.ts';
 import { EntryKind } from '../../core/raft/types.ts';
 import type { Entry, LogIndex } from '../../core/raft/types.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
 import type { Storage } from '../../core/ports/storage.ts';
+import { lineageOf, type Lineage } from './lineage.ts';
 
 /** A position in the history of a partition. */
 export interface ChangePoint {
@@ -30,7 +32,13 @@ export interface EntryChanges {
 
 export type ChangesOutcome =
   /** The entries that changed something, in order. All others up to `through` changed nothing. */
-  | { readonly type: 'changes'; readonly entries: readonly EntryChanges[]; readonly through: ChangePoint }
+  | {
+      readonly type: 'changes';
+      readonly entries: readonly EntryChanges[];
+      readonly through: ChangePoint;
+      /** Lists at least the splits up to `through`. The later changes of a child's keys are in the child's log. */
+      readonly lineage?: Lineage;
+    }
   /** The position precedes the log, or belongs to another generation. */
   | { readonly type: 'too_old'; readonly detail: string };
 
@@ -50,6 +58,7 @@ export interface ChangeLogOptions {
   readonly entries: (from: LogIndex, to: LogIndex, bytesMax: number) => readonly Entry[];
   readonly firstIndex: () => number;
   readonly now: () => ChangePoint;
+  readonly range: () => RangeRecord;
   readonly storage: Pick<Storage, 'keptChanges'>;
 }
 
@@ -84,9 +93,9 @@ export class ChangeLog {
 
   /** The applied command with this revision. Undefined if it is compacted or of another generation. */
   #bodyOf(revision: number): Uint8Array | undefined {
-    const { firstIndex, now, entries } = this.#options;
+    const { firstIndex, now, range, entries } = this.#options;
     const { incarnation, index: applied } = now();
-    const index = (revision - revisionOf(incarnation, 0)) as LogIndex;
+    const index = (revision - revisionOf(incarnation, range().revisionBase)) as LogIndex;
     const [entry] = index >= firstIndex() && index <= applied ? entries(index, index, 1) : [];
     return entry?.kind === EntryKind.command ? entry.body : undefined;
   }
@@ -104,6 +113,7 @@ export class ChangeLog {
     }
     // The reader is caught up, or got its position from a replica that is ahead of this one.
     if (from > applied) return { type: 'changes', entries: [], through: after };
+    const range = this.#options.range();
     const found = entries(from, applied as LogIndex, bytesMax);
     const changed: EntryChanges[] = [];
     let [through, bytes] = [after.index, 0];
@@ -112,12 +122,12 @@ export class ChangeLog {
       const kept = entry.kind === EntryKind.command ? storage.keptChanges(partition, entry.index) : undefined;
       bytes += kept?.length ?? 0;
       if (bytes > bytesMax && through > after.index) break;
-      const changes = entry.kind === EntryKind.command ? changesOf(entry, kept) : [];
+      const changes = entry.kind === EntryKind.command ? changesOf(entry, kept, range.revisionBase) : [];
       if (changes.length > 0) changed.push({ index: entry.index, changes });
       through = entry.index;
       visit?.(entry, changes, kept?.length ?? 0);
     }
-    return { type: 'changes', entries: changed, through: { incarnation, index: through } };
+    return { type: 'changes', entries: changed, through: { incarnation, index: through }, ...lineageOf(range) };
   }
 
   /** Calls back once, when more entries are applied or the replica stops. Returns a function that cancels this. */

@@ -1,5 +1,6 @@
 /** Builds a replica's components from its recovered state and connects them. Only `Replica` sees all of them. */
 import type { LeaseId } from '../../core/kv/leases.ts';
+import { neverLoaded, neverSplit, type RangeRecord } from '../../core/kv/range-record.ts';
 import { Raft } from '../../core/raft/raft.ts';
 import type { LogIndex } from '../../core/raft/types.ts';
 import { Applier } from './applier.ts';
@@ -25,6 +26,7 @@ import { LockQueue } from './write/lock-queue.ts';
 import { IdempotentRequests } from './write/idempotent-requests.ts';
 import { OwnerQuotas } from './write/owner-quotas.ts';
 import { Proposals } from './write/proposals.ts';
+import { SplitAccess } from './write/split-access.ts';
 import { TransactionIds } from './write/transaction-ids.ts';
 import { tryFinishing, WriteHold, type HeldState } from './write/write-hold.ts';
 
@@ -49,6 +51,8 @@ export interface Components {
   readonly readApplied: (key: Uint8Array, lease: LeaseId) => AppliedRead | undefined;
   readonly changes: ChangeLog;
   readonly writeHold: WriteHold;
+  readonly split: SplitAccess;
+  readonly range: () => RangeRecord;
   readonly ticks: Ticks;
   readonly stamps: MessageStamps;
 }
@@ -61,9 +65,11 @@ export function createComponents(options: ReplicaOptions, wake: () => void): Com
   const { machineState: recovered, hardState, configuration: stored, logBytes } = storage.group(partition);
   const reader = storage.state(partition);
   const log = storage.log(partition);
+  const initial = options.isChild === true ? neverLoaded : neverSplit;
+  const range = (): RangeRecord => reader.rangeRecord() ?? initial;
 
   // Consensus and the log.
-  const logClock = new LogClock(clock, timeOf(recovered));
+  const logClock = new LogClock(clock, timeOf(recovered), options.isChild);
   logClock.storedIn(log, recovered.appliedIndex);
   const configuration = configurationOf(stored, members);
   const appliedIndex = recovered.appliedIndex as LogIndex;
@@ -117,6 +123,7 @@ export function createComponents(options: ReplicaOptions, wake: () => void): Com
     machineState: () => applier.state,
     leadership,
     incarnation: () => raft.incarnation,
+    range,
     now,
     isCold: (read) => storage.prefetcher.isCold(partition, read),
   });
@@ -141,9 +148,11 @@ export function createComponents(options: ReplicaOptions, wake: () => void): Com
     hasLeases: () => leases.hasRecords,
     onFailure,
   });
+  const split = new SplitAccess({ state: reader, proposals, leases, wake });
   const applier = new Applier({
     partition,
     epoch,
+    initial,
     recovered,
     reader,
     storage,
@@ -154,6 +163,8 @@ export function createComponents(options: ReplicaOptions, wake: () => void): Com
     leases,
     quotas,
     locks,
+    split,
+    onSplitStep: options.onSplitStep,
     observer,
     limits,
   });
@@ -165,6 +176,7 @@ export function createComponents(options: ReplicaOptions, wake: () => void): Com
     entries: (from, to, bytesMax) => raft.entries(from, to, bytesMax),
     firstIndex: () => raft.firstIndex,
     now: point,
+    range,
     storage,
   });
   const responder = new ReadResponder({
@@ -178,6 +190,7 @@ export function createComponents(options: ReplicaOptions, wake: () => void): Com
     term: () => leadership.term,
     leads: (): boolean => reads.isServing,
     point,
+    range,
     changes,
     locks,
     propose: (body, deadlineAt, answer) => proposals.admit(body, deadlineAt, answer),
@@ -221,7 +234,7 @@ export function createComponents(options: ReplicaOptions, wake: () => void): Com
         view.amend(writes);
         return state;
       };
-      return { point: point(), machineState, logTime: logClock.now(), view, commits, finish };
+      return { point: point(), range: range(), machineState, logTime: logClock.now(), view, commits, finish };
     },
     wake,
   });
@@ -244,9 +257,12 @@ export function createComponents(options: ReplicaOptions, wake: () => void): Com
     gate,
     freshness,
     readStale: (key) => readStale(staleSources, key),
-    readApplied: (key, lease) => readApplied(reader, { ...point(), logTime: logClock.now() }, key, lease),
+    readApplied: (key, lease) =>
+      readApplied(reader, { ...point(), logTime: logClock.now(), range: range() }, key, lease),
     changes,
     writeHold,
+    split,
+    range,
     ticks: new Ticks({
       raft,
       leadership,

@@ -7,6 +7,7 @@ import type { CommandResult, RangePage, StateWrite, ValueRecord } from '../../co
 import type { LogIndex, Message, RaftLimits, ReplicaId, RoleName, Term } from '../../core/raft/types.ts';
 import type { KeyBounds } from '../../core/kv/key-bounds.ts';
 import type { ChangePoint } from './change-log.ts';
+import type { Lineage } from './lineage.ts';
 import type { Collected } from './read/collections.ts';
 import type { CompactionLimits } from './compaction.ts';
 import type { ProposalBatchLimits } from './write/batch-proposals.ts';
@@ -42,6 +43,8 @@ export interface Driven {
 export interface ReplicaOptions {
   readonly partition: PartitionId;
   readonly epoch: number;
+  /** The partition was created by a split, and serves nothing until its parent has handed the range over. */
+  readonly isChild?: boolean;
   readonly self: ReplicaDescriptor;
   /** All members, including `self`. */
   readonly members: readonly ReplicaDescriptor[];
@@ -61,6 +64,8 @@ export interface ReplicaOptions {
   readonly onLeader: (hint: LeaderHint | undefined) => void;
   /** Called before `onLeader` when the role or its term has changed. */
   readonly onRole?: ((role: RoleName) => void) | undefined;
+  /** A step of a split was applied, so the range may have changed. */
+  readonly onSplitStep?: (() => void) | undefined;
   /** A follower needs compacted entries. The node must send it a snapshot and then call `snapshotEnded`. */
   readonly onSnapshotDue: (due: SnapshotDue) => void;
   /** Asks the node to expire, clean up or check these records. Runs on the leader, and again if needed. */
@@ -143,6 +148,7 @@ export type ReplicaOutcome =
       readonly term: number;
       readonly locked?: readonly KeyBounds[];
       readonly verdict?: Verdict;
+      readonly lineage?: Lineage;
     } & ChangePoint)
   | {
       readonly type: 'result';
@@ -153,6 +159,8 @@ export type ReplicaOutcome =
       readonly logTime: number;
     }
   | { readonly type: 'not_leader' }
+  /** The partition does not own what the request names. */
+  | { readonly type: 'moved' }
   /** A read found the partition closed for a restore, after confirming leadership. */
   | { readonly type: 'restoring' }
   /** A transaction has locked `key`, and the request cannot get it in time. See `Waiting.failOnStall` for `stalled`. */

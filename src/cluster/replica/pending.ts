@@ -5,6 +5,7 @@ import type { LeaseQuery } from '../../core/kv/leases.ts';
 import type { UnchangedQuery } from '../../core/kv/range-comparisons.ts';
 import type { KeyRange } from '../../core/kv/types.ts';
 import type { LogIndex, Term } from '../../core/raft/types.ts';
+import type { WholeRange } from './lineage.ts';
 import type { CollectQuery } from './read/collections.ts';
 
 export interface Waiting<Outcome> {
@@ -106,9 +107,9 @@ export class PendingProposals<Outcome> {
 
 export type ReadQuery =
   | { readonly type: 'key'; readonly key: Uint8Array }
-  | { readonly type: 'range'; readonly range: KeyRange }
-  | { readonly type: 'leases'; readonly query: LeaseQuery }
-  | UnchangedQuery
+  | ({ readonly type: 'range'; readonly range: KeyRange } & WholeRange)
+  | ({ readonly type: 'leases'; readonly query: LeaseQuery } & WholeRange)
+  | (UnchangedQuery & WholeRange)
   | CollectQuery
   | PointQuery;
 

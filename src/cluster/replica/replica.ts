@@ -5,6 +5,7 @@
  * replica, and then flushes the transport and storage once for all of them. `components.ts` builds the parts it calls.
  */
 import { appended, emptyList } from '../../base/lists.ts';
+import { ownsKey, type RangeRecord } from '../../core/kv/range-record.ts';
 import type { RestoreRecord } from '../../core/kv/restore-record.ts';
 import type { TransactionId } from '../../core/kv/intents.ts';
 import type { LeaseId } from '../../core/kv/leases.ts';
@@ -36,6 +37,7 @@ import type { LogByteLimits } from './log-compactor.ts';
 import type { Driven, ReplicaOptions, ReplicaOutcome, ReplicaQueues, StaleRead } from './options.ts';
 import type { ReadQuery, WaitingRead } from './pending.ts';
 import type { WriteOptions } from './write/lock-queue.ts';
+import type { SplitAccess } from './write/split-access.ts';
 import type { TransactionIds } from './write/transaction-ids.ts';
 import type { WriteHold } from './write/write-hold.ts';
 
@@ -47,6 +49,7 @@ export class Replica implements Driven {
   /** The changes made by applied entries, for watchers. */
   readonly changes: ChangeLog;
   readonly writeHold: Pick<WriteHold, 'begin'>;
+  readonly split: Omit<SplitAccess, 'applied'>;
   readonly transactionIds: TransactionIds;
   readonly #options: ReplicaOptions;
   readonly #parts: Components;
@@ -74,6 +77,7 @@ export class Replica implements Driven {
     this.leadership = this.#parts.leadership;
     this.changes = this.#parts.changes;
     this.writeHold = this.#parts.writeHold;
+    this.split = this.#parts.split;
     this.transactionIds = this.#parts.transactionIds;
     this.#earlyCampaign = new EarlyCampaign({
       raft: this.#parts.raft,
@@ -173,6 +177,8 @@ export class Replica implements Driven {
     const { raft, applier, gate } = this.#parts;
     const point = { incarnation: raft.incarnation, index: applier.state.appliedIndex };
     if (this.#stopped || point.index === 0 || keys.some((key) => gate.isHeaderCold(key))) return undefined;
+    // Safety: what a child holds before it opens was never the state of its keys.
+    if (!keys.every((key) => ownsKey(this.range(), key))) return undefined;
     return observe(this.#options.storage.state(this.partition), point, keys);
   }
 
@@ -329,6 +335,11 @@ export class Replica implements Driven {
   /** As applied here. Throws a StorageCorruption. */
   restoreRecord(): RestoreRecord {
     return this.#options.storage.state(this.partition).restoreRecord();
+  }
+
+  /** As applied here. Throws a StorageCorruption. */
+  range(): RangeRecord {
+    return this.#parts.range();
   }
 
   /** The ages count from the prepare or the decision. Empty on a follower. Throws a StorageCorruption. */

@@ -11,6 +11,8 @@ import type { CommandResult, KeyValue, RangePage, ValueRecord } from '../../core
 import type { PartitionId } from '../../core/ports/ids.ts';
 import { isCount, isFields, type Fields } from '../../base/shapes.ts';
 import { decodeLeaderHint, isBytes, isNodeId, isPartitionId, isTerm } from '../../network/rpc/shapes.ts';
+import type { PartitionDescriptor } from '../map/descriptors.ts';
+import { decodeLineage } from '../replica/lineage.ts';
 import { decodeCollect, decodeCollected, encodeCollect } from './collect-messages.ts';
 import { decodeLeaseQuery } from './lease-queries.ts';
 import { decodeUnchangedQuery, encodeUnchangedQuery, isVerdict } from './unchanged-queries.ts';
@@ -19,7 +21,7 @@ import { metadataPartition } from '../map/records.ts';
 import type { KvOutcome, KvRequest, Origin } from './requests.ts';
 import type { Rpc } from '../../network/rpc/rpc.ts';
 import { keyHash } from '../../base/key-hash.ts';
-import type { PartitionMap } from '../map/partition-map.ts';
+import { rootOf, type PartitionMap } from '../map/partition-map.ts';
 
 export interface ForwardedRequest {
   readonly request: KvRequest;
@@ -27,15 +29,41 @@ export interface ForwardedRequest {
   readonly hops: number;
   /** The time until the caller's deadline. */
   readonly remainingMs: number;
+  /**
+   * Set if the sender routed the request's key to a split's child. Otherwise it means the key's bootstrap partition. The
+   * receiver never chooses another, because the sender may have prepared that one.
+   */
+  readonly child?: PartitionId | undefined;
 }
 
-/** Runs a client request on another node. The map is used to check that a write stays within one partition. */
-export function forwardRpc(map: Pick<PartitionMap, 'partitionOf'>): Rpc<ForwardedRequest, KvOutcome> {
-  const partitionOf = (key: Uint8Array): PartitionId => map.partitionOf(keyHash(key)).id;
+/** Spread it into a forwarded request. */
+export function addressOf({ id, parent }: PartitionDescriptor): Pick<ForwardedRequest, 'child'> {
+  return parent === undefined ? {} : { child: id };
+}
+
+/** The bootstrap partitions that keys and partitions belong to, on which the maps of all nodes agree. */
+interface Roots {
+  readonly ofKey: (key: Uint8Array) => PartitionId;
+  /** Undefined for a child that this node does not know, which the router then refuses. */
+  readonly ofPartition: (partition: PartitionId) => PartitionId | undefined;
+}
+
+/**
+ * Runs a client request on another node. The map is used to check that a write stays within one bootstrap partition.
+ * A partition that has taken part in a split checks its own range.
+ */
+export function forwardRpc(map: Pick<PartitionMap, 'partitionOf' | 'partition'>): Rpc<ForwardedRequest, KvOutcome> {
+  const roots: Roots = {
+    ofKey(key) {
+      const { id, parent } = map.partitionOf(keyHash(key));
+      return parent === undefined ? id : rootOf(map, id);
+    },
+    ofPartition: (id) => map.partition(id) && rootOf(map, id),
+  };
   return {
     name: 'forward',
     encodeRequest: encodeForward,
-    decodeRequest: (payload) => decodeForward(payload, partitionOf),
+    decodeRequest: (payload) => decodeForward(payload, roots),
     encodeResponse: encodeOutcome,
     decodeResponse: (payload, { request }) => decodeOutcome(payload, request.type),
     shutdownReply: () => ({ type: 'shutting_down' }),
@@ -43,8 +71,10 @@ export function forwardRpc(map: Pick<PartitionMap, 'partitionOf'>): Rpc<Forwarde
 }
 
 export function encodeForward(forwarded: ForwardedRequest): Fields {
-  const { request } = forwarded;
-  const fields = encodeRequest(forwarded);
+  const { request, child } = forwarded;
+  let fields = encodeRequest(forwarded);
+  if (child !== undefined) fields = { child, ...fields };
+  if ('splits' in request && request.splits !== undefined) fields = { splits: request.splits, ...fields };
   return 'failOnStall' in request && request.failOnStall === true ? { failOnStall: true, ...fields } : fields;
 }
 
@@ -70,35 +100,46 @@ function encodeRequest({ request, hops, remainingMs }: ForwardedRequest): Fields
   return { type, key, body: request.type === 'write' ? request.body : null, hops, remainingMs };
 }
 
-function decodeForward(payload: unknown, partitionOf: (key: Uint8Array) => PartitionId): ForwardedRequest | undefined {
+function decodeForward(payload: unknown, roots: Roots): ForwardedRequest | undefined {
   if (!isFields(payload)) return undefined;
-  const { hops, remainingMs, failOnStall } = payload;
+  const { hops, remainingMs, failOnStall, child, splits } = payload;
   if (!isCount(hops) || hops === 0 || !isCount(remainingMs)) return undefined;
-  const request = decodeRequest(payload, partitionOf);
-  if (request === undefined) return undefined;
+  const decoded = decodeRequest(payload, roots);
+  if (decoded === undefined || (child !== undefined && !isPartitionId(child))) return undefined;
+  const request = withFailOnStall(withSplits(decoded, splits), failOnStall);
+  return child === undefined ? { request, hops, remainingMs } : { request, hops, remainingMs, child };
+}
+
+function withSplits(request: KvRequest, splits: unknown): KvRequest {
+  const { type } = request;
+  const isWhole = type === 'range' || type === 'unchanged' || type === 'leases';
+  return isWhole && isCount(splits) ? { splits, ...request } : request;
+}
+
+function withFailOnStall(request: KvRequest, failOnStall: unknown): KvRequest {
   const { type } = request;
   const canFail = type === 'read' || type === 'range' || type === 'write' || type === 'collect';
-  return { request: canFail && failOnStall === true ? { failOnStall, ...request } : request, hops, remainingMs };
+  return canFail && failOnStall === true ? { failOnStall, ...request } : request;
 }
 
 /**
  * Safety: a write's body is decoded too. Once in the log, a malformed command would stop every replica, and one with a
  * key of another partition would be applied by the wrong one.
  */
-function decodeRequest(payload: Fields, partitionOf: (key: Uint8Array) => PartitionId): KvRequest | undefined {
+function decodeRequest(payload: Fields, roots: Roots): KvRequest | undefined {
   const { type, key, body } = payload;
   if (type === 'range') return decodeRange(payload);
-  if (key === undefined) return decodeKeyless(payload, partitionOf);
+  if (key === undefined) return decodeKeyless(payload, roots);
   if (!isBytes(key) || key.length === 0) return undefined;
   if (type === 'stale') return { type, key, stalenessMsMax: Infinity };
   if (type === 'read') return { type, key };
   if (type !== 'write' || !isBytes(body)) return undefined;
   const command = asBuffer(body);
-  if (!isCommandOf(command, { key, partition: partitionOf(key) }, partitionOf)) return undefined;
+  if (!isCommandOf(command, { key, root: roots.ofKey(key) }, roots)) return undefined;
   return { type, key, body: command };
 }
 
-function decodeKeyless(payload: Fields, partitionOf: (key: Uint8Array) => PartitionId): KvRequest | undefined {
+function decodeKeyless(payload: Fields, roots: Roots): KvRequest | undefined {
   const { type, partition, body } = payload;
   if (!isPartitionId(partition)) return undefined;
   if (type === 'point') return decodePointRequest(partition, payload);
@@ -106,8 +147,9 @@ function decodeKeyless(payload: Fields, partitionOf: (key: Uint8Array) => Partit
     const query = decodeUnchangedQuery(payload);
     return query && { ...query, partition };
   }
+  const root = roots.ofPartition(partition);
   if (type === 'collect') {
-    const query = decodeCollect(payload, (key) => partitionOf(key) === partition);
+    const query = decodeCollect(payload, (key) => root === undefined || roots.ofKey(key) === root);
     return query && { partition, ...query };
   }
   if (type === 'leases') {
@@ -115,9 +157,7 @@ function decodeKeyless(payload: Fields, partitionOf: (key: Uint8Array) => Partit
     return query && { type, partition, query };
   }
   if (type !== 'write' || !isBytes(body) || partition === metadataPartition) return undefined;
-  return isCommandOf(asBuffer(body), { partition }, partitionOf)
-    ? { type, partition, body: asBuffer(body) }
-    : undefined;
+  return isCommandOf(asBuffer(body), { root }, roots) ? { type, partition, body: asBuffer(body) } : undefined;
 }
 
 function decodePointRequest(partition: PartitionId, payload: Fields): KvRequest | undefined {
@@ -161,19 +201,19 @@ function decodeRange({ partition, range }: Fields): KvRequest | undefined {
   return { type: 'range', partition, range: { ...plain, folding: { delimiter, prefixBytes } } };
 }
 
-/** The command must name `key`, if there is one, and no key of another partition. Sweeps are never forwarded. */
+/** The command must name `key`, if there is one, and no key of another partition. Only a leader proposes a sweep or a split. */
 function isCommandOf(
   body: Buffer,
-  { key, partition }: { readonly key?: Uint8Array; readonly partition: PartitionId },
-  partitionOf: (key: Uint8Array) => PartitionId,
+  { key, root }: { readonly key?: Uint8Array; readonly root: PartitionId | undefined },
+  roots: Roots,
 ): boolean {
   try {
     const { command } = decodeCommand(body);
-    if (command.type === 'sweep') return false;
+    if (command.type === 'sweep' || command.type === 'split') return false;
     const keys = anyCommand.keys(command);
     return (
       (key === undefined || keys.some((one) => Buffer.compare(one, key) === 0)) &&
-      keys.every((one) => one.length > 0 && partitionOf(one) === partition)
+      keys.every((one) => one.length > 0 && (root === undefined || roots.ofKey(one) === root))
     );
   } catch (error) {
     if (error instanceof CommandFormatError) return false;
@@ -241,6 +281,7 @@ export function decodeOutcome(payload: unknown, asked: KvRequest['type']): KvOut
       if (!isPartitionId(partition) || typeof detail !== 'string' || !isCount(retryAfterMs)) return undefined;
       return { type, partition, detail, retryAfterMs };
     case 'no_leader':
+      return decodeNoLeader(payload);
     case 'disk_full':
     case 'partition_stopped':
       return isPartitionId(partition) && typeof detail === 'string' ? { type, partition, detail } : undefined;
@@ -251,6 +292,13 @@ export function decodeOutcome(payload: unknown, asked: KvRequest['type']): KvOut
     default:
       return undefined;
   }
+}
+
+function decodeNoLeader({ partition, detail, moved }: Fields): KvOutcome | undefined {
+  if (!isPartitionId(partition) || typeof detail !== 'string') return undefined;
+  const lineage = decodeLineage(moved);
+  const outcome = { type: 'no_leader', partition, detail } as const;
+  return lineage === undefined ? outcome : { ...outcome, moved: lineage };
 }
 
 function decodeValue({ origin, record, logTime }: Fields): KvOutcome | undefined {
@@ -299,11 +347,13 @@ function decodeValues({ origin, page, logTime }: Fields): KvOutcome | undefined 
   };
 }
 
-function decodePoint({ origin, point, locked }: Fields): KvOutcome | undefined {
+function decodePoint({ origin, point, locked, lineage: encoded }: Fields): KvOutcome | undefined {
   const from = decodeOrigin(origin);
   const position = decodeChangePoint(point);
   if (from === undefined || position === undefined) return undefined;
-  const outcome = { type: 'point', origin: from, point: position } as const;
+  const lineage = decodeLineage(encoded);
+  if (lineage === undefined && encoded !== undefined) return undefined;
+  const outcome = { type: 'point', origin: from, point: position, ...(lineage && { lineage }) } as const;
   if (locked === undefined) return outcome;
   const ranges = Array.isArray(locked) ? locked.map(decodeBounds) : [undefined];
   return ranges.every((range) => range !== undefined) ? { ...outcome, locked: ranges } : undefined;

@@ -10,7 +10,7 @@ import type { PartitionDescriptor } from '../map/descriptors.ts';
 import type { KvOutcome } from './requests.ts';
 
 export interface LeaderSearch {
-  readonly partition: PartitionDescriptor;
+  partition: PartitionDescriptor;
   /** Hints up to this term were refuted in this search. A deposed leader never leads in the same term again. */
   refutedTerm: number;
   /** When to stop waiting for a leader. Set by the first wait. */

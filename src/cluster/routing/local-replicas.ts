@@ -1,7 +1,7 @@
 /** The replicas of this node, as the router sees them. */
 import type { LeaderHint, NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { PeerStamp } from '../replica/read/confirmers.ts';
-import type { KvOutcome, LeaderRequest, Restoring, StaleValue } from './requests.ts';
+import type { KvOutcome, LeaderRequest, Moved, Restoring, StaleValue } from './requests.ts';
 import type { ReadRequest } from './shared-read-messages.ts';
 
 export interface LocalReplicas {
@@ -11,7 +11,7 @@ export interface LocalReplicas {
   /** Runs the request on the local replica and responds by `deadlineAt`. The replica takes over a write's body. */
   execute(partition: PartitionId, request: LeaderRequest, deadlineAt: number): Promise<LocalOutcome>;
   /** Reads the local replica's state. Undefined if there is no local replica, or if it has never had any state. */
-  staleRead(partition: PartitionId, key: Uint8Array): StaleValue | Restoring | undefined;
+  staleRead(partition: PartitionId, key: Uint8Array): StaleValue | Restoring | Moved | undefined;
   /** Defined if `staleRead` would block on the disk. Resolves well before `deadlineAt`. */
   beforeStaleRead?(partition: PartitionId, key: Uint8Array, deadlineAt: number): Promise<void> | undefined;
 }
@@ -41,4 +41,5 @@ export interface StampedReplicas extends LocalReplicas {
 /** The outcome of a request at a local replica. `not_leader` carries the leader that the replica knows, if any. */
 export type LocalOutcome =
   | Exclude<KvOutcome, { type: 'not_leader' | 'no_leader' | 'stale_value' | 'too_stale' }>
+  | Moved
   | { readonly type: 'not_leader'; readonly partition: PartitionId; readonly hint: LeaderHint | undefined };

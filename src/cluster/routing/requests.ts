@@ -6,6 +6,7 @@ import type { CommandResult, KeyRange, RangePage, ValueRecord } from '../../core
 import type { LeaderHint, NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { Term } from '../../core/raft/types.ts';
 import type { ChangePoint } from '../replica/change-log.ts';
+import type { Lineage, WholeRange } from '../replica/lineage.ts';
 import type { PointQuery } from '../replica/pending.ts';
 import type { Collected, CollectQuery } from '../replica/read/collections.ts';
 
@@ -14,15 +15,15 @@ export type KvRequest =
   /** Reads from any replica whose state is at most `stalenessMsMax` old. */
   | { readonly type: 'stale'; readonly key: Uint8Array; readonly stalenessMsMax: number }
   /** Reads one partition's share of a key range. Keys are placed by hash, so every partition may have a share. */
-  | ({ readonly type: 'range'; readonly partition: PartitionId; readonly range: KeyRange } & LockWait)
+  | ({ readonly type: 'range'; readonly partition: PartitionId; readonly range: KeyRange } & LockWait & WholeRange)
   /** Asks for a log position at or after every write that was acknowledged before this request. */
   | (PointQuery & { readonly partition: PartitionId })
   /** Compares key ranges with their state at earlier positions. The outcome is a `point` with a verdict. */
-  | (UnchangedQuery & { readonly partition: PartitionId })
+  | (UnchangedQuery & { readonly partition: PartitionId } & WholeRange)
   /** Evaluates a share of a read-only transaction. The outcome is `done`. Nodes below feature level 3 reject it. */
   | (CollectQuery & { readonly partition: PartitionId } & LockWait)
   /** Reads lease records. The outcome is `done`. */
-  | { readonly type: 'leases'; readonly partition: PartitionId; readonly query: LeaseQuery }
+  | ({ readonly type: 'leases'; readonly partition: PartitionId; readonly query: LeaseQuery } & WholeRange)
   /** `key` selects the partition. `body` is the encoded command, which is encoded only once. */
   | ({ readonly type: 'write'; readonly key: Uint8Array; readonly body: Buffer } & LockWait)
   /** A command that need not name a key. Nodes below feature level 2 reject it. */
@@ -43,6 +44,13 @@ export interface RequestOptions {
   readonly deadlineAt: number;
   /** How many times the request has been forwarded. Forwarding stops at `limits.hopsMax`. */
   readonly hops: number;
+  /**
+   * Sends a request with a key to this partition only. Without it, the request follows its key to a split's child, which
+   * is right only for a command that has one key and names no lease.
+   */
+  readonly partition?: PartitionId | undefined;
+  /** A peer has forwarded the request, and handles a split itself. */
+  readonly isFromPeer?: true;
 }
 
 /** The replica that served a request. */
@@ -79,6 +87,8 @@ export type KvOutcome =
       readonly locked?: readonly KeyBounds[];
       /** The result of an `unchanged` read as of `point`. */
       readonly verdict?: Verdict;
+      /** The partition's splits up to `point`. */
+      readonly lineage?: Lineage;
     }
   | {
       readonly type: 'done';
@@ -91,7 +101,8 @@ export type KvOutcome =
       readonly collected?: Collected;
     }
   | { readonly type: 'not_leader'; readonly partition: PartitionId; readonly hint: LeaderHint; readonly http: string }
-  | { readonly type: 'no_leader'; readonly partition: PartitionId; readonly detail: string }
+  | { readonly type: 'no_leader'; readonly partition: PartitionId; readonly detail: string; readonly moved?: undefined }
+  | Moved
   | {
       readonly type: 'overloaded';
       readonly partition: PartitionId;
@@ -118,6 +129,22 @@ export type KvOutcome =
   | { readonly type: 'unknown'; readonly partition: PartitionId; readonly detail: string }
   /** Like `unknown`, for a retry whose first attempt is still in flight. */
   | { readonly type: 'in_progress'; readonly partition: PartitionId; readonly detail: string };
+
+/**
+ * The partition does not own what the request names, because of a split. The router returns it only once this node's map
+ * knows that split, so the caller can plan again at once. A caller that does not reports a retryable error.
+ */
+export interface Moved {
+  readonly type: 'no_leader';
+  readonly partition: PartitionId;
+  readonly detail: string;
+  /** Without children, the partition is itself a child that is not open yet. */
+  readonly moved: Lineage;
+}
+
+export function isMoved(outcome: { readonly type: string; readonly moved?: Lineage | undefined }): outcome is Moved {
+  return outcome.moved !== undefined;
+}
 
 /** The partition is closed to clients until a restore has finished or is aborted. */
 export interface Restoring {

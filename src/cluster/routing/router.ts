@@ -9,31 +9,41 @@
  *   attempt starts afterwards, because each first checks the same monotonic clock.
  */
 import type { LimitsConfig } from '../../config/config.ts';
-import type { Clock } from '../../base/clock.ts';
+import { sleep, type Clock } from '../../base/clock.ts';
 import type { LeaderHint, PartitionId } from '../../core/ports/ids.ts';
 import type { Transport } from '../../core/ports/transport.ts';
+import type { Lineage } from '../replica/lineage.ts';
 import { bestHint, guessLeader, type LeaderSources } from './best-leader.ts';
 import { Deadlines } from './deadlines.ts';
-import { forwardRpc, type ForwardedRequest } from './forwarding.ts';
+import { addressOf, forwardRpc, type ForwardedRequest } from './forwarding.ts';
 import { keyHash } from '../../base/key-hash.ts';
 import { beginRouting, giveUp, type RoutingState } from './routing-state.ts';
 import {
   afterFailure,
+  beginSearch,
   congested,
   isCongestion,
-  neverSent,
   leaderWaitExpired,
+  neverSent,
   peerToAsk,
   refute,
   type Next,
 } from './leader-search.ts';
 import { LeaderWatch } from './leader-watch.ts';
 import { StaleReads } from './stale-reads.ts';
-import type { PartitionMap } from '../map/partition-map.ts';
+import { rootOf, type PartitionMap } from '../map/partition-map.ts';
 import { DeferredResponses } from './deferred-responses.ts';
 import type { PartitionDescriptor } from '../map/descriptors.ts';
 import type { LocalOutcome, RoutedReplicas } from './local-replicas.ts';
-import type { OutcomeCallbacks, KvOutcome, KvRequest, LeaderRequest, RequestOptions } from './requests.ts';
+import {
+  isMoved,
+  type KvOutcome,
+  type KvRequest,
+  type LeaderRequest,
+  type Moved,
+  type OutcomeCallbacks,
+  type RequestOptions,
+} from './requests.ts';
 import { call, type Rpc } from '../../network/rpc/rpc.ts';
 import type { RpcRegistry } from '../../network/rpc/server.ts';
 
@@ -52,6 +62,8 @@ export interface RouterPorts extends LeaderSources {
   readonly replicas: RoutedReplicas;
   readonly clock: Clock;
   readonly limits: RouterLimits;
+  /** See `LiveMap.learnSplits`. */
+  readonly learnSplits: (children: Lineage['children']) => void;
   readonly transport: Pick<Transport, 'request' | 'connected'>;
 }
 
@@ -78,13 +90,13 @@ export class Router {
 
   /** Like `execute`, but creates no promise as long as this node leads the partition. */
   perform(request: KvRequest, options: RequestOptions, { answer, fail }: OutcomeCallbacks): void {
-    const partition = partitionFor(this.#ports.map, request);
+    const partition = partitionFor(this.#ports.map, request, options);
     if (partition === undefined) {
-      const { partition: id } = request as Extract<KvRequest, { type: 'range' | 'point' }>;
+      const id = options.partition ?? (request as Extract<KvRequest, { type: 'range' | 'point' }>).partition;
       return answer({ type: 'no_leader', partition: id, detail: `there is no partition ${id}` });
     }
     if (request.type === 'stale') {
-      this.#stale.read(request, partition, options).then(answer, fail);
+      this.#readStale(request, partition, options).then(answer, fail);
       return;
     }
     const state = beginRouting(request, options, partition);
@@ -114,9 +126,9 @@ export class Router {
 
   register(server: RpcRegistry): void {
     const { clock, limits } = this.#ports;
-    server.register(this.#forwardRpc, ({ request, hops, remainingMs }) => {
+    server.register(this.#forwardRpc, ({ request, hops, remainingMs, child }) => {
       const deadlineAt = clock.monotonicMs() + Math.min(remainingMs, limits.requestTimeoutMsMax);
-      return this.execute(request, { route: 'forward', deadlineAt, hops });
+      return this.execute(request, { route: 'forward', deadlineAt, hops, partition: child, isFromPeer: true });
     });
   }
 
@@ -136,6 +148,7 @@ export class Router {
       if (outcome === 'wait') {
         if (leaderWaitExpired(this.#ports, state)) break;
         await this.#watch.wait(state.partition.id);
+        this.#maybeFollowKey(state);
       } else if (outcome !== 'again') return outcome;
       if (clock.monotonicMs() >= state.options.deadlineAt) break;
     }
@@ -169,10 +182,50 @@ export class Router {
   }
 
   #onLocalOutcome(state: RoutingState, hint: LeaderHint, outcome: LocalOutcome): KvOutcome | Next {
+    if (isMoved(outcome)) return this.#onMoved(state, outcome);
     if (outcome.type === 'unknown' && state.request.type !== 'write') return 'wait';
     if (outcome.type !== 'not_leader') return outcome;
     state.mayApply = false;
     return refute(this.#ports.hints, state, { wrong: hint, newer: outcome.hint });
+  }
+
+  /** Waits until the map knows the split and the child is open. A peer that forwarded the request does that itself. */
+  #onMoved(state: RoutingState, outcome: Moved): KvOutcome | Next {
+    const { map, learnSplits } = this.#ports;
+    const { request, options, partition } = state;
+    const { children } = outcome.moved;
+    state.mayApply = false;
+    state.refusal = { type: 'no_leader', partition: partition.id, detail: outcome.detail };
+    learnSplits(children);
+    if (options.isFromPeer === true) return outcome;
+    if (followsKey(request, options)) return this.#maybeFollowKey(state) ? 'again' : 'wait';
+    return children.length > 0 && map.partition(partition.id)?.splits === children.length ? outcome : 'wait';
+  }
+
+  /** Starts the search again if the map now has another partition for the request's key. */
+  #maybeFollowKey(state: RoutingState): boolean {
+    const owner = partitionFor(this.#ports.map, state.request, state.options);
+    if (owner === undefined || owner.id === state.partition.id) return false;
+    Object.assign(state, beginSearch(owner));
+    return true;
+  }
+
+  async #readStale(
+    request: Extract<KvRequest, { type: 'stale' }>,
+    first: PartitionDescriptor,
+    options: RequestOptions,
+  ): Promise<KvOutcome> {
+    const { map, clock, limits, learnSplits } = this.#ports;
+    for (let partition = first; ;) {
+      const outcome = await this.#stale.read(request, partition, options);
+      if (!isMoved(outcome)) return outcome;
+      learnSplits(outcome.moved.children);
+      if (options.isFromPeer === true || clock.monotonicMs() + limits.leaderRetryDelayMs >= options.deadlineAt)
+        return outcome;
+      const owner = map.partitionOf(keyHash(request.key));
+      if (owner.id === partition.id) await sleep(clock, limits.leaderRetryDelayMs);
+      partition = owner;
+    }
   }
 
   /** Redirects the caller. If the leader is unreachable, first waits for a new one. */
@@ -206,7 +259,7 @@ export class Router {
     state.mayApply = request.type === 'write';
     let outcome: KvOutcome | undefined;
     try {
-      const forwarded = { request, hops: options.hops + 1, remainingMs };
+      const forwarded = { request, hops: options.hops + 1, remainingMs, ...addressOf(state.partition) };
       outcome = await call(transport, hint.nodeId, this.#forwardRpc, forwarded, leftMs);
     } catch (failure) {
       // Safety: `refusal` is reported only for a request that cannot have been applied (see `giveUp`).
@@ -221,6 +274,8 @@ export class Router {
 
   #onForwardOutcome(state: RoutingState, hint: LeaderHint, outcome: KvOutcome): KvOutcome | Next {
     const { id } = state.partition;
+    if (isMoved(outcome)) return this.#onMoved(state, outcome);
+    if (outcome.type === 'point' && outcome.lineage !== undefined) this.#ports.learnSplits(outcome.lineage.children);
     // `stale_value` and `too_stale` cannot occur, because stale reads take another path.
     switch (outcome.type) {
       case 'value':
@@ -276,8 +331,16 @@ export class Router {
 }
 
 /** Undefined only for a request to a partition that the map does not have. */
-function partitionFor(map: PartitionMap, request: KvRequest): PartitionDescriptor | undefined {
-  return 'key' in request ? map.partitionOf(keyHash(request.key)) : map.partition(request.partition);
+function partitionFor(map: PartitionMap, request: KvRequest, options: RequestOptions): PartitionDescriptor | undefined {
+  if (!('key' in request)) return map.partition(request.partition);
+  if (options.partition !== undefined) return map.partition(options.partition);
+  const owner = map.partitionOf(keyHash(request.key));
+  // See `ForwardedRequest.child`.
+  return options.isFromPeer === true && owner.parent !== undefined ? map.partition(rootOf(map, owner.id)) : owner;
+}
+
+function followsKey(request: KvRequest, options: RequestOptions): boolean {
+  return 'key' in request && options.partition === undefined;
 }
 
 /**

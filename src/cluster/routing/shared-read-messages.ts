@@ -28,7 +28,10 @@ export interface SharedResponse {
   readonly termStamp: number;
 }
 
-export function readManyRpc(self: NodeId, map: Pick<PartitionMap, 'partitionOf'>): Rpc<SharedRequest, SharedResponse> {
+export function readManyRpc(
+  self: NodeId,
+  map: Pick<PartitionMap, 'partitionOf' | 'partition'>,
+): Rpc<SharedRequest, SharedResponse> {
   const forward = forwardRpc(map);
   return {
     name: 'read.many',

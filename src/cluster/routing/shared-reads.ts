@@ -26,6 +26,7 @@ import { Deadlines } from './deadlines.ts';
 import { beginSearch } from './leader-search.ts';
 import type { StampedReplicas } from './local-replicas.ts';
 import { ReadResults } from './read-results.ts';
+import { isMoved } from './requests.ts';
 import {
   readManyRpc,
   type ReadRequest,
@@ -165,7 +166,7 @@ export class SharedReads {
 
   #readLocally({ at, partition, read }: Item, results: ReadResults, stamp: PeerStamp | undefined): void {
     this.#ports.replicas.read(partition, read, { deadlineAt: results.deadlineAt, stamp }, (outcome) => {
-      if (outcome.type === 'not_leader' || outcome.type === 'unknown') results.add(at, undefined);
+      if (outcome.type === 'not_leader' || outcome.type === 'unknown' || isMoved(outcome)) results.add(at, undefined);
       else results.addIfFits(at, outcome);
     });
   }

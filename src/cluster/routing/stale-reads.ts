@@ -4,10 +4,18 @@ import type { Clock } from '../../base/clock.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { Transport } from '../../core/ports/transport.ts';
 import { askingOrder, type LeaderSources } from './best-leader.ts';
-import { forwardRpc } from './forwarding.ts';
+import { addressOf, forwardRpc } from './forwarding.ts';
 import { congested, isCongestion } from './leader-search.ts';
 import type { PartitionDescriptor } from '../map/descriptors.ts';
-import type { KvOutcome, KvRequest, RequestOptions, Restoring, StaleValue } from './requests.ts';
+import {
+  isMoved,
+  type KvOutcome,
+  type KvRequest,
+  type Moved,
+  type RequestOptions,
+  type Restoring,
+  type StaleValue,
+} from './requests.ts';
 import { call } from '../../network/rpc/rpc.ts';
 
 export interface StaleReadsPorts extends LeaderSources {
@@ -31,19 +39,19 @@ export class StaleReads {
     const prefetched = replicas.beforeStaleRead?.(partition.id, request.key, options.deadlineAt);
     if (prefetched !== undefined) await prefetched;
     const local = replicas.staleRead(partition.id, request.key);
-    if (local?.type === 'restoring') return local;
-    if (local !== undefined && isFreshEnough(local, request)) return local;
-    let freshest = local;
-    let refusal: KvOutcome | undefined;
+    if (local !== undefined && isFinal(local, request)) return local;
+    let freshest = local?.type === 'stale_value' ? local : undefined;
+    let refusal: KvOutcome | undefined = local?.type === 'no_leader' ? local : undefined;
     if (options.hops < limits.hopsMax) {
       for (const nodeId of this.#others(partition)) {
         const leftMs = Math.ceil(options.deadlineAt - clock.monotonicMs());
         if (leftMs <= 0) break;
-        const found = await this.#ask(nodeId, request, { ...options, leftMs });
+        const found = await this.#ask(nodeId, request, { hops: options.hops, leftMs, partition });
         if (found === 'congested') refusal = congested(partition.id, nodeId);
         if (found === undefined || found === 'congested') continue;
-        if (found.type === 'restoring' || isFreshEnough(found, request)) return found;
-        if (freshest === undefined || stalenessOf(found) < stalenessOf(freshest)) freshest = found;
+        if (isFinal(found, request)) return found;
+        if (found.type !== 'stale_value') refusal = found;
+        else if (freshest === undefined || stalenessOf(found) < stalenessOf(freshest)) freshest = found;
       }
     }
     return freshest === undefined ? (refusal ?? noReplica(partition.id)) : tooStale(freshest, request);
@@ -57,8 +65,12 @@ export class StaleReads {
   async #ask(
     nodeId: NodeId,
     request: StaleRequest,
-    { hops, leftMs }: { readonly hops: number; readonly leftMs: number },
-  ): Promise<StaleValue | Restoring | 'congested' | undefined> {
+    {
+      hops,
+      leftMs,
+      partition,
+    }: { readonly hops: number; readonly leftMs: number; readonly partition: PartitionDescriptor },
+  ): Promise<StaleValue | Restoring | Moved | 'congested' | undefined> {
     const { map, transport, limits } = this.#ports;
     const timeoutMs = Math.min(leftMs, limits.staleReadTimeoutMs);
     // Accept any age: a result that is too stale may still be the freshest, which the error reports.
@@ -66,15 +78,23 @@ export class StaleReads {
       request: { ...request, stalenessMsMax: Infinity },
       hops: hops + 1,
       remainingMs: Math.max(1, timeoutMs - limits.forwardReturnMs),
+      ...addressOf(partition),
     };
     try {
       const outcome = await call(transport, nodeId, forwardRpc(map), forwarded, timeoutMs);
+      if (outcome !== undefined && isMoved(outcome)) return outcome;
       return outcome?.type === 'stale_value' || outcome?.type === 'restoring' ? outcome : undefined;
     } catch (failure) {
       // The peer is down or unresponsive, so the caller tries the next.
       return isCongestion(failure) ? 'congested' : undefined;
     }
   }
+}
+
+/** A child's replica that is not open yet may only be lagging. One that has given the key up ends the search. */
+function isFinal(found: StaleValue | Restoring | Moved, request: StaleRequest): boolean {
+  if (found.type === 'no_leader') return found.moved.children.length > 0;
+  return found.type === 'restoring' || isFreshEnough(found, request);
 }
 
 function isFreshEnough(found: StaleValue, { stalenessMsMax }: StaleRequest): boolean {

@@ -20,7 +20,8 @@ import type { RpcRegistry } from '../../network/rpc/server.ts';
 
 export interface SnapshotHostOptions {
   readonly config: Config;
-  readonly map: PartitionMap;
+  /** The partitions as they were created, with their initial voters. */
+  readonly map: Pick<PartitionMap, 'partition'>;
   readonly storage: Storage;
   readonly transport: Pick<Transport, 'request'>;
   readonly clock: Clock;

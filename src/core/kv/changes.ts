@@ -70,11 +70,12 @@ export function changesToKeep(
 export function changesOf(
   { index, body }: { readonly index: number; readonly body: Uint8Array },
   kept: Uint8Array | undefined,
+  revisionBase = 0,
 ): readonly Change[] {
   const { command, stamp } = decodeCommand(asBuffer(body));
   const { changes, prepared } = kept === undefined ? { changes: impliedChanges(command) } : decode(asBuffer(kept));
   const { incarnation } = prepared ?? stamp;
-  const revision = prepared?.revision ?? revisionOf(incarnation, index);
+  const revision = prepared?.revision ?? revisionOf(incarnation, revisionBase + index);
   const operations = operationsOf(command);
   return changes.map((change): Change => {
     const { type, key } = change;

@@ -1,6 +1,7 @@
 /** The changes of one log entry so far. Commands read and write through it, so later operations see earlier ones. */
 import { asBuffer } from '../../base/bytes.ts';
 import { appended, emptyList } from '../../base/lists.ts';
+import type { RangeRecord } from './range-record.ts';
 import type { RestoreRecord } from './restore-record.ts';
 import type { Intent, TransactionRecord } from './intents.ts';
 import type { ReadonlyTransactionTable } from './transaction-table.ts';
@@ -208,6 +209,17 @@ export class EntryEffects {
     return true;
   }
 
+  /** Stores a record as another partition has it. Undefined removes it. */
+  replaceRemembered(name: RequestName, remembered: IdempotencyRecord | undefined): void {
+    const before = this.remembered(name);
+    if (remembered === undefined) {
+      if (before !== undefined) this.forget(name, before.at);
+      return;
+    }
+    this.#changeName(name, remembered, { type: 'remember', name, remembered, previousAt: before?.at });
+    if (before === undefined) this.#recordsAdded += 1;
+  }
+
   #changeName(name: RequestName, now: IdempotencyRecord | undefined, write: StateWrite): void {
     (this.#names ??= new Map()).set(nameOf(name), now);
     (this.#tableWrites ??= []).push(write);
@@ -220,6 +232,15 @@ export class EntryEffects {
   setRestoreRecord(record: RestoreRecord): void {
     this.#restoreRecord = record;
     (this.#tableWrites ??= []).push({ type: 'restore', record });
+  }
+
+  /** The record as it was before this entry. */
+  rangeRecord(): RangeRecord | undefined {
+    return this.#reader.rangeRecord();
+  }
+
+  setRangeRecord(record: RangeRecord): void {
+    (this.#tableWrites ??= []).push({ type: 'range', record });
   }
 
   /** Reverts all changes to keys. Expired keys that were accessed are still removed. */

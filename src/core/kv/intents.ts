@@ -15,7 +15,7 @@ import { CommandFormatError, type ByteReader } from './byte-reader.ts';
 import { ByteWriter } from './byte-writer.ts';
 import type { Version } from './types.ts';
 
-/** The home is the transaction's lowest partition. Revisions never repeat within a partition, so neither do ids. */
+/** The home is the partition of the lowest hash. Revisions never repeat within a partition, so neither do ids. */
 export interface TransactionId {
   readonly home: number;
   /** The revision of the home's prepare or, with a `serial`, of the last entry that the home had applied. */

@@ -32,7 +32,7 @@ export interface LeaseRecord {
   readonly expiresAt: number;
   /** The id of the token that granted the lease, or empty. */
   readonly owner: string;
-  /** The partitions that may have an active stub. Empty in a stub. */
+  /** The partitions that may have an active stub. A stub lists none, until it ends in a partition that has split. */
   readonly stubs: readonly number[];
 }
 

@@ -3,9 +3,10 @@
  * reaches the same state and results. Nothing here may depend on clocks, randomness, locale or configuration. Time
  * comes from the entries.
  *
- * The order of checks is: a partition that is closed for a restore refuses the command, a command on locked keys
- * changes nothing, a retry gets the recorded result, a command for another range epoch changes nothing, expired keys
- * that the command accesses are removed, conditions are checked, and then the command takes effect.
+ * The order of checks is: a command on keys of another partition changes nothing, a partition that is closed for a
+ * restore refuses the command, a command on locked keys changes nothing, a retry gets the recorded result, a command
+ * for another range epoch changes nothing, expired keys that the command accesses are removed, conditions are checked,
+ * and then the command takes effect.
  */
 import { asBuffer } from '../../base/bytes.ts';
 import { changesToKeep } from './changes.ts';
@@ -13,6 +14,8 @@ import { decodeCommand } from './command.ts';
 import { anyCommand, type Command } from './commands/table.ts';
 import { EntryEffects } from './entry-effects.ts';
 import { runOnce } from './idempotency.ts';
+import { servesCommand, withoutMovedKeys } from './moved-keys.ts';
+import { neverSplit, type RangeRecord } from './range-record.ts';
 import { isRestoring } from './restore-record.ts';
 import { revisionOf } from './revision.ts';
 import type { CommandResult, Dedup, MachineState, StateEvent, StateReader, StateWrite } from './types.ts';
@@ -30,6 +33,8 @@ export const emptyMachineState: MachineState = {
 /** The range that this state machine serves. */
 export interface RangeIdentity {
   readonly epoch: number;
+  /** In force until the state has a range record. Default: `neverSplit`. */
+  readonly initial?: RangeRecord;
 }
 
 export interface AppliedEntry {
@@ -60,7 +65,7 @@ export function applyNoop(state: MachineState, entry: { readonly index: number; 
  * operation. The replica must then stop, or it would diverge from those that know it.
  */
 export function applyCommand(
-  range: RangeIdentity,
+  identity: RangeIdentity,
   reader: StateReader,
   state: MachineState,
   entry: AppliedEntry,
@@ -69,11 +74,19 @@ export function applyCommand(
   // Log time never goes back, whatever a leader stamps.
   const logTime = Math.max(state.logTime, stamp.logTime);
   const { incarnation } = stamp;
-  const effects = new EntryEffects(
-    reader,
-    { revision: revisionOf(incarnation, entry.index), incarnation, logTime },
-    state.keys,
-  );
+  const range = reader.rangeRecord() ?? identity.initial ?? neverSplit;
+  const revision = revisionOf(incarnation, range.revisionBase + entry.index);
+  const effects = new EntryEffects(reader, { revision, incarnation, logTime }, state.keys);
+  if (command.type === 'split') {
+    const result = anyCommand.apply(effects, command);
+    const outcome = withoutMovedKeys(range, reader, effects.outcome(state, entry));
+    return { ...outcome, result, replayed: false, events: [], kept: undefined };
+  }
+  if (!servesCommand(range, command)) {
+    // Safety: the range is checked here and not when proposing, because a `narrow` may be just ahead in the log.
+    const result = { type: 'wrong_epoch', epoch: identity.epoch } as const;
+    return { ...effects.outcome(state, entry), result, replayed: false, kept: changesToKeep(command, []) };
+  }
   if (command.type === 'restore' || isRestoring(reader.restoreRecord())) {
     const result = runInRestore(effects, command);
     // No watcher may see unverified data. A restore expires all cursors instead (`commands/restore.ts`).
@@ -89,10 +102,15 @@ export function applyCommand(
     };
   }
   // The range may have changed since the command was routed.
-  const newEpoch = stamp.rangeEpoch === range.epoch ? undefined : range.epoch;
+  const newEpoch = stamp.rangeEpoch === identity.epoch ? undefined : identity.epoch;
   const deduplicated = dedup === undefined ? undefined : runDeduplicated(effects, command, newEpoch, dedup);
   const result = deduplicated === undefined ? run(effects, command, newEpoch) : deduplicated.result;
-  const { writes, events, state: after } = effects.outcome(state, entry);
+  const outcome = effects.outcome(state, entry);
+  const {
+    writes,
+    events,
+    state: after,
+  } = range.children.length === 0 ? outcome : withoutMovedKeys(range, reader, outcome);
   const kept = changesToKeep(command, events, effects.preparedVersion);
   return { result, replayed: deduplicated?.replayed ?? false, kept, writes, events, state: after };
 }

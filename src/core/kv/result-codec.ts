@@ -35,6 +35,8 @@ const Code = {
   restoring: 9,
   /** u8 accepted, version, u64 keys, restore record */
   restore: 10,
+  /** u8 accepted, u64 revision */
+  split: 11,
   /** u16 count, encoded results */
   batch: 16,
   /** u8 succeeded, u16 count, encoded results */
@@ -97,6 +99,8 @@ export function resultBytes(result: CommandResult): number {
       return 1;
     case 'prepared':
       return 1 + 8 + 1 + resultBytes(result.then) + resultBytes(result.otherwise);
+    case 'split':
+      return 2 + 8;
     case 'restore':
       return 2 + versionBytes + 8 + restoreRecordBytes(result.record);
     case 'value': {
@@ -163,6 +167,9 @@ export function writeResult(bytes: Buffer, from: number, result: CommandResult):
       writeU64(bytes, result.revision, at);
       bytes[at + 8] = result.holds ? 1 : 0;
       return writeResult(bytes, writeResult(bytes, at + 9, result.then), result.otherwise);
+    case 'split':
+      writeU64(bytes, result.revision, bytes.writeUInt8(result.accepted ? 1 : 0, at));
+      return at + 1 + 8;
     case 'restore': {
       const keysAt = writeVersion(bytes, bytes.writeUInt8(result.accepted ? 1 : 0, at), result);
       writeU64(bytes, result.keys, keysAt);
@@ -218,6 +225,8 @@ function readResult(reader: ByteReader): CommandResult {
       const head = { accepted: reader.flag(), ...readVersion(reader), keys: reader.u64() };
       return { type: 'restore', ...head, record: readRestoreRecord(reader) };
     }
+    case Code.split:
+      return { type: 'split', accepted: reader.flag(), revision: reader.u64() };
     case Code.batch:
       return { type: 'batch', results: readResults(reader) };
     case Code.transaction:

@@ -1,5 +1,6 @@
 /**
- * A write's revision is the Raft index of its entry, plus an offset for the partition's generation.
+ * A write's revision is the Raft index of its entry, plus an offset for the partition's generation. A partition that
+ * was split off also adds its `revisionBase` (`range-record.ts`) to the index.
  *
  * A forced recovery loses the end of the log, and those indexes are used again. Revisions must never repeat, because
  * conditions can name a revision alone and clients treat a higher one as later. Each generation therefore has its own

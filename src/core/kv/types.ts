@@ -1,5 +1,7 @@
 /** The state machine's types: values, results, and the state that it reads and writes. */
 import type { RestoreResult } from './commands/restore.ts';
+import type { SplitResult } from './commands/split.ts';
+import type { RangeRecord } from './range-record.ts';
 import type { RestoreRecord } from './restore-record.ts';
 import type { Decision, TransactionRecord } from './intents.ts';
 import type { ReadonlyTransactionTable } from './transaction-table.ts';
@@ -135,6 +137,8 @@ export interface StateReader {
   header(key: Uint8Array): RecordHeader | undefined;
   /** Every request checks it, so it is kept in memory. */
   restoreRecord(): RestoreRecord;
+  /** Also kept in memory. Undefined until the partition takes part in a split. */
+  rangeRecord(): RangeRecord | undefined;
   /** `expectedAt` does not change the result. Finding a record of that log time is cheaper. */
   remembered(name: RequestName, expectedAt?: number): IdempotencyRecord | undefined;
   /** The latest issue time of any session whose record was removed, or -1. */
@@ -151,6 +155,7 @@ export type StateWrite =
   | { readonly type: 'put'; readonly key: Uint8Array; readonly record: ValueRecord; readonly expiresBefore: number }
   | { readonly type: 'delete'; readonly key: Uint8Array; readonly expiresBefore: number }
   | { readonly type: 'restore'; readonly record: RestoreRecord }
+  | { readonly type: 'range'; readonly record: RangeRecord }
   | {
       readonly type: 'remember';
       readonly name: RequestName;
@@ -281,9 +286,10 @@ export type CommandResult =
   /** A transaction that would have read more than `transactionReadBytesMax`: nothing was changed. */
   | { readonly type: 'result_too_large' }
   | RestoreResult
+  | SplitResult
   /** The partition is closed for a restore: nothing was changed. */
   | { readonly type: 'restoring' }
-  /** The range epoch changed between routing and apply: nothing was changed. Retry with the newer map. */
+  /** The partition does not own the command's keys: nothing was changed. Retry with the newer map. */
   | { readonly type: 'wrong_epoch'; readonly epoch: number };
 
 /** A change reported to watchers. It is the entry's net effect on a key, even if several operations wrote it. */

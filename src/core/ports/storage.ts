@@ -207,6 +207,8 @@ export interface ValueRange extends KeyRange {
   readonly expiredMax: number;
   /** Log time in ms. The page ends with the first expired key whose expiry time is later. */
   readonly endsAtExpiryAfter?: number;
+  /** Keys with a higher hash are left out. A split has moved them, and they are about to be deleted. */
+  readonly hashMax?: number | undefined;
   /** Once this is true, the page ends after the records that were read from the database so far. */
   readonly isLate?: () => boolean;
 }

@@ -1,4 +1,5 @@
 /** Connects `KvService` to this node's router and watches. */
+import { splitsLevel } from '../../base/feature-levels.ts';
 import { keyHash } from '../../base/key-hash.ts';
 import type { LiveMap } from '../../cluster/map/live-map.ts';
 import type { Observation } from '../../cluster/replica/read/collections.ts';
@@ -12,6 +13,7 @@ import type { Dedup } from '../../core/kv/types.ts';
 import type { LeaseId } from '../../core/kv/leases.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
 import type { KvBackend, LeaderState } from '../service/backend.ts';
+import { layoutOf, type Layout } from '../service/layout.ts';
 import type { WatchCall, WatchHub, WatchOutcome } from '../service/watch/hub.ts';
 import type { WriteAdmission } from './admission/write-admission.ts';
 import type { NodeLevels } from '../../cluster/features/node-levels.ts';
@@ -32,6 +34,7 @@ export interface NodeKvBackendOptions {
 
 export class NodeKvBackend implements KvBackend {
   readonly #options: NodeKvBackendOptions;
+  #layout: Layout | undefined;
   #shuttingDown = false;
 
   constructor(options: NodeKvBackendOptions) {
@@ -60,6 +63,17 @@ export class NodeKvBackend implements KvBackend {
 
   activeLevel(): number {
     return this.#options.levels.activeOrUnknown();
+  }
+
+  /** Every member promises a level before any uses it. */
+  maySplit(): boolean {
+    return this.#options.levels.report().promised >= splitsLevel;
+  }
+
+  layout(): Layout {
+    const { snapshot } = this.#options.map;
+    if (this.#layout?.partitions !== snapshot.partitions) this.#layout = layoutOf(snapshot);
+    return this.#layout;
   }
 
   partitionOf(key: Uint8Array): PartitionId {

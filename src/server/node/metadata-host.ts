@@ -1,4 +1,6 @@
 /** A node's part in cluster metadata: it stores and exchanges the map, and runs the controller while it leads. */
+import type { LeadershipPorts } from '../../cluster/split/leadership.ts';
+import { SplitHost } from '../../cluster/split/split-host.ts';
 import type { Config } from '../../config/config.ts';
 import type { Logger } from '../../base/logger.ts';
 import { GroupMembers, type LocalGroups } from '../../cluster/admin/group-members.ts';
@@ -36,6 +38,8 @@ export interface MetadataHostOptions {
   readonly map: LiveMap;
   readonly state: MetadataState;
   readonly groups: LocalGroups;
+  /** The replicas that a split runs on. */
+  readonly local: LeadershipPorts;
   readonly knowledge: LeaderSources & { readonly transport: Pick<Transport, 'request' | 'connected'> };
   readonly transfers: LeaderTransfers;
   readonly reports: () => Promise<StatusReports>;
@@ -62,6 +66,7 @@ export class MetadataHost {
   readonly upgrade: Upgrade;
   readonly auth: AuthHost;
   readonly revocations: Revocations;
+  readonly splits: SplitHost;
   readonly #options: MetadataHostOptions;
   readonly #leaderCalls: LeaderCalls;
   readonly #members: GroupMembers;
@@ -91,6 +96,7 @@ export class MetadataHost {
         levelExchange.poll();
       },
     });
+    this.splits = new SplitHost({ ...options, ...options.local, calls: this.#leaderCalls, members: this.#members });
     const writer = new MetadataWriter(replicas);
     this.revocations = new Revocations({ ...options, nodeId, transport, writer, limits: config.limits });
     this.#controller = new Controller({
@@ -101,6 +107,7 @@ export class MetadataHost {
       writer,
       revocations: this.revocations,
       members: this.#members,
+      splitHost: this.splits,
       levelExchange,
       cluster: {
         clusterId: () => clusterIdOf(identity),
@@ -137,11 +144,13 @@ export class MetadataHost {
     this.#levelExchange.stop();
     this.auth.cache.stop();
     this.#controller.stop();
+    this.splits.stop();
   }
 
   leaderChanged(partition: PartitionId): void {
     this.#leaderCalls.leaderChanged(partition);
     this.#controller.leaderChanged();
+    this.splits.review(partition);
     if (partition !== metadataPartition || !this.#controller.leads()) return;
     this.#exchange.announce();
     this.#controller.wake();
@@ -162,6 +171,7 @@ export class MetadataHost {
     this.auth.register(server);
     this.#members.register(server);
     this.control.register(server);
+    this.splits.register(server);
     this.revocations.register(server);
     server.register(memberSeenRpc, (_request, from) => seenResponse(identity, from));
     server.register(joinStateRpc, () => {
@@ -193,10 +203,11 @@ export class MetadataHost {
 /**
  * The parts of the map that are saved without delay. The factor keeps the last copy of a shrinking group from being
  * quarantined. A new member may take over the metadata group, after which this node deletes its only other record of
- * that member. Removals and revocations must hold from the first handshake after a restart.
+ * that member. Removals and revocations must hold from the first handshake after a restart, and a child's replica
+ * starts only once its record is known.
  */
 function essentialsOf(map: LiveMap): string {
   const members = memberNodes(map).map(({ nodeId }) => nodeId);
   const returning = map.changesSince(0).nodes.flatMap(({ record }) => (mayReturn(record) ? [record.nodeId] : []));
-  return JSON.stringify([map.replicationFactor, members, returning, map.revoked.length]);
+  return JSON.stringify([map.replicationFactor, members, returning, map.revoked.length, map.splits.length]);
 }

@@ -3,6 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { assert } from '../../base/assert.ts';
 import { NodeRemoved, removalAdvice } from '../../base/removal-notice.ts';
 import { canonicalSerial } from '../../base/serial-numbers.ts';
+import { levelOfProcess } from '../../base/splits-switch.ts';
 import type { AdvertiseOrigins, Config } from '../../config/config.ts';
 import { dialList } from '../../cluster/addresses/dial-list.ts';
 import type { NodeAddresses } from '../../cluster/map/descriptors.ts';
@@ -52,7 +53,6 @@ import { logRecoveries } from './lifecycle/recoveries.ts';
 import { planJoin, reviewQuarantined, unquarantineCommand, warnIfOnlyInitialMember } from './lifecycle/rejoin.ts';
 import { StorageWatch } from './admission/storage-watch.ts';
 import { WriteAdmission } from './admission/write-admission.ts';
-import { supportedLevel } from '../../base/feature-levels.ts';
 import { asError } from '../../base/errors.ts';
 
 export interface NodeOptions {
@@ -227,7 +227,7 @@ async function startOn(options: NodeOptions, inherited: Inherited): Promise<Runn
       random,
       // `setImmediate` runs after this iteration's socket reads, so one turn sees everything that has arrived.
       schedule: (turn) => void setImmediate(turn),
-      supportedLevel,
+      supportedLevel: levelOfProcess(),
       identity,
       storage,
       disk,
@@ -362,7 +362,7 @@ async function joinIfNeeded(options: NodeOptions, { identity, storage, listen }:
   const onListening = (): Promise<void> => options.askToJoin(addresses, advertisedOf(options, identity).addresses);
   await awaitAdmission({
     config,
-    supportedLevel,
+    supportedLevel: levelOfProcess(),
     identity,
     storage,
     startTransport: listen,

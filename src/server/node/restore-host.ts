@@ -1,10 +1,12 @@
 /** Routes the calls of a restore to the partition leaders, and serves them where this node is the leader. */
 import { generationMax } from '../../api/limits.ts';
 import { asBuffer, successor } from '../../base/bytes.ts';
+import type { PartitionDescriptor } from '../../cluster/map/descriptors.ts';
 import type { LiveMap } from '../../cluster/map/live-map.ts';
 import { metadataPartition } from '../../cluster/map/records.ts';
 import type { MetadataState } from '../../cluster/metadata/state.ts';
 import { MetadataWriter, type RecordChange } from '../../cluster/metadata/writer.ts';
+import { decodeLineage, lineageOf, type Lineage } from '../../cluster/replica/lineage.ts';
 import {
   isUnanswered,
   LeaderCalls,
@@ -41,7 +43,7 @@ export interface RestoreHostPorts extends LeaderCallsPorts {
   readonly onCorruption: (error: unknown) => void;
 }
 
-type Applied = { readonly type: 'applied'; readonly result: Uint8Array };
+type Applied = { readonly type: 'applied'; readonly result: Uint8Array; readonly lineage?: Lineage | undefined };
 type StepRequest = { readonly body: Uint8Array };
 type LeftoversRequest = { readonly attempt: number; readonly from: Uint8Array };
 type RaiseRequest = { readonly attempt: number; readonly generation: number };
@@ -59,8 +61,10 @@ export class RestoreHost implements RestoreBackend {
     kind: 'restore.step',
     // Safety: a command that cannot be decoded would stop every replica.
     decodePayload: ({ body }) => (isRestore(body, (bytes) => decodeCommand(bytes).command) ? { body } : undefined),
-    decodeResponse: ({ result, ...rest }) =>
-      isRestore(result, decodeResult) ? { type: 'applied', result } : decodeBlocked(rest),
+    decodeResponse: ({ result, lineage, ...rest }) =>
+      isRestore(result, decodeResult)
+        ? { type: 'applied', result, lineage: decodeLineage(lineage) }
+        : decodeBlocked(rest),
     handle: (partition, { body }, deadlineAt) => this.#propose(partition, body, deadlineAt),
   };
 
@@ -102,7 +106,14 @@ export class RestoreHost implements RestoreBackend {
 
   async step(partition: PartitionId, command: RestoreCommand, deadlineAt: number): Promise<RestoreResult | Blocked> {
     const response = await this.#call(this.#step, { partition, payload: { body: encodeCommand(command) }, deadlineAt });
-    return response.type === 'blocked' ? response : (decodeResult(asBuffer(response.result)) as RestoreResult);
+    if (response.type === 'blocked') return response;
+    // Safety: the restore must close every partition, so the map must have all that were split from this one.
+    const { map } = this.#ports;
+    const children = response.lineage?.children ?? [];
+    map.learnSplits(children);
+    if ((map.partition(partition)?.splits ?? 0) < children.length)
+      return blocked('this node does not know its split yet');
+    return decodeResult(asBuffer(response.result)) as RestoreResult;
   }
 
   leftovers(from: Uint8Array, { attempt, ...call }: AttemptCall): Promise<KeyPage | Blocked> {
@@ -130,7 +141,9 @@ export class RestoreHost implements RestoreBackend {
     // The log stamps and keeps the body, and the request may be retried.
     const request = { type: 'write', partition, body: Buffer.from(body) } as const;
     const outcome = await this.#ports.replicas.execute(partition, request, deadlineAt);
-    if (outcome.type === 'done') return { type: 'applied', result: encodeResult(outcome.result) };
+    const range = this.#ports.replicas.replica(partition)?.range();
+    if (outcome.type === 'done')
+      return range && { type: 'applied', result: encodeResult(outcome.result), ...lineageOf(range) };
     return 'detail' in outcome ? blocked(outcome.detail, outcome.type === 'disk_full') : undefined;
   }
 
@@ -173,7 +186,8 @@ export class RestoreHost implements RestoreBackend {
   async #writeMap(generation: number, deadlineAt: number): Promise<Done | Blocked> {
     const { map, metadata, replicas } = this.#ports;
     if (!metadata.loaded) return blocked('its leader is still starting');
-    const changes = map.initial.partitions.flatMap(({ id, epoch, incarnation, replicas, preferredLeader }) => {
+    const changes = map.partitions.flatMap(({ id }) => {
+      const { epoch, incarnation, replicas, preferredLeader } = map.created(id) as PartitionDescriptor;
       const stored = metadata.partitions.get(id);
       const known = stored?.record ?? { id, epoch, incarnation, replicas, preferredLeader };
       const record = { type: 'partition', record: { ...known, incarnation: generation } } as const;

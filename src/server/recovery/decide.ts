@@ -2,10 +2,16 @@
 import { createHash } from 'node:crypto';
 import { LiveMap } from '../../cluster/map/live-map.ts';
 import type { MapChange } from '../../cluster/map/records.ts';
-import { memberNodes } from '../../cluster/map/partition-map.ts';
+import { allGroups, memberNodes } from '../../cluster/map/partition-map.ts';
 import { compareText } from '../../cluster/placement/ring.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
 import { recoveredMetadataOf, type RecoveredMetadata } from './recovered-metadata.ts';
+import {
+  addUnrecordedSplits,
+  recoveredSplitsOf,
+  withUnstartedReplicas,
+  type RecoveredSplits,
+} from './recovered-splits.ts';
 import { mapOfBootstrap, type Survey } from './survey.ts';
 import { verdictOf, type RecoveredReplica, type Verdict } from './verdicts.ts';
 
@@ -16,7 +22,7 @@ export interface LostNode {
   readonly stay: number;
 }
 
-export interface Decision {
+export interface Decision extends RecoveredSplits {
   /** A hash of the decision, by which the operator confirms that all survivors agree. */
   readonly name: string;
   readonly lost: readonly LostNode[];
@@ -51,20 +57,27 @@ export function decide(unsorted: readonly Survey[], names: readonly NodeId[]): D
   const problems = nodeProblems(map, surveys, names);
   if (problems.length > 0) return { type: 'refused', problems };
   const lost = [...new Set(names)].toSorted().map((nodeId) => ({ nodeId, stay: lastMembership(map, surveys, nodeId) }));
-  const verdicts = verdictsOf(map, surveys, new Set(names));
+  const verdicts = verdictsOf(
+    map,
+    surveys.map((survey) => withUnstartedReplicas(survey, map)),
+    new Set(names),
+  );
   const beginnings = verdicts.flatMap((verdict) => ('beginning' in verdict ? [verdict.beginning] : []));
+  const splits = recoveredSplitsOf(map, verdicts);
   const directory = recoveredMetadataOf({ map, verdicts, lost });
   if (directory !== undefined) map.merge(directory.change);
   const name = createHash('sha256')
     .update(JSON.stringify([lost, beginnings.map(({ configuration: _, ...rest }) => rest), map.changesSince(0)]))
+    .update(Buffer.concat([...splits.entries.values()].map(({ body }) => body)))
     .digest('hex')
     .slice(0, 8);
-  return { type: 'decided', name, lost, verdicts, beginnings, directory, map: map.changesSince(0) };
+  return { type: 'decided', name, lost, verdicts, beginnings, directory, map: map.changesSince(0), ...splits };
 }
 
 function newestMap(surveys: readonly Survey[]): LiveMap {
   const map = new LiveMap(mapOfBootstrap(surveys[0]?.founding ?? ''));
   for (const survey of surveys) map.merge(survey.map);
+  addUnrecordedSplits(map, surveys);
   return map;
 }
 
@@ -103,7 +116,7 @@ function lastMembership(map: LiveMap, surveys: readonly Survey[], nodeId: NodeId
 
 function verdictsOf(map: LiveMap, surveys: readonly Survey[], lost: ReadonlySet<NodeId>): readonly Verdict[] {
   const recoveriesByNode = new Map<NodeId, number>();
-  return [map.metadata, ...map.partitions].map((partition) => {
+  return allGroups(map).map((partition) => {
     const verdict = verdictOf({ surveys, lost, partition, recoveriesByNode });
     if ('beginning' in verdict) {
       const { nodeId } = verdict.beginning;

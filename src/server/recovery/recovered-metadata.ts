@@ -13,13 +13,16 @@ import {
   type MetadataRecord,
   type NodeRecord,
   type PartitionRecord,
+  type Revised,
 } from '../../cluster/map/records.ts';
+import type { SplitRecord } from '../../cluster/map/split-records.ts';
 import { encodeCommand, stampCommand } from '../../core/kv/command.ts';
 import { revisionOf } from '../../core/kv/revision.ts';
 import { unconditional } from '../../core/kv/types.ts';
 import { EntryKind, type Entry, type LogIndex } from '../../core/raft/types.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
 import type { LostNode } from './decide.ts';
+import { unrecordedRevision } from './recovered-splits.ts';
 import { compareLogs, type SurvivingReplica, type Verdict } from './verdicts.ts';
 
 export interface RecoveredMetadata {
@@ -50,6 +53,7 @@ export function recoveredMetadataOf(input: RecoveredMetadataInput): RecoveredMet
     ...nodeRecords(input, logRevision),
     ...partitionRecords(input, logRevision),
     ...singleRecords(map, logRevision),
+    ...splitRecords(map, logRevision),
   ];
   const stamp = {
     logTime: own.type === 'empty' ? 0 : own.from.replica.logTime,
@@ -57,6 +61,7 @@ export function recoveredMetadataOf(input: RecoveredMetadataInput): RecoveredMet
     incarnation,
   };
   const entries: Entry[] = [];
+  const splits: Revised<SplitRecord>[] = [];
   const change = { nodes: [] as MapChange['nodes'][number][], partitions: [] as MapChange['partitions'][number][] };
   for (let at = 0; at < records.length; at += recordsPerEntry) {
     const some = records.slice(at, at + recordsPerEntry);
@@ -65,12 +70,13 @@ export function recoveredMetadataOf(input: RecoveredMetadataInput): RecoveredMet
     for (const { type, record } of some) {
       if (type === 'node') change.nodes.push({ record, revision });
       if (type === 'partition') change.partitions.push({ record, revision });
+      if (type === 'split') splits.push({ record, revision });
     }
     const body = encodeCommand({ type: 'batch', items: some.map(itemOf) });
     stampCommand(body, stamp);
     entries.push({ index, term, kind: EntryKind.command, body });
   }
-  return { entries, change };
+  return { entries, change: splits.length > 0 ? { ...change, splits } : change };
 }
 
 function lastRevision({ replica: { configuration, lastIndex } }: SurvivingReplica): number {
@@ -106,6 +112,12 @@ function singleRecords(map: LiveMap, logRevision: number): readonly MetadataReco
     records.push({ type: 'replication', record: replication.record });
   if (revocations) records.push({ type: 'revocations', record: revocations.record });
   return records;
+}
+
+function splitRecords(map: LiveMap, logRevision: number): readonly MetadataRecord[] {
+  const { splits = [] } = map.changesSince(0);
+  const missing = splits.filter(({ revision }) => revision > logRevision || revision === unrecordedRevision);
+  return missing.map(({ record }) => ({ type: 'split', record }));
 }
 
 function partitionRecords({ map, verdicts }: RecoveredMetadataInput, logRevision: number): readonly MetadataRecord[] {

@@ -6,6 +6,7 @@ import { isNodeId, isPartitionId } from '../../network/rpc/shapes.ts';
 import { decodeConfiguration, encodeConfiguration } from '../../core/raft/configuration.ts';
 import type { LogIndex, ReplicaId, Term } from '../../core/raft/types.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
+import { decodeSurveyedSplit } from './split-survey.ts';
 import type { Survey, SurveyedTombstone, SurveyedReplica, SurveyedTransaction } from './survey.ts';
 
 const surveyVersion = 1;
@@ -59,7 +60,8 @@ function toReplica(fields: Fields): SurveyedReplica | undefined {
   if (!isPartitionId(partition) || !counts.every(isCount)) return undefined;
   if (typeof configuration !== 'string' || typeof votes !== 'boolean' || typeof removed !== 'boolean') return undefined;
   const transactions = listOf(fields['transactions'] ?? [], toTransaction);
-  if (transactions === undefined) return undefined;
+  const split = decodeSurveyedSplit(fields['split']);
+  if (transactions === undefined || (split === undefined && 'split' in fields)) return undefined;
   try {
     return {
       partition,
@@ -75,6 +77,7 @@ function toReplica(fields: Fields): SurveyedReplica | undefined {
       votes,
       removed,
       ...(transactions.length > 0 && { transactions }),
+      ...(split && { split }),
     };
   } catch {
     return undefined;

@@ -1,13 +1,8 @@
 /** A survey lists the replicas and the cluster map in a stopped node's directory. It is the input of a recovery. */
 import { parseBootstrapList } from '../../cluster/bootstrap/bootstrap-list.ts';
 import { LiveMap } from '../../cluster/map/live-map.ts';
-import {
-  decodeMapChange,
-  givenUpNonce,
-  metadataPartition,
-  membershipOf,
-  type MapChange,
-} from '../../cluster/map/records.ts';
+import { decodeMapChange, givenUpNonce, membershipOf, type MapChange } from '../../cluster/map/records.ts';
+import { childOf } from '../../cluster/map/split-records.ts';
 import { MetadataState } from '../../cluster/metadata/state.ts';
 import { buildPartitionMap, type PartitionMap } from '../../cluster/map/partition-map.ts';
 import type { PartitionDescriptor } from '../../cluster/map/descriptors.ts';
@@ -19,6 +14,7 @@ import { configurationOf } from '../../cluster/replica/initial-configuration.ts'
 import type { IdentityStore, PeerIncarnation } from '../../core/ports/identity.ts';
 import type { NodeId, PartitionId, ReplicaDescriptor } from '../../core/ports/ids.ts';
 import type { QuarantineStore, Storage } from '../../core/ports/storage.ts';
+import { appliedSplit, withEntry, type SurveyedSplit } from './split-survey.ts';
 
 export interface SurveyedReplica {
   readonly partition: PartitionId;
@@ -41,6 +37,8 @@ export interface SurveyedReplica {
   readonly removed: boolean;
   /** The unfinished transactions across partitions, as of the applied index. Absent if there are none. */
   readonly transactions?: readonly SurveyedTransaction[];
+  /** Absent if the partition has taken no part in a split. */
+  readonly split?: SurveyedSplit;
 }
 
 export interface SurveyedTransaction {
@@ -91,16 +89,19 @@ export async function surveyOf(parts: SurveyParts): Promise<Survey | { readonly 
   const initialMap = mapOfBootstrap(founding);
   const map = new LiveMap(initialMap);
   map.merge(decodeMapChange(identity.map()) ?? { nodes: [], partitions: [] });
-  const partitions = [initialMap.metadata, ...initialMap.partitions];
-  const replicas = partitions.flatMap((partition) => {
+  const surveyed = (partition: PartitionDescriptor): readonly SurveyedReplica[] => {
     const replicaId = hostedReplica(storage, nodeId, partition);
     // A quarantined replica cannot be trusted as a source. Its node has it removed after the restart.
     const isQuarantined = quarantine
       .all()
       .some((entry) => entry.partition === partition.id && entry.replicaId === replicaId);
     return replicaId === undefined || isQuarantined ? [] : [surveyReplica(storage, partition, replicaId)];
-  });
-  if (replicas.some(({ partition }) => partition === metadataPartition)) await readRecords(storage, map);
+  };
+  const metadata = surveyed(initialMap.metadata);
+  if (metadata.length > 0) await readRecords(storage, map);
+  const dataPartitions = [...initialMap.partitions, ...map.splits.map(childOf)];
+  const partitions = [initialMap.metadata, ...dataPartitions];
+  const replicas = [...metadata, ...dataPartitions.flatMap(surveyed)];
   return {
     nodeId,
     clusterName,
@@ -156,9 +157,11 @@ function surveyReplica(
   const log = storage.log(partition);
   const lastIndex = log.lastIndex();
   const configurations = new Configurations(configurationOf(configuration, replicas));
+  let split = appliedSplit(storage.state(partition).rangeRecord());
   for (let next = (appliedIndex + 1) as LogIndex; next <= lastIndex;) {
     const entries = log.entries(next, lastIndex, entriesBytesMax);
     for (const entry of entries) if (isConfiguration(entry)) configurations.append(entry);
+    split = entries.reduce(withEntry, split);
     next = (next + entries.length) as LogIndex;
   }
   const removed = hasRemoved(configurations.newestCommitted.configuration, replicaId);
@@ -177,6 +180,7 @@ function surveyReplica(
     votes: !removed && configurations.hasVoter(replicaId),
     removed,
     ...(transactions.length > 0 && { transactions }),
+    ...(split && { split }),
   };
 }
 

@@ -227,11 +227,11 @@ function auditOf(verdict: Verdict, self: NodeId): readonly AuditedPartition[] {
   ];
 }
 
-function groupRecoveryOf(beginning: RecoveredReplica, { directory }: Decision): GroupRecovery {
+function groupRecoveryOf(beginning: RecoveredReplica, { directory, entries }: Decision): GroupRecovery {
   const { partition, replicaId, index, term } = beginning;
   const configuration = encodeConfiguration(beginning.configuration);
   const first: Entry = { index, term, kind: EntryKind.configuration, body: configuration };
-  const more = partition === metadataPartition ? (directory?.entries ?? []) : [];
+  const more = partition === metadataPartition ? (directory?.entries ?? []) : [entries.get(partition) ?? []].flat();
   return {
     partition,
     replicaId,

@@ -121,7 +121,10 @@ function recoveredReplicaOf(input: VerdictInput, from: SurvivingReplica | undefi
       ...replicas.flatMap((replica) => [replica.replicaId, replica.configuration.replicaIdMax]),
       ...dead.flatMap(({ through, replicaIdMax }) => [through, replicaIdMax]),
     )) as ReplicaId;
-  const known = Math.max(partition.incarnation, ...replicas.map(({ configuration }) => configuration.incarnation));
+  // A child continues its parent's revisions, and may not have taken its generation yet.
+  const parents = surveys.flatMap((survey) => survey.replicas.filter((one) => one.partition === partition.parent));
+  const generations = [...replicas, ...parents].map(({ configuration }) => configuration.incarnation);
+  const known = Math.max(partition.incarnation, ...generations);
   // Every earlier recovery also added `termGap`, even if no survivor knows the resulting terms.
   const term = (Math.max((known - 1) * termGap, ...replicas.map(({ currentTerm }) => currentTerm)) + termGap) as Term;
   const nodeId = from?.nodeId ?? leastLoadedNode(input);

@@ -150,6 +150,8 @@ function auditedAs(change: ClusterChange): { readonly action: string; readonly t
       return { action: 'certificate.revoke', target: change.serial };
     case 'set_replicas':
       return { action: 'cluster.replicas', target: String(change.factor) };
+    case 'split_partition':
+      return { action: 'partition.split', target: String(change.partition) };
     case 'rebalance':
       return { action: 'cluster.rebalance' };
   }

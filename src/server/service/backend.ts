@@ -12,6 +12,7 @@ import type { Clock } from '../../base/clock.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
 import type { AppliedRead } from '../../cluster/replica/read/applied-read.ts';
 import type { Observation } from '../../cluster/replica/read/collections.ts';
+import type { Layout } from './layout.ts';
 import type { WatchCall, WatchOutcome } from './watch/hub.ts';
 
 export type LeaderState = AppliedRead & { readonly origin: Origin };
@@ -27,8 +28,11 @@ export interface KvBackend {
   refusal(key: Uint8Array): KvOutcome | undefined;
   /** The feature level that clients may use. Pass it to `featureRefusal` before proposing a newer command. */
   activeLevel(): number;
+  /** Whether a split may have created partitions that this node does not know yet. */
+  maySplit(): boolean;
+  layout(): Layout;
   partitionOf(key: Uint8Array): PartitionId;
-  /** The data partitions, in an order that is the same on every node. */
+  /** The data partitions, by range. A read of all their keys must use one `layout` instead. */
   partitions(): readonly PartitionId[];
   /** A key and a lease of its partition as applied here, if this node believes that it leads. It may be outdated. */
   appliedRead(key: Uint8Array, lease: LeaseId): LeaderState | undefined;

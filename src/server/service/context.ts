@@ -41,3 +41,8 @@ export function routed(ports: ServicePorts, context: RequestContext): RequestOpt
 export function forwarded(context: RequestContext, deadlineAt: number): RequestOptions {
   return { route: 'forward', hops: context.hops ?? 0, deadlineAt };
 }
+
+/** The context for the rest of a request that must end by `deadlineAt`. */
+export function until(ports: ServicePorts, context: RequestContext, deadlineAt: number): RequestContext {
+  return { ...context, timeoutMs: Math.max(1, Math.floor(deadlineAt - ports.clock.monotonicMs())) };
+}

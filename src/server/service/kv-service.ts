@@ -5,7 +5,13 @@
  * The service reaches time and the cluster only through ports, so the simulator runs it deterministically.
  */
 import { featureRefusal, isFeature } from '../../base/feature-levels.ts';
-import type { OutcomeCallbacks, KvOutcome, KvRequest, RequestOptions } from '../../cluster/routing/requests.ts';
+import {
+  isMoved,
+  type KvOutcome,
+  type KvRequest,
+  type OutcomeCallbacks,
+  type RequestOptions,
+} from '../../cluster/routing/requests.ts';
 import { encodeCommand } from '../../core/kv/command.ts';
 import type { DeleteOperation } from '../../core/kv/commands/delete.ts';
 import type { PutOperation } from '../../core/kv/commands/put.ts';
@@ -16,8 +22,9 @@ import type { RequestRates } from './auth/request-rates.ts';
 import { guardScan, guardWatch } from './auth/streams.ts';
 import type { ServicePorts } from './backend.ts';
 import { Batches, type BatchOutcome } from './batch/batches.ts';
-import { deadlineOf, routed, type RequestContext } from './context.ts';
+import { deadlineOf, routed, until, type RequestContext } from './context.ts';
 import { dedupFor } from './idempotency.ts';
+import type { Layout } from './layout.ts';
 import { Leases, namesLease } from './leases/leases.ts';
 import { checkCount, checkKey, checkOperation, checkScanLimit } from './limits.ts';
 import { LoadShedder } from './load-shedder.ts';
@@ -27,6 +34,7 @@ import { deletePrefix, type PrefixDeleteOutcome, type PrefixDeleteRequest } from
 import { isRefusal, refusal, type Refusal } from './refusal.ts';
 import { countKeys, type CountOutcome, type CountRequest } from './scan/count.ts';
 import { readPage, streamScan, type PageOutcome, type ScanEvent, type ScanRequest } from './scan/delivery.ts';
+import type { Mark } from './scan/mark.ts';
 import { prefixBounds } from './scan/merge.ts';
 import { readSnapshot } from './scan/snapshot.ts';
 import { checkSession, issueSession, withBoundedSession, type IssuedSession } from './sessions.ts';
@@ -107,9 +115,14 @@ export class KvService {
     context: RequestContext,
     { options, caller }: { readonly options: RequestOptions; readonly caller: KeyCallbacks },
   ): Promise<void> {
-    const prepared = await this.leases.prepare([operation], context);
-    if (isRefusal(prepared)) caller.answer(prepared);
-    else this.#ports.backend.perform(writeRequest(prepared.checked(operation), context), options, caller);
+    const outcome = await this.#acrossSplits(context, async (rest) => {
+      const prepared = await this.leases.prepare([operation], rest);
+      if (isRefusal(prepared)) return prepared;
+      // The lease may have no stub in another partition.
+      const partition = prepared.layout.ownerOf(operation.key);
+      return this.#ports.backend.execute(writeRequest(prepared.checked(operation), context), { ...options, partition });
+    });
+    caller.answer(outcome);
   }
 
   /** The outcome of any write of `key`, if the node is certain to refuse it now. Lets a protocol skip the body. */
@@ -123,7 +136,10 @@ export class KvService {
       this.#admitOperations(context, operations) ??
       checkSession(this.#ports, context.idempotencyKey) ??
       this.charge(context, operations.length) ??
-      this.#withLeases(operations, context, (checked, rest) => this.#batches.run(checked, rest, memory))
+      this.#withLeases(operations, context, (checked, rest, layout) => {
+        const prepare = (left: readonly Operation[]) => this.#layoutFor(left, rest);
+        return this.#batches.run(checked, rest, memory, { layout, prepare });
+      })
     );
   }
 
@@ -146,12 +162,21 @@ export class KvService {
       this.#admitOperations(context, otherwise) ??
       checkSession(this.#ports, context.idempotencyKey) ??
       this.charge(context, compare.length + marks.length + Math.max(then.length, otherwise.length)) ??
-      this.#withLeases([...then, ...otherwise], context, (checked, rest) => {
-        const branches = { then: checked.slice(0, then.length), otherwise: checked.slice(then.length) };
-        const run = (named: RequestContext) => this.transactions.run({ ...transaction, ...branches }, named, marks);
-        return withBoundedSession(this.#ports, transaction, rest, run);
-      })
+      this.#acrossSplits(context, (rest) => this.#runTransaction(transaction, rest, marks))
     );
+  }
+
+  #runTransaction(
+    transaction: TransactionCommand,
+    context: RequestContext,
+    marks: readonly Mark[],
+  ): Promise<TransactionOutcome> {
+    const { then, otherwise } = transaction;
+    return this.#withLeases([...then, ...otherwise], context, (checked, rest, layout) => {
+      const whole = { ...transaction, then: checked.slice(0, then.length), otherwise: checked.slice(then.length) };
+      const run = (named: RequestContext) => this.transactions.run(whole, named, marks, layout);
+      return withBoundedSession(this.#ports, transaction, rest, run);
+    });
   }
 
   async scanPage(
@@ -243,19 +268,40 @@ export class KvService {
     return new Date(this.#ports.clock.wallMs() + expiresAt - logTime);
   }
 
-  /** Runs a request after preparing the leases that it names. A timeout set by the client covers both. */
+  /** Safety: a request that a split has overtaken changed nothing, so it can be planned and sent again. */
+  async #acrossSplits<Outcome extends { readonly type: string }>(
+    context: RequestContext,
+    run: (context: RequestContext) => Promise<Outcome>,
+  ): Promise<Outcome> {
+    const ports = this.#ports;
+    const deadlineAt = deadlineOf(ports, context);
+    let outcome = await run(context);
+    while (isMoved(outcome) && ports.clock.monotonicMs() < deadlineAt)
+      outcome = await run(until(ports, context, deadlineAt));
+    return outcome;
+  }
+
+  /** The current layout, with the operations' leases prepared for it. Undefined if that failed. */
+  async #layoutFor(operations: readonly Operation[], context: RequestContext): Promise<Layout | undefined> {
+    const prepared = await this.leases.prepare(operations, context);
+    return isRefusal(prepared) ? undefined : prepared.layout;
+  }
+
+  /**
+   * Runs a request after preparing the leases that it names. A timeout set by the client covers both. The request must
+   * be sent by the layout for which they were prepared.
+   */
   #withLeases<Outcome>(
     operations: readonly Operation[],
     context: RequestContext,
-    run: (operations: readonly Operation[], context: RequestContext) => Promise<Outcome>,
+    run: (operations: readonly Operation[], context: RequestContext, layout: Layout) => Promise<Outcome>,
   ): Promise<Outcome | Refusal> {
-    if (!operations.some(namesLease)) return run(operations, context);
+    if (!operations.some(namesLease)) return run(operations, context, this.#ports.backend.layout());
     const deadlineAt = deadlineOf(this.#ports, context);
     return this.leases.prepare(operations, context).then<Outcome | Refusal>((prepared) => {
       if (isRefusal(prepared)) return prepared;
-      const leftMs = Math.max(1, Math.floor(deadlineAt - this.#ports.clock.monotonicMs()));
-      const rest = context.timeoutMs === undefined ? context : { ...context, timeoutMs: leftMs };
-      return run(operations.map(prepared.checked), rest);
+      const rest = context.timeoutMs === undefined ? context : until(this.#ports, context, deadlineAt);
+      return run(operations.map(prepared.checked), rest, prepared.layout);
     });
   }
 

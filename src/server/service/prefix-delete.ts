@@ -7,16 +7,17 @@
  * time. Keys that a stalled transaction has locked come last, so that they do not block the others.
  */
 import { asBuffer, prefixEnd, successor } from '../../base/bytes.ts';
-import type { KvOutcome, KvRequest } from '../../cluster/routing/requests.ts';
+import { isMoved, type KvOutcome, type KvRequest } from '../../cluster/routing/requests.ts';
 import { encodeCommand } from '../../core/kv/command.ts';
-import { unconditional } from '../../core/kv/types.ts';
+import { unconditional, type KeyRange } from '../../core/kv/types.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
 import type { AccessKind, KeyBounds } from './access.ts';
 import type { Recheck } from './auth/streams.ts';
 import type { ServicePorts } from './backend.ts';
 import { forwarded, timeoutOf, type RequestContext } from './context.ts';
+import { hasSplitSince, wholeRangeOf, type Layout } from './layout.ts';
 import { isRefusal, refusal, type Refusal } from './refusal.ts';
-import { formatStepCursor, parseStepCursor } from './scan/count.ts';
+import { advancedTo, formatStepCursor, parseStepCursor, stepsLeft, type Plan, type Step } from './scan/step-cursor.ts';
 
 export interface PrefixDeleteRequest {
   readonly prefix: Uint8Array;
@@ -55,9 +56,9 @@ export async function deletePrefix(
   if (context.idempotencyKey !== undefined) {
     return refusal('invalid_request', 'A prefix delete does not support an idempotency key.');
   }
-  const partitions = backend.partitions();
+  let plan = planOf(backend.layout());
   const query = { from: asBuffer(prefix), to: prefixEnd(prefix), reverse: false, keysOnly: true };
-  const start = parseStepCursor(query, cursor ?? '0', partitions.length);
+  const start = parseStepCursor(plan, query, cursor ?? '0');
   if (isRefusal(start)) return start;
 
   const timeoutMs = timeoutOf(ports, context);
@@ -68,12 +69,12 @@ export async function deletePrefix(
     deleted: 0,
     failures: [],
     doneThrough: new Map(),
-    execute: async (request) => {
+    execute: async (request, partition) => {
       const now = clock.monotonicMs();
       const deadlineAt = (timesSteps ? now : startedAt) + timeoutMs;
-      const outcome = await backend.execute(request, forwarded(context, deadlineAt));
+      const outcome = await backend.execute(request, { ...forwarded(context, deadlineAt), partition });
       // A leader is not to blame for a step that started with little time left.
-      if (outcome.type !== 'no_leader' || deadlineAt - now >= timeoutMs / 2) return outcome;
+      if (outcome.type !== 'no_leader' || isMoved(outcome) || deadlineAt - now >= timeoutMs / 2) return outcome;
       const detail = 'the delete was not complete within the timeout';
       return { type: 'overloaded', partition: outcome.partition, detail, retryAfterMs: 0 };
     },
@@ -86,19 +87,33 @@ export async function deletePrefix(
       return elapsedMs >= timeoutMs && (removal.failures.length > 0 || mayBeAbandoned());
     },
   };
-  const unfinished = await removeAll(partitions.slice(start.at), query, start.from, removal);
+  let position = start;
+  for (;;) {
+    const steps = stepsLeft(plan.partitions, query, position);
+    const unfinished = await removeAll(plan, steps, query.to, removal);
+    if (unfinished === undefined) return { type: 'deleted', deleted: removal.deleted, cursor: undefined };
+    const last = removal.doneThrough.get(unfinished.partition.id);
+    if (unfinished !== steps[0] || last !== undefined) position = advancedTo(position, unfinished.partition, last);
+    const isOvertaken = removal.failures.length > 0 && removal.failures.every(({ outcome }) => isMoved(outcome));
+    if (!isOvertaken || !hasSplitSince(plan.layout, backend.layout())) break;
+    removal.failures.length = 0;
+    removal.doneThrough.clear();
+    if (removal.shouldStop()) break;
+    plan = planOf(backend.layout());
+  }
   const { deleted, failures } = removal;
-  if (unfinished === -1) return { type: 'deleted', deleted, cursor: undefined };
   // An unknown outcome takes precedence over failures that certainly changed nothing.
   const unknown = failures.find(({ kind, outcome }) => kind === 'write' && outcome.type === 'unknown');
   const cause = unknown ?? (refused === undefined ? failures[0] : { kind: 'write' as const, outcome: refused });
-  const at = start.at + unfinished;
-  const last = removal.doneThrough.get(partitions[at] as PartitionId);
-  if (cursor !== undefined && (cause === undefined || deleted > 0 || last !== undefined)) {
-    const isUnmoved = unfinished === 0 && last === undefined;
-    return { type: 'deleted', deleted, cursor: isUnmoved ? cursor : formatStepCursor(query, at, last) };
+  const isBegun = position !== start && position.begun.length > 0;
+  if (cursor !== undefined && (cause === undefined || deleted > 0 || isBegun)) {
+    return { type: 'deleted', deleted, cursor: position === start ? cursor : formatStepCursor(plan, query, position) };
   }
   return { type: 'incomplete', deleted, cause };
+}
+
+function planOf(layout: Layout): Plan {
+  return { layout, partitions: layout.partitions };
 }
 
 interface Removal {
@@ -106,30 +121,30 @@ interface Removal {
   readonly failures: StepFailure[];
   /** The key up to which this request has finished a partition. */
   readonly doneThrough: Map<PartitionId, Uint8Array>;
-  readonly execute: (request: KvRequest) => Promise<KvOutcome>;
+  readonly execute: (request: KvRequest, partition: PartitionId) => Promise<KvOutcome>;
   /** Checked after each step, so every request makes progress. */
   readonly shouldStop: () => boolean;
 }
 
-/** The first partition starts at `resumeAt`. Returns the position of the first unfinished partition, or -1. */
+/** Returns the first of the steps that is unfinished. */
 async function removeAll(
-  partitions: readonly PartitionId[],
-  range: KeyBounds,
-  resumeAt: Uint8Array,
+  { layout }: Plan,
+  steps: readonly Step[],
+  to: Uint8Array | undefined,
   removal: Removal,
-): Promise<number> {
+): Promise<Step | undefined> {
   const finished = new Set<PartitionId>();
-  const waiting = partitions.values();
+  const waiting = steps.values();
   const firstSkipped = new Map<PartitionId, Uint8Array>();
   const settle = (partition: PartitionId, result: StepFailure | 'finished' | 'stopped'): void => {
     if (result === 'finished') finished.add(partition);
     else if (result !== 'stopped') removal.failures.push(result);
   };
   const work = async (): Promise<void> => {
-    for (const partition of waiting) {
+    for (const step of waiting) {
+      const partition = step.partition.id;
       const skipped: Uint8Array[] = [];
-      const rest = partition === partitions[0] ? { ...range, from: resumeAt } : range;
-      const result = await removeFrom(partition, rest, removal, skipped);
+      const result = await removeFrom({ layout, partition }, { from: step.from, to }, removal, skipped);
       if (skipped[0] === undefined || typeof result !== 'string') settle(partition, result);
       else firstSkipped.set(partition, skipped[0]);
       if (removal.shouldStop()) return;
@@ -138,15 +153,15 @@ async function removeAll(
   await Promise.all(Array.from({ length: partitionsAtOnce }, work));
   await Promise.all(
     [...firstSkipped].map(async ([partition, from]) =>
-      settle(partition, await removeFrom(partition, { ...range, from }, removal)),
+      settle(partition, await removeFrom({ layout, partition }, { from, to }, removal)),
     ),
   );
-  return partitions.findIndex((partition) => !finished.has(partition));
+  return steps.find(({ partition }) => !finished.has(partition.id));
 }
 
 /** With `skipped`, it lists the keys of stalled transactions there instead of waiting for them. */
 async function removeFrom(
-  partition: PartitionId,
+  { layout, partition }: { readonly layout: Layout; readonly partition: PartitionId },
   { from, to }: KeyBounds,
   removal: Removal,
   skipped?: Uint8Array[],
@@ -154,11 +169,8 @@ async function removeFrom(
   const { execute } = removal;
   const page = { to, reverse: false, keysOnly: true, limit: keysAtOnce, bytesMax: 1024 * 1024 } as const;
   for (let next = from; ;) {
-    const found = await execute({
-      type: 'range',
-      partition,
-      range: { ...page, from: next, ...(skipped && { stopsAtLock: true }) },
-    });
+    const range: KeyRange = { ...page, from: next, ...(skipped && { stopsAtLock: true }) };
+    const found = await execute({ type: 'range', partition, range, ...wholeRangeOf(layout, partition) }, partition);
     if (found.type !== 'values') return { kind: 'read', outcome: found };
     const { values, moreAfter, lockedAt }: typeof found.page = found.page;
     const [first] = values;
@@ -168,7 +180,7 @@ async function removeFrom(
         dedup: undefined,
       }));
       const body = encodeCommand({ type: 'batch', items });
-      const done = await execute({ type: 'write', key: first.key, body });
+      const done = await execute({ type: 'write', key: first.key, body }, partition);
       if (done.type !== 'done' || done.result.type !== 'batch') return { kind: 'write', outcome: done };
       removal.deleted += done.result.results.filter(({ type }) => type === 'deleted').length;
     }

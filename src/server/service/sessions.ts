@@ -2,6 +2,7 @@
 import { hash, randomBytes } from 'node:crypto';
 import { parseSessionKey, sessionId, sessionKey } from '../../api/session-keys.ts';
 import { featureRefusal } from '../../base/feature-levels.ts';
+import { keyHash } from '../../base/key-hash.ts';
 import type { KvOutcome } from '../../cluster/routing/requests.ts';
 import { encodeCommand } from '../../core/kv/command.ts';
 import { anyCommand } from '../../core/kv/commands/table.ts';
@@ -67,10 +68,10 @@ export async function withBoundedSession<Outcome>(
   const { issuedAt = 0, identity, sequence = 0, position = 0 } = parseSessionKey(idempotencyKey) ?? {};
   if (position === 0) return run(context);
   const { backend, clock } = ports;
-  // A transaction's result is recorded in its lowest partition.
-  const partitions = anyCommand.keys(transaction).map((key) => backend.partitionOf(key));
-  const [partition] = partitions.sort((one, other) => one - other);
-  if (partition === undefined) return run(context);
+  // A transaction's result is recorded in the partition of its lowest hash.
+  const [lowest] = anyCommand.keys(transaction).toSorted((one, other) => keyHash(one) - keyHash(other));
+  if (lowest === undefined) return run(context);
+  const partition = backend.partitionOf(lowest);
 
   const deadlineAt = deadlineOf(ports, context);
   const body = encodeCommand(placeholder, dedupFor(idempotencyKey, principal.id)(placeholder));

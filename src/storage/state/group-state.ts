@@ -2,6 +2,7 @@ import { assert } from '../../base/assert.ts';
 import type { Scratch } from '../../base/bytes.ts';
 import { appended, emptyList } from '../../base/lists.ts';
 import type { KeyRead } from '../../core/kv/key-reads.ts';
+import type { RangeRecord } from '../../core/kv/range-record.ts';
 import { neverRestored, type RestoreRecord } from '../../core/kv/restore-record.ts';
 import type {
   ExpiringKey,
@@ -35,6 +36,7 @@ import { encodeConfigurationRecord, type StagedSnapshot, type StateHeader } from
 import type { StoredGroup } from '../recovery.ts';
 import { encodeRowWrite, GroupTables } from '../system-tables/group-tables.ts';
 import { idempotencyTable, sessionHorizonName, sessionHorizonTable } from '../system-tables/idempotency.ts';
+import { rangeRowName, rangeTable } from '../system-tables/range.ts';
 import { restoreRowName, restoreTable } from '../system-tables/restore.ts';
 import { attachmentTable, leaseCountName, leaseCountTable, leaseTable } from '../system-tables/leases.ts';
 import { rowWriteBytes, type RowWrite } from '../system-tables/system-table.ts';
@@ -84,6 +86,8 @@ export class GroupState implements StateReader {
   #changeRecords: ChangeRecordStore | undefined;
   /** Undefined until its first use after a start or a snapshot. */
   #restoreRecord: RestoreRecord | undefined;
+  /** Also loaded on first use. Null if the state has none. */
+  #rangeRecord: RangeRecord | null | undefined;
   /** Also loaded on first use. Safety: every entry is checked against the locks, so none is applied before that. */
   #transactions: TransactionTable | undefined;
   #area: Area;
@@ -105,6 +109,7 @@ export class GroupState implements StateReader {
     this.#values = new GroupValues(database, { partition, area }, shared, isEmpty);
     this.#tables = new GroupTables(database, { partition, area }, machineState);
     if (isEmpty) this.#restoreRecord = neverRestored;
+    if (isEmpty) this.#rangeRecord = null;
     if (isEmpty) this.#transactions = new TransactionTable();
     this.#stateHeaders = shared.stateHeaders;
     if (recovered.changeRecordIndexes.length > 0)
@@ -158,6 +163,11 @@ export class GroupState implements StateReader {
 
   restoreRecord(): RestoreRecord {
     return (this.#restoreRecord ??= this.#tables.get(restoreTable, restoreRowName) ?? neverRestored);
+  }
+
+  rangeRecord(): RangeRecord | undefined {
+    if (this.#rangeRecord === undefined) this.#rangeRecord = this.#tables.get(rangeTable, rangeRowName) ?? null;
+    return this.#rangeRecord ?? undefined;
   }
 
   values(range: ValueRange): Promise<ValuePage> {
@@ -247,6 +257,7 @@ export class GroupState implements StateReader {
         bytes += valueWriteBytes(write);
       } else {
         if (write.type === 'restore') this.#restoreRecord = write.record;
+        if (write.type === 'range') this.#rangeRecord = write.record;
         if (write.type === 'transaction') this.#transactions?.set(write.slot, write.record);
         if (write.type === 'commit_horizon' && this.#transactions !== undefined)
           this.#transactions.horizon = write.revision;
@@ -321,6 +332,7 @@ export class GroupState implements StateReader {
   install({ machineState, area, configuration }: StagedSnapshot): void {
     this.#values.install(area);
     this.#restoreRecord = undefined;
+    this.#rangeRecord = undefined;
     this.#transactions = undefined;
     this.#tables.install({ partition: this.partition, area }, machineState);
     this.#area = area;

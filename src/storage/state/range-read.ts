@@ -2,6 +2,7 @@
  * Reads values in key order by merging a database scan with the staged values, which take precedence. Both are captured
  * when the read starts, so it sees the state at one point in time.
  */
+import { keyHash } from '../../base/key-hash.ts';
 import { afterFolder, afterKey, folderOf, isEmptyRange, isInFolder } from '../../core/kv/folders.ts';
 import { isExpired, type ExpiringKey, type KeyValue, type ValueRecord } from '../../core/kv/types.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
@@ -153,6 +154,12 @@ export class Page {
     }
     if (this.#unusedBytes > unusedBytesMax) return false;
     if ((this.#expired.at(-1)?.expiresAt ?? 0) > (this.#range.endsAtExpiryAfter ?? Infinity)) return false;
+    const { hashMax } = this.#range;
+    if (hashMax !== undefined && keyHash(key) > hashMax) {
+      this.charge(key.length + record.value.length);
+      this.#last = key;
+      return true;
+    }
     const taken = isExpired(record, this.#range.expiredBy)
       ? this.#addExpired(key, record)
       : this.#addValue(key, record);

@@ -1,22 +1,12 @@
 /**
  * The records that make writes exactly-once: results by idempotency key, and client sessions (`core/kv/sessions.ts`).
- * The sweeper finds old ones by time. Rows:
- *
- * ```
- * result   u64 log time | digest | result
- * session  u8 255 | u64 log time | u32 sequence number | to the end: u16 position | digest | u32 length | result
- * ```
+ * The sweeper finds old ones by time. `core/kv/idempotency-codec.ts` has the rows.
  */
-import { writeBytes, writeU16, writeU32, writeU64 } from '../../base/bytes.ts';
-import type { ByteReader } from '../../core/kv/byte-reader.ts';
-import { dedupDigestBytes } from '../../core/kv/idempotency.ts';
-import { decodeResult, resultBytes, writeResult } from '../../core/kv/result-codec.ts';
+import { writeU64 } from '../../base/bytes.ts';
+import { encodeIdempotencyRecord, readIdempotencyRecord } from '../../core/kv/idempotency-codec.ts';
 import { isSessionName } from '../../core/kv/sessions.ts';
-import type { IdempotencyRecord, RecordedResult, RememberedResult, SessionRecord } from '../../core/kv/types.ts';
+import type { IdempotencyRecord } from '../../core/kv/types.ts';
 import type { SystemTable } from './system-table.ts';
-
-/** No log time starts with this byte. */
-const sessionTag = 255;
 
 export const idempotencyTable: SystemTable<IdempotencyRecord> = {
   name: 'idempotency',
@@ -24,11 +14,8 @@ export const idempotencyTable: SystemTable<IdempotencyRecord> = {
   counter: 'remembered',
   timeIndex: { prefix: Buffer.of(1), timeOf: ({ at }) => at },
   isHot: isSessionName,
-  encode: (record) => ('sequence' in record ? encodeSession(record) : encodeRemembered(record)),
-  decode: (fields) =>
-    fields.peek() === sessionTag
-      ? decodeSession(fields)
-      : { at: fields.u64(), digest: fields.bytes(dedupDigestBytes), result: decodeResult(fields.rest()) },
+  encode: encodeIdempotencyRecord,
+  decode: readIdempotencyRecord,
 };
 
 /** Has at most one row, a u64: the latest issue time of any session whose record was removed. */
@@ -44,38 +31,3 @@ export const sessionHorizonTable: SystemTable<number> = {
 };
 
 export const sessionHorizonName = Buffer.alloc(0);
-
-function encodeRemembered({ at, digest, result }: RememberedResult): Buffer {
-  const fields = Buffer.allocUnsafe(8 + dedupDigestBytes + resultBytes(result));
-  writeU64(fields, at, 0);
-  writeBytes(fields, digest, 8);
-  writeResult(fields, 8 + dedupDigestBytes, result);
-  return fields;
-}
-
-function encodeSession({ at, sequence, results }: SessionRecord): Buffer {
-  let bytes = 1 + 8 + 4;
-  for (const { result } of results.values()) bytes += 2 + dedupDigestBytes + 4 + resultBytes(result);
-  const fields = Buffer.allocUnsafe(bytes);
-  fields[0] = sessionTag;
-  writeU64(fields, at, 1);
-  let end = writeU32(fields, sequence, 9);
-  for (const [position, { digest, result }] of results) {
-    writeBytes(fields, digest, writeU16(fields, position, end));
-    const start = end + 2 + dedupDigestBytes + 4;
-    end = writeResult(fields, start, result);
-    writeU32(fields, end - start, start - 4);
-  }
-  return fields;
-}
-
-function decodeSession(fields: ByteReader): SessionRecord {
-  fields.u8();
-  const record = { at: fields.u64(), sequence: fields.u32(), results: new Map<number, RecordedResult>() };
-  while (!fields.isAtEnd()) {
-    const position = fields.u16();
-    const digest = fields.bytes(dedupDigestBytes);
-    record.results.set(position, { digest, result: decodeResult(fields.bytes(fields.u32())) });
-  }
-  return record;
-}

@@ -3,6 +3,7 @@ import { encodeLeaseId } from '../../core/kv/leases.ts';
 import type { StateWrite } from '../../core/kv/types.ts';
 import { idempotencyTable, sessionHorizonName, sessionHorizonTable } from './idempotency.ts';
 import { attachmentTable, leaseCountName, leaseCountTable, leaseTable } from './leases.ts';
+import { rangeRowName, rangeTable } from './range.ts';
 import { restoreRowName, restoreTable } from './restore.ts';
 import { deleteRow, putRow, type RowWrite, type SystemTable } from './system-table.ts';
 import { commitHorizonTable, onlyRowName, slotCountTable, slotName, transactionRecordTable } from './transactions.ts';
@@ -17,12 +18,15 @@ export const systemTables: readonly SystemTable[] = [
   transactionRecordTable,
   slotCountTable,
   commitHorizonTable,
+  rangeTable,
 ];
 
 export function rowWriteOf(write: Exclude<StateWrite, { type: 'put' | 'delete' }>): RowWrite {
   switch (write.type) {
     case 'restore':
       return putRow(restoreTable, restoreRowName, write.record);
+    case 'range':
+      return putRow(rangeTable, rangeRowName, write.record);
     case 'remember':
       return putRow(idempotencyTable, write.name, write.remembered, write.previousAt);
     case 'horizon':

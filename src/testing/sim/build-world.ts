@@ -7,6 +7,7 @@ import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import { DigestChecker } from './checkers/digest-checker.ts';
 import { LogClockChecker } from './checkers/log-clock-checker.ts';
 import { RaftChecker } from './checkers/raft-checker.ts';
+import { SplitChecker } from './checkers/split-checker.ts';
 import { TransactionChecker } from './checkers/transaction-checker.ts';
 import { WatchChecker } from './checkers/watch-checker.ts';
 import { lowestFactor } from './faults/cluster/factor-changes.ts';
@@ -72,12 +73,15 @@ export function buildWorld({ seed, swarm: overrides = {}, print }: SimulationOpt
   const scheduler = new Scheduler();
   const trace = new Trace(() => scheduler.now(), print);
   const config = simConfig(swarm);
-  const map = buildPartitionMap(config.bootstrap);
   let violation: Violation | undefined;
   const violated = (error: unknown): void => {
     violation ??= Violation.of(error);
   };
   const ranges = metadataRanges();
+  const watches = new WatchChecker();
+  const initial = buildPartitionMap(config.bootstrap);
+  const splits = swarm.splits ? new SplitChecker(initial, [watches, ranges.tagged, ranges.spread]) : undefined;
+  const map = splits?.map ?? initial;
   const isDisturbed = (): boolean => injector.disturbedWithin(0);
   const world: World = {
     seed,
@@ -95,7 +99,8 @@ export function buildWorld({ seed, swarm: overrides = {}, print }: SimulationOpt
     }),
     raftChecker: buildRaftChecker(map, swarm),
     digests: new DigestChecker(violated),
-    watches: new WatchChecker(),
+    watches,
+    ...(splits && { splits }),
     ...(swarm.transactional && { moments: [ranges.tagged, ranges.spread], rangeReadMs: slowRangeReads(seed) }),
     ...(swarm.coldReads && { prefetch: coldReads({ random: new Random(seed, 'prefetches'), scheduler, isDisturbed }) }),
     keyIn: probeKeys(map),
@@ -202,9 +207,8 @@ function slowRangeReads(seed: number): () => number {
 }
 
 function buildRaftChecker(map: PartitionMap, swarm: Swarm): RaftChecker {
-  const members = new Map([map.metadata, ...map.partitions].map((partition) => [partition.id, partition.replicas]));
   return new RaftChecker(
-    (partition) => members.get(partition) ?? [],
+    (partition) => map.partition(partition)?.replicas ?? [],
     swarm.clusterChangeEveryMs > 0 ? lowestFactor(swarm) : 0,
   );
 }
@@ -219,10 +223,12 @@ function buildLogClockChecker({ network }: World, swarm: Swarm, nodes: readonly 
 /** For each partition, a key that no client uses. */
 function probeKeys(map: PartitionMap): (partition: PartitionId) => string {
   const keys = new Map<PartitionId, string>();
-  for (let number = 0; keys.size < map.partitions.length; number += 1) {
-    const key = `probe-${number}`;
-    const { id } = map.partitionOf(keyHash(Buffer.from(key)));
-    if (!keys.has(id)) keys.set(id, key);
-  }
-  return (partition) => keys.get(partition) ?? '';
+  const ownerOf = (key: string): PartitionId => map.partitionOf(keyHash(Buffer.from(key))).id;
+  return (partition) => {
+    // A split may have moved the earlier one.
+    let key = keys.get(partition) ?? 'probe-0';
+    for (let number = 0; ownerOf(key) !== partition; number += 1) key = `probe-${number}`;
+    keys.set(partition, key);
+    return key;
+  };
 }

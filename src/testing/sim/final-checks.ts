@@ -18,6 +18,7 @@ import type { SimNode } from './world/sim-node.ts';
 /** In the order in which they run. */
 export const finalChecks: readonly ((simulation: Simulation) => Promise<void> | void)[] = [
   checkLiveness,
+  checkSplitsFinish,
   checkClusterSettles,
   checkLeasesEnd,
   checkTransactionsResolve,
@@ -84,6 +85,19 @@ async function checkLiveness(simulation: Simulation): Promise<void> {
     `${waiting.size} of ${partitions.length} partitions took no write within ${boundMs} ms after all faults had ended, partition ${id} among them`,
     id,
   );
+}
+
+/** A quarantined node stays a voter of the child for good, so the parent keeps the moved rows. */
+async function checkSplitsFinish(simulation: Simulation): Promise<void> {
+  const { world, nodes, hasFailed, run } = simulation;
+  const { scheduler, splits } = world;
+  if (splits === undefined) return;
+  const endsAt = scheduler.now() + settledWithinMs + 4 * splits.map.splits.length * slowestTransferMs(simulation);
+  for (; !hasFailed(); await run(pollMs)) {
+    const pending = splits.unfinished({ isPruned: nodes.every((node) => node.state() !== 'quarantined') });
+    if (pending === undefined) return;
+    if (scheduler.now() > endsAt) throw new Violation('liveness', `a split does not finish: ${pending}`);
+  }
 }
 
 /** No abandoned contender blocks the lock for good. The last holder also reads the fenced counter. */

@@ -38,6 +38,7 @@ export const counterLabels = {
   destructions: 'replicas destroyed',
   returns: 'replicas re-added',
   emptied: 'nodes wiped',
+  splits: 'partitions split',
   lowDisks: 'disks low on space',
   transfers: 'leadership transfers',
   silences: 'groups quiesced',

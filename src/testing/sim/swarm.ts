@@ -52,6 +52,10 @@ export interface Swarm {
   readonly clusterChangeEveryMs: number;
   /** The mean time between changes of the replication factor, or 0 for none. Needs `clusterChangeEveryMs`. */
   readonly factorChangeEveryMs: number;
+  /** The mean time between attempts to split a partition, or 0 for none. Only `splits` sets it. */
+  readonly splitEveryMs: number;
+  /** Whether nodes support splits. No seed selects it. */
+  readonly splits: boolean;
   /** The mean time between attempts to wipe a node's disk, or 0 for none. */
   readonly emptyEveryMs: number;
   /** The time between scrubs of a partition, or 0 for none. */
@@ -171,6 +175,9 @@ export function drawSwarm(seed: number, overrides: Partial<Swarm> = {}): Swarm {
     expiringSessions: random.chance(0.3),
     outlivesSession: random.chance(0.25),
     keyIndex: random.chance(0.7),
+    splits: false,
+    splitEveryMs: 0,
+    ...(overrides.splits === true && drawSplits(new Random(seed, 'splits'))),
     ...overrides,
   };
   return {
@@ -219,6 +226,11 @@ function drawElastic(
     faults: drawFaults(random),
     emptyEveryMs: random.chance(0.7) ? random.magnitude(3000, 30_000) : 0,
   };
+}
+
+/** Few partitions, so that each split moves keys that are in use. */
+function drawSplits(random: Random): Partial<Swarm> {
+  return { splitEveryMs: random.magnitude(1000, 8000), partitions: random.pick([1, 1, 2, 3, 4]) };
 }
 
 const noScrub = { scrubEveryMs: 0, scrubBytesPerSecondMax: 1, scrubPieceBytes: 1, rot: false } as const;

@@ -49,6 +49,7 @@ function cluster(setup: Setup): Cluster {
   });
   return {
     map: {
+      forming: [],
       metadata: map.metadata,
       partitions: map.partitions,
       partition: (id) => map.partition(id),

@@ -154,7 +154,10 @@ const outcomes: [KvRequest['type'], fc.Arbitrary<KvOutcome>][] = [
 
 const overTheWire = (payload: unknown): unknown =>
   decodePayload(new WireReader(Buffer.from(encodePayload(payload)), 0));
-const rpc = forwardRpc({ partitionOf: () => ({ id: 3 }) } as unknown as PartitionMap);
+const rpc = forwardRpc({
+  partitionOf: () => ({ id: 3 }),
+  partition: (id: number) => ({ id }),
+} as unknown as PartitionMap);
 
 test('requests', () => {
   fc.assert(

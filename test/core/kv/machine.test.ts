@@ -430,6 +430,7 @@ test('a command of unknown version stops the replica', () => {
     remembered: () => undefined,
     sessionHorizon: () => -1,
     restoreRecord: () => neverRestored,
+    rangeRecord: () => undefined,
     lease: () => undefined,
     transactions: () => new TransactionTable(),
     leaseCount: () => 0,

@@ -6,6 +6,8 @@ import { formatLeaseId, type Attachment, type LeaseRecord } from '../../../src/c
 import { encodeTransactionRecord, readTransactionRecord } from '../../../src/core/kv/intents.ts';
 import { TransactionTable } from '../../../src/core/kv/transaction-table.ts';
 import { ByteReader } from '../../../src/core/kv/byte-reader.ts';
+import { ByteWriter } from '../../../src/core/kv/byte-writer.ts';
+import { neverSplit, readRangeRecord, writeRangeRecord, type RangeRecord } from '../../../src/core/kv/range-record.ts';
 import { idempotencyTable } from '../../../src/storage/system-tables/idempotency.ts';
 import type { DeleteOperation } from '../../../src/core/kv/commands/delete.ts';
 import type { GetOperation } from '../../../src/core/kv/commands/get.ts';
@@ -42,6 +44,9 @@ export class Partition {
   readonly transactions = new TransactionTable();
   #sessionHorizon = -1;
   restoreRecord = neverRestored;
+  rangeRecord: RangeRecord | undefined;
+  /** In force until there is a range record. */
+  initial = neverSplit;
   state: MachineState = emptyMachineState;
   readonly #reader: StateReader = {
     get: (key) => this.records.get(text(key)),
@@ -50,6 +55,7 @@ export class Partition {
       return record && { ...record, valueBytes: record.value.length };
     },
     restoreRecord: () => this.restoreRecord,
+    rangeRecord: () => this.rangeRecord,
     remembered: (name) => this.remembered.get(text(name)),
     sessionHorizon: () => this.#sessionHorizon,
     lease: (id) => this.leases.get(formatLeaseId(id)),
@@ -64,7 +70,11 @@ export class Partition {
     const body = encodeCommand(command, dedup);
     stampCommand(body, { logTime, rangeEpoch, incarnation: when.incarnation ?? incarnation });
     const index = this.state.appliedIndex + 1;
-    const applied = applyCommand({ epoch: 1 }, this.#reader, this.state, { index, term: 2, body });
+    const applied = applyCommand({ epoch: 1, initial: this.initial }, this.#reader, this.state, {
+      index,
+      term: 2,
+      body,
+    });
     for (const write of applied.writes) this.#write(write);
     this.state = applied.state;
     return applied;
@@ -91,6 +101,9 @@ export class Partition {
       }
       case 'restore':
         this.restoreRecord = write.record;
+        break;
+      case 'range':
+        this.rangeRecord = readRangeRecord(new ByteReader(writeRangeRecord(new ByteWriter(), write.record).finish()));
         break;
       case 'lease':
         if (write.record === undefined) this.leases.delete(formatLeaseId(write.id));

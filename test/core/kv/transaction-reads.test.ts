@@ -17,6 +17,7 @@ test('a transaction stops reading once it is over its limit, and still removes t
     remembered: () => undefined,
     sessionHorizon: () => -1,
     restoreRecord: () => neverRestored,
+    rangeRecord: () => undefined,
     lease: () => undefined,
     transactions: () => new TransactionTable(),
     leaseCount: () => 0,

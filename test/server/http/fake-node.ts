@@ -37,6 +37,8 @@ import { decodeCommand } from '../../../src/core/kv/command.ts';
 import type { CommandResult, KeyRange, RangePage, StateReader } from '../../../src/core/kv/types.ts';
 import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
 import type { Term } from '../../../src/core/raft/types.ts';
+import type { PartitionDescriptor } from '../../../src/cluster/map/descriptors.ts';
+import type { Layout } from '../../../src/server/service/layout.ts';
 import { Partition } from '../../core/kv/partition.ts';
 import { supportedLevel } from '../../../src/base/feature-levels.ts';
 import { upgradeStatus } from '../../../src/cluster/features/upgrade-status.ts';
@@ -184,6 +186,16 @@ export class FakeNode implements KvBackend, Admin {
   locate(key: Uint8Array): KeyLocation {
     const partition = this.partitionOf(key);
     return { hash: 0x1234_5678, partition, leader: this.#leader, replicas: nodeIds };
+  }
+
+  maySplit(): boolean {
+    return false;
+  }
+
+  layout(): Layout {
+    const partitions = this.partitions().map((id) => ({ id, from: id, to: id }) as PartitionDescriptor);
+    const partition = (id: PartitionId) => partitions.find((one) => one.id === id);
+    return { partitions, partition, ownerOf: (key) => this.partitionOf(key) };
   }
 
   partitions(): readonly PartitionId[] {

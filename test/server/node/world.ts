@@ -13,6 +13,7 @@ import { Random } from '../../../src/testing/sim/random.ts';
 import { RaftChecker } from '../../../src/testing/sim/checkers/raft-checker.ts';
 import { Scheduler } from '../../../src/testing/sim/world/scheduler.ts';
 import { SimNode } from '../../../src/testing/sim/world/sim-node.ts';
+import { SplitChecker } from '../../../src/testing/sim/checkers/split-checker.ts';
 import { WatchChecker } from '../../../src/testing/sim/checkers/watch-checker.ts';
 import { Trace } from '../../../src/testing/sim/trace.ts';
 import type { World } from '../../../src/testing/sim/world/world.ts';
@@ -30,6 +31,8 @@ export interface NodesOptions {
   readonly replicationFactor?: number;
   /** Default 1. The helpers below that name no partition use the first. */
   readonly partitions?: number;
+  /** The nodes support splits. */
+  readonly splits?: boolean;
   /** Nodes that start with an older build, and its feature level. */
   readonly supportedLevels?: Readonly<Record<string, number>>;
   readonly settings?: {
@@ -74,7 +77,8 @@ export class Nodes {
     return nodes;
   }
 
-  private constructor({ nodes = 3, names, replicationFactor = nodes, partitions = 1, settings = {} }: NodesOptions) {
+  private constructor({ nodes = 3, names, replicationFactor = nodes, partitions = 1, ...options }: NodesOptions) {
+    const { settings = {} } = options;
     const scheduler = new Scheduler();
     const trace = new Trace(() => scheduler.now());
     const founders = (names ?? Array.from({ length: nodes }, (_, index) => `n${index + 1}`)) as NodeId[];
@@ -102,7 +106,10 @@ export class Nodes {
       scrub: { ...defaults.scrub, everyMs: 0, ...settings.scrub },
     };
     const random = (stream: string): Random => new Random(seed, stream);
-    const map = buildPartitionMap(bootstrap);
+    const watches = new WatchChecker();
+    const initial = buildPartitionMap(bootstrap);
+    const splits = options.splits === true ? new SplitChecker(initial, [watches]) : undefined;
+    const map = splits?.map ?? initial;
     this.network = new Network({ scheduler, trace, random, config: config.transport, quality, encoded: false });
     this.#listen();
     this.world = {
@@ -116,7 +123,8 @@ export class Nodes {
       keyIn: () => 'probe',
       installing: () => undefined,
       digests: this.#digests(),
-      watches: new WatchChecker(),
+      watches,
+      ...(splits && { splits }),
       violated: (violation) => (this.#broken ??= violation),
     };
     this.#nodes = founders.map((nodeId, number) => this.#machine(nodeId, number, false));

@@ -69,6 +69,14 @@ export class LeaseTimers {
     return owners?.total === this.#options.state.leaseCount() ? owners : undefined;
   }
 
+  /** The ids of the records whose cleanup is unfinished. Undefined like `usage`. */
+  ended(): readonly string[] | undefined {
+    if (this.#leading === undefined || this.usage === undefined) return undefined;
+    const ids: string[] = [];
+    for (const [id, { record }] of this.#leading.timers) if (record.state === 'ended') ids.push(id);
+    return ids;
+  }
+
   /** The active leases of a partition that is led here. */
   countActive(): number {
     let count = 0;

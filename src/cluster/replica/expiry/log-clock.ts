@@ -13,7 +13,8 @@
  * expire keys and leases early as the next leader. Followers therefore count time slightly slowly, and catch up with
  * each reading.
  *
- * Only the first leader of a new partition starts from wall time.
+ * Only the first leader of a new partition starts from wall time. That of a split's child starts from 1 instead, and
+ * steps to its parent's time when it opens. Wall time could be ahead of that, and would expire the moved keys early.
  */
 import { stampedTime } from '../../../core/kv/command.ts';
 import type { MachineState } from '../../../core/kv/types.ts';
@@ -38,6 +39,7 @@ export function timeOf({ appliedTerm, logTime }: MachineState): TermTime {
 
 export class LogClock {
   readonly #clock: Clock;
+  readonly #isChild: boolean;
   #timeTerm: Term;
   // These fields start as numbers, so V8 updates them in place. A field that was ever undefined would allocate an
   // object for every write.
@@ -51,8 +53,9 @@ export class LogClock {
   #leads = false;
 
   /** Takes the time of the newest applied entry. `logTime` is 0 if no command has been applied. */
-  constructor(clock: Clock, { timeTerm, logTime }: TermTime) {
+  constructor(clock: Clock, { timeTerm, logTime }: TermTime, isChild = false) {
     this.#clock = clock;
+    this.#isChild = isChild;
     this.#timeTerm = timeTerm;
     this.#logTime = logTime;
     this.#latest = logTime;
@@ -62,7 +65,7 @@ export class LogClock {
 
   /** The current log time in whole ms. On a leader it never decreases. */
   now(): number {
-    if (this.#logTime === 0) this.#take(Math.floor(this.#clock.wallMs()));
+    if (this.#logTime === 0) this.#take(this.#isChild ? 1 : Math.floor(this.#clock.wallMs()));
     const elapsedMs = Math.floor(this.#clock.monotonicMs() - this.#receivedAt);
     this.#latest = this.#logTime + elapsedMs - (this.#leads ? 0 : Math.floor(elapsedMs / followerSkipEveryMs));
     return this.#latest;
@@ -96,7 +99,10 @@ export class LogClock {
     this.#timeTerm = term;
   }
 
-  /** On a sole voter that leads, counts time during which no replica ran. The next command makes the step durable. */
+  /**
+   * Steps the time of a leader: to count time during which its sole voter did not run, or to continue its parent's. The
+   * next command makes the step durable.
+   */
   advanceTo(logTime: number): void {
     if (this.#leads && !this.#hasReached(logTime)) this.#take(logTime);
   }

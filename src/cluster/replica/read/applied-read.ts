@@ -1,5 +1,6 @@
 /** Reads a key and a lease from a replica's applied state, which is committed but may be outdated. */
 import type { LeaseId, LeaseRecord } from '../../../core/kv/leases.ts';
+import { ownsKey, type RangeRecord } from '../../../core/kv/range-record.ts';
 import { isRestoring } from '../../../core/kv/restore-record.ts';
 import { revisionOf } from '../../../core/kv/revision.ts';
 import { isExpired, type RecordHeader, type StateReader } from '../../../core/kv/types.ts';
@@ -14,15 +15,17 @@ export interface AppliedRead {
   readonly logTime: number;
 }
 
-/** Undefined while a restore or a transaction keeps the key from being read. */
+/** Undefined while a restore, a transaction or a split keeps the key from being read. */
 export function readApplied(
   state: StateReader,
-  { incarnation, index, logTime }: ChangePoint & { readonly logTime: number },
+  { incarnation, index, logTime, range }: ChangePoint & { readonly logTime: number; readonly range: RangeRecord },
   key: Uint8Array,
   lease: LeaseId,
 ): AppliedRead | undefined {
-  if (isRestoring(state.restoreRecord()) || state.transactions().isLocked(key)) return undefined;
+  if (!ownsKey(range, key) || isRestoring(state.restoreRecord()) || state.transactions().isLocked(key))
+    return undefined;
   const stored = state.header(key);
   const header = stored === undefined || isExpired(stored, logTime) ? undefined : stored;
-  return { header, lease: state.lease(lease), incarnation, revision: revisionOf(incarnation, index), logTime };
+  const revision = revisionOf(incarnation, range.revisionBase + index);
+  return { header, lease: state.lease(lease), incarnation, revision, logTime };
 }

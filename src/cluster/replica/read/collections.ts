@@ -8,6 +8,7 @@
 import { anyCommand } from '../../../core/kv/commands/table.ts';
 import type { TransactionCommand } from '../../../core/kv/commands/transaction.ts';
 import { EntryEffects } from '../../../core/kv/entry-effects.ts';
+import { servesCommand } from '../../../core/kv/moved-keys.ts';
 import { isRestoring } from '../../../core/kv/restore-record.ts';
 import { lockName } from '../../../core/kv/transaction-table.ts';
 import { isExpired, type CommandResult, type StateReader, type Trial } from '../../../core/kv/types.ts';
@@ -40,7 +41,7 @@ export interface Collected extends Observation {
 
 export interface CollectionsOptions extends Pick<
   RangeReadsOptions,
-  'state' | 'now' | 'term' | 'point' | 'locks' | 'propose'
+  'state' | 'now' | 'term' | 'point' | 'range' | 'locks' | 'propose'
 > {
   readonly changes: Pick<ChangeLog, 'read'>;
 }
@@ -57,6 +58,7 @@ export function collect(
   lockWaits = 0,
 ): void {
   const { state, now, term, locks, propose, point } = options;
+  if (!servesCommand(options.range(), query.share)) return read.answer({ type: 'moved' });
   if (isRestoring(state.restoreRecord())) return read.answer({ type: 'restoring' });
   const logTime = now();
   const done = (result: CommandResult) => ({ type: 'result', term: term(), result, replayed: false, logTime }) as const;

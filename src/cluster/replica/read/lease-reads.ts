@@ -1,6 +1,7 @@
 /** Reads a partition's lease tables. The caller has confirmed leadership. */
 import { ByteReader } from '../../../core/kv/byte-reader.ts';
 import { readLeaseId, type LeaseId, type LeaseQuery, type LeaseRecord } from '../../../core/kv/leases.ts';
+import { neverSplit, ownsKey } from '../../../core/kv/range-record.ts';
 import { lockName } from '../../../core/kv/transaction-table.ts';
 import { isExpired, type CommandResult, type StateReader } from '../../../core/kv/types.ts';
 import { asBuffer } from '../../../base/bytes.ts';
@@ -56,7 +57,7 @@ async function readKeys(
   let count = 0;
   for (const { revision } of recordsOf(tables, ids)) {
     for await (const { name } of walk(tables, 'attachments', { from: revision, through: revision })) {
-      if (!includeObsolete && !isAttached(tables.state, name, logTime)) continue;
+      if (!includeObsolete && !isOwnAttached(tables.state, name, logTime)) continue;
       if (page.isFull) return { type: 'keys', keys: page.keys, more: true };
       count += 1;
       const intent = includeObsolete ? tables.state.transactions().holderOf(lockName(name)) : undefined;
@@ -73,6 +74,11 @@ async function readKeys(
 export function isAttached(state: StateReader, key: Uint8Array, logTime: number): boolean {
   const header = state.header(key);
   return header !== undefined && !isExpired(header, logTime) && header.revision === state.attachment(key)?.revision;
+}
+
+/** The rows of a moved key stay for a while after a split, but only its child knows their current state. */
+function isOwnAttached(state: StateReader, key: Uint8Array, logTime: number): boolean {
+  return isAttached(state, key, logTime) && ownsKey(state.rangeRecord() ?? neverSplit, key);
 }
 
 export class KeyPage {

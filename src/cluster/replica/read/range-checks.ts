@@ -11,10 +11,12 @@ import { anyCommand } from '../../../core/kv/commands/table.ts';
 import type { TransactionCommand } from '../../../core/kv/commands/transaction.ts';
 import { formatTransactionId, type Intent, type TransactionId } from '../../../core/kv/intents.ts';
 import type { UnchangedQuery, Verdict } from '../../../core/kv/range-comparisons.ts';
+import type { RangeRecord } from '../../../core/kv/range-record.ts';
 import { isRestoring } from '../../../core/kv/restore-record.ts';
 import { lockName } from '../../../core/kv/transaction-table.ts';
 import type { StateReader } from '../../../core/kv/types.ts';
 import type { ChangeLog, ChangePoint } from '../change-log.ts';
+import { coversRange, type WholeRange } from '../lineage.ts';
 import type { ReplicaOutcome } from '../options.ts';
 import type { Waiting } from '../pending.ts';
 import { ChangedKeys, sliceBytes } from './changed-keys.ts';
@@ -27,6 +29,7 @@ export interface RangeChecksOptions {
   readonly now: () => number;
   /** The applied position. */
   readonly point: () => ChangePoint;
+  readonly range: () => RangeRecord;
   readonly term: () => number;
   /** False once the replica has lost its leadership or stopped. */
   readonly leads: () => boolean;
@@ -54,7 +57,7 @@ export class RangeChecks {
     this.#changed = new ChangedKeys(options.changes, options.clock);
   }
 
-  answer(query: UnchangedQuery, read: Waiting<ReplicaOutcome>): void {
+  answer(query: UnchangedQuery & WholeRange, read: Waiting<ReplicaOutcome>): void {
     void this.#check(query, read.deadlineAt)
       .catch((error: unknown) => {
         this.#options.onFailure(error);
@@ -67,8 +70,10 @@ export class RangeChecks {
    * Safety: the locks are checked in the turn in which the applied index is noted, and the log is then read that far.
    * In the opposite order, a transaction that finished in between would be in neither.
    */
-  async #check({ ranges, own }: UnchangedQuery, deadlineAt: number): Promise<ReplicaOutcome> {
+  async #check(query: UnchangedQuery & WholeRange, deadlineAt: number): Promise<ReplicaOutcome> {
     const { state, now, point, term } = this.#options;
+    const { ranges, own } = query;
+    if (!coversRange(this.#options.range(), query)) return { type: 'moved' };
     if (isRestoring(state.restoreRecord())) return { type: 'restoring' };
     const applied = point();
     const respond = (verdict: Verdict): ReplicaOutcome => ({ type: 'point', term: term(), ...applied, verdict });

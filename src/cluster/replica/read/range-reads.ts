@@ -6,11 +6,12 @@
  * still runs out of time says why, shortly before the router would report `no_leader`.
  */
 import { successor } from '../../../base/bytes.ts';
+import type { RangeRecord } from '../../../core/kv/range-record.ts';
 import { isRestoring } from '../../../core/kv/restore-record.ts';
-import type { LeaseQuery } from '../../../core/kv/leases.ts';
 import { lockName } from '../../../core/kv/transaction-table.ts';
 import type { KeyRange, RangePage, StateReader } from '../../../core/kv/types.ts';
 import type { ChangePoint } from '../change-log.ts';
+import { coversRange } from '../lineage.ts';
 import type { ReplicaLimits, ReplicaOutcome } from '../options.ts';
 import type { WaitingRead } from '../pending.ts';
 import type { Clock } from '../../../base/clock.ts';
@@ -23,6 +24,7 @@ import { ReadSlots } from './read-slots.ts';
 
 type Read = WaitingRead<ReplicaOutcome>;
 type RangeQuery = Exclude<Read['query'], { readonly type: 'key' | 'point' | 'unchanged' | 'collect' }>;
+type PageQuery = Extract<RangeQuery, { type: 'range' }>;
 
 export interface RangeReadsOptions {
   readonly partition: PartitionId;
@@ -37,6 +39,7 @@ export interface RangeReadsOptions {
   readonly term: () => number;
   /** The applied position. */
   readonly point: () => ChangePoint;
+  readonly range: () => RangeRecord;
   /** False once the replica has lost its leadership or stopped. */
   readonly leads: () => boolean;
   readonly locks: LockQueue;
@@ -56,6 +59,7 @@ type Obstacle =
   | { readonly type: 'locked'; readonly range: KeyRange; readonly isStalled: boolean };
 
 const notLeader: ReplicaOutcome = { type: 'not_leader' };
+const moved: ReplicaOutcome = { type: 'moved' };
 const restoring: ReplicaOutcome = { type: 'restoring' };
 const tooSlow: ReplicaOutcome = {
   type: 'overloaded',
@@ -79,7 +83,7 @@ export class RangeReads {
     // A node that is too slow for a read also runs its timers late.
     const marginMs = Math.min(Math.max(2 * limits.tickMs, leftMs / 10), leftMs / 4);
     const read = { giveUpAt: request.deadlineAt - marginMs, ...request };
-    const reading = query.type === 'range' ? this.#readRange(query.range, read) : this.#readLeases(query.query, read);
+    const reading = query.type === 'range' ? this.#readRange(query, read) : this.#readLeases(query, read);
     void reading.catch((error: unknown) => failedBy(error, onFailure)).then(request.answer);
   }
 
@@ -95,10 +99,10 @@ export class RangeReads {
    *
    * The loop terminates: a checkpoint that is proposed after the read began is stamped at `beganAt` or later.
    */
-  async #readRange(range: KeyRange, read: TimedRead): Promise<ReplicaOutcome> {
+  async #readRange(query: PageQuery, read: TimedRead): Promise<ReplicaOutcome> {
     const beganAt = this.#options.now();
     const attempt = (): Promise<ReplicaOutcome | Obstacle> =>
-      this.#inSlot(read, () => this.#readPage(range, beganAt, read));
+      this.#inSlot(read, () => this.#readPage(query, beganAt, read));
     for (let found = await attempt(); ;) {
       if (found.type === 'locked') found = await this.#whenUnlocked(found, read, attempt);
       else if (found.type === 'expired')
@@ -111,10 +115,14 @@ export class RangeReads {
    * Reads at most up to the first key that a stalled transaction has locked.
    *
    * Safety: locks are checked in the same turn in which storage takes its snapshot, so no key in the part that is read
-   * is locked. A page says nothing about the keys beyond its end, so their locks do not matter.
+   * is locked. A page says nothing about the keys beyond its end, so their locks do not matter. The same turn
+   * checks the partition's range, which a split may have narrowed while the read waited.
    */
-  async #readPage(whole: KeyRange, beganAt: number, { giveUpAt }: TimedRead): Promise<ReplicaOutcome | Obstacle> {
+  async #readPage(query: PageQuery, beganAt: number, { giveUpAt }: TimedRead): Promise<ReplicaOutcome | Obstacle> {
     const { partition, storage, clock, limits, term } = this.#options;
+    const whole = query.range;
+    const owned = this.#options.range();
+    if (!coversRange(owned, query)) return moved;
     const lockedAt = this.#firstLock(whole, stalledMs);
     const range = lockedAt === undefined ? whole : before(whole, lockedAt);
     if (this.#firstLock(range, -Infinity) !== undefined) return { type: 'locked', range, isStalled: false };
@@ -130,6 +138,7 @@ export class RangeReads {
       expiredMax: limits.sweepItemsMax,
       endsAtExpiryAfter: appliedTime,
       isLate,
+      hashMax: owned.moved && owned.to,
       ...range,
     });
     const { values, expired, moreAfter } = found;
@@ -184,12 +193,18 @@ export class RangeReads {
   }
 
   /** Safety: a replica that was deposed meanwhile may have replaced the state that it was reading, and missed rows. */
-  async #readLeases(query: LeaseQuery, read: TimedRead): Promise<ReplicaOutcome> {
-    const { state, now, term } = this.#options;
+  async #readLeases(request: Extract<RangeQuery, { type: 'leases' }>, read: TimedRead): Promise<ReplicaOutcome> {
+    const { state, now, term, range, leads } = this.#options;
+    const { query } = request;
+    // A cleanup finds the children in the records of its leases.
+    const isOfWholeRange = query.type === 'list' || (query.type === 'keys' && !query.includeObsolete);
+    const isServed = (): boolean => (isOfWholeRange ? coversRange(range(), request) : range().isOpen);
     const readIn = term();
     const work = async (): Promise<ReplicaOutcome> => {
+      if (!isServed()) return moved;
       const logTime = now();
       const result = await readLeases(this.#options, query, logTime);
+      if (term() === readIn && leads() && !isServed()) return moved;
       return term() === readIn ? { type: 'result', term: readIn, result, replayed: false, logTime } : notLeader;
     };
     if (query.type !== 'records') return this.#inSlot(read, work);

@@ -8,8 +8,10 @@
  * already be acknowledged, and visible in other partitions.
  */
 import { lockedRanges } from '../../../core/kv/key-bounds.ts';
+import { ownsKey } from '../../../core/kv/range-record.ts';
 import { isRestoring } from '../../../core/kv/restore-record.ts';
 import { isExpired } from '../../../core/kv/types.ts';
+import { lineageOf } from '../lineage.ts';
 import type { ReplicaOutcome } from '../options.ts';
 import type { PointQuery, WaitingRead } from '../pending.ts';
 import { collect, type CollectionsOptions } from './collections.ts';
@@ -20,6 +22,7 @@ import { RangeReads, type RangeReadsOptions } from './range-reads.ts';
 export type ReadResponderOptions = RangeReadsOptions & RangeChecksOptions & CollectionsOptions;
 
 const restoring: ReplicaOutcome = { type: 'restoring' };
+const moved: ReplicaOutcome = { type: 'moved' };
 
 export class ReadResponder {
   readonly #options: ReadResponderOptions;
@@ -42,9 +45,10 @@ export class ReadResponder {
   }
 
   #answerPoint({ ignoresIntents, reportsLocks, keys }: PointQuery, read: WaitingRead<ReplicaOutcome>): void {
-    const { state, term, point, locks } = this.#options;
+    const { state, term, point, range, locks } = this.#options;
+    if (!range().isOpen) return read.answer(moved);
     if (isRestoring(state.restoreRecord())) return read.answer(restoring);
-    const position = () => ({ type: 'point', term: term(), ...point() }) as const;
+    const position = () => ({ type: 'point', term: term(), ...point(), ...lineageOf(range()) }) as const;
     if (ignoresIntents === true) return read.answer(position());
     const table = state.transactions();
     if (reportsLocks === true && table.hasLocks) return read.answer({ ...position(), locked: lockedRanges(table) });
@@ -56,7 +60,8 @@ export class ReadResponder {
    * committed after the read began, so the state is recent enough.
    */
   #answerKey(key: Uint8Array, read: Pick<WaitingRead<ReplicaOutcome>, 'deadlineAt' | 'answer'>): void {
-    const { state, now, term, locks } = this.#options;
+    const { state, now, term, range, locks } = this.#options;
+    if (!ownsKey(range(), key)) return read.answer(moved);
     if (isRestoring(state.restoreRecord())) return read.answer(restoring);
     if (state.transactions().isLocked(key)) return locks.whenUnlocked(key, read, () => this.#answerKey(key, read));
     const logTime = now();

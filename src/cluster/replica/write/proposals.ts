@@ -43,6 +43,8 @@ const notLeader: ReplicaOutcome = { type: 'not_leader' };
 export class Proposals {
   /** While set, writes stay in the queue. See `WriteHold`. */
   isHeld = false;
+  /** While set, the writes that it selects stay in the queue. See `SplitAccess`. */
+  defers: ((body: Buffer) => boolean) | undefined;
   readonly #options: ProposalsOptions;
   #queued: Proposed[] = emptyList();
   readonly #pending = new PendingProposals<ReplicaOutcome>();
@@ -79,12 +81,17 @@ export class Proposals {
     wake();
   }
 
+  /** Like `admit`, but ahead of the queued writes. */
+  admitFirst(body: Buffer, deadlineAt: number, answer: (outcome: ReplicaOutcome) => void): void {
+    this.admit(body, deadlineAt, answer);
+    if (this.#queued.at(-1)?.body === body) this.#queued.unshift(this.#queued.pop() as Proposed);
+  }
+
   /** Appends the queued writes to the Raft log. Small writes share an entry. */
   proposeQueued(): void {
     if (this.#queued.length === 0 || this.isHeld) return;
     const { raft, logClock, epoch, limits } = this.#options;
-    const proposals = batchProposals(this.#queued, limits);
-    this.#queued = emptyList();
+    const proposals = batchProposals(this.#takeQueued(), limits);
     // The recovery generation comes from the log. The partition map may be stale, and a generation must never decrease.
     const stamp = { logTime: logClock.now(), rangeEpoch: epoch, incarnation: raft.incarnation };
     for (const { body, deadlineAt, answer, requests } of proposals) {
@@ -139,6 +146,19 @@ export class Proposals {
     for (const proposal of this.#queued) proposal.answer(notLeader);
     this.#queued = emptyList();
     answerUnknown(this.#pending.drain(), detail);
+  }
+
+  #takeQueued(): readonly Proposed[] {
+    const { defers } = this;
+    const queued = this.#queued;
+    this.#queued = emptyList();
+    if (defers === undefined) return queued;
+    const taken: Proposed[] = [];
+    for (const proposal of queued) {
+      if (defers(proposal.body)) this.#queued = appended(this.#queued, proposal);
+      else taken.push(proposal);
+    }
+    return taken;
   }
 
   #refusal(body: Buffer): WriteRefusal | undefined {

@@ -11,6 +11,8 @@ import { EntryEffects } from '../../../core/kv/entry-effects.ts';
 import { earlierResult } from '../../../core/kv/idempotency.ts';
 import type { TransactionId } from '../../../core/kv/intents.ts';
 import { keyReads, type KeyRead } from '../../../core/kv/key-reads.ts';
+import { servesCommand } from '../../../core/kv/moved-keys.ts';
+import type { RangeRecord } from '../../../core/kv/range-record.ts';
 import { isRestoring } from '../../../core/kv/restore-record.ts';
 import { revisionOf } from '../../../core/kv/revision.ts';
 import type { Dedup, MachineState, StateReader } from '../../../core/kv/types.ts';
@@ -23,6 +25,7 @@ export interface TransactionIdsOptions {
   readonly machineState: () => MachineState;
   readonly leadership: Pick<ReplicaLeadership, 'leads' | 'term'>;
   readonly incarnation: () => number;
+  readonly range: () => RangeRecord;
   /** Log time in ms. */
   readonly now: () => number;
   readonly isCold: (read: KeyRead) => boolean;
@@ -50,13 +53,15 @@ export class TransactionIds {
     const { partition, state, leadership } = this.#options;
     const { appliedIndex, appliedTerm, keys } = this.#options.machineState();
     if (!leadership.leads || appliedTerm !== leadership.term || isRestoring(state.restoreRecord())) return undefined;
+    const range = this.#options.range();
+    if (!servesCommand(range, share)) return undefined;
     const table = state.transactions();
     if (table.hasLocks && anyCommand.keys(share).some((key) => table.isLocked(key))) return undefined;
     if (dedup !== undefined && earlierResult(state, dedup) !== undefined) return undefined;
     const comparisons = { ...share, then: [], otherwise: [] };
     if (keyReads(comparisons).some(this.#options.isCold)) return undefined;
     const [incarnation, logTime] = [this.#options.incarnation(), this.#options.now()];
-    const revision = revisionOf(incarnation, appliedIndex);
+    const revision = revisionOf(incarnation, range.revisionBase + appliedIndex);
     const trial = new EntryEffects(state, { revision, incarnation, logTime }, keys);
     const compared = anyCommand.apply(trial, comparisons);
     if (compared.type !== 'transaction' || !compared.succeeded) return undefined;

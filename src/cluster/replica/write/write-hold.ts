@@ -1,12 +1,13 @@
 /**
- * Pauses a leader's writes so that its state is unchanged for a cut (`server/service/backup/cut.ts`). Writes are
- * queued, not refused. A hold guarantees nothing: membership changes and a new leader still add entries, so the cut
+ * Pauses a leader's writes so that its state is unchanged for a cut (`server/service/backup/cut.ts`) or the end of a
+ * split. Writes are queued, not refused. A hold guarantees nothing: membership changes and a new leader still add entries, so the cut
  * checks later whether the state has moved.
  */
 import { encodeCommand, stampCommand } from '../../../core/kv/command.ts';
 import type { Commit } from '../../../core/kv/intents.ts';
 import type { Finish } from '../../../core/kv/commands/two-phase.ts';
 import { applyCommand, type Applied } from '../../../core/kv/machine.ts';
+import type { RangeRecord } from '../../../core/kv/range-record.ts';
 import type { MachineState, StateReader } from '../../../core/kv/types.ts';
 import type { StateView } from '../../../core/ports/storage.ts';
 import type { ChangePoint } from '../change-log.ts';
@@ -15,6 +16,7 @@ import type { Proposals } from './proposals.ts';
 /** The applied state once every entry in the log was applied. The receiver must close `view`. */
 export interface HeldState {
   readonly point: ChangePoint;
+  readonly range: RangeRecord;
   readonly machineState: MachineState;
   /** Log time in ms at that moment, by which keys have expired or not. */
   readonly logTime: number;

@@ -128,11 +128,21 @@ function update(
   for (const id of ids) {
     const record = entry.leases.get(id);
     if (record === undefined) continue;
-    const change = record.state === 'ended' ? undefined : changeOf(record);
+    let change = record.state === 'ended' ? undefined : changeOf(record);
+    if (change?.state === 'ended') change = { ...change, stubs: withHeirs(entry, record) };
     if (change !== undefined) entry.leases.set(id, { ...record, ...change });
     records.set(formatLeaseId(id), { ...record, ...change });
   }
   return { type: 'leases', records: [...records.values()] };
+}
+
+/**
+ * Safety: a split gives the child a stub for every record of its parent, without a registration. The record lists those
+ * children when it ends, so the cleanup reaches them. A parent narrows only while none of its records has ended.
+ */
+function withHeirs(entry: EntryEffects, { revision, stubs }: LeaseRecord): readonly number[] {
+  const heirs = entry.rangeRecord()?.children.filter((child) => child.revision > revision) ?? [];
+  return [...new Set([...stubs, ...heirs.map(({ partition }) => partition)])];
 }
 
 function detach(entry: EntryEffects, key: Uint8Array): void {

@@ -8,6 +8,7 @@ import { lease } from './lease.ts';
 import { put } from './put.ts';
 import { restore } from './restore.ts';
 import type { CommandSpec, NestedOperations } from './spec.ts';
+import { split } from './split.ts';
 import { sweep } from './sweep.ts';
 import { touch } from './touch.ts';
 import { transactionOf } from './transaction.ts';
@@ -36,6 +37,7 @@ const commands = {
   two_phase: twoPhaseOf(transaction),
   sweep,
   lease,
+  split,
 };
 
 export const anyCommand: Omit<CommandSpec<Command>, 'code'> = dispatch(commands);

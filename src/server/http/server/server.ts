@@ -3,6 +3,8 @@ import type { IncomingMessage, Server, ServerOptions, ServerResponse } from 'nod
 import type { Socket } from 'node:net';
 import type { ErrorCode } from '../../../api/errors.ts';
 import { assert } from '../../../base/assert.ts';
+import { splitsLevel } from '../../../base/feature-levels.ts';
+import { levelOfProcess } from '../../../base/splits-switch.ts';
 import type { HttpReadings } from '../../metrics/ports.ts';
 import type { Address } from '../../../network/sockets/dial.ts';
 import {
@@ -387,8 +389,10 @@ class Listener implements ExchangeHost {
 }
 
 function serverOptions({ config: { limits }, kv }: HttpContext): ServerOptions {
+  // The limit is fixed when the server starts, and each later split makes watch cursors longer.
+  const splits = levelOfProcess() >= splitsLevel ? 512 : 0;
   return {
-    maxHeaderSize: limits.headerBytesMax + cursorAllowanceBytes(kv.partitionCount()),
+    maxHeaderSize: limits.headerBytesMax + cursorAllowanceBytes(kv.partitionCount() + splits),
     headersTimeout: limits.headersTimeoutMs,
     requestTimeout: limits.receiveTimeoutMs,
     keepAliveTimeout: limits.keepAliveTimeoutMs,

@@ -86,6 +86,7 @@ export class GroupHost {
   readonly #factory: ReplicaFactory;
   readonly #policy: QuarantinePolicy;
   #onLeaderChanged: (partition: PartitionId) => void = () => undefined;
+  #onSplitStep: (partition: PartitionId) => void = () => undefined;
   #leave: QuarantinedReplicasOptions['leave'] = () =>
     Promise.resolve({ type: 'not_yet', detail: 'the node is starting' });
   #halted = false;
@@ -134,7 +135,7 @@ export class GroupHost {
     this.#ticker = new Ticker({ clock, limits: config.raft, replicas, peers, termStamps, logBudget, wake, contain });
 
     // Snapshots, scrubbing and quarantine.
-    this.#snapshots = new SnapshotHost({ ...options, map: map.initial, replica, onFailure });
+    this.#snapshots = new SnapshotHost({ ...options, map: { partition: (id) => map.created(id) }, replica, onFailure });
     const onDiffers = (partition: PartitionId, reason: string): void => this.#policy.diverged(partition, reason);
     this.#digests = new DigestHost({ ...options, replica, replicas, onDiffers, onFailure });
     this.#removed = new RemovedReplicas({ ...options, endSnapshots: (partition) => this.#snapshots.end(partition) });
@@ -159,7 +160,7 @@ export class GroupHost {
     this.#factory = new ReplicaFactory({
       nodeId,
       config,
-      partitionCount: map.initial.partitions.length,
+      partitionCount: () => map.partitions.length + map.forming.length,
       firstLeader: keepsLeadersTogether(map, config) ? map.metadata.preferredLeader : undefined,
       shared: {
         storage,
@@ -190,6 +191,7 @@ export class GroupHost {
       digests: this.#digests,
       metadata,
       onLeaderChanged: (partition) => this.#onLeaderChanged(partition),
+      onSplitStep: (partition) => this.#onSplitStep(partition),
       onQuarantined: options.onReplicaQuarantined,
       logger,
     });
@@ -199,6 +201,11 @@ export class GroupHost {
   /** Sets the listener for a partition's leader changing or becoming unknown. */
   onLeaderChanged(listener: (partition: PartitionId) => void): void {
     this.#onLeaderChanged = listener;
+  }
+
+  /** Sets the listener for a local replica applying a step of a split. */
+  onSplitStep(listener: (partition: PartitionId) => void): void {
+    this.#onSplitStep = listener;
   }
 
   /** Sets the call with which a quarantined replica requests its removal from its group. */
@@ -243,6 +250,7 @@ export class GroupHost {
   /** The stored data can no longer be trusted: no replica votes, acknowledges or responds again. `stop` must follow. */
   halt(): void {
     this.#halted = true;
+    this.lifecycle.stop();
     this.#ticker.stop();
     this.#loop.stop();
     // Untrusted state must not reach a follower. `stop` waits for the transfers to end.
@@ -251,6 +259,7 @@ export class GroupHost {
 
   /** Resolves once storage may be closed. */
   async stop(): Promise<void> {
+    this.lifecycle.stop();
     this.#ticker.stop();
     this.#loop.stop();
     this.#removed.stop();

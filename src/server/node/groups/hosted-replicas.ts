@@ -3,6 +3,7 @@ import { unreachable } from '../../../base/assert.ts';
 import { IntMap } from '../../../base/lists.ts';
 import type { IssuedId } from '../../../cluster/replica/write/transaction-ids.ts';
 import type { TransactionCommand } from '../../../core/kv/commands/transaction.ts';
+import { ownsKey } from '../../../core/kv/range-record.ts';
 import type { Dedup } from '../../../core/kv/types.ts';
 import type { LeaseId } from '../../../core/kv/leases.ts';
 import { isRestoring } from '../../../core/kv/restore-record.ts';
@@ -19,7 +20,7 @@ import type { WriteOptions } from '../../../cluster/replica/write/lock-queue.ts'
 import { metadataPartition } from '../../../cluster/map/records.ts';
 import type { ReplicaStatus } from '../../../cluster/admin/status-types.ts';
 import type { LocalOutcome, RoutedReplicas, StampedReplicas } from '../../../cluster/routing/local-replicas.ts';
-import type { KvOutcome, LeaderRequest, Restoring, StaleValue } from '../../../cluster/routing/requests.ts';
+import type { KvOutcome, LeaderRequest, Moved, Restoring, StaleValue } from '../../../cluster/routing/requests.ts';
 import type { ReadRequest } from '../../../cluster/routing/shared-read-messages.ts';
 import type { LocalLeaderships, LocalTransfer } from '../../../cluster/admin/transfer-types.ts';
 import type { LeaderState } from '../../service/backend.ts';
@@ -83,11 +84,12 @@ export class HostedReplicas implements RoutedReplicas, StampedReplicas, LocalLea
     return this.#replicas.get(partition)?.leader();
   }
 
-  staleRead(partition: PartitionId, key: Uint8Array): StaleValue | Restoring | undefined {
+  staleRead(partition: PartitionId, key: Uint8Array): StaleValue | Restoring | Moved | undefined {
     const replica = this.#readable(partition);
     try {
       const found = replica?.staleRead(key);
       if (replica === undefined || found === undefined) return undefined;
+      if (!ownsKey(replica.range(), key)) return movedFrom(replica);
       if (isRestoring(replica.restoreRecord())) return { type: 'restoring', partition };
       this.counters.of(partition).reads += 1;
       const { term, ...value } = found;
@@ -305,14 +307,21 @@ export class HostedReplicas implements RoutedReplicas, StampedReplicas, LocalLea
       case 'values':
         return { type, origin: this.#origin(replica, outcome.term), page: outcome.page, logTime: outcome.logTime };
       case 'point': {
-        const { term, incarnation, index, locked, verdict } = outcome;
+        const { term, incarnation, index, locked, verdict, lineage } = outcome;
         const origin = this.#origin(replica, term);
-        return { type, origin, point: { incarnation, index }, ...(locked && { locked }), ...(verdict && { verdict }) };
+        return {
+          type,
+          origin,
+          point: { incarnation, index },
+          ...(locked && { locked }),
+          ...(verdict && { verdict }),
+          ...(lineage && { lineage }),
+        };
       }
       case 'result': {
         const { result, term, logTime, replayed, collected } = outcome;
-        // The range changed before the command was applied, so it had no effect. A newer map names the new owner.
-        if (result.type === 'wrong_epoch') return { type: 'not_leader', partition, hint: undefined };
+        // The range changed before the command was applied, so it had no effect.
+        if (result.type === 'wrong_epoch') return movedFrom(replica);
         if (result.type === 'restoring') return { type: 'restoring', partition };
         // On arrival, a batch was counted as one write.
         if (result.type === 'batch') this.counters.of(partition).writes += result.results.length - 1;
@@ -321,6 +330,8 @@ export class HostedReplicas implements RoutedReplicas, StampedReplicas, LocalLea
       }
       case 'not_leader':
         return { type: 'not_leader', partition, hint: replica.leader() };
+      case 'moved':
+        return movedFrom(replica);
       case 'restoring':
         return { type, partition };
       case 'conflict':
@@ -353,10 +364,21 @@ export class HostedReplicas implements RoutedReplicas, StampedReplicas, LocalLea
     }
   }
 
+  /** The rows that a split has moved count only in the child. */
+  #ownedCounts(replica: Replica): Pick<ReplicaStatus, 'keys' | 'bytes'> {
+    const { keys, bytes } = replica.machineState();
+    try {
+      const moved = this.#readable(replica.partition)?.range().moved;
+      return { keys: keys - (moved?.keys ?? 0), bytes: bytes - (moved?.bytes ?? 0) };
+    } catch (error) {
+      this.#options.onFailure(error);
+      return { keys, bytes };
+    }
+  }
+
   #status(replica: Replica, isReceiving: boolean): ReplicaStatus {
     const { partition } = replica;
     const status = replica.status();
-    const machine = replica.machineState();
     return {
       partition,
       nodeId: this.#options.nodeId,
@@ -367,8 +389,7 @@ export class HostedReplicas implements RoutedReplicas, StampedReplicas, LocalLea
       lastIndex: status.lastIndex,
       commitIndex: status.commitIndex,
       appliedIndex: status.appliedIndex,
-      keys: machine.keys,
-      bytes: machine.bytes,
+      ...this.#ownedCounts(replica),
       ...(this.#isRestoring(replica) ? { restoring: true } : {}),
       followers: status.progress.flatMap(({ replicaId, matchIndex, nextIndex, state }) => {
         const nodeId = replica.hostOf(replicaId);
@@ -379,6 +400,13 @@ export class HostedReplicas implements RoutedReplicas, StampedReplicas, LocalLea
       }),
     };
   }
+}
+
+function movedFrom(replica: Replica): Moved {
+  const { partition } = replica;
+  const { revisionBase, children } = replica.range();
+  const detail = `partition ${partition} is taking part in a split; retry`;
+  return { type: 'no_leader', partition, detail, moved: { revisionBase, children } };
 }
 
 function waitingRead(

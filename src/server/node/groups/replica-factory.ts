@@ -28,7 +28,7 @@ export interface ReplicaFactoryOptions {
   readonly nodeId: NodeId;
   readonly config: Pick<Config, 'raft' | 'state' | 'storage'>;
   /** Data partitions in the cluster. */
-  readonly partitionCount: number;
+  readonly partitionCount: () => number;
   /** The node that campaigns first in every group, instead of each group's preferred leader. */
   readonly firstLeader: NodeId | undefined;
   readonly shared: SharedOptions;
@@ -44,35 +44,31 @@ export class ReplicaFactory {
   /** Requests that had to wait for a locked key. */
   lockWaits = 0;
   readonly #options: ReplicaFactoryOptions;
-  /** Shared by all replicas. Each object built by spreading can get its own V8 shape, which slows every access. */
-  readonly #limits: ReplicaLimits;
+  /** Shared by the replicas. Each object built by spreading can get its own V8 shape, which slows every access. */
+  #limits: ReplicaLimits | undefined;
 
   constructor(options: ReplicaFactoryOptions) {
-    const { raft, state, storage } = options.config;
     this.#options = options;
-    this.#limits = {
-      ...raft,
-      ...state,
-      logCacheBytesMax: Math.floor(raft.logCacheBytesMax / (1 + options.partitionCount)),
-      pendingBytesMax: storage.pendingBytesMax,
-    };
   }
 
   create(
     partition: PartitionDescriptor,
     replicaId: ReplicaId,
-    { onLeader, onRemoved }: Pick<ReplicaOptions, 'onLeader' | 'onRemoved'>,
+    { onLeader, onRemoved, onSplitStep }: Pick<ReplicaOptions, 'onLeader' | 'onRemoved' | 'onSplitStep'>,
   ): Replica {
     const { nodeId, firstLeader, shared, snapshots, history, metadata } = this.#options;
     const { storage, transport, clock, random, wake, stamps, lowDisks, onLeasesDue, onFailure } = shared;
     const isMetadata = partition.id === metadataPartition;
+    const isChild = partition.parent !== undefined;
+    const firstToCampaign = isChild ? partition.preferredLeader : (firstLeader ?? partition.preferredLeader);
     return new Replica({
       partition: partition.id,
       epoch: partition.epoch,
+      isChild,
       self: { replicaId, nodeId },
       members: partition.replicas,
-      campaignsFirst: (firstLeader ?? partition.preferredLeader) === nodeId,
-      limits: this.#limits,
+      campaignsFirst: firstToCampaign === nodeId,
+      limits: this.#currentLimits(),
       storage,
       transport,
       clock,
@@ -98,7 +94,16 @@ export class ReplicaFactory {
       onTransactionOverdue: shared.onTransactionOverdue,
       onLeader,
       onRemoved,
+      onSplitStep,
       onFailure,
     });
+  }
+
+  /** The partitions share the log cache. After a split, new replicas get a smaller part of it. */
+  #currentLimits(): ReplicaLimits {
+    const { raft, state, storage } = this.#options.config;
+    const logCacheBytesMax = Math.floor(raft.logCacheBytesMax / (1 + this.#options.partitionCount()));
+    if (this.#limits?.logCacheBytesMax === logCacheBytesMax) return this.#limits;
+    return (this.#limits = { ...raft, ...state, logCacheBytesMax, pendingBytesMax: storage.pendingBytesMax });
   }
 }

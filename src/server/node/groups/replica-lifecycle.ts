@@ -1,6 +1,6 @@
 /**
- * Decides which replicas run on this node. A replica starts because the node is an initial member of its group, because
- * its data is on disk, or because a leader writes to it. It ends when its group removes it or it is quarantined.
+ * Decides which replicas run on this node. A replica starts because the node is an initial member of its group, at
+ * bootstrap or in a split, because its data is on disk, or because a leader writes to it. It ends when its group removes it or it is quarantined.
  *
  * Safety: a removed or quarantined replica id is never started again, because it may have forgotten its votes.
  */
@@ -9,6 +9,7 @@ import type { Logger } from '../../../base/logger.ts';
 import type { PartitionDescriptor } from '../../../cluster/map/descriptors.ts';
 import type { LiveMap } from '../../../cluster/map/live-map.ts';
 import { metadataPartition } from '../../../cluster/map/records.ts';
+import { childOf } from '../../../cluster/map/split-records.ts';
 import type { LeaderHint, NodeId, PartitionId } from '../../../core/ports/ids.ts';
 import type { Storage } from '../../../core/ports/storage.ts';
 import { encodeConfiguration } from '../../../core/raft/configuration.ts';
@@ -36,6 +37,7 @@ export interface ReplicaLifecycleOptions {
   readonly metadata: { replaced(): void; dropped(): void };
   /** The partition's leader changed or is no longer known here. */
   readonly onLeaderChanged: (partition: PartitionId) => void;
+  readonly onSplitStep: (partition: PartitionId) => void;
   readonly onQuarantined: ((partition: PartitionId, reason: string) => void) | undefined;
   readonly logger: Logger;
 }
@@ -46,6 +48,7 @@ export class ReplicaLifecycle {
   /** The groups that had a replica on this node at bootstrap, including the metadata group. */
   readonly #initial: readonly PartitionDescriptor[];
   #started = false;
+  #isStopped = false;
 
   constructor(options: ReplicaLifecycleOptions) {
     const { nodeId, map, storage, replicas } = options;
@@ -66,6 +69,13 @@ export class ReplicaLifecycle {
     this.#options.quarantined.start();
     for (const partition of this.#initial) this.#startInitial(partition);
     for (const id of this.#options.storage.partitions()) this.#startStored(id);
+    this.#startChildren();
+    this.#options.map.onChange(() => this.#startChildren());
+  }
+
+  /** No replica starts after this. */
+  stop(): void {
+    this.#isStopped = true;
   }
 
   /** Whether `start` is still to come and will create an initial replica of the partition. */
@@ -84,7 +94,7 @@ export class ReplicaLifecycle {
   createForLeader(id: PartitionId, replicaId: ReplicaId): Replica | undefined {
     const { map, storage, removed, quarantined, logger } = this.#options;
     if (!this.#started || !removed.canCreate(id) || quarantined.has(id)) return undefined;
-    const partition = map.initial.partition(id);
+    const partition = map.created(id);
     if (partition === undefined || partition.replicas.some((one) => one.replicaId === replicaId)) return undefined;
     logger.info({ partition: id, replicaId }, 'creating a replica');
     storage.createGroup(id, replicaId);
@@ -132,11 +142,29 @@ export class ReplicaLifecycle {
   /** Restarts a replica that was added after bootstrap. */
   #startStored(id: PartitionId): void {
     const { map, storage, replicas, quarantined } = this.#options;
-    const partition = map.initial.partition(id);
+    const partition = map.created(id);
     const { replicaId } = storage.group(id);
     if (partition === undefined || replicaId === undefined || replicas.replica(id) !== undefined) return;
     if (quarantined.has(id)) this.readiness.stopAwaiting(id);
     else this.#add(partition, replicaId);
+  }
+
+  /**
+   * Starts the replicas of splits' children: stored ones whose record the stored map lacked, and initial ones. An initial
+   * replica that the directory no longer lists was removed before it ever ran here.
+   */
+  #startChildren(): void {
+    const { nodeId, map, storage, replicas, removed, quarantined } = this.#options;
+    for (const split of this.#isStopped ? [] : map.splits) {
+      const id = split.child;
+      if (replicas.replica(id) !== undefined || !removed.canCreate(id) || quarantined.has(id)) continue;
+      if (storage.partitions().includes(id)) this.#startStored(id);
+      const replicaId = split.replicas.find((replica) => replica.nodeId === nodeId)?.replicaId;
+      if (replicaId === undefined || replicas.replica(id) !== undefined || removed.isDead(id, replicaId)) continue;
+      if (map.partition(id)?.replicas.some((replica) => replica.replicaId === replicaId) !== true) continue;
+      storage.createGroup(id, replicaId);
+      this.#add(childOf(split), replicaId);
+    }
   }
 
   #add(partition: PartitionDescriptor, replicaId: ReplicaId): Replica {
@@ -144,6 +172,7 @@ export class ReplicaLifecycle {
     const replica: Replica = factory.create(partition, replicaId, {
       onLeader: (hint) => this.#leaderChanged(partition.id, hint),
       onRemoved: () => this.#destroy(replica),
+      onSplitStep: () => this.#options.onSplitStep(partition.id),
     });
     if (partition.id === metadataPartition) metadata.replaced();
     replicas.add(replica);

@@ -11,11 +11,12 @@
  * - A peer's directory was copied too. The cluster was moved or restored as a whole, and the copies are all there is.
  * - All members have responded. The directory is then quarantined, provided that they can rebuild the node.
  */
+import { levelOfProcess } from '../../../base/splits-switch.ts';
 import type { LimitsConfig } from '../../../config/config.ts';
 import type { Logger } from '../../../base/logger.ts';
 import type { DialTarget } from '../../../cluster/addresses/dial-list.ts';
 import type { LiveMap } from '../../../cluster/map/live-map.ts';
-import { memberNodes, type MapNode } from '../../../cluster/map/partition-map.ts';
+import { allGroups, memberNodes, type MapNode } from '../../../cluster/map/partition-map.ts';
 import { storedMap } from '../../../cluster/map/stored-map.ts';
 import { sleep, type Clock } from '../../../base/clock.ts';
 import type { IdentityStore, PeerIncarnation } from '../../../core/ports/identity.ts';
@@ -25,7 +26,6 @@ import { exclusionsOf, isRemoved, takeRemovalNotice } from './exclusions.ts';
 import { laterStart, memberSeenRpc, seenResponse, verifyIncarnation } from './incarnations.ts';
 import { tryCall } from '../../../network/rpc/rpc.ts';
 import { RpcServer } from '../../../network/rpc/server.ts';
-import { supportedLevel } from '../../../base/feature-levels.ts';
 
 export interface StaleCopyOptions {
   readonly identity: Pick<IdentityStore, 'identity' | 'peer' | 'savePeer' | 'saveMap'>;
@@ -62,7 +62,7 @@ export function canRebuild(identity: Pick<IdentityStore, 'identity' | 'map'>): b
   const { nodeId } = identity.identity();
   const map = storedMap(identity);
   if (map === undefined) return false;
-  return [map.metadata, ...map.partitions].every(
+  return allGroups(map).every(
     ({ replicas }) => 2 * replicas.filter((replica) => replica.nodeId !== nodeId).length > replicas.length,
   );
 }
@@ -102,7 +102,7 @@ export async function findStaleCopy(options: StaleCopyOptions): Promise<string |
     return seenResponse(identity, from);
   });
   const transport = await startTransport({
-    self: { nodeId, incarnation, nonce, clusterId: undefined, featureLevel: supportedLevel },
+    self: { nodeId, incarnation, nonce, clusterId: undefined, featureLevel: levelOfProcess() },
     handlers: {
       onMessage: () => undefined,
       onRequest: (...request) => server.onRequest(...request),

@@ -1,7 +1,7 @@
 /** Tracks a node that joined with no data until all replicas are restored. */
 import type { LiveMap } from '../../../cluster/map/live-map.ts';
 import { membershipOf } from '../../../cluster/map/records.ts';
-import { lackingReplicas } from '../../../cluster/map/partition-map.ts';
+import { allGroups, lackingReplicas } from '../../../cluster/map/partition-map.ts';
 import type { Logger } from '../../../base/logger.ts';
 import type { NodeIdentity } from '../../../core/ports/identity.ts';
 import type { NodeId } from '../../../core/ports/ids.ts';
@@ -62,5 +62,5 @@ export function isSuperseded(
   { nodeId, incarnation }: Pick<NodeIdentity, 'nodeId' | 'incarnation'>,
 ): boolean {
   if (map.node(nodeId)?.standing !== 'joining' || map.membershipOf(nodeId) <= membershipOf(incarnation)) return false;
-  return [map.metadata, ...map.partitions].every(({ replicas }) => replicas.every((one) => one.nodeId !== nodeId));
+  return allGroups(map).every(({ replicas }) => replicas.every((one) => one.nodeId !== nodeId));
 }

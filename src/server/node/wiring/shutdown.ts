@@ -32,8 +32,10 @@ export class NodeShutdown {
   }
 
   halt(): void {
-    const { server, host } = this.#options;
+    const { server, host, metadata } = this.#options;
     this.#halted = true;
+    // Untrusted state must not reach a child.
+    metadata.splits.stop();
     this.#stopServices();
     // Refuse new peer requests, without waiting for those in flight.
     void server.drain();

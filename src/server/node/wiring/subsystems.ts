@@ -109,7 +109,7 @@ export function buildRouting(groups: Groups) {
   const { config, clock, identity } = groups.parts;
   const reachable = memberTransport(groups, host);
   const ports = { nodeId, map, hints, replicas: host.replicas, transport: reachable, clock, limits: config.limits };
-  const router = new Router(ports);
+  const router = new Router({ ...ports, learnSplits: (children) => map.learnSplits(children) });
   const { frameBytesMax } = config.transport;
   const sharedReads = new SharedReads({ ...ports, frameBytesMax, termStamp: () => host.termStamp });
   const changes = new ChangeSource({ ...ports, limits: config.watch, local: host.replicas });
@@ -160,6 +160,7 @@ export function buildControl(base: Routing) {
     map,
     state: records,
     groups: host.groups,
+    local: { replicas: host.replicas, storage: parts.storage, onFailure: (error) => host.fail(error) },
     knowledge: ports,
     transfers,
     reports,
@@ -176,6 +177,7 @@ export function buildControl(base: Routing) {
     contact: (peer, address) => dialer.contact(peer, address),
   });
   host.setRemovalRequester((request, deadlineAt) => metadata.control.leave(request, deadlineAt));
+  host.onSplitStep((partition) => metadata.splits.review(partition));
   dialer.followMap();
   host.onLeaderChanged((partition) => {
     router.leaderChanged(partition);

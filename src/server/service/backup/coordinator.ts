@@ -84,14 +84,17 @@ export class BackupCoordinator implements BackupBackend {
   async #findLeaders(deadlineAt: number): Promise<ReadonlyMap<NodeId, readonly PartitionId[]> | Refusal> {
     const { map, router } = this.#ports;
     const options = { route: 'forward', hops: 0, deadlineAt } as const;
+    const { partitions } = map;
     const outcomes = await Promise.all(
-      map.partitions.map(({ id }) => router.execute({ type: 'point', partition: id, ignoresIntents: true }, options)),
+      partitions.map(({ id }) => router.execute({ type: 'point', partition: id, ignoresIntents: true }, options)),
     );
+    // The responses name the partitions' children, which the router has added to the map.
+    if (map.partitions.length > partitions.length) return this.#findLeaders(deadlineAt);
     const leaders = new Map<NodeId, PartitionId[]>();
     for (const [at, outcome] of outcomes.entries()) {
       if (outcome.type === 'restoring') return restoreInProgress;
       if (outcome.type !== 'point') {
-        const detail = `Partition ${map.partitions[at]?.id ?? ''} has no available leader, and a backup needs them all.`;
+        const detail = `Partition ${partitions[at]?.id ?? ''} has no available leader, and a backup needs them all.`;
         return refusal('no_leader', `${detail} Check "flotilla status".`);
       }
       const { nodeId, partition } = outcome.origin;

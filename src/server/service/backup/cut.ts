@@ -87,6 +87,10 @@ export class Cut {
 
     const partitions = confirms.flatMap((confirm) => (confirm.type === 'confirmed' ? confirm.partitions : []));
     if (partitions.length !== this.#sources.size) return refusal('backup_failed', 'A node omitted a partition.');
+    // Safety: a child that was split off after the leaders were looked up has keys that no view of this cut shows.
+    if (partitions.some(({ children = [] }) => children.some((child) => !this.#sources.has(child)))) {
+      return refusal('backup_failed', 'A partition was split while the cut was taken.');
+    }
     this.partitions = partitions.toSorted((one, other) => one.partition - other.partition);
     this.#keepAlive();
     return undefined;

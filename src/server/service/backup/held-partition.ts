@@ -1,5 +1,6 @@
 /** One partition of a cut, on its leader: held, then confirmed, then read page by page. */
 import type { BackupRecord } from '../../../api/backup/format.ts';
+import { ownsKey } from '../../../core/kv/range-record.ts';
 import { isExpired } from '../../../core/kv/types.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
 import type { Replica } from '../../../cluster/replica/replica.ts';
@@ -64,7 +65,9 @@ export class HeldPartition {
         if (now.incarnation !== held?.point.incarnation || now.index !== held.point.index)
           return resolve(failed('changed'));
         const { keys, bytes } = held.finish(shares.filter((share) => share.partition === partition));
-        resolve({ partition, generation: now.incarnation, index: now.index, keys, bytes });
+        const children = held.range.children.map((child) => child.partition as PartitionId);
+        const cut = { partition, generation: now.incarnation, index: held.range.revisionBase + now.index, keys, bytes };
+        resolve(children.length === 0 ? cut : { ...cut, children });
       });
     });
   }
@@ -72,7 +75,7 @@ export class HeldPartition {
   /** Rejects if storage fails. The replica may have stopped leading, or have left this node, since the cut. */
   async page(from: Uint8Array, limits: PageLimits): Promise<Page | SourceFailure> {
     if (this.#state === undefined) return failed('gone');
-    const { view, logTime } = this.#state;
+    const { view, logTime, range } = this.#state;
     const { values, moreAfter } = await view.values({
       from,
       to: undefined,
@@ -80,7 +83,8 @@ export class HeldPartition {
       keysOnly: false,
       ...limits,
     });
-    const live = values.filter(({ record }) => !isExpired(record, logTime));
+    // A key that has moved to a child counts as expired here.
+    const live = values.filter(({ key, record }) => !isExpired(record, logTime) && ownsKey(range, key));
     // Restored without its lease, such a key would never go away.
     const leased = await view.leased(live);
     const records: BackupRecord[] = [];

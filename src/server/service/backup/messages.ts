@@ -18,13 +18,16 @@ export interface HoldRequest extends CutId {
   readonly pauseMs: number;
 }
 
-/** One partition in a cut. `keys` and `bytes` include expired and leased keys. */
+/** One partition in a cut. `keys` and `bytes` include expired, leased and moved keys. */
 export interface PartitionCut {
   readonly partition: PartitionId;
   readonly generation: number;
+  /** Includes the partition's revision base. */
   readonly index: number;
   readonly keys: number;
   readonly bytes: number;
+  /** The partitions that were split from it. Absent if there are none. */
+  readonly children?: readonly PartitionId[];
 }
 
 /**
@@ -160,8 +163,10 @@ function isShare(share: unknown): share is CommittedShare {
 }
 
 function isPartitionCut(value: unknown): value is PartitionCut {
-  const { partition, generation, index, keys, bytes } = fieldsOf(value);
-  return isPartitionId(partition) && [generation, index, keys, bytes].every(isCount);
+  const { partition, generation, index, keys, bytes, children = [] } = fieldsOf(value);
+  return (
+    isPartitionId(partition) && isListOf(children, isPartitionId) && [generation, index, keys, bytes].every(isCount)
+  );
 }
 
 function decodeRecord(row: unknown): BackupRecord | undefined {

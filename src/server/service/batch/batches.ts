@@ -4,6 +4,7 @@ import type { NodeId } from '../../../core/ports/ids.ts';
 import type { ServicePorts } from '../backend.ts';
 import { deadlineOf, forwarded, type RequestContext } from '../context.ts';
 import { dedupFor } from '../idempotency.ts';
+import type { Layout } from '../layout.ts';
 import { bytesToEncode, type RequestMemory } from '../memory-budget.ts';
 import type { Refusal } from '../refusal.ts';
 import type { ReadSlots } from './reads.ts';
@@ -14,6 +15,12 @@ export type BatchOutcome =
   | { readonly type: 'batch'; readonly results: readonly BatchResult[]; readonly servedBy: readonly NodeId[] }
   | Refusal;
 
+/** The layout to send a batch by, and how to get a newer one for some of its operations. */
+export interface BatchLayout {
+  readonly layout: Layout;
+  readonly prepare: (operations: readonly Operation[]) => Promise<Layout | undefined>;
+}
+
 export class Batches {
   readonly #ports: ServicePorts;
   readonly #readSlots: ReadSlots;
@@ -23,12 +30,23 @@ export class Batches {
     this.#readSlots = { max: ports.limits.batchReadsAtOnce, used: 0 };
   }
 
-  async run(operations: readonly Operation[], context: RequestContext, memory: RequestMemory): Promise<BatchOutcome> {
-    const { backend, limits } = this.#ports;
+  async run(
+    operations: readonly Operation[],
+    context: RequestContext,
+    memory: RequestMemory,
+    planned: BatchLayout,
+  ): Promise<BatchOutcome> {
+    const { limits } = this.#ports;
     const { idempotencyKey } = context;
     const servedBy: NodeId[] = [];
+    let { layout } = planned;
     const results = await runBatch(operations, {
-      partitionOf: (key) => backend.partitionOf(key),
+      partitionOf: (key) => layout.ownerOf(key),
+      replan: async (left) => {
+        const newer = await planned.prepare(left);
+        layout = newer ?? layout;
+        return newer !== undefined;
+      },
       execute: this.#executor(context, servedBy),
       maybeReserve: (value) => memory.maybeReserve(bytesToEncode(value)),
       dedupOf: idempotencyKey === undefined ? undefined : dedupFor(idempotencyKey, context.principal.id),
@@ -52,8 +70,8 @@ export class Batches {
     const ports = this.#ports;
     const latestAt = ports.clock.monotonicMs() + ports.limits.requestTimeoutMsMax;
     let deadlineAt = deadlineOf(ports, context);
-    return async (request) => {
-      const outcome = await ports.backend.execute(request, forwarded(context, deadlineAt));
+    return async (request, partition) => {
+      const outcome = await ports.backend.execute(request, { partition, ...forwarded(context, deadlineAt) });
       if (context.timeoutMs === undefined && outcome.type === 'done') {
         deadlineAt = Math.min(deadlineOf(ports, context), latestAt);
       }

@@ -7,6 +7,8 @@
  *
  * A key that a stalled transaction has locked blocks no other key: its operations are deferred, in order, until the
  * partition's other operations have run.
+ *
+ * A partition that has been split refuses a step and gets no later one. Its remaining operations are then grouped again.
  */
 import { assert } from '../../../base/assert.ts';
 import { encodeCommand } from '../../../core/kv/command.ts';
@@ -16,7 +18,7 @@ import type { PartitionId } from '../../../core/ports/ids.ts';
 import type { DedupOf } from '../idempotency.ts';
 import { planOperations, planSteps, type BatchStep, type PlannedOperation } from './plan.ts';
 import { ReadQueue, type ReadSlots } from './reads.ts';
-import type { KvOutcome, KvRequest } from '../../../cluster/routing/requests.ts';
+import { isMoved, type KvOutcome, type KvRequest, type Moved } from '../../../cluster/routing/requests.ts';
 
 /** The values read exceed the limit of one batch, or the memory that the node has left. */
 export type ReadRefusal = { readonly type: 'reads_too_large' } | { readonly type: 'out_of_memory' };
@@ -41,7 +43,10 @@ export type BatchResult =
 
 export interface BatchPorts {
   partitionOf(key: Uint8Array): PartitionId;
-  execute(request: KvRequest): Promise<KvOutcome>;
+  /** With `partition`, the request goes to no other. */
+  execute(request: KvRequest, partition?: PartitionId): Promise<KvOutcome>;
+  /** After a split, makes `partitionOf` follow the newer map for these operations. False if that failed. */
+  replan(operations: readonly Operation[]): Promise<boolean>;
   /** Reserves memory for a value that was read. */
   maybeReserve(value: Uint8Array): boolean;
   /** Undefined for a batch without an idempotency key. */
@@ -56,16 +61,28 @@ export interface BatchPorts {
 
 /** Returns one result per operation, in request order. */
 export async function runBatch(operations: readonly Operation[], ports: BatchPorts): Promise<BatchResult[]> {
+  const batch = new Batch(ports);
+  for (let left = planOperations(operations, ports.dedupOf); ;) {
+    await Promise.all([...byPartition(left, ports)].map(([partition, part]) => batch.run(partition, part)));
+    const moved = batch.takeMoved();
+    if (moved === undefined) return batch.results;
+    left = left.filter(({ position }) => batch.results[position] === undefined);
+    if (await ports.replan(left.map(({ operation }) => operation))) continue;
+    for (const { position } of left)
+      batch.results[position] = { type: 'failure', partition: moved.partition, cause: moved };
+    return batch.results;
+  }
+}
+
+function byPartition(operations: readonly PlannedOperation[], ports: BatchPorts): Map<PartitionId, PlannedOperation[]> {
   const parts = new Map<PartitionId, PlannedOperation[]>();
-  for (const planned of planOperations(operations, ports.dedupOf)) {
+  for (const planned of operations) {
     const partition = ports.partitionOf(planned.operation.key);
     const part = parts.get(partition);
     if (part === undefined) parts.set(partition, [planned]);
     else part.push(planned);
   }
-  const batch = new Batch(ports);
-  await Promise.all([...parts].map(([partition, part]) => batch.run(partition, part)));
-  return batch.results;
+  return parts;
 }
 
 /** Whether a write that failed with this cause may have been applied, or may still be. */
@@ -89,6 +106,8 @@ class Batch {
   readonly #stalled = new Map<string, KvOutcome>();
   /** Partitions that have only such keys left, and now wait for them. */
   readonly #waiting = new Set<PartitionId>();
+  /** Partitions that have been split since their operations were grouped. */
+  readonly #moved = new Map<PartitionId, Moved>();
   #readRefusal: ReadRefusal | undefined;
 
   constructor(ports: BatchPorts) {
@@ -98,18 +117,28 @@ class Batch {
 
   async run(partition: PartitionId, part: readonly PlannedOperation[]): Promise<void> {
     await this.#runSteps(partition, part);
-    if (this.#stalled.size === 0) return;
+    if (this.#stalled.size === 0 || this.#moved.has(partition)) return;
     const deferred = part.filter(({ position }) => this.results[position] === undefined);
     this.#waiting.add(partition);
     if (!this.#ports.failOnStall) await this.#runSteps(partition, deferred);
+    if (this.#moved.has(partition)) return;
     for (const { keyId, position } of deferred) {
       this.results[position] ??= { type: 'failure', partition, cause: this.#stalled.get(keyId) as KvOutcome };
     }
   }
 
+  /** Once all partitions have run: a refusal that left operations without a result, if there was one. */
+  takeMoved(): Moved | undefined {
+    const [moved] = this.#moved.values();
+    this.#moved.clear();
+    this.#waiting.clear();
+    return moved;
+  }
+
   async #runSteps(partition: PartitionId, part: readonly PlannedOperation[]): Promise<void> {
     const isWaiting = this.#waiting.has(partition);
     for (const { type, operations } of planSteps(part, this.#ports.commandBytesMax)) {
+      if (this.#moved.has(partition)) return;
       const ready = operations.filter((one) => (isWaiting || !this.#stalled.has(one.keyId)) && !this.#maybeSkip(one));
       if (ready.length === 0) continue;
       if (isWaiting) {
@@ -120,13 +149,13 @@ class Batch {
     }
   }
 
-  /** Reads go one at a time, and take none of the node's read slots. Returns false if a key stayed locked. */
+  /** Reads go one at a time, and take none of the node's read slots. False if a key stayed locked or has moved. */
   async #runWaiting(partition: PartitionId, { type, operations }: BatchStep): Promise<boolean> {
     for (const some of type === 'write' ? [operations] : operations.map((get) => [get])) {
       const [first] = some as [PlannedOperation];
       await (type === 'write' ? this.#write(partition, some) : this.#read(partition, first));
       const result = this.results[first.position];
-      if (result?.type === 'failure' && result.cause.type === 'conflict') return false;
+      if (result === undefined || (result.type === 'failure' && result.cause.type === 'conflict')) return false;
     }
     return true;
   }
@@ -171,7 +200,7 @@ class Batch {
     if (obstacle !== undefined) return this.#fail(partition, get, obstacle);
     const outcome = await (get.dedup === undefined ? this.#readKey(partition, get) : this.#record(partition, get));
     if (outcome.type !== 'value' && outcome.type !== 'done') {
-      if (outcome.type === 'no_leader') this.#leaderless.set(partition, outcome);
+      if (outcome.type === 'no_leader' && !isMoved(outcome)) this.#leaderless.set(partition, outcome);
       return this.#fail(partition, get, outcome);
     }
     const result = readResult(outcome);
@@ -205,7 +234,7 @@ class Batch {
    */
   #recordPlaceholder(partition: PartitionId, { operation: { key }, dedup }: PlannedOperation): Promise<KvOutcome> {
     const body = encodeCommand({ type: 'delete', key, conditions: { match: 'any', noneMatch: 'any' } }, dedup);
-    return this.#ports.execute({ type: 'write', key, body, failOnStall: !this.#waiting.has(partition) });
+    return this.#ports.execute({ type: 'write', key, body, failOnStall: !this.#waiting.has(partition) }, partition);
   }
 
   #admit(value: Uint8Array): ReadRefusal | undefined {
@@ -222,11 +251,12 @@ class Batch {
   #propose(partition: PartitionId, items: readonly PlannedOperation[]): Promise<KvOutcome> {
     const { key } = (items[0] as PlannedOperation).operation;
     const body = encodeCommand({ type: 'batch', items });
-    return this.#ports.execute({ type: 'write', key, body, failOnStall: !this.#waiting.has(partition) });
+    return this.#ports.execute({ type: 'write', key, body, failOnStall: !this.#waiting.has(partition) }, partition);
   }
 
   #fail(partition: PartitionId, planned: PlannedOperation, cause: BatchFailure['cause']): void {
     const { operation, dedup, keyId, position } = planned;
+    if (isMoved(cause)) return void this.#moved.set(partition, cause);
     if (isStalled(cause) && !this.#waiting.has(partition)) return void this.#stalled.set(keyId, cause as KvOutcome);
     const failure: BatchFailure = { type: 'failure', partition, cause };
     this.results[position] = failure;

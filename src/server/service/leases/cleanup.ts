@@ -40,8 +40,8 @@ export async function closeStubs(
   const ids = leases.map(({ id }) => id);
   const closed = await partitions.write(partition, { step: 'end', ids, owner: undefined });
   if (isRefusal(closed)) return closed;
-  const ended = closed.records.map(({ id }) => id);
-  return ended.length === 0 ? undefined : deleteKeys(partitions, partition, { ids: ended, forget: ended });
+  // A stub lists the children that have inherited it.
+  return closed.records.length === 0 ? undefined : cleanUp(partitions, partition, closed.records);
 }
 
 async function deleteKeys(

@@ -10,6 +10,7 @@ import { formatLeaseId, isStub, unknownLease, type LeaseId, type LeaseRecord } f
 import type { KeyAccess } from '../access.ts';
 import type { ServicePorts } from '../backend.ts';
 import { deadlineOf, timeoutOf, type RequestContext } from '../context.ts';
+import { hasSplitSince, withDescendants, type Layout } from '../layout.ts';
 import { checkCount, checkKey } from '../limits.ts';
 import { isRefusal, refusal, rejections, type Refusal } from '../refusal.ts';
 import { cleanUp } from './cleanup.ts';
@@ -46,6 +47,8 @@ export interface LeasePage {
 
 export interface PreparedLeases {
   readonly type: 'prepared';
+  /** The keys' partitions in this layout are prepared, and no others. */
+  readonly layout: Layout;
   /**
    * Safety: an id that has not been issued yet is replaced by one that never will be. Otherwise the put could be
    * applied after another token was granted that id. It fails in the log like any put with an unknown lease, and the
@@ -99,8 +102,9 @@ export class Leases {
     const results = new Map<string, Lease | Refusal>();
     await Promise.all(
       byPartition(ids, ({ home }) => [home]).map(async ([home, group]) => {
-        if (!partitions.exists(home)) return;
-        const renewed = await partitions.write(home, { step: 'renew', ids: group, owner });
+        const renewed = await (partitions.exists(home)
+          ? partitions.write(home, { step: 'renew', ids: group, owner })
+          : partitions.unknownHome(home));
         if (isRefusal(renewed)) for (const id of group) results.set(formatLeaseId(id), renewed);
         else for (const one of renewed.records) results.set(formatLeaseId(one.id), this.#show(one, renewed, context));
       }),
@@ -113,13 +117,16 @@ export class Leases {
     return isRefusal(found) ? found : found.lease;
   }
 
-  async getWithKeys(id: LeaseId, context: RequestContext): Promise<LeaseWithKeys | Refusal> {
-    const partitions = this.#partitions(context);
+  getWithKeys(id: LeaseId, context: RequestContext): Promise<LeaseWithKeys | Refusal> {
+    return this.#acrossSplits(context, (partitions) => this.#withKeys(partitions, id, context));
+  }
+
+  async #withKeys(partitions: LeasePartitions, id: LeaseId, context: RequestContext): Promise<LeaseWithKeys | Refusal> {
     const found = await this.#find(partitions, id, context);
     if (isRefusal(found)) return found;
     const keys: Uint8Array[] = [];
     let moreKeys = false;
-    for (const partition of [id.home, ...found.stubs]) {
+    for (const partition of withDescendants(partitions.layout, [id.home, ...found.stubs])) {
       const page = await partitions.keys(partition, [id], false);
       if (isRefusal(page)) return page;
       keys.push(...page.keys);
@@ -132,7 +139,8 @@ export class Leases {
   /** Ends the lease, and returns after its keys are deleted. */
   async revoke(id: LeaseId, context: RequestContext): Promise<{ readonly type: 'revoked' } | Refusal> {
     const partitions = this.#partitions(context);
-    const refused = this.#admit(context) ?? (partitions.exists(id.home) ? undefined : notFound);
+    const refused =
+      this.#admit(context) ?? (partitions.exists(id.home) ? undefined : await partitions.unknownHome(id.home));
     if (refused !== undefined) return refused;
     const ended = await partitions.write(id.home, { step: 'end', ids: [id], owner: this.#requiredOwner(context) });
     if (isRefusal(ended)) return ended;
@@ -162,11 +170,17 @@ export class Leases {
     context: RequestContext,
   ): Promise<LeasePage | Refusal> {
     const refused = checkListLimit(limit) ?? this.#admit(context);
-    if (refused !== undefined) return refused;
-    const partitions = this.#partitions(context);
+    return refused ?? this.#acrossSplits(context, (partitions) => this.#list(partitions, { limit, after }, context));
+  }
+
+  async #list(
+    partitions: LeasePartitions,
+    { limit, after }: { readonly limit: number; readonly after: LeaseId | undefined },
+    context: RequestContext,
+  ): Promise<LeasePage | Refusal> {
     const owner = this.#requiredOwner(context);
     const leases: Lease[] = [];
-    for (const home of this.#ports.backend.partitions().toSorted((a, b) => a - b)) {
+    for (const home of partitions.layout.partitions.map(({ id }) => id).sort((a, b) => a - b)) {
       if (after !== undefined && home < after.home) continue;
       for (let from: number | undefined = home === after?.home ? after.revision : 0; from !== undefined;) {
         const page = await partitions.records(home, { type: 'list', after: from, limit: operationsMax });
@@ -192,7 +206,7 @@ export class Leases {
     const targets = new Map<string, Target>();
     for (const operation of operations) {
       if (operation.type !== 'put' || operation.lease === undefined) continue;
-      const [id, partition] = [operation.lease, this.#ports.backend.partitionOf(operation.key)];
+      const [id, partition] = [operation.lease, partitions.layout.ownerOf(operation.key)];
       if (checksOwner || partition !== id.home) targets.set(`${formatLeaseId(id)} ${partition}`, { id, partition });
     }
     const checkOwner = (owner: string): Refusal | undefined => this.#checkOwner(owner, context);
@@ -208,7 +222,7 @@ export class Leases {
       const id = unissued.size > 0 && operation.type === 'put' ? operation.lease : undefined;
       return id !== undefined && unissued.has(formatLeaseId(id)) ? { ...operation, lease: unknownLease } : operation;
     };
-    return failures.find(isRefusal) ?? { type: 'prepared', checked };
+    return failures.find(isRefusal) ?? { type: 'prepared', layout: partitions.layout, checked };
   }
 
   async #find(
@@ -216,7 +230,8 @@ export class Leases {
     id: LeaseId,
     context: RequestContext,
   ): Promise<{ readonly lease: Lease; readonly stubs: readonly number[] } | Refusal> {
-    const refused = this.#admit(context) ?? (partitions.exists(id.home) ? undefined : notFound);
+    const refused =
+      this.#admit(context) ?? (partitions.exists(id.home) ? undefined : await partitions.unknownHome(id.home));
     if (refused !== undefined) return refused;
     const found = await partitions.records(id.home, { type: 'records', ids: [id] });
     if (isRefusal(found)) return found;
@@ -244,6 +259,19 @@ export class Leases {
   #checkOwner(owner: string, { principal }: RequestContext): Refusal | undefined {
     const refused = owner === principal.id ? undefined : this.#access.check(principal, 'admin', 'lease');
     return refused?.code === 'forbidden' ? notOwner : refused;
+  }
+
+  /** Repeats a read that failed while this node learned of a split. */
+  async #acrossSplits<Result extends object>(
+    context: RequestContext,
+    read: (partitions: LeasePartitions) => Promise<Result | Refusal>,
+  ): Promise<Result | Refusal> {
+    const deadlineAt = deadlineOf(this.#ports, context);
+    for (;;) {
+      const partitions = new LeasePartitions(this.#ports, deadlineAt);
+      const result = await read(partitions);
+      if (!isRefusal(result) || !hasSplitSince(partitions.layout, this.#ports.backend.layout())) return result;
+    }
   }
 
   #partitions(context: RequestContext): LeasePartitions {

@@ -1,7 +1,10 @@
 /** Sends lease commands and reads to partitions on behalf of one request or cleanup, with one deadline. */
 import { assert } from '../../../base/assert.ts';
+import { successor } from '../../../base/bytes.ts';
 import { sleep } from '../../../base/clock.ts';
 import { isQuotaRefusal } from '../../../base/quotas.ts';
+import { metadataPartition } from '../../../cluster/map/records.ts';
+import { splitKey } from '../../../cluster/map/split-records.ts';
 import type { KvOutcome, KvRequest } from '../../../cluster/routing/requests.ts';
 import { encodeCommand } from '../../../core/kv/command.ts';
 import type { LeaseStep } from '../../../core/kv/commands/lease.ts';
@@ -10,6 +13,7 @@ import { revisionOf } from '../../../core/kv/revision.ts';
 import type { CommandResult } from '../../../core/kv/types.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
 import type { ServicePorts } from '../backend.ts';
+import { wholeRangeOf, type Layout } from '../layout.ts';
 import { isRefusal, lockedDetailOf, refusal, rejections, type Refusal } from '../refusal.ts';
 
 export interface Records {
@@ -23,17 +27,38 @@ export type Keys = Extract<CommandResult, { type: 'keys' }>;
 const retryDelayMs = 50;
 
 export class LeasePartitions {
+  /** A listing of leases or of their current keys fails if it is older than the partition that is asked. */
+  readonly layout: Layout;
   readonly #ports: ServicePorts;
   readonly #deadlineAt: number;
 
-  constructor(ports: ServicePorts, deadlineAt: number) {
+  constructor(ports: ServicePorts, deadlineAt: number, layout = ports.backend.layout()) {
+    this.layout = layout;
     this.#ports = ports;
     this.#deadlineAt = deadlineAt;
   }
 
-  /** An id that names no data partition is unknown. */
+  get maySplit(): boolean {
+    return this.#ports.backend.maySplit();
+  }
+
+  /** Whether this node knows a data partition with this id. If not, `unknownHome` has the response. */
   exists(partition: number): boolean {
-    return this.#ports.backend.partitions().includes(partition as PartitionId);
+    return partition !== metadataPartition && this.layout.partition(partition as PartitionId) !== undefined;
+  }
+
+  /**
+   * The refusal for a lease whose home this node does not know. Safety: the lease may live in a new child, and its holder
+   * would give it up on `lease_not_found`. So only the metadata group can say that there is no such partition.
+   */
+  async unknownHome(home: number): Promise<Refusal> {
+    if (home === metadataPartition || !this.maySplit) return rejections.lease_not_found;
+    const from = splitKey(home as PartitionId);
+    const range = { from, to: successor(from), reverse: false, keysOnly: true, limit: 1, bytesMax: 0 };
+    const found = await this.#execute({ type: 'range', partition: metadataPartition, range });
+    if (found.type !== 'values') return refusalOf(found);
+    if (found.page.values.length === 0) return rejections.lease_not_found;
+    return refusal('no_leader', `This node does not know partition ${home} yet.`);
   }
 
   /** Steps are idempotent, so one with an unknown outcome is repeated. A surplus grant expires unused. */
@@ -43,7 +68,8 @@ export class LeasePartitions {
   }
 
   records(partition: number, query: Exclude<LeaseQuery, { type: 'keys' }>): Promise<Records | Refusal> {
-    return this.#send(() => ({ type: 'leases', partition: partition as PartitionId, query }), 'leases');
+    const whole = query.type === 'list' && wholeRangeOf(this.layout, partition);
+    return this.#send(() => ({ type: 'leases', partition: partition as PartitionId, query, ...whole }), 'leases');
   }
 
   async record(partition: number, id: LeaseId): Promise<LeaseRecord | undefined | Refusal> {
@@ -55,12 +81,14 @@ export class LeasePartitions {
   async revision(partition: number): Promise<number | Refusal> {
     const request = { type: 'point', partition: partition as PartitionId, ignoresIntents: true } as const;
     const outcome = await this.#execute(request);
-    return outcome.type === 'point' ? revisionOf(outcome.point.incarnation, outcome.point.index) : refusalOf(outcome);
+    if (outcome.type !== 'point') return refusalOf(outcome);
+    return revisionOf(outcome.point.incarnation, (outcome.lineage?.revisionBase ?? 0) + outcome.point.index);
   }
 
   keys(partition: number, ids: readonly LeaseId[], includeObsolete: boolean): Promise<Keys | Refusal> {
     const query = { type: 'keys', ids, includeObsolete } as const;
-    return this.#send(() => ({ type: 'leases', partition: partition as PartitionId, query }), 'keys');
+    const whole = !includeObsolete && wholeRangeOf(this.layout, partition);
+    return this.#send(() => ({ type: 'leases', partition: partition as PartitionId, query, ...whole }), 'keys');
   }
 
   /** Resolves when another request's work has ended, or after half of the remaining time, to allow a retry. */

@@ -31,10 +31,11 @@ export async function revokeAll(
   const { backend, clock } = ports;
   const stopAt = clock.monotonicMs() + Math.min(workMsMax, timeoutMs / 2);
   let count = 0;
-  for (const home of backend.partitions().toSorted((a, b) => a - b)) {
+  const layout = backend.layout();
+  for (const home of layout.partitions.map(({ id }) => id).sort((a, b) => a - b)) {
     if (after !== undefined && home < after.home) continue;
     for (let from: number | undefined = home === after?.home ? after.revision : 0; from !== undefined;) {
-      const partitions = new LeasePartitions(ports, clock.monotonicMs() + timeoutMs);
+      const partitions = new LeasePartitions(ports, clock.monotonicMs() + timeoutMs, layout);
       const page = await partitions.records(home, { type: 'list', after: from, limit: operationsMax });
       if (isRefusal(page)) return count === 0 ? page : unfinished(page);
       const leases = page.records.filter((record) => record.owner === owner && !isStub(record));

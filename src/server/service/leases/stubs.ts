@@ -62,7 +62,12 @@ export class Stubs {
 
   async #prepare(partitions: LeasePartitions, target: Target, checkOwner: CheckOwner): Promise<Readiness> {
     const { id, partition } = target;
-    if (!partitions.exists(id.home)) return 'ready';
+    if (!partitions.exists(id.home)) {
+      if (!partitions.maySplit) return 'ready';
+      const refused = await partitions.unknownHome(id.home);
+      // A split may yet create a partition with this id.
+      return refused.code === 'lease_not_found' ? 'unissued' : refused;
+    }
     const stub = partition === id.home ? undefined : await partitions.record(partition, id);
     if (isRefusal(stub)) return stub;
     const record = stub !== undefined && stub.state !== 'pending' ? stub : await findLease(partitions, id);

@@ -4,6 +4,7 @@
  */
 import type { ServicePorts } from '../backend.ts';
 import { timeoutOf, type RequestContext } from '../context.ts';
+import { hasSplitSince } from '../layout.ts';
 import { formatLeaseId, type Lease, type LeaseId, type Leases } from '../leases/leases.ts';
 import type { Renewals } from '../leases/renewals.ts';
 import { isRefusal, refusal, rejections, type Refusal } from '../refusal.ts';
@@ -65,10 +66,10 @@ export class Acquisition {
     const { renewals, lease, ownTtlMs } = this.#options;
     const stopRenewing = ownTtlMs === undefined ? undefined : renewals.add(lease, ownTtlMs);
     try {
-      let outcome = await this.#attempt();
+      let outcome = await this.#acrossSplits();
       while (isRefusal(outcome) && isTransient(outcome) && this.#now() + retryMs < this.#waitUntil) {
         await this.#sleepUntil(this.#now() + retryMs);
-        outcome = this.#denied ?? (await this.#attempt());
+        outcome = this.#denied ?? (await this.#acrossSplits());
       }
       return isRefusal(outcome) ? await this.#cleanUp(outcome) : outcome;
     } finally {
@@ -83,6 +84,16 @@ export class Acquisition {
     this.#resume?.();
   }
 
+  /** A split is no failure of the cluster, so even a request that may not wait is repeated after it. */
+  async #acrossSplits(): Promise<Grant | Refusal> {
+    const { backend } = this.#options.ports;
+    for (;;) {
+      const layout = backend.layout();
+      const outcome = await this.#attempt();
+      if (!isRefusal(outcome) || !isTransient(outcome) || !hasSplitSince(layout, backend.layout())) return outcome;
+    }
+  }
+
   async #attempt(): Promise<Grant | Refusal> {
     const { leases, queues, context, name, lease, value } = this.#options;
     const { queue, release } = queues.open(lockPrefix(name), context.principal.id);
@@ -92,6 +103,7 @@ export class Acquisition {
       const prepared = await leases.prepare([put], this.#stepContext());
       if (isRefusal(prepared)) return prepared;
       if (prepared.checked(put) !== put) return rejections.lease_not_found;
+      this.#contender.preparedIn = prepared.layout.ownerOf(put.key);
       // The copy is synced first, so that it cannot miss both the creation of the key and its deletion.
       while (!queue.synced && this.#obstacle(queue) === undefined) await this.#sleepUntil(this.#deadlineAt);
       for (let outdated: number | undefined; ;) {

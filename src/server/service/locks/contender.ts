@@ -6,8 +6,9 @@ import type { PutOperation } from '../../../core/kv/commands/put.ts';
 import type { Operation } from '../../../core/kv/commands/table.ts';
 import type { Comparison } from '../../../core/kv/commands/transaction.ts';
 import { unconditional, type OperationResult, type ValueRecord } from '../../../core/kv/types.ts';
+import type { PartitionId } from '../../../core/ports/ids.ts';
 import type { ServicePorts } from '../backend.ts';
-import type { Lease, LeaseId } from '../leases/leases.ts';
+import { namesLease, type Lease, type LeaseId } from '../leases/leases.ts';
 import { LeasePartitions, refusalOf } from '../leases/partitions.ts';
 import { isRefusal, refusal, rejections, type Refusal } from '../refusal.ts';
 import type { Place } from './queue.ts';
@@ -30,6 +31,9 @@ export class Contender {
   readonly #deadlineAt: () => number;
   /** The leader that served this contender's latest transaction, or found its place. */
   #lastLeader: Origin | undefined;
+
+  /** Set once the lease is prepared for this partition. The contender joins the queue in no other. */
+  preparedIn: PartitionId | undefined;
 
   /** `deadlineAt` gives the deadline of a step that starts now. */
   constructor(ports: ServicePorts, key: Buffer, deadlineAt: () => number) {
@@ -103,7 +107,9 @@ export class Contender {
     const state = this.#ports.backend.appliedRead(place.key, id);
     if (state === undefined || state.revision < firstSince) return undefined;
     const { origin, header, lease, incarnation, logTime } = state;
-    if (origin.nodeId !== this.#lastLeader?.nodeId || origin.term !== this.#lastLeader.term) return undefined;
+    const last = this.#lastLeader;
+    if (origin.partition !== last?.partition || origin.nodeId !== last.nodeId || origin.term !== last.term)
+      return undefined;
     if (header?.revision !== place.revision || header.incarnation !== incarnation) return undefined;
     // Only a lease's home knows its deadline.
     if (id.home !== origin.partition || lease?.state !== 'active' || lease.expiresAt <= logTime) return undefined;
@@ -137,8 +143,8 @@ export class Contender {
   /** A direct put can keep the content type but detach the lease. Such a key would hold the lock forever. */
   async #isLeased(record: ValueRecord, lease: LeaseId): Promise<boolean | Refusal> {
     if (record.contentType !== contentType) return false;
-    const partition = this.#ports.backend.partitionOf(this.key);
-    const attached = await new LeasePartitions(this.#ports, this.#deadlineAt()).keys(partition, [lease], false);
+    const partitions = new LeasePartitions(this.#ports, this.#deadlineAt());
+    const attached = await partitions.keys(partitions.layout.ownerOf(this.key), [lease], false);
     return isRefusal(attached) ? attached : attached.more || attached.keys.some((key) => this.key.equals(key));
   }
 
@@ -151,7 +157,10 @@ export class Contender {
       return { key, revision, exists: undefined, version: undefined, value: undefined };
     });
     const body = encodeCommand({ type: 'transaction', compare, then, otherwise });
-    const outcome = await this.#send({ type: 'write', key: this.key, body });
+    const outcome = await this.#send(
+      { type: 'write', key: this.key, body },
+      then.some(namesLease) ? this.preparedIn : undefined,
+    );
     if (outcome.type !== 'done') return refusalOf(outcome);
     this.#lastLeader = outcome.origin;
     const { result } = outcome;
@@ -161,8 +170,13 @@ export class Contender {
     return result;
   }
 
-  #send(request: KvRequest): Promise<KvOutcome> {
-    return this.#ports.backend.execute(request, { route: 'forward', hops: 0, deadlineAt: this.#deadlineAt() });
+  #send(request: KvRequest, partition?: PartitionId): Promise<KvOutcome> {
+    return this.#ports.backend.execute(request, {
+      route: 'forward',
+      hops: 0,
+      deadlineAt: this.#deadlineAt(),
+      partition,
+    });
   }
 }
 

@@ -9,7 +9,7 @@ import { isRestoring } from '../../../core/kv/restore-record.ts';
 import type { Principal } from '../access.ts';
 import type { AccessControl } from '../auth/access-control.ts';
 import type { AuditLog } from '../auth/audit-log.ts';
-import type { ServicePorts } from '../backend.ts';
+import type { KvBackend, ServicePorts } from '../backend.ts';
 import { isRefusal, refusal, type Refusal } from '../refusal.ts';
 import { Attempt, holdsData, nextGeneration, openCommitted, survey, type Survey } from './attempt.ts';
 import type { RestoreBackend } from './backend.ts';
@@ -132,7 +132,7 @@ export class RestoreService {
     if (isRefusal(steps)) return steps;
     const actor = access.actorOf(principal);
     const outcome = await refusalOr(async () => {
-      const states = await survey(steps, kv.backend.partitions());
+      const states = await surveyAll(steps, kv.backend);
       if (!(await maybeOpenCommitted(steps, states))) return { aborted: await maybeAbort(steps, states) };
       const detail = 'The restore had already been verified and committed, so it was finished instead.';
       return refusal('change_refused', `${detail} The cluster now serves the restored data.`);
@@ -174,11 +174,11 @@ export class RestoreService {
   async #begin(steps: Steps, header: BackupHeader, request: RestoreRequest, onClosing: () => void): Promise<Run> {
     const { backend } = this.#ports.kv;
     checkRequest(header, request);
-    let states = await survey(steps, backend.partitions());
+    let states = await surveyAll(steps, backend);
     if (await maybeOpenCommitted(steps, states)) {
       const [{ record, incarnation }] = states;
       if (record.backupId === header.id) return { generation: incarnation, loading: undefined };
-      states = await survey(steps, backend.partitions());
+      states = await surveyAll(steps, backend);
     }
     if (states.some(holdsData)) {
       // An earlier attempt may have been interrupted while it was aborting because of a client's write.
@@ -192,6 +192,11 @@ export class RestoreService {
     if (!attempt.closedAll) {
       await attempt.abort();
       throw notEmpty(attempt.states, header);
+    }
+    // Safety: a closed partition does not split, and each step has told this node of the earlier splits.
+    if (backend.partitions().length > states.length) {
+      await attempt.abort();
+      throw stopped('change_refused', 'A partition was split as the restore began. No key was changed. Run it again.');
     }
     const generation = generationFor(wanted, attempt.states);
     await attempt.load(generation);
@@ -227,6 +232,12 @@ async function refusalOr<Result>(work: () => Promise<Result>): Promise<Result | 
     if (error instanceof RestoreStopped) return error.refusal;
     throw error;
   }
+}
+
+/** A partition's response can name a child that this node did not know. */
+async function surveyAll(steps: Steps, backend: KvBackend): Promise<Survey> {
+  const states = await survey(steps, backend.partitions());
+  return backend.partitions().length > states.length ? surveyAll(steps, backend) : states;
 }
 
 /** Finishes a restore that was interrupted after its commit. */

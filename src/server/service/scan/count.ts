@@ -9,15 +9,17 @@
  * bounds the whole request. With a cursor, the request stops early and returns its position.
  */
 import { successor } from '../../../base/bytes.ts';
-import type { KvOutcome } from '../../../cluster/routing/requests.ts';
+import { isMoved, type KvOutcome } from '../../../cluster/routing/requests.ts';
+import type { ReadRequest } from '../../../cluster/routing/shared-read-messages.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
 import type { Recheck } from '../auth/streams.ts';
 import { readAll, type ServicePorts } from '../backend.ts';
 import { timeoutOf, type RequestContext } from '../context.ts';
-import { isRefusal, refusal, type Refusal } from '../refusal.ts';
-import { formatScanCursor, resumeScan } from './cursor.ts';
+import { hasSplitSince, wholeRangeOf } from '../layout.ts';
+import { isRefusal, type Refusal } from '../refusal.ts';
 import { partitionsOf } from './mark.ts';
 import type { ScanQuery } from './merge.ts';
+import { advancedTo, formatStepCursor, parseStepCursor, stepsLeft, type Plan, type Step } from './step-cursor.ts';
 
 export interface CountRequest {
   readonly range: Pick<ScanQuery, 'from' | 'to'>;
@@ -32,13 +34,6 @@ export type CountOutcome =
   | { readonly type: 'counted'; readonly count: number; readonly cursor: string | undefined }
   | { readonly type: 'failed'; readonly outcome: KvOutcome }
   | Refusal;
-
-/** Where a count or a prefix delete continues: in the partition at this place in the list, from this key on. */
-interface Position {
-  readonly type: 'position';
-  readonly at: number;
-  readonly from: Buffer;
-}
 
 /** Small, because a request that stops early discards the first steps of the partitions that it did not reach. */
 const firstStepKeysMax = 100;
@@ -55,36 +50,49 @@ export async function countKeys(
 ): Promise<CountOutcome> {
   const { scanPiecesAtOnce, scanPieceKeysMax } = ports.limits;
   const query = { ...request.range, reverse: false, keysOnly: true };
-  const partitions = partitionsOf(ports.backend, query);
-  const start = parseStepCursor(query, request.cursor ?? '0', partitions.length);
-  if (isRefusal(start)) return start;
+  let plan = planOf(ports, query);
+  let position = parseStepCursor(plan, query, request.cursor ?? '0');
+  if (isRefusal(position)) return position;
   const steps = stepsOf(ports, request, context);
-  const firstSteps: KvOutcome[] = [];
+  let left = stepsLeft(plan.partitions, query, position);
+  let firstSteps: KvOutcome[] = [];
   let count = 0;
-  for (let { at, from } = start, isFirst = true; at < partitions.length;) {
-    const partition = partitions[at] as PartitionId;
-    if (isFirst && firstSteps.length === 0) {
+  for (let at = 0, after: Uint8Array | undefined; at < left.length;) {
+    const { partition } = left[at] as Step;
+    if (after === undefined && firstSteps.length === 0) {
       const limit = Math.min(firstStepKeysMax, scanPieceKeysMax);
-      firstSteps.push(...(await steps.read(partitions.slice(at, at + scanPiecesAtOnce), from, limit)));
+      firstSteps = [...(await steps.read(plan, left.slice(at, at + scanPiecesAtOnce), limit))];
     }
     const outcome = (
-      isFirst ? firstSteps.shift() : (await steps.read([partition], from, scanPieceKeysMax))[0]
+      after === undefined
+        ? firstSteps.shift()
+        : (await steps.read(plan, [{ partition, from: successor(after) }], scanPieceKeysMax))[0]
     ) as KvOutcome;
+    if (isMoved(outcome) && hasSplitSince(plan.layout, ports.backend.layout())) {
+      plan = planOf(ports, query);
+      [left, at, after, firstSteps] = [stepsLeft(plan.partitions, query, position), 0, undefined, []];
+      continue;
+    }
     if (outcome.type !== 'values') return { type: 'failed', outcome: steps.explain(outcome) };
     // The caller may have lost access, and a count of many keys takes long.
     const refused = recheck();
     if (refused !== undefined) return refused;
-    const { counted, values, moreAfter } = outcome.page;
-    count += counted ?? values.length;
-    isFirst = moreAfter === undefined;
-    if (moreAfter === undefined) [at, from] = [at + 1, query.from];
-    else from = successor(moreAfter);
-    const needsStep = at < partitions.length && (!isFirst || firstSteps.length === 0);
-    if (!needsStep || !steps.shouldStop()) continue;
-    if (request.cursor === undefined) return { type: 'failed', outcome: tooSlow(partition) };
-    return { type: 'counted', count, cursor: formatStepCursor(query, at, moreAfter) };
+    count += outcome.page.counted ?? outcome.page.values.length;
+    after = outcome.page.moreAfter;
+    if (after === undefined) at += 1;
+    const next = left[at];
+    if (next === undefined) break;
+    position = advancedTo(position, next.partition, after);
+    if ((after === undefined && firstSteps.length > 0) || !steps.shouldStop()) continue;
+    if (request.cursor === undefined) return { type: 'failed', outcome: tooSlow(partition.id) };
+    return { type: 'counted', count, cursor: formatStepCursor(plan, query, position) };
   }
   return { type: 'counted', count, cursor: undefined };
+}
+
+function planOf({ backend }: ServicePorts, query: ScanQuery): Plan {
+  const layout = backend.layout();
+  return { layout, partitions: partitionsOf(layout, query) };
 }
 
 /** The reads of one request, and its time limits. */
@@ -97,19 +105,17 @@ function stepsOf(ports: ServicePorts, { range, cursor, mayBeAbandoned }: CountRe
   const step = { to: range.to, reverse: false, keysOnly: true, countOnly: true, bytesMax } as const;
   let hadTime = true;
   return {
-    /** Reads the first partition from `from` on, and the others from the start of the range. */
-    read(partitions: readonly PartitionId[], from: Buffer, limit: number): Promise<readonly KvOutcome[]> {
+    read({ layout }: Plan, steps: readonly Step[], limit: number): Promise<readonly KvOutcome[]> {
       const now = clock.monotonicMs();
       const deadlineAt = (timesSteps ? now : startedAt) + timeoutMs;
       hadTime = deadlineAt - now >= timeoutMs / 2;
       const { failOnStall } = context;
-      const [first, others] = [
-        { from, limit, ...step },
-        { from: range.from, limit, ...step },
-      ];
-      const reads = partitions.map(
-        (partition, at) => ({ type: 'range', partition, range: at === 0 ? first : others, failOnStall }) as const,
-      );
+      // One object for all partitions that start at the beginning, so that a shared read encodes it once.
+      const whole = { from: range.from, limit, ...step };
+      const reads = steps.map(({ partition: { id }, from }): ReadRequest => {
+        const rest = from === range.from ? whole : { from, limit, ...step };
+        return { type: 'range', partition: id, range: rest, failOnStall, ...wholeRangeOf(layout, id) };
+      });
       return readAll(backend, reads, deadlineAt);
     },
     /** A leader is not to blame for a step that started with little time left. */
@@ -126,19 +132,4 @@ function stepsOf(ports: ServicePorts, { range, cursor, mayBeAbandoned }: CountRe
 function tooSlow(partition: PartitionId): KvOutcome {
   const detail = 'the count was not complete within the timeout; raise the timeout, or pass cursor=0 to count in parts';
   return { type: 'overloaded', partition, detail, retryAfterMs: 0 };
-}
-
-export function formatStepCursor(query: ScanQuery, at: number, after: Uint8Array | undefined): string {
-  return after === undefined ? String(at) : `${at}.${formatScanCursor(query, after)}`;
-}
-
-/** Safety: the client controls the cursor, and only `query` is authorized, so a key below the range is refused. */
-export function parseStepCursor(query: ScanQuery, cursor: string, partitions: number): Position | Refusal {
-  const [, at, key] = /^(\d{1,9})(?:\.(.+))?$/.exec(cursor) ?? [];
-  const rest = key === undefined ? query : resumeScan(query, key);
-  if (Number(at) < Math.max(1, partitions) && !('type' in rest) && rest.from.compare(query.from) >= 0) {
-    return { type: 'position', at: Number(at), from: rest.from };
-  }
-  const detail = 'Invalid cursor. Pass 0 to start, then the cursor of the previous response with the same range.';
-  return refusal('invalid_request', detail);
 }

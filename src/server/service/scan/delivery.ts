@@ -1,11 +1,13 @@
 /** Delivers a scan as one page or as a stream, within its deadline and the memory budget. */
-import { successor } from '../../../base/bytes.ts';
-import type { KvOutcome } from '../../../cluster/routing/requests.ts';
-import type { PartitionId } from '../../../core/ports/ids.ts';
+import { asBuffer, successor } from '../../../base/bytes.ts';
+import type { PartitionDescriptor } from '../../../cluster/map/descriptors.ts';
+import { isMoved, type KvOutcome } from '../../../cluster/routing/requests.ts';
 import type { ServicePorts } from '../backend.ts';
 import { deadlineOf, type RequestContext } from '../context.ts';
+import { hasSplitSince, type Layout } from '../layout.ts';
 import { bytesToEncode, type RequestMemory } from '../memory-budget.ts';
 import type { Refusal } from '../refusal.ts';
+import { startAfter } from './cursor.ts';
 import { partitionsOf, type Mark } from './mark.ts';
 import { ScanMemory } from './memory.ts';
 import {
@@ -30,7 +32,7 @@ export interface ScanRequest {
 
 export interface PageRequest extends ScanRequest {
   /** The partitions that can hold keys of the range. Default: the one of its tag, or all. */
-  readonly partitions?: readonly PartitionId[];
+  readonly partitions?: (layout: Layout) => readonly PartitionDescriptor[];
   /** Sets `Page.mark`. */
   readonly marked?: boolean;
   /** A short page is of little use to the caller, so it ends for lack of time only among folders or expired keys. */
@@ -65,6 +67,7 @@ export type ScanEvent =
  * is used: it could otherwise fail on every retry.
  *
  * A page that needs a key of a stalled transaction drops all that it has read, waits for that key, and starts again.
+ * So does a page that a split has overtaken.
  */
 export async function readPage(
   ports: ServicePorts,
@@ -73,26 +76,31 @@ export async function readPage(
   memory: RequestMemory,
 ): Promise<PageOutcome> {
   const { scanBytesMax, scanPageBytesMax } = ports.limits;
-  const { query, partitions = partitionsOf(ports.backend, query) } = request;
+  const { query } = request;
   const deadlineAt = deadlineOf(ports, context);
   const halfTimeAt = (ports.clock.monotonicMs() + deadlineAt) / 2;
   const readAhead = new ScanMemory(memory, scanBytesMax + scanPageBytesMax);
   const isLate = (): boolean => ports.clock.monotonicMs() > halfTimeAt;
-  const source = { ...scanPorts(ports, context, readAhead, { deadlineAt, isLate }), partitions, stopsAtLock: true };
-  try {
-    for (;;) {
-      const marker = request.marked === true ? new PageMarker() : undefined;
+  for (;;) {
+    const layout = ports.backend.layout();
+    const partitions = (request.partitions?.(layout) ?? partitionsOf(layout, query)).map(({ id }) => id);
+    const reads = scanPorts(ports, context, { memory: readAhead, layout }, { deadlineAt, isLate });
+    const source = { ...reads, partitions, stopsAtLock: true };
+    const marker = request.marked === true ? new PageMarker() : undefined;
+    try {
       const page = await fillPage(ports, request, marker?.observing(source) ?? source, isLate);
       if (page.type === 'page') {
         const bytes = page.items.reduce((sum, { key, record }) => sum + key.length + bytesToEncode(record.value), 0);
         if (!memory.maybeReserve(bytes)) return memory.refusal;
-        return marker ? { ...page, mark: marker.markOf(ports, query, page), isOneRead: marker.reads === 1 } : page;
+        if (marker === undefined) return page;
+        return { ...page, mark: marker.markOf(ports, layout, query, page), isOneRead: marker.reads === 1 };
       }
       readAhead.release();
       await waitForKey(source, page);
+    } catch (error) {
+      if (!isOvertaken(error, ports, layout)) return failedBy(error);
+      readAhead.release();
     }
-  } catch (error) {
-    return failedBy(error);
   }
 }
 
@@ -146,28 +154,38 @@ export async function* streamScan(
   memory: RequestMemory,
 ): AsyncGenerator<ScanEvent, void, undefined> {
   const readAhead = new ScanMemory(memory, ports.limits.scanBytesMax);
-  const partitions = partitionsOf(ports.backend, query);
-  // A single partition waits by itself, so that a range that fits one read is still read at one instant.
-  const source = { ...scanPorts(ports, context, readAhead), partitions, stopsAtLock: partitions.length > 1 };
   let left = limit;
-  try {
-    for (let rest = query; ;) {
-      const progress: ScanProgress = {};
+  for (let rest = query; ;) {
+    const layout = ports.backend.layout();
+    const partitions = partitionsOf(layout, query).map(({ id }) => id);
+    // A single partition waits by itself, so that a range that fits one read is still read at one instant.
+    const stopsAtLock = partitions.length > 1;
+    const source = { ...scanPorts(ports, context, { memory: readAhead, layout }), partitions, stopsAtLock };
+    const progress: ScanProgress = {};
+    try {
       for await (const items of scan(rest, source, left + 1, progress)) {
         if (items.length > 0) yield { type: 'items', items: items.length > left ? items.slice(0, left) : items };
         if (items.length > left) return yield { type: 'end', more: true };
         left -= items.length;
         readAhead.consumed(items);
+        const last = items.at(-1);
+        if (last !== undefined) rest = startAfter(rest, asBuffer(last.key));
       }
       const { lock } = progress;
       if (lock === undefined || left === 0) return yield { type: 'end', more: lock !== undefined };
       readAhead.release();
-      await waitForKey(source, lock);
       rest = startingAt(rest, lock.key);
+      await waitForKey(source, lock);
+    } catch (error) {
+      if (!isOvertaken(error, ports, layout)) return yield failedBy(error);
+      readAhead.release();
     }
-  } catch (error) {
-    yield failedBy(error);
   }
+}
+
+/** Whether a scan by `layout` has failed because of a split, which this node now knows. */
+function isOvertaken(error: unknown, { backend }: ServicePorts, layout: Layout): boolean {
+  return error instanceof ScanFailure && isMoved(error.outcome) && hasSplitSince(layout, backend.layout());
 }
 
 /** Throws a ScanFailure if the key is still locked at the deadline. */

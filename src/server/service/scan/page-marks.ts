@@ -4,8 +4,9 @@ import type { KeyBounds } from '../../../core/kv/key-bounds.ts';
 import type { ChangePoint } from '../../../cluster/replica/change-log.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
 import type { ServicePorts } from '../backend.ts';
+import type { Layout } from '../layout.ts';
 import type { Page } from './delivery.ts';
-import { clusterTagOf, partitionsOf, type Mark } from './mark.ts';
+import { clusterTagOf, idsOf, partitionsOf, type Mark } from './mark.ts';
 import type { ScanPorts, ScanQuery } from './merge.ts';
 
 /** No generation is 0, so a comparison with this position fails. */
@@ -28,20 +29,20 @@ export class PageMarker {
     };
   }
 
-  markOf(ports: ServicePorts, query: ScanQuery, page: Page): Mark {
-    const { backend } = ports;
+  markOf(ports: ServicePorts, layout: Layout, query: ScanQuery, page: Page): Mark {
     const expiries = new Map<PartitionId, number>();
     for (const { key, record } of page.items) {
       if (record.expiresAt === 0) continue;
-      const partition = backend.partitionOf(key);
+      const partition = layout.ownerOf(key);
       expiries.set(partition, Math.min(record.expiresAt, expiries.get(partition) ?? Infinity));
     }
     const covered = coveredBy(page, query);
-    const positions = partitionsOf(backend, covered).map((partition) => ({
-      ...(this.#points.get(partition) ?? unknownPoint),
-      expiresAt: expiries.get(partition) ?? 0,
+    const partitions = partitionsOf(layout, covered);
+    const positions = partitions.map(({ id }) => ({
+      ...(this.#points.get(id) ?? unknownPoint),
+      expiresAt: expiries.get(id) ?? 0,
     }));
-    return { ...covered, cluster: clusterTagOf(ports), positions };
+    return { ...covered, cluster: clusterTagOf(ports), positions, ...idsOf(partitions) };
   }
 }
 

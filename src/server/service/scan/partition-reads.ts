@@ -1,10 +1,12 @@
 /** Sends a scan's reads to the partitions, and counts their pages against the memory budget. */
-import type { KvOutcome } from '../../../cluster/routing/requests.ts';
+import { isMoved, type KvOutcome } from '../../../cluster/routing/requests.ts';
+import type { ReadRequest } from '../../../cluster/routing/shared-read-messages.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
 import type { ServicePorts } from '../backend.ts';
 import { deadlineOf, forwarded, type RequestContext } from '../context.ts';
+import { wholeRangeOf, type Layout } from '../layout.ts';
 import type { ScanMemory } from './memory.ts';
-import type { ScanPorts } from './merge.ts';
+import type { PageRead, ScanPorts } from './merge.ts';
 
 /** One deadline for all reads of a page. */
 export interface PageTime {
@@ -23,7 +25,7 @@ interface Start {
 export function scanPorts(
   ports: ServicePorts,
   context: RequestContext,
-  memory: ScanMemory,
+  { memory, layout }: { readonly memory: ScanMemory; readonly layout: Layout },
   page?: PageTime,
 ): Omit<ScanPorts, 'partitions'> {
   const { backend, limits, frameBytesMax } = ports;
@@ -34,9 +36,17 @@ export function scanPorts(
     deadlineAt: page?.deadlineAt ?? deadlineOf(ports, context),
     isLate: page?.isLate() === true,
   });
+  const requestOf = ({ partition, range }: PageRead): ReadRequest => ({
+    type: 'range',
+    partition,
+    range,
+    failOnStall,
+    ...wholeRangeOf(layout, partition),
+  });
   const take = (partition: PartitionId, outcome: KvOutcome, { isLate }: Start): KvOutcome => {
     if (outcome.type === 'values') responded.add(partition);
-    if (outcome.type !== 'no_leader' || !isLate || !responded.has(partition)) return memory.admit(outcome);
+    const isBlamed = outcome.type === 'no_leader' && !isMoved(outcome);
+    if (!isBlamed || !isLate || !responded.has(partition)) return memory.admit(outcome);
     // A leader that has responded to this page is not to blame for a read that started with little time left.
     const detail = 'the page was not complete within the timeout; lower its limit or raise the timeout';
     return { type: 'overloaded', partition, detail, retryAfterMs: 0 };
@@ -48,13 +58,13 @@ export function scanPorts(
     async read(partition, range) {
       const start = unserved.get(partition) ?? begin();
       unserved.delete(partition);
-      const request = { type: 'range', partition, range, failOnStall } as const;
+      const request = requestOf({ partition, range });
       return take(partition, await backend.execute(request, forwarded(context, start.deadlineAt)), start);
     },
     async readShared(reads, bytesEach) {
       if (hops >= limits.hopsMax) return [];
       const start = begin();
-      const requests = reads.map(({ partition, range }) => ({ type: 'range', partition, range, failOnStall }) as const);
+      const requests = reads.map(requestOf);
       const outcomes = await backend.readShared(requests, { deadlineAt: start.deadlineAt, bytesEach });
       return reads.map(({ partition }, at) => {
         const outcome = outcomes[at];

@@ -1,6 +1,6 @@
 /**
  * Runs a transaction that spans partitions by two-phase commit. The node that received it coordinates, and keeps no
- * durable state. The lowest partition is the transaction's home. Each step is a log entry
+ * durable state. The partition of the lowest hash is the transaction's home. Each step is a log entry
  * (`core/kv/commands/two-phase.ts`):
  *
  * 1. The home prepares its share, which gives the transaction its id. Preparing locks the share's keys, stores an
@@ -18,7 +18,7 @@
  * A transaction without an `otherwise` ends at its first failed comparison, since it then neither reads nor writes
  * anything else. That keeps the losers of an optimistic race out of the queue.
  *
- * An attempt waits for locks only in ascending order of partitions, so no cycle forms. With several other partitions,
+ * An attempt waits for locks only in ascending order of hashes, so no cycle forms. With several other partitions,
  * the first attempt prepares them in parallel and does not wait. On the home's leader, it usually also combines steps 1
  * and 3 (`two-rounds.ts`).
  *

@@ -11,19 +11,24 @@
 import { rangesMax } from '../../../api/limits.ts';
 import { sleep } from '../../../base/clock.ts';
 import { featureRefusal } from '../../../base/feature-levels.ts';
-import type { KvOutcome } from '../../../cluster/routing/requests.ts';
+import { isMoved, type KvOutcome } from '../../../cluster/routing/requests.ts';
 import type { TransactionId } from '../../../core/kv/intents.ts';
 import type { KeyBounds } from '../../../core/kv/key-bounds.ts';
 import type { ComparedRange, ScanPosition, Verdict } from '../../../core/kv/range-comparisons.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
 import { readAll, type ServicePorts } from '../backend.ts';
+import { wholeRangeOf, type Layout } from '../layout.ts';
 import { refusal, type Refusal } from '../refusal.ts';
-import { clusterTagOf, parseMark, partitionsOf, type Mark } from '../scan/mark.ts';
+import { clusterTagOf, idsOf, parseMark, partitionsOf, type Mark } from '../scan/mark.ts';
 
 export interface Validation {
   readonly deadlineAt: number;
   /** The transaction, once all its shares are prepared. */
   readonly own?: TransactionId | undefined;
+}
+
+interface Check extends Validation {
+  readonly layout: Layout;
 }
 
 /** A partition that did not respond leaves the question open, and its outcome is returned instead. */
@@ -78,8 +83,9 @@ export class RangeValidator {
   }
 
   async validate(marks: readonly Mark[], validation: Validation): Promise<RangesOutcome> {
-    const queries = this.#byPartition(marks);
-    const result = queries === undefined ? 'too_old' : await this.#checkAll(queries, validation);
+    const layout = this.#ports.backend.layout();
+    const queries = this.#byPartition(marks, layout);
+    const result = queries === undefined ? 'too_old' : await this.#checkAll(queries, { ...validation, layout });
     if (typeof result !== 'string') {
       this.counts.unavailable += 1;
       return result;
@@ -88,14 +94,17 @@ export class RangeValidator {
     return { type: 'compared', holds: result === 'unchanged' };
   }
 
-  /** Safety: the partitions follow from the range, so a mark cannot omit one. Undefined for another cluster's mark. */
-  #byPartition(marks: readonly Mark[]): Map<PartitionId, ComparedRange[]> | undefined {
-    const { backend } = this.#ports;
+  /**
+   * Safety: the partitions follow from the range, so a mark cannot omit one. Undefined for another cluster's mark, and if
+   * a split has changed the range's partitions.
+   */
+  #byPartition(marks: readonly Mark[], layout: Layout): Map<PartitionId, ComparedRange[]> | undefined {
     const queries = new Map<PartitionId, ComparedRange[]>();
-    for (const { from, to, cluster, positions } of marks) {
-      const partitions = partitionsOf(backend, { from, to });
+    for (const { from, to, cluster, positions, partitions: marked } of marks) {
+      const partitions = partitionsOf(layout, { from, to });
+      if (marked?.join() !== idsOf(partitions).partitions?.join()) return undefined;
       if (cluster !== clusterTagOf(this.#ports) || positions.length !== partitions.length) return undefined;
-      for (const [at, partition] of partitions.entries()) {
+      for (const [at, { id: partition }] of partitions.entries()) {
         const ranges = queries.get(partition) ?? [];
         queries.set(partition, ranges);
         ranges.push({ from, to, ...(positions[at] as ScanPosition) });
@@ -105,7 +114,7 @@ export class RangeValidator {
   }
 
   /** Removes the partitions that pass from `queries`. */
-  async #checkAll(queries: Map<PartitionId, ComparedRange[]>, validation: Validation): Promise<Verdict | KvOutcome> {
+  async #checkAll(queries: Map<PartitionId, ComparedRange[]>, validation: Check): Promise<Verdict | KvOutcome> {
     const { clock } = this.#ports;
     const startedAt = clock.monotonicMs();
     const rechecksUntil = startedAt + Math.min(contendedMsMax, (validation.deadlineAt - startedAt) / 4);
@@ -118,12 +127,13 @@ export class RangeValidator {
 
   async #checkOnce(
     queries: Map<PartitionId, ComparedRange[]>,
-    { deadlineAt, own }: Validation,
+    { deadlineAt, own, layout }: Check,
   ): Promise<Verdict | KvOutcome> {
     const { backend, frameBytesMax } = this.#ports;
     const reads = Array.from(
       queries,
-      ([partition, ranges]) => ({ type: 'unchanged', partition, ranges, own }) as const,
+      ([partition, ranges]) =>
+        ({ type: 'unchanged', partition, ranges, own, ...wholeRangeOf(layout, partition) }) as const,
     );
     // Each read repeats its ranges, and the reads for one node share a frame.
     const bytesEach = Math.max(1, ...reads.map(({ ranges }) => boundBytesOf(ranges) + ranges.length * positionBytes));
@@ -131,6 +141,7 @@ export class RangeValidator {
     for (let at = 0; at < reads.length; at += atOnce) {
       let unavailable: KvOutcome | undefined;
       for (const outcome of await readAll(backend, reads.slice(at, at + atOnce), deadlineAt)) {
+        if (isMoved(outcome)) return 'too_old';
         if (outcome.type !== 'point') unavailable ??= outcome;
         else if (outcome.verdict === 'unchanged') queries.delete(outcome.origin.partition);
         else if (outcome.verdict !== 'contended') return outcome.verdict ?? 'too_old';

@@ -4,6 +4,7 @@ import { noResults, readBytesOf, type Trials } from '../../../core/kv/commands/t
 import type { Decision } from '../../../core/kv/intents.ts';
 import type { CommandResult, OperationResult, Trial } from '../../../core/kv/types.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
+import type { Layout } from '../layout.ts';
 
 type Branch = 'then' | 'otherwise';
 
@@ -20,11 +21,16 @@ export interface PreparedShare extends Share {
   readonly clockOffsetMs: number;
 }
 
-/** In ascending order of partitions, which is the order in which their locks may be awaited. */
-export function splitTransaction(whole: TransactionCommand, partitionOf: (key: Uint8Array) => PartitionId): Share[] {
+/**
+ * In ascending order of hashes, which is the order in which their locks may be awaited. The first is the home.
+ *
+ * Safety: an order by partition id would change with a split. Two transactions could then wait for each other, and a
+ * retry could meet a home that lacks its result. Among the partitions of the bootstrap map, the two orders are the same.
+ */
+export function splitTransaction(whole: TransactionCommand, layout: Layout): Share[] {
   const shares = new Map<PartitionId, ReturnType<typeof emptyShare>>();
   const shareOf = ({ key }: { readonly key: Uint8Array }): ReturnType<typeof emptyShare> => {
-    const partition = partitionOf(key);
+    const partition = layout.ownerOf(key);
     const share = shares.get(partition) ?? emptyShare(partition);
     shares.set(partition, share);
     return share;
@@ -37,7 +43,8 @@ export function splitTransaction(whole: TransactionCommand, partitionOf: (key: U
       positions[branch].push(position);
     }
   }
-  return [...shares.values()].sort((one, other) => one.partition - other.partition);
+  const startOf = ({ partition }: Share): number => layout.partition(partition)?.from ?? 0;
+  return [...shares.values()].sort((one, other) => startOf(one) - startOf(other));
 }
 
 function emptyShare(partition: PartitionId) {

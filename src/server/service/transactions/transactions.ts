@@ -8,9 +8,11 @@ import { encodeCommand } from '../../../core/kv/command.ts';
 import { anyCommand } from '../../../core/kv/commands/table.ts';
 import { transactionReadBytesMax, type TransactionCommand } from '../../../core/kv/commands/transaction.ts';
 import type { Dedup } from '../../../core/kv/types.ts';
+import type { PartitionId } from '../../../core/ports/ids.ts';
 import type { ServicePorts } from '../backend.ts';
 import { deadlineOf, forwarded, routed, type RequestContext } from '../context.ts';
 import { dedupFor, withMarks } from '../idempotency.ts';
+import type { Layout } from '../layout.ts';
 import { isRefusal, refusal, rejections, type Refusal } from '../refusal.ts';
 import { formatMark, type Mark } from '../scan/mark.ts';
 import { Coordinator } from './coordinator.ts';
@@ -44,8 +46,8 @@ export class Transactions {
     transaction: TransactionCommand,
     context: RequestContext,
     marks: readonly Mark[] = [],
+    layout = this.#ports.backend.layout(),
   ): Promise<TransactionOutcome> {
-    const { backend } = this.#ports;
     const keys = anyCommand.keys(transaction);
     const [key] = keys;
     if (key === undefined) return this.#runKeyless(marks, context);
@@ -54,13 +56,15 @@ export class Transactions {
       idempotencyKey === undefined
         ? undefined
         : withMarks(dedupFor(idempotencyKey, principal.id)(transaction), marks.map(formatMark));
-    const partition = backend.partitionOf(key);
-    const spans = marks.length > 0 || keys.some((one) => backend.partitionOf(one) !== partition);
+    const partition = layout.ownerOf(key);
+    const spans = marks.length > 0 || keys.some((one) => layout.ownerOf(one) !== partition);
     const commit: Commit = (within) =>
-      spans ? this.#span(transaction, { dedup, marks }, within) : this.#send(transaction, { key, dedup }, within);
+      spans
+        ? this.#span(transaction, { dedup, marks, layout }, within)
+        : this.#send(transaction, { key, partition, dedup }, within);
     // Safety: a request with an idempotency key stays in the log, so that its retries get the same result.
     const isPlainRead = dedup === undefined && this.#needsNoLog(transaction);
-    const outcome = await (isPlainRead ? this.#read(transaction, { marks, commit }, context) : commit(context));
+    const outcome = await (isPlainRead ? this.#read(transaction, { marks, commit, layout }, context) : commit(context));
     if (isRefusal(outcome) || outcome.type !== 'done') return outcome;
     const { result, origin } = outcome;
     if (result.type === 'aborted') {
@@ -91,14 +95,14 @@ export class Transactions {
 
   async #read(
     transaction: TransactionCommand,
-    { marks, commit }: { readonly marks: readonly Mark[]; readonly commit: Commit },
+    { marks, commit, layout }: { readonly marks: readonly Mark[]; readonly commit: Commit; readonly layout: Layout },
     context: RequestContext,
   ): Promise<KvOutcome | Refusal> {
     const ports = this.#ports;
     const options = routed(ports, context);
     const { deadlineAt } = options;
     const outcome = await readWithoutLocks(ports, {
-      shares: splitTransaction(transaction, (key) => ports.backend.partitionOf(key)),
+      shares: splitTransaction(transaction, layout),
       validate: marks.length === 0 ? undefined : () => this.ranges.validate(marks, { deadlineAt }),
       // As under two-phase commit, a transaction with ranges is never redirected.
       options: marks.length === 0 ? options : forwarded(context, deadlineAt),
@@ -112,22 +116,30 @@ export class Transactions {
 
   #send(
     transaction: TransactionCommand,
-    { key, dedup }: { readonly key: Uint8Array; readonly dedup: Dedup | undefined },
+    {
+      key,
+      partition,
+      dedup,
+    }: { readonly key: Uint8Array; readonly partition: PartitionId; readonly dedup: Dedup | undefined },
     context: RequestContext,
   ): Promise<KvOutcome> | Refusal {
     const ports = this.#ports;
     const body = encodeCommand(transaction, dedup);
     const request = { type: 'write', key, body, failOnStall: context.failOnStall } as const;
-    return this.#checkSize(body.length) ?? ports.backend.execute(request, routed(ports, context));
+    return this.#checkSize(body.length) ?? ports.backend.execute(request, { partition, ...routed(ports, context) });
   }
 
   #span(
     transaction: TransactionCommand,
-    { dedup, marks }: { readonly dedup: Dedup | undefined; readonly marks: readonly Mark[] },
+    {
+      dedup,
+      marks,
+      layout,
+    }: { readonly dedup: Dedup | undefined; readonly marks: readonly Mark[]; readonly layout: Layout },
     context: RequestContext,
   ): Promise<KvOutcome> | Refusal {
     const { backend } = this.#ports;
-    const shares = splitTransaction(transaction, (key) => backend.partitionOf(key));
+    const shares = splitTransaction(transaction, layout);
     const disabled = featureRefusal('crossPartition', backend.activeLevel());
     if (disabled?.code === 'no_leader') return refusal(disabled.code, disabled.detail);
     if (disabled !== undefined) {

@@ -1,4 +1,5 @@
 /** The peer call that reads a partition's changes. Both directions are validated on arrival. */
+import { decodeLineage } from '../../../cluster/replica/lineage.ts';
 import type { Change } from '../../../core/kv/changes.ts';
 import { revisionOf } from '../../../core/kv/revision.ts';
 import type { Version } from '../../../core/kv/types.ts';
@@ -48,12 +49,12 @@ export function decodeChangesRequest(payload: unknown): ChangesRequest | undefin
  */
 export function encodeChanges(response: ChangesResponse): Fields {
   if (response.type !== 'changes') return response;
-  const { type, through, entries } = response;
+  const { type, through, entries, lineage } = response;
   const encoded = entries.map(({ index, changes }) => {
     const implied = versionOfEntry(through.incarnation, index);
     return [index, ...changes.map((change) => partsOf(change, implied))];
   });
-  return { type, ...through, entries: encoded };
+  return { type, ...through, entries: encoded, ...(lineage && { lineage }) };
 }
 
 function partsOf(change: Change, implied: Version): readonly unknown[] {
@@ -74,7 +75,9 @@ export function decodeChanges(payload: unknown): ChangesResponse | undefined {
   if (type === 'too_old') return typeof detail === 'string' ? { type, detail } : undefined;
   if (type !== 'changes' || !isCount(incarnation) || !isCount(index)) return undefined;
   const decoded = decodeAll(entries, (entry) => decodeEntry(entry, incarnation));
-  return decoded && { type, entries: decoded, through: { incarnation, index } };
+  const lineage = decodeLineage(payload['lineage']);
+  if (lineage === undefined && payload['lineage'] !== undefined) return undefined;
+  return decoded && { type, entries: decoded, through: { incarnation, index }, ...(lineage && { lineage }) };
 }
 
 function decodeEntry(entry: unknown, incarnation: number): EntryChanges | undefined {

@@ -120,13 +120,15 @@ export class Feed {
   }
 
   /** Safety: the position advances last. A watcher with a full buffer leaves the feed first, and so skips nothing. */
-  #deliver({ entries, through }: Extract<ChangesOutcome, { type: 'changes' }>): void {
+  #deliver({ entries, through, lineage }: Extract<ChangesOutcome, { type: 'changes' }>): void {
     const { partition, buffers } = this.#options;
     for (const watcher of this.#index.candidatesFor(entries)) {
       if (watcher.ended || watcher.isBehind(partition)) continue;
       if (!watcher.deliver(partition, entries, through, buffers)) void this.#catchUp(watcher);
     }
+    const hasSplit = lineage?.children.some(({ index }) => index > this.#position.index) === true;
     this.#position = through;
+    for (const watcher of hasSplit ? [...this.#watchers] : []) watcher.followChildren(partition, lineage);
     if (this.#goal !== undefined && this.#isAt(this.#goal)) this.#settle();
   }
 
@@ -179,6 +181,7 @@ export class Feed {
     if (found.type !== 'changes') return 'failed';
     if (found.through.index <= watcher.at(partition).index) return 'empty';
     watcher.deliver(partition, found.entries, found.through, buffers);
+    watcher.followChildren(partition, found.lineage);
     watcher.assuredAt = clock.monotonicMs();
     return 'read';
   }

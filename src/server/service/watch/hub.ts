@@ -7,7 +7,7 @@ import type { WatchConfig } from '../../../config/config.ts';
 import type { ChangePoint } from '../../../cluster/replica/change-log.ts';
 import type { Clock } from '../../../base/clock.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
-import { keyHash, throughTag } from '../../../base/key-hash.ts';
+import { keyHash } from '../../../base/key-hash.ts';
 import type { PartitionMap } from '../../../cluster/map/partition-map.ts';
 import type { KvOutcome } from '../../../cluster/routing/requests.ts';
 import type { KeyBounds } from '../../../core/kv/key-bounds.ts';
@@ -22,6 +22,7 @@ import { Listing } from './listing.ts';
 import { mayLackWrites, type AskPoint } from './positions.ts';
 import { ReadBudget } from './read-budget.ts';
 import { SharedPoints } from './shared-points.ts';
+import { canResumeIn, currentPartitions, soleHashOf, startingPoints } from './watched-partitions.ts';
 import { Watcher, type WatchSink } from './watcher.ts';
 
 export interface WatchHubOptions {
@@ -139,12 +140,12 @@ export class WatchHub {
   }
 
   async #begin(call: WatchCall): Promise<WatchOutcome> {
-    const { target, from, deadlineAt, begin, cursorOnly, list, byTag, fromLeader = false } = call;
+    const { target, from, begin, cursorOnly, list, byTag, fromLeader = false } = call;
     const { clock } = this.#options;
-    const partitions = this.#partitionsOf(target, from === undefined ? byTag === true : from.positions.size === 1);
-    const keys = keysOf(target);
-    const points = await Promise.all(partitions.map((id) => this.#startingPoint(id, keys, deadlineAt)));
-    const failed = points.find(({ type }) => type !== 'point');
+    const hash = soleHashOf(target, from === undefined ? byTag === true : from.positions.size === 1);
+    const points = await this.#pointsFor(call, hash);
+    const partitions = [...points.keys()];
+    const failed = [...points.values()].find(({ type }) => type !== 'point');
     if (failed !== undefined) return { type: 'failed', outcome: failed };
     // Read this after the positions: a wiped node may learn its cluster id only while it waits for them.
     const cluster = this.#options.cluster();
@@ -153,8 +154,7 @@ export class WatchHub {
       return { type: 'bad_cursor', detail: 'it belongs to another cluster' };
     }
     const positions = new Map<PartitionId, WatchPosition>();
-    for (const [at, outcome] of points.entries()) {
-      const partition = partitions[at] as PartitionId;
+    for (const [partition, outcome] of points) {
       if (outcome.type !== 'point') continue;
       const wanted = from?.positions.get(partition) ?? { ...outcome.point, done: 0 };
       const refusal = checkPosition(partition, wanted, outcome.point);
@@ -170,7 +170,9 @@ export class WatchHub {
     if (this.#stopped) return { type: 'failed', outcome: { type: 'shutting_down' } };
     const unlistedSuffix = list && (from?.unlistedSuffix ?? Buffer.alloc(0));
     const nowMs = clock.monotonicMs();
-    const watcher = new Watcher({ target, positions, cluster, sink: begin(), nowMs, unlistedSuffix, fromLeader });
+    const watcher = new Watcher({ target, positions, cluster, sink: begin(), nowMs, unlistedSuffix, fromLeader, hash });
+    for (const [partition, outcome] of points)
+      if (outcome.type === 'point') watcher.followChildren(partition, outcome.lineage);
     this.#keepHistory([watcher], { isLive: cursorOnly !== true });
     // Send the starting position, so that the client can resume even if no event follows.
     watcher.sink.bookmark(watcher.cursor());
@@ -180,6 +182,22 @@ export class WatchHub {
     else void this.#list(watcher, list);
     this.#startRounds();
     return { type: 'watching', close: () => this.#close(watcher) };
+  }
+
+  /** A resumed watch keeps the partitions of its cursor, unless that is invalid. */
+  async #pointsFor(
+    { target, from, deadlineAt }: WatchCall,
+    hash: number | undefined,
+  ): Promise<ReadonlyMap<PartitionId, KvOutcome>> {
+    const { map, cluster } = this.#options;
+    const keys = keysOf(target);
+    const ask = (partition: PartitionId): Promise<KvOutcome> => this.#startingPoint(partition, keys, deadlineAt);
+    if (from === undefined || from.cluster !== (cluster() ?? from.cluster) || !canResumeIn(map, from.positions, hash)) {
+      return startingPoints(currentPartitions(map, hash), hash, ask);
+    }
+    const partitions = [...from.positions.keys()];
+    const points = await Promise.all(partitions.map(ask));
+    return new Map(partitions.map((partition, at) => [partition, points[at] as KvOutcome]));
   }
 
   async #startingPoint(partition: PartitionId, keys: KeyBounds, deadlineAt: number): Promise<KvOutcome> {
@@ -205,6 +223,11 @@ export class WatchHub {
 
   #joinFeeds(watcher: Watcher): void {
     for (const partition of watcher.partitions()) this.#feed(partition, watcher.at(partition)).add(watcher);
+    watcher.onChild = (child, left) => {
+      if (left !== undefined) this.#feeds.get(left)?.remove(watcher);
+      this.#feed(child, watcher.at(child)).add(watcher);
+      this.#keepHistory([watcher], { isLive: true });
+    };
   }
 
   #keepHistory(watchers: Iterable<Watcher>, { isLive }: { readonly isLive: boolean }): void {
@@ -217,12 +240,6 @@ export class WatchHub {
       }
     }
     this.#options.keepHistory?.(oldest, watched);
-  }
-
-  #partitionsOf({ type, bytes }: WatchTarget, byTag: boolean): readonly PartitionId[] {
-    const { map } = this.#options;
-    const isOne = type === 'key' || (byTag && throughTag(bytes) !== undefined);
-    return isOne ? [map.partitionOf(keyHash(bytes)).id] : map.partitions.map(({ id }) => id);
   }
 
   /** Checked before the response starts, because afterwards the stream could only be aborted. */

@@ -3,8 +3,10 @@ import { asBuffer, prefixEnd, successor } from '../../../base/bytes.ts';
 import type { Change } from '../../../core/kv/changes.ts';
 import type { ServicePorts } from '../backend.ts';
 import type { RequestContext } from '../context.ts';
+import type { Layout } from '../layout.ts';
 import { RequestMemory, type MemoryBudget } from '../memory-budget.ts';
 import { readPage, type PageOutcome } from '../scan/delivery.ts';
+import { partitionsOfKey } from '../scan/mark.ts';
 import type { WatchTarget } from './cursor.ts';
 
 export type ListingFailure = Exclude<PageOutcome, { type: 'page' }>;
@@ -26,7 +28,7 @@ export function listingReader(
   const pageContext = { ...context, timeoutMs: undefined };
   return async (from) => {
     const query = { from: asBuffer(from), to, reverse: false, keysOnly: false };
-    const partitions = type === 'key' ? { partitions: [ports.backend.partitionOf(bytes)] } : {};
+    const partitions = type === 'key' ? { partitions: (layout: Layout) => partitionsOfKey(layout, bytes) } : {};
     const request = { query, limit: ports.limits.scanKeysMax, mayBeEmpty: true, ...partitions };
     const readAhead = new RequestMemory(budget);
     const found = await readPage(ports, request, pageContext, readAhead).finally(() => readAhead.finish(0));

@@ -85,10 +85,20 @@ export class Listing {
     }
   }
 
+  /** A partition may lead the watcher to a child, whose changes the page needs too. */
   async #advance(page: ListingPage): Promise<void> {
+    const advanced = new Set<PartitionId>();
+    for (;;) {
+      const partitions = [...this.#watcher.partitions()].filter((partition) => !advanced.has(partition));
+      if (partitions.length === 0 || this.#isStepOver()) return;
+      await this.#advanceIn(partitions, page);
+      for (const partition of partitions) advanced.add(partition);
+    }
+  }
+
+  async #advanceIn(partitions: readonly PartitionId[], page: ListingPage): Promise<void> {
     const { clock, limits, point } = this.#ports;
     const deadlineAt = clock.monotonicMs() + limits.contactMs;
-    const partitions = [...this.#watcher.partitions()];
     const goals = await Promise.all(partitions.map(async (id) => [id, await point(id, deadlineAt)] as const));
     const remaining = goals.values();
     const work = async (): Promise<void> => {
@@ -108,13 +118,13 @@ export class Listing {
     }
     let goalIndex = goal.index;
     let progressAt = clock.monotonicMs();
-    while (!this.#isStepOver() && watcher.at(partition).index < goalIndex) {
+    while (!this.#isStepOver() && watcher.has(partition) && watcher.at(partition).index < goalIndex) {
       const applied = await this.#applyChanges(partition, page);
       if (applied !== undefined) {
         // Safety: the page reflects these entries, so the position must pass them all. Those that were not delivered
         // are read and applied again, in order, which ends in the same page.
         goalIndex = Math.max(goalIndex, applied.index);
-        if (watcher.at(partition).index < applied.index) await this.#waitForSpace();
+        if (watcher.has(partition) && watcher.at(partition).index < applied.index) await this.#waitForSpace();
         progressAt = clock.monotonicMs();
       } else if (clock.monotonicMs() - progressAt > limits.contactMs) {
         const detail = `No replica returned the changes of partition ${partition} for ${limits.contactMs} ms`;
@@ -137,6 +147,7 @@ export class Listing {
     }
     if (watcher.ended) return undefined;
     watcher.deliver(partition, found.entries, found.through, buffers);
+    watcher.followChildren(partition, found.lineage);
     return found.through;
   }
 

@@ -3,9 +3,11 @@
  * leaves the partition's feed and reads the log at its own pace until it has caught up.
  */
 import { successor } from '../../../base/bytes.ts';
+import type { Lineage } from '../../../cluster/replica/lineage.ts';
 import type { Change } from '../../../core/kv/changes.ts';
 import type { KeyBounds } from '../../../core/kv/key-bounds.ts';
 import type { ChangePoint, EntryChanges } from '../../../cluster/replica/change-log.ts';
+import { containsHash } from '../../../core/kv/range-record.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
 import { formatCursor, keysOf, nameOf, type Positions, type WatchPosition, type WatchTarget } from './cursor.ts';
 import type { ListingFailure } from './listing-page.ts';
@@ -59,6 +61,10 @@ export class Watcher {
   readonly sink: WatchSink;
   /** As in `WatchCall`. */
   readonly fromLeader: boolean;
+  /** Called when the watcher has begun to follow a child. `left` is the parent, if the watcher is about to leave it. */
+  onChild: ((child: PartitionId, left: PartitionId | undefined) => void) | undefined;
+  /** Set if the watcher follows only the partition of this hash. */
+  readonly #hash: number | undefined;
   readonly #name: Uint8Array;
   readonly #cluster: number;
   readonly #positions: Map<PartitionId, WatchPosition>;
@@ -76,6 +82,7 @@ export class Watcher {
     readonly sink: WatchSink;
     readonly nowMs: number;
     readonly fromLeader?: boolean;
+    readonly hash?: number | undefined;
     /** As in `WatchCursor`. */
     readonly unlistedSuffix?: Uint8Array | undefined;
   }) {
@@ -83,6 +90,7 @@ export class Watcher {
     this.keys = keysOf(options.target);
     this.sink = options.sink;
     this.fromLeader = options.fromLeader ?? false;
+    this.#hash = options.hash;
     this.#name = nameOf(options.target);
     this.#cluster = options.cluster;
     this.#positions = new Map(options.positions);
@@ -97,6 +105,29 @@ export class Watcher {
 
   partitions(): Iterable<PartitionId> {
     return this.#positions.keys();
+  }
+
+  has(partition: PartitionId): boolean {
+    return this.#positions.has(partition);
+  }
+
+  /**
+   * Adds the children whose split the watcher has passed in `partition`, each from before its first write. Call it
+   * whenever the position there has advanced.
+   *
+   * Safety: a key's changes in the child follow all those in the parent. A cursor that has passed the split and lacks the
+   * child has had none of the child's events, so it continues in the same way.
+   */
+  followChildren(partition: PartitionId, lineage: Lineage | undefined): void {
+    for (const child of lineage?.children ?? []) {
+      const id = child.partition as PartitionId;
+      if (!this.has(partition) || child.index > this.at(partition).index) return;
+      if (this.has(id) || (this.#hash !== undefined && !containsHash(child, this.#hash))) continue;
+      const left = this.#hash === undefined ? undefined : partition;
+      this.#positions.set(id, { ...child.start, done: 0 });
+      this.onChild?.(id, left);
+      if (left !== undefined) this.#positions.delete(left);
+    }
   }
 
   at(partition: PartitionId): ChangePoint {

@@ -26,7 +26,7 @@ export class ListingChecker {
   event(partition: PartitionId, change: Change): void {
     const key = textOf(change.key);
     if (this.#isCorrupt(key)) return;
-    const versions = this.#checker.histories(partition).get(key) ?? [];
+    const versions = this.#checker.histories.get(key) ?? [];
     // The listing may have omitted a key that had expired.
     const omitted =
       change.type === 'expire' ? versions.findLast(({ revision }) => revision < change.revision) : undefined;
@@ -49,14 +49,15 @@ export class ListingChecker {
     for (const [partition, startIndex] of this.#startIndexes) {
       const index = positions.get(partition)?.index ?? 0;
       if (index < startIndex) throw violation(`ends at entry ${index}, but began after entry ${startIndex}`, partition);
-      for (const [key, versions] of this.#checker.histories(partition)) {
-        const stored = versions.findLast((version) => version.index <= index);
-        const delivered = this.#delivered.get(key);
-        const isUnlisted = delivered === undefined && (stored?.value === undefined || stored.hasExpired === true);
-        if (delivered === stored || isUnlisted || this.#isCorrupt(key)) continue;
-        const difference = `${describe(delivered)} for ${JSON.stringify(key)}, instead of ${describe(stored)}`;
-        throw violation(`ends at entry ${index} with ${difference}`, partition);
-      }
+    }
+    for (const [key, versions] of this.#checker.histories) {
+      const stored = versions.findLast(({ partition, index }) => index <= (positions.get(partition)?.index ?? 0));
+      const delivered = this.#delivered.get(key);
+      const isUnlisted = delivered === undefined && (stored?.value === undefined || stored.hasExpired === true);
+      if (delivered === stored || isUnlisted || this.#isCorrupt(key)) continue;
+      const { partition } = (stored ?? delivered) as KeyVersion;
+      const difference = `${describe(delivered)} for ${JSON.stringify(key)}, instead of ${describe(stored)}`;
+      throw violation(`ends at entry ${positions.get(partition)?.index ?? 0} with ${difference}`, partition);
     }
   }
 }

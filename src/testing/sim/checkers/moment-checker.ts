@@ -7,10 +7,11 @@
  * its request and its response. A state lacks the keys that have expired by the log time of an applied entry.
  */
 import { formatLeaseId, type Attachment } from '../../../core/kv/leases.ts';
+import type { ChildRecord } from '../../../core/kv/range-record.ts';
 import { isExpired, type MachineState, type StateWrite, type ValueRecord } from '../../../core/kv/types.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
 import { Violation } from '../violation.ts';
-import { textOf } from './watch-checker.ts';
+import { isIn, textOf } from './watch-checker.ts';
 
 export interface StoredKey {
   readonly partition: PartitionId;
@@ -95,6 +96,12 @@ export class MomentChecker {
     }
     const live = [...state].filter(([, key]) => !isExpired(key, this.#applied.get(key.partition)?.logTime ?? 0));
     if (records.size > 0 || live.length !== this.#states.at(-1)?.size) this.#states.push(new Map(live));
+  }
+
+  split(_parent: PartitionId, child: ChildRecord, logTime: number): void {
+    const partition = child.partition as PartitionId;
+    this.#applied.set(partition, { appliedIndex: 0, logTime });
+    for (const [key, stored] of this.#stored) if (isIn(child, key)) this.#stored.set(key, { ...stored, partition });
   }
 
   /** Call it when a read, or a transaction that validates earlier reads, is sent. */

@@ -111,6 +111,8 @@ export class RaftChecker {
   #retiredThrough = 0;
   #plannedThrough = 0;
   readonly #partitions = new Map<PartitionId, PartitionRecord>();
+  /** The nodes that were wiped, and have not been admitted again. */
+  readonly #wiped = new Set<NodeId>();
   readonly #tally = {
     elections: 0,
     committed: 0,
@@ -169,6 +171,7 @@ export class RaftChecker {
 
   /** A node has started with exactly these replicas on its disk. */
   opened(nodeId: NodeId, keys: ReadonlyMap<PartitionId, ReplicaKey>): void {
+    this.#wiped.delete(nodeId);
     for (const [id, partition] of this.#partitions) checkPresent(partition, nodeId, keys.get(id)?.replicaId);
   }
 
@@ -201,9 +204,16 @@ export class RaftChecker {
 
   /** The node's disk was wiped. Its replicas never start again, but their earlier acknowledgements still count. */
   wiped(nodeId: NodeId): void {
+    this.#wiped.add(nodeId);
     for (const { roster } of this.#partitions.values()) {
       for (const replica of roster.all()) if (replica.nodeId === nodeId) replica.gone = true;
     }
+  }
+
+  /** A split's child was recorded. Like its parent, it lacks the replica of a node whose loss is not known yet. */
+  created(id: PartitionId): void {
+    if (this.#partitions.has(id)) return;
+    for (const replica of this.#partition(id).roster.all()) replica.gone = this.#wiped.has(replica.nodeId as NodeId);
   }
 
   /** While `isKnown` holds, no group may keep a replica of this wiped node and give up a live one. */

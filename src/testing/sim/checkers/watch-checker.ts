@@ -3,6 +3,7 @@
  * log order, with the revision and value of the write, on whichever node it resumes. No bookmark skips a change.
  */
 import { asBuffer } from '../../../base/bytes.ts';
+import { containsKey, type ChildRecord, type HashRange } from '../../../core/kv/range-record.ts';
 import type { Positions } from '../../../server/service/watch/cursor.ts';
 import type { Change } from '../../../core/kv/changes.ts';
 import type { MachineState, StateWrite } from '../../../core/kv/types.ts';
@@ -13,6 +14,7 @@ const rule = 'watches';
 
 /** The state in which a log entry left a key. */
 export interface KeyVersion {
+  readonly partition: PartitionId;
   readonly index: number;
   readonly revision: number;
   /** Undefined if the entry removed the key. */
@@ -31,7 +33,7 @@ class Prepares {
   readonly #bySlot = new Map<number, number>();
   #applied = 0;
 
-  /** Returns the revision of the entry's writes. Entries are first applied in order, and repeats are ignored. */
+  /** Returns the index that gives the entry's writes their revision. Entries are first applied in order, and repeats are ignored. */
   revisionOf(index: number, writes: readonly StateWrite[]): number {
     if (index <= this.#applied) return index;
     this.#applied = index;
@@ -56,27 +58,31 @@ interface Expiries {
 }
 
 export class WatchChecker {
+  /** For each child of a split, the entry that gave it its range. */
+  readonly origins = new Map<PartitionId, { readonly parent: PartitionId; readonly index: number }>();
   readonly #prepares = new Map<PartitionId, Prepares>();
   readonly #partitions = new Map<PartitionId, Map<number, Entry>>();
-  readonly #histories = new Map<PartitionId, Map<string, KeyVersion[]>>();
+  readonly #histories = new Map<string, KeyVersion[]>();
+  readonly #revisionBases = new Map<PartitionId, number>();
   /** The highest index that changed something. */
   readonly #last = new Map<PartitionId, number>();
   readonly #expiries = new Map<PartitionId, Expiries>();
 
   /** Some replica has applied the entry at `index`. */
-  applied(partition: PartitionId, index: number, writes: readonly StateWrite[]): void {
+  applied(partition: PartitionId, index: number, writes: readonly StateWrite[], revisionBase = 0): void {
     const entries = this.#entriesOf(partition);
     if (index <= this.last(partition)) return;
     const prepares = this.#prepares.get(partition) ?? new Prepares();
     this.#prepares.set(partition, prepares);
-    const revision = prepares.revisionOf(index, writes);
+    this.#revisionBases.set(partition, revisionBase);
+    const revision = revisionBase + prepares.revisionOf(index, writes);
     const changed = writes.flatMap((write): [string, KeyVersion][] =>
       // A touch stores a value of an earlier revision again, which is no change.
       (write.type === 'put' && write.record.revision === revision) || write.type === 'delete'
         ? [
             [
               textOf(write.key),
-              { index, revision, value: write.type === 'put' ? textOf(write.record.value) : undefined },
+              { partition, index, revision, value: write.type === 'put' ? textOf(write.record.value) : undefined },
             ],
           ]
         : [],
@@ -84,12 +90,10 @@ export class WatchChecker {
     if (changed.length === 0) return;
     entries.set(index, new Map(changed));
     this.#last.set(partition, index);
-    const histories = this.#histories.get(partition) ?? new Map<string, KeyVersion[]>();
-    this.#histories.set(partition, histories);
     for (const [key, version] of changed) {
-      const versions = histories.get(key) ?? [];
+      const versions = this.#histories.get(key) ?? [];
       versions.push(version);
-      histories.set(key, versions);
+      this.#histories.set(key, versions);
     }
   }
 
@@ -104,19 +108,29 @@ export class WatchChecker {
       else if (write.type === 'put' || write.type === 'delete') expiries.byKey.delete(textOf(write.key));
     }
     for (const [key, expiresAt] of expiries.byKey) {
-      const version = expiresAt <= logTime ? this.histories(partition).get(key)?.at(-1) : undefined;
+      const version = expiresAt <= logTime ? this.#histories.get(key)?.at(-1) : undefined;
       if (version !== undefined) version.hasExpired = true;
     }
   }
 
+  split(parent: PartitionId, child: ChildRecord): void {
+    const partition = child.partition as PartitionId;
+    this.origins.set(partition, { parent, index: child.index });
+    const byKey = this.#expiries.get(parent)?.byKey ?? new Map<string, number>();
+    const moved = [...byKey].filter(([key]) => isIn(child, key));
+    for (const [key] of moved) byKey.delete(key);
+    this.#expiries.set(partition, { appliedIndex: 0, byKey: new Map(moved) });
+  }
+
   /** The versions of each key, oldest first. */
-  histories(partition: PartitionId): ReadonlyMap<string, readonly KeyVersion[]> {
-    return this.#histories.get(partition) ?? new Map();
+  get histories(): ReadonlyMap<string, readonly KeyVersion[]> {
+    return this.#histories;
   }
 
   /** The entry that made a change. A prepare itself changes nothing, but it removes expired keys. */
   indexOf(partition: PartitionId, { type, revision }: Change): number {
-    return (type === 'expire' ? undefined : this.#prepares.get(partition)?.settledAt.get(revision)) ?? revision;
+    const index = revision - (this.#revisionBases.get(partition) ?? 0);
+    return (type === 'expire' ? undefined : this.#prepares.get(partition)?.settledAt.get(index)) ?? index;
   }
 
   last(partition: PartitionId): number {
@@ -194,6 +208,10 @@ export class DeliveryChecker {
 
   /** The node claims to have delivered everything up to these positions. */
   bookmark(positions: Positions): void {
+    for (const [child, { parent, index }] of this.#checker.origins) {
+      if (positions.has(child) || (positions.get(parent)?.index ?? 0) < index) continue;
+      throw new Violation(rule, `a cursor has passed the split of partition ${parent}, but lacks its child`, child);
+    }
     for (const [partition, { index, done }] of positions) {
       const at = this.#place(partition);
       const through = done > 0 ? index : index + 1;
@@ -207,10 +225,7 @@ export class DeliveryChecker {
 
   /** Returns a partition with applied changes that the watcher has not received, if any. */
   missing(partitions: readonly PartitionId[]): PartitionId | undefined {
-    return partitions.find((partition) => {
-      const { index } = this.#place(partition);
-      return index < this.#checker.last(partition);
-    });
+    return partitions.find((partition) => (this.#at.get(partition)?.index ?? 0) < this.#checker.last(partition));
   }
 
   /** Checks that the current entry was delivered completely, and that no change lies between it and `to`. */
@@ -235,12 +250,25 @@ export class DeliveryChecker {
   }
 
   #place(partition: PartitionId): { index: number; keys: Set<string> } {
-    const at = this.#at.get(partition);
-    if (at === undefined) throw new Violation(rule, 'an event belongs to a partition that is not watched', partition);
+    return this.#at.get(partition) ?? this.#adopt(partition);
+  }
+
+  /** A child's changes follow all that its parent made to the same keys. */
+  #adopt(child: PartitionId): { index: number; keys: Set<string> } {
+    const origin = this.#checker.origins.get(child);
+    if (origin === undefined) throw new Violation(rule, 'an event belongs to a partition that is not watched', child);
+    this.#expectDelivered(origin.parent, this.#place(origin.parent), origin.index);
+    const at = { index: 0, keys: new Set<string>() };
+    this.#at.set(child, at);
     return at;
   }
 }
 
 export function textOf(bytes: Uint8Array): string {
   return asBuffer(bytes).toString('latin1');
+}
+
+/** Takes the key as `textOf` returns it. */
+export function isIn(range: HashRange, key: string): boolean {
+  return containsKey(range, Buffer.from(key, 'latin1'));
 }

@@ -1,6 +1,7 @@
 import { clusterChanges } from './cluster/cluster-changes.ts';
 import { factorChanges } from './cluster/factor-changes.ts';
 import { memberChanges } from './cluster/member-changes.ts';
+import { partitionSplits } from './cluster/partition-splits.ts';
 import { transfer } from './cluster/transfer.ts';
 import { corruption } from './disk/corruption.ts';
 import { diskError } from './disk/disk-error.ts';
@@ -58,6 +59,7 @@ export const faults = {
   emptied: wipedNodes,
   rot: rottenValues,
   'low disks': lowDisks,
+  'partition splits': partitionSplits,
 } satisfies Record<string, Fault>;
 
 export type FaultKind = keyof typeof faults;

@@ -7,14 +7,14 @@ export const rangeMutants = {
     edits: [
       {
         file: 'server/service/kv-service',
-        find: 'this.transactions.run({ ...transaction, ...branches }, named, marks)',
+        find: 'this.transactions.run(whole, named, marks, layout)',
         replace:
           'this.transactions.ranges.validate(marks, { deadlineAt: deadlineOf(this.#ports, named) })' +
           '.then((early) => { marks.passed = early.holds; return $&; })',
       },
       {
         file: 'server/service/transactions/ranges',
-        find: 'const queries = this.#byPartition(marks);',
+        find: 'const queries = this.#byPartition(marks, layout);',
         replace: "if (marks.passed) return { type: 'compared', holds: true }; $&",
       },
     ],

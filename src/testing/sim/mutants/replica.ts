@@ -87,9 +87,9 @@ export const replicaMutants = {
       {
         file: 'core/kv/machine',
         imports: { unconditional: 'core/kv/types' },
-        find: 'anyCommand.apply(effects, command)',
+        find: '? anyCommand.apply(effects, command)',
         replace:
-          "anyCommand.apply(effects, command.type === 'put' ? { ...command, conditions: unconditional } : command)",
+          "? anyCommand.apply(effects, command.type === 'put' ? { ...command, conditions: unconditional } : command)",
       },
     ],
   },

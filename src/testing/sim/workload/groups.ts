@@ -7,6 +7,8 @@ import type { TransactionCommand } from '../../../core/kv/commands/transaction.t
 import type { LeaseId } from '../../../core/kv/leases.ts';
 import { unconditional, type ValueRecord } from '../../../core/kv/types.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
+import type { Layout } from '../../../server/service/layout.ts';
+import { partitionsOfKey } from '../../../server/service/scan/mark.ts';
 import { GroupChecker, type FoundKey, type GroupPut } from '../checkers/group-checker.ts';
 import { Violation } from '../violation.ts';
 import { call, pickReady, prefixQuery, sleep } from './client.ts';
@@ -183,12 +185,14 @@ export class GroupClient {
 
   /** Undefined if the scan failed. It reads only the group's partitions, which keeps runs with many of them fast. */
   async #scan({ prefix, checker }: Group): Promise<ReadonlyMap<string, FoundKey> | undefined> {
-    const { random, timeoutMs, partitionOf } = this.#options;
+    const { random, timeoutMs } = this.#options;
     const check = checker.beginRead();
     const request = {
       query: prefixQuery(Buffer.from(prefix), random.chance(0.3)),
       limit: undefined,
-      partitions: [...new Set(checker.keys.map((key) => partitionOf(Buffer.from(key))))],
+      partitions: (layout: Layout) => [
+        ...new Set(checker.keys.flatMap((key) => partitionsOfKey(layout, Buffer.from(key)))),
+      ],
     };
     const page = await this.#call((kv, memory) => kv.scanPage(request, clientContext(timeoutMs), memory));
     if (page?.type !== 'page' || page.more) return undefined;

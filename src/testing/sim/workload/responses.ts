@@ -72,6 +72,7 @@ function resultsOf(result: Exclude<CommandResult, { type: 'wrong_epoch' }>): rea
     case 'locked':
     case 'restore':
     case 'restoring':
+    case 'split':
     case 'leases':
     case 'keys':
     case 'aborted':

@@ -98,6 +98,8 @@ function intercepted(ports: ServicePorts, call: ServiceCall<unknown>, scheduler:
         ? backend.readShared(reads, options)
         : Promise.resolve([]),
     refusal: (key) => backend.refusal(key),
+    maySplit: () => backend.maySplit(),
+    layout: () => backend.layout(),
     partitionOf: (key) => backend.partitionOf(key),
     partitions: () => backend.partitions(),
     activeLevel: () => backend.activeLevel(),

@@ -6,6 +6,7 @@
  * as the leader would later. Only `outlive` waits for the leader's own sweep.
  */
 import { sessionId, sessionKey } from '../../../api/session-keys.ts';
+import { keyHash } from '../../../base/key-hash.ts';
 import { encodeCommand } from '../../../core/kv/command.ts';
 import type { TransactionCommand } from '../../../core/kv/commands/transaction.ts';
 import { recordNameOf, sessionUseMsMax } from '../../../core/kv/sessions.ts';
@@ -128,7 +129,8 @@ export class SessionClient {
 
   async #removeRecord(session: Session): Promise<void> {
     const { nodes, timeoutMs, partitionOf } = this.#options;
-    const partition = Math.min(...session.keys.map(partitionOf)) as PartitionId;
+    const [lowest] = session.keys.toSorted((one, other) => keyHash(one) - keyHash(other)) as [Buffer];
+    const partition = partitionOf(lowest);
     const name = recordNameOf(dedupFor(sessionKey(session.id, 0, 1), anonymous.id)(session.increments).name);
     const node = nodes.find((candidate) => candidate.replica(partition)?.leads === true);
     const at = node?.recordTime(partition, name);
@@ -141,7 +143,8 @@ export class SessionClient {
     };
     const outcome = await call(this.#options, { node, waitMs: 2 * timeoutMs, run });
     const isRemoved = outcome?.type === 'done' && outcome.result.type === 'swept' && outcome.result.forgotten > 0;
-    if (isRemoved) session.record = 'removed';
+    // After a split, the child has a record of its own.
+    if (isRemoved && partitionOf(lowest) === partition) session.record = 'removed';
   }
 
   async #checkCounters(session: Session): Promise<void> {

@@ -1,21 +1,33 @@
 import { decodeRecord, metadataPartition } from '../../../cluster/map/records.ts';
-import type { StateWrite } from '../../../core/kv/types.ts';
+import type { MachineState, StateWrite } from '../../../core/kv/types.ts';
 import { noReplica } from '../../../core/raft/types.ts';
 import type { NodeId, PartitionId, ReplicaDescriptor } from '../../../core/ports/ids.ts';
 import type { StateDigest, StateReading, Storage } from '../../../core/ports/storage.ts';
-import type { RaftChecker, ReplicaKey } from '../checkers/raft-checker.ts';
+import type { ReplicaKey } from '../checkers/raft-checker.ts';
 import { Violation } from '../violation.ts';
 import type { SimDisk } from './disk.ts';
 import type { World } from './world.ts';
 
-/** Passes an applied directory record to the Raft checker. */
-function checkRecord(raftChecker: RaftChecker, write: StateWrite, index: number): void {
+/** Passes an applied directory record to the checkers. */
+function checkRecord({ raftChecker, splits }: World, write: StateWrite, index: number): void {
   if (write.type !== 'put') return;
   const decoded = decodeRecord(write.key, write.record.value);
+  if (decoded?.type === 'split') splits?.recorded(decoded.record);
+  if (decoded?.type === 'split') raftChecker.created(decoded.record.child);
   if (decoded?.type === 'partition') raftChecker.listed(decoded.record.id, decoded.record.replicas);
   if (decoded?.type === 'move') raftChecker.planned(decoded.record.partition, decoded.record.target, index);
   if (decoded?.type === 'node' && decoded.record.standing === 'removed')
     raftChecker.retired(decoded.record.nodeId, index);
+}
+
+/** Passes an applied entry of a data partition to the checkers of keys. */
+function checkEntry(world: World, partition: PartitionId, state: MachineState, writes: readonly StateWrite[]): void {
+  const { splits, watches, moments = [] } = world;
+  const entry = splits === undefined ? { writes, revisionBase: 0 } : splits.applied(partition, state, writes);
+  if (entry === undefined) return;
+  watches.applied(partition, state.appliedIndex, entry.writes, entry.revisionBase);
+  watches.timePassed(partition, state, entry.writes);
+  for (const checker of moments) checker.applied(partition, state, entry.writes);
 }
 
 /** A node's replica of each partition, according to the map and, once it is open, to its storage. */
@@ -42,10 +54,11 @@ export function replicaKeys(
 /** Wraps the storage so that the checkers see every write, and see it become durable before the replica does. */
 export function observedStorage(
   storage: Storage,
-  { raftChecker, digests, watches, moments = [], rangeReadMs, violated, installing, scheduler }: World,
+  world: World,
   { nodeId, disk }: { readonly nodeId: NodeId; readonly disk: SimDisk },
   keys: ReplicaKeys,
 ): Storage {
+  const { raftChecker, digests, rangeReadMs, violated, installing, scheduler } = world;
   const keyOf = (partition: PartitionId): ReplicaKey => {
     const key = keys.get(partition);
     if (key !== undefined) return key;
@@ -114,11 +127,8 @@ export function observedStorage(
     },
     stageState: (partition, writes, machineState, configuration, kept) => {
       raftChecker.staged(keyOf(partition), writes, machineState, configuration);
-      if (partition === metadataPartition)
-        for (const write of writes) checkRecord(raftChecker, write, machineState.appliedIndex);
-      else watches.applied(partition, machineState.appliedIndex, writes);
-      watches.timePassed(partition, machineState, writes);
-      for (const checker of moments) checker.applied(partition, machineState, writes);
+      if (partition !== metadataPartition) checkEntry(world, partition, machineState, writes);
+      else for (const write of writes) checkRecord(world, write, machineState.appliedIndex);
       storage.stageState(partition, writes, machineState, configuration, kept);
     },
     keptChanges: (partition, index) => storage.keptChanges(partition, index),

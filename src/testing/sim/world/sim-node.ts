@@ -35,7 +35,7 @@ import type { Random } from '../random.ts';
 import { SimClock, type ClockSetting } from './sim-clock.ts';
 import { StampChecker } from '../checkers/stamp-checker.ts';
 import type { World } from './world.ts';
-import { supportedLevel } from '../../../base/feature-levels.ts';
+import { splitsLevel, supportedLevel } from '../../../base/feature-levels.ts';
 
 export type NodeState = 'down' | 'starting' | 'up' | 'quarantined';
 
@@ -93,7 +93,7 @@ export class SimNode {
   #endListeners = new Set<() => void>();
   starts = 0;
   /** The feature level of the build that the next start runs. */
-  supportedLevel = supportedLevel;
+  supportedLevel: number;
 
   constructor(options: SimNodeOptions) {
     const { world, nodeId, disk, clock } = options;
@@ -101,7 +101,8 @@ export class SimNode {
     this.nodeId = nodeId;
     this.disk = disk;
     this.clock = clock;
-    this.#keys = replicaKeys(nodeId, allGroups(world.map));
+    this.supportedLevel = world.splits === undefined ? supportedLevel : splitsLevel;
+    this.#keys = replicaKeys(nodeId, bootstrapGroups(world.map));
   }
 
   state(): NodeState {
@@ -371,7 +372,7 @@ export class SimNode {
   /** Reports the stored replicas to the checker. A new replica that never reached the disk no longer exists. */
   #startReplicas(storage: Storage): void {
     const { world, nodeId } = this.#options;
-    this.#keys = replicaKeys(nodeId, allGroups(world.map), storage);
+    this.#keys = replicaKeys(nodeId, bootstrapGroups(world.map), storage);
     world.raftChecker.opened(nodeId, this.#keys);
     for (const [partition, key] of this.#keys) {
       world.raftChecker.started(
@@ -529,8 +530,8 @@ export class SimNode {
   }
 }
 
-function allGroups({ metadata, partitions }: World['map']): readonly PartitionDescriptor[] {
-  return [metadata, ...partitions];
+function bootstrapGroups({ metadata, partitions }: World['map']): readonly PartitionDescriptor[] {
+  return [metadata, ...partitions.filter(({ parent }) => parent === undefined)];
 }
 
 function isDiskError(error: unknown): error is Error {

@@ -6,6 +6,7 @@ import type { NodeId, PartitionId } from '../../../core/ports/ids.ts';
 import type { PrefetchOptions } from '../../../storage/state/prefetcher.ts';
 import type { DigestChecker } from '../checkers/digest-checker.ts';
 import type { MomentChecker } from '../checkers/moment-checker.ts';
+import type { SplitChecker } from '../checkers/split-checker.ts';
 import type { Network } from './network.ts';
 import type { RaftChecker } from '../checkers/raft-checker.ts';
 import type { Scheduler } from './scheduler.ts';
@@ -15,7 +16,10 @@ import type { WatchChecker } from '../checkers/watch-checker.ts';
 export interface World {
   readonly seed: number;
   readonly config: Omit<Config, 'nodeId'>;
+  /** The partitions as they are now, each with its initial replicas. */
   readonly map: PartitionMap;
+  /** Without it, nodes do not support splits. */
+  readonly splits?: SplitChecker;
   readonly scheduler: Scheduler;
   readonly network: Network;
   readonly raftChecker: RaftChecker;

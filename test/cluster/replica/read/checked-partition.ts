@@ -1,4 +1,5 @@
 /** A state machine with a log and `RangeChecks` over both. The test decides when a check that has yielded continues. */
+import { neverSplit } from '../../../../src/core/kv/range-record.ts';
 import { ChangeLog } from '../../../../src/cluster/replica/change-log.ts';
 import { RangeChecks } from '../../../../src/cluster/replica/read/range-checks.ts';
 import { encodeCommand, stampCommand } from '../../../../src/core/kv/command.ts';
@@ -29,11 +30,13 @@ export class CheckedPartition {
 
   constructor() {
     const point = () => ({ incarnation: this.incarnation, index: this.#log.length });
+    const range = () => this.partition.rangeRecord ?? neverSplit;
     const changes = new ChangeLog({
       partition: 1 as PartitionId,
       entries: (from, to, bytesMax) => this.#entries(from, to, bytesMax),
       firstIndex: () => this.firstIndex,
       now: point,
+      range,
       storage: { keptChanges: (_, index) => this.#log[index - 1]?.kept },
     });
     const after = (delayMs: number, callback: () => void): (() => void) => {
@@ -47,6 +50,7 @@ export class CheckedPartition {
       clock: { monotonicMs: () => 0, wallMs: () => 0, after },
       now: () => this.logTime,
       point,
+      range,
       term: () => 1,
       leads: () => this.leads,
       onFailure: (error) => this.failures.push(error),

@@ -18,6 +18,7 @@ import { encodeTransactionRecord } from '../../../../src/core/kv/intents.ts';
 import { intentBytesMax } from '../../../../src/core/kv/transaction-table.ts';
 import type { Dedup } from '../../../../src/core/kv/types.ts';
 import type { PartitionId } from '../../../../src/core/ports/ids.ts';
+import type { Layout } from '../../../../src/server/service/layout.ts';
 import {
   combineOthers,
   participantsOf,
@@ -129,6 +130,7 @@ test('shares in three partitions give the result and the values that one partiti
     { maxLength: 2 },
   );
   const partitionOf = (name: Uint8Array) => (name[0]! - 0x30) as PartitionId;
+  const layout = { ownerOf: partitionOf, partition: (id: number) => ({ from: id }) } as unknown as Layout;
   const seeded = (): Partition => {
     const partition = new Partition();
     partition.apply(shareOf([put('1a', 'word'), put('2a', '7'), put('3a', 'word')]));
@@ -137,7 +139,7 @@ test('shares in three partitions give the result and the values that one partiti
   fc.assert(
     fc.property(comparisons, operations, operations, (compare, then, otherwise) => {
       const whole = { ...shareOf(then, otherwise), compare };
-      const [home, ...others] = splitTransaction(whole, partitionOf) as [Share, ...Share[]];
+      const [home, ...others] = splitTransaction(whole, layout) as [Share, ...Share[]];
       fc.pre(others.length > 0);
       const [single, atHome] = [seeded(), seeded()];
       const prepared = others.map((share) => {

@@ -4,10 +4,11 @@
  * result until the scrub, which the guarantees do not rule out.
  */
 import { defaults } from '../../../../config/config.ts';
-import { keyHash } from '../../../../base/key-hash.ts';
+import { containsKey } from '../../../../core/kv/range-record.ts';
 import { unconditional } from '../../../../core/kv/types.ts';
 import type { PartitionDescriptor } from '../../../../cluster/map/descriptors.ts';
 import type { SimNode } from '../../world/sim-node.ts';
+import { narrowestShare } from '../cluster/partition-splits.ts';
 import type { Fault, FaultContext, FaultHooks } from '../fault.ts';
 import { outcomeOf } from '../../workload/client.ts';
 import { clientContext } from '../../workload/context.ts';
@@ -128,11 +129,12 @@ class RottenValues implements FaultHooks {
     });
   }
 
-  #keyOf({ id }: PartitionDescriptor): Buffer {
-    const { map } = this.#context.world;
+  /** A split would copy the corrupt value to its child, so the key is one that none moves. */
+  #keyOf({ from, to }: PartitionDescriptor): Buffer {
+    const range = { from, to: this.#context.swarm.splits ? from + Math.floor((to - from) * narrowestShare) - 1 : to };
     for (let number = 0; ; number += 1) {
       const key = Buffer.from(`${keyPrefix}${number}`);
-      if (map.partitionOf(keyHash(key)).id === id) return key;
+      if (containsKey(range, key)) return key;
     }
   }
 }

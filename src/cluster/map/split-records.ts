@@ -1,0 +1,61 @@
+/** The metadata record of a split, and the partitions that follow from all of them. Written only at feature level 5. */
+import { isCount, type Fields } from '../../base/shapes.ts';
+import type { HashRange } from '../../core/kv/range-record.ts';
+import type { NodeId, PartitionId, ReplicaDescriptor } from '../../core/ports/ids.ts';
+import { isNodeId, isPartitionId } from '../../network/rpc/shapes.ts';
+import type { PartitionDescriptor } from './descriptors.ts';
+import { toReplicas } from './replica-lists.ts';
+
+/** `copy`: the parent still owns the range. `prune`: the child does, and the parent still stores its rows. */
+export const splitPhases = ['copy', 'prune', 'done'] as const;
+export type SplitPhase = (typeof splitPhases)[number];
+
+/** It is never deleted: it is to the child what the bootstrap map is to the first partitions. */
+export interface SplitRecord extends HashRange {
+  readonly child: PartitionId;
+  readonly parent: PartitionId;
+  /** The parent's generation, which the child continues. */
+  readonly incarnation: number;
+  /** The child's initial voters. */
+  readonly replicas: readonly ReplicaDescriptor[];
+  readonly preferredLeader: NodeId;
+  /** It only moves forward, and may lag behind the parent's log. */
+  readonly phase: SplitPhase;
+  /** Wall time in ms since 1970, for display only. */
+  readonly sinceMs: number;
+}
+
+export function splitKey(child: PartitionId): Buffer {
+  return Buffer.from(`split/${child}`);
+}
+
+export function isSplitPhase(value: unknown): value is SplitPhase {
+  return splitPhases.some((phase) => phase === value);
+}
+
+export function toSplitRecord(fields: Fields): SplitRecord | undefined {
+  const { child, parent, from, to, incarnation, preferredLeader, phase, sinceMs } = fields;
+  const replicas = toReplicas(fields['replicas']);
+  if (!isPartitionId(child) || !isPartitionId(parent) || parent >= child) return undefined;
+  if (!isCount(from) || !isCount(to) || !isCount(incarnation) || !isCount(sinceMs)) return undefined;
+  if (replicas === undefined || !isNodeId(preferredLeader) || !isSplitPhase(phase)) return undefined;
+  return { child, parent, from, to, incarnation, replicas, preferredLeader, phase, sinceMs };
+}
+
+/** The child as it was created. */
+export function childOf(record: SplitRecord): PartitionDescriptor {
+  const { child: id, parent, from, to, incarnation, replicas, preferredLeader } = record;
+  return { id, from, to, epoch: 1, incarnation, replicas, preferredLeader, parent };
+}
+
+/** Takes partitions as they were created, and returns them by range, each without what its children have taken. */
+export function narrowed(partitions: readonly PartitionDescriptor[]): readonly PartitionDescriptor[] {
+  const splits = new Map<PartitionId | undefined, number>();
+  for (const { parent } of partitions) splits.set(parent, (splits.get(parent) ?? 0) + 1);
+  const sorted = partitions.toSorted((one, other) => one.from - other.from);
+  return sorted.map((partition, at) => {
+    const count = splits.get(partition.id);
+    const next = sorted[at + 1];
+    return count === undefined || next === undefined ? partition : { ...partition, to: next.from - 1, splits: count };
+  });
+}

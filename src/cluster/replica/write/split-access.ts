@@ -1,0 +1,73 @@
+/** What a split needs from the parent's leader, beyond what any request can do (`cluster/split/`). */
+import { decodeCommand } from '../../../core/kv/command.ts';
+import { anyCommand } from '../../../core/kv/commands/table.ts';
+import { formatTransactionId } from '../../../core/kv/intents.ts';
+import { containsKey, type HashRange } from '../../../core/kv/range-record.ts';
+import type { StateReader, StateWrite } from '../../../core/kv/types.ts';
+import type { LeaseTimers } from '../expiry/lease-timers.ts';
+import type { ReplicaOutcome } from '../options.ts';
+import type { Proposals } from './proposals.ts';
+
+export interface SplitAccessOptions {
+  readonly state: Pick<StateReader, 'transactions'>;
+  readonly proposals: Pick<Proposals, 'defers' | 'admitFirst'>;
+  readonly leases: Pick<LeaseTimers, 'ended'>;
+  readonly wake: () => void;
+}
+
+export class SplitAccess {
+  readonly #options: SplitAccessOptions;
+  #onWrites: ((writes: readonly StateWrite[]) => void) | undefined;
+
+  constructor(options: SplitAccessOptions) {
+    this.#options = options;
+  }
+
+  /** Calls `listener` with the writes of every entry from now on. Returns the function that ends this. */
+  follow(listener: (writes: readonly StateWrite[]) => void): () => void {
+    this.#onWrites = listener;
+    return () => {
+      if (this.#onWrites === listener) this.#onWrites = undefined;
+    };
+  }
+
+  applied(writes: readonly StateWrite[]): void {
+    this.#onWrites?.(writes);
+  }
+
+  /**
+   * Describes the work that must end before the range can be handed over: the transactions that lock its keys, and the
+   * cleanups of leases, which would not know of the child.
+   */
+  unfinished(range: HashRange): readonly string[] {
+    const { state, leases } = this.#options;
+    const work = new Set(leases.ended()?.map((id) => `the cleanup of lease ${id}`) ?? ['the loading of its leases']);
+    for (const [name, { id }] of state.transactions().locks()) {
+      if (containsKey(range, Buffer.from(name, 'latin1'))) work.add(`transaction ${formatTransactionId(id)}`);
+    }
+    return [...work];
+  }
+
+  /** Keeps the writes that would start more such work in the queue, until the returned function is called. */
+  defer(range: HashRange): () => void {
+    const { proposals, wake } = this.#options;
+    const defers = (body: Buffer): boolean => startsWork(body, range);
+    proposals.defers = defers;
+    return () => {
+      if (proposals.defers === defers) proposals.defers = undefined;
+      wake();
+    };
+  }
+
+  /** Proposes ahead of the writes that are held. */
+  proposeFirst(body: Buffer, deadlineAt: number): Promise<ReplicaOutcome> {
+    return new Promise((answer) => this.#options.proposals.admitFirst(body, deadlineAt, answer));
+  }
+}
+
+function startsWork(body: Buffer, range: HashRange): boolean {
+  const { command } = decodeCommand(body);
+  if (command.type === 'lease') return command.step === 'end' || command.step === 'expire';
+  if (command.type !== 'two_phase' || command.step !== 'prepare') return false;
+  return anyCommand.keys(command).some((key) => containsKey(range, key));
+}

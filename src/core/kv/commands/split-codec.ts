@@ -1,0 +1,94 @@
+/**
+ * The encoding of `split.ts`: the code, u8 position in `steps`, then the step's fields in the order of `SplitStep`.
+ * Integers are big-endian. A list has a u16 count, and a key a u16 length.
+ */
+import { writeBytes } from '../../../base/bytes.ts';
+import { CommandFormatError, type ByteReader } from '../byte-reader.ts';
+import { ByteWriter } from '../byte-writer.ts';
+import { readChildRecord, readHashRange, writeChildRecord, writeHashRange } from '../range-record.ts';
+import { readRow, writeRow } from '../split-rows.ts';
+import type { CommandSpec } from './spec.ts';
+import type { SplitCommand, SplitStep } from './split.ts';
+
+/** Stored by position: only append. */
+const steps = ['begin', 'reset', 'load', 'narrow', 'open', 'release', 'drop', 'finish', 'recover'] as const;
+
+export const splitCodec: Pick<CommandSpec<SplitCommand>, 'code' | 'bytes' | 'write' | 'read'> = {
+  code: 33,
+  bytes: (command) => 1 + encode(command).length,
+  write(body, at, command) {
+    const fields = encode(command);
+    writeBytes(body, fields, at + 1);
+    return at + 1 + fields.length;
+  },
+  read(reader) {
+    const step = readStep(reader);
+    reader.end('a split step');
+    return { type: 'split', ...step };
+  },
+};
+
+function encode(command: SplitStep): Buffer {
+  return writeFields(new ByteWriter().u8(steps.indexOf(command.step)), command).finish();
+}
+
+function writeFields(writer: ByteWriter, command: SplitStep): ByteWriter {
+  switch (command.step) {
+    case 'begin':
+      return writeHashRange(writer, command.range);
+    case 'reset':
+      return writeHashRange(writer.u64(command.attempt), command.range);
+    case 'load':
+      writer.u64(command.attempt).u32(command.loads);
+      return writer.list(command.rows, (row) => writeRow(writer, row));
+    case 'narrow':
+      writeChildRecord(writer.u64(command.attempt).u32(command.loads), command.child);
+      return writer.u64(command.keys).u64(command.bytes);
+    case 'open':
+      return writer.u64(command.attempt).u32(command.loads).u64(command.revisionBase);
+    case 'release':
+    case 'finish':
+      return writer.u32(command.child);
+    case 'drop':
+      return writer.list(command.keys, (key) => writer.key(key));
+    case 'recover':
+      writeHashRange(writer, command.range).flag(command.opens);
+      return writer.list(command.children, (child) => writeChildRecord(writer, child));
+  }
+}
+
+function readStep(reader: ByteReader): SplitStep {
+  const step = steps[reader.u8()];
+  if (step === undefined) throw new CommandFormatError('unknown split step');
+  switch (step) {
+    case 'begin':
+      return { step, range: readHashRange(reader) };
+    case 'reset':
+      return { step, attempt: reader.u64(), range: readHashRange(reader) };
+    case 'load':
+      return { step, attempt: reader.u64(), loads: reader.u32(), rows: reader.list(() => readRow(reader)) };
+    case 'narrow':
+      return {
+        step,
+        attempt: reader.u64(),
+        loads: reader.u32(),
+        child: readChildRecord(reader),
+        keys: reader.u64(),
+        bytes: reader.u64(),
+      };
+    case 'open':
+      return { step, attempt: reader.u64(), loads: reader.u32(), revisionBase: reader.u64() };
+    case 'release':
+    case 'finish':
+      return { step, child: reader.u32() };
+    case 'drop':
+      return { step, keys: reader.list(() => reader.bytes(reader.u16())) };
+    case 'recover':
+      return {
+        step,
+        range: readHashRange(reader),
+        opens: reader.flag(),
+        children: reader.list(() => readChildRecord(reader)),
+      };
+  }
+}

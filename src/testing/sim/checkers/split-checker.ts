@@ -1,0 +1,136 @@
+/**
+ * Follows the splits in the entries that replicas apply. It keeps the true partition map, tells the other checkers which
+ * partition a key belongs to, and checks that a child opens with exactly what its parent gave up.
+ */
+import { LiveMap } from '../../../cluster/map/live-map.ts';
+import type { PartitionMap } from '../../../cluster/map/partition-map.ts';
+import type { SplitRecord } from '../../../cluster/map/split-records.ts';
+import type { ChildRecord, RangeRecord } from '../../../core/kv/range-record.ts';
+import type { MachineState, StateWrite } from '../../../core/kv/types.ts';
+import type { PartitionId } from '../../../core/ports/ids.ts';
+import { Violation } from '../violation.ts';
+import { isIn, textOf } from './watch-checker.ts';
+
+/** A checker that keeps keys by partition. */
+export interface SplitFollower {
+  /** The parent's entry at `child.index` has given up the child's range. */
+  split(parent: PartitionId, child: ChildRecord, logTime: number): void;
+}
+
+/** An entry as clients see it. */
+export interface VisibleEntry {
+  readonly writes: readonly StateWrite[];
+  readonly revisionBase: number;
+}
+
+interface PartitionModel {
+  appliedIndex: number;
+  range: RangeRecord | undefined;
+  /** A description of each stored value. */
+  readonly values: Map<string, string>;
+}
+
+/** What a parent had when it gave up a range. */
+interface Handed {
+  readonly values: ReadonlyMap<string, string>;
+  /** Without the offset of its generation. */
+  readonly revision: number;
+  readonly logTime: number;
+}
+
+export class SplitChecker {
+  /** It lists a child from the entry that narrows its parent, with its initial replicas. */
+  readonly map: LiveMap;
+  readonly #followers: readonly SplitFollower[];
+  readonly #partitions = new Map<PartitionId, PartitionModel>();
+  readonly #handed = new Map<PartitionId, Handed>();
+
+  constructor(initial: PartitionMap, followers: readonly SplitFollower[]) {
+    this.map = new LiveMap(initial);
+    this.#followers = followers;
+  }
+
+  /** The splits that have passed their point of no return. */
+  get count(): number {
+    return this.#handed.size;
+  }
+
+  recorded(record: SplitRecord): void {
+    this.map.merge({ nodes: [], partitions: [], splits: [{ record: { ...record, phase: 'copy' }, revision: 1 }] });
+  }
+
+  /** Describes a split that has not opened its child, or with `isPruned` one whose moved rows are still stored. */
+  unfinished({ isPruned }: { readonly isPruned: boolean }): string | undefined {
+    for (const { parent, child } of this.map.splits) {
+      if (this.#partitions.get(child)?.range?.isOpen !== true) return `partition ${child} is not open`;
+      if (isPruned && this.#partitions.get(parent)?.range?.moved !== undefined)
+        return `partition ${parent} keeps moved rows`;
+    }
+    return undefined;
+  }
+
+  /** Some replica has applied an entry. Undefined if another one did so before, or if the partition is not open. */
+  applied(partition: PartitionId, state: MachineState, writes: readonly StateWrite[]): VisibleEntry | undefined {
+    const model = this.#partitions.get(partition) ?? { appliedIndex: 0, range: undefined, values: new Map() };
+    this.#partitions.set(partition, model);
+    if (state.appliedIndex <= model.appliedIndex) return undefined;
+    model.appliedIndex = state.appliedIndex;
+    const before = model.range;
+    for (const write of writes) {
+      if (write.type === 'range') model.range = write.record;
+      if (write.type === 'delete') model.values.delete(textOf(write.key));
+      if (write.type === 'put') model.values.set(textOf(write.key), describe(write));
+    }
+    const { range } = model;
+    if (range === undefined) return this.map.initial.partition(partition) && { writes, revisionBase: 0 };
+    if (!range.isOpen) return undefined;
+    if (before?.isOpen === false) this.#opened(partition, model, state);
+    if (range.children.length > (before?.children.length ?? 0)) this.#narrowed(partition, model, state);
+    if (range.moved === undefined && before?.moved !== undefined) this.#pruned(partition, model);
+    const owned = writes.filter((write) => !('key' in write) || isIn(range, textOf(write.key)));
+    const stray = writes.find((write) => write.type === 'put' && !owned.includes(write));
+    if (stray !== undefined)
+      throw violation(partition, `stores a key that it does not own in entry ${state.appliedIndex}`);
+    return { writes: owned, revisionBase: range.revisionBase };
+  }
+
+  #narrowed(parent: PartitionId, { range, values }: PartitionModel, { logTime }: MachineState): void {
+    const child = range?.children.at(-1) as ChildRecord;
+    const moved = new Map([...values].filter(([key]) => isIn(child, key)));
+    this.#handed.set(child.partition as PartitionId, {
+      values: moved,
+      revision: (range?.revisionBase ?? 0) + child.index,
+      logTime,
+    });
+    this.map.learnSplits([child]);
+    for (const follower of this.#followers) follower.split(parent, child, logTime);
+  }
+
+  #opened(child: PartitionId, { range, values }: PartitionModel, { appliedIndex, logTime }: MachineState): void {
+    const handed = this.#handed.get(child);
+    if (handed === undefined) throw violation(child, 'opens before its parent has given up the range');
+    for (const key of new Set([...values.keys(), ...handed.values.keys()])) {
+      const [own, parents] = [values.get(key) ?? 'nothing', handed.values.get(key) ?? 'nothing'];
+      if (own !== parents)
+        throw violation(child, `opens with ${own} under ${JSON.stringify(key)}, instead of ${parents}`);
+    }
+    const revision = (range?.revisionBase ?? 0) + appliedIndex;
+    if (revision < handed.revision)
+      throw violation(child, `continues at revision ${revision}, after ${handed.revision}`);
+    if (logTime < handed.logTime) throw violation(child, `continues at log time ${logTime}, after ${handed.logTime}`);
+  }
+
+  #pruned(parent: PartitionId, { range, values }: PartitionModel): void {
+    const left = [...values.keys()].find((key) => !isIn(range as RangeRecord, key));
+    if (left !== undefined) throw violation(parent, `keeps the moved key ${JSON.stringify(left)} for good`);
+  }
+}
+
+function describe({ record }: Extract<StateWrite, { type: 'put' }>): string {
+  const { value, contentType, revision, incarnation, expiresAt } = record;
+  return JSON.stringify({ value: textOf(value), contentType, revision, incarnation, expiresAt });
+}
+
+function violation(partition: PartitionId, what: string): Violation {
+  return new Violation('splits', `partition ${partition} ${what}`, partition);
+}

@@ -1,0 +1,147 @@
+/** The steps of a split in the state machine. */
+import { describe, expect, test } from 'vitest';
+import { decodeCommand, encodeCommand } from '../../../../src/core/kv/command.ts';
+import type { SplitStep } from '../../../../src/core/kv/commands/split.ts';
+import { Random } from '../../../../src/testing/sim/random.ts';
+import { batch, del, get, named, put, transaction } from '../partition.ts';
+import { keyThat, SplitPartition, upper, valueRow, whole } from '../split-partition.ts';
+
+const [stays, moves] = [keyThat('stays'), keyThat('moves')];
+
+function narrowed(): SplitPartition {
+  const parent = new SplitPartition();
+  parent.apply(batch(put(stays, 'a'), put(moves, 'b')));
+  expect(parent.step(parent.narrowing(parent.begin()))).toBe(true);
+  return parent;
+}
+
+describe('a parent', () => {
+  test('refuses every command that names a moved key, as a whole', () => {
+    const parent = narrowed();
+    const refused = [put(moves, 'x'), del(moves), batch(put(stays, 'x'), get(moves)), transaction(put(moves, 'x'))];
+    for (const command of refused) expect(parent.apply(command).result.type).toBe('wrong_epoch');
+    expect([parent.value(stays), parent.value(moves)]).toEqual(['a', 'b']);
+    expect(parent.apply(put(stays, 'x')).result.type).toBe('put');
+  });
+
+  test('records no result for a refused request, so that its retry reaches the child', () => {
+    const parent = narrowed();
+    parent.apply(put(moves, 'x'), { dedup: named('request') });
+    expect(parent.remembered.size).toBe(0);
+  });
+
+  test('narrows only in its latest attempt, and only once', () => {
+    const parent = new SplitPartition();
+    const [earlier, latest] = [parent.begin(), parent.begin()];
+    expect(parent.step(parent.narrowing(earlier))).toBe(false);
+    expect(parent.step(parent.narrowing(latest))).toBe(true);
+    expect(parent.step(parent.narrowing(latest))).toBe(false);
+    expect(parent.rangeRecord).toMatchObject({ from: 0, to: upper.from - 1, children: [{ partition: 2, index: 4 }] });
+  });
+
+  test('deletes moved rows only after their release, never its own, and without events', () => {
+    const parent = narrowed();
+    const drop = { step: 'drop', keys: [Buffer.from(stays), Buffer.from(moves)] } as const;
+    expect(parent.step(drop)).toBe(false);
+    expect(parent.step({ step: 'release', child: 3 })).toBe(false);
+    expect(parent.step({ step: 'release', child: 2 })).toBe(true);
+    expect(parent.apply({ type: 'split', ...drop }).events).toEqual([]);
+    expect([...parent.records.keys()]).toEqual([stays]);
+    expect(parent.step({ step: 'finish', child: 2 })).toBe(true);
+    expect(parent.rangeRecord?.moved).toBeUndefined();
+    expect(parent.state.keys).toBe(1);
+  });
+
+  test('that a forced recovery tells of a child gives up its range, and keeps the rows', () => {
+    const parent = new SplitPartition();
+    parent.apply(put(moves, 'b'));
+    const child = { partition: 2, ...upper, index: 0, revision: 0, start: { incarnation: 0, index: 0 } };
+    parent.step({ step: 'recover', range: whole, opens: true, children: [child] });
+    expect(parent.apply(put(moves, 'x')).result.type).toBe('wrong_epoch');
+    expect(parent.rangeRecord?.moved).toMatchObject({ attempt: 0, isReleased: false });
+    expect(parent.value(moves)).toBe('b');
+  });
+});
+
+describe('a child', () => {
+  const load = (attempt: number, loads: number, value: string | undefined): SplitStep => {
+    return { step: 'load', attempt, loads, rows: [valueRow(moves, value)] };
+  };
+
+  test('serves nothing until it is open, and then continues above the revisions of its parent', () => {
+    const child = SplitPartition.child();
+    expect(child.apply(put(moves, 'x')).result.type).toBe('wrong_epoch');
+    child.step({ step: 'reset', attempt: 5, range: upper });
+    child.step(load(5, 1, 'b'));
+    expect(child.apply(batch(get(moves))).result.type).toBe('wrong_epoch');
+    expect(child.step({ step: 'open', attempt: 5, loads: 1, revisionBase: 100 })).toBe(true);
+    expect(child.records.get(moves)).toMatchObject({ revision: 7 });
+    expect(child.apply(put(moves, 'x')).result).toMatchObject({ type: 'put', revision: 106 });
+    expect(child.apply(put(stays, 'x')).result.type).toBe('wrong_epoch');
+  });
+
+  test('takes the loads of its latest attempt once, in order, and none after it has opened', () => {
+    const child = SplitPartition.child();
+    child.step({ step: 'reset', attempt: 5, range: upper });
+    expect([load(5, 2, 'early'), load(5, 1, 'one'), load(5, 2, 'two')].map((step) => child.step(step))).toEqual([
+      false,
+      true,
+      true,
+    ]);
+    expect([child.step(load(5, 1, 'one')), child.value(moves)]).toEqual([true, 'two']);
+    child.step({ step: 'reset', attempt: 9, range: upper });
+    expect(child.step({ step: 'reset', attempt: 5, range: upper })).toBe(false);
+    expect(child.step(load(5, 3, 'late'))).toBe(false);
+    child.step(load(9, 1, undefined));
+    child.step({ step: 'open', attempt: 9, loads: 1, revisionBase: 100 });
+    expect([child.step(load(9, 2, 'late')), child.step({ step: 'reset', attempt: 12, range: upper })]).toEqual([
+      false,
+      false,
+    ]);
+    expect([child.value(moves), child.state.keys]).toEqual([undefined, 0]);
+  });
+});
+
+describe('the encoding', () => {
+  const lease = { home: 1, revision: 3 };
+  const child = { partition: 2, ...upper, index: 9, revision: 9, start: { incarnation: 1, index: 4 } };
+  const attachment = { lease, recordRevision: 3, revision: 7 };
+  const rows = [
+    valueRow('k', 'v'),
+    valueRow('k', undefined),
+    { table: 'attachment', key: Buffer.from('k'), record: attachment },
+    { table: 'lease', id: lease, record: undefined },
+    { table: 'idempotency', name: Buffer.from('n'), record: undefined },
+    { table: 'horizon', issuedAt: 8 },
+  ] as const;
+  const steps: readonly SplitStep[] = [
+    { step: 'begin', range: whole },
+    { step: 'reset', attempt: 5, range: upper },
+    { step: 'load', attempt: 5, loads: 1, rows },
+    { step: 'narrow', attempt: 5, loads: 1, child, keys: 1, bytes: 2 },
+    { step: 'open', attempt: 5, loads: 1, revisionBase: 9 },
+    { step: 'release', child: 2 },
+    { step: 'drop', keys: [Buffer.from('k')] },
+    { step: 'finish', child: 2 },
+    { step: 'recover', range: whole, opens: true, children: [child] },
+  ];
+
+  test.each(steps)('of $step is read back, and stays as it is', (step) => {
+    const body = encodeCommand({ type: 'split', ...step });
+    expect(decodeCommand(body).command).toEqual({ type: 'split', ...step });
+    expect(body.toString('hex')).toMatchSnapshot();
+  });
+
+  test('is refused with a format error when it is cut short or changed', () => {
+    const random = new Random(1, 'split steps');
+    for (let round = 0; round < 2000; round += 1) {
+      const body = encodeCommand({ type: 'split', ...random.pick(steps) });
+      body[random.whole(0, body.length - 1)] = random.whole(0, 255);
+      try {
+        decodeCommand(body.subarray(0, random.whole(body.length - 3, body.length)));
+      } catch (error) {
+        expect(error).toMatchObject({ name: 'CommandFormatError' });
+      }
+    }
+  });
+});

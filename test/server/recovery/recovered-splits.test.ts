@@ -1,0 +1,54 @@
+/** Forced recovery during and after a split. `test/process/split-recovery.test.ts` runs it on real nodes. */
+import { expect, test } from 'vitest';
+import { decisionLines } from '../../../src/cli/recover/lines.ts';
+import { decodeCommand } from '../../../src/core/kv/command.ts';
+import { decodeSurvey, encodeSurvey } from '../../../src/server/recovery/survey-file.ts';
+import { actionsFor, decided, splitSurvey, type SplitState } from './split-surveys.ts';
+
+test.each<[string, SplitState, string[]]>([
+  ['during the copy', { phase: 'copy', child: 'filling' }, ['continues', 'continues']],
+  ['before the child has started', { phase: 'copy' }, ['continues', 'continues']],
+  [
+    'whose last entry may narrow the parent',
+    { phase: 'copy', rows: 'proposed', child: 'filling' },
+    ['continues', 'continues'],
+  ],
+  ['after the parent was narrowed', { phase: 'copy', rows: 'kept', child: 'filling' }, ['narrows', 'continues']],
+  ['that only the child shows', { phase: 'copy', child: 'open' }, ['narrows', 'continues']],
+  ['that only the map shows', { phase: 'done' }, ['narrows', 'continues']],
+  ['that only the parent shows', { rows: 'kept' }, ['narrows', 'continues']],
+  ['that is complete', { phase: 'done', rows: 'released', child: 'open' }, ['narrows', 'opens']],
+  ['whose rows are gone', { phase: 'done', rows: 'released' }, ['narrows', 'opens without its keys']],
+  [
+    'whose rows are only in part left',
+    { phase: 'prune', rows: 'released', child: 'filling' },
+    ['narrows', 'opens without its keys'],
+  ],
+])('a split %s', (_, state, actions) => {
+  expect(actionsFor(state)).toEqual(actions);
+  const survey = splitSurvey('n1', state);
+  expect(decodeSurvey(encodeSurvey(survey))).toEqual(survey);
+});
+
+test("a child that is opened continues on its parent's clock", () => {
+  const { entries } = decided([splitSurvey('n1', { phase: 'done', rows: 'released', child: 'filling' })]);
+  expect([...entries.values()].map(({ body }) => decodeCommand(Buffer.from(body)).stamp.logTime)).toEqual([5000, 5000]);
+});
+
+test('a split that no map has is recorded in the recovered metadata group', () => {
+  const { directory } = decided([splitSurvey('n1', { rows: 'kept' })]);
+  expect(directory?.change.splits).toMatchObject([{ record: { child: 2, parent: 1, from: 0x8000_0000 } }]);
+});
+
+test('a child is left alone if a survivor that has not heard of it completes its majority', () => {
+  const { verdicts } = decided([splitSurvey('n1', { phase: 'copy', child: 'filling' }), splitSurvey('n2', {})]);
+  expect(verdicts.map(({ type }) => type)).toEqual(['alive', 'alive', 'alive']);
+});
+
+test('the plan says which children lose their keys', () => {
+  const lines = (state: SplitState): string => decisionLines(decided([splitSurvey('n1', state)])).join('\n');
+  expect(lines({ phase: 'prune', rows: 'released', child: 'filling' })).toMatch(
+    /NO COMPLETE REPLICA LEFT[^]*1 of them have no/,
+  );
+  expect(lines({ phase: 'prune', rows: 'kept' })).not.toMatch(/NO .*REPLICA|no surviving/);
+});
