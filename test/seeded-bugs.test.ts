@@ -14,6 +14,7 @@ const storyFiles = [
   () => import('./seeded/transactions.ts'),
   () => import('./seeded/ranges.ts'),
   () => import('./seeded/reads.ts'),
+  () => import('./seeded/splits.ts'),
 ];
 
 for (const load of storyFiles) {

@@ -8,6 +8,7 @@ import { rangeMutants } from './ranges.ts';
 import { readMutants } from './reads.ts';
 import { replicaMutants } from './replica.ts';
 import { restoreMutants } from './restore.ts';
+import { splitMutants } from './splits.ts';
 import { storageMutants } from './storage.ts';
 import { transactionMutants } from './transactions.ts';
 import { watchMutants } from './watch.ts';
@@ -25,6 +26,7 @@ export const mutants = {
   ...transactionMutants,
   ...rangeMutants,
   ...readMutants,
+  ...splitMutants,
 };
 
 export type SeededBug = keyof typeof mutants;

@@ -1,0 +1,332 @@
+/** Stories for the seeded bugs in splits. Those on whole nodes may end in a violation of the simulator's checkers. */
+import { expect } from 'vitest';
+import { keyHash } from '../../src/base/key-hash.ts';
+import { sessionId, sessionKey } from '../../src/api/session-keys.ts';
+import { encodeCommand } from '../../src/core/kv/command.ts';
+import { recordNameOf } from '../../src/core/kv/sessions.ts';
+import { revisionOf } from '../../src/core/kv/revision.ts';
+import { dedupFor } from '../../src/server/service/idempotency.ts';
+import { clientContext } from '../../src/testing/sim/workload/context.ts';
+import { increment, put } from '../core/kv/partition.ts';
+import { keyThat, SplitPartition, upper, valueRow } from '../core/kv/split-partition.ts';
+import { startBackup } from '../server/node/backup-world.ts';
+import { commit, scan } from '../server/node/range-world.ts';
+import { allKeys, context, moves, numbered, SplitWorld, stays } from '../server/node/split-world.ts';
+import { p1 } from '../server/node/world.ts';
+import { actionsFor } from '../server/recovery/split-surveys.ts';
+import type { Story } from './story.ts';
+
+const violation = (text: string): unknown => expect.stringContaining(text);
+
+/** A key whose hash is in the quarter with this number. */
+function keyInQuarter(quarter: number): string {
+  return numbered('k', 100).find((key) => keyHash(Buffer.from(key)) >>> 30 === quarter)!;
+}
+
+async function withBothKeys(): Promise<SplitWorld> {
+  const world = await SplitWorld.start();
+  await world.fill([stays, moves]);
+  return world;
+}
+
+export const stories: readonly Story[] = [
+  {
+    bug: 'split-write-unchecked',
+    title: 'a write is just behind the entry that narrows the parent',
+    run() {
+      const parent = new SplitPartition();
+      parent.step(parent.narrowing(parent.begin()));
+      return parent.apply(put(moves, 'v')).result.type;
+    },
+    without: 'wrong_epoch',
+    planted: 'put',
+  },
+  {
+    bug: 'split-read-unchecked',
+    title: 'a node with an old map asks the parent for a moved key',
+    async run() {
+      const world = await withBothKeys();
+      const { client, nodes } = world;
+      await world.split();
+      const options = { route: 'forward', hops: 0, deadlineAt: nodes.now() + 5000, partition: p1 } as const;
+      const outcome = await client.done(client.node.execute({ type: 'read', key: Buffer.from(moves) }, options));
+      return 'moved' in outcome ? 'moved' : outcome.type;
+    },
+    without: 'moved',
+    planted: 'value',
+  },
+  {
+    bug: 'split-scan-uncovered',
+    title: 'a scan is planned before a split, and sent after it',
+    async run() {
+      const world = await withBothKeys();
+      const useOldLayout = world.rememberLayout();
+      await world.split();
+      useOldLayout();
+      return (await world.scan()).length;
+    },
+    without: 2,
+    planted: 1,
+  },
+  {
+    bug: 'split-moved-rows-listed',
+    title: 'keys are counted while the parent keeps the moved rows',
+    async run() {
+      const world = await withBothKeys();
+      await world.splitWithoutPruning();
+      return (await world.count()).count;
+    },
+    without: 2,
+    planted: 3,
+  },
+  {
+    bug: 'split-moved-rows-backed-up',
+    title: 'a backup is taken while the parent keeps the moved rows',
+    async run() {
+      const world = await withBothKeys();
+      await world.splitWithoutPruning();
+      return (await world.nodes.done(startBackup(world.nodes, 'n1'))).outcome.length;
+    },
+    without: 2,
+    planted: 3,
+  },
+  {
+    bug: 'split-revisions-restart',
+    title: 'a moved key is written again',
+    async run() {
+      const world = await SplitWorld.start();
+      for (let count = 0; count < 20; count += 1) await world.increment(moves);
+      const before = await world.increment(moves);
+      await world.split();
+      return (await world.increment(moves)) > before;
+    },
+    without: true,
+    planted: violation('continues at revision'),
+  },
+  {
+    bug: 'split-generation-restarts',
+    title: 'a partition in its second generation is split',
+    async run() {
+      const world = await SplitWorld.start();
+      world.nodes.replica('n1').changeConfiguration({ type: 'raiseIncarnation', incarnation: 2 });
+      await world.nodes.run(100);
+      await world.split();
+      return (await world.increment(moves)) > revisionOf(2, 0);
+    },
+    without: true,
+    planted: false,
+  },
+  {
+    bug: 'split-clock-restarts',
+    title: 'a key with a TTL moves long after the first write',
+    async run() {
+      const world = await withBothKeys();
+      await world.nodes.run(20_000);
+      await world.write(put(moves, 'v', { ttlMs: 5000 }));
+      await world.split();
+      await world.nodes.run(5000);
+      return world.entry(moves);
+    },
+    without: undefined,
+    planted: violation('continues at log time'),
+  },
+  {
+    bug: 'split-forgets-retries',
+    title: 'an increment is retried after its key has moved',
+    async run() {
+      const world = await SplitWorld.start();
+      await world.increment(moves, 'request');
+      await world.split();
+      await world.increment(moves, 'request');
+      return world.client.values([moves]);
+    },
+    without: ['1'],
+    planted: ['2'],
+  },
+  {
+    bug: 'split-forgets-horizon',
+    title: 'a request of an expired session is retried after its key has moved',
+    async run() {
+      const world = await SplitWorld.start();
+      const { client, nodes } = world;
+      const request = sessionKey(sessionId(1, Buffer.alloc(10)), 0, 1);
+      await world.increment(moves, request);
+      const name = recordNameOf(dedupFor(request, clientContext(1).principal.id)(increment(moves)).name);
+      const body = encodeCommand({
+        type: 'sweep',
+        expire: [],
+        forget: [{ name, at: client.node.recordTime(p1, name)! }],
+      });
+      const options = { route: 'forward', hops: 0, deadlineAt: nodes.now() + 5000 } as const;
+      await client.done(client.node.execute({ type: 'write', partition: p1, body }, options));
+      await world.split();
+      await world.increment(moves, request);
+      return client.values([moves]);
+    },
+    without: ['1'],
+    planted: ['2'],
+  },
+  {
+    bug: 'split-home-by-id',
+    title: 'a transaction is retried after the key of its home has moved',
+    async run() {
+      const world = await SplitWorld.start({ partitions: 2 });
+      const { client } = world;
+      const keys = [keyInQuarter(1), keyInQuarter(2)];
+      const send = () => client.done(client.txn({ then: keys.map((key) => increment(key)) }, 'request'));
+      await send();
+      await world.split();
+      await send();
+      return client.values(keys);
+    },
+    without: ['1', '1'],
+    planted: ['2', '2'],
+  },
+  {
+    bug: 'split-past-intent',
+    title: 'a transaction has locked a key that is to move',
+    run() {
+      const parent = new SplitPartition();
+      const attempt = parent.begin();
+      const share = { type: 'transaction', compare: [], then: [put(moves, 'v')], otherwise: [] } as const;
+      const limits = { timeoutMs: 1000, readBytesMax: 0, waits: true, failsEarly: false };
+      parent.apply({
+        type: 'two_phase',
+        step: 'prepare',
+        id: { home: 3, revision: 1 },
+        request: undefined,
+        share,
+        ...limits,
+      });
+      return parent.step(parent.narrowing(attempt));
+    },
+    without: false,
+    planted: true,
+  },
+  {
+    bug: 'split-lease-stays-home',
+    title: 'a lease is revoked after one of its keys has moved',
+    async run() {
+      const world = await SplitWorld.start();
+      const { client } = world;
+      const lease = await client.done(client.kv.leases.grant({ ttlMs: 60_000, near: Buffer.from(stays) }, context));
+      if (lease.type !== 'lease') return lease.detail;
+      await world.write(put(moves, 'v', { lease: lease.id }));
+      await world.split();
+      await client.done(client.kv.leases.revoke(lease.id, context));
+      return client.values([moves]);
+    },
+    without: [undefined],
+    planted: ['v'],
+  },
+  {
+    bug: 'split-misses-changes',
+    title: 'a key is written throughout the copy',
+    async run() {
+      const world = await SplitWorld.start({ settings: { snapshots: { chunkBytes: 512 } } });
+      await world.fill(numbered('z', 100));
+      await world.begin();
+      let count = 0;
+      for (; world.nodes.world.splits!.count === 0; count += 1) await world.increment(moves);
+      return (await world.client.values([moves]))[0] === String(count);
+    },
+    without: true,
+    planted: violation('opens with'),
+  },
+  {
+    bug: 'split-narrows-late',
+    title: 'a write gets ahead of the entry that narrows the parent',
+    run() {
+      const parent = new SplitPartition();
+      const narrowing = parent.narrowing(parent.begin());
+      parent.apply(put(moves, 'not in the child'));
+      return parent.step(narrowing);
+    },
+    without: false,
+    planted: true,
+  },
+  {
+    bug: 'split-opens-incomplete',
+    title: "a forced recovery has taken the child's last load",
+    run() {
+      const child = SplitPartition.child();
+      child.step({ step: 'reset', attempt: 1, range: upper });
+      child.step({ step: 'load', attempt: 1, loads: 1, rows: [valueRow(moves, 'v')] });
+      return child.step({ step: 'open', attempt: 1, loads: 2, revisionBase: 9 });
+    },
+    without: false,
+    planted: true,
+  },
+  {
+    bug: 'split-prunes-early',
+    title: "one of the child's nodes is down throughout the split",
+    async run() {
+      const world = await withBothKeys();
+      await world.splitWithoutPruning();
+      return world.stored(1);
+    },
+    without: [2, 2],
+    planted: [1, 1],
+  },
+  {
+    bug: 'split-watch-stays',
+    title: 'a moved key is written after a split',
+    async run() {
+      const world = await SplitWorld.start();
+      const { events } = await world.watch(allKeys);
+      await world.split();
+      await world.write(put(moves, 'v'));
+      await world.nodes.run(1000);
+      return events;
+    },
+    without: [`put ${moves}=v`],
+    planted: [],
+  },
+  {
+    bug: 'split-cursor-by-position',
+    title: 'a count has finished the first partition, which is then split',
+    async run() {
+      const world = await SplitWorld.start({ partitions: 2 });
+      await world.fill([0, 1, 2, 3].map(keyInQuarter));
+      await world.split();
+      return (await world.count('1')).count;
+    },
+    without: 2,
+    planted: 3,
+  },
+  {
+    bug: 'split-mark-by-position',
+    title: 'a key is added to a marked range of one tag, which then moves',
+    async run() {
+      const world = await SplitWorld.start();
+      const folder = `{${keyThat('moves', 'tag')}}/`;
+      const { mark } = await scan(world.client, folder);
+      await world.write(put(`${folder}new`, 'v'));
+      await world.split();
+      return commit(world.client, [mark]);
+    },
+    without: false,
+    planted: true,
+  },
+  {
+    bug: 'split-recovery-omits-child',
+    title: 'the majority is lost long after a split',
+    run: () => actionsFor({ phase: 'done', rows: 'released', child: 'open' }),
+    without: ['narrows', 'opens'],
+    planted: ['narrows'],
+  },
+  {
+    bug: 'split-recovery-keeps-range',
+    title: "the survivor has the child's opening, but not the parent's narrowing",
+    run: () => actionsFor({ phase: 'copy', child: 'open' })[0],
+    without: 'narrows',
+    planted: 'continues',
+  },
+  {
+    bug: 'split-recovery-hides-loss',
+    title: "the survivor's replica of the child is incomplete, and the parent has deleted the rows",
+    run: () => actionsFor({ phase: 'done', rows: 'released', child: 'filling' })[1],
+    without: 'opens without its keys',
+    planted: 'opens',
+  },
+];
