@@ -161,6 +161,7 @@ function contentOf(content: ContentDescription): Json {
         ...(content.lines === undefined
           ? {}
           : { 'application/x-ndjson': { schema: reference('schemas', content.lines) } }),
+        ...(content.binary === undefined ? {} : { [content.binary]: { schema: {} } }),
       };
   }
 }

@@ -1,4 +1,5 @@
 /** The routes that take several keys in one request. */
+import { binaryPageType } from '../binary-page.ts';
 import { origin, readProblems, writeProblems } from './keys.ts';
 import { jsonBody, type RouteDescription } from './types.ts';
 
@@ -13,7 +14,8 @@ export const manyKeysRoutes: readonly RouteDescription[] = [
         description:
           'Scans all partitions in bytewise key order. A page ends at `limit` or at a size limit of a few ' +
           'megabytes, and has a cursor if more keys may follow. With `Accept: application/x-ndjson`, the ' +
-          'response has one line per key or folder, in order, and a final status line.',
+          'response has one line per key or folder, in order, and a final status line. With ' +
+          `\`Accept: ${binaryPageType}\`, the page has the binary form that the HTTP API reference describes.`,
         parameters: [
           'prefix',
           'prefixBase64',
@@ -43,7 +45,7 @@ export const manyKeysRoutes: readonly RouteDescription[] = [
             description:
               'A page of keys, with a cursor if more may follow. It can be short or empty if reading is slow.',
             headers: ['Flotilla-Scan', 'Flotilla-Consistency'],
-            content: { type: 'json', schema: 'scan', lines: 'scanLine' },
+            content: { type: 'json', schema: 'scan', lines: 'scanLine', binary: binaryPageType },
           },
         ],
         problems: ['invalid_key', 'feature_not_enabled', 'txn_conflict', ...readProblems],

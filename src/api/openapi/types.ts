@@ -51,7 +51,13 @@ export type ContentDescription =
   /** Server-sent events, or NDJSON for a client that accepts `application/x-ndjson`. */
   | { readonly type: 'events'; readonly lines: SchemaName }
   /** With `lines`, a client that accepts `application/x-ndjson` gets NDJSON of that schema instead. */
-  | { readonly type: 'json'; readonly schema: SchemaName; readonly lines?: SchemaName };
+  | {
+      readonly type: 'json';
+      readonly schema: SchemaName;
+      readonly lines?: SchemaName;
+      /** The media type of a binary form, for a client that accepts it. */
+      readonly binary?: string;
+    };
 
 export function jsonBody<Name extends keyof RequestBodies>(schema: Name, example: RequestBodies[Name]) {
   return { type: 'json', schema, example } as const;

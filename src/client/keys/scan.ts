@@ -1,4 +1,7 @@
 /** Fetches the pages of a scan, each when the consumer has finished the previous one. */
+import { isUtf8 } from 'node:buffer';
+import { binaryPageType, decodeBinaryPage, type BinaryItem } from '../../api/binary-page.ts';
+import { formatETag } from '../../api/etag.ts';
 import type { ResponseBody } from '../../api/schemas.ts';
 import { prefixEnd } from '../../base/bytes.ts';
 import { abortedRefusal } from '../abort.ts';
@@ -10,7 +13,7 @@ import { clientLimits } from '../limits.ts';
 import type { KeyRange } from './key-range.ts';
 import type { ScanEntry, ScanFolder, ScanKey, ScanOptions } from '../options.ts';
 import { bytesOf, jsonBytes } from '../calls/request-parts.ts';
-import { keyOf, valueOf, withJson } from './values.ts';
+import { contentOf, keyOf, valueOf, withJson } from './values.ts';
 
 type JsonPage = ResponseBody<'scan'>;
 type JsonItem = JsonPage['items'][number];
@@ -30,18 +33,34 @@ export interface FetchedPage {
   /** The node's cursor. Undefined after the last page. */
   readonly cursor: string | undefined;
   readonly mark: string | undefined;
+  /** The size of the response. */
+  readonly bytes: number;
 }
+
+/** Nodes before version 0.4 respond with JSON. */
+const pageHeaders = { Accept: `${binaryPageType}, application/json` };
 
 export async function* scanPages(
   caller: Caller,
   options: Listing,
   limits: CallLimits,
 ): AsyncGenerator<ScanItem, void, undefined> {
-  const pageSize = checkedPageSize(options);
+  const firstSize = checkedPageSize(options);
+  let pageSize = firstSize;
+  let mayGrow = options.pageSize === undefined;
   let left = options.limit ?? Infinity;
   let cursor: string | undefined;
   while (left > 0) {
-    const page = await fetchPage(caller, options, { limit: Math.min(left, pageSize), cursor }, limits);
+    let page: FetchedPage;
+    try {
+      page = await fetchPage(caller, options, { limit: Math.min(left, pageSize), cursor }, limits);
+    } catch (error) {
+      // The node's `limits.scanKeysMax` may be below the grown size.
+      if (pageSize === firstSize || !(error instanceof FlotillaError) || error.code !== 'invalid_request') throw error;
+      pageSize = firstSize;
+      mayGrow = false;
+      continue;
+    }
     const { items } = page;
     cursor = page.cursor;
     // Safety: a second page would show another moment.
@@ -54,7 +73,14 @@ export async function* scanPages(
     }
     left -= items.length;
     if (cursor === undefined) return;
+    if (mayGrow) pageSize = Math.max(firstSize, grownSize(page));
   }
+}
+
+/** Most of a small page's cost is its request. Doubling bounds what a consumer that stops early has read in vain. */
+function grownSize({ items, bytes }: FetchedPage): number {
+  const { grownPageSizeMax, grownPageBytesMax } = clientLimits;
+  return Math.min(2 * items.length, grownPageSizeMax, Math.floor((items.length * grownPageBytesMax) / bytes));
 }
 
 /** Sends one request. Keys are stored keys. */
@@ -71,17 +97,31 @@ export async function fetchPage(
   let response: CallResult;
   try {
     const path = `/v1/kv?${query.toString()}`;
-    response = await caller.call({ method: 'GET', path, prefix: prefixOf(options), ...limits });
+    response = await caller.call({ method: 'GET', path, headers: pageHeaders, prefix: prefixOf(options), ...limits });
   } catch (error) {
     const shorter = withShorterBound(options, error);
     return shorter === undefined ? explainOldNode(error) : fetchPage(caller, shorter, request, limits);
   }
-  const page = jsonOf(response, 'not_applied') as JsonPage;
+  const { fields: page, entries } = decodePage(response, options);
   if (request.mark === true && page.mark === undefined) {
-    const detail = 'The scan returned no mark. Check that no proxy drops the query parameter "mark".';
-    throw new FlotillaError({ code: 'unexpected_answer', detail, outcome: 'not_applied', retryable: false });
+    throw unexpectedPage('The scan returned no mark. Check that no proxy drops the query parameter "mark".');
   }
-  return { items: itemsOf(page, options), cursor: page.cursor, mark: page.mark };
+  const items = withFolders(entries, page.prefixes, options);
+  return { items, cursor: page.cursor, mark: page.mark, bytes: response.body.length };
+}
+
+function decodePage(response: CallResult, options: Listing): { fields: Omit<JsonPage, 'items'>; entries: ScanItem[] } {
+  if (response.headers['content-type']?.startsWith(binaryPageType) !== true) {
+    const page = jsonOf(response, 'not_applied') as JsonPage;
+    return { fields: page, entries: page.items.map((item) => entryOf(item, options)) };
+  }
+  const page = decodeBinaryPage(response.body);
+  if (page === undefined) throw unexpectedPage('The page is malformed. Check whether a proxy is modifying responses.');
+  return { fields: page.fields, entries: page.items.map((item) => entryOfBinary(item, options)) };
+}
+
+function unexpectedPage(detail: string): FlotillaError {
+  return new FlotillaError({ code: 'unexpected_answer', detail, outcome: 'not_applied', retryable: false });
 }
 
 export function snapshotTooLarge(items: number): FlotillaError {
@@ -139,9 +179,11 @@ export function checkedPageSize({ pageSize, limit = 1, keysOnly = false, consist
 }
 
 /** A page lists its keys and its folders separately. This merges them in key order. */
-function itemsOf({ items, prefixes = [] }: JsonPage, options: Listing): ScanItem[] {
-  const { reverse = false } = options;
-  const entries = items.map((item) => entryOf(item, options));
+function withFolders(
+  entries: ScanItem[],
+  prefixes: JsonPage['prefixes'] = [],
+  { reverse = false }: Listing,
+): ScanItem[] {
   if (prefixes.length === 0) return entries;
   const folders = prefixes.map(({ prefix, prefixBase64 = '' }): ScanFolder => {
     return withJson({ ...keyOf(prefix === undefined ? { keyBase64: prefixBase64 } : { key: prefix }), folder: true });
@@ -159,4 +201,20 @@ function entryOf(item: JsonItem, { keysOnly = false, metadata = false }: Listing
   const entry: ScanKey = Object.assign(keyOf(item), { revision, etag, expiresAt });
   if (metadata) Object.assign(entry, { metadata: { contentType, ttlMs, leased } });
   return withJson(keysOnly ? entry : Object.assign(entry, valueOf(item)));
+}
+
+/** Keys and values are copied, so that an entry does not keep its whole page in memory. */
+function entryOfBinary(item: BinaryItem, { keysOnly = false, metadata = false }: Listing): ScanKey | ScanEntry {
+  const { revision, contentType, ttlMs, leased } = item;
+  const keyText = item.key.toString();
+  // Decoding replaces every invalid sequence with this character.
+  const key = !keyText.includes('\ufffd') || isUtf8(item.key) ? keyText : Buffer.from(item.key);
+  const etag = formatETag(item.generation, revision);
+  const expiresAt = item.expiresAtMs === 0 ? undefined : new Date(item.expiresAtMs);
+  const entry: ScanKey = { key, keyText, revision, etag, expiresAt };
+  if (metadata) {
+    const shown = { contentType: contentType || 'application/octet-stream', ttlMs: ttlMs || undefined, leased };
+    Object.assign(entry, { metadata: shown });
+  }
+  return withJson(keysOnly ? entry : Object.assign(entry, contentOf(Buffer.from(item.value))));
 }

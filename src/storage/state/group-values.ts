@@ -87,6 +87,12 @@ export class GroupValues {
     return found;
   }
 
+  /** The key's record if the caches hold it. */
+  cached(key: Uint8Array): ValueRecord | undefined {
+    const header = this.#headers.get(this.#cacheGroup, key);
+    return header === undefined || header === 'absent' ? undefined : this.#values.get(this.#cacheGroup, key, header);
+  }
+
   header(key: Uint8Array): RecordHeader | undefined {
     let known = this.#headers.get(this.#cacheGroup, key);
     if (known === undefined) {

@@ -90,6 +90,14 @@ export class KeyIndex {
     return none;
   }
 
+  /** At most `limit` keys of the range from `name` on, which `first` has just returned. They end with its span. */
+  runFrom(name: string, { from, to, reverse }: NameRange, limit: number): string[] {
+    const { names } = this.#spans[this.#firstEndingAfter(name)] as Span;
+    const at = positionOf(names, name);
+    if (reverse) return names.slice(Math.max(positionOf(names, from), at + 1 - limit), at + 1).reverse();
+    return names.slice(at, Math.min(positionOf(names, to), at + limit));
+  }
+
   /** Call for every put and delete. */
   write(name: string, exists: boolean): void {
     this.#changed?.set(name, exists);

@@ -2,6 +2,7 @@
  * Reads values in key order by merging a database scan with the staged values, which take precedence. Both are captured
  * when the read starts, so it sees the state at one point in time.
  */
+import { viewOf } from '../../base/bytes.ts';
 import { keyHash } from '../../base/key-hash.ts';
 import { afterFolder, afterKey, folderOf, isEmptyRange, isInFolder } from '../../core/kv/folders.ts';
 import { isExpired, type ExpiringKey, type KeyValue, type ValueRecord } from '../../core/kv/types.ts';
@@ -34,9 +35,9 @@ export async function readRange(source: RangeSource, range: ValueRange, page = n
   let last: Buffer | undefined;
   for await (const chunk of chunks) {
     for (const [storedKey, value] of chunk) {
-      const stored = storedKey.subarray(areaPrefixBytes);
+      const stored = viewOf(storedKey, areaPrefixBytes, storedKey.length);
       // A scan includes its upper bound, but a range does not.
-      if (range.to !== undefined && Buffer.compare(stored, range.to) >= 0) continue;
+      if (stored.length === range.to?.length && stored.equals(range.to)) continue;
       let isShadowed = false;
       for (; next < staged.length; next += 1) {
         const [key, record] = staged[next] as StagedValue;

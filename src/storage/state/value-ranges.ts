@@ -14,7 +14,7 @@ export interface LiveValues extends Place {
   readonly database: StateDatabase;
   readonly overlay: Overlay<ValueRecord> | undefined;
   readonly index: KeyIndex;
-  readonly reader: Pick<StateReader, 'get' | 'header'>;
+  readonly reader: Pick<StateReader, 'get' | 'header'> & { cached(key: Uint8Array): ValueRecord | undefined };
   /** Whether a get of the key would probably wait for the disk. */
   readonly isCold: (key: Uint8Array) => boolean;
   /** Adds a record to the value cache. It may be outdated by then. */
@@ -23,7 +23,7 @@ export interface LiveValues extends Place {
 
 /**
  * Gets block the event loop. Beyond either limit, a scan on a worker thread reads the rest of the page. A page of the
- * default size is within them, even if one partition holds all its keys.
+ * default size is within them, even if one partition holds all its keys. Cached values count only as bytes.
  */
 const getsMax = 128;
 const getBytesMax = 256 * 1024;
@@ -37,21 +37,32 @@ export async function readValues(live: LiveValues, range: ValueRange): Promise<V
   const page = new Page(range);
   let [gets, bytes] = [0, 0];
   for (let rest = range; !isEmptyRange(rest);) {
-    const first = index.first(namesOf(rest));
+    const names = namesOf(rest);
+    const first = index.first(names);
     if (first.type === 'none') break;
     if (first.type === 'unknown') return scanRest(live, rest, page, index.missed() ? first.gap : undefined);
-    const key = keyOfOverlay(first.name);
-    if (live.isCold(key)) {
-      // The scan caches what the gets would have, or a range that is listed often would stay cold.
-      if (range.countOnly !== true) page.onValue = live.cache;
-      return scanRest(live, rest, page, undefined);
+    let last: Buffer | undefined;
+    for (const name of index.runFrom(first.name, names, range.limit + 1)) {
+      const key = keyOfOverlay(name);
+      let record = bytes > getBytesMax ? undefined : reader.cached(key);
+      if (record === undefined) {
+        const isCold = live.isCold(key);
+        // The scan caches what the gets would have, or a range that is listed often would stay cold.
+        if (isCold && range.countOnly !== true) page.onValue = live.cache;
+        gets += 1;
+        if (isCold || gets > getsMax || bytes + (reader.header(key)?.valueBytes ?? 0) > getBytesMax) {
+          return scanRest(live, last === undefined ? rest : afterKey(rest, last), page, undefined);
+        }
+        record = reader.get(key);
+      }
+      bytes += record?.value.length ?? 0;
+      if (!page.add(key, record)) return page.partial();
+      last = key;
+      if (isInFolder(key, page.folder)) break;
     }
-    gets += 1;
-    bytes += reader.header(key)?.valueBytes ?? 0;
-    if (gets > getsMax || bytes > getBytesMax) return scanRest(live, rest, page, undefined);
-    if (!page.add(key, reader.get(key))) return page.partial();
     const { folder } = page;
-    rest = folder !== undefined && isInFolder(key, folder) ? afterFolder(rest, folder) : afterKey(rest, key);
+    const done = last as Buffer;
+    rest = folder !== undefined && isInFolder(done, folder) ? afterFolder(rest, folder) : afterKey(rest, done);
   }
   return page.complete();
 }

@@ -237,7 +237,7 @@ export class RangeReads {
   #inTime<Found>(work: Promise<Found>, { giveUpAt }: TimedRead): Promise<Found | ReplicaOutcome> {
     const { clock, leads, onFailure } = this.#options;
     return new Promise((resolve) => {
-      const delayMs = Math.max(0, giveUpAt - clock.monotonicMs());
+      const delayMs = Math.max(0, Math.floor(giveUpAt - clock.monotonicMs()));
       const cancelTimer = clock.after(delayMs, () => resolve(leads() ? tooSlow : notLeader));
       const end = (found: Found | ReplicaOutcome): void => {
         cancelTimer();

@@ -1,4 +1,5 @@
 /** `/v1/kv`: scans, as a page or as lines, and prefix deletes. */
+import { binaryPageType, encodeBinaryPage, type BinaryItem } from '../../../api/binary-page.ts';
 import { formatETag } from '../../../api/etag.ts';
 import { problem } from '../../../api/errors.ts';
 import type { OutgoingBody } from '../../../api/schemas.ts';
@@ -22,6 +23,7 @@ export const keysRoute = route('/v1/kv', 'token', (method) => (method === 'DELET
   DELETE: deletePrefix,
 });
 
+const noBytes = Buffer.alloc(0);
 const ndjson = 'application/x-ndjson';
 const scanHeaders = ['Flotilla-Scan', 'per-partition', 'Flotilla-Consistency', 'linearizable', 'Vary', 'Accept'];
 const snapshotHeaders = scanHeaders.with(1, 'snapshot');
@@ -45,11 +47,17 @@ async function serveScan(request: Request<typeof input>): Promise<Reply> {
   const page = await kv.scanPage({ ...call, mayBeEmpty: true }, context, memory);
   if (page.type === 'refused') return page;
   if (page.type === 'failed') return outcomeFailure(page.outcome, 'read', '');
-  const items = page.items.filter(({ folder }) => folder === undefined).map((item) => itemInJson(request, call, item));
+  const items = page.items.filter(({ folder }) => folder === undefined);
   const prefixes = call.query.folding && page.items.flatMap(({ folder }) => (folder ? folderInJson(folder) : []));
   const mark = call.marked ? page.mark && formatMark(page.mark) : undefined;
-  const body = { items, prefixes, cursor: call.cursorAfterPage(page), mark };
-  return json('scan', body, { headers: [...(call.snapshot ? snapshotHeaders : scanHeaders)] });
+  const fields = { prefixes, cursor: call.cursorAfterPage(page), mark };
+  const sent = [...(call.snapshot ? snapshotHeaders : scanHeaders)];
+  if (headers.accept?.includes(binaryPageType) !== true) {
+    return json('scan', { items: items.map((item) => itemInJson(request, call, item)), ...fields }, { headers: sent });
+  }
+  const listed = items.map((item) => binaryItem(request, call, item));
+  sent.push('Content-Type', binaryPageType, 'Cache-Control', 'no-store');
+  return exchange.respond(200, sent, encodeBinaryPage(fields, listed));
 }
 
 /** Lines are buffered up to this length before they are sent. */
@@ -119,7 +127,27 @@ function itemInJson({ kv }: HttpContext, { query }: ScanCall, item: ScanItem) {
     etag: formatETag(incarnation, revision),
     expiresAt: expiresAt === 0 ? undefined : kv.expiryOf(expiresAt, logTime).toISOString(),
     contentType: metadata && contentType !== '' ? contentType : undefined,
-    ttlMs: metadata && expiresAt !== 0 ? Math.max(1, Math.ceil(expiresAt - logTime)) : undefined,
+    ttlMs: metadata && expiresAt !== 0 ? ttlMsOf(item) : undefined,
     leased,
   };
+}
+
+function binaryItem({ kv }: HttpContext, { query }: ScanCall, item: ScanItem): BinaryItem<Uint8Array> {
+  const { key, record, logTime, leased = false } = item;
+  const { metadata = false } = query;
+  const { value, revision, incarnation, expiresAt, contentType } = record;
+  return {
+    key,
+    value: query.keysOnly ? noBytes : value,
+    contentType: metadata ? contentType : '',
+    generation: incarnation,
+    revision,
+    expiresAtMs: expiresAt === 0 ? 0 : kv.expiryOf(expiresAt, logTime).getTime(),
+    ttlMs: metadata && expiresAt !== 0 ? ttlMsOf(item) : 0,
+    leased,
+  };
+}
+
+function ttlMsOf({ record, logTime }: ScanItem): number {
+  return Math.max(1, Math.ceil(record.expiresAt - logTime));
 }

@@ -6,8 +6,8 @@ export class KeyHeap<Item extends { readonly key: Uint8Array }> {
   /** Pops the lowest key first, in byte order, or with `reverse` the highest. */
   constructor(reverse: boolean) {
     this.#before = reverse
-      ? (one, other) => Buffer.compare(one.key, other.key) > 0
-      : (one, other) => Buffer.compare(one.key, other.key) < 0;
+      ? (one, other) => compare(one.key, other.key) > 0
+      : (one, other) => compare(one.key, other.key) < 0;
   }
 
   get size(): number {
@@ -43,4 +43,16 @@ export class KeyHeap<Item extends { readonly key: Uint8Array }> {
     items[at] = last;
     return first;
   }
+}
+
+/** A native call costs as much as comparing about this many bytes here. */
+const loopBytesMax = 64;
+
+function compare(one: Uint8Array, other: Uint8Array): number {
+  const length = Math.min(one.length, other.length);
+  if (length > loopBytesMax) return Buffer.compare(one, other);
+  for (let at = 0; at < length; at += 1) {
+    if (one[at] !== other[at]) return (one[at] as number) - (other[at] as number);
+  }
+  return one.length - other.length;
 }
