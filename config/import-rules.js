@@ -8,8 +8,8 @@ const layers = [
   ['base'],
   ['core'],
   ['api'],
-  ['client', 'console', 'config'],
-  ['storage', 'network'],
+  ['client', 'config'],
+  ['storage', 'network', 'console'],
   ['cluster'],
   ['server'],
   ['testing', 'embedded'],
@@ -86,9 +86,9 @@ const modules = {
     packages: ['node:', 'croner'],
   },
   'client/import-export': { values: ['api/backup', 'client/connect', 'api/ttl', ...shared], packages: ['node:'] },
-  /** Runs in the browser, and reaches the node only through the public API. */
+  /** Runs in the browser, and reaches the node only through the public API. It runs the queue's own transitions. */
   console: {
-    values: ['base/errors', 'base/key-hash'],
+    values: ['base/errors', 'base/key-hash', 'api/limits', 'client/queue/jobs', 'client/library/errors'],
     types: ['api'],
     packages: [
       'preact',
@@ -178,6 +178,7 @@ const modules = {
   cli: {
     values: [
       ...['api', 'api/backup', 'client', 'client/import-export', 'config', 'network/sockets/dial', 'network/pki'],
+      ...['client/queue', 'client/library/arguments'],
       ...['embedded/tool', 'server/recovery', 'testing', 'testing/history', 'testing/sim', 'testing/chaos', ...shared],
     ],
     packages: ['node:', 'commander'],

@@ -19,7 +19,7 @@ const long = [
   /^process\/(?!(smoke|takeover)$)/,
   /^release\/(?!(surface|parsed-texts)$)/,
   /^(lint$|seeded-)/,
-  /^cli\/(installed|launcher|client|cluster|delete|import-export|lock|tools)$/,
+  /^cli\/(installed|launcher|client|cluster|delete|import-export|lock|queue|tools)$/,
   /^client\/(adapters\/.*|blocked-loop|buffered-writes|collection-(builds|bulk)|failures|locks|node-lost|ranges|stale-pool)$/,
   /^cluster\/placement\/planner-scale$/,
   /^embedded\/(?!contract$|port-socket$)/,

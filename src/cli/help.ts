@@ -37,6 +37,18 @@ export const helpGroups: Readonly<Record<string, Examples>> = {
       'flotilla lease revoke "$id"',
       'flotilla lease revoke --owner "$token_id"',
     ],
+    queue: [
+      'flotilla queue list',
+      'flotilla queue jobs mail --state dead',
+      'flotilla queue show mail "$id"',
+      'flotilla queue show shop/mail --data ./app-data',
+      `flotilla queue add mail '{"to":"ada"}' --delay 5m`,
+      'flotilla queue retry mail --all',
+      'flotilla queue cancel mail "$id"',
+      'flotilla queue clear mail --state dead',
+      'flotilla queue pause mail',
+      'flotilla queue resume mail',
+    ],
   },
   'Back up and migrate': {
     backup: ['flotilla backup nightly.ndjson.gz', 'flotilla backup --verify nightly.ndjson.gz'],

@@ -10,6 +10,7 @@ import { addEmbeddedCommands } from './embedded/commands.ts';
 import { addHelp } from './help.ts';
 import { addInitCommands } from './init/commands.ts';
 import { addLeaseCommands } from './leases/commands.ts';
+import { addQueueCommands } from './queue/commands.ts';
 import { addRestoreCommand } from './backup/restore-command.ts';
 import { addRecover } from './recover/commands.ts';
 import { loadConfiguration, type ConfigurationResult, type Flag } from '../config/configuration.ts';
@@ -55,6 +56,7 @@ export function buildProgram(runNode: (start: NodeStart) => Promise<void>): Comm
   addClientCommands(program);
   addImportExportCommands(program);
   addLeaseCommands(program);
+  addQueueCommands(program);
   addRestoreCommand(program);
   addClusterCommands(program);
   addAuthCommands(program);

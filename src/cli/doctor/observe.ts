@@ -12,6 +12,7 @@ import {
 } from '../../client/connect.ts';
 import { isRecord } from '../../client/arguments/option-checker.ts';
 import { createHttpAgent, createHttpsAgent } from '../../network/sockets/dial.ts';
+import { observeQueues, type QueueObservation } from './queue-check.ts';
 
 /** A node's response to `/readyz` at its advertised address, or why there was none. */
 export type Probe =
@@ -35,6 +36,7 @@ export interface Observation {
   /** The nodes read their clocks at some time within this duration. */
   readonly statsTookMs: number;
   readonly nowMs: number;
+  readonly queues?: QueueObservation;
   /** The node directories that `flotilla init` wrote next to the CA file, by path. */
   readonly directories?: ReadonlyMap<string, CertificateTrust>;
 }
@@ -60,7 +62,9 @@ export async function observe(store: Store, options: ProbeOptions): Promise<Obse
     orError(store.cluster.history({ last: '5m' })),
   ]);
   const figures = { stats, upgrade, history, statsTookMs, nowMs: Date.now() };
-  return { status: { ...status, nodes: members }, probes: new Map(probes), ...figures };
+  // Its many requests come last, so that they do not delay the readings of the clocks.
+  const queues = await observeQueues(store, status);
+  return { status: { ...status, nodes: members }, probes: new Map(probes), ...figures, queues };
 }
 
 function orError<Result>(call: Promise<Result>): Promise<Result | FlotillaError> {

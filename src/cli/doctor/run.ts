@@ -10,6 +10,7 @@ import { hosts } from './host-check.ts';
 import { leaders } from './leaders-check.ts';
 import { certificates, clocks, descriptors, disk, fsync } from './node-checks.ts';
 import { observe, type Observation } from './observe.ts';
+import { queues } from './queue-check.ts';
 import { readAhead } from './read-ahead-check.ts';
 import { tokens } from './token-check.ts';
 import { observeDirectories, withTrust } from './trust-checks.ts';
@@ -34,6 +35,7 @@ const checks = {
   fsync,
   descriptors,
   clocks,
+  queues,
 };
 
 export function diagnose(observed: Observation): NamedFinding[] {

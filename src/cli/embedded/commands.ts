@@ -5,7 +5,7 @@ import type { ConsoleFlags } from './console-run.ts';
 /** Commands that change a cluster's members are left out, because an embedded store has no peers. */
 const commandsWithData = [
   ...['put', 'get', 'del', 'increment', 'touch', 'txn', 'scan', 'count', 'watch', 'cursor'],
-  ...['lock', 'locks', 'elect', 'lease', 'backup', 'restore', 'export', 'import', 'status', 'doctor'],
+  ...['lock', 'locks', 'elect', 'lease', 'queue', 'backup', 'restore', 'export', 'import', 'status', 'doctor'],
 ];
 
 /** Call it after the client commands are added. */

@@ -264,7 +264,7 @@ function amount(text: string): bigint {
   return BigInt(text);
 }
 
-function countNumber(text: string): number {
+export function countNumber(text: string): number {
   if (!/^[0-9]{1,9}$/.test(text) || Number(text) === 0) throw new InvalidArgumentError('Expected a number above 0.');
   return Number(text);
 }

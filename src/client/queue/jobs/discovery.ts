@@ -1,6 +1,6 @@
 /** Finds the queues of a store by the shape of their keys. There is no register, which older versions would not keep. */
 import { folders } from './layout.ts';
-import type { QueueStore } from './port.ts';
+import type { KeyRange, QueueStore } from './port.ts';
 
 export interface FoundQueue {
   /** The prefix of the namespace in which the queue was declared, or `''`. */
@@ -19,8 +19,12 @@ export interface Search {
   readonly prefix?: string;
   /** Skips no folder. It then lists every key that is not part of a queue. */
   readonly everywhere?: boolean;
+  /** After this many pages of keys, the rest of the prefix is skipped. Default: no limit. */
+  readonly pagesMax?: number;
 }
 
+/** For a search that runs unasked, on a store that may hold millions of keys without folders. */
+export const quickSearchPages = 30;
 const keysPerPage = 1000;
 /** It ends a shard's tag, so a queue of any length is listed as a few folders. */
 const delimiter = '}/';
@@ -33,10 +37,11 @@ const lastCharacter = '\u{10ffff}';
  * can hide only a queue in a namespace within such a folder.
  */
 export async function findQueues(store: Pick<QueueStore, 'keys'>, search: Search = {}): Promise<FoundQueues> {
-  const { prefix = '', everywhere = false } = search;
+  const { prefix = '', everywhere = false, pagesMax = Infinity } = search;
   const queues = new Map<string, FoundQueue>();
   const skipped: string[] = [];
-  for (let position: { after?: string } = {}; ;) {
+  let position: { after?: string } = {};
+  for (let pages = 0; pages < pagesMax; pages += 1) {
     const page = await store.keys({ prefix, ...position, delimiter, limit: keysPerPage });
     const found = page.flatMap((key) => queueOf(key) ?? []);
     for (const queue of found) queues.set(queue.namespace + queue.name, queue);
@@ -48,6 +53,24 @@ export async function findQueues(store: Pick<QueueStore, 'keys'>, search: Search
     if (isSkipped) skipped.push(folder);
     position = { after: isSkipped ? folder + lastCharacter : last };
   }
+  return { queues: [...queues.values()], skipped: [...skipped, prefix] };
+}
+
+/**
+ * Returns a view of the store that sends no listing or count for a part of the queue that is empty now. The status of a
+ * quiet queue then takes a few requests instead of fifty. It is for one round of reads, and never for a change.
+ */
+export async function withoutEmptyShards(store: QueueStore, queue: string): Promise<QueueStore> {
+  const used = await store.keys({ prefix: `${queue}/`, delimiter, limit: keysPerPage });
+  if (used.length === keysPerPage) return store;
+  const isUsed = ({ prefix }: KeyRange): boolean =>
+    used.some((key) => key.startsWith(prefix) || prefix.startsWith(key));
+  return {
+    ...store,
+    entries: async (request) => (isUsed(request) ? store.entries(request) : []),
+    keys: async (request) => (isUsed(request) ? store.keys(request) : []),
+    count: async (range) => (isUsed(range) ? store.count(range) : 0),
+  };
 }
 
 function queueOf(key: string): FoundQueue | undefined {

@@ -1,0 +1,133 @@
+/** Runs the `flotilla queue` commands that change jobs. Each is one call of the queue library. */
+import { text } from 'node:stream/consumers';
+import { errorMessage } from '../../base/errors.ts';
+import { invalidArgument } from '../../client/flotilla-error.ts';
+import { checkedId } from '../../client/library/arguments.ts';
+import type { ClearOptions } from '../../client/queue/queue.ts';
+import { definedOnly } from '../keys/run.ts';
+import { exitCodes, printLines, printNotice, type ClientFlags } from '../session/session.ts';
+import { isConfirmed, whoIsAsked } from '../terminal/confirmation.ts';
+import { escapeField } from '../terminal/escape.ts';
+import { withQueue } from './find.ts';
+import { jobCount } from './lines.ts';
+
+export interface AddFlags extends ClientFlags {
+  readonly id?: string;
+  readonly replace?: boolean;
+  readonly delay?: string | Date;
+  readonly key?: string;
+}
+
+export interface RetryFlags extends ClientFlags {
+  readonly all?: boolean;
+}
+
+export interface ClearFlags extends ClientFlags {
+  readonly state: ClearOptions['state'];
+  readonly yes?: boolean;
+}
+
+/** A call's timeout includes its time in the client's queue. */
+const jobsAtOnce = 32;
+
+/** Prints only the id, so that a script can capture it. */
+export function runAdd(path: string, json: string, flags: AddFlags): Promise<void> {
+  return withQueue(path, flags, async (queue) => {
+    const data = parseData(json === '-' ? await text(process.stdin) : json);
+    const { id, replace, delay, key } = flags;
+    const result = await queue.add(data, definedOnly({ id, replace, delay, key }));
+    if (result.added || flags.json === true) await printLines(flags, result, [escapeField(result.id)]);
+    if (result.added) return;
+    process.exitCode = exitCodes.conflict;
+    printNotice(`there is already a job ${JSON.stringify(result.id)}; pass --replace to replace it`);
+  });
+}
+
+export function runRetry(path: string, ids: readonly string[], flags: RetryFlags): Promise<void> {
+  return withQueue(path, flags, async (queue) => {
+    const report = (retried: number) => printLines(flags, { queue: path, retried }, [`retried ${jobCount(retried)}`]);
+    if (flags.all === true) await report(await queue.retryAll());
+    else await changeEach(ids, { subject: 'dead letter', change: (id) => queue.retry(id), report });
+  });
+}
+
+export function runCancel(path: string, ids: readonly string[], flags: ClientFlags): Promise<void> {
+  return withQueue(path, flags, async (queue) => {
+    const report = (cancelled: number) =>
+      printLines(flags, { queue: path, cancelled }, [`cancelled ${jobCount(cancelled)}`]);
+    await changeEach(ids, { subject: 'job', change: (id) => queue.cancel(id), report });
+  });
+}
+
+export function runClear(path: string, flags: ClearFlags): Promise<void> {
+  return withQueue(path, flags, async (queue) => {
+    const { state, dryRun } = flags;
+    const jobs = (count: number): string => jobCount(count, `${state} job`);
+    if (dryRun === true) {
+      const count = (await queue.counts())[state];
+      return printLines(flags, { queue: path, state, count, dryRun }, [`would delete up to ${jobs(count)}`]);
+    }
+    const asked = flags.yes === true ? undefined : whoIsAsked();
+    if (asked !== undefined) {
+      const question = `Delete ${jobs((await queue.counts())[state])} of the queue ${JSON.stringify(path)}?`;
+      if (!(await isConfirmed(asked, { question, action: 'Deleting' }))) {
+        process.exitCode = exitCodes.other;
+        return printNotice('nothing was deleted');
+      }
+    }
+    const cleared = await queue.clear({ state });
+    return printLines(flags, { queue: path, state, cleared }, [`deleted ${jobs(cleared)}`]);
+  });
+}
+
+export function runPause(path: string, flags: ClientFlags): Promise<void> {
+  return withQueue(path, flags, async (queue) => {
+    await queue.pause();
+    await printLines(flags, { queue: path, paused: true }, ['paused']);
+    const old = (await queue.workers()).filter(({ concurrency }) => concurrency === undefined);
+    if (old.length > 0) printNotice(`workers of version 0.3 ignore a pause, and this queue has ${old.length}`);
+  });
+}
+
+export function runResume(path: string, flags: ClientFlags): Promise<void> {
+  return withQueue(path, flags, async (queue) => {
+    await queue.resume();
+    await printLines(flags, { queue: path, paused: false }, ['resumed']);
+  });
+}
+
+function parseData(json: string): unknown {
+  try {
+    return JSON.parse(json);
+  } catch (error) {
+    throw invalidArgument(`The job's data must be JSON, as in '{"to":"ada"}'. ${errorMessage(error)}`);
+  }
+}
+
+interface JobChange {
+  /** What an id must name. */
+  readonly subject: string;
+  /** Resolves to false if it does not. */
+  readonly change: (id: string) => Promise<boolean>;
+  readonly report: (changed: number) => Promise<unknown>;
+}
+
+/** Like `del`, it continues after a missing job. After any other error it starts no further changes. */
+async function changeEach(ids: readonly string[], { subject, change, report }: JobChange): Promise<void> {
+  const waiting = [...new Set(ids.map(checkedId))];
+  const errors: unknown[] = [];
+  let changed = 0;
+  while (waiting.length > 0 && errors.length === 0) {
+    const group = waiting.splice(0, jobsAtOnce);
+    for (const [at, outcome] of (await Promise.allSettled(group.map(change))).entries()) {
+      if (outcome.status === 'rejected') errors.push(outcome.reason);
+      else if (outcome.value) changed += 1;
+      else {
+        process.exitCode = exitCodes.notFound;
+        printNotice(`there is no ${subject} ${JSON.stringify(group[at])}`);
+      }
+    }
+  }
+  if (changed > 0 || errors.length === 0) await report(changed);
+  if (errors.length > 0) throw errors[0];
+}

@@ -1,0 +1,76 @@
+/** Finds queues, and turns the path that a user has typed into a queue. */
+import { FlotillaError, type Store } from '../../client/connect.ts';
+import { invalidArgument } from '../../client/flotilla-error.ts';
+import { findQueues, type FoundQueue, type FoundQueues, type Search } from '../../client/queue/jobs/discovery.ts';
+import { queue, type Queue } from '../../client/queue/queue.ts';
+import { portOf } from '../../client/queue/store-port.ts';
+import { printNotice, withStore, type ClientFlags } from '../session/session.ts';
+
+/** A queue's status takes some 50 requests. */
+const queuesAtOnce = 8;
+
+export const pathOf = ({ namespace, name }: FoundQueue): string => namespace + name;
+
+export function storeOf(store: Store, { namespace }: FoundQueue): Store {
+  return namespace === '' ? store : store.namespace(namespace);
+}
+
+export function queueOf(store: Store, found: FoundQueue): Queue<unknown> {
+  return queue(storeOf(store, found), found.name);
+}
+
+/** A queue exists only while it has keys, so a misspelled name cannot be told from an empty queue. It gets a notice. */
+export function withQueue(
+  path: string,
+  flags: ClientFlags,
+  work: (queue: Queue<unknown>) => Promise<unknown>,
+): Promise<void> {
+  return withStore(flags, async (store) => {
+    const nameAt = path.lastIndexOf('/') + 1;
+    const guessed = { namespace: path.slice(0, nameAt), name: path.slice(nameAt) };
+    // The keys show where a namespace ends that has no final slash.
+    const { queues } = await findQueues(portOf(store), { prefix: `${path}/`, pagesMax: 1 });
+    const found = queues.find((each) => pathOf(each) === path);
+    if (found === undefined && !/^[\w.:-]{1,64}$/.test(guessed.name)) {
+      throw invalidArgument(`A queue's name has 1 to 64 letters, digits or "_.:-", as in mail or shop/mail.`);
+    }
+    if (found === undefined) printNotice(`the queue ${JSON.stringify(path)} is empty, or does not exist yet`);
+    return work(queueOf(store, found ?? guessed));
+  });
+}
+
+/** Searches only where the token may read. */
+export async function findReadableQueues(store: Store, search: Search): Promise<FoundQueues> {
+  const { prefix = '' } = search;
+  const grants = await readGrants(store);
+  const isReadable = (key: string): boolean => grants.some((grant) => key.startsWith(grant));
+  const prefixes = isReadable(prefix) ? [prefix] : grants.filter((grant) => grant.startsWith(prefix));
+  const results = await Promise.all(prefixes.map((each) => findQueues(portOf(store), { ...search, prefix: each })));
+  const queues = new Map(results.flatMap((result) => result.queues).map((found) => [pathOf(found), found]));
+  return {
+    queues: [...queues.values()].filter((found) => isReadable(`${pathOf(found)}/`)),
+    skipped: results.flatMap(({ skipped }) => skipped),
+  };
+}
+
+async function readGrants(store: Store): Promise<string[]> {
+  try {
+    const { required, roles, read } = await store.auth.whoami();
+    return !required || roles.includes('admin') ? [''] : read.filter((grant) => typeof grant === 'string');
+  } catch (error) {
+    // The first release has no tokens.
+    if (error instanceof FlotillaError && error.code === 'route_not_found') return [''];
+    throw error;
+  }
+}
+
+export async function mapQueues<Result>(
+  queues: readonly FoundQueue[],
+  read: (found: FoundQueue) => Promise<Result>,
+): Promise<Result[]> {
+  const results: Result[] = [];
+  for (let at = 0; at < queues.length; at += queuesAtOnce) {
+    results.push(...(await Promise.all(queues.slice(at, at + queuesAtOnce).map(read))));
+  }
+  return results;
+}
