@@ -11,7 +11,7 @@ const read = (path) => readFileSync(path, 'utf8');
 /** In the order of the cascade. */
 const styleSheets = [
   createRequire(import.meta.url).resolve('uplot/dist/uPlot.min.css'),
-  ...['base', 'components', 'overview', 'plots', 'keys'].map((name) => source(`styles/${name}.css`)),
+  ...['base', 'components', 'overview', 'plots', 'keys', 'queues'].map((name) => source(`styles/${name}.css`)),
 ];
 
 /** Returns the console's files by name, and the paths of the modules in its script. */
@@ -23,7 +23,7 @@ export async function buildConsole() {
     output: {
       format: 'esm',
       minify: true,
-      banner: '/*! Includes Preact, uPlot, CodeMirror and jsonc-parser. See LICENSES.txt in the package. */',
+      banner: '/*! Includes Preact, uPlot, CodeMirror, Croner and jsonc-parser. See LICENSES.txt in the package. */',
     },
     write: false,
     logLevel: 'warn',

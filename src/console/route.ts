@@ -2,17 +2,36 @@
  * The console's URLs. They are fragments, because a browser resolves `.` and `..` in a path but not there, and because
  * a fragment keeps key names out of the access logs of proxies.
  */
-import { keyFromText, keyLabel, percentDecode, percentEncode, slash, type Key } from './keys/key.ts';
+import type { JobState } from '../client/queue/jobs/records.ts';
+import {
+  folderOf,
+  keyAfter,
+  keyFromText,
+  keyLabel,
+  percentDecode,
+  percentEncode,
+  slash,
+  type Key,
+} from './keys/key.ts';
+
+export interface QueueName {
+  readonly namespace: Key;
+  readonly name: string;
+}
+
+export const jobStates: readonly JobState[] = ['waiting', 'delayed', 'active', 'dead', 'completed'];
 
 export type Route =
-  | { readonly view: 'overview' | 'operations' | 'leases' | 'access' | 'unknown' }
+  | { readonly view: 'overview' | 'queues' | 'operations' | 'leases' | 'access' | 'unknown' }
   | {
       readonly view: 'keys';
       readonly prefix: Key;
       readonly delimiter: Key;
       readonly flat: boolean;
+      readonly table?: boolean;
       readonly cursor: string | undefined;
     }
+  | { readonly view: 'queue'; readonly queue: QueueName; readonly state: JobState }
   | { readonly view: 'node'; readonly id: string }
   | { readonly view: 'key'; readonly key: Key; readonly delimiter: Key }
   | { readonly view: 'new'; readonly folder: Key; readonly delimiter: Key };
@@ -23,13 +42,38 @@ export function parseRoute(hash: string): Route {
   const options = new URLSearchParams(query);
   const delimiter = keyFromText(options.get('delimiter') || slash);
   if (view === 'keys') {
-    return { view, prefix: key, delimiter, flat: options.has('flat'), cursor: options.get('cursor') ?? undefined };
+    const cursor = options.get('cursor') ?? undefined;
+    return {
+      view,
+      prefix: key,
+      delimiter,
+      flat: options.has('flat'),
+      cursor,
+      ...(options.has('table') && { table: true }),
+    };
   }
+  if (view === 'queue') return queueRoute(key, options);
   if (view === 'key' && key !== '') return { view, key, delimiter };
   if (view === 'node' && key !== '') return { view, id: keyLabel(key) };
   if (view === 'new') return { view, folder: key, delimiter };
-  if (view === 'operations' || view === 'leases' || view === 'access') return { view };
+  if (view === 'queues' || view === 'operations' || view === 'leases' || view === 'access') return { view };
   return { view: view === '' ? 'overview' : 'unknown' };
+}
+
+/** The path ends with the queue's name. Only after a namespace without a final slash must the URL say which part. */
+function queueRoute(path: Key, options: URLSearchParams): Route {
+  const name = options.get('name') ?? keyAfter(path, folderOf(path, slash));
+  if (!/^[\w.:-]{1,64}$/.test(name) || !path.endsWith(name)) return { view: 'unknown' };
+  const state = jobStates.find((each) => each === options.get('state')) ?? 'waiting';
+  return { view: 'queue', queue: { namespace: path.slice(0, -name.length) as Key, name }, state };
+}
+
+export function queueHref({ namespace, name }: QueueName, state: JobState): string {
+  const options = new URLSearchParams({
+    ...(namespace !== folderOf(namespace, slash) && { name }),
+    ...(state !== 'waiting' && { state }),
+  });
+  return `#/queue/${percentEncode(namespace)}${name}${options.size === 0 ? '' : `?${options.toString()}`}`;
 }
 
 export const nodeHref = (id: string): string => `#/node/${encodeURIComponent(id)}`;
@@ -42,14 +86,16 @@ export const newKeyHref = (folder: Key, delimiter: Key): string =>
 interface KeyOptions {
   readonly delimiter: Key;
   readonly flat?: boolean;
+  readonly table?: boolean;
   readonly cursor?: string | undefined;
 }
 
 /** Omits the defaults. */
-function queryOf({ delimiter, flat, cursor }: KeyOptions): string {
+function queryOf({ delimiter, flat, table, cursor }: KeyOptions): string {
   const options = [
     delimiter !== slash && `delimiter=${percentEncode(delimiter)}`,
     flat === true && 'flat',
+    table === true && 'table',
     cursor !== undefined && `cursor=${encodeURIComponent(cursor)}`,
   ].filter((option) => option !== false);
   return options.length === 0 ? '' : `?${options.join('&')}`;

@@ -14,6 +14,9 @@ import { LeasesView } from './leases/leases-view.tsx';
 import { NodeView } from './node/node-view.tsx';
 import { OperationsView } from './operations/operations-view.tsx';
 import { OverviewView } from './overview/overview-view.tsx';
+import { QueueView } from './queues/queue-view.tsx';
+import { QueuesView } from './queues/queues-view.tsx';
+import { pathOf } from './queues/queues.ts';
 import { folderHref, parseRoute, type Route } from './route.ts';
 import { useAccess, type Access } from './session/access.ts';
 import { setToken } from './session/token.ts';
@@ -25,6 +28,7 @@ const hasKeys = ({ read, write }: Access): boolean => read.length + write.length
 const sections = [
   { title: 'Overview', href: '#/', views: ['overview', 'node'], isAllowed: () => true },
   { title: 'Keys', href: '#/keys/', views: ['keys', 'key', 'new'], isAllowed: hasKeys },
+  { title: 'Queues', href: '#/queues', views: ['queues', 'queue'], isAllowed: ({ read }: Access) => read.length > 0 },
   { title: 'Leases', href: '#/leases', views: ['leases'], isAllowed: hasKeys },
   { title: 'Operations', href: '#/operations', views: ['operations'], isAllowed: (access: Access) => access.isMonitor },
   { title: 'Access', href: '#/access', views: ['access'], isAllowed: (access: Access) => access.isAdmin },
@@ -99,9 +103,10 @@ export function Shell({ self }: { readonly self: SelfBody }) {
   );
 }
 
-/** The key or node that the page shows. */
+/** The key, queue or node that the page shows. */
 function subjectOf(route: Route): string | undefined {
   if (route.view === 'node') return `Node ${route.id}`;
+  if (route.view === 'queue') return `Queue ${keyLabel(pathOf(route.queue))}`;
   return route.view === 'key' ? keyLabel(route.key) : undefined;
 }
 
@@ -122,6 +127,10 @@ function viewOf(route: Route) {
       return <KeyView key={route.key} name={route.key} delimiter={route.delimiter} />;
     case 'new':
       return <NewKeyView key={route.folder} folder={route.folder} delimiter={route.delimiter} />;
+    case 'queues':
+      return <QueuesView />;
+    case 'queue':
+      return <QueueView key={pathOf(route.queue)} queue={route.queue} state={route.state} />;
     case 'leases':
       return <LeasesView />;
     case 'operations':

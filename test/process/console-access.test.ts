@@ -107,7 +107,7 @@ describe.skipIf(browserMissing() !== undefined)('the console', () => {
     await signIn(token);
     await sees('<b>app</b> (app)');
     await sees('1 of 1 node up');
-    expect(await sections()).toEqual(['Overview', 'Keys', 'Leases', 'API']);
+    expect(await sections()).toEqual(['Overview', 'Keys', 'Queues', 'Leases', 'API']);
     await field('Key').fill('other');
     await press('Get');
     await sees('Your token may read only keys that start with app/ or config/');

@@ -1,10 +1,10 @@
 /** The parts that the key browser and the overview share to show a key. */
 import { keyHash } from '../../base/key-hash.ts';
-import type { Entry } from '../api/keys.ts';
+import type { Entry, Listing } from '../api/keys.ts';
 import { useCluster } from '../cluster/cluster-state.ts';
 import { NodeLink, NodeLinks } from '../cluster/node-link.tsx';
 import { formatBytes, formatCount } from '../format.ts';
-import { folderHref } from '../route.ts';
+import { folderHref, keyHref } from '../route.ts';
 import { Facts, Scroll } from '../ui/parts.tsx';
 import { RelativeTime } from '../ui/time.tsx';
 import { bytesOf, folderOf, keyAfter, keyParts, parentOf, type Key } from './key.ts';
@@ -15,6 +15,26 @@ export function KeyName({ name }: { readonly name: Key }) {
     <bdi class="key">
       {keyParts(name).map(({ text, isEscape }) => (isEscape ? <span class="escape">{text}</span> : text))}
     </bdi>
+  );
+}
+
+interface EntryLinkProps {
+  readonly row: Listing['rows'][number];
+  /** The folder that is listed. */
+  readonly folder: Key;
+  readonly delimiter: Key;
+}
+
+/** The name of a key or folder in a listing. */
+export function EntryLink({ row: { key, version }, folder, delimiter }: EntryLinkProps) {
+  const name = keyAfter(key, folder);
+  return (
+    <a
+      class={version ? 'entry' : 'entry folder'}
+      href={version ? keyHref(key, delimiter) : folderHref(key, { delimiter })}
+    >
+      {name === '' ? <em>The key named like this folder</em> : <KeyName name={name} />}
+    </a>
   );
 }
 

@@ -4,9 +4,14 @@ import type { ListQuery } from '../api/keys.ts';
 import { folderHref } from '../route.ts';
 import { folderOf, joinKey, keyAfter, keyLabel, keyText, type Key } from './key.ts';
 
+export interface FolderQuery extends ListQuery {
+  /** Shows JSON objects with a column for each field. */
+  readonly table: boolean;
+}
+
 const typingPauseMs = 250;
 
-export function Filter({ prefix, delimiter, flat }: Omit<ListQuery, 'cursor'>) {
+export function Filter({ prefix, delimiter, flat, table }: Omit<FolderQuery, 'cursor'>) {
   const folder = folderOf(prefix, delimiter);
   const applied = keyText(keyAfter(prefix, folder)) ?? '';
   // The typed text, until the URL reflects it. A typed delimiter then moves its folder to the breadcrumbs.
@@ -15,7 +20,7 @@ export function Filter({ prefix, delimiter, flat }: Omit<ListQuery, 'cursor'>) {
   useEffect(() => {
     if (wanted === undefined) return undefined;
     if (wanted === prefix) return setTyped(undefined);
-    const timer = setTimeout(() => location.replace(folderHref(wanted, { delimiter, flat })), typingPauseMs);
+    const timer = setTimeout(() => location.replace(folderHref(wanted, { delimiter, flat, table })), typingPauseMs);
     return () => clearTimeout(timer);
   }, [wanted, prefix, delimiter]);
   return (
@@ -30,7 +35,7 @@ export function Filter({ prefix, delimiter, flat }: Omit<ListQuery, 'cursor'>) {
       onInput={({ currentTarget }) => setTyped({ folder: typed?.folder ?? folder, text: currentTarget.value })}
       onBlur={() => {
         // A pending filter must not redirect the view that the user goes to next.
-        if (wanted !== undefined) location.replace(folderHref(wanted, { delimiter, flat }));
+        if (wanted !== undefined) location.replace(folderHref(wanted, { delimiter, flat, table }));
         setTyped(undefined);
       }}
     />
@@ -40,7 +45,7 @@ export function Filter({ prefix, delimiter, flat }: Omit<ListQuery, 'cursor'>) {
 /** The URL may name any other. */
 const commonDelimiters = ['/', ':', '.', '-', '_', '|', '#', '!'] as Key[];
 
-export function DelimiterChoice({ prefix, delimiter, flat }: Omit<ListQuery, 'cursor'>) {
+export function DelimiterChoice({ prefix, delimiter, flat, table }: Omit<FolderQuery, 'cursor'>) {
   const id = useId();
   return (
     <span class="delimiter">
@@ -49,7 +54,7 @@ export function DelimiterChoice({ prefix, delimiter, flat }: Omit<ListQuery, 'cu
         id={id}
         value={delimiter}
         onChange={({ currentTarget }) =>
-          location.replace(folderHref(prefix, { delimiter: currentTarget.value as Key, flat }))
+          location.replace(folderHref(prefix, { delimiter: currentTarget.value as Key, flat, table }))
         }
       >
         {[...new Set([...commonDelimiters, delimiter])].map((one) => (

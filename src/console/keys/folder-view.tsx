@@ -9,14 +9,15 @@ import { Check, Empty, ErrorNote, Note, PageHead, Table } from '../ui/parts.tsx'
 import { RelativeTime } from '../ui/time.tsx';
 import { LiveStatus, useLive } from '../ui/use-live.tsx';
 import { DeleteFolder } from './delete-folder.tsx';
-import { DelimiterChoice, Filter } from './folder-controls.tsx';
-import { Breadcrumbs, KeyName } from './entry-parts.tsx';
-import { folderOf, keyAfter, parentOf, type Key } from './key.ts';
+import { DelimiterChoice, Filter, type FolderQuery } from './folder-controls.tsx';
+import { Breadcrumbs, EntryLink, KeyName } from './entry-parts.tsx';
+import { folderOf, parentOf, type Key } from './key.ts';
 import { usePreviews, type Preview } from './previews.ts';
+import { RecordTable } from './record-table.tsx';
 import { isUnavailable } from './use-entry.tsx';
 
 /** Lists the keys that start with `prefix`. Its part after the last delimiter is the filter within the folder. */
-export function FolderView({ prefix, delimiter, flat, cursor }: ListQuery) {
+export function FolderView({ prefix, delimiter, flat, table = false, cursor }: ListQuery & Partial<FolderQuery>) {
   const { read, write } = useAccess();
   const folder = folderOf(prefix, delimiter);
   const canCreate = write.some((grant) => folder.startsWith(grant) || grant.startsWith(folder));
@@ -35,18 +36,28 @@ export function FolderView({ prefix, delimiter, flat, cursor }: ListQuery) {
       </PageHead>
       <div class="panel">
         <div class="panel-head">
-          <Filter prefix={prefix} delimiter={delimiter} flat={flat} />
-          <DelimiterChoice prefix={prefix} delimiter={delimiter} flat={flat} />
-          <Check checked={flat} onToggle={(next) => location.replace(folderHref(prefix, { delimiter, flat: next }))}>
+          <Filter prefix={prefix} delimiter={delimiter} flat={flat} table={table} />
+          <DelimiterChoice prefix={prefix} delimiter={delimiter} flat={flat} table={table} />
+          <Check
+            checked={flat}
+            onToggle={(next) => location.replace(folderHref(prefix, { delimiter, flat: next, table }))}
+          >
             Include subfolders
+          </Check>
+          <Check
+            checked={table}
+            onToggle={(next) => location.replace(folderHref(prefix, { delimiter, flat, table: next, cursor }))}
+          >
+            JSON as a table
           </Check>
         </div>
         {covers(read, prefix) ? (
           <Folder
-            key={folderHref(prefix, { delimiter, flat, cursor })}
+            key={folderHref(prefix, { delimiter, flat, table, cursor })}
             prefix={prefix}
             delimiter={delimiter}
             flat={flat}
+            table={table}
             cursor={cursor}
           />
         ) : (
@@ -89,25 +100,25 @@ function affectsListing({ type, key }: Change, { rows, cursor }: Listing): boole
   return cursor === undefined || key <= (rows.at(-1)?.key ?? key);
 }
 
-function Folder(query: ListQuery) {
-  const { prefix, delimiter, flat, cursor } = query;
+function Folder(query: FolderQuery) {
+  const { prefix, delimiter, flat, table, cursor } = query;
   const live = useLive(() => ({
     watch: keyParameter('prefix', prefix),
     read: (signal) => listKeys(query, signal),
     affects: affectsListing,
   }));
   const { data: listing, error } = live;
-  const previews = usePreviews(listing);
+  const previews = usePreviews(listing, table);
   const rows = listing?.rows ?? [];
   const folders = rows.filter(({ version }) => version === undefined).length;
   const counts = [
     folders > 0 && plural(folders, 'folder'),
     rows.length > folders && plural(rows.length - folders, 'key'),
   ];
-  const here = folderHref(prefix, { delimiter, flat, cursor });
+  const here = folderHref(prefix, { delimiter, flat, table, cursor });
   const previous = previousPages.get(here);
   const next =
-    listing?.cursor === undefined ? undefined : folderHref(prefix, { delimiter, flat, cursor: listing.cursor });
+    listing?.cursor === undefined ? undefined : folderHref(prefix, { delimiter, flat, table, cursor: listing.cursor });
   const columns = [
     'Name',
     'Value',
@@ -118,7 +129,10 @@ function Folder(query: ListQuery) {
   return (
     <div class="listing">
       {error && <ListingProblem query={query} error={error} isShown={listing !== undefined} />}
-      {rows.length > 0 && (
+      {rows.length > 0 && table && (
+        <RecordTable rows={rows} previews={previews} folder={folderOf(prefix, delimiter)} delimiter={delimiter} />
+      )}
+      {rows.length > 0 && !table && (
         <Table label="Keys" columns={columns}>
           {rows.map((row) => (
             <Row
@@ -139,7 +153,7 @@ function Folder(query: ListQuery) {
           {rows.length > 0 && (cursor ?? next) !== undefined && ' on this page'}
         </span>
         {cursor !== undefined && (
-          <a class="button small" href={previous ?? folderHref(prefix, { delimiter, flat })}>
+          <a class="button small" href={previous ?? folderHref(prefix, { delimiter, flat, table })}>
             {previous === undefined ? 'First page' : 'Previous page'}
           </a>
         )}
@@ -195,18 +209,13 @@ interface RowProps {
   readonly preview: Preview | undefined;
 }
 
-function Row({ row: { key, version }, folder, delimiter, preview }: RowProps) {
+function Row({ row, folder, delimiter, preview }: RowProps) {
+  const { version } = row;
   const [firstEtag] = useState(version?.etag);
-  const name = keyAfter(key, folder);
   return (
     <tr>
       <th scope="row">
-        <a
-          class={version ? 'entry' : 'entry folder'}
-          href={version ? keyHref(key, delimiter) : folderHref(key, { delimiter })}
-        >
-          {name === '' ? <em>The key named like this folder</em> : <KeyName name={name} />}
-        </a>
+        <EntryLink row={row} folder={folder} delimiter={delimiter} />
       </th>
       {/* A new element for each version restarts the highlight. */}
       <td key={version?.etag} class={version?.etag === firstEtag ? 'preview' : 'preview changed'}>

@@ -8,7 +8,7 @@ const consequences = {
   collection:
     'The console neither checks its schema nor updates its indexes, so lookups may miss records. ' +
     'Call repairIndexes() afterwards, or make the change in your application.',
-  queue: 'A job has several keys, so changing one can strand or repeat it.',
+  queue: 'A job has several keys, so changing one can strand or repeat it. Use the Queues view instead.',
 };
 
 /** Shows nothing for an ordinary key. */

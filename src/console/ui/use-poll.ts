@@ -15,19 +15,35 @@ export interface PollOptions {
   readonly intervalMs?: number;
   /** Keeps polling slowly while the tab is hidden, instead of pausing. */
   readonly whileHidden?: boolean;
-  readonly timeoutMs?: number;
+  /** The read can take long on a large store, so the pause after it grows with its duration. */
+  readonly isCostly?: boolean;
 }
 
 const defaultIntervalMs = 2000;
 const hiddenIntervalMs = 30_000;
+/** The pause after a costly read, as a multiple of its duration. */
+const costlyPauseFactor = 3;
 
 /** Repeats `GET path`, one request at a time. Without a path it sends nothing. */
-export function usePoll<T>(path: string | undefined, options: PollOptions = {}): Polled<T> {
-  const [state, setState] = useState<Omit<Polled<T>, 'refresh'> & { readonly path?: string }>({});
+export function usePoll<T>(
+  path: string | undefined,
+  options: PollOptions & { readonly timeoutMs?: number } = {},
+): Polled<T> {
+  const limits = options.timeoutMs === undefined ? {} : { timeoutMs: options.timeoutMs };
+  return useRepeated(path, (signal) => inTurn(() => requestJson<T>(path ?? '', { ...limits, signal })), options);
+}
+
+/** Repeats `read`, one call at a time. It starts again when `subject` changes, and does nothing without one. */
+export function useRepeated<T>(
+  subject: string | undefined,
+  read: (signal: AbortSignal) => Promise<T>,
+  options: PollOptions = {},
+): Polled<T> {
+  const [state, setState] = useState<Omit<Polled<T>, 'refresh'> & { readonly subject?: string }>({});
   const refresh = useRef<() => void>(() => undefined);
   useEffect(() => {
-    if (path === undefined) return undefined;
-    const { intervalMs = defaultIntervalMs, whileHidden = false, ...limits } = options;
+    if (subject === undefined) return undefined;
+    const { intervalMs = defaultIntervalMs, whileHidden = false, isCostly = false } = options;
     let current = new AbortController();
     let timer: number | undefined;
     const cancel = (): void => {
@@ -37,13 +53,15 @@ export function usePoll<T>(path: string | undefined, options: PollOptions = {}):
     const poll = async (): Promise<void> => {
       cancel();
       const { signal } = (current = new AbortController());
-      const result = await inTurn(() => requestJson<T>(path, { ...limits, signal })).then(
+      const startedAtMs = performance.now();
+      const result = await read(signal).then(
         (data) => ({ data, error: undefined, updatedAt: Date.now() }),
         (error: unknown) => ({ error: asError(error) }),
       );
       if (signal.aborted) return;
-      setState((previous) => ({ ...(previous.path === path && previous), ...result, path }));
-      const visibleMs = result.error === undefined ? intervalMs : defaultIntervalMs;
+      setState((previous) => ({ ...(previous.subject === subject && previous), ...result, subject }));
+      const restMs = isCostly ? costlyPauseFactor * (performance.now() - startedAtMs) : 0;
+      const visibleMs = Math.max(restMs, result.error === undefined ? intervalMs : defaultIntervalMs);
       if (!document.hidden || whileHidden) timer = setTimeout(start, document.hidden ? hiddenIntervalMs : visibleMs);
     };
     const start = (): void => void poll();
@@ -56,8 +74,8 @@ export function usePoll<T>(path: string | undefined, options: PollOptions = {}):
       refresh.current = () => undefined;
       document.removeEventListener('visibilitychange', onVisibilityChange);
     };
-  }, [path]);
-  return { ...(state.path === path && state), refresh: () => refresh.current() };
+  }, [subject]);
+  return { ...(state.subject === subject && state), refresh: () => refresh.current() };
 }
 
 /** Of the browser's six connections to a node, this leaves one for a watch and two for what the user does. */
@@ -65,7 +83,7 @@ const pollsInFlightMax = 3;
 let pollsInFlight = 0;
 const waiting: (() => void)[] = [];
 
-async function inTurn<T>(send: () => Promise<T>): Promise<T> {
+export async function inTurn<T>(send: () => Promise<T>): Promise<T> {
   if (pollsInFlight < pollsInFlightMax) pollsInFlight += 1;
   else await new Promise<void>((resolve) => waiting.push(resolve));
   try {

@@ -1,0 +1,148 @@
+/** One queue: its state, jobs, workers and schedules. */
+import { useState } from 'preact/hooks';
+import { asText } from '../../client/queue/jobs/job-text.ts';
+import type { JobState, ScheduleInfo, WorkerInfo } from '../../client/queue/jobs/records.ts';
+import { Loading } from '../cluster/health-parts.tsx';
+import { formatDuration } from '../format.ts';
+import { KeyName } from '../keys/entry-parts.tsx';
+import { keyFromText } from '../keys/key.ts';
+import type { QueueName } from '../route.ts';
+import { covers, useAccess } from '../session/access.ts';
+import { FormDialog } from '../ui/dialog.tsx';
+import { Button, Empty, ErrorNote, Facts, Note, PageHead, Panel, Table } from '../ui/parts.tsx';
+import { useRepeated } from '../ui/use-poll.ts';
+import { JobsPanel } from './jobs-panel.tsx';
+import { formatWait, JobTime, QueueState } from './queue-parts.tsx';
+import { adminOf, pathOf, prefixOf, readerOf, summaryOf } from './queues.ts';
+
+interface QueueViewProps {
+  readonly queue: QueueName;
+  readonly state: JobState;
+}
+
+export function QueueView({ queue, state }: QueueViewProps) {
+  const { read, write } = useAccess();
+  const canRead = covers(read, prefixOf(queue));
+  const canWrite = canRead && covers(write, prefixOf(queue));
+  const [dialog, setDialog] = useState<'Pause' | 'Resume'>();
+  const readQueue = async (signal: AbortSignal) => {
+    const admin = await readerOf(queue, signal);
+    const [summary, schedules] = await Promise.all([summaryOf(admin), admin.schedules()]);
+    return { summary, schedules };
+  };
+  const { data, error, refresh } = useRepeated(canRead ? pathOf(queue) : undefined, readQueue, { isCostly: true });
+  const summary = data?.summary;
+  const toggle = summary?.paused === true ? 'Resume' : 'Pause';
+  const title = (
+    <span class="breadcrumbs">
+      <a href="#/queues">Queues</a>
+      <span class="muted" aria-hidden="true">
+        {' › '}
+      </span>
+      <KeyName name={pathOf(queue)} />
+    </span>
+  );
+  return (
+    <>
+      <PageHead title={title}>
+        {canWrite && summary && <Button onClick={() => setDialog(toggle)}>{toggle}…</Button>}
+      </PageHead>
+      <ErrorNote error={error} />
+      {!canRead && <Note tone="warn">Your token may not read this queue.</Note>}
+      {canRead && (
+        <>
+          <div class="panel padded">
+            {summary === undefined ? (
+              <Loading />
+            ) : (
+              <Facts rows={{ State: <QueueState summary={summary} />, 'Oldest wait': formatWait(summary) }} />
+            )}
+          </div>
+          <JobsPanel
+            key={state}
+            queue={queue}
+            state={state}
+            counts={summary?.counts}
+            canWrite={canWrite}
+            onChange={refresh}
+          />
+          <div class="side-by-side">
+            <WorkersPanel workers={summary?.workers} />
+            <SchedulesPanel schedules={data?.schedules} />
+          </div>
+        </>
+      )}
+      {dialog !== undefined && (
+        <FormDialog
+          title={`${dialog} this queue?`}
+          submit={dialog}
+          onSubmit={() => (dialog === 'Pause' ? adminOf(queue).pause() : adminOf(queue).resume()).then(refresh)}
+          onClose={() => setDialog(undefined)}
+        >
+          <p>
+            {dialog === 'Pause'
+              ? 'Workers finish their running jobs and start no more. Jobs can still be added.'
+              : 'Workers start the waiting jobs.'}
+          </p>
+          {dialog === 'Pause' && summary?.workers.some(({ concurrency }) => concurrency === undefined) && (
+            <Note tone="warn">Workers of version 0.3 ignore a pause.</Note>
+          )}
+        </FormDialog>
+      )}
+    </>
+  );
+}
+
+function WorkersPanel({ workers }: { readonly workers: readonly WorkerInfo[] | undefined }) {
+  return (
+    <Panel title="Workers">
+      {workers?.length ? (
+        <Table label="Workers" columns={['Host', ['Process', 'number'], ['Concurrency', 'number']]}>
+          {workers.map(({ id, host, pid, concurrency }) => (
+            <tr key={id}>
+              <th scope="row">
+                <bdi>{asText(host)}</bdi>
+              </th>
+              <td class="number">{asText(pid)}</td>
+              <td class="number">{asText(concurrency ?? 'unknown')}</td>
+            </tr>
+          ))}
+        </Table>
+      ) : (
+        <Empty>{workers ? 'No workers' : <Loading />}</Empty>
+      )}
+    </Panel>
+  );
+}
+
+function SchedulesPanel({ schedules }: { readonly schedules: readonly ScheduleInfo[] | undefined }) {
+  return (
+    <Panel title="Schedules">
+      {schedules?.length ? (
+        <Table label="Schedules" columns={['Name', 'Repeats', ['Next', 'number']]}>
+          {schedules.map(({ name, cron, timeZone, everyMs, nextAt }) => (
+            <tr key={name}>
+              <th scope="row">
+                <KeyName name={keyFromText(name)} />
+              </th>
+              <td>
+                {everyMs === undefined ? (
+                  <>
+                    <code class="nowrap">{asText(cron)}</code> <span class="muted">{asText(timeZone)}</span>
+                  </>
+                ) : (
+                  `every ${formatDuration(everyMs)}`
+                )}
+              </td>
+              <td class="number">
+                <JobTime at={nextAt} />
+              </td>
+            </tr>
+          ))}
+        </Table>
+      ) : (
+        <Empty>{schedules ? 'No schedules' : <Loading />}</Empty>
+      )}
+    </Panel>
+  );
+}

@@ -1,0 +1,38 @@
+/** The URLs of queues, the search for them, and the cells of a table of records. */
+import fc from 'fast-check';
+import { expect, it } from 'vitest';
+import { findQueues } from '../../src/client/queue/jobs/discovery.ts';
+import { binaryOf, type Key } from '../../src/console/keys/key.ts';
+import { cellsOf } from '../../src/console/keys/records.ts';
+import { jobStates, parseRoute, queueHref } from '../../src/console/route.ts';
+
+const runs = { seed: 7, numRuns: 500 };
+
+it('a queue comes back from its URL, whatever its namespace', () => {
+  const namespaces = fc.tuple(fc.uint8Array(), fc.constantFrom('', '/', ':'));
+  const names = fc.stringMatching(/^[\w.:-]{1,8}$/);
+  const property = fc.property(namespaces, names, fc.constantFrom(...jobStates), ([bytes, end], name, state) => {
+    const queue = { namespace: (binaryOf(bytes) + end) as Key, name };
+    expect(parseRoute(new URL(queueHref(queue, state), 'http://node/').hash)).toEqual({ view: 'queue', queue, state });
+  });
+  fc.assert(property, runs);
+});
+
+it('a bounded search for queues ends among keys without folders, and says so', async () => {
+  let pages = 0;
+  const keys = ({ limit }: { limit: number }) => {
+    pages += 1;
+    return Promise.resolve(Array.from({ length: pages > 5 ? 0 : limit }, (_, n) => `key${pages}-${n}`));
+  };
+  expect([await findQueues({ keys }, { pagesMax: 3 }), pages]).toEqual([{ queues: [], skipped: [''] }, 3]);
+});
+
+it('a JSON object has a cell for each field, and any other text has none', () => {
+  const property = fc.property(fc.oneof(fc.json(), fc.string()), (text) => {
+    const cells = cellsOf(text);
+    if (cells === undefined) expect(text).not.toMatch(/^\{".*":.*\}$/);
+    else expect([...cells.keys()].sort()).toEqual(Object.keys(JSON.parse(text) as object).sort());
+  });
+  fc.assert(property, runs);
+  expect(() => cellsOf(`{"deep":${'['.repeat(100_000)}${']'.repeat(100_000)}}`)).not.toThrow();
+});
