@@ -5,8 +5,8 @@
  * Safety: a hit is never stale. Values are stored with their revision, and looked up by the key's newest header
  * (`HeaderCache`). Writes therefore need no invalidation, and no interleaving can bring back an old value.
  *
- * Values are appended to one ring buffer, which V8's garbage collector neither copies nor scans. The index is
- * direct-mapped: a key replaces any other key in its slot.
+ * Values are appended to one ring buffer, which V8's garbage collector neither copies nor scans. A key has a pair of
+ * slots in the index, and replaces the older key in it. With one slot, a listing of cached keys missed one in seven.
  */
 import { viewOf, writeBytes } from '../../base/bytes.ts';
 import type { RecordHeader, ValueRecord } from '../../core/kv/types.ts';
@@ -30,7 +30,7 @@ export class ValueCache {
 
   /** `bytesMax` includes keys; 0 disables the cache. An entry above `entryBytesMax` would evict too many. */
   constructor(bytesMax: number, entryBytesMax = 4096) {
-    const slots = Math.ceil(bytesMax / bytesPerSlot);
+    const slots = 2 * Math.ceil(bytesMax / bytesPerSlot / 2);
     // The kernel commits only the pages that are written.
     this.#bytes = Buffer.allocUnsafeSlow(bytesMax);
     this.#entryBytesMax = Math.min(entryBytesMax, bytesMax);
@@ -66,6 +66,7 @@ export class ValueCache {
     const typeBytes = contentType === '' ? 0 : Buffer.byteLength(contentType);
     const bytes = key.length + value.length + typeBytes;
     if (bytes > this.#entryBytesMax) return;
+    const slot = this.#slotFor(group, key);
     const { length } = this.#bytes;
     // An entry never wraps around, so skip the rest of the buffer if it does not fit.
     const left = length - (this.#end % length);
@@ -74,7 +75,6 @@ export class ValueCache {
     writeBytes(this.#bytes, key, at);
     writeBytes(this.#bytes, value, at + key.length);
     if (typeBytes > 0) this.#bytes.write(contentType, at + key.length + value.length, typeBytes, 'utf8');
-    const slot = this.#slotOf(group, key);
     this.#positions[slot] = this.#end;
     this.#revisions[slot] = revision;
     this.#groups[slot] = group;
@@ -86,11 +86,25 @@ export class ValueCache {
   /** The slot that holds this revision of the key, or -1. */
   #find(group: number, key: Uint8Array, revision: number): number {
     if (this.#positions.length === 0) return -1;
-    const slot = this.#slotOf(group, key);
+    const first = this.#slotOf(group, key);
+    if (this.#revisions[first] === revision && this.#holds(first, group, key)) return first;
+    const second = first ^ 1;
+    return this.#revisions[second] === revision && this.#holds(second, group, key) ? second : -1;
+  }
+
+  /** The slot of the key's pair that holds the key already, or else the older one. */
+  #slotFor(group: number, key: Uint8Array): number {
+    const first = this.#slotOf(group, key);
+    const second = first ^ 1;
+    if (this.#holds(first, group, key)) return first;
+    if (this.#holds(second, group, key)) return second;
+    return (this.#positions[first] as number) <= (this.#positions[second] as number) ? first : second;
+  }
+
+  #holds(slot: number, group: number, key: Uint8Array): boolean {
     const position = this.#positions[slot] as number;
-    if (position === 0 || this.#end - position > this.#bytes.length) return -1;
-    if (this.#revisions[slot] !== revision || this.#groups[slot] !== group) return -1;
-    return this.#keyBytes[slot] === key.length && this.#hasKey(position % this.#bytes.length, key) ? slot : -1;
+    if (position === 0 || this.#end - position > this.#bytes.length || this.#groups[slot] !== group) return false;
+    return this.#keyBytes[slot] === key.length && this.#hasKey(position % this.#bytes.length, key);
   }
 
   #hasKey(at: number, key: Uint8Array): boolean {

@@ -80,3 +80,13 @@ test('over many wraparounds, a hit is always the value put for that key and revi
   );
   expect(found).toBeGreaterThan(100);
 });
+
+test('keeps nearly all of the keys that fit, also while one of them is rewritten', () => {
+  const cache = new ValueCache(1024 * 1024);
+  const keys = Array.from({ length: 1500 }, (_, number) => Buffer.from(`key/${number}`));
+  const first = record(1, 'v');
+  for (const one of keys) cache.put(1, one, first);
+  for (const one of keys.slice(500)) for (const revision of [2, 3]) cache.put(1, one, record(revision, 'v'));
+  const kept = keys.slice(0, 500).filter((one) => cache.has(1, one, headerOf(first)));
+  expect(kept.length).toBeGreaterThan(460);
+});
