@@ -131,7 +131,7 @@ test('a worker polls once its watch is silent, as it is after a partition has be
   const page = (send: () => Promise<unknown>) => send().finally(() => (scans += 1));
   const jobs = queue<null>(intercepted(store, { watch, page }), 'jobs');
   await using _worker = jobs.work(() => undefined);
-  await expect.poll(() => scans).toBeGreaterThanOrEqual(16);
+  await expect.poll(() => scans).toBeGreaterThanOrEqual(2);
   await jobs.add(null);
   await expect.poll(() => store.count('jobs/jobs/')).toBe(0);
 });

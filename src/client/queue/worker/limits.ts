@@ -12,7 +12,9 @@ export const workerLimits = {
   dueTimerMsMax: 10_000,
   /** The workers of one store that may be starting at once, and how long one of them can hold up the next. */
   startsMax: 16,
-  startMsMax: 2000,
+  startMsMax: 10_000,
+  /** If a read of the whole queue takes longer, each shard reads its own keys. */
+  surveyMsMax: 5000,
   /** Once handlers have started for this long in one turn of the event loop, the next ones wait for `restMs`. */
   turnMsMax: 50,
   restMs: 5,

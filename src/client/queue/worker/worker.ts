@@ -66,9 +66,9 @@ export class QueueWorker {
     const lease = stopping.aborted ? undefined : await persist(() => work.store.lease({ ttl: `${work.ttlMs}ms` }));
     if (lease === undefined) return endStart();
     lease.signal.addEventListener('abort', () => this.#onLeaseEnded(lease));
-    this.#session = new Session(this.#parts, lease);
+    this.#session = new Session(this.#parts, lease, endStart);
     // The lease outlasts the running jobs, or other workers would take them.
-    await Promise.race([this.#session.follow(endStart), drained]);
+    await Promise.race([this.#session.follow(), drained]);
     endStart();
     if (stopping.aborted) await lease.revoke().catch(() => undefined);
   }
