@@ -168,7 +168,10 @@ describe('cancel and replace', () => {
     await jobs.add(3);
     let replacing: Promise<unknown> | undefined;
     const get = async (send: () => unknown) => {
-      await (replacing ??= jobs.add(2, { id: 'x', delay: '1h', replace: true }));
+      await (replacing ??= expect
+        .poll(() => store.count('q/active/'))
+        .toBe(1)
+        .then(() => jobs.add(2, { id: 'x', delay: '1h', replace: true })));
       return send();
     };
     async function* watch(send: () => AsyncIterable<{ keyText?: string }>) {

@@ -29,7 +29,7 @@ beforeEach(() => {
   jobs = through({});
   // On a slow machine, a worker would otherwise take a shard for stuck, or its watch for broken.
   const defaults = { ...workerLimits };
-  Object.assign(workerLimits, { stallMs: 600_000, pollMs: 600_000 });
+  Object.assign(workerLimits, { stallMs: 600_000, pollMs: 600_000, surveyMsMax: 60_000 });
   return () => Object.assign(workerLimits, defaults);
 });
 
@@ -64,10 +64,11 @@ describe('jobs', () => {
     expect((await store.get('q/due/{q.0}/a%2F%7Bb%7D'))!.expiresAt).toBeInstanceOf(Date);
     await store.set('q/waiting/{q.c}/malformed', '');
     await store.set('q/jobs/{q.c}/a', '8');
-    await store.set('q/waiting/{q.c}/0000000000000000/a', '{}');
+    await store.set('q/waiting/{q.c}/0000000000000000/a', '{"chain":1}');
     const { runs, started } = work(jobs);
     await started();
     expect(runs).toMatchObject([{ id: 'a', data: 8, attempt: 1 }]);
+    await expect.poll(() => store.has('q/jobs/{q.c}/a')).toBe(false);
   });
 
   it('wait for their delay', async () => {
@@ -449,7 +450,7 @@ describe('a worker', () => {
         if ((watches += 1) === 1) {
           if (how === 'expires') yield { type: 'bookmark' };
           // Every shard has been scanned by then, so only a scan after the start of the watch can find the job.
-          await expect.poll(() => scans).toBeGreaterThanOrEqual(how === 'expires' ? 2 : 16);
+          await expect.poll(() => scans).toBeGreaterThanOrEqual(2);
           await jobs.add(1);
           if (how === 'expires') throw failed('cursor_expired');
         }
@@ -544,7 +545,7 @@ describe('a worker', () => {
     const sent = { claims: 0, probes: 0 };
     const frozen = through({
       txn: (send: () => unknown) => ((sent.claims += 1), thaw.opened.then(send)),
-      get: (send: () => unknown) => ((sent.probes += 1), thaw.opened.then(send)),
+      get: (send: () => unknown, key: string) => ((sent.probes += Number(key.endsWith('/'))), thaw.opened.then(send)),
     });
     work(frozen);
     onTestFinished(thaw.open);
@@ -588,6 +589,21 @@ describe('a worker', () => {
     expect(await store.count('0/q/workers/')).toBeLessThanOrEqual(2);
   });
 
+  it('polls with a few requests while its watch is slow to start, and each shard only after those fail', async () => {
+    workerLimits.pollMs = 20;
+    async function* watch(_: unknown, __: string, { signal }: { signal: AbortSignal }) {
+      yield* await once(signal, 'abort').then(() => []);
+    }
+    const prefixes: string[] = [];
+    function page(send: () => unknown, { prefix }: { prefix: string }) {
+      prefixes.push(prefix);
+      return prefixes.length > 4 && !prefix.includes('{') ? Promise.reject(failed('no_leader')) : send();
+    }
+    work(through({ watch, page }));
+    await expect.poll(() => prefixes.length).toBeGreaterThan(40);
+    expect(prefixes.findLastIndex((prefix) => !prefix.includes('{'))).toBe(5);
+  });
+
   it('runs where the host name is not available, as under Deno', async () => {
     const hostname = vi.spyOn(os, 'hostname').mockImplementation(() => {
       throw new Error('Requires sys access');
@@ -598,6 +614,25 @@ describe('a worker', () => {
     const { errors, runs } = work(jobs);
     await expect.poll(() => errors.length + runs.length).toBeGreaterThan(0);
     expect([errors, (await all(store.scan('q/workers/')))[0]?.json()]).toMatchObject([[], { host: 'unknown' }]);
+  });
+
+  it('claims the next job with the completion of the last, and starts it only once that is acknowledged', async () => {
+    await addAll(3);
+    const acknowledged = gate();
+    const answered: string[] = [];
+    async function txn(send: () => unknown, transaction: Transaction) {
+      if (!isClaim(transaction)) return acknowledged.opened.then(send);
+      const result = await send();
+      answered.push('claim');
+      return result;
+    }
+    const get = (send: () => Promise<unknown>) => send().finally(() => answered.push('read'));
+    const { runs } = work(through({ txn, get }));
+    onTestFinished(acknowledged.open);
+    await expect.poll(() => answered.length).toBeGreaterThanOrEqual(4);
+    expect([await jobs.counts(), runs.length]).toEqual([{ ...none, active: 2, waiting: 1 }, 1]);
+    acknowledged.open();
+    await drained();
   });
 
   it('stops after its running jobs, and takes no more', async () => {

@@ -40,8 +40,8 @@ export class Producer {
     if (key !== undefined) return this.#keyedAdds.add(key, preparing, call);
     const addition = await preparing;
     if (replace) return (await this.#commit([addition], call))[0] as Added;
-    const compare = [{ key: this.#dataKey(addition.id), exists: false }];
-    const { succeeded } = await this.#store.txn({ compare, then: writesToAdd(this.#keys, addition) }, call);
+    const compare = [{ key: addition.shard.key('jobs', addition.id), exists: false }];
+    const { succeeded } = await this.#store.txn({ compare, then: writesToAdd(addition) }, call);
     return { id: addition.id, added: succeeded };
   }
 
@@ -54,7 +54,8 @@ export class Producer {
 
   async cancelWithin(tx: Tx, id: string, options: CallOptions): Promise<boolean> {
     const port = portOf(this.#store, plainCall(options));
-    return inOrder(tx, tx.get(this.#dataKey(checkedId(id))), () => cancelJob(port, tx, this.#keys, id));
+    const reading = tx.get(this.#keys.shardOf(checkedId(id)).key('jobs', id));
+    return inOrder(tx, reading, () => cancelJob(port, tx, this.#keys, id));
   }
 
   async #prepare(input: unknown, { id: given, key, delay, replace = false }: AddOptions): Promise<Addition> {
@@ -66,8 +67,9 @@ export class Producer {
         `A key, and the id of its job, may have ${keyedIdCharactersMax} characters when URL-encoded.`,
       );
     }
-    const { text } = await encode(this.#schema, this.#dataKey(id), input);
-    return { id, text, dueAtMs, key, isNamed: given !== undefined, replace };
+    const shard = this.#keys.shardOf(id);
+    const { text } = await encode(this.#schema, shard.key('jobs', id), input);
+    return { shard, id, text, dueAtMs, key, isNamed: given !== undefined, replace };
   }
 
   /** A job with a key gets an id in the shard of its line, so that its transitions stay within one partition. */
@@ -100,11 +102,7 @@ export class Producer {
     return { id, added: true };
   }
 
-  async #exists(tx: Tx, { id, isNamed }: NewJob): Promise<boolean> {
-    return isNamed && tx.has(this.#dataKey(id));
-  }
-
-  #dataKey(id: string): string {
-    return this.#keys.shardOf(id).key('jobs', id);
+  async #exists(tx: Tx, { shard, id, isNamed }: NewJob): Promise<boolean> {
+    return isNamed && tx.has(shard.key('jobs', id));
   }
 }

@@ -8,7 +8,7 @@
  * and its other transitions compare a key that does not exist.
  */
 import { ttlMsMax } from '../../../api/ttl.ts';
-import { asJson, maybeJson } from '../../library/json.ts';
+import { asJson, isObject, maybeJson } from '../../library/json.ts';
 import type { ErrorDetails } from './records.ts';
 import { firstWordOfSha256 } from './sha256.ts';
 
@@ -150,7 +150,8 @@ export function sortable(number: number): string {
 /** Accepts any text, because programs in other languages write these keys too. */
 export function stateOf(text: string): StoredState {
   const state = Object(maybeJson(text)) as Partial<StoredState>;
-  return { ...state, attempts: Number(state.attempts) || 0, crashes: Number(state.crashes) || 0 };
+  const chain = isObject(state.chain) ? state.chain : undefined;
+  return { ...state, attempts: Number(state.attempts) || 0, crashes: Number(state.crashes) || 0, chain };
 }
 
 /** A string is taken for JSON text. */

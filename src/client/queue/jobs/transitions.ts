@@ -1,12 +1,13 @@
 /** Adds, removes and retries a job within a transaction. */
 import { enterWaiting, leaveWaiting } from './due-hints.ts';
-import { dueAtOfKey, put, remove, type Chain, type QueueKeys, type Write } from './layout.ts';
+import { dueAtOfKey, put, remove, type Chain, type QueueKeys, type ShardKeys, type Write } from './layout.ts';
 import { advanceLine, joinLine, leaveLine } from './lines.ts';
 import { locate, locatedAt, type Located } from './locate.ts';
 import { advanceSchedule } from './occurrences.ts';
 import { write, type QueueStore, type QueueTx } from './port.ts';
 
 export interface NewJob {
+  readonly shard: ShardKeys;
   readonly id: string;
   readonly text: string;
   readonly dueAtMs: number;
@@ -22,12 +23,11 @@ const withdrawalMs = 60_000;
 export async function addJob(tx: QueueTx, keys: QueueKeys, job: NewJob): Promise<void> {
   const { id, key, dueAtMs } = job;
   if (key !== undefined) await joinLine(tx, keys, { id, key, dueAtMs });
-  write(tx, writesToAdd(keys, job));
+  write(tx, writesToAdd(job));
 }
 
 /** For a job without a key, these are all. */
-export function writesToAdd(keys: QueueKeys, { id, text, dueAtMs, key, isNamed }: NewJob): Write[] {
-  const shard = keys.shardOf(id);
+export function writesToAdd({ shard, id, text, dueAtMs, key, isNamed }: NewJob): Write[] {
   return [
     put(shard.key('jobs', id), text),
     ...(key === undefined ? enterWaiting(shard, id, dueAtMs, {}) : []),

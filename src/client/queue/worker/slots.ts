@@ -1,5 +1,7 @@
 /**
- * A worker's slots. A job reserves one before its claim, and frees it after its last transition.
+ * A worker's slots. A job reserves one before its claim. When its handler ends, the next job may reserve the slot, so
+ * that the one's last transition and the other's claim share a request. The next handler starts only once that
+ * transition is acknowledged. Otherwise a job that crashes the process would make the finished one run again.
  *
  * A job whose request is overdue frees its slot early, and another job may reserve it. The first of the two that is
  * ready gets to run, and the other is put back. A reservation never keeps a job from starting: otherwise, on a slow
@@ -8,14 +10,16 @@
 import { workerLimits } from './limits.ts';
 
 export interface Slot {
-  /** `reserved` while the job waits for the store, and `running` while it has a handler. */
-  state: 'reserved' | 'running' | 'free';
+  /** A job is `reserved` until its handler starts, and `ending` from its return to the job's last transition. */
+  state: 'reserved' | 'running' | 'ending' | 'free';
 }
 
 export class Slots {
   readonly #concurrency: number;
   readonly #onFree: () => void;
-  readonly #counts = { reserved: 0, running: 0 };
+  readonly #counts = { reserved: 0, running: 0, ending: 0 };
+  /** The jobs that wait for another's ending, in order of arrival. */
+  readonly #waiting: (() => void)[] = [];
   #abandoned = 0;
 
   constructor(concurrency: number, onFree: () => void) {
@@ -33,16 +37,28 @@ export class Slots {
     return { state: 'reserved' };
   }
 
-  /** Returns false if `concurrency` handlers are running. */
+  /** True if a handler could start, were it not for the endings that are in flight. */
+  isWaitingForEnding(): boolean {
+    const { running, ending } = this.#counts;
+    return running < this.#concurrency && running + ending >= this.#concurrency;
+  }
+
+  /** Resolves when `isWaitingForEnding` may have changed. */
+  changed(): Promise<void> {
+    return new Promise((resolve) => this.#waiting.push(resolve));
+  }
+
+  /** Returns false if no slot is left for the handler. */
   maybeStart(slot: Slot): boolean {
-    if (this.#counts.running >= this.#concurrency) return false;
+    if (this.#counts.running + this.#counts.ending >= this.#concurrency) return false;
     this.#move(slot, 'running');
     return true;
   }
 
-  /** The handler has ended, and the job's last transition follows. */
+  /** The handler has ended. Call it before sending the last transition, so that the next claim is sent with that. */
   finish(slot: Slot): void {
-    if (slot.state === 'running') this.#move(slot, 'reserved');
+    this.#move(slot, 'ending');
+    this.#onFree();
   }
 
   /** Counts a handler that has timed out until it returns. It cannot be stopped, and holds memory meanwhile. */
@@ -55,6 +71,7 @@ export class Slots {
 
   free(slot: Slot): void {
     this.#move(slot, 'free');
+    for (const wake of this.#waiting.splice(0)) wake();
     this.#onFree();
   }
 

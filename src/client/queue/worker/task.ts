@@ -1,6 +1,6 @@
 /** One job's way through a worker: the claim, the read of its data, the attempt, and the transition that ends it. */
 import { randomUUID } from 'node:crypto';
-import type { Lease } from '../../connect.ts';
+import type { Entry, Lease } from '../../connect.ts';
 import { Attempt } from './attempt.ts';
 import type { Candidate } from './backlog.ts';
 import type { Chooser } from './chooser.ts';
@@ -63,13 +63,19 @@ export class Task implements ClaimHolder {
 
   async #run(): Promise<void> {
     const { work, persist, slots, chooser } = this.#owner;
-    const claim = await this.#timed(this.#shard.claim(this.#job, this.token));
+    const claiming = this.#shard.claim(this.#job, this.token);
+    // A job's data changes only with its state key. So if the claim succeeds, what is read before it is still current.
+    const reading = work.store.get(this.#shard.keys.key('jobs', this.#job.id)).catch(() => undefined);
+    const claim = await this.#timed(claiming);
     chooser.countRace(claim !== undefined);
     if (claim === undefined) return;
 
     this.claim = claim;
-    const text = await this.#timed(persist(() => this.#readData(claim)));
-    await waitForTurn();
+    const text = await this.#timed(persist(() => this.#readData(claim, reading)));
+    do {
+      while (slots.isWaitingForEnding()) await slots.changed();
+      await waitForTurn();
+    } while (slots.isWaitingForEnding());
     if (text === undefined || !this.#maybeStart()) return this.#release(claim);
 
     const attempt = new Attempt(work, claim, this.lease, text);
@@ -81,9 +87,12 @@ export class Task implements ClaimHolder {
   }
 
   /** Undefined if the job has been cancelled or replaced since its claim. A replacement's data may not be due yet. */
-  async #readData({ shard, id, key, etag, revision }: Claim): Promise<string | undefined> {
+  async #readData(
+    { shard, id, key, etag, revision }: Claim,
+    reading: Promise<Entry | undefined>,
+  ): Promise<string | undefined> {
     const { store } = this.#owner.work;
-    const data = await store.get(shard.key('jobs', id));
+    const data = (await reading) ?? (await store.get(shard.key('jobs', id)));
     if (data !== undefined && data.revision < revision) return data.text();
     // If the claim still holds, the data was changed by hand. Missing data then fails the attempt.
     return (await store.get(key))?.etag === etag ? (data?.text() ?? '') : undefined;
