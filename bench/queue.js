@@ -1,20 +1,30 @@
 /**
- * Measures the work queue on three nodes, beside BullMQ on one Valkey or Redis server.
+ * Measures the work queue on three nodes and on an embedded store, beside BullMQ on one Valkey or Redis server.
  *
- *   npm run bench -- queue [--targets flotilla,bullmq] [--jobs 1000000] [--concurrency 32] [--leaders together]
- *       [--seconds 5] [--turns 3] [--warm-up 10] [--out FILE]
+ *   npm run bench -- queue [--targets flotilla,embedded,bullmq] [--parts worker,lookups,workers] [--turns 3]
+ *       [--baseline CHECKOUT] [--waiting 1000000] [--blocked 100000]
+ *       [--jobs 1000000] [--concurrency 32] [--leaders together] [--seconds 5] [--warm-up 10] [--out FILE]
  *
- * Flotilla syncs three copies of each write. The other server, which must be on the PATH, syncs one, with
- * "appendfsync always". Jobs have 200 bytes, and completed ones are deleted.
+ * The cluster syncs three copies of each write. The embedded store syncs one, and so does the other server, which must
+ * be on the PATH, with "appendfsync always". Jobs have 200 bytes, and completed ones are deleted.
  *
- * The start delay runs from a call of add to the handler of an idle worker in another process. For the rates, eight
- * workers in four processes run jobs that each add another, so the queue keeps its length and every job costs an add, a
- * claim and a completion. A queue of 1,000 jobs takes turns with one on a second cluster: first while --jobs are waiting
- * there, and again when that many are done. --jobs 0 omits that. Exits with 1 if a call fails or a goal is missed.
+ * worker: One worker runs a backlog of empty jobs, with 32 slots and with one. The CPU time is that of all processes,
+ * and includes adding the job. --baseline compares the embedded store with the queue of another built checkout.
+ *
+ * lookups: On an embedded store, the rate beside one key with --blocked jobs, the start of 400 workers on as many
+ * queues, and the time of get and cancel while --waiting jobs are waiting.
+ *
+ * workers: Eight workers in four processes run jobs that each add another, so the queue keeps its length and every job
+ * costs an add, a claim and a completion. The start delay runs from a call of add to the handler of an idle worker in
+ * another process. A queue of 1,000 jobs takes turns with one on a second cluster: first while --jobs are waiting there,
+ * and again when that many are done. --jobs 0 omits that.
+ *
+ * Exits with 1 if a call fails or a goal is missed.
  */
 import { spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { loadavg } from 'node:os';
+import { resolve } from 'node:path';
 import { connect } from '../dist/client/connect.js';
 import { startCluster } from '../dist/testing/cluster.js';
 import { freePorts } from '../dist/testing/ports.js';
@@ -24,67 +34,156 @@ import { Bars, median, parseFlags, sleep, Table, writeReport } from './lib/repor
 
 const processes = 4;
 const workersPerProcess = 2;
+const manyWorkers = 400;
 const shortLength = 1000;
 /** Lets all workers start before the first ones load the machine. */
 const holdMs = 2000;
 const idleSeconds = 10;
 /** A lease of 10 s is renewed after a third of that, so at most four times in `idleSeconds`. */
 const renewalsPerWorkerMax = 4;
+/** The jobs of one turn of a single worker, and the embedded store's goal. */
+const backlogs = [
+  { concurrency: 32, jobs: 3000, shareOfBullmq: 0.4 },
+  { concurrency: 1, jobs: 600, shareOfBullmq: 0.33 },
+];
 
 const sum = (numbers) => numbers.reduce((total, each) => total + each, 0);
 
+const parts = { worker: measureWorker, lookups: measureLookups, workers: measureWorkers };
+const servers = {
+  flotilla: (flags) => startFlotilla(flags.leaders),
+  embedded: () => embeddedServer(),
+  baseline: (flags) => embeddedServer(resolve(flags.baseline)),
+  bullmq: startValkey,
+};
+
 export async function queue(args) {
-  const defaults = { targets: 'flotilla,bullmq', jobs: 1_000_000, concurrency: 32, leaders: 'together' };
-  const flags = parseFlags(args, { ...defaults, seconds: 5, turns: 3, 'warm-up': 10 });
-  const names = flags.targets.split(',');
-  if (!names.includes('flotilla') || names.some((name) => name !== 'flotilla' && name !== 'bullmq')) {
-    throw new Error('--targets accepts flotilla or flotilla,bullmq');
+  const flags = parseFlags(args, {
+    ...{ targets: 'flotilla,embedded,bullmq', parts: 'worker,lookups,workers', turns: 3 },
+    ...{ baseline: '', waiting: 1_000_000, blocked: 100_000 },
+    ...{ jobs: 1_000_000, concurrency: 32, leaders: 'together', seconds: 5, 'warm-up': 10 },
+  });
+  const targets = namesIn(flags, 'targets', ['flotilla', 'embedded', 'bullmq']);
+  const bars = new Bars();
+  const report = {};
+  for (const part of namesIn(flags, 'parts', Object.keys(parts))) {
+    const started = [];
+    const start = async (target, processCount) => {
+      started.push(new Contender(await servers[target](flags), processCount));
+      return started.at(-1);
+    };
+    try {
+      Object.assign(report, await parts[part]({ flags, targets, bars, start }));
+    } finally {
+      for (const each of started) await each.close();
+    }
   }
-  const [started, bars, report] = [[], new Bars(), { delays: {}, rates: [] }];
-  const start = async (library) => {
-    const server = await (library === 'bullmq' ? startValkey() : startFlotilla(flags.leaders));
-    started.push(new Contender(library, server));
-    return started.at(-1);
-  };
+  writeReport(flags, { ...report, summary: bars.results });
+  if (!bars.kept) process.exitCode = 1;
+}
+
+function namesIn(flags, flag, known) {
+  const names = flags[flag].split(',');
+  if (names.some((name) => !known.includes(name))) throw new Error(`--${flag} accepts any of ${known.join(',')}`);
+  return known.filter((name) => names.includes(name));
+}
+
+async function measureWorker({ flags, targets, bars, start }) {
+  const contenders = {};
+  for (const name of flags.baseline === '' ? targets : [...targets, 'baseline'])
+    contenders[name] = await start(name, 1);
+  const worker = {};
+  for (const backlog of backlogs) {
+    worker[backlog.concurrency] = await drainInTurns(contenders, backlog, flags.turns);
+  }
+  console.log('');
+  for (const { concurrency, shareOfBullmq } of backlogs) {
+    const { embedded, bullmq, baseline } = worker[concurrency];
+    const subject = `embedded rate at concurrency ${concurrency}, times`;
+    if (embedded && bullmq) bars.least(`${subject} BullMQ's`, ratioOf(embedded, bullmq), shareOfBullmq);
+    if (embedded && baseline) bars.least(`${subject} the baseline's`, ratioOf(embedded, baseline), 0.95);
+  }
+  return { worker };
+}
+
+async function measureLookups({ flags, targets, bars, start }) {
+  if (!targets.includes('embedded')) return {};
+  const contenders = { alone: await start('embedded', 1), 'with key': await start('embedded', 1) };
+  await contenders['with key'].fill(flags.blocked, 'one key');
+  const beside = await drainInTurns(contenders, backlogs[0], flags.turns);
+  const { seconds: startSeconds } = await contenders['with key'].ask({ command: 'startMany', workers: manyWorkers });
+  const times = await contenders.alone.ask({ command: 'lookUp', jobs: flags.waiting });
+  console.log('');
+  bars.least(`rate beside a key with ${flags.blocked} jobs`, ratioOf(beside['with key'], beside.alone), 0.9);
+  bars.check(`first job of ${manyWorkers} workers that start together`, startSeconds, 2, ' s');
+  const lookupMs = { get: median(times.get), cancel: median(times.cancel) };
+  for (const [call, ms] of Object.entries(lookupMs))
+    bars.check(`median ${call} of ${flags.waiting} jobs`, ms, 20, ' ms');
+  return { beside, startSeconds, lookupMs };
+}
+
+/** Returns the runs of each contender. The first turn warms them up, and does not count. */
+async function drainInTurns(contenders, backlog, turns) {
+  const entries = Object.entries(contenders);
+  const runs = Object.fromEntries(entries.map(([name]) => [name, []]));
+  for (let turn = 0; turn <= turns; turn += 1) {
+    for (const [name, each] of turn % 2 === 1 ? entries : entries.toReversed()) {
+      const run = await each.fillAndDrain(backlog);
+      if (turn > 0) runs[name].push(run);
+    }
+  }
+  const table = new Table(
+    [['target', 8], ['jobs/s'], ['CPU µs/job']],
+    `One worker, concurrency ${backlog.concurrency}`,
+  );
+  for (const [name, own] of Object.entries(runs)) {
+    table.row([name, ...['perSecond', 'cpuMicros'].map((field) => Math.round(median(own.map((run) => run[field]))))]);
+  }
+  return runs;
+}
+
+/** The median over the turns of one rate divided by the other. */
+function ratioOf(runs, others) {
+  return median(runs.map(({ perSecond }, at) => perSecond / others[at].perSecond));
+}
+
+async function measureWorkers({ flags, targets, bars, start }) {
+  if (!targets.includes('flotilla')) return {};
+  const report = { delays: {}, rates: [] };
   const compare = async (title, contenders) => {
     const rates = await takeTurns(title, contenders, flags);
     report.rates.push({ title, load: loadavg()[0], ...rates });
     return rates;
   };
-  try {
-    const contenders = {};
-    for (const name of names.toSorted().toReversed()) contenders[name] = await start(name);
-    const { flotilla } = contenders;
-    for (const each of started) await each.fill(shortLength);
-    const { runs } = await compare('1,000 jobs waiting', contenders);
-    const delays = new Table([['target', 8], ['p50 ms'], ['p99 ms']], 'Start delay of an idle worker');
-    for (const [name, each] of Object.entries(contenders)) {
-      await each.drain(shortLength);
-      report.delays[name] = await each.startDelays();
-      delays.row([name, ...Object.values(report.delays[name]).map((ms) => ms.toFixed(1))]);
-    }
-    const idleCommits = await flotilla.idleCommits();
-    const long = {};
-    if (flags.jobs > 0) {
-      const other = await start('flotilla');
-      await flotilla.fill(shortLength);
-      await other.fill(flags.jobs);
-      long.waiting = await compare(`${flags.jobs} jobs waiting`, { long: other, short: flotilla });
-      await other.drain(flags.jobs);
-      await other.fill(shortLength);
-      long.done = await compare(`${flags.jobs} jobs done`, { long: other, short: flotilla });
-    }
-    console.log('');
-    bars.check('median start delay', report.delays.flotilla.p50Ms, 20, ' ms');
-    bars.check(`commits of 8 idle workers in ${idleSeconds} s`, idleCommits, 8 * renewalsPerWorkerMax);
-    const shares = runs.filter(({ target }) => target === 'flotilla').map(({ leastShare }) => leastShare);
-    bars.least("least busy worker's share of the jobs", 100 * Math.min(...shares), 5, '%');
-    for (const [state, { ratio }] of Object.entries(long)) bars.least(`rate with many jobs ${state}`, ratio, 0.7);
-  } finally {
-    for (const each of started) await each.close();
+  const contenders = {};
+  for (const name of targets.filter((target) => target !== 'embedded')) contenders[name] = await start(name);
+  const { flotilla } = contenders;
+  for (const each of Object.values(contenders)) await each.fill(shortLength);
+  const { runs } = await compare('1,000 jobs waiting', contenders);
+  const delays = new Table([['target', 8], ['p50 ms'], ['p99 ms']], 'Start delay of an idle worker');
+  for (const [name, each] of Object.entries(contenders)) {
+    await each.drain(shortLength);
+    report.delays[name] = await each.startDelays();
+    delays.row([name, ...Object.values(report.delays[name]).map((ms) => ms.toFixed(1))]);
   }
-  writeReport(flags, { ...report, summary: bars.results });
-  if (!bars.kept) process.exitCode = 1;
+  const idleCommits = await flotilla.idleCommits();
+  const long = {};
+  if (flags.jobs > 0) {
+    const other = await start('flotilla');
+    await flotilla.fill(shortLength);
+    await other.fill(flags.jobs);
+    long.waiting = await compare(`${flags.jobs} jobs waiting`, { long: other, short: flotilla });
+    await other.drain(flags.jobs);
+    await other.fill(shortLength);
+    long.done = await compare(`${flags.jobs} jobs done`, { long: other, short: flotilla });
+  }
+  console.log('');
+  bars.check('median start delay', report.delays.flotilla.p50Ms, 20, ' ms');
+  bars.check(`commits of 8 idle workers in ${idleSeconds} s`, idleCommits, 8 * renewalsPerWorkerMax);
+  const shares = runs.filter(({ target }) => target === 'flotilla').map(({ leastShare }) => leastShare);
+  bars.least("least busy worker's share of the jobs", 100 * Math.min(...shares), 5, '%');
+  for (const [state, { ratio }] of Object.entries(long)) bars.least(`rate with many jobs ${state}`, ratio, 0.7);
+  return report;
 }
 
 /** `ratio` is the median over the turns of the first contender's rate divided by the second's. */
@@ -101,7 +200,7 @@ async function takeTurns(title, contenders, { seconds, turns, concurrency, 'warm
     }
   }
   const [first, second] = entries.map(([name]) => runs.filter(({ target }) => target === name));
-  const ratio = second && median(first.map(({ perSecond }, at) => perSecond / second[at].perSecond));
+  const ratio = second && ratioOf(first, second);
   if (second) console.log(`${entries.map(([name]) => name).join(' / ')}: ${ratio.toFixed(2)}`);
   return { runs, ratio };
 }
@@ -111,13 +210,25 @@ class Contender {
   #server;
   #helpers;
 
-  constructor(library, server) {
+  constructor(server, processCount = processes) {
     this.#server = server;
-    this.#helpers = Array.from({ length: processes }, () => new Helper('queue-load.js', [library, ...server.urls]));
+    this.#helpers = Array.from({ length: processCount }, () => new Helper('queue-load.js', server.words));
   }
 
-  fill(jobs) {
-    return this.#helpers[0].ask({ command: 'fill', jobs });
+  fill(jobs, key) {
+    return this.#helpers[0].ask({ command: 'fill', jobs, key });
+  }
+
+  ask(message) {
+    return this.#helpers[0].ask(message);
+  }
+
+  async fillAndDrain({ jobs, concurrency }) {
+    const pids = [...this.#server.pids, this.#helpers[0].pid];
+    const before = cpuSeconds(pids);
+    await this.fill(jobs);
+    const { perSecond } = await this.#helpers[0].ask({ command: 'drain', jobs, concurrency });
+    return { perSecond, cpuMicros: (1e6 * (cpuSeconds(pids) - before)) / jobs };
   }
 
   async run(concurrency, seconds) {
@@ -138,11 +249,8 @@ class Contender {
   }
 
   /** Runs all `jobs` of the queue, with one worker. */
-  async drain(jobs) {
-    const [helper] = this.#helpers;
-    await helper.ask({ command: 'start', workers: 1, concurrency: 1000 });
-    while ((await helper.ask({ command: 'read' })).counts[0] < jobs) await sleep(200);
-    await helper.ask({ command: 'stop' });
+  drain(jobs) {
+    return this.#helpers[0].ask({ command: 'drain', jobs, concurrency: 1000 });
   }
 
   async startDelays() {
@@ -190,11 +298,16 @@ async function startFlotilla(leaders) {
   const urls = cluster.nodes.map(({ url }) => url);
   const store = connect(urls);
   return {
-    urls,
+    words: ['flotilla', ...urls],
     pids: cluster.nodes.map(({ pid }) => pid),
     commits: async () => sum((await store.status()).partitions.map(({ commitIndex }) => commitIndex)),
     close: () => store.close().then(() => cluster.close()),
   };
+}
+
+/** The store runs in the process of its worker. */
+function embeddedServer(...build) {
+  return { words: ['embedded', makeDirectory('flotilla-bench-'), ...build], pids: [], close: () => undefined };
 }
 
 async function startValkey() {
@@ -208,9 +321,13 @@ async function startValkey() {
   const words = Object.entries(settings).flatMap(([name, value]) => [`--${name}`, String(value)]);
   const child = spawnTied(program, words, { stdio: ['ignore', 'pipe', 'inherit'] });
   const exited = once(child, 'exit');
-  await new Promise((resolve, reject) => {
-    child.stdout.on('data', (text) => /ready to accept/i.test(text) && resolve());
+  await new Promise((ready, reject) => {
+    child.stdout.on('data', (text) => /ready to accept/i.test(text) && ready());
     void exited.then(() => reject(new Error(`${program} has exited`)));
   });
-  return { urls: [`redis://127.0.0.1:${port}`], pids: [child.pid], close: () => child.kill('SIGKILL') && exited };
+  return {
+    words: ['bullmq', `redis://127.0.0.1:${port}`],
+    pids: [child.pid],
+    close: () => child.kill('SIGKILL') && exited,
+  };
 }

@@ -1,22 +1,25 @@
 /** A process of the queue benchmark: it adds jobs and runs workers, with Flotilla or BullMQ. */
+import { randomInt } from 'node:crypto';
+import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { pathToFileURL } from 'node:url';
 import { connect } from '../../dist/client/connect.js';
 import { queue } from '../../dist/client/queue/queue.js';
 
 const jobsPerFill = 1000;
+const timeoutMs = 60_000;
+const jobsPerTx = 500;
+const lookups = 100;
 const text = 'x'.repeat(200);
 
 /** Each gives `add(data)` and `work(handler, options)`, which returns a function that stops the worker. */
 const libraries = {
-  flotilla(urls) {
-    const jobs = queue(connect(urls, { timeoutMs: 30_000 }), 'bench');
-    return {
-      add: (data) => jobs.add(data),
-      work(handler, { concurrency, ttl }) {
-        const worker = jobs.work(({ data }) => handler(data), { concurrency, ttl, onError: fail });
-        return () => worker.stop();
-      },
-    };
+  flotilla: (urls) => libraryOf(connect(urls, { timeoutMs }), queue),
+  /** With `build`, the queue of that checkout runs on today's store. */
+  async embedded([directory, build]) {
+    const { open } = await import('../../dist/embedded/open.js');
+    const other = build && (await import(pathToFileURL(join(build, 'dist/client/queue/queue.js')).href));
+    return libraryOf(await open(directory, { timeoutMs }), other?.queue ?? queue);
   },
   async bullmq([url]) {
     const { Queue, Worker } = await import('bullmq');
@@ -33,6 +36,19 @@ const libraries = {
   },
 };
 
+function libraryOf(store, declare) {
+  const jobs = declare(store, 'bench');
+  return {
+    store,
+    jobs,
+    add: (data, options) => jobs.add(data, options),
+    work(handler, { concurrency, ttl }) {
+      const worker = jobs.work(({ data }) => handler(data), { concurrency, ttl, onError: fail });
+      return () => worker.stop();
+    },
+  };
+}
+
 function fail(error) {
   console.error(error);
   process.exit(1);
@@ -48,10 +64,57 @@ let counts = [];
 let delaysMs = [];
 
 const commands = {
-  async fill({ jobs }) {
+  /** The jobs with a `key` wait for a delayed one, so they stay. */
+  async fill({ jobs, key }) {
+    if (key !== undefined) await library.add({ text }, { key, delay: '1d' });
     for (let left = jobs; left > 0; left -= jobsPerFill) {
-      await Promise.all(Array.from({ length: Math.min(left, jobsPerFill) }, () => library.add({ text })));
+      await Promise.all(
+        Array.from({ length: Math.min(left, jobsPerFill) }, () => library.add({ text }, key && { key })),
+      );
     }
+  },
+  /** Runs the `jobs` that are waiting with one worker, and times them from the first start to the last. */
+  async drain({ jobs, concurrency }) {
+    const startsAtMs = [];
+    const stop = await new Promise((resolve) => {
+      const handler = () => startsAtMs.push(nowMs()) === jobs && resolve(stopWorker);
+      const stopWorker = library.work(handler, { concurrency, ttl: '60s' });
+    });
+    await stop();
+    return { perSecond: (1000 * (jobs - 1)) / (startsAtMs.at(-1) - startsAtMs[0]) };
+  },
+  /** Starts a worker on each of many queues, and times them until each has run a job. */
+  async startMany({ workers }) {
+    const queues = Array.from({ length: workers }, (_, n) => queue(library.store, `tenant-${n}`));
+    await Promise.all(queues.map((jobs) => jobs.add({ text })));
+    const startedAtMs = nowMs();
+    const started = [];
+    await Promise.all(queues.map((jobs) => new Promise((run) => started.push(jobs.work(run, { ttl: '60s' })))));
+    const seconds = (nowMs() - startedAtMs) / 1000;
+    await Promise.all(started.map((worker) => worker.stop()));
+    return { seconds };
+  },
+  /** Adds `jobs`, and returns the times of `get` and `cancel` for some of them. */
+  async lookUp({ jobs }) {
+    const addMany = (tx) => Promise.all(Array.from({ length: jobsPerTx }, () => library.jobs.in(tx).add({ text })));
+    const ids = [];
+    let left = jobs;
+    const keepAdding = async () => {
+      while (left > 0) {
+        left -= jobsPerTx;
+        ids.push((await library.store.transaction(addMany))[randomInt(jobsPerTx)].id);
+      }
+    };
+    await Promise.all([keepAdding(), keepAdding()]);
+    const times = { get: [], cancel: [] };
+    for (const id of ids.filter((_, at) => at % Math.ceil(ids.length / lookups) === 0)) {
+      for (const [call, timesMs] of Object.entries(times)) {
+        const startedAtMs = nowMs();
+        if (!(await library.jobs[call](id))) fail(new Error(`${call} did not find job ${id}`));
+        timesMs.push(nowMs() - startedAtMs);
+      }
+    }
+    return times;
   },
   /**
    * With `refill`, each job adds another, so the queue keeps its length. No job finishes within `holdMs`. The long TTL
