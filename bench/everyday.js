@@ -2,7 +2,7 @@
  * Compares everyday calls with few callers through the client library and the npm package etcd3.
  *
  *   npm run bench -- everyday [--rows NAME,NAME] [--targets flotilla,etcd3] [--leaders together,spread]
- *       [--seconds 3] [--turns 3] [--warm-up 10] [--keys 20000] [--out FILE]
+ *       [--seconds 3] [--turns 3] [--warm-up 10] [--keys 20000] [--partitions 12] [--out FILE]
  *
  * The rows are get, set, mixed, watch, atomic, list-10, list-100, transaction, transaction-32, lock, set-large,
  * list-10-tables, list-100-tables, get-120, list-10-120 and set-at-start.
@@ -69,11 +69,12 @@ export async function everyday(args) {
     turns: 3,
     'warm-up': warmUpSecondsMax,
     keys: 20_000,
+    partitions: 12,
   });
   const names = chooseRows(flags);
   const contenders = chooseTargets(flags.targets, ['flotilla', 'etcd3'])
     .flatMap((target) => (target === 'flotilla' ? chooseLayouts(flags.leaders) : target))
-    .map((name) => new Contender(name, flags.keys));
+    .map((name) => new Contender(name, flags));
   const table = new Table([['row', 15], ['target', 8], ['turn'], ...columns()], 'Runs');
   const runs = [];
   try {
@@ -93,12 +94,13 @@ export async function everyday(args) {
   if (!summary.kept) process.exitCode = 1;
 }
 
-function chooseRows({ rows: list, seconds, turns, keys, 'warm-up': warmUpSeconds }) {
+function chooseRows({ rows: list, seconds, turns, keys, partitions, 'warm-up': warmUpSeconds }) {
   const [all, chosen] = [Object.keys(rows), list.split(',')];
   const unknown = chosen.find((name) => !all.includes(name));
   if (unknown !== undefined) throw new Error(`--rows accepts ${all.join(', ')}, not "${unknown}"`);
   if (!(seconds > 0 && Number.isInteger(turns) && turns > 0)) throw new Error('--seconds and --turns must be positive');
   if (!(keys > 0 && keys % 100 === 0)) throw new Error('--keys must be a positive multiple of 100');
+  if (!(Number.isInteger(partitions) && partitions > 0)) throw new Error('--partitions must be a positive integer');
   if (warmUpSeconds > warmUpSecondsMax) throw new Error(`--warm-up must be at most ${warmUpSecondsMax}`);
   return all.filter((name) => chosen.includes(name));
 }
@@ -130,13 +132,15 @@ class Contender {
   #name;
   #library;
   #keys;
+  #partitions;
   #running;
 
   /** `name` is `etcd3` or a layout of Flotilla's leaders. */
-  constructor(name, keys) {
+  constructor(name, { keys, partitions }) {
     this.#name = name;
     this.#library = name === 'etcd3' ? name : 'flotilla';
     this.#keys = keys;
+    this.#partitions = partitions;
   }
 
   pids() {
@@ -144,7 +148,7 @@ class Contender {
   }
 
   /** Keeps the running cluster unless the row needs another partition count. etcd has no partitions. */
-  async prepare({ partitions = 12, fill = false }) {
+  async prepare({ partitions = this.#partitions, fill = false }) {
     if (this.#running === undefined || (this.#library === 'flotilla' && this.#running.partitions !== partitions)) {
       await this.#start(partitions);
       await this.#ask({ job: 'preload' });
@@ -170,7 +174,7 @@ class Contender {
 
   /** Measures a new cluster and a new client, from the moment at which the cluster has its leaders. */
   async runAtStart(row) {
-    await this.#start(12);
+    await this.#start(this.#partitions);
     const run = await this.run(row, startSeconds);
     await this.stop();
     return run;

@@ -94,7 +94,7 @@ export const schemas = {
       object({ ...putEvent, data: withKey({ value: text, ...changed }, { contentType: name }) }),
       object({ ...putEvent, data: withKey({ valueBase64: base64, ...changed }, { contentType: name }) }),
       object({ event: { enum: ['delete', 'expire'] }, cursor: name, data: withKey(changed) }),
-      object({ event: { const: 'bookmark' }, cursor: name }),
+      object({ event: { const: 'bookmark' }, cursor: name }, { leader: name }),
       object({ event: { const: 'synced' }, cursor: name }),
       object({ event: { const: 'end' }, data: problem }),
     ],

@@ -13,6 +13,7 @@ import { clientLimits } from './limits.ts';
 import { Operations, type WriteSettings } from './batching/operations.ts';
 import type { BatchOptions, CallOptions } from './options.ts';
 import { NestedCalls } from './transactions/nested-calls.ts';
+import { WatchPlacement } from './watch/placement.ts';
 import { Watches } from './watch/watches.ts';
 import { currentTrace } from './calls/tracing.ts';
 
@@ -42,7 +43,7 @@ export class Connection implements LeaseConnection {
     this.operations = new Operations(caller, options.autoBatch ?? true);
     const learnNodes = (node: string): void => caller.learnNodes(node);
     const streams = { nodes: caller.nodes, pin: caller.pin, failFast: options.failFast, learnNodes };
-    this.watches = new Watches(streams);
+    this.watches = new Watches({ ...streams, placement: new WatchPlacement(caller.routing, caller.nodes) });
     this.backups = new Backups(streams);
     this.cluster = new ClusterCalls(caller, (own) => this.limits(own));
     this.auth = new AuthCalls(caller, (own) => this.limits(own));

@@ -238,6 +238,12 @@ export const parameters = {
       'with `stalled` in the error.',
     { type: 'boolean' },
   ),
+  leaderHints: inHeader(
+    'Flotilla-Leader-Hints',
+    'With `true` and JSON lines, the response has `Flotilla-Watch-Load`. While that is low, a bookmark names as ' +
+      '`leader` any other node that leads most of the watched partitions, and so would send events sooner.',
+    { type: 'boolean' },
+  ),
   lastEventId: inHeader('Last-Event-ID', 'Overrides `from`. Browsers send it when they reconnect.'),
   ifMatch: inHeader('If-Match', 'Requires the key to have one of these ETags. `*` requires it to exist.'),
   ifNoneMatch: inHeader(
@@ -285,6 +291,10 @@ export const headers = {
   'Flotilla-Scan': {
     description: 'With `per-partition`, each partition is read linearizably. With `snapshot`, all at one moment.',
     schema: { enum: ['per-partition', 'snapshot'] },
+  },
+  'Flotilla-Watch-Load': {
+    description: 'With `high`, the node serves many watches, so a client should not prefer it as the leader.',
+    schema: { enum: ['low', 'high'] },
   },
   'Idempotency-Replayed': {
     description: 'The response is replayed from an earlier request with the same idempotency key.',

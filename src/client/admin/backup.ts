@@ -8,14 +8,14 @@ import { FlotillaError } from '../flotilla-error.ts';
 import { clientLimits } from '../limits.ts';
 import type { BackupOptions } from '../options.ts';
 import type { LineStream } from '../http/stream-exchange.ts';
-import type { WatchParts } from '../watch/resumable-stream.ts';
+import type { StreamParts } from '../watch/resumable-stream.ts';
 
 export class Backups {
-  readonly #parts: WatchParts;
+  readonly #parts: StreamParts;
   readonly #open = new Set<AbortController>();
   #closed = false;
 
-  constructor(parts: WatchParts) {
+  constructor(parts: StreamParts) {
     this.#parts = parts;
   }
 

@@ -4,7 +4,7 @@
  * Ranges come from the partition map, which is fetched once a redirect has shown that it would avoid further ones.
  * Leaders come from the map, from redirects and from every response.
  */
-import { keyHash } from '../../base/key-hash.ts';
+import { keyHash, throughTag } from '../../base/key-hash.ts';
 import type { PartitionStatus } from '../options.ts';
 
 export interface LeaderHint {
@@ -55,6 +55,21 @@ export class Leaders {
 
   leaderOf(partition: number): string | undefined {
     return this.#hints.get(partition)?.node;
+  }
+
+  leaderOfKey(key: Uint8Array): string | undefined {
+    const partition = this.partitionOf(key);
+    return partition === undefined ? undefined : this.leaderOf(partition);
+  }
+
+  /** The node that leads more than half of the partitions that can hold keys with this prefix, if one does. */
+  leaderOfPrefix(prefix: Uint8Array): string | undefined {
+    const tagged = throughTag(prefix);
+    return tagged === undefined ? this.leaderOfMost() : this.leaderOfKey(tagged);
+  }
+
+  urlOf(nodeId: string): string | undefined {
+    return this.#nodeUrls.get(nodeId);
   }
 
   /** The node that leads more than half of the partitions, if one does. */

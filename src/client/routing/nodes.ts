@@ -75,6 +75,10 @@ export class Nodes {
     return preferred[this.#turn % Math.max(1, preferred.length)] ?? this.#soonest();
   }
 
+  randomizeTurn(): void {
+    this.#turn = Math.floor(Math.random() * this.count);
+  }
+
   /** The nodes that `any` could choose in place of `url`. */
   alternativesTo(url: string): string[] {
     return this.#preferred(new Set([url]));

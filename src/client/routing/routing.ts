@@ -7,7 +7,6 @@
  */
 import type { IncomingHttpHeaders } from 'node:http';
 import { performance } from 'node:perf_hooks';
-import { throughTag } from '../../base/key-hash.ts';
 import { numberHeader } from '../http/response-parts.ts';
 import type { ClusterPin } from './cluster-pin.ts';
 import { foreignReason } from '../http/foreign-response.ts';
@@ -54,7 +53,7 @@ export class Routing {
   anyNode(except: ReadonlySet<string>): Target {
     const { nodes } = this.#parts;
     const node = nodes.next(except);
-    if (nodes.isUsable(node)) for (const other of nodes.toProbe()) this.#probe(other);
+    if (nodes.isUsable(node)) this.probeAll();
     return { node, forward: false };
   }
 
@@ -63,9 +62,7 @@ export class Routing {
    * without asking a peer. If there is none, the nodes share the work.
    */
   forPrefix(prefix: Uint8Array, except: ReadonlySet<string>): Target {
-    const tagged = throughTag(prefix);
-    const partition = tagged && this.leaders.partitionOf(tagged);
-    const leader = partition === undefined ? this.leaders.leaderOfMost() : this.leaders.leaderOf(partition);
+    const leader = this.leaders.leaderOfPrefix(prefix);
     const isUsable = leader !== undefined && !except.has(leader) && this.#parts.nodes.isUsable(leader);
     const target = isUsable ? { node: leader, forward: false } : this.anyNode(except);
     // The responses to these calls name no leaders, so a store that makes no others learns them only from the map.
@@ -124,6 +121,18 @@ export class Routing {
   /** The node `nodeId` has just served the partition, according to `via`. */
   servedBy(partition: number, nodeId: string, via: string): void {
     if (!this.leaders.learnById(partition, nodeId)) void this.loader.maybeLoad(via);
+  }
+
+  /** Whether `node` is known to work. If not, it is probed for a later call. */
+  isUsableOrProbe(node: string): boolean {
+    if (this.#parts.nodes.isUsable(node)) return true;
+    this.#probe(node);
+    return false;
+  }
+
+  /** Probes the addresses that are not known to work. */
+  probeAll(): void {
+    for (const node of this.#parts.nodes.toProbe()) this.#probe(node);
   }
 
   #probe(node: string): void {

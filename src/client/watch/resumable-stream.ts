@@ -1,6 +1,7 @@
 /**
  * The lines of a watch, as one sequence without gaps or duplicates. If a node fails, ends or refuses the stream, or
- * stops responding, the watch resumes on another node after the last cursor.
+ * stops responding, the watch resumes on another node after the last cursor. It moves to its keys' leader in the same
+ * way.
  *
  * Until a node first accepts it, the watch has a deadline, because the address may be wrong. After that it has none.
  */
@@ -22,8 +23,14 @@ import type { HttpFailure } from '../http/exchange.ts';
 import { clientLimits } from '../limits.ts';
 import type { Nodes } from '../routing/nodes.ts';
 import type { LineStream } from '../http/stream-exchange.ts';
+import type { WatchChoice, WatchedKeys, WatchPlacement } from './placement.ts';
 import type { ReleaseStart, WatchStarts } from './start-limiter.ts';
 import type { Trace } from '../calls/tracing.ts';
+
+/** A stream stays on its node for at least this long, so unsettled leaders cause few moves. */
+const stayMsMin = 2000;
+/** Events wait while a stream moves. */
+const moveTimeoutMs = 2000;
 
 /** One line of the response, in wire format. */
 export interface WatchLine {
@@ -31,9 +38,24 @@ export interface WatchLine {
   /** Absent if the watch cannot resume from this line. */
   readonly cursor?: string;
   readonly data?: unknown;
+  /** On a bookmark: the id of another node that would send the events sooner. */
+  readonly leader?: string;
 }
 
-export interface WatchParts {
+interface NodeStream {
+  readonly node: string;
+  readonly stream: LineStream;
+}
+
+/** `crowded`: a preferred node serves many watches, so the watch should go to the node whose turn it is. */
+type Opened =
+  | LineStream
+  | HttpFailure
+  | { readonly type: 'refused'; readonly retryAfterMs: number }
+  | { readonly type: 'crowded' };
+
+/** Shared with backups. */
+export interface StreamParts {
   readonly nodes: Nodes;
   readonly pin: ClusterPin;
   readonly failFast: boolean;
@@ -41,9 +63,14 @@ export interface WatchParts {
   readonly learnNodes: (node: string) => void;
 }
 
+export interface WatchParts extends StreamParts {
+  readonly placement: WatchPlacement;
+}
+
 export interface WatchRequest {
   /** Includes the query. */
   readonly path: string;
+  readonly keys: WatchedKeys;
   /** The cursor to resume after. Undefined starts now. */
   readonly from: string | undefined;
   /** Without `from`, lists the current entries first. */
@@ -87,15 +114,21 @@ export class ResumableStream {
       const release = await this.#takeSlot();
       if (release === undefined && this.#stopped()) return;
       if (release === undefined) throw this.#giveUp();
-      const node = this.#parts.nodes.next(this.#refusedBy);
+      const choice = this.#parts.placement.choose(this.#request.keys, this.#refusedBy);
+      let { node } = choice;
       const leftMs = this.#begun ? this.#request.timeoutMs : Math.max(1, this.#leftToStartMs());
       const { tokenVersion } = this.#parts.pin;
       let retryAfterMs = 0;
       try {
-        const response = await this.#open(node, leftMs);
+        const response = await this.#open(choice, leftMs);
+        if (response.type === 'crowded') continue;
         if (response.type === 'failure' && response.blameless === true && this.#leftToStartMs() > 0) continue;
-        if (response.type === 'stream') yield* this.#readStream(node, response, () => release(true));
-        else if (response.type === 'failure') this.#failed(node, response, leftMs);
+        if (response.type === 'stream') {
+          for (let next: NodeStream | undefined = { node, stream: response }; next !== undefined;) {
+            node = next.node;
+            next = yield* this.#readStream(next, () => release(true));
+          }
+        } else if (response.type === 'failure') this.#failed(node, response, leftMs);
         else retryAfterMs = response.retryAfterMs;
       } catch (error) {
         // The stream has outlived the secret that opened it, and resumes with the store's new one.
@@ -122,11 +155,8 @@ export class ResumableStream {
     return release;
   }
 
-  async #open(
-    node: string,
-    leftMs: number,
-  ): Promise<LineStream | HttpFailure | { readonly type: 'refused'; retryAfterMs: number }> {
-    const { nodes, learnNodes } = this.#parts;
+  async #open({ node, isPreferred }: WatchChoice, leftMs: number): Promise<Opened> {
+    const { nodes, placement, learnNodes } = this.#parts;
     const { attemptShare, nodeTimeoutShare, connectTimeoutMs } = clientLimits;
     // After `synced` the parameter is omitted, so that an older node can take over.
     const path = this.#request.path + (this.#isListing() ? '&initial=true' : '');
@@ -134,6 +164,7 @@ export class ResumableStream {
     const headers: Record<string, string> = {
       ...this.#request.trace?.headers,
       Accept: 'application/x-ndjson',
+      'Flotilla-Leader-Hints': 'true',
       'Flotilla-Timeout-Ms': String(Math.max(1, Math.floor(timeoutMs * nodeTimeoutShare))),
     };
     // The cursor of a cluster with many partitions fits in a header, but may be too long for a URL.
@@ -148,6 +179,13 @@ export class ResumableStream {
     if (response.headers['flotilla-node'] !== undefined) nodes.responded(node);
     if (response.type === 'stream' && verdict.type === 'result') {
       learnNodes(node);
+      // An older node does not report its load, so it keeps this watch but attracts no more.
+      const load = response.headers['flotilla-watch-load'];
+      if (isPreferred && load !== 'low') placement.avoid(node);
+      if (isPreferred && load === 'high') {
+        response.close();
+        return { type: 'crowded' };
+      }
       if (!this.#begun) this.#request.onBegun?.(this.#leftToStartMs());
       this.#begun = true;
       return response;
@@ -166,19 +204,25 @@ export class ResumableStream {
     return { type: 'refused', retryAfterMs: refusal.retryAfterMs ?? 0 };
   }
 
-  /** Yields one stream's lines. In a listing, calls `onStarted` after the first page: most of the node's work. */
+  /**
+   * Yields one stream's lines, and returns the stream that replaces it if the watch moves. In a listing, calls
+   * `onStarted` after the first page: most of the node's work.
+   */
   async *#readStream(
-    node: string,
-    { lines, broken }: LineStream,
+    { node, stream: { lines, broken } }: NodeStream,
     onStarted: () => void,
-  ): AsyncGenerator<WatchLine, void, undefined> {
+  ): AsyncGenerator<WatchLine, NodeStream | undefined, undefined> {
+    const staysUntilMs = performance.now() + stayMsMin;
     let count = 0;
     const lists = this.#isListing();
     if (!lists) onStarted();
     for await (const text of lines) {
-      if (this.#stopped()) return;
+      if (this.#stopped()) return undefined;
       const line = parse(text, node);
-      if (line.event === 'end') return this.#ended(node, line.data as Problem);
+      if (line.event === 'end') {
+        this.#ended(node, line.data as Problem);
+        return undefined;
+      }
       // Safety: if `initial` was lost on the way, the listing must not be skipped silently.
       const skipsListing = this.#isListing() && line.event !== 'synced' && !isListingCursor(line.cursor ?? '');
       if (skipsListing && line.cursor !== undefined) throw new FlotillaError(invalidStream(node, 200));
@@ -189,9 +233,34 @@ export class ResumableStream {
       if (count > 1) this.#refusedBy.clear();
       if (line.cursor !== undefined) this.#cursor = line.cursor;
       yield line;
+      if (line.leader === undefined || line.cursor === undefined || this.#isListing()) continue;
+      const moved = await this.#maybeMove(node, line.leader, staysUntilMs);
+      if (moved !== undefined) return moved;
     }
     const reason = broken();
     if (reason !== undefined && !this.#stopped()) this.#parts.nodes.failed(node, reason);
+    return undefined;
+  }
+
+  /**
+   * Opens a stream at the leader. If that fails, the watch continues where it is.
+   *
+   * Safety: the old stream is not read meanwhile, and the new one starts after the last cursor that was yielded. Both
+   * therefore continue from the same position, and only one of them is read on.
+   */
+  async #maybeMove(current: string, leaderId: string, staysUntilMs: number): Promise<NodeStream | undefined> {
+    const { placement } = this.#parts;
+    // Asking early gets the leader's address probed in time.
+    const node = placement.destination(current, leaderId);
+    if (node === undefined || performance.now() < staysUntilMs || this.#stopped()) return undefined;
+    try {
+      const stream = await this.#open({ node, isPreferred: true }, moveTimeoutMs);
+      if (stream.type === 'stream') return { node, stream };
+    } catch (error) {
+      if (!(error instanceof FlotillaError)) throw error;
+    }
+    placement.avoid(node);
+    return undefined;
   }
 
   #ended(node: string, problem: Problem): void {

@@ -9,6 +9,7 @@ import { bytesOf, jsonBytes, keyBytes } from '../calls/request-parts.ts';
 import { keyOf, valueOf, withJson } from '../keys/values.ts';
 import { ResumableStream, type WatchLine, type WatchParts, type WatchRequest } from './resumable-stream.ts';
 import type { InitialWatchOptions, WatchCursorOptions, WatchEvent } from '../options/watch.ts';
+import type { WatchedKeys } from './placement.ts';
 import { WatchStarts } from './start-limiter.ts';
 
 type Options = Partial<InitialWatchOptions>;
@@ -116,11 +117,13 @@ function requestOf({ prefix, key, from, initial = false }: Options, limits: Limi
         'Omit from to list the current entries, or omit initial to resume.',
     );
   }
-  const what =
-    key !== undefined ? jsonBytes('key', keyBytes(key)) : jsonBytes('prefix', bytesOf(prefix ?? '', 'prefix'));
+  const keys: WatchedKeys =
+    key !== undefined
+      ? { type: 'key', bytes: keyBytes(key) }
+      : { type: 'prefix', bytes: bytesOf(prefix ?? '', 'prefix') };
   const { timeoutMs, defaultTimeout = false, onBegun, trace } = limits;
-  const path = `/v1/watch?${new URLSearchParams(what).toString()}`;
-  return { path, from, initial, timeoutMs, defaultTimeout, onBegun, trace };
+  const path = `/v1/watch?${new URLSearchParams(jsonBytes(keys.type, keys.bytes)).toString()}`;
+  return { path, keys, from, initial, timeoutMs, defaultTimeout, onBegun, trace };
 }
 
 /** Returns undefined for an event type that this version does not know. */

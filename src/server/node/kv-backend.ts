@@ -11,7 +11,7 @@ import type { IssuedId } from '../../cluster/replica/write/transaction-ids.ts';
 import type { TransactionCommand } from '../../core/kv/commands/transaction.ts';
 import type { Dedup } from '../../core/kv/types.ts';
 import type { LeaseId } from '../../core/kv/leases.ts';
-import type { PartitionId } from '../../core/ports/ids.ts';
+import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { KvBackend, LeaderState } from '../service/backend.ts';
 import { layoutOf, type Layout } from '../service/layout.ts';
 import type { WatchCall, WatchHub, WatchOutcome } from '../service/watch/hub.ts';
@@ -30,6 +30,7 @@ export interface NodeKvBackendOptions {
   readonly issueTransactionId: KvBackend['issueTransactionId'];
   readonly appliedRead: (partition: PartitionId, key: Uint8Array, lease: LeaseId) => LeaderState | undefined;
   readonly observe: KvBackend['observe'];
+  readonly leaderOf: KvBackend['leaderOf'];
 }
 
 export class NodeKvBackend implements KvBackend {
@@ -82,6 +83,10 @@ export class NodeKvBackend implements KvBackend {
 
   partitions(): readonly PartitionId[] {
     return this.#options.map.partitions.map(({ id }) => id);
+  }
+
+  leaderOf(partition: PartitionId): NodeId | undefined {
+    return this.#options.leaderOf(partition);
   }
 
   appliedRead(key: Uint8Array, lease: LeaseId): LeaderState | undefined {

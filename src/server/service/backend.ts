@@ -9,7 +9,7 @@ import type { TransactionCommand } from '../../core/kv/commands/transaction.ts';
 import type { Dedup } from '../../core/kv/types.ts';
 import type { LeaseId } from '../../core/kv/leases.ts';
 import type { Clock } from '../../base/clock.ts';
-import type { PartitionId } from '../../core/ports/ids.ts';
+import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { AppliedRead } from '../../cluster/replica/read/applied-read.ts';
 import type { Observation } from '../../cluster/replica/read/collections.ts';
 import type { Layout } from './layout.ts';
@@ -34,6 +34,8 @@ export interface KvBackend {
   partitionOf(key: Uint8Array): PartitionId;
   /** The data partitions, by range. A read of all their keys must use one `layout` instead. */
   partitions(): readonly PartitionId[];
+  /** The partition's leader, as far as this node knows. It may be outdated. */
+  leaderOf(partition: PartitionId): NodeId | undefined;
   /** A key and a lease of its partition as applied here, if this node believes that it leads. It may be outdated. */
   appliedRead(key: Uint8Array, lease: LeaseId): LeaderState | undefined;
   /** The versions of a partition's keys in this node's replica, if it has one. They may be outdated. */

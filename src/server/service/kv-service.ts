@@ -17,6 +17,7 @@ import type { DeleteOperation } from '../../core/kv/commands/delete.ts';
 import type { PutOperation } from '../../core/kv/commands/put.ts';
 import type { Operation } from '../../core/kv/commands/table.ts';
 import type { TransactionCommand } from '../../core/kv/commands/transaction.ts';
+import type { NodeId } from '../../core/ports/ids.ts';
 import type { AccessKind, KeyAccess, KeyBounds } from './access.ts';
 import type { RequestRates } from './auth/request-rates.ts';
 import { guardScan, guardWatch } from './auth/streams.ts';
@@ -40,6 +41,8 @@ import { readSnapshot } from './scan/snapshot.ts';
 import { checkSession, issueSession, withBoundedSession, type IssuedSession } from './sessions.ts';
 import { readOrFallBack, readStale, type Consistency } from './stale-reads.ts';
 import { Transactions, type TransactionOutcome } from './transactions/transactions.ts';
+import { leaderOfWatch } from './watch/best-node.ts';
+import type { WatchTarget } from './watch/cursor.ts';
 import type { WatchCall, WatchOutcome } from './watch/hub.ts';
 import { listingReader } from './watch/listing-page.ts';
 
@@ -235,6 +238,11 @@ export class KvService {
     const byTag = featureRefusal('taggedWatch', this.#ports.backend.activeLevel()) === undefined;
     const call = { ...request, owner: context.principal.id, list, byTag, deadlineAt: deadlineOf(this.#ports, context) };
     return guardWatch(this.#ports.backend, call, { access: this.#access, recheck });
+  }
+
+  /** The node at which a watch would get its events soonest, if one leads most of its partitions. */
+  leaderOfWatch(target: WatchTarget): NodeId | undefined {
+    return leaderOfWatch(this.#ports.backend, target);
   }
 
   /**

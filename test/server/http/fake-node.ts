@@ -159,6 +159,7 @@ export class FakeNode implements KvBackend, Admin {
   appliedRead: KvBackend['appliedRead'] = () => undefined;
 
   observe: KvBackend['observe'] = () => undefined;
+  leaderOf: KvBackend['leaderOf'] = () => undefined;
 
   /** What comes of watches. */
   watchOutcome: (call: WatchCall) => WatchOutcome = (call) => {

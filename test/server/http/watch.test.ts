@@ -1,10 +1,10 @@
 /** `GET /v1/watch` as a client sees it: its event formats, parameters and errors. */
-import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { formatCursor, nameOf, type WatchCursor, type WatchTarget } from '../../../src/server/service/watch/cursor.ts';
 import type { WatchOutcome } from '../../../src/server/service/watch/hub.ts';
 import type { WatchSink } from '../../../src/server/service/watch/watcher.ts';
 import type { Change } from '../../../src/core/kv/changes.ts';
-import type { PartitionId } from '../../../src/core/ports/ids.ts';
+import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
 import { expectJson, expectProblem } from './expect-response.ts';
 import { freezeClock } from './freeze-clock.ts';
 import { send } from './http-client.ts';
@@ -276,5 +276,53 @@ describe('initial', () => {
   ])('is refused, case %#', async (path, detail) => {
     const response = await fetch(front.baseUrl + path);
     expect(await response.json()).toMatchObject({ status: 400, detail: expect.stringContaining(detail) as string });
+  });
+});
+
+describe('leader hints', () => {
+  const hinted = { ...ndjson, 'Flotilla-Leader-Hints': 'true' };
+
+  /** A node of its own, whose three partitions have these leaders. The key `k` and the tag `{k}` are in the last. */
+  async function nodeWith(leaders: readonly (string | undefined)[]) {
+    const own = await startFront();
+    onTestFinished(() => own.close());
+    own.node.partitions = () => [1, 2, 3] as PartitionId[];
+    own.node.partitionOf = () => 3 as PartitionId;
+    own.node.leaderOf = (partition) => leaders[partition - 1] as NodeId | undefined;
+    const watch = async (query: string, headers: Record<string, string>) => {
+      const stop = new AbortController();
+      onTestFinished(() => stop.abort());
+      const response = await fetch(`${own.baseUrl}/v1/watch${query}`, { headers, signal: stop.signal });
+      own.node.watches.at(-1)!.sink.bookmark('c0');
+      const { value } = (await response.body!.getReader().read()) as { value: Uint8Array };
+      const { leader } = JSON.parse(Buffer.from(value).toString()) as { leader?: string };
+      return { hints: [response.headers.get('Flotilla-Watch-Load'), leader], close: () => stop.abort() };
+    };
+    return { own, watch };
+  }
+
+  it.each([
+    ['?key=k', ['n2', 'n2', 'n3'], 'n3'],
+    ['?prefix=%7Bk%7D/', ['n2', 'n2', 'n3'], 'n3'],
+    ['?prefix=k', ['n2', 'n2', 'n3'], 'n2'],
+    ['?prefix=k', ['n2', undefined, 'n3'], undefined],
+    ['?key=k', ['n2', 'n2', 'n1'], undefined],
+  ])('for %s with the leaders %j, a bookmark of n1 names %s', async (query, leaders, leader) => {
+    const { watch } = await nodeWith(leaders);
+    expect((await watch(query, hinted)).hints).toEqual(['low', leader]);
+    expect((await watch(query, ndjson)).hints).toEqual([null, undefined]);
+  });
+
+  it('a node with more than 32 streams reports a high load and names no leader, until some have closed', async () => {
+    const { own, watch } = await nodeWith(['n2', 'n2', 'n2']);
+    for (let count = 1; count <= 31; count += 1) await watch('', ndjson);
+    const [last, surplus] = [await watch('', hinted), await watch('', hinted)];
+    expect([last.hints, surplus.hints]).toEqual([
+      ['low', 'n2'],
+      ['high', undefined],
+    ]);
+    for (const one of [last, surplus]) one.close();
+    await expect.poll(() => own.node.watchesClosed).toBe(2);
+    expect((await watch('', hinted)).hints).toEqual(['low', 'n2']);
   });
 });

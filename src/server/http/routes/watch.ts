@@ -48,10 +48,15 @@ async function serveWatch(request: Request<typeof input>): Promise<Reply> {
   const format = headers.accept?.includes(ndjson) === true ? asLines : asEvents;
   const { target, from, initial } = call;
   const { connection } = exchange;
+  const wantsHints = format === asLines && headers['flotilla-leader-hints'] === 'true';
+  const streams = streamsOf(kv);
+  const isCrowded = (): boolean => streams.open > uncrowdedStreamsMax;
   // A request pipelined after the watch would have to wait for its end.
   connection.closing = true;
   const begin = (): WatchSink => {
     const type = format === asLines ? ndjson : eventStream;
+    streams.open += 1;
+    connection.whenClosed(() => (streams.open -= 1));
     // Proxies must neither buffer nor cache the stream.
     const stream = exchange.stream([
       'Content-Type',
@@ -62,6 +67,7 @@ async function serveWatch(request: Request<typeof input>): Promise<Reply> {
       'no',
       'Vary',
       'Accept',
+      ...(wantsHints ? ['Flotilla-Watch-Load', isCrowded() ? 'high' : 'low'] : []),
     ]);
     exchange.detach();
     // Confirms the start of the watch to the client without waiting for the first event.
@@ -69,7 +75,15 @@ async function serveWatch(request: Request<typeof input>): Promise<Reply> {
     if (format === asEvents) stream.send(`retry: ${retryMs}\n\n`);
     const requestId = exchange.requestId();
     const problemOf = (end: WatchEnd): object => problem({ ...failureOf(end), requestId });
-    return sinkOf({ exchange, stream, format, bodies: bodiesOf(kv), problemOf });
+    const sink = sinkOf({ exchange, stream, format, bodies: streams.bodies, problemOf });
+    if (!wantsHints) return sink;
+    const bookmark = (cursor: string): void => {
+      // A crowded node names no leader, because all its watches would try to move there at once.
+      const best = isCrowded() ? undefined : kv.leaderOfWatch(target);
+      const leader = best === config.nodeId ? undefined : best;
+      stream.send(`${JSON.stringify({ event: 'bookmark', cursor, leader })}\n`);
+    };
+    return { ...sink, bookmark };
   };
   const outcome = await kv.watch({ target, from, initial, begin }, { ...caller, timeoutMs });
   if (outcome.type === 'watching') connection.whenClosed(outcome.close);
@@ -79,12 +93,21 @@ async function serveWatch(request: Request<typeof input>): Promise<Reply> {
 /** How long a browser waits before it reconnects. */
 const retryMs = 500;
 
-const bodiesByNode = new WeakMap<HttpContext['kv'], SharedBodies>();
+/** With more streams than this, sharing the work among the nodes matters more than the message that a leader saves. */
+const uncrowdedStreamsMax = 32;
 
-function bodiesOf(kv: HttpContext['kv']): SharedBodies {
-  const bodies = bodiesByNode.get(kv) ?? new SharedBodies();
-  bodiesByNode.set(kv, bodies);
-  return bodies;
+/** The state that a node's watch streams share. */
+interface Streams {
+  readonly bodies: SharedBodies;
+  open: number;
+}
+
+const streamsByNode = new WeakMap<HttpContext['kv'], Streams>();
+
+function streamsOf(kv: HttpContext['kv']): Streams {
+  const streams = streamsByNode.get(kv) ?? { bodies: new SharedBodies(), open: 0 };
+  streamsByNode.set(kv, streams);
+  return streams;
 }
 
 function refusalOf(outcome: Exclude<WatchOutcome, { type: 'watching' }> | Refusal): Failure {

@@ -43,6 +43,7 @@ export function buildServices(
     watches,
     admission: parts.admission,
     refusal: (partition) => host.replicas.refusal(partition),
+    leaderOf: (partition) => (host.replicas.leader(partition) ?? hints.get(partition))?.nodeId,
     observe: (partition, keys) => host.replicas.observe(partition, keys),
     issueTransactionId: (partition, share, dedup) => host.replicas.issueTransactionId(partition, share, dedup),
     appliedRead: (partition, key, lease) => host.replicas.appliedRead(partition, key, lease),

@@ -102,6 +102,7 @@ function intercepted(ports: ServicePorts, call: ServiceCall<unknown>, scheduler:
     layout: () => backend.layout(),
     partitionOf: (key) => backend.partitionOf(key),
     partitions: () => backend.partitions(),
+    leaderOf: (partition) => backend.leaderOf(partition),
     activeLevel: () => backend.activeLevel(),
     issueTransactionId: (partition, share, dedup) => backend.issueTransactionId(partition, share, dedup),
     appliedRead: (key, lease) => backend.appliedRead(key, lease),

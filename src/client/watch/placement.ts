@@ -1,0 +1,64 @@
+/**
+ * Chooses the node for a watch. The leader of its keys is preferred, because a follower learns of a commit one message
+ * later. Once a leader reports that it serves many watches, the nodes take turns instead.
+ *
+ * Everything here is a hint: any node can serve any watch.
+ */
+import { performance } from 'node:perf_hooks';
+import type { Nodes } from '../routing/nodes.ts';
+import type { Routing } from '../routing/routing.ts';
+
+/** How long a leader is not preferred after it was crowded or did not take a watch. */
+const avoidMs = 10_000;
+
+export interface WatchedKeys {
+  readonly type: 'key' | 'prefix';
+  readonly bytes: Buffer;
+}
+
+export interface WatchChoice {
+  readonly node: string;
+  /** The node was chosen as the leader, and not in its turn. */
+  readonly isPreferred: boolean;
+}
+
+export class WatchPlacement {
+  readonly #routing: Routing;
+  readonly #nodes: Nodes;
+  readonly #avoidedUntilMs = new Map<string, number>();
+
+  constructor(routing: Routing, nodes: Nodes) {
+    this.#routing = routing;
+    this.#nodes = nodes;
+  }
+
+  choose({ type, bytes }: WatchedKeys, except: ReadonlySet<string>): WatchChoice {
+    const { leaders } = this.#routing;
+    const leader = type === 'key' ? leaders.leaderOfKey(bytes) : leaders.leaderOfPrefix(bytes);
+    if (leader !== undefined && !except.has(leader) && this.#mayPrefer(leader))
+      return { node: leader, isPreferred: true };
+    return { node: this.#nodes.next(except), isPreferred: false };
+  }
+
+  /** The address to which a watch at `current` should move, now that `current` has named another node as the leader. */
+  destination(current: string, leaderId: string): string | undefined {
+    const leader = this.#routing.leaders.urlOf(leaderId);
+    if (leader === undefined) void this.#routing.loader.maybeLoad(current);
+    return leader !== undefined && leader !== current && this.#mayPrefer(leader) ? leader : undefined;
+  }
+
+  avoid(leader: string): void {
+    // Otherwise, clients that have one watch each would all continue with the same node.
+    if (!this.#isAvoided(leader)) this.#nodes.randomizeTurn();
+    this.#avoidedUntilMs.set(leader, performance.now() + avoidMs);
+    this.#routing.probeAll();
+  }
+
+  #mayPrefer(leader: string): boolean {
+    return !this.#isAvoided(leader) && this.#routing.isUsableOrProbe(leader);
+  }
+
+  #isAvoided(node: string): boolean {
+    return performance.now() < (this.#avoidedUntilMs.get(node) ?? 0);
+  }
+}
