@@ -120,6 +120,31 @@ describe('after a build, entries and records agree', () => {
   });
 });
 
+it('a build does not take a unique entry that a writer has taken since the build read it', async () => {
+  await plain.insert('ada', { email: 'same' });
+  let written: Promise<unknown> | undefined;
+  const txn = (send: () => unknown, { then = [] }: Transaction) => {
+    if (!then.some(({ key }) => String(key).startsWith('users/unique/'))) return send();
+    return (written ??= users.insert('bob', { email: 'same' })).then(send);
+  };
+  await expect(usersOf(intercepted(store, { txn })).buildIndexes()).rejects.toMatchObject({ code: 'duplicate' });
+  expect(await entries()).toEqual(['unique/email/s:same! bob']);
+});
+
+it('an index is not left marked as built if it was built while it was being dropped', async () => {
+  await plain.insert('ada', { email: 'a', team: 'red' });
+  const deletePrefix = (send: () => unknown) => teamsOf(store).buildIndexes().then(send);
+  await teamsOf(intercepted(store, { deletePrefix })).dropIndex(indexes.team);
+  await expect(teamsOf(store).by('team').count()).rejects.toMatchObject({ code: 'index_not_built' });
+});
+
+it('a build deletes outdated entries beyond its first step', async () => {
+  await teamsOf(store).insertMany(range(100).map((n) => ({ id: `u${n}`, value: { email: 'a', team: 'red' } })));
+  await plain.delete('u99');
+  await teamsOf(store).buildIndexes();
+  expect(await teamsOf(store).by('team').count()).toBe(99);
+});
+
 describe('a build finishes', () => {
   it('although every record changes before each of its commits', async () => {
     await Promise.all(range(20).map((n) => plain.insert(`u${n}`, { email: `e${n}`, team: 'red' })));

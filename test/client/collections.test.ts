@@ -63,6 +63,32 @@ describe('records', () => {
     expect(await users.page({ cursor: first.cursor })).toEqual({ entries: [{ id: 'b', value: { email: 'b' } }] });
   });
 
+  it('are listed in both directions beyond the first page', async () => {
+    const ids = range(130).map((n) => `u${n}`);
+    const plain = collection(store, 'users', { schema });
+    await plain.insertMany(ids.map((id) => ({ id, value: { email: id } })));
+    expect(await idsOf(plain.list())).toEqual(ids.toSorted());
+    expect(await idsOf(plain.list({ reverse: true, limit: 120 }))).toEqual(ids.toSorted().reverse().slice(0, 120));
+    expect([await plain.clear(), await store.count()]).toEqual([130, 0]);
+  });
+
+  it('are neither read nor written by a call whose signal has aborted', async () => {
+    await users.buildIndexes();
+    await users.insert('ada', { email: 'a', team: 'red', age: 1 });
+    await users.by('email').count();
+    const call = { signal: AbortSignal.abort() };
+    const byEmail = users.by('email');
+    const calls = [
+      ...[users.get('ada', call), users.getMany(['ada'], call), all(users.list(call)), users.page(call)],
+      ...[users.count(call), byEmail.get('a', call), byEmail.count(call)],
+      ...[users.set('ada', { email: 'b' }, call), users.update('ada', {}, call), users.delete('ada', call)],
+      ...[users.upsert('bob', () => ({ email: 'b' }), call), users.deleteMany(['ada'], call), users.clear(call)],
+      ...[users.buildIndexes(call), users.repairIndexes(call), users.dropIndex(indexes.email, call)],
+    ];
+    expect(await Promise.all(calls.map(outcomeOf))).toMatchObject(calls.map(() => ({ code: 'aborted' })));
+    expect([await all(users.watch({ ...call, initial: true })), await idsOf(byEmail.list())]).toEqual([[], ['ada']]);
+  });
+
   it('that no longer fit the schema are named in errors, and can be read raw, skipped, replaced and deleted', async () => {
     for (const id of ['ada', 'bob', 'cy']) await users.insert(id, { email: id, ...(id === 'cy' && { age: 3 }) });
     await store.set('users/records/dee', 'not JSON');
@@ -537,6 +563,22 @@ describe('a watch', () => {
     const resumed = users.watch({ from: synced.cursor })[Symbol.asyncIterator]();
     expect((await resumed.next()).value).toMatchObject({ type: 'delete' });
     await resumed.return?.();
+  });
+
+  it('does not resume again from a cursor that has expired, and reports an expiry as such', async () => {
+    let attempts = 0;
+    const watch = (send: () => unknown, { from }: { from?: string }) => {
+      if (from === undefined) return send();
+      attempts += 1;
+      const code = attempts === 1 ? 'cursor_expired' : 'invalid_argument';
+      throw new FlotillaError({ code, detail: '', outcome: 'not_applied', retryable: false });
+    };
+    const types: string[] = [];
+    for await (const { type } of usersOf(intercepted(store, { watch })).watch({ from: 'old', initial: true })) {
+      if (type === 'synced') await users.insert('ada', { email: 'a' }, { ttl: '1ms' });
+      if (types.push(type) === 4) break;
+    }
+    expect(types).toEqual(['reset', 'synced', 'put', 'expire']);
   });
 
   it('reports a reset after cursor_expired, and lists again', async () => {

@@ -1,7 +1,17 @@
 /** Lets a test step between a library and its store, to order a race or to lose a response. */
 import type { Store } from '../../src/client/connect.ts';
 
-type Method = 'get' | 'getMany' | 'batch' | 'page' | 'scan' | 'txn' | 'transaction' | 'watch' | 'lease';
+type Method =
+  | 'get'
+  | 'getMany'
+  | 'batch'
+  | 'deletePrefix'
+  | 'page'
+  | 'scan'
+  | 'txn'
+  | 'transaction'
+  | 'watch'
+  | 'lease';
 export type Interceptors = Partial<Record<Method, (send: () => never, ...words: never[]) => unknown>>;
 
 /** An interceptor gets a function that makes the real call, and then the call's arguments. */

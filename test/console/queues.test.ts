@@ -2,7 +2,9 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { findQueues } from '../../src/client/queue/jobs/discovery.ts';
+import { folders, QueueKeys } from '../../src/client/queue/jobs/layout.ts';
 import { binaryOf, type Key } from '../../src/console/keys/key.ts';
+import { ownerOf } from '../../src/console/keys/library-keys.ts';
 import { cellsOf } from '../../src/console/keys/records.ts';
 import { jobStates, parseRoute, queueHref } from '../../src/console/route.ts';
 
@@ -35,4 +37,11 @@ it('a JSON object has a cell for each field, and any other text has none', () =>
   });
   fc.assert(property, runs);
   expect(() => cellsOf(`{"deep":${'['.repeat(100_000)}${']'.repeat(100_000)}}`)).not.toThrow();
+});
+
+it('every kind of key of a queue is recognized as one, also in a namespace', () => {
+  const keys = new QueueKeys('mail');
+  const all = [...folders.map((folder) => keys.shardOf('id').prefix(folder)), keys.schedule('a/b')];
+  expect(all.map((key) => ownerOf(`shop/${key}` as Key))).toEqual(all.map(() => ({ type: 'queue', name: 'mail' })));
+  expect(ownerOf('mail/jobs/{other.1}/id' as Key)).toBeUndefined();
 });

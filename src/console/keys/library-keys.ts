@@ -9,8 +9,8 @@ export interface KeyOwner {
 
 const collectionKey =
   /([\w.:-]{1,64})\/(?:records\/|(?:multi-)?(?:index|unique)\/[^/]+\/[snb]:|builds\/(?:multi-)?(?:index|unique)\/)/;
-/** The tag of a shard repeats the queue's name. */
-const queueKey = /([\w.:-]{1,64})\/[a-z]+\/\{\1(?:\.[\da-f])?\}/;
+/** The tag of a shard repeats the queue's name. Only a schedule has none. */
+const queueKey = /([\w.:-]{1,64})\/(?:[a-z]+\/\{\1\.[\da-f]\}|schedules\/[^/]+$)/;
 
 export function ownerOf(key: Key): KeyOwner | undefined {
   const queue = queueKey.exec(key)?.[1];
