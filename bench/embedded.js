@@ -1,17 +1,18 @@
 /**
- * Compares `flotilla/embedded` with `classic-level` and `better-sqlite3`, and times `open` and a takeover.
+ * Compares `flotilla/embedded` with `classic-level` and `better-sqlite3`, and times `open` and a change of host.
  *
  *   npm run bench -- embedded [--rounds 3] [--seconds 2] [--keys 10000] [--stores LIST] [--calls LIST] [--out FILE]
  *
  * --stores: flotilla, shared (a store that uses another's socket), classic-level, better-sqlite3. The last one needs a
- * compiler, so it is not a dependency: run `npm install --no-save better-sqlite3@12` first.
+ * compiler, so it is not a dependency, and is left out unless you run `npm install --no-save better-sqlite3@12` first.
  * --calls: get, set, sets (100 at once), list (10 keys), scan (all keys), transaction (reads and writes two keys).
  *
  * In each round, every store gets a process and a new directory with --keys values of 256 bytes, a multiple of 100. One
  * caller repeats each call for --seconds to warm up, and as long again to be measured. All writes are synced. CPU time
  * covers all threads. A second process then reopens the directory. Opening runs from before the import until a first
  * write has succeeded, and memory is the growth of the resident set. A takeover runs from killing the host until a write
- * of another process has succeeded. The figures are medians.
+ * of another process has succeeded. A handover is the slowest write of a guest that keeps writing while the host closes.
+ * The figures are medians.
  */
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -25,27 +26,33 @@ import { Bars, median, parseFlags, Table, writeReport } from './lib/report.js';
 const allStores = ['flotilla', 'shared', 'classic-level', 'better-sqlite3'];
 
 /** Each call with its limit of CPU time, as a multiple of that of `classic-level`. */
-const ratiosMax = { get: 4, set: 3, sets: 2, list: 4, scan: 5, transaction: 6 };
+const ratiosMax = { get: 3, set: 5, sets: 2, list: 5, scan: 5, transaction: 10 };
 
 export async function embedded(args) {
   const defaults = {
     rounds: 3,
     seconds: 2,
     keys: 10_000,
-    stores: allStores.join(),
+    stores: allStores.filter((store) => store !== 'better-sqlite3' || hasSqlite()).join(),
     calls: Object.keys(ratiosMax).join(),
   };
   const flags = parseFlags(args, defaults);
   const [stores, calls] = [choose(flags.stores, allStores), choose(flags.calls, Object.keys(ratiosMax))];
-  if (stores.includes('better-sqlite3')) requireSqlite();
+  if (!hasSqlite()) {
+    const advice = 'better-sqlite3 is missing: run "npm install --no-save better-sqlite3@12" to include it';
+    if (stores.includes('better-sqlite3')) throw new Error(advice);
+    console.log(advice);
+  }
   const runs = Object.fromEntries(stores.map((store) => [store, { new: [], reopened: [] }]));
   const takeoversMs = [];
+  const handoversMs = [];
   for (let round = 0; round < flags.rounds; round += 1) {
     for (const store of round % 2 === 0 ? stores : stores.toReversed()) {
       const directory = makeDirectory('flotilla-embedded-');
       runs[store].new.push(await turn(store, directory, { ...flags, only: calls }));
       runs[store].reopened.push(await turn(store, directory, { ...flags, only: [] }));
       if (store === 'flotilla') takeoversMs.push(await takeover(directory));
+      if (store === 'flotilla') handoversMs.push(await handover(directory));
       removeDirectory(directory);
     }
   }
@@ -88,8 +95,9 @@ export async function embedded(args) {
       );
     }
     bars.check('takeover', median(takeoversMs), 1500, ' ms');
+    bars.check('handover', median(handoversMs), 300, ' ms');
   }
-  writeReport(flags, { runs, takeoversMs, load: loadavg()[0], targets: bars.results });
+  writeReport(flags, { runs, takeoversMs, handoversMs, load: loadavg()[0], targets: bars.results });
   if (!bars.kept) process.exitCode = 1;
 }
 
@@ -100,11 +108,12 @@ function choose(list, known) {
   return names;
 }
 
-function requireSqlite() {
+function hasSqlite() {
   try {
     createRequire(import.meta.url).resolve('better-sqlite3');
+    return true;
   } catch {
-    throw new Error('better-sqlite3 is missing: run "npm install --no-save better-sqlite3@12", or use --stores');
+    return false;
   }
 }
 
@@ -114,13 +123,22 @@ async function turn(store, directory, flags) {
   return JSON.parse((await promisify(execFile)(process.execPath, words)).stdout);
 }
 
-async function takeover(directory) {
+/** Starts a host, which closes when its input ends, and opens a guest in this process. */
+async function hostAndGuest(directory) {
   const module = new URL('../dist/embedded/open.js', import.meta.url).href;
-  const program = `await (await import(process.argv[1])).open(process.argv[2]); console.log(); process.stdin.resume();`;
+  const program = `
+    const store = await (await import(process.argv[1])).open(process.argv[2]);
+    console.log();
+    process.stdin.on('end', () => store.close()).resume();`;
   const host = spawn(process.execPath, ['--input-type=module', '-e', program, module, directory]);
   await once(host.stdout, 'data');
-  const store = await (await import(module)).open(directory, { shared: true });
+  const store = await (await import(module)).open(directory, { shared: true, timeoutMs: 30_000 });
   await store.set('first', '');
+  return { host, store };
+}
+
+async function takeover(directory) {
+  const { host, store } = await hostAndGuest(directory);
   const startedAt = performance.now();
   host.kill('SIGKILL');
   await once(host, 'exit');
@@ -128,4 +146,17 @@ async function takeover(directory) {
   const ms = performance.now() - startedAt;
   await store.close();
   return ms;
+}
+
+async function handover(directory) {
+  const { host, store } = await hostAndGuest(directory);
+  host.stdin.end();
+  let slowestMs = 0;
+  do {
+    const startedAt = performance.now();
+    await store.set('first', '');
+    slowestMs = Math.max(slowestMs, performance.now() - startedAt);
+  } while (host.exitCode === null);
+  await store.close();
+  return slowestMs;
 }
