@@ -1,7 +1,7 @@
 /**
  * `node config/bundle.js <directory>` bundles the compiled program in that directory into `flotilla.js` and `bundle/`.
  * Resolving and reading three hundred modules would add a quarter of a second to every start. It also writes the
- * files of the web pages to `assets/`. The worker of `flotilla/embedded` is a second entry, which shares the chunks.
+ * files of the web pages to `assets/`. The node of `flotilla/embedded` is a script of its own, which V8 can cache.
  */
 import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { build } from 'rolldown';
@@ -25,21 +25,61 @@ const imported = {
 };
 
 rmSync(`${directory}/bundle`, { recursive: true, force: true });
-const { output } = await build({
-  input: { flotilla: `${directory}/main.js`, 'bundle/embedded-worker': `${directory}/embedded/worker.js` },
+const common = {
   platform: 'node',
   // The package's main entry is UMD, whose `require` calls a bundler cannot follow.
   resolve: { alias: { 'jsonc-parser': 'jsonc-parser/lib/esm/main.js' } },
   plugins: [precompiledValidators(directory)],
   transform: { inject: imported },
   external: (id) => externalPackages.includes(id) || certificatePackages.includes(id) || externalCommands.test(id),
-  output: { dir: directory, format: 'esm', entryFileNames: '[name].js', chunkFileNames: 'bundle/[name].js' },
   logLevel: 'warn',
+};
+const { output } = await build({
+  ...common,
+  input: { flotilla: `${directory}/main.js`, 'bundle/embedded-worker': `${directory}/embedded/launcher.js` },
+  output: { dir: directory, format: 'esm', entryFileNames: '[name].js', chunkFileNames: 'bundle/[name].js' },
 });
+const nodeScript = `${directory}/bundle/embedded-node.js`;
+await build({
+  ...common,
+  input: `${directory}/embedded/worker.js`,
+  plugins: [...common.plugins, requiredOnDemand(['pino'])],
+  external: (id) => id !== 'pino' && common.external(id),
+  output: {
+    file: nodeScript,
+    format: 'cjs',
+    strict: true,
+    // A module that is imported dynamically is a part of the script, but runs only at that import.
+    codeSplitting: false,
+    comments: false,
+    postBanner: '(function (exports, require, __filename) {',
+    postFooter: '})',
+  },
+});
+writeFileSync(nodeScript, inAscii(readFileSync(nodeScript, 'utf8')));
 const webConsole = await buildConsole();
 writeAssets(directory, { ...(await docsAssets()), ...webConsole.files });
 const modules = [...output.flatMap((chunk) => chunk.moduleIds ?? []), ...webConsole.modules, swaggerUiRoot];
 writeFileSync(`${directory}/bundle/LICENSES.txt`, licenses(modules));
+
+/** One other character would make V8 decode the script, and keep it at two bytes a character. */
+function inAscii(script) {
+  const escape = (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`;
+  return script.replace(/[\u0080-\uffff]/g, escape);
+}
+
+/** A script requires its external packages at its start. These wait for the first module that imports them. */
+function requiredOnDemand(names) {
+  const prefix = '\0on-demand:';
+  return {
+    name: 'required-on-demand',
+    resolveId(id, importer) {
+      if (!names.includes(id)) return undefined;
+      return importer?.startsWith(prefix) ? { id, external: true } : prefix + id;
+    },
+    load: (id) => (id.startsWith(prefix) ? `module.exports = require('${id.slice(prefix.length)}');` : undefined),
+  };
+}
 
 /** The bundle redistributes other packages, so it carries their license texts. */
 function licenses(modules) {

@@ -196,6 +196,12 @@ const modules = {
     ],
     packages: ['node:'],
   },
+  /** It names the packages that the node's script requires. */
+  'embedded/launcher': {
+    values: [],
+    types: ['embedded/worker'],
+    packages: ['node:', '@node-rs/crc32', 'classic-level', 'pino'],
+  },
   /** The launcher runs before anything is built. */
   flotilla: { values: [], packages: ['node:'] },
 };

@@ -45,7 +45,7 @@ export class HostSocket {
     return this.#server !== undefined;
   }
 
-  serve(accept: (socket: Socket) => void): void {
+  serve(accept: (socket: Socket) => unknown): void {
     this.#accept = (socket) => {
       accept(socket);
       // Connections start paused. On Node.js the server has taken the handle, but on Bun it reads this socket.

@@ -3,6 +3,7 @@ import { rm } from 'node:fs/promises';
 import { MessageChannel, Worker } from 'node:worker_threads';
 import { failureOf, type Failure, type FromNode, type ThreadData, type ToNode, type WorkerData } from './messages.ts';
 import { PortSocket } from './port-socket.ts';
+import { sendWhole } from './whole-messages.ts';
 
 /** The same path from `src/embedded`, `dist/embedded` and `dist/bundle`. Only the bundle has the HTTP server. */
 const program = new URL('../../dist/bundle/embedded-worker.js', import.meta.url);
@@ -22,6 +23,7 @@ export class NodeThread {
   readonly #worker: Worker;
   readonly #exited: Promise<void>;
   #isStopping = false;
+  #takesWhole = false;
 
   constructor(data: ThreadData) {
     const exited = new Int32Array(new SharedArrayBuffer(4));
@@ -42,7 +44,9 @@ export class NodeThread {
       if (data.role === 'temporary') await rm(data.directory, { recursive: true }).catch(() => undefined);
     });
     this.ready = new Promise((resolve) => {
-      worker.on('message', ({ type }: FromNode) => {
+      worker.on('message', (message: FromNode) => {
+        const { type } = message;
+        if (type === 'claimed') this.#takesWhole = message.takesWhole === true;
         this.isHost = type === 'claimed' || type === 'ready';
         if (type !== 'ready') return;
         // As with `connect`, only calls, watches and leases keep the process alive. Acknowledged writes are on disk.
@@ -68,7 +72,8 @@ export class NodeThread {
   connect(): PortSocket {
     const { port1, port2 } = new MessageChannel();
     this.#worker.postMessage({ type: 'connection', port: port2 } satisfies ToNode, [port2]);
-    return new PortSocket(port1, { allowHalfOpen: false });
+    const socket = new PortSocket(port1, { allowHalfOpen: false });
+    return this.#takesWhole ? sendWhole(socket) : socket;
   }
 
   /** Resolves once the directory is released, and deleted if it is temporary. Never rejects. */

@@ -5,8 +5,11 @@
 import { Duplex } from 'node:stream';
 import type { MessagePort } from 'node:worker_threads';
 
-/** Data, as Latin-1 if it is short, the number of bytes that the reader has taken, or null for the end of the data. */
-type Message = ArrayBuffer | string | number | null;
+/**
+ * Data, as Latin-1 if it is short, the number of bytes that the reader has taken, null for the end of the data,
+ * or the fields of a message that bypasses the stream.
+ */
+type Message = ArrayBuffer | string | number | null | readonly unknown[];
 
 interface Chunk {
   readonly chunk: Buffer | string;
@@ -20,6 +23,8 @@ const windowBytes = 256 * 1024;
 const stringBytesMax = 16 * 1024;
 
 export class PortSocket extends Duplex {
+  /** Receives what the other end has passed to `post`. */
+  onMessage: ((fields: readonly unknown[]) => void) | undefined;
   readonly #port: MessagePort;
   #sentBytes = 0;
   #takenByPeerBytes = 0;
@@ -36,6 +41,11 @@ export class PortSocket extends Duplex {
 
   get bytesWritten(): number {
     return this.#sentBytes + this.writableLength;
+  }
+
+  /** Bypasses the stream and its flow control, so the caller must bound what it sends. */
+  post(fields: readonly unknown[]): void {
+    this.#port.postMessage(fields);
   }
 
   override _writev(chunks: readonly Chunk[], done: () => void): void {
@@ -105,11 +115,12 @@ export class PortSocket extends Duplex {
 
   #receive(message: Message): void {
     if (message === null) return this.#endReading();
+    if (Array.isArray(message)) return this.destroyed ? undefined : this.onMessage?.(message);
     if (typeof message === 'number') {
       this.#takenByPeerBytes += message;
       return this.#maybeResumeWriting();
     }
-    const bytes = typeof message === 'string' ? Buffer.from(message, 'latin1') : Buffer.from(message);
+    const bytes = typeof message === 'string' ? Buffer.from(message, 'latin1') : Buffer.from(message as ArrayBuffer);
     this.#unreportedBytes += bytes.length;
     this.#wantsData = false;
     if (this.push(bytes)) this._read();

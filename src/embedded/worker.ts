@@ -1,8 +1,7 @@
 /**
- * The program of the node's thread. Whatever happens here ends only this thread: `process.exit` does, and so does an
+ * The program of the node's thread, which `launcher.ts` runs. Whatever happens here ends only this thread: `process.exit` does, and so does an
  * uncaught error, which `NodeThread` reports as a failure.
  */
-import type { Socket } from 'node:net';
 import { parentPort, workerData, type MessagePort } from 'node:worker_threads';
 import { errorMessage } from '../base/errors.ts';
 import { NotStandalone } from '../server/node/lifecycle/standalone.ts';
@@ -17,6 +16,7 @@ import { keepLevelLoaded } from './native-addon.ts';
 import type { EmbeddedNode } from './node.ts';
 import { checkStore } from './pinned-store.ts';
 import { PortSocket } from './port-socket.ts';
+import { serveWhole } from './whole-messages.ts';
 
 /** The time for the final disk writes. They only shorten the next start: acknowledged writes are in the log. */
 const closeTimeoutMs = 10_000;
@@ -29,33 +29,43 @@ const tell = (message: FromNode): void => parent.postMessage(message);
 const data = workerData as WorkerData;
 
 let hostSocket: HostSocket | undefined;
-process.on('exit', () => {
-  if (hostSocket?.isListening === true) giveStoreToOwner(data.directory);
-  hostSocket?.close();
-  Atomics.store(data.exited, 0, 1);
-  Atomics.notify(data.exited, 0);
-});
+/** Set once the node is ready. Until then, the ports hold their messages. */
+let accept: EmbeddedNode['accept'] | undefined;
+const waiting: MessagePort[] = [];
 
-const waiting: Socket[] = [];
-let accept = (socket: Socket): void => void waiting.push(socket);
 const stopped = new Promise<undefined>((resolve) => {
   parent.on('message', (message: ToNode) => {
-    if (message.type === 'connection') accept(new PortSocket(message.port, { allowHalfOpen: true }) as never);
+    if (message.type === 'connection') connect(message.port);
     else if (message.type === 'stop') resolve(undefined);
     else process.exit();
   });
 });
 
-try {
-  keepLevelLoaded();
-  const claimed = await Promise.race([claim(), stopped]);
-  if (claimed === undefined) tell({ type: 'resigned' });
-  else await host(claimed);
-} catch (error) {
-  tell({ type: 'failed', failure: startFailure(error) });
+/** Never returns. */
+export async function runThread({ onReady }: { readonly onReady: () => void }): Promise<void> {
+  process.on('exit', () => {
+    if (hostSocket?.isListening === true) giveStoreToOwner(data.directory);
+    hostSocket?.close();
+    Atomics.store(data.exited, 0, 1);
+    Atomics.notify(data.exited, 0);
+  });
+  try {
+    keepLevelLoaded();
+    const claimed = await Promise.race([claim(), stopped]);
+    if (claimed === undefined) tell({ type: 'resigned' });
+    else await host(claimed, onReady);
+  } catch (error) {
+    tell({ type: 'failed', failure: startFailure(error) });
+  }
+  // The end of the thread releases the directory.
+  process.exit();
 }
-// The end of the thread releases the directory.
-process.exit();
+
+function connect(port: MessagePort): void {
+  if (accept === undefined) return void waiting.push(port);
+  const socket = new PortSocket(port, { allowHalfOpen: true });
+  serveWhole(socket, accept(socket as never));
+}
 
 async function claim(): Promise<ClaimedDirectory | undefined> {
   if (data.predecessor !== undefined) {
@@ -65,7 +75,7 @@ async function claim(): Promise<ClaimedDirectory | undefined> {
   return contend(data);
 }
 
-async function host(claimed: ClaimedDirectory): Promise<void> {
+async function host(claimed: ClaimedDirectory, onReady: () => void): Promise<void> {
   const checkPath = (): unknown => data.stamp && checkStore(claimed.path, data.stamp);
   checkPath();
   if (data.role !== 'temporary') hostSocket = new HostSocket(claimed.path, { isTool: data.role === 'tool' });
@@ -74,7 +84,7 @@ async function host(claimed: ClaimedDirectory): Promise<void> {
     const advice = cause === undefined ? 'Use a local disk' : errorMessage(cause);
     throw new Error(`no Unix socket can be created in ${claimed.path}, so it cannot be shared. ${advice}`, { cause });
   }
-  tell({ type: 'claimed' });
+  tell({ type: 'claimed', takesWhole: true });
   // Loaded only now, so that other stores see this host early.
   const { startEmbeddedNode } = await import('./node.ts');
   checkPath();
@@ -84,13 +94,14 @@ async function host(claimed: ClaimedDirectory): Promise<void> {
     // Safety: from its start the node watches its own files, so this shows that they are the store's.
     checkPath();
     accept = node.accept;
-    for (const socket of waiting.splice(0)) accept(socket);
+    for (const port of waiting.splice(0)) connect(port);
     hostSocket?.serve(accept);
     tell({ type: 'ready' });
+    onReady();
     await Promise.race([stopped, node.wanted.then(() => tell({ type: 'resigned' }))]);
     await handOver(node);
   };
-  const stoppedEarly = stopped.then(() => (accept === node.accept ? new Promise(() => undefined) : undefined));
+  const stoppedEarly = stopped.then(() => (accept === undefined ? undefined : new Promise(() => undefined)));
   try {
     await Promise.race([serve(), stoppedEarly, node.failed.then((error) => Promise.reject(error))]);
     // Other stores then retry at once. A response of a closing node would make them wait.

@@ -55,6 +55,19 @@ export interface HttpFailure {
   readonly cause: Error;
 }
 
+/** A socket to a thread of this process, which can carry a request without HTTP's framing. */
+export interface WholeSender {
+  /**
+   * Returns false, and sends nothing, if the request has to be framed. In `headerText`, each header is preceded by
+   * CR LF. The response goes to `receiver`, or arrives as bytes.
+   */
+  maybeSendWhole(request: HttpRequest, headerText: string, receiver: WholeReceiver): boolean;
+}
+
+export interface WholeReceiver {
+  onWhole(status: number, headers: IncomingHttpHeaders, body: Buffer): void;
+}
+
 /** A failure that the client found by itself, without a socket error. */
 export function failureOf(reason: string): HttpFailure {
   const cause = new Error(reason);

@@ -5,7 +5,7 @@
 import type { IncomingHttpHeaders } from 'node:http';
 import { StringDecoder } from 'node:string_decoder';
 import type { Attempt } from './attempt.ts';
-import type { HttpFailure, HttpRequest, NodeResponse } from './exchange.ts';
+import type { HttpFailure, HttpRequest, NodeResponse, WholeReceiver, WholeSender } from './exchange.ts';
 import type { PooledConnection, Receiver } from './pooled-connections.ts';
 import { ResponseParser, type ResponseSink } from './response-parser.ts';
 
@@ -15,7 +15,7 @@ export function isSendable({ path, headers }: HttpRequest): boolean {
   return !/[^\x21-\x7e\x80-\xff]/.test(path);
 }
 
-export class PlainExchange implements Receiver, ResponseSink {
+export class PlainExchange implements Receiver, ResponseSink, WholeReceiver {
   readonly #connection: PooledConnection;
   readonly #attempt: Attempt;
   readonly #finish: (result: NodeResponse | HttpFailure) => void;
@@ -72,14 +72,23 @@ export class PlainExchange implements Receiver, ResponseSink {
     else this.#readLines(bytes);
   }
 
+  onWhole(status: number, headers: IncomingHttpHeaders, body: Buffer): void {
+    if (this.#connection.receiver !== this) return;
+    this.onHead(status, headers);
+    if (this.#readLines === undefined) this.#chunks.push(body);
+    else this.#readLines(body);
+    this.#complete(true);
+  }
+
   #write(): void {
     const { socket, address } = this.#connection;
     const { method, path, headers, body } = this.#attempt.request;
-    let head = `${method} ${address.prefix}${path} HTTP/1.1\r\nHost: ${address.authority}\r\n`;
-    for (const name in headers) head += `${name}: ${headers[name]}\r\n`;
+    let headerText = `\r\nHost: ${address.authority}`;
+    for (const name in headers) headerText += `\r\n${name}: ${headers[name]}`;
     const length = body?.length ?? 0;
-    if (length > 0 || method === 'PUT' || method === 'POST') head += `Content-Length: ${length}\r\n`;
-    head += 'Connection: keep-alive\r\n\r\n';
+    if (length > 0 || method === 'PUT' || method === 'POST') headerText += `\r\nContent-Length: ${length}`;
+    if ((socket as Partial<WholeSender>).maybeSendWhole?.(this.#attempt.request, headerText, this) === true) return;
+    const head = `${method} ${address.prefix}${path} HTTP/1.1${headerText}\r\nConnection: keep-alive\r\n\r\n`;
     if (body === undefined || length === 0) return void socket.write(head, 'latin1');
     // One write, because a node's fast path takes only a request that arrives whole.
     socket.cork();
@@ -88,14 +97,14 @@ export class PlainExchange implements Receiver, ResponseSink {
     socket.uncork();
   }
 
-  #complete(): void {
+  #complete(keepsAlive = this.#parser.keepsAlive): void {
     const [connection, chunks] = [this.#connection, this.#chunks];
     // The handler of a line may have closed the store.
     if (connection.receiver !== this) return;
     connection.receiver = undefined;
     this.#attempt.end();
     // After an early refusal, the server may read the rest of the body as a request.
-    if (this.#parser.keepsAlive && connection.socket.writableLength === 0) connection.release();
+    if (keepsAlive && connection.socket.writableLength === 0) connection.release();
     // A node that is stopping responds with 503 and closes the connection, and another server may take its address.
     else if (this.#status === 503) connection.destroy();
     else connection.retire();

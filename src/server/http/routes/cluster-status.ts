@@ -85,9 +85,13 @@ const listCertificates = endpoint({}, async ({ admin, principal }) => {
 
 const getUpgrade = endpoint({}, async ({ admin, principal }) => json('upgrade', await admin.upgradeStatus(principal)));
 
-export const clusterStatusRoutes = [
+export const mapRoutes = [
   route('/v1/cluster', 'status', 'cluster', { GET: getCluster }),
   route('/v1/cluster/partitions', 'status', 'cluster', { GET: listPartitions }),
+];
+
+export const clusterStatusRoutes = [
+  ...mapRoutes,
   route('/v1/cluster/partitions/', 'monitor', 'cluster', { GET: getPartition }),
   route('/v1/cluster/operations', 'monitor', 'cluster', { GET: listOperations }),
   route('/v1/cluster/stats', 'monitor', 'cluster', { GET: getStats }),

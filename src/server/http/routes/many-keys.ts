@@ -50,10 +50,9 @@ const issueSession = endpoint({}, ({ kv }) => {
   return session.type === 'refused' ? session : json('session', { id: session.id, ttlMs: session.ttlMs });
 });
 
-export const manyKeysRoutes = [
-  route('/v1/count', 'token', 'count', { GET: count }),
-  route('/v1/sessions', 'token', 'session', { POST: issueSession }),
-];
+export const sessionRoute = route('/v1/sessions', 'token', 'session', { POST: issueSession });
+
+export const manyKeysRoutes = [route('/v1/count', 'token', 'count', { GET: count }), sessionRoute];
 
 /** These headers are refused, because the client would rely on them. */
 function checkHeaders(headers: Exchange['request']['headers']): Failure | undefined {

@@ -1,10 +1,11 @@
 /** The node's own routes: the web pages, the OpenAPI document, the health checks and the metrics. */
 import { openApiDocument } from '../../../api/openapi/document.ts';
 import { jsonAsset, sendAsset, sendHtml } from '../assets.ts';
-import { endpoint, json, route } from './endpoint.ts';
+import { endpoint, route } from './endpoint.ts';
+import { healthRoutes } from './health.ts';
 import type { Route } from './route.ts';
 
-/** Browsers and probes may append parameters of their own. */
+/** Browsers may append parameters of their own. */
 const anyQuery = { query: 'ignored' } as const;
 
 const consolePolicy = [
@@ -34,14 +35,6 @@ const getAsset = endpoint(anyQuery, ({ exchange, variable }) => sendAsset(exchan
 const sendDocument = jsonAsset(openApiDocument);
 const getDocument = endpoint({}, ({ exchange }) => sendDocument(exchange));
 
-const livez = endpoint(anyQuery, ({ admin }) => json('livez', { status: 'ok', nodeId: admin.nodeId }));
-
-const readyz = endpoint(anyQuery, ({ admin }) => {
-  const { ready, ...why } = admin.readiness();
-  const body = { status: ready ? 'ready' : 'not_ready', nodeId: admin.nodeId, ...why } as const;
-  return json('readyz', body, ready ? {} : { status: 503, headers: ['Retry-After', '1'] });
-});
-
 /** Needs no other node. */
 const getMetrics = endpoint({}, async ({ metrics, exchange }) => {
   const { contentType, text } = await metrics.scrape();
@@ -53,7 +46,6 @@ export const pageRoutes: readonly Route[] = [
   { ...route('/docs', 'public', 'page', { GET: getDocs }), isStatic: true },
   { ...route('/assets/', 'public', 'page', { GET: getAsset }), isStatic: true },
   route('/openapi.json', 'public', 'page', { GET: getDocument }),
-  route('/livez', 'public', 'health', { GET: livez }),
-  route('/readyz', 'public', 'health', { GET: readyz }),
+  ...healthRoutes,
   route('/metrics', 'monitor', 'metrics', { GET: getMetrics }),
 ];

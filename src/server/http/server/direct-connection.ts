@@ -10,7 +10,8 @@ import type { Socket } from 'node:net';
 import type { LimitsConfig } from '../../../config/config.ts';
 import { readInPlace } from '../../../network/sockets/read-in-place.ts';
 import type { DirectResponder, PartWriter, WholeRequest } from './carrier.ts';
-import { PlainRequests } from './plain-request.ts';
+import { PlainRequests, type RequestParts } from './plain-request.ts';
+import { WholeResponder, type RespondWhole } from './whole-responder.ts';
 
 export interface DirectConnectionOptions {
   /** The socket as it was accepted. `DirectConnection.socket` replaces it. */
@@ -69,6 +70,21 @@ export class DirectConnection implements DirectResponder {
     }
     const limit = this.#hasReceived ? 'keepAliveTimeoutMs' : 'headersTimeoutMs';
     return now - this.#idleSince < this.#options.limits[limit] ? undefined : limit;
+  }
+
+  /** Serves a plain request that has arrived without framing. Returns false for any other, which must be sent as bytes. */
+  maybeServe(parts: RequestParts, maybeRespond: RespondWhole): boolean {
+    const request = this.#busy || this.#isHandedOver ? undefined : this.#requests.readParts(parts);
+    if (request === undefined) return false;
+    this.#isRecentlyActive = true;
+    this.#hasReceived = true;
+    const respond: RespondWhole = (status, headers, body) => {
+      if (!maybeRespond(status, headers, this.#hasBody ? body : '')) return false;
+      this.#busy = false;
+      return true;
+    };
+    this.#serve(request, new WholeResponder(respond, this));
+    return true;
   }
 
   writeHead(status: number, headers: string[]): void {
@@ -132,10 +148,14 @@ export class DirectConnection implements DirectResponder {
     }
     const request = this.#requests.read(chunk);
     if (request === undefined) return this.#leaveToNode(chunk);
+    this.#serve(request, this);
+  };
+
+  #serve(request: WholeRequest, response: DirectResponder): void {
     this.#busy = true;
     this.#hasBody = request.method !== 'HEAD';
-    this.#options.serve(request, this);
-  };
+    this.#options.serve(request, response);
+  }
 
   readonly #resume = (): void => {
     this.#busy = false;

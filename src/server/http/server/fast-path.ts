@@ -9,14 +9,20 @@ import type { HttpContext } from '../http-context.ts';
 import { splitTarget } from '../parse/target.ts';
 import { batchRoute } from '../routes/batch.ts';
 import { batchesRoute } from '../routes/batches.ts';
+import { mapRoutes } from '../routes/cluster-status.ts';
 import { handleKey, keyPrefix } from '../routes/handlers.ts';
+import { healthRoutes } from '../routes/health.ts';
 import { keysRoute } from '../routes/keys.ts';
 import { lockRoute } from '../routes/locks.ts';
+import { sessionRoute } from '../routes/many-keys.ts';
 import type { Route } from '../routes/route.ts';
 import { transactionRoute } from '../routes/transaction.ts';
 import { handleRouteError, serveRoute } from '../serve-route.ts';
 
-const routesByPath = new Map([keysRoute, transactionRoute, batchRoute, batchesRoute].map((one) => [one.path, one]));
+/** A client makes these requests by itself. With them here, an embedded store reads and writes without Express. */
+const setupRoutes = [...healthRoutes, ...mapRoutes, sessionRoute];
+const routes = [keysRoute, transactionRoute, batchRoute, batchesRoute, ...setupRoutes];
+const routesByPath = new Map(routes.map((one) => [one.path, one]));
 
 /** Serves the exchange if it is one of these requests in the usual form, and returns whether it was. */
 export function maybeHandleFast(context: HttpContext, exchange: Exchange): boolean {

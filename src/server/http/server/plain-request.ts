@@ -32,6 +32,18 @@ const leftToNode = new Set([
 ]);
 const noBody = Buffer.alloc(0);
 
+const methods: ReadonlySet<string> = new Set(['GET', 'PUT', 'POST', 'DELETE', 'HEAD']);
+const framingBytesMax = `DELETE ${versionText}\r\n\r\n`.length;
+
+/** A request from a thread of this process. */
+export interface RequestParts {
+  readonly method: string;
+  readonly url: string;
+  /** Each header is preceded by CR LF. */
+  readonly headerText: string;
+  readonly body: Buffer;
+}
+
 /** The parser of one connection. */
 export class PlainRequests {
   /** Clients usually repeat their headers exactly, so the last ones are cached with their parsed form. */
@@ -53,16 +65,28 @@ export class PlainRequests {
     const method = methodOf(text);
     if (method === undefined || !text.startsWith(versionText, lineEnd - versionText.length)) return undefined;
     const url = text.slice(method.length + 1, lineEnd - versionText.length);
-    if (!targetText.test(url)) return undefined;
-    const headerText = text.slice(lineEnd, headEnd);
-    if (headerText !== this.#headerText && !this.#maybeReadHeaders(headerText)) return undefined;
     const bodyAt = headEnd + 4;
-    if (chunk.length !== bodyAt + this.#bodyBytes || !suitsFastPath(method, url, this.#bodyBytes)) return undefined;
-    // A scan that is requested as lines is streamed.
-    if (!url.startsWith(keyPrefix) && this.#headers.accept?.includes('ndjson') === true) return undefined;
-    const body = this.#bodyBytes === 0 ? noBody : Buffer.allocUnsafe(this.#bodyBytes);
+    const bodyBytes = chunk.length - bodyAt;
+    if (!this.#isPlain({ method, url, headerText: text.slice(lineEnd, headEnd) }, bodyBytes)) return undefined;
+    const body = bodyBytes === 0 ? noBody : Buffer.allocUnsafe(bodyBytes);
     if (body !== noBody) writeBytes(body, viewOf(chunk, bodyAt, chunk.length), 0);
     return { method, url, httpVersion: '1.1', headers: this.#headers, complete: true, body };
+  }
+
+  /** Like `read`, for a request that has arrived without framing. */
+  readParts(parts: RequestParts): WholeRequest | undefined {
+    const { method, url, headerText, body } = parts;
+    const fits = url.length + headerText.length + framingBytesMax <= this.#headBytesMax;
+    if (!fits || !methods.has(method) || !this.#isPlain(parts, body.length)) return undefined;
+    return { method, url, httpVersion: '1.1', headers: this.#headers, complete: true, body };
+  }
+
+  #isPlain({ method, url, headerText }: Omit<RequestParts, 'body'>, bodyBytes: number): boolean {
+    if (!targetText.test(url)) return false;
+    if (headerText !== this.#headerText && !this.#maybeReadHeaders(headerText)) return false;
+    if (bodyBytes !== this.#bodyBytes || !suitsFastPath(method, url, bodyBytes)) return false;
+    // A scan that is requested as lines is streamed.
+    return url.startsWith(keyPrefix) || this.#headers.accept?.includes('ndjson') !== true;
   }
 
   /** In `text`, each header is preceded by CR LF. */

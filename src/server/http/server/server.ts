@@ -16,7 +16,7 @@ import {
 } from '../../../network/sockets/listen.ts';
 import type { TlsAcceptor } from '../../../network/sockets/tls-acceptor.ts';
 import type { LoadShedder } from '../../service/load-shedder.ts';
-import { createApplication, type Application } from '../application.ts';
+import type { Application } from '../application.ts';
 import { closeIdleConnection, refuseBrokenRequest } from './broken-request.ts';
 import type { DirectCarrier, NodeCarrier } from './carrier.ts';
 import { createClientAcceptor } from './client-tls.ts';
@@ -58,6 +58,7 @@ export class ListenError extends Error {
 /** Listens on `config.http`. Port 0 selects a free port. Rejects with a `ListenError`. */
 export async function startHttp(options: HttpContext): Promise<HttpServer> {
   const listener = new Listener(options);
+  await listener.loadApplication();
   const { host } = options.config.http;
   const port = await listen(listener.server, options.config.http).catch((error: unknown) => {
     throw listenError(options.config.http, error as NodeJS.ErrnoException);
@@ -73,8 +74,11 @@ export async function startHttp(options: HttpContext): Promise<HttpServer> {
   };
 }
 
+export type ThreadConnection = Pick<DirectConnection, 'maybeServe'>;
+
 export interface ConnectionServer {
-  readonly accept: (socket: Socket) => void;
+  /** Returns the entrance for requests without framing, which only a thread of this process sends. */
+  readonly accept: (socket: Socket) => ThreadConnection;
   /** Drops new requests, and resolves when those in flight have been sent their responses, or after `timeoutMs`. */
   readonly finishRequests: (timeoutMs: number) => Promise<void>;
   /** Closes all connections, without responses. */
@@ -85,7 +89,7 @@ export interface ConnectionServer {
 export function serveConnections(context: HttpContext): ConnectionServer {
   const listener = new Listener(context);
   return {
-    accept: (socket) => void listener.server.emit('connection', socket),
+    accept: (socket) => listener.accept(socket),
     finishRequests: (timeoutMs) => listener.finishRequests(timeoutMs),
     disconnect: () => listener.closeAll(),
   };
@@ -116,7 +120,8 @@ class Listener implements ExchangeHost {
   readonly unreadBytesMax: number;
   readonly streamStallTimeoutMs: number;
   readonly #context: HttpContext;
-  readonly #application: Application;
+  /** Loading Express and its routes would slow every start of an embedded store, and many never need it. */
+  #application: Application | undefined;
   readonly #connections = new Map<Socket, Connection>();
   readonly #requestIds = new RequestIds();
   readonly #observer: RequestObserver;
@@ -140,7 +145,6 @@ class Listener implements ExchangeHost {
     this.unreadBytesMax = context.config.limits.unreadBytesMax;
     this.streamStallTimeoutMs = context.config.limits.streamStallTimeoutMs;
     this.#shedder = context.kv.startLoadShedder();
-    this.#application = createApplication(context);
     this.#observer = new RequestObserver(context.metrics.requests, context.config.limits, context.logger);
     this.server = createHttpServer(serverOptions(context));
     this.server.maxConnections = context.config.limits.connectionsMax;
@@ -154,6 +158,16 @@ class Listener implements ExchangeHost {
     const checks = setInterval(() => this.#checkConnections(), context.config.limits.connectionCheckIntervalMs);
     checks.unref();
     this.#cancelChecks = () => clearInterval(checks);
+  }
+
+  async loadApplication(): Promise<void> {
+    const { createApplication } = await import('../application.ts');
+    this.#application ??= createApplication(this.#context);
+  }
+
+  accept(socket: Socket): ThreadConnection {
+    this.server.emit('connection', socket);
+    return this.#connections.get(socket)?.direct ?? { maybeServe: () => false };
   }
 
   clusterId(): string | undefined {
@@ -383,7 +397,10 @@ class Listener implements ExchangeHost {
     const refusal =
       checkCluster(exchange.request, this.clusterId()) ?? checkRequest(this.#context.config.limits, exchange);
     if (refusal !== undefined) return exchange.problem(refusal);
-    if (!maybeHandleFast(this.#context, exchange)) this.#application(exchange);
+    if (maybeHandleFast(this.#context, exchange)) return;
+    // The application is a part of the program, so a failure to load it stops the node.
+    if (this.#application === undefined) return void this.loadApplication().then(() => this.#serve(exchange));
+    this.#application(exchange);
     if (isOpenWatch(exchange)) exchange.connection.closeWithClient();
   }
 }

@@ -1,0 +1,92 @@
+/**
+ * The entry of the node's thread. It runs `worker.ts`, which the build has bundled into one script, with V8's code cache
+ * of an earlier run. Compiling would otherwise take much of the time of an `open`. Because the script is read at once,
+ * an install that replaces the package cannot break a running node.
+ *
+ * Safety: the cache is code, so it is kept beside the script, where only those who could change the script can write.
+ * V8 checks neither the source nor the cache's bytes, so the file starts with a checksum of both. A cache that is
+ * missing, stale or cannot be written only costs time.
+ */
+import fs from 'node:fs';
+import { createRequire } from 'node:module';
+import { dirname, join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { cachedDataVersionTag } from 'node:v8';
+import { debuglog } from 'node:util';
+import { Script } from 'node:vm';
+import { threadId } from 'node:worker_threads';
+import { crc32 } from 'node:zlib';
+import type * as worker from './worker.ts';
+// The script requires these packages. Tools that copy an application's files, as Next.js does, see only imports.
+import '@node-rs/crc32';
+import 'classic-level';
+
+if (debuglog('flotilla').enabled) await import('pino');
+
+/** By then the first calls have run, so their functions are in the cache too. */
+const saveAfterMs = 2000;
+const checksumBytes = 4;
+
+const scriptFile = fileURLToPath(new URL('./embedded-node.js', import.meta.url));
+const source = fs.readFileSync(scriptFile);
+const cacheFile = cacheFileName();
+const cachedData = readCache();
+// The script is ASCII. The build wraps it in a function with the parameters of a CommonJS module.
+const script = new Script(source.toString('latin1'), { filename: scriptFile, ...(cachedData && { cachedData }) });
+let needsSaving = cachedData === undefined || script.cachedDataRejected === true;
+
+const exported = {} as typeof worker;
+const load = script.runInThisContext() as (exports: object, require: NodeJS.Require, filename: string) => void;
+load(exported, createRequire(import.meta.url), scriptFile);
+await exported.runThread({ onReady: saveCacheLater });
+
+/** The tag covers V8's version and flags, so processes that differ in them do not replace each other's cache. */
+function cacheFileName(): string | undefined {
+  // On these runtimes, saving a cache takes long or is not supported.
+  if ('bun' in process.versions || 'deno' in process.versions) return undefined;
+  return join(dirname(scriptFile), `embedded-node.${cachedDataVersionTag()}.cache`);
+}
+
+function readCache(): Buffer | undefined {
+  if (cacheFile === undefined) return undefined;
+  try {
+    const stored = fs.readFileSync(cacheFile);
+    const data = stored.subarray(checksumBytes);
+    return stored.readUInt32LE() === checksumOf(data) ? data : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+function saveCacheLater(): void {
+  setTimeout(saveCache, saveAfterMs).unref();
+  process.prependOnceListener('exit', saveCache);
+}
+
+function saveCache(): void {
+  if (!needsSaving || cacheFile === undefined) return;
+  needsSaving = false;
+  try {
+    fs.accessSync(dirname(cacheFile), fs.constants.W_OK);
+    const data = script.createCachedData();
+    const checksum = Buffer.alloc(checksumBytes);
+    checksum.writeUInt32LE(checksumOf(data));
+    replaceCache(cacheFile, Buffer.concat([checksum, data]));
+  } catch {
+    // The next start compiles the script again.
+  }
+}
+
+function replaceCache(file: string, bytes: Buffer): void {
+  const temporary = `${file}.${process.pid}-${threadId}`;
+  try {
+    fs.writeFileSync(temporary, bytes, { mode: 0o644 });
+    fs.renameSync(temporary, file);
+  } finally {
+    fs.rmSync(temporary, { force: true });
+  }
+}
+
+function checksumOf(data: Buffer): number {
+  return crc32(data, crc32(source));
+}

@@ -1,0 +1,17 @@
+/** The health checks. Probes may append parameters of their own. */
+import { endpoint, json, route } from './endpoint.ts';
+
+const anyQuery = { query: 'ignored' } as const;
+
+const livez = endpoint(anyQuery, ({ admin }) => json('livez', { status: 'ok', nodeId: admin.nodeId }));
+
+const readyz = endpoint(anyQuery, ({ admin }) => {
+  const { ready, ...why } = admin.readiness();
+  const body = { status: ready ? 'ready' : 'not_ready', nodeId: admin.nodeId, ...why } as const;
+  return json('readyz', body, ready ? {} : { status: 503, headers: ['Retry-After', '1'] });
+});
+
+export const healthRoutes = [
+  route('/livez', 'public', 'health', { GET: livez }),
+  route('/readyz', 'public', 'health', { GET: readyz }),
+];
