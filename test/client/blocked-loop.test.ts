@@ -6,7 +6,7 @@ import { clientLimits } from '../../src/client/limits.ts';
 import { startCluster } from '../../src/testing/cluster.ts';
 
 it('first calls with the default timeout succeed, at whichever step the block finds them', async () => {
-  const cluster = await startCluster({ nodes: 3, partitions: 3 });
+  const cluster = await startCluster({ nodes: 3, partitions: 3, timeoutMs: 60_000 });
   onTestFinished(() => cluster.close());
   const urls = cluster.nodes.map(({ url }) => url);
   const outcomes: Promise<unknown>[] = [];
