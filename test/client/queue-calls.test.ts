@@ -404,10 +404,11 @@ describe('a schedule', () => {
   it('that is removed lets its running job end, and a new one of its name waits for that', async () => {
     await jobs.schedule('s', { every: '1ms', data: 1 });
     const finish = gate();
-    await work(jobs, () => finish.opened, { concurrency: 2 }).started();
+    const { runs, started } = work(jobs, () => finish.opened, { concurrency: 2 });
+    await started();
     expect([await jobs.unschedule('s'), await jobs.unschedule('s'), await jobs.schedules()]).toEqual([true, false, []]);
     await jobs.schedule('s', { every: '1ms', data: 2 });
-    expect(await store.count('q/jobs/')).toBe(1);
+    expect([await store.count('q/jobs/'), await jobs.get(runs[0]!.id)]).toMatchObject([1, { state: 'active' }]);
     await jobs.unschedule('s');
     finish.open();
     await expect.poll(keysLeft).toEqual([]);
