@@ -20,7 +20,7 @@ const long = [
   /^release\/(?!(surface|parsed-texts)$)/,
   /^(lint$|seeded-)/,
   /^cli\/(installed|launcher|client|cluster|delete|import-export|lock|queue|tools)$/,
-  /^client\/(adapters\/.*|blocked-loop|buffered-writes|collection-(builds|bulk)|failures|locks|node-lost|ranges|stale-pool|watch-leader)$/,
+  /^client\/(adapters\/.*|buffered-writes|collection-(builds|bulk)|failures|locks|node-lost|ranges|stale-pool|watch-leader)$/,
   /^cluster\/placement\/planner-scale$/,
   /^embedded\/(?!contract$|port-socket$)/,
   /^core\/raft\/random-faults$/,

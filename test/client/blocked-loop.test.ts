@@ -1,39 +1,60 @@
 /** An application may block its event loop while a store connects, as when it compiles a page or loads a model. */
 import { setImmediate } from 'node:timers/promises';
-import { expect, it, onTestFinished } from 'vitest';
-import { connect, type ConnectOptions } from '../../src/client/connect.ts';
-import { clientLimits } from '../../src/client/limits.ts';
-import { startCluster } from '../../src/testing/cluster.ts';
+import { afterEach, expect, it, vi } from 'vitest';
+import { useFakeTimersInSteps } from './stepped-clock.ts';
+import { bookmark, refusal, startStub, watched, written } from './stub-node.ts';
+import { closeAll, storeOf, toClose } from './watch-stub.ts';
 
-it('first calls with the default timeout succeed, at whichever step the block finds them', async () => {
-  const cluster = await startCluster({ nodes: 3, partitions: 3, timeoutMs: 60_000 });
-  onTestFinished(() => cluster.close());
-  const urls = cluster.nodes.map(({ url }) => url);
-  const outcomes: Promise<unknown>[] = [];
-  const storeOf = (servers: string | string[], options: ConnectOptions = {}) => {
-    const store = connect(servers, options);
-    onTestFinished(() => store.close());
-    return store;
-  };
-  const expectSuccess = (call: Promise<unknown>) => outcomes.push(call.then(() => 'ok', String));
+afterEach(closeAll);
 
-  for (const servers of [urls, urls[0]!.replace('127.0.0.1', 'localhost'), urls, urls[1]!]) {
-    const store = storeOf(servers);
-    for (const key of ['a', 'b', 'c']) expectSuccess(store.set(key, 'v'));
-    expectSuccess(store.count(''));
-    expectSuccess(store.watchCursor());
-    await setImmediate();
-  }
-  // Most of these wait in the client's queues.
-  for (const store of [storeOf(urls), storeOf(urls, { autoBatch: false })]) {
-    for (let n = 0; n < 100; n += 1) expectSuccess(store.set(`burst/${n}`, 'v'));
-  }
-  const withDeadline = storeOf(urls, { timeoutMs: 1000 })
-    .set('late', 'v')
-    .catch((error: unknown) => error);
+/** As after a real block, every overdue timer runs before any input is read, and sees the time at the block's end. */
+function block(ms: number): void {
+  const now = vi.spyOn(performance, 'now');
+  const stepped = now.getMockImplementation()!;
+  const endMs = performance.now() + ms;
+  now.mockImplementation(() => endMs);
+  vi.advanceTimersByTime(ms);
+  now.mockImplementation(stepped);
+}
+
+/** Three nodes. The last leads, and the others redirect to it. */
+async function startNodes(): Promise<string[]> {
+  const nodeWith = (leader?: string) =>
+    startStub(({ url, headers }) => {
+      if (url.pathname === '/v1/watch') return watched([bookmark('c0')]);
+      if (!url.pathname.startsWith('/v1/kv/')) return refusal('route_not_found');
+      const redirects = leader !== undefined && headers['flotilla-route'] === undefined;
+      return redirects ? refusal('not_leader', { Location: leader + url.pathname }) : written;
+    });
+  const leader = await nodeWith();
+  const nodes = [await nodeWith(leader.url), await nodeWith(leader.url), leader];
+  toClose.push(...nodes);
+  return nodes.map(({ url }) => url);
+}
+
+it.each([1, 2, 3, 4, 6, 9])('first calls succeed if the loop is blocked for 6 s after %i turns', async (turns) => {
+  const urls = await startNodes();
+  useFakeTimersInSteps();
+  // Most calls of a burst wait in the client's queues.
+  const burst = (store: ReturnType<typeof storeOf>) => Array.from({ length: 80 }, (_, n) => store.set(`k${n}`, 'v'));
+  const calls = [
+    storeOf(urls).set('k', 'v'),
+    storeOf(urls[0]!.replace('127.0.0.1', 'localhost')).set('k', 'v'),
+    storeOf(urls).watchCursor(),
+    ...burst(storeOf(urls)),
+    ...burst(storeOf(urls, { autoBatch: false })),
+  ];
+  const outcomes = Promise.all(calls.map((call: Promise<unknown>) => call.then(() => 'ok', String)));
+  for (let turn = 0; turn < turns; turn += 1) await setImmediate();
+  block(6000);
+  expect(new Set(await outcomes)).toEqual(new Set(['ok']));
+});
+
+it('a timeout that the application has set is not extended', async () => {
+  const urls = await startNodes();
+  useFakeTimersInSteps();
+  const write = storeOf(urls, { timeoutMs: 5000 }).set('k', 'v');
   await setImmediate();
-  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, clientLimits.timeoutMsDefault + 200);
-
-  expect(new Set(await Promise.all(outcomes))).toEqual(new Set(['ok']));
-  expect(await withDeadline).toMatchObject({ code: expect.stringMatching(/deadline_exceeded|unreachable/) as string });
+  block(6000);
+  await expect(write).rejects.toMatchObject({ outcome: 'not_applied' });
 });
