@@ -12,16 +12,16 @@ import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { cachedDataVersionTag } from 'node:v8';
-import { debuglog } from 'node:util';
 import { Script } from 'node:vm';
 import { threadId } from 'node:worker_threads';
 import { crc32 } from 'node:zlib';
 import type * as worker from './worker.ts';
-// The script requires these packages. Tools that copy an application's files, as Next.js does, see only imports.
-import '@node-rs/crc32';
-import 'classic-level';
 
-if (debuglog('flotilla').enabled) await import('pino');
+/**
+ * Never called. The script requires these packages, but a tool that copies an application's files, as Next.js does,
+ * sees only imports. Importing them at the start would load Node's CommonJS lexer, a tenth of the CPU time of an `open`.
+ */
+export const requiredPackages = (): unknown[] => [import('@node-rs/crc32'), import('classic-level'), import('pino')];
 
 /** By then the first calls have run, so their functions are in the cache too. */
 const saveAfterMs = 2000;
