@@ -55,6 +55,7 @@ describe('after a build, entries and records agree', () => {
     await rollOut();
     await users.buildIndexes();
     expect([await users.by('team').count({ equals: 'red' }), await entries()]).toEqual([0, rolledOut]);
+    expect((await store.get('users/builds/index/team'))?.text()).toBe('{"built":true}');
   });
 
   it('in an index that an earlier release built, which stays usable meanwhile', async () => {

@@ -1,6 +1,6 @@
 /** The key that says whether an index is built, and how far its build has come. Its JSON is a stored format. */
 import { performance } from 'node:perf_hooks';
-import type { CallOptions } from '../connect.ts';
+import type { CallOptions, Entry } from '../connect.ts';
 import { refusal } from '../library/errors.ts';
 import { maybeJson } from '../library/json.ts';
 import type { Definition } from './definition.ts';
@@ -28,6 +28,18 @@ export interface BuildState {
 export const buildVersion = 2;
 /** How long lookups rely on having seen that an index is built. */
 export const builtTrustMs = 1000;
+
+/** A finished build is exactly `{"built":true}`, as released, so the version goes into the key's content type. */
+const versionedType = `application/json; version=${buildVersion}`;
+
+export function buildStateOf(stored: Entry): BuildState {
+  const state = stored.json<BuildState>();
+  return stored.contentType === versionedType ? { ...state, version: buildVersion } : state;
+}
+
+export function storedFormOf({ version: _, ...state }: BuildState): { value: string; contentType: string } {
+  return { value: JSON.stringify(state), contentType: versionedType };
+}
 
 export function isFinished({ built, version, position }: BuildState): boolean {
   return built && version === buildVersion && position === undefined;
@@ -61,7 +73,7 @@ export function builtCheck(definition: Definition, index: IndexKeys): (call: Cal
   async function isBuilt(call: CallOptions): Promise<boolean> {
     const stored = await definition.store.get(index.buildKey, call);
     if (stored === undefined) return false;
-    if (stored.etag !== usableEtag && !(await isUsable(definition, index, stored.json(), call))) return false;
+    if (stored.etag !== usableEtag && !(await isUsable(definition, index, buildStateOf(stored), call))) return false;
     usableEtag = stored.etag;
     return true;
   }

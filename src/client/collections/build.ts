@@ -10,13 +10,14 @@
 import { sleep } from '../../base/real-timers.ts';
 import type { CallOptions, Store } from '../connect.ts';
 import type { FlotillaError } from '../flotilla-error.ts';
-import { asJson } from '../library/json.ts';
 import { addEntries, type BuildStep } from './add-entries.ts';
 import {
+  buildStateOf,
   buildVersion,
   builtTrustMs,
   isFinished,
   isUsable,
+  storedFormOf,
   type BuildPosition,
   type BuildState,
 } from './build-state.ts';
@@ -133,12 +134,13 @@ class IndexBuild {
 
   async #load(): Promise<{ state: BuildState; etag: string | null }> {
     const stored = await this.#definition.store.get(this.#index.buildKey, this.#call);
-    return { state: stored?.json<BuildState>() ?? { built: false }, etag: stored?.etag ?? null };
+    if (stored === undefined) return { state: { built: false }, etag: null };
+    return { state: buildStateOf(stored), etag: stored.etag };
   }
 
   async #maybeSave(state: BuildState, etag: string | null): Promise<boolean> {
     const key = this.#index.buildKey;
-    const then = [{ op: 'put', key, value: JSON.stringify(state), ...asJson } as const];
+    const then = [{ op: 'put', key, ...storedFormOf(state) } as const];
     return (await this.#definition.store.txn({ compare: [{ key, etag }], then }, this.#call)).succeeded;
   }
 }
