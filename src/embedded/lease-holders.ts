@@ -14,6 +14,9 @@ import { removeFiles, runPath } from './rendezvous.ts';
 /** The errors that are about this process or the machine, and not about one file. */
 const shortageCodes: readonly unknown[] = ['EMFILE', 'ENFILE', 'ENOMEM'];
 
+/** A read that times out is repeated from its start, so with a request's deadline a slow machine would never finish. */
+const pageTimeoutMs = 600_000;
+
 export class LeaseHolders {
   readonly #directory: string;
   readonly #ports: ServicePorts;
@@ -78,7 +81,8 @@ export class LeaseHolders {
   }
 
   async #removeExpiredIn(home: number): Promise<boolean> {
-    const reaper = new LeaseReaper(this.#ports);
+    const limits = { ...this.#ports.limits, requestTimeoutMsDefault: pageTimeoutMs };
+    const reaper = new LeaseReaper({ ...this.#ports, limits });
     let isClean = true;
     for (let after: number | undefined = 0; after !== undefined;) {
       const page = await this.#partitions().records(home, { type: 'list', after, limit: operationsMax });

@@ -35,8 +35,9 @@ export class Upkeep {
     if (this.#state === 'stopped') return;
     this.#state = 'running';
     countClosedTime(this.#node, { isTakeover: this.#data.isTakeover || hasLiving });
-    // This has no deadline, because reads would see what is left. Each round makes progress unless the node has failed.
-    while (this.#isRunning() && !(await this.#removeLeases())) await sleep(roundPauseMs);
+    const { reaper } = this.#node;
+    reaper.yieldsUntil = this.#removeAllLeases();
+    await reaper.yieldsUntil.finally(() => (reaper.yieldsUntil = undefined));
     void this.#poll();
   }
 
@@ -54,6 +55,11 @@ export class Upkeep {
 
   #isRunning(): boolean {
     return this.#state === 'running';
+  }
+
+  /** This has no deadline, because reads would see what is left. Each round makes progress unless the node has failed. */
+  async #removeAllLeases(): Promise<void> {
+    while (this.#isRunning() && !(await this.#removeLeases())) await sleep(roundPauseMs);
   }
 
   /** Returns whether no lease is left that has expired or whose store is gone. */

@@ -137,6 +137,7 @@ export interface ComposedNode {
   readonly kv: KvService;
   readonly admin: Admin;
   readonly servicePorts: ServicePorts;
+  readonly reaper: WiredServices['reaper'];
   /** Every partition hosted here knows its leader, and tokens can be verified if they are required. */
   readonly ready: Promise<void>;
   replica(partition: PartitionId): Replica | undefined;
@@ -189,6 +190,7 @@ export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
     kv: services.kv,
     admin,
     servicePorts,
+    reaper: wired.reaper,
     ready: cache.required ? cache.confirmed.then(() => firstReady) : firstReady,
     replica: (partition) => host.replicas.replica(partition),
     readings: () => nodeReadings(subsystems, wired),

@@ -85,7 +85,7 @@ export interface RunningNode {
   /** Unlike `services.admin`, it needs no token. */
   readonly admin: Admin;
   /** For the owner of a standalone node, which counts the time that it was stopped and ends leases. */
-  readonly internals: Pick<ComposedNode, 'servicePorts' | 'replica'> & {
+  readonly internals: Pick<ComposedNode, 'servicePorts' | 'reaper' | 'replica'> & {
     readonly identity: Pick<OpenIdentity, 'clockMark' | 'saveClockMark'>;
   };
   readings(): NodeReadings;
@@ -269,7 +269,12 @@ async function startOn(options: NodeOptions, inherited: Inherited): Promise<Runn
       advertised,
       services: node.services,
       admin: node.admin,
-      internals: { servicePorts: node.servicePorts, replica: (partition) => node.replica(partition), identity },
+      internals: {
+        servicePorts: node.servicePorts,
+        reaper: node.reaper,
+        replica: (partition) => node.replica(partition),
+        identity,
+      },
       readings: () => node.readings(),
       ready: node.ready,
       failed: failure.failed,

@@ -7,6 +7,8 @@ import { byPartition, LeasePartitions } from './partitions.ts';
 
 export class LeaseReaper {
   expired = 0;
+  /** If set, another reaper is at work until then, and repeating its reads would only slow it. */
+  yieldsUntil: Promise<void> | undefined;
   readonly #ports: ServicePorts;
 
   constructor(ports: ServicePorts) {
@@ -15,6 +17,7 @@ export class LeaseReaper {
 
   /** Failures are ignored, because the leader hands out unfinished records again. */
   async reap(partition: number, records: readonly LeaseRecord[]): Promise<void> {
+    if (this.yieldsUntil !== undefined) return this.yieldsUntil;
     const { clock, limits } = this.#ports;
     const partitions = new LeasePartitions(this.#ports, clock.monotonicMs() + limits.requestTimeoutMsDefault);
     const leases = records.filter((record) => !isStub(record));
