@@ -1,5 +1,5 @@
 /** The bodies of the routes that report and change the cluster. */
-import { replicationFactors } from '../base/replication.ts';
+import { partitionsMax, replicationFactors } from '../base/replication.ts';
 import { serialPattern } from '../base/serial-numbers.ts';
 import { httpAddress, labels, nodeId, peerAddress } from './member-fields.ts';
 import { count, flag, hash, list, name, nodeIdOrNull, object, text, time } from './schema-parts.ts';
@@ -84,17 +84,25 @@ const cluster = object({
 const share = { type: 'number', minimum: 0, maximum: 1 } as const;
 
 const plan = object({
-  plan: object({
-    moves: {
-      ...list(object({ partition: count, from: nodeIdOrNull, to: nodeIdOrNull, bytes: count })),
-      description: 'A null `from` adds a replica, and a null `to` drops one.',
+  plan: object(
+    {
+      moves: {
+        ...list(object({ partition: count, from: nodeIdOrNull, to: nodeIdOrNull, bytes: count })),
+        description: 'A null `from` adds a replica, and a null `to` drops one.',
+      },
+      replicas: count,
+      bytes: count,
+      fraction: { ...share, description: 'The share of all replicas that move.' },
+      ideal: { ...share, description: 'The least share that any plan must move.' },
+      risks: { ...list(text), description: 'Warnings, such as the nodes that a revoked certificate cuts off.' },
     },
-    replicas: count,
-    bytes: count,
-    fraction: { ...share, description: 'The share of all replicas that move.' },
-    ideal: { ...share, description: 'The least share that any plan must move.' },
-    risks: { ...list(text), description: 'Warnings, such as the nodes that a revoked certificate cuts off.' },
-  }),
+    {
+      splits: {
+        ...list(object({ partition: count, child: count, bytes: count })),
+        description: 'For a change of the partitions: each split, with the new partition and an estimate of its size.',
+      },
+    },
+  ),
 });
 
 const operation = object(
@@ -109,6 +117,35 @@ const operation = object(
     since: time,
   },
   { blockedBy: text },
+);
+
+const split = object(
+  {
+    partition: count,
+    child: { ...count, description: 'The new partition.' },
+    step: { enum: ['copy', 'prune'], description: 'From `prune` on, the new partition serves its keys.' },
+    progress: share,
+    since: time,
+  },
+  { blockedBy: text },
+);
+
+const partitioning = object(
+  { count, target: count, auto: flag, splits: list(split) },
+  { blockedBy: { ...text, description: 'Why a split that is due has not begun.' } },
+);
+
+const setPartitions = object(
+  {},
+  {
+    count: {
+      type: 'integer',
+      minimum: 1,
+      maximum: partitionsMax,
+      description: 'Splits the widest ranges until there are this many partitions.',
+    },
+    auto: { ...flag, description: 'Whether the cluster splits by itself as it gains nodes or data.' },
+  },
 );
 
 const restoreSchemas = {
@@ -163,7 +200,7 @@ export const clusterSchemas = {
   partitions: list(partition),
   leader: object({ id: count, leader: name, term: count }),
   plan,
-  operations: object({ operations: list(operation) }),
+  operations: object({ operations: list(operation) }, { partitioning }),
   certificates,
   upgrade,
   ...restoreSchemas,
@@ -173,5 +210,6 @@ export const clusterRequestSchemas = {
   moveLeader: object({ nodeId: name }),
   addNode: object({ nodeId, http: httpAddress, peer: peerAddress }, { labels, weight }),
   revokeCertificate,
+  setPartitions,
   setReplicas: object({ factor: { enum: replicationFactors } }),
 };

@@ -62,7 +62,7 @@ const nodeStats = object(
 );
 
 const event = object(
-  { at: time, type: { enum: ['election', 'move', 'member', 'node_down', 'node_up'] }, detail: text },
+  { at: time, type: { enum: ['election', 'move', 'split', 'member', 'node_down', 'node_up'] }, detail: text },
   { partition: count, node: name },
 );
 

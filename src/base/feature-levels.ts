@@ -13,10 +13,7 @@ export const baseLevel = 1;
 export const unknownLevel = 0;
 
 /** The highest level that this build supports. */
-export const supportedLevel = 4;
-
-/** The level of splits, which a node supports only with the switch of `splits-switch.ts`. */
-export const splitsLevel = 5;
+export const supportedLevel = 5;
 
 /**
  * The level that enables each feature. An operation is listed under its `type`. Levels up to 4 are released and closed:
@@ -44,6 +41,7 @@ export const featureLevels = {
   lockFreeReads: 3,
   keepLease: 3,
   incrementKeepLease: 4,
+  splits: 5,
 } as const satisfies Record<string, number>;
 
 export type Feature = keyof typeof featureLevels;

@@ -6,7 +6,7 @@ type Examples = Readonly<Record<string, readonly string[]>>;
 /** In the order of the help. The examples of a command with subcommands cover each of those. */
 export const helpGroups: Readonly<Record<string, Examples>> = {
   'Run nodes': {
-    dev: ['flotilla dev', 'flotilla dev --nodes 1 --ephemeral'],
+    dev: ['flotilla dev', 'flotilla dev --nodes 1 --partitions auto --ephemeral'],
     start: ['flotilla start --config n1.json', 'flotilla start --node-id n4 --data data/n4 --join http://db1:7001'],
     config: ['flotilla config --config n1.json --set logLevel=debug'],
   },
@@ -76,7 +76,13 @@ export const helpGroups: Readonly<Record<string, Examples>> = {
       'flotilla node drain n2 --dry-run',
       'flotilla node readmit n2',
     ],
-    partition: ['flotilla partition ls', 'flotilla partition transfer 3 n2'],
+    partition: [
+      'flotilla partition ls',
+      'flotilla partition transfer 3 n2',
+      'flotilla partition split 3 --dry-run',
+      'flotilla partition count 16 --wait',
+      'flotilla partition auto on',
+    ],
     rebalance: ['flotilla rebalance --dry-run'],
     replicas: ['flotilla replicas 3 --dry-run', 'flotilla replicas 3 --wait'],
     upgrade: ['flotilla upgrade status', 'flotilla upgrade finalize'],

@@ -4,6 +4,7 @@ import { redactTokens } from '../base/tokens.ts';
 import type { AdvertiseOrigins, Config } from '../config/config.ts';
 import { addAuthCommands } from './auth/commands.ts';
 import { addBackupCommand } from './backup/backup-command.ts';
+import { partitionsOrAuto } from './cluster/partition-count.ts';
 import { addClientCommands, commandFirst } from './keys/commands.ts';
 import { addClusterCommands } from './cluster/commands.ts';
 import { addEmbeddedCommands } from './embedded/commands.ts';
@@ -110,6 +111,7 @@ function addDev(program: Command): void {
     .description('run a development cluster on this machine')
     .addOption(new Option('--nodes <count>', 'number of nodes').choices(['1', '3', '5', '7']).default('3'))
     .option('--port <port>', 'first of the consecutive HTTP ports; peer ports are 100 higher', portNumber, 7001)
+    .option('--partitions <count>', 'initial number of partitions, or auto (default: 12)', partitionsOrAuto)
     .option('--data <directory>', 'directory for data and logs (default: data)')
     .option('--ephemeral', 'keep data in a temporary directory and remove it on exit')
     .addOption(setOption())
@@ -119,11 +121,12 @@ function addDev(program: Command): void {
       }
       (await import('../base/output.ts')).protectStandardStreams();
       const { runDev } = await import('./dev/dev.ts');
+      const partitions = { name: '--partitions', path: 'bootstrap.partitions', text: String(options.partitions) };
       await runDev({
         nodes: Number(options.nodes),
         port: options.port,
         dataDir: options.ephemeral === true ? undefined : (options.data ?? 'data'),
-        flags: options.set,
+        flags: options.partitions === undefined ? options.set : [...options.set, partitions],
       });
     });
 }
@@ -150,7 +153,7 @@ function addSim(program: Command): void {
     .option('--faults <kinds>', 'comma-separated kinds of fault to inject')
     .option('--transactions', 'run transactions across partitions in every seed (default: in a third of them)')
     .option('--cold-reads', 'make prefetches late or fail in every seed (default: in a quarter of them)')
-    .addOption(new Option('--splits', 'split partitions during every run').hideHelp())
+    .option('--splits', 'split partitions during every run')
     .option('--workers <count>', 'worker threads (default: one per core)', countNumber)
     .action(async (options: SimOptions) => {
       const { runSim, parseSimFlags } = await import('./testing/sim.ts');
@@ -186,6 +189,7 @@ function addChaos(program: Command): void {
     )
     .option('--rate <perSecond>', 'writes per second, and the same number of reads', countNumber, 300)
     .option('--faults <kinds>', 'comma-separated kinds of fault to inject')
+    .option('--splits', 'start a split before each fault')
     .option('--secure', 'require TLS and tokens (Linux only)')
     .option('--totals <file>', 'accumulate results across runs in this JSON file')
     .action(async (options: ChaosOptions) => {
@@ -203,6 +207,7 @@ interface ChaosOptions {
   readonly partitions: number;
   readonly leaders: 'spread' | 'together';
   readonly rate: number;
+  readonly splits?: boolean;
   readonly secure?: boolean;
   readonly faults?: string;
   readonly totals?: string;
@@ -238,6 +243,7 @@ function addCheck(program: Command): void {
 }
 
 interface DevFlags {
+  readonly partitions?: number | 'auto';
   readonly nodes: string;
   readonly port: number;
   readonly data?: string;

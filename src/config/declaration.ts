@@ -32,7 +32,7 @@ type IntegerOptions = Options<number> & { readonly range: readonly [min: number,
 /** The values that a setting accepts. */
 export interface Format {
   /** How `readValue` converts the text of a flag or variable. A `file` is relative to the configuration file. */
-  readonly reads: 'text' | 'path' | 'file' | 'choice' | 'number' | 'boolean' | 'list' | 'json';
+  readonly reads: 'text' | 'path' | 'file' | 'choice' | 'number' | 'number or word' | 'boolean' | 'list' | 'json';
   /** Completes "expected …" in an error. */
   readonly expected: string;
   /** A short form of `expected` for the reference. Without it, the reference shows the bounds or values of `check`. */

@@ -14,8 +14,9 @@ export function readValue({ reads }: Format, given: string): unknown {
     case 'choice':
       return text.toLowerCase();
     case 'number':
-      // Templates may render a large integer with an exponent.
-      return /^-?\d+(\.\d+)?(e[+-]?\d{1,2})?$/i.test(text) ? Number(text) : undefined;
+      return parseNumber(text);
+    case 'number or word':
+      return parseNumber(text) ?? text.toLowerCase();
     case 'boolean':
       if (/^(true|yes|on|1)$/i.test(text)) return true;
       return /^(false|no|off|0)$/i.test(text) ? false : undefined;
@@ -24,6 +25,11 @@ export function readValue({ reads }: Format, given: string): unknown {
     case 'json':
       return parseJson(text);
   }
+}
+
+/** Templates may render a large integer with an exponent. */
+function parseNumber(text: string): number | undefined {
+  return /^-?\d+(\.\d+)?(e[+-]?\d{1,2})?$/i.test(text) ? Number(text) : undefined;
 }
 
 function parseJson(text: string): unknown {

@@ -20,8 +20,8 @@ const storage: StorageConfig = {
   mergeNiceness: 0,
 };
 
-/** For a new store. An existing store has recorded its own count. */
-const partitions = 12;
+/** For a new store. An existing store has recorded its own. */
+const partitions = 'auto';
 
 /** A new store gets the identity of a node that `flotilla start` runs without a configuration. */
 export function embeddedConfig({ dataDir, isTemporary }: { dataDir: string; isTemporary: boolean }): Config {

@@ -1,6 +1,7 @@
 /** Starts the node of an embedded store: the parts that `main.ts` combines, without listeners. */
 import { debuglog } from 'node:util';
 import { sleep } from '../base/clock.ts';
+import { supportedLevel } from '../base/feature-levels.ts';
 import type { Logger } from '../base/logger.ts';
 import { version } from '../base/version.ts';
 import type { ConnectionServer } from '../server/http/server/server.ts';
@@ -23,6 +24,9 @@ export interface EmbeddedNode extends ConnectionServer {
   close(): Promise<void>;
 }
 
+/** A process of version 0.3 may have to take over a shared store, which therefore stays at its level until it splits. */
+const sharedLevel = 4;
+
 /** Loads the modules that a start would load on demand. */
 export async function loadNode(): Promise<void> {
   await Promise.all([import('../server/node/composition.ts'), import('../server/http/server/server.ts')]);
@@ -37,6 +41,7 @@ export async function startEmbeddedNode(dataDir: string, data: ThreadData): Prom
   const starting = startNode({
     config,
     isStandalone: true,
+    initialLevelMax: role === 'shared' ? sharedLevel : undefined,
     dataDirAlias: directory,
     advertiseOrigins: { http: 'derived', peer: 'derived' },
     logger,
@@ -56,7 +61,7 @@ export async function startEmbeddedNode(dataDir: string, data: ThreadData): Prom
     await Promise.race([node.ready, failWhenOverdue(node)]);
     await upkeep?.start();
     // A command may be newer than the application, which could not open the directory afterwards.
-    if (role !== 'tool') await finalizeUpgrade(node);
+    if (role !== 'tool') await finalizeUpgrade(node, role === 'shared' ? sharedLevel : supportedLevel);
   };
   return {
     ready: prepare(),
@@ -71,8 +76,9 @@ export async function startEmbeddedNode(dataDir: string, data: ThreadData): Prom
 }
 
 /** No other node has to be upgraded first, and there is no operator to run `flotilla upgrade finalize`. */
-async function finalizeUpgrade({ admin }: RunningNode): Promise<void> {
-  if ((await admin.upgradeStatus()).state === 'finalized') return;
+async function finalizeUpgrade({ admin }: RunningNode, neededLevel: number): Promise<void> {
+  const { state, activeLevel } = await admin.upgradeStatus();
+  if (state !== 'raising' && activeLevel >= neededLevel) return;
   const outcome = await admin.finalizeUpgrade(admin.nowMs() + readyTimeoutMs);
   if (outcome.type !== 'finalized') throw new Error(`the upgrade of its data did not finish: ${outcome.detail}`);
 }

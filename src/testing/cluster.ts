@@ -36,8 +36,8 @@ export type ClusterSettings = {
 export interface ClusterOptions {
   /** 1 to 7. Default 3. */
   readonly nodes?: number;
-  /** 1 to 4,096. Default 12. */
-  readonly partitions?: number;
+  /** 1 to 4,096, or `auto`. Default 12. */
+  readonly partitions?: number | 'auto';
   /** Default: `nodes`, or one less when that is even. */
   readonly replicationFactor?: number;
   readonly settings?: ClusterSettings;

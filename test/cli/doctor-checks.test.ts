@@ -150,11 +150,25 @@ it('advises spreading leaders that are together on a full core', () => {
   expect(problems(together(fullMinute))).toEqual([expect.stringMatching(advice)]);
 });
 
+it('advises a split when a single partition fills a core', () => {
+  expect(problems(together(fullMinute, 'n2'))).toEqual([
+    expect.stringMatching(/^warn partitions: n1 leads partition 1, and its core is 95% busy .*partition count 12/),
+  ]);
+});
+
+it('advises switching auto off when it keeps the leaders on a full core', () => {
+  const partitioning = { count: 2, target: 2, auto: true, splits: [] };
+  const { status, history } = together(fullMinute).all!;
+  expect(problems({ all: { status, history, partitioning } })).toEqual([
+    expect.stringMatching(/^warn partitions: n1 leads every partition.*partition auto off.*partition count 12/),
+  ]);
+});
+
 it.each<[string, Changes]>([
   ['a healthy cluster', {}],
   ['leaders together, with a burst of load', together([...fullMinute, 0.1, 0.1])],
   ['leaders together, with under a minute of history', together(fullMinute.slice(1))],
-  ['a busy node while leaders are not together', together(fullMinute, 'n2')],
+  ['a leader of one partition with a burst of load', together([...fullMinute, 0.1, 0.1], 'n2')],
   ['a busy node with leaders spread', { all: { ...together(fullMinute).all, stats: observation({}).stats } }],
   ['a token that lasts another week', { auth: withToken(7.5, true) }],
   ['a node that does not report tokens', { stats: { auth: undefined } }],

@@ -158,7 +158,7 @@ describe('a single-node store', () => {
   it('is not implied by a file without initial members', () => {
     const { bootstrap: _, ...withoutFounders } = good;
     expect(problems(load({ file: writeFile(withoutFounders) }))).toEqual([
-      'bootstrap.partitions: expected a whole number from 1 to 4096, found nothing',
+      'bootstrap.partitions: expected a whole number from 1 to 4096, or auto, found nothing',
       'bootstrap.replicationFactor: expected one of 1, 3, 5, 7, found nothing',
       'bootstrap.nodes: expected 1 to 256 initial members, each { "nodeId", "peer": "host:port", "http": "http://host:port", "labels"? }, found nothing',
     ]);

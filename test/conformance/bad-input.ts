@@ -100,7 +100,6 @@ export function badInputCases(way: Way): void {
     '/livez',
     '/readyz',
     '/v1/cluster',
-    '/v1/cluster/partitions',
     '/v1/cluster/partitions/1',
     '/v1/cluster/partitions/0',
     '/v1/cluster/operations',
@@ -112,6 +111,12 @@ export function badInputCases(way: Way): void {
       expectProblem(answer, 'method_not_allowed');
       expect(answer.headers.allow).toBe('GET, HEAD');
     }
+  });
+
+  it.each(['POST', 'DELETE'])('answers 405 to %s of the partitions', async (method) => {
+    const answer = await ask(way, { method, path: '/v1/cluster/partitions' });
+    expectProblem(answer, 'method_not_allowed');
+    expect(answer.headers.allow).toBe('GET, HEAD, PUT');
   });
 
   it.each(['GET', 'HEAD', 'PUT', 'DELETE', 'OPTIONS'])('answers 405 to %s of a POST route', async (method) => {

@@ -72,6 +72,43 @@ test('indexes agree with their records, and jobs end once, through every fault',
   expect([new Set(kinds.values()).size, apps.failures]).toEqual([3, []]);
 });
 
+test('one node with one partition grows to five, with kills, and loses nothing', { timeout: 600_000 }, async () => {
+  const { cluster, store } = await start({ nodes: 1, partitions: 'auto' });
+  const apps = new Applications(cluster, 'writer', 2);
+  async function progress(): Promise<void> {
+    const [added, done] = [apps.acknowledged.length, await store.count('done/')];
+    await expect.poll(() => apps.acknowledged.length, patience).toBeGreaterThan(added + 10);
+    await expect.poll(() => store.count('done/'), patience).toBeGreaterThan(done + 5);
+  }
+  const count = async () => (await store.cluster.partitioning()).count;
+  const killLeader = async () => (await cluster.mostLeading()).restart();
+  await progress();
+  await Promise.all([cluster.addNode(), cluster.addNode()]);
+  await vi.waitFor(() => store.cluster.setReplicas(3), patience);
+  await expect.poll(async () => (await store.status()).replication, patience).toMatchObject({ achieved: 3 });
+  await killLeader().then(progress);
+  expect(await count()).toBe(1);
+
+  for (const [nodes, killAt] of [
+    [4, 2],
+    [5, 17],
+  ] as const) {
+    await cluster.addNode();
+    await expect.poll(count, { ...patience, interval: 20 }).toBeGreaterThanOrEqual(killAt);
+    await Promise.all([killLeader(), apps.kill(1)]).then(progress);
+    await expect.poll(() => store.cluster.partitioning(), patience).toMatchObject({ count: 4 * nodes, splits: [] });
+    await apps.whileFrozen(() => checkIndexes(store, `${nodes} nodes`));
+  }
+
+  const replicas = async () => (await store.status()).nodes.map((node) => node.replicas);
+  await expect.poll(async () => Math.min(...(await replicas())), patience).toBeGreaterThanOrEqual(11);
+  await apps.become('worker');
+  await drained(store);
+  expect(await checkIndexes(store, 'the end')).toBe(2);
+  const kinds = await checkJobs(store);
+  expect([apps.acknowledged.filter((id) => !kinds.has(id)), apps.failures]).toEqual([[], []]);
+});
+
 test('a job that kills its worker every time becomes a dead letter, and the others complete', async () => {
   const { cluster, store } = await start({ nodes: 1, partitions: 2 });
   const jobs = queue<string>(store, 'jobs');

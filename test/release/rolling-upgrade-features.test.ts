@@ -11,7 +11,7 @@ import type { TestNode } from '../../src/testing/cluster.ts';
 import { ClientWorkload } from '../process/support/client-workload.ts';
 import { checkThroughAdapters, writeThroughAdapters } from './support/adapters.js';
 import { workingTree } from './support/builds.js';
-import { replacer, startReleased, startWriter, useRelease } from './support/upgrade.ts';
+import { replacer, splitAll, startReleased, startWriter, useRelease } from './support/upgrade.ts';
 
 const { version } = JSON.parse(readFileSync(join(workingTree, 'package.json'), 'utf8')) as { version: string };
 const accounts = ['bank/a', 'bank/b', 'bank/c', 'bank/d'];
@@ -68,7 +68,7 @@ describe.each([
   const release = useRelease(commit);
   const raisesLevel = level < supportedLevel;
 
-  test('a rolling upgrade, a rollback and finalizing disturb no write, watch, transaction, lease or lock', async () => {
+  test('a rolling upgrade, a rollback, finalizing and splits disturb no write, watch, transaction, lease or lock', async () => {
     const { cluster, client, urls } = await startReleased(release);
     const stores = Object.entries({
       released: client.connect(urls, { timeoutMs: 30_000 }),
@@ -82,13 +82,14 @@ describe.each([
     for (const [index, [name, store]] of stores.entries())
       await store.set(`kept/${name}`, '', { lease: leases[index]! });
 
-    const replace = replacer(cluster, async () => {
+    const keepWriting = async () => {
       for (const worker of [...writers, ...users]) {
         const goal = worker.rounds + 3;
         await expect.poll(() => worker.rounds >= goal || worker.errors.length > 0, { timeout: 60_000 }).toBe(true);
         expect(worker.errors).toEqual([]);
       }
-    });
+    };
+    const replace = replacer(cluster, keepWriting);
     const [first, second, third] = cluster.nodes as [TestNode, TestNode, TestNode];
     const { store } = writers[1]!;
     const versions = async () => (await store.cluster.stats()).map((node) => node.version);
@@ -122,6 +123,7 @@ describe.each([
     }
     await replace(second, release);
     await replace(second, workingTree);
+    await expect(store.cluster.splitPartition(1)).rejects.toMatchObject({ code: 'feature_not_enabled' });
     const state = raisesLevel ? 'pending' : 'finalized';
     expect(await store.cluster.upgradeStatus()).toMatchObject({ state, activeLevel: level });
     const finalize = () => store.cluster.finalizeUpgrade().catch((error: unknown) => error);
@@ -137,6 +139,8 @@ describe.each([
       );
       await replace(second, workingTree);
     }
+
+    await splitAll(store, keepWriting);
 
     for (const worker of [...writers, ...users]) worker.stopped = true;
     await Promise.all([...writers, ...users].map(({ done }) => done));

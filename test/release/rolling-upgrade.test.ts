@@ -11,7 +11,7 @@ import { ClientWorkload } from '../process/support/client-workload.ts';
 import { sharedRequests } from '../process/support/shared-requests.ts';
 import { readFiles } from '../storage/directories.ts';
 import { launch, workingTree } from './support/builds.js';
-import { replacer, startReleased, startWriter, useRelease } from './support/upgrade.ts';
+import { replacer, splitAll, startReleased, startWriter, useRelease } from './support/upgrade.ts';
 
 const release = useRelease('d795091');
 
@@ -23,7 +23,7 @@ function finalize(cluster: TestCluster) {
   });
 }
 
-test('a rolling upgrade, a rollback and finalizing fail no write, lose none and repeat none', async () => {
+test('a rolling upgrade, a rollback, finalizing and splits fail no write, lose none and repeat none', async () => {
   const { cluster, client, urls } = await startReleased(release);
   const writers = [
     startWriter(client.connect(urls, { timeoutMs: 30_000 }), 'released'),
@@ -74,6 +74,8 @@ test('a rolling upgrade, a rollback and finalizing fail no write, lose none and 
   await expect(replace(second, release)).rejects.toThrow();
   expect(second.stderr()).toContain(`is at feature level ${supportedLevel}, and this program knows 1`);
   await replace(second, workingTree);
+
+  await splitAll(writers[1]!.store, keepWriting);
 
   for (const writer of writers) writer.stopped = true;
   await Promise.all(writers.map(({ done }) => done));

@@ -81,18 +81,28 @@ export const changeRouteDescriptions: readonly RouteDescription[] = [
     },
   },
   {
+    path: '/v1/cluster/partitions/{id}/split',
+    operations: {
+      post: change('splitPartition', 'Split a partition', {
+        description: 'Gives the upper half of its range to a new partition, while both serve. This cannot be undone.',
+        of: 'partitionId',
+        problem: ['not_found', 'feature_not_enabled'],
+      }),
+    },
+  },
+  {
     path: '/v1/cluster/operations',
     operations: {
       get: {
         operationId: 'listOperations',
         access: 'monitor',
         tag: 'cluster',
-        summary: 'List running and queued replica moves',
+        summary: 'List running and queued replica moves and splits',
         parameters: ['timeoutMs', 'requestId'],
         responses: [
           {
             status: 200,
-            description: 'The moves known to the metadata leader.',
+            description: 'The moves and splits known to the metadata leader.',
             content: { type: 'json', schema: 'operations' },
           },
         ],
@@ -182,6 +192,13 @@ export const changeRouteDescriptions: readonly RouteDescription[] = [
   },
 ];
 
+/** It shares its path with the list of the partitions. */
+export const setPartitions = change('setPartitions', 'Raise the partition count, or let the cluster choose it', {
+  description: 'Takes `count`, `auto` or both. Partitions are split while the cluster serves, and cannot be merged.',
+  body: jsonBody('setPartitions', { count: 16 }),
+  problem: 'feature_not_enabled',
+});
+
 function change(
   operationId: string,
   summary: string,
@@ -189,7 +206,7 @@ function change(
     readonly description: string;
     readonly of?: ParameterName;
     readonly body?: BodyDescription;
-    readonly problem?: ErrorCode;
+    readonly problem?: ErrorCode | readonly ErrorCode[];
   },
 ): OperationDescription {
   const { description, of, body, problem } = more;
@@ -220,7 +237,7 @@ function change(
       'unsupported_media_type',
       'no_leader',
       'outcome_unknown',
-      ...(problem === undefined ? [] : [problem]),
+      ...[problem ?? []].flat(),
     ],
   };
 }

@@ -1,6 +1,7 @@
 /** The routes that report the state of the cluster and of the node itself. */
 import type { ErrorCode } from '../errors.ts';
 import type { SchemaName } from '../schemas.ts';
+import { setPartitions } from './changes.ts';
 import type { ParameterName } from './parameters.ts';
 import type { OperationDescription, RouteDescription, TagName } from './types.ts';
 
@@ -19,6 +20,7 @@ export const clusterRouteDescriptions: readonly RouteDescription[] = [
     path: '/v1/cluster/partitions',
     operations: {
       get: jsonGet('listPartitions', 'partitions', 'List partitions with their leaders and replication lag'),
+      put: setPartitions,
     },
   },
   {
@@ -55,7 +57,11 @@ export const clusterRouteDescriptions: readonly RouteDescription[] = [
     path: '/v1/cluster/events',
     operations: {
       get: {
-        ...jsonGet('listClusterEvents', 'clusterEvents', 'List recent elections, replica moves and node changes'),
+        ...jsonGet(
+          'listClusterEvents',
+          'clusterEvents',
+          'List recent elections, replica moves, splits and node changes',
+        ),
         description:
           'Newest first, from the memory of the reachable nodes. A node keeps 1,000 events and drops old elections ' +
           'and moves first, sparing up to 200 older events about nodes. `at` is the time of the first observer, ' +

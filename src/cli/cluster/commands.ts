@@ -1,12 +1,14 @@
 /** The commands that manage a cluster: its members, partitions, replica moves and upgrades. */
-import { InvalidArgumentError, Option, type Command } from 'commander';
+import { Argument, InvalidArgumentError, Option, type Command } from 'commander';
 import { eventsDefault, eventsMax } from '../../api/limits.ts';
-import { isReplicationFactor } from '../../base/replication.ts';
+import { isReplicationFactor, partitionsMax } from '../../base/replication.ts';
 import type { RevokeFlags } from './certificates-run.ts';
 import { clientCommand } from '../keys/commands.ts';
 import type { ClientFlags } from '../session/session.ts';
+import { partitionCount } from './partition-count.ts';
 import type { AddFlags, ChangeFlags, EventsFlags, HistoryFlags } from './run.ts';
 import type { ReplicasFlags } from './replicas-run.ts';
+import type { SplitFlags } from './split-run.ts';
 
 export function addClusterCommands(program: Command): void {
   const node = program.command('node').description('list, add and remove cluster members');
@@ -14,9 +16,12 @@ export function addClusterCommands(program: Command): void {
   addNodeAdd(node);
   addNodeDrain(node);
   addNodeReadmit(node);
-  const partition = program.command('partition').description('list partitions and transfer leadership');
+  const partition = program.command('partition').description('list and split partitions, and transfer leadership');
   addPartitionList(partition);
   addPartitionTransfer(partition);
+  addPartitionSplit(partition);
+  addPartitionCount(partition);
+  addPartitionAuto(partition);
   addRebalance(program);
   addReplicas(program);
   addOperations(program);
@@ -113,6 +118,42 @@ function addPartitionTransfer(partition: Command): void {
     });
 }
 
+function addPartitionSplit(partition: Command): void {
+  splitCommand(partition, 'split')
+    .description("give half of a partition's keys to a new one; this cannot be undone")
+    .argument('<id>', 'partition number', partitionId)
+    .action(async (id: number, flags: SplitFlags) => {
+      const { runSplit } = await import('./split-run.ts');
+      await runSplit(id, flags);
+    });
+}
+
+function addPartitionCount(partition: Command): void {
+  splitCommand(partition, 'count')
+    .description('show the number of partitions, or split the widest ones until there are this many')
+    .argument('[count]', `the new number, up to ${partitionsMax}; it cannot be lowered again`, partitionCount)
+    .action(async (count: number | undefined, flags: SplitFlags) => {
+      const { runPartitioning } = await import('./split-run.ts');
+      await runPartitioning(count === undefined ? undefined : { count }, flags);
+    });
+}
+
+function addPartitionAuto(partition: Command): void {
+  splitCommand(partition, 'auto')
+    .description('show or set whether the cluster splits by itself as it gains nodes or data')
+    .addArgument(new Argument('[state]').choices(['on', 'off']))
+    .action(async (state: string | undefined, flags: SplitFlags) => {
+      const { runPartitioning } = await import('./split-run.ts');
+      await runPartitioning(state === undefined ? undefined : { auto: state === 'on' }, flags);
+    });
+}
+
+function splitCommand(partition: Command, name: string): Command {
+  return clientCommand(partition, name)
+    .addOption(dryRunOption())
+    .addOption(new Option('--wait', 'return once the splits have finished').conflicts('dryRun'));
+}
+
 function addRebalance(program: Command): void {
   clientCommand(program, 'rebalance')
     .description('balance replicas and leaders across the nodes, and print the plan')
@@ -137,7 +178,7 @@ function addReplicas(program: Command): void {
 
 function addOperations(program: Command): void {
   clientCommand(program, 'ops')
-    .description('list replica moves in progress and what blocks them')
+    .description('list replica moves and splits in progress, and what blocks them')
     .action(async (flags: ClientFlags) => {
       const { runOperations } = await import('./run.ts');
       await runOperations(flags);
@@ -146,7 +187,7 @@ function addOperations(program: Command): void {
 
 function addEvents(program: Command): void {
   clientCommand(program, 'events')
-    .description('list recent elections, replica moves and node changes, newest first')
+    .description('list recent elections, moves, splits and node changes, newest first')
     .option('--limit <count>', `maximum number of events, up to ${eventsMax}`, eventCount, eventsDefault)
     .action(async (flags: EventsFlags) => {
       const { runEvents } = await import('./run.ts');

@@ -1,9 +1,11 @@
 /** Runs the commands that manage a cluster. */
-import type { ClusterCalls, Plan, UpgradeStatus } from '../../client/connect.ts';
+import { ClusterCalls } from '../../client/admin/cluster.ts';
+import type { Plan, UpgradeStatus } from '../../client/connect.ts';
 import { FlotillaError } from '../../client/flotilla-error.ts';
 import { printLines, printNotice, withStore, type ClientFlags } from '../session/session.ts';
 import { historyLines } from './history-lines.ts';
 import { eventLines, nodeLines, operationLines, partitionLines, planLines } from './lines.ts';
+import { growthLines } from './split-lines.ts';
 import { upgradeLines } from './upgrade-lines.ts';
 
 export interface ChangeFlags extends ClientFlags {
@@ -86,8 +88,8 @@ export async function runPartitionTransfer(
 
 export async function runOperations(flags: ClientFlags): Promise<void> {
   await withStore(flags, async ({ cluster }) => {
-    const operations = await cluster.operations();
-    return printLines(flags, operations, operationLines(operations));
+    const { operations, partitioning } = await ClusterCalls.progressOf(cluster);
+    return printLines(flags, operations, [...operationLines(operations), ...growthLines(partitioning)]);
   });
 }
 

@@ -207,7 +207,7 @@ function withoutDefaults(settings: readonly Setting[]): Record<string, unknown> 
   return file;
 }
 
-/** The initial members and the partition count are permanent. A different layout on the same data would never form. */
+/** The initial members and partitions are permanent. A different layout on the same data would never form. */
 function conflictWithEarlier(config: Config, earlierFile: string): string | undefined {
   if (!existsSync(earlierFile)) return undefined;
   const read = readConfigFile(earlierFile);

@@ -34,7 +34,7 @@ export async function readySummary({ nodes, client, leaders, tookMs }: ReadySumm
   ]);
   const [most] = nodes.toSorted((a, b) => (leads.get(b.config.nodeId) ?? 0) - (leads.get(a.config.nodeId) ?? 0));
   const count = (number: number, word: string): string => `${number} ${word}${number === 1 ? '' : 's'}`;
-  const shape = `${count(nodes.length, 'node')}, ${count(bootstrap.partitions, 'partition')}, ${count(bootstrap.replicationFactor, 'replica')} each`;
+  const shape = `${count(nodes.length, 'node')}, ${count(leaders.size || 1, 'partition')}${bootstrap.partitions === 'auto' ? ' (auto)' : ''}, ${count(bootstrap.replicationFactor, 'replica')} each`;
   return [
     '',
     `Flotilla ${version()}: ${shape}. All partitions ready in ${(tookMs / 1000).toFixed(1)} s.`,

@@ -107,7 +107,7 @@ export const redundancy: Check = ({ status: { nodes, partitions, replication } }
   );
 };
 
-export const versions: Check = ({ stats, upgrade }) => {
+export const versions: Check = ({ status, stats, upgrade }) => {
   if (stats instanceof FlotillaError) return [statsMissing(stats)];
   const byVersion = new Map<string, string[]>();
   for (const { id, reachable, version = 'an earlier release' } of stats) {
@@ -116,6 +116,8 @@ export const versions: Check = ({ stats, upgrade }) => {
   const summary = Array.from(byVersion, ([version, ids]) => `${version} on ${ids.join(', ')}`).join('; ');
   const advice = 'Upgrade the remaining nodes, one at a time. See docs/operations/upgrade.md#restart-and-upgrade.';
   if (byVersion.size > 1) return [warn(summary, advice)];
+  // An embedded store raises its level by itself.
+  if (status.nodes.some(({ embedded }) => embedded === true)) return orOk([], summary);
   return orOk(
     [
       !(upgrade instanceof FlotillaError) &&

@@ -2,8 +2,9 @@
 import { FlotillaError } from '../../client/connect.ts';
 import { statsMissing } from './cluster-checks.ts';
 import { ok, warn, type Check } from './finding.ts';
+import type { Observation } from './observe.ts';
 
-const utilizationMax = 0.9;
+export const utilizationMax = 0.9;
 /** A shorter history, as after a start, says nothing about sustained load. */
 const historyMsMin = 60_000;
 
@@ -27,15 +28,21 @@ export const leaders: Check = ({ status: { partitions }, stats, history }) => {
     return [ok('leaders gather on one node once the cluster is stable and every node holds every partition')];
   }
   const layout = `${leader} leads every partition`;
-  if (history instanceof FlotillaError) return [ok(layout)];
-  const shares = history.samples.flatMap(
-    ({ nodes }) => nodes.find(({ id }) => id === leader)?.eventLoopUtilization ?? [],
-  );
-  if (shares.length * history.intervalMs < historyMsMin) return [ok(layout)];
-  const mean = shares.reduce((sum, share) => sum + share, 0) / shares.length;
+  const mean = meanUtilization(history, leader);
+  if (mean === undefined) return [ok(layout)];
   const message = `${layout}, and its core is ${Math.round(100 * mean)}% busy`;
   const canSpread = partitions.length > 1 && partitions.some(({ replicas }) => replicas.length > 1);
   if (mean < utilizationMax || !canSpread) return [ok(message)];
   const advice = 'Set placement.leaders to "spread" on all nodes, and restart them one at a time.';
   return [warn(message, `${advice} See docs/operations/cluster.md#leader-placement.`)];
 };
+
+/** The share of the time in which the node's event loop was busy. Undefined without enough history. */
+export function meanUtilization(history: Observation['history'], nodeId: string): number | undefined {
+  if (history instanceof FlotillaError) return undefined;
+  const shares = history.samples.flatMap(
+    ({ nodes }) => nodes.find(({ id }) => id === nodeId)?.eventLoopUtilization ?? [],
+  );
+  if (shares.length * history.intervalMs < historyMsMin) return undefined;
+  return shares.reduce((sum, share) => sum + share, 0) / shares.length;
+}

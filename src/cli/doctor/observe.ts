@@ -6,6 +6,7 @@ import {
   FlotillaError,
   type ClusterHistory,
   type NodeStats,
+  type Partitioning,
   type Store,
   type StoreStatus,
   type UpgradeStatus,
@@ -31,6 +32,7 @@ export interface Observation {
   /** An error if the nodes are of the first release, or the token lacks the `monitor` role. */
   readonly stats: readonly NodeStats[] | FlotillaError;
   readonly upgrade: UpgradeStatus | FlotillaError;
+  readonly partitioning?: Partitioning | FlotillaError;
   /** The last five minutes. */
   readonly history: ClusterHistory | FlotillaError;
   /** The nodes read their clocks at some time within this duration. */
@@ -48,6 +50,8 @@ export interface ProbeOptions {
   readonly agent?: Agent | undefined;
 }
 
+/** Only this call needs the metadata group, which may have no leader. */
+const partitioningTimeoutMs = 1000;
 const probeCharactersMax = 1024 * 1024;
 
 /** Throws a FlotillaError if no node reports the cluster's status. */
@@ -55,13 +59,14 @@ export async function observe(store: Store, options: ProbeOptions): Promise<Obse
   const status = await store.status();
   const members = status.nodes.filter(({ state }) => state !== 'removed');
   const startedAtMs = performance.now();
-  const [probes, [stats, statsTookMs], upgrade, history] = await Promise.all([
+  const [probes, [stats, statsTookMs], upgrade, history, partitioning] = await Promise.all([
     Promise.all(members.map(async ({ nodeId, http }) => [nodeId, await probe(http, options)] as const)),
     orError(store.cluster.stats()).then((result) => [result, performance.now() - startedAtMs] as const),
     orError(store.cluster.upgradeStatus()),
     orError(store.cluster.history({ last: '5m' })),
+    orError(store.cluster.partitioning({ timeoutMs: partitioningTimeoutMs })),
   ]);
-  const figures = { stats, upgrade, history, statsTookMs, nowMs: Date.now() };
+  const figures = { stats, upgrade, history, partitioning, statsTookMs, nowMs: Date.now() };
   // Its many requests come last, so that they do not delay the readings of the clocks.
   const queues = await observeQueues(store, status);
   return { status: { ...status, nodes: members }, probes: new Map(probes), ...figures, queues };

@@ -10,6 +10,7 @@ import { hosts } from './host-check.ts';
 import { leaders } from './leaders-check.ts';
 import { certificates, clocks, descriptors, disk, fsync } from './node-checks.ts';
 import { observe, type Observation } from './observe.ts';
+import { partitions } from './partitions-check.ts';
 import { queues } from './queue-check.ts';
 import { readAhead } from './read-ahead-check.ts';
 import { tokens } from './token-check.ts';
@@ -26,6 +27,7 @@ const checks = {
   redundancy,
   hosts,
   leaders,
+  partitions,
   versions,
   certificates: withTrust(certificates),
   tokens,

@@ -1,6 +1,7 @@
 /** Declares `flotilla init` and `flotilla cert`. Their code is loaded only when they run. */
 import { InvalidArgumentError, Option, type Command } from 'commander';
 import { addRevocationCommands } from '../cluster/commands.ts';
+import { partitionsOrAuto } from '../cluster/partition-count.ts';
 import type { CertOptions, InitOptions, IssueOptions } from './run.ts';
 
 const nodesHelp = 'ID=HOST or ID=HOST:HTTPPORT:PEERPORT, separated by commas';
@@ -13,7 +14,11 @@ export function addInitCommands(program: Command): void {
     .requiredOption('--out <directory>', 'where to write the files; nothing is overwritten', path)
     .addOption(nodesPerHostOption())
     .option('--cluster-name <name>', 'name of the cluster', 'flotilla')
-    .option('--partitions <count>', 'number of partitions (default: 4 per node, and at least 12)', upTo(4096))
+    .option(
+      '--partitions <count>',
+      'number of partitions, or auto (default: 4 per node, and at least 12)',
+      partitionsOrAuto,
+    )
     .addOption(
       new Option(
         '--replication-factor <count>',

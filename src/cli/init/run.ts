@@ -22,7 +22,7 @@ export interface InitOptions {
   readonly out: string;
   readonly clusterName: string;
   readonly nodesPerHost?: number;
-  readonly partitions?: number;
+  readonly partitions?: number | 'auto';
   readonly replicationFactor?: string;
   readonly altNames?: readonly string[];
   readonly days?: number;

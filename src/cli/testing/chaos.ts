@@ -13,6 +13,7 @@ export interface ChaosFlags {
   readonly leaders: 'spread' | 'together';
   readonly rate: number;
   readonly secure?: boolean;
+  readonly splits?: boolean;
   readonly kinds: readonly FaultKind[];
   /** The file that accumulates results across runs. */
   readonly totals: string | undefined;

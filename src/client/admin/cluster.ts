@@ -1,8 +1,10 @@
 import type { Documented } from '../../api/schemas.ts';
-import { isReplicationFactor } from '../../base/replication.ts';
+import { isReplicationFactor, partitionsMax } from '../../base/replication.ts';
+import { fieldsOf, isCount } from '../../base/shapes.ts';
 import { jsonOf } from '../calls/responses.ts';
 import { optionCheckers, partCheckers } from '../arguments/arguments.ts';
 import type { Call, Caller, CallLimits } from '../calls/caller.ts';
+import { FlotillaError, invalidArgument } from '../flotilla-error.ts';
 import type {
   CertificateStatus,
   ChangeOptions,
@@ -15,11 +17,12 @@ import type {
   NewNode,
   NodeStats,
   Operation,
+  Partitioning,
+  PartitioningChange,
   Plan,
   RevokeCertificateOptions,
   UpgradeStatus,
 } from '../options/cluster.ts';
-import { invalidArgument } from '../flotilla-error.ts';
 import type { CallOptions, PartitionStatus, StoreStatus } from '../options.ts';
 import { keyBytes } from '../calls/request-parts.ts';
 
@@ -100,12 +103,36 @@ export class ClusterCalls {
     );
   }
 
+  /** Gives the upper half of a partition's range to a new partition. `partitioning` reports the progress. */
+  async splitPartition(partition: number, options: ChangeOptions = {}): Promise<Plan> {
+    optionCheckers.splitPartition.check(options);
+    checkPartition(partition, 'splitPartition(3)');
+    return this.#change({ method: 'POST', path: `/v1/cluster/partitions/${partition}/split`, newRoute: true }, options);
+  }
+
+  /** Raises the partition count, or switches automatic splits on or off. `partitioning` reports the progress. */
+  async setPartitions(change: PartitioningChange, options: ChangeOptions = {}): Promise<Plan> {
+    optionCheckers.setPartitions.check(options);
+    const { count, auto } = checkPartitioningChange(change);
+    const body = jsonBody({ count, auto });
+    return this.#change({ method: 'PUT', path: '/v1/cluster/partitions', ...body }, options).catch((error: unknown) => {
+      // An earlier release can only list the partitions at this path.
+      throw error instanceof FlotillaError && error.code === 'method_not_allowed' ? tooOldForSplits() : error;
+    });
+  }
+
+  /** Reports the partition count and the splits in progress. Fails with `feature_not_enabled` before an upgrade. */
+  async partitioning(options: CallOptions = {}): Promise<Partitioning> {
+    optionCheckers.partitioning.check(options);
+    const { partitioning } = await ClusterCalls.progressOf(this, options);
+    if (partitioning === undefined) throw tooOldForSplits();
+    return partitioning;
+  }
+
   /** Transfers a partition's leadership. Fails with `leader_not_moved` if the node cannot take over. Safe to retry. */
   async moveLeader(partition: number, nodeId: string, options: CallOptions = {}): Promise<LeaderMoved> {
     optionCheckers.moveLeader.check(options);
-    if (!Number.isSafeInteger(partition) || partition < 0) {
-      throw invalidArgument('The partition must be a whole number, as in moveLeader(3, "n2").');
-    }
+    checkPartition(partition, 'moveLeader(3, "n2")');
     checkNodeId(nodeId);
     const path = `/v1/cluster/partitions/${partition}/leader`;
     const call = { method: 'POST', path, ...jsonBody({ nodeId }), ...this.#limitsOf(options) } as const;
@@ -126,10 +153,7 @@ export class ClusterCalls {
   /** Lists running and queued replica moves. */
   async operations(options: CallOptions = {}): Promise<Operation[]> {
     optionCheckers.operations.check(options);
-    const limits = this.#limitsOf(options);
-    const response = await this.#caller.call({ method: 'GET', path: '/v1/cluster/operations', ...limits });
-    const { operations } = jsonOf(response, 'not_applied') as Documented<'operations', { operations: Operation[] }>;
-    return operations.map((one) => ({ ...one, since: new Date(one.since), blockedBy: one.blockedBy }));
+    return (await ClusterCalls.progressOf(this, options)).operations;
   }
 
   /** Reports the resource use and counters of every node. Fails with `route_not_found` if no node is upgraded. */
@@ -181,6 +205,17 @@ export class ClusterCalls {
     return jsonOf(await this.#caller.call({ ...call, repeatable: true, newRoute: true }), 'unknown') as UpgradeBody;
   }
 
+  /** The moves and the splits in one request. A cluster of an earlier release reports no `partitioning`. */
+  static async progressOf(calls: ClusterCalls, options: CallOptions = {}): Promise<Progress> {
+    const call = { method: 'GET', path: '/v1/cluster/operations', ...calls.#limitsOf(options) } as const;
+    const { operations, partitioning } = jsonOf(await calls.#caller.call(call), 'not_applied') as OperationsBody;
+    const splits = partitioning?.splits.map((one) => ({ ...one, since: new Date(one.since) })) ?? [];
+    return {
+      operations: operations.map((one) => ({ ...one, since: new Date(one.since), blockedBy: one.blockedBy })),
+      partitioning: partitioning && { ...partitioning, splits },
+    };
+  }
+
   async #change(call: Omit<Call, 'timeoutMs'>, options: ChangeOptions): Promise<Plan> {
     const limits = this.#limitsOf(options);
     // A dry run changes nothing, so it is retried like a read.
@@ -210,6 +245,24 @@ export async function clusterStatus(caller: Caller, limits: CallLimits): Promise
   };
 }
 
+function checkPartition(partition: number, example: string): void {
+  if (Number.isSafeInteger(partition) && partition >= 0) return;
+  throw invalidArgument(`The partition must be a whole number, as in ${example}.`);
+}
+
+function checkPartitioningChange(change: unknown): PartitioningChange {
+  const { count, auto, ...others } = fieldsOf(change);
+  const isCountValid = count === undefined || (isCount(count) && count >= 1 && count <= partitionsMax);
+  const isValid = isCountValid && (auto === undefined || typeof auto === 'boolean');
+  if (isValid && (count ?? auto) !== undefined && Object.keys(others).length === 0) return { count, auto };
+  throw invalidArgument(`Pass a count from 1 to ${partitionsMax}, auto or both, as in setPartitions({ count: 16 }).`);
+}
+
+function tooOldForSplits(): FlotillaError {
+  const detail = 'The cluster runs a release without splits. Upgrade every node first.';
+  return new FlotillaError({ code: 'feature_not_enabled', detail, outcome: 'not_applied', retryable: false });
+}
+
 function checkNodeId(nodeId: unknown): void {
   if (typeof nodeId === 'string' && nodeId !== '') return;
   throw invalidArgument('The node id must be a non-empty string, such as "n3".');
@@ -217,6 +270,8 @@ function checkNodeId(nodeId: unknown): void {
 
 type ClusterBody = Documented<'cluster', Omit<StoreStatus, 'partitions'>, 'partitions' | 'epoch'>;
 type PartitionsBody = Documented<'partitions', PartitionStatus, 'epoch' | 'incarnation'>;
+type OperationsBody = Documented<'operations', { operations: Operation[]; partitioning?: Partitioning }>;
+type Progress = { readonly operations: Operation[]; readonly partitioning: Partitioning | undefined };
 type LocateBody = Documented<'locate', KeyLocation, 'key' | 'keyBase64'>;
 type StatsBody = Documented<'clusterStats', { nodes: NodeStats[] }>;
 type HistoryBody = Documented<'clusterHistory', ClusterHistory>;

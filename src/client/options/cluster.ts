@@ -37,6 +37,49 @@ export interface Plan {
   readonly ideal: number;
   /** Human-readable warnings about reduced fault tolerance during or after the change. */
   readonly risks: readonly string[];
+  /** Only for a change of the partitions. */
+  readonly splits?: readonly PlannedSplit[];
+}
+
+export interface PlannedSplit {
+  readonly partition: number;
+  /** The id that the new partition is expected to get. */
+  readonly child: number;
+  /** An estimate of the keys and values that are copied. */
+  readonly bytes: number;
+}
+
+/** Give at least one of the two. The other stays as it is. */
+export interface PartitioningChange {
+  /** Splits the widest ranges until there are this many partitions, up to 4,096. */
+  readonly count?: number | undefined;
+  /** Whether the cluster splits by itself as it gains nodes or data. */
+  readonly auto?: boolean | undefined;
+}
+
+export interface Partitioning {
+  /** The partitions that serve keys. */
+  readonly count: number;
+  /** The count that the cluster is working towards. */
+  readonly target: number;
+  readonly auto: boolean;
+  /** A human-readable reason, if a split is due and has not begun. */
+  readonly blockedBy?: string;
+  readonly splits: readonly Split[];
+}
+
+/** A split in progress. */
+export interface Split {
+  readonly partition: number;
+  /** The new partition. */
+  readonly child: number;
+  /** From `prune` on, the new partition serves its keys, and the old one deletes its copies. */
+  readonly step: 'copy' | 'prune';
+  /** The progress of the step, 0 to 1. */
+  readonly progress: number;
+  readonly since: Date;
+  /** A human-readable reason, if the split is blocked. */
+  readonly blockedBy?: string;
 }
 
 /** A running or queued replica move. */
@@ -191,7 +234,7 @@ export interface EventsOptions extends CallOptions {
 export interface ClusterEvent {
   readonly at: Date;
   /** Later releases may add types. */
-  readonly type: 'election' | 'move' | 'member' | 'node_down' | 'node_up';
+  readonly type: 'election' | 'move' | 'split' | 'member' | 'node_down' | 'node_up';
   readonly partition?: number;
   readonly node?: string;
   /** A human-readable description of the whole event. */

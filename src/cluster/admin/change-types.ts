@@ -37,7 +37,14 @@ export type ClusterChange =
   | ({ readonly type: 'revoke_certificate' } & Revocation)
   | { readonly type: 'set_replicas'; readonly factor: number }
   | { readonly type: 'split_partition'; readonly partition: PartitionId }
+  | ({ readonly type: 'set_partitions' } & PartitioningChange)
   | { readonly type: 'rebalance' };
+
+/** What is undefined stays as it is. */
+export interface PartitioningChange {
+  readonly count?: number | undefined;
+  readonly auto?: boolean | undefined;
+}
 
 export interface ChangeOptions {
   /** Returns the plan without changing anything. */
@@ -55,7 +62,17 @@ export interface PlannedMove {
   readonly bytes: number;
 }
 
+export interface PlannedSplit {
+  readonly partition: PartitionId;
+  /** The id that the new partition is expected to get. */
+  readonly child: PartitionId;
+  /** An estimate of the keys and values that are copied. */
+  readonly bytes: number;
+}
+
 export interface PlanSummary {
+  /** Only for a change of the partitions. */
+  readonly splits?: readonly PlannedSplit[];
   readonly moves: readonly PlannedMove[];
   /** The number of replicas that move. */
   readonly replicas: number;
@@ -99,6 +116,33 @@ export interface OperationStatus {
   readonly blockedBy: string | undefined;
 }
 
+export interface SplitOperation {
+  readonly partition: PartitionId;
+  readonly child: PartitionId;
+  readonly step: 'copy' | 'prune';
+  /** Of the step, 0 to 1. */
+  readonly progress: number;
+  /** When the split was decided, in ms since 1970. */
+  readonly sinceMs: number;
+  readonly blockedBy: string | undefined;
+}
+
+export interface PartitioningStatus {
+  /** The partitions that serve keys. */
+  readonly count: number;
+  readonly target: number;
+  readonly auto: boolean;
+  /** Why a split that is due has not begun. */
+  readonly blockedBy: string | undefined;
+  readonly splits: readonly SplitOperation[];
+}
+
+export type Operations = {
+  readonly operations: readonly OperationStatus[];
+  /** Undefined if the controller runs a release without splits. */
+  readonly partitioning: PartitioningStatus | undefined;
+};
+
 export type OperationsOutcome =
-  | { readonly type: 'operations'; readonly operations: readonly OperationStatus[] }
+  | ({ readonly type: 'operations' } & Operations)
   | { readonly type: 'no_leader'; readonly detail: string };

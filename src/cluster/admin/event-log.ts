@@ -46,6 +46,7 @@ export class EventLog {
   readonly #lostPeers = new Map<NodeId, LostPeer>();
   #groups: readonly PartitionDescriptor[];
   #nodes: LiveMap['nodes'];
+  #splits: LiveMap['splits'];
 
   constructor({ nodeId, map, clock, onElection }: EventLogPorts) {
     this.#nodeId = nodeId;
@@ -54,9 +55,11 @@ export class EventLog {
     this.#onElection = onElection;
     this.#groups = allGroups(map);
     this.#nodes = map.nodes;
+    this.#splits = map.splits;
     map.onChange(() => {
       this.#recordMembers();
       this.#recordMoves();
+      this.#recordSplits();
     });
   }
 
@@ -141,6 +144,17 @@ export class EventLog {
       this.#record({ id: `move ${partition} ${epoch}`, type: 'move', partition, node: added[0] ?? removed[0], detail });
     }
     this.#groups = allGroups(this.#map);
+  }
+
+  #recordSplits(): void {
+    const before = new Map(this.#splits.map(({ child, phase }) => [child, phase]));
+    this.#splits = this.#map.splits;
+    for (const { parent: partition, child, phase } of this.#splits) {
+      const isSeen = before.has(child) ? before.get(child) !== 'done' && phase === 'done' : phase === 'copy';
+      if (!isSeen) continue;
+      const detail = `partition ${partition} ${phase === 'done' ? 'has split off' : 'began to split off'} partition ${child}`;
+      this.#record({ id: `split ${child} ${phase}`, type: 'split', partition, detail });
+    }
   }
 
   #record(event: Omit<Observation, 'atMs'>): Observation {

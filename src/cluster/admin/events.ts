@@ -7,7 +7,7 @@ import { isNodeId, isPartitionId } from '../../network/rpc/shapes.ts';
 import { compareText } from '../placement/ring.ts';
 import { isWallMs } from './node-stats.ts';
 
-const eventTypes = ['election', 'move', 'member', 'node_down', 'node_up'] as const;
+const eventTypes = ['election', 'move', 'split', 'member', 'node_down', 'node_up'] as const;
 
 export interface ClusterEvent {
   /** The wall clock of the first node that observed it, corrected as in `onLocalClock`. */

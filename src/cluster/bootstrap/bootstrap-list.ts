@@ -2,22 +2,25 @@
  * The bootstrap list in the canonical form that the initial members agree on. Each stores it, and it alone determines
  * the initial partition map, so the format is frozen: version 1 means exactly the placement of `map/partition-map.ts`.
  */
-import { replicationFactors } from '../../base/replication.ts';
+import { partitionsMax, replicationFactors } from '../../base/replication.ts';
 import { withScheme } from '../../base/url-scheme.ts';
 import type { BootstrapConfig, InitialMemberConfig } from '../../config/config.ts';
 import { compareText } from '../placement/ring.ts';
 
 const formatVersion = 1;
-/** More would make a node host thousands of groups before the first key is stored. */
-const partitionsMax = 4096;
 const nodeIdPattern = /^[A-Za-z0-9._-]{1,64}$/;
+/**
+ * `auto` is stored as one partition and this label on the first member, so that version 0.3 can still host a shared
+ * embedded store. No configured label can have this name.
+ */
+const autoLabel = '_auto';
 
 /** Validates a bootstrap section, and returns one line per problem. */
 export function bootstrapProblems(bootstrap: BootstrapConfig): readonly string[] {
   const { partitions, replicationFactor, nodes } = bootstrap;
   const problems: string[] = [];
-  if (!Number.isInteger(partitions) || partitions < 1 || partitions > partitionsMax) {
-    problems.push(`partitions is ${partitions}: expected a whole number from 1 to ${partitionsMax}`);
+  if (partitions !== 'auto' && (!Number.isInteger(partitions) || partitions < 1 || partitions > partitionsMax)) {
+    problems.push(`partitions is ${partitions}: expected a whole number from 1 to ${partitionsMax}, or auto`);
   }
   if (!replicationFactors.includes(replicationFactor)) {
     problems.push(
@@ -46,12 +49,16 @@ function repeated(nodes: readonly InitialMemberConfig[], field: 'nodeId' | 'peer
 
 /** The bootstrap section as canonical JSON: the same text whatever the order of nodes, labels or fields. */
 export function encodeBootstrapList(bootstrap: BootstrapConfig): string {
+  const isAuto = bootstrap.partitions === 'auto';
   const nodes = bootstrap.nodes
     .toSorted((a, b) => compareText(a.nodeId, b.nodeId))
-    .map(({ nodeId, peer, http, labels }) => ({ nodeId, peer, http, labels: sortedLabels(labels ?? {}) }));
+    .map(({ nodeId, peer, http, labels }, at) => {
+      const marked = isAuto && at === 0 ? { ...labels, [autoLabel]: '' } : labels;
+      return { nodeId, peer, http, labels: sortedLabels(marked ?? {}) };
+    });
   return JSON.stringify({
     version: formatVersion,
-    partitions: bootstrap.partitions,
+    partitions: isAuto ? 1 : bootstrap.partitions,
     replicationFactor: bootstrap.replicationFactor,
     nodes,
   });
@@ -78,7 +85,12 @@ export function parseBootstrapList(text: string): ParsedBootstrapList {
   }
   const members = nodes.map(parseMember);
   if (!members.every((member) => member !== undefined)) return unreadable('a node in it is malformed');
-  const bootstrap = { partitions, replicationFactor, nodes: members };
+  const isAuto = members[0]?.labels?.[autoLabel] !== undefined;
+  const bootstrap: BootstrapConfig = {
+    partitions: isAuto ? 'auto' : partitions,
+    replicationFactor,
+    nodes: members.map(withoutAutoLabel),
+  };
   const problems = bootstrapProblems(bootstrap);
   if (problems.length > 0) return unreadable(problems.join('; '));
   if (encodeBootstrapList(bootstrap) !== text) return unreadable('it is not in canonical form');
@@ -103,6 +115,11 @@ function parseMember(value: unknown): InitialMemberConfig | undefined {
   if (typeof nodeId !== 'string' || typeof peer !== 'string' || typeof http !== 'string') return undefined;
   if (!Array.isArray(labels) || !labels.every(isLabel)) return undefined;
   return { nodeId, peer, http, labels: Object.fromEntries(labels) };
+}
+
+function withoutAutoLabel(member: InitialMemberConfig): InitialMemberConfig {
+  const { [autoLabel]: _, ...labels } = member.labels ?? {};
+  return { ...member, labels };
 }
 
 function isLabel(value: unknown): value is [string, string] {

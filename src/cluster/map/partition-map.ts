@@ -88,14 +88,15 @@ export function buildPartitionMap(bootstrap: BootstrapConfig): PartitionMap {
     nodes.map(({ nodeId, labels }) => ({ nodeId, labels, weight: 1 })),
     bootstrapVirtualNodes,
   );
-  const ids = Array.from({ length: bootstrap.partitions }, (_, i) => (i + 1) as PartitionId);
+  const count = bootstrap.partitions === 'auto' ? 1 : bootstrap.partitions;
+  const ids = Array.from({ length: count }, (_, i) => (i + 1) as PartitionId);
   const proposed = ids.map((id) => replicasFor(ring, textHash(`partition ${id}`), bootstrap.replicationFactor));
   const placements = balanceReplicas(proposed, ring.nodes).map((replicas) => replicas.map(({ nodeId }) => nodeId));
   const leaders = balanceLeaders(placements);
   const partitions = ids.map((id, i) => ({
     id,
-    from: rangeStart(i, bootstrap.partitions),
-    to: rangeStart(i + 1, bootstrap.partitions) - 1,
+    from: rangeStart(i, count),
+    to: rangeStart(i + 1, count) - 1,
     epoch: 1,
     incarnation: 1,
     replicas: (placements[i] ?? []).map((nodeId, r) => ({ replicaId: (r + 1) as ReplicaId, nodeId })),

@@ -12,7 +12,14 @@ import type { MoveReason, RevokedCertificate } from '../admin/change-types.ts';
 import { decodePolicy, type Policy } from '../auth/policy.ts';
 import type { NodeDescriptor } from './descriptors.ts';
 import { toReplicas } from './replica-lists.ts';
-import { splitKey, toSplitRecord, type SplitRecord } from './split-records.ts';
+import {
+  partitioningKey,
+  splitKey,
+  toPartitioningRecord,
+  toSplitRecord,
+  type PartitioningRecord,
+  type SplitRecord,
+} from './split-records.ts';
 
 /** The metadata group is an ordinary Raft group that holds no user keys. */
 export const metadataPartition = 0 as PartitionId;
@@ -87,6 +94,7 @@ export type MetadataRecord =
   | { readonly type: 'node'; readonly record: NodeRecord }
   | { readonly type: 'partition'; readonly record: PartitionRecord }
   | { readonly type: 'split'; readonly record: SplitRecord }
+  | { readonly type: 'partitioning'; readonly record: PartitioningRecord }
   | { readonly type: 'move'; readonly record: MoveRecord }
   | { readonly type: 'balance'; readonly record: BalanceRecord };
 
@@ -154,6 +162,8 @@ export function keyOfRecord({ type, record }: MetadataRecord): Buffer {
       return partitionKey(record.id);
     case 'split':
       return splitKey(record.child);
+    case 'partitioning':
+      return partitioningKey;
     case 'move':
       return moveKey(record.partition);
     case 'balance':
@@ -195,6 +205,7 @@ const decoders: ReadonlyMap<string, (fields: Fields) => MetadataRecord | undefin
   ['node', (fields) => tagged('node', toNodeRecord(fields))],
   ['partition', (fields) => tagged('partition', toPartitionRecord(fields))],
   ['split', (fields) => tagged('split', toSplitRecord(fields))],
+  ['partitioning', (fields) => tagged('partitioning', toPartitioningRecord(fields))],
   ['move', (fields) => tagged('move', toMoveRecord(fields))],
   ['level', (fields) => tagged('level', toLevelRecord(fields))],
   ['replication', (fields) => tagged('replication', toReplicationRecord(fields))],

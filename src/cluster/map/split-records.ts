@@ -1,4 +1,4 @@
-/** The metadata record of a split, and the partitions that follow from all of them. Written only at feature level 5. */
+/** The metadata records of splits, and the partitions that follow from them. Written only at feature level 5. */
 import { isCount, type Fields } from '../../base/shapes.ts';
 import type { HashRange } from '../../core/kv/range-record.ts';
 import type { NodeId, PartitionId, ReplicaDescriptor } from '../../core/ports/ids.ts';
@@ -23,6 +23,19 @@ export interface SplitRecord extends HashRange {
   readonly phase: SplitPhase;
   /** Wall time in ms since 1970, for display only. */
   readonly sinceMs: number;
+}
+
+/** What an operator has asked for. Without this record, the bootstrap list applies. */
+export interface PartitioningRecord {
+  /** The cluster splits until it has at least this many partitions. */
+  readonly count: number;
+  readonly auto: boolean;
+}
+
+export const partitioningKey = Buffer.from('partitioning/wanted');
+
+export function toPartitioningRecord({ count, auto }: Fields): PartitioningRecord | undefined {
+  return isCount(count) && typeof auto === 'boolean' ? { count, auto } : undefined;
 }
 
 export function splitKey(child: PartitionId): Buffer {

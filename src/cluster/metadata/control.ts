@@ -12,6 +12,7 @@ import type {
   MoveReason,
   MoveStep,
   NodeAddition,
+  Operations,
   OperationsOutcome,
   OperationStatus,
   PlannedMove,
@@ -27,6 +28,7 @@ import {
 } from './replica-removal.ts';
 import { metadataPartition } from '../map/records.ts';
 import type { RpcRegistry } from '../../network/rpc/server.ts';
+import { decodePartitioning, decodePartitioningChange, decodePlannedSplits } from './split-messages.ts';
 
 interface ChangeRequest extends Fields {
   readonly change: ClusterChange;
@@ -36,7 +38,7 @@ interface ChangeRequest extends Fields {
 export class Control {
   readonly #leaderCalls: LeaderCalls;
   readonly #change: LeaderCall<ChangeRequest, ClusterChangeOutcome & Fields>;
-  readonly #operations: LeaderCall<Fields, { readonly operations: readonly OperationStatus[] } & Fields>;
+  readonly #operations: LeaderCall<Fields, Operations>;
   readonly #leave: LeaderCall<LeaveRequest & Fields, EncodedLeaveResponse>;
 
   constructor(leaderCalls: LeaderCalls, controller: Controller) {
@@ -53,7 +55,7 @@ export class Control {
       kind: 'cluster.operations',
       decodePayload: (fields) => fields,
       decodeResponse: decodeOperations,
-      handle: () => Promise.resolve(controller.leads() ? { operations: controller.operations() } : undefined),
+      handle: () => Promise.resolve(controller.leads() ? controller.operations() : undefined),
     };
     this.#leave = {
       kind: 'replica.leave',
@@ -80,7 +82,7 @@ export class Control {
   async operations(deadlineAt: number): Promise<OperationsOutcome> {
     const args = { partition: metadataPartition, payload: {}, deadlineAt };
     const response = await this.#leaderCalls.ask(this.#operations, args);
-    if (!isUnanswered(response)) return { type: 'operations', operations: response.operations };
+    if (!isUnanswered(response)) return { type: 'operations', ...response };
     return { type: 'no_leader', detail: 'no leader of the metadata group responded in time' };
   }
 
@@ -104,12 +106,17 @@ function decodeChangeRequest({ change, dryRun }: Fields): ChangeRequest | undefi
   return decoded === undefined || typeof dryRun !== 'boolean' ? undefined : { change: decoded, dryRun };
 }
 
-function decodeChange({ type, nodeId, node, factor, serial, force, partition }: Fields): ClusterChange | undefined {
+function decodeChange(change: Fields): ClusterChange | undefined {
+  const { type, nodeId, node, factor, serial, force, partition } = change;
   switch (type) {
     case 'rebalance':
       return { type };
     case 'split_partition':
       return isPartitionId(partition) ? { type, partition } : undefined;
+    case 'set_partitions': {
+      const decoded = decodePartitioningChange(change);
+      return decoded && { type, ...decoded };
+    }
     case 'set_replicas':
       return isReplicationFactor(factor) ? { type, factor } : undefined;
     case 'revoke_certificate':
@@ -143,14 +150,23 @@ function decodeOutcome({ type, detail, plan, mayPass }: Fields): (ClusterChangeO
   return type === 'refused' && mayPass === true ? { type, detail, mayPass } : { type, detail };
 }
 
-function decodePlan({ moves, replicas, bytes, fraction, ideal, risks }: Fields): PlanSummary | undefined {
+function decodePlan({
+  moves,
+  replicas,
+  bytes,
+  fraction,
+  ideal,
+  risks,
+  splits: planned,
+}: Fields): PlanSummary | undefined {
   if (!Array.isArray(moves) || !Array.isArray(risks) || !risks.every((risk) => typeof risk === 'string'))
     return undefined;
   if (!isCount(replicas) || !isCount(bytes) || typeof fraction !== 'number' || typeof ideal !== 'number')
     return undefined;
   const decoded = moves.map(decodeMove);
+  const splits = decodePlannedSplits(planned);
   return decoded.every((move) => move !== undefined)
-    ? { moves: decoded, replicas, bytes, fraction, ideal, risks }
+    ? { moves: decoded, replicas, bytes, fraction, ideal, risks, ...(splits && { splits }) }
     : undefined;
 }
 
@@ -161,12 +177,12 @@ function decodeMove(move: unknown): PlannedMove | undefined {
   return { partition, from: isNodeId(from) ? from : undefined, to: isNodeId(to) ? to : undefined, bytes };
 }
 
-function decodeOperations({
-  operations,
-}: Fields): ({ readonly operations: readonly OperationStatus[] } & Fields) | undefined {
+function decodeOperations({ operations, partitioning }: Fields): Operations | undefined {
   if (!Array.isArray(operations)) return undefined;
   const decoded = operations.map(decodeOperation);
-  return decoded.every((operation) => operation !== undefined) ? { operations: decoded } : undefined;
+  return decoded.every((operation) => operation !== undefined)
+    ? { operations: decoded, partitioning: decodePartitioning(partitioning) }
+    : undefined;
 }
 
 function decodeOperation(operation: unknown): OperationStatus | undefined {

@@ -19,11 +19,12 @@ import type {
   ClusterChange,
   ClusterChangeOutcome,
   NodeAddition,
-  OperationStatus,
+  Operations,
 } from '../admin/change-types.ts';
 import type { LocalReplicas } from '../routing/local-replicas.ts';
 import { Admission, type AdmissionPorts } from './admission.ts';
 import { LeaderBalancer } from './leader-balancer.ts';
+import { Partitioning } from './partitioning.ts';
 import { removeFromGroup, type LeaveResponse, type LeaveRequest } from './replica-removal.ts';
 import { Moves, type MovesPorts } from './moves.ts';
 import {
@@ -55,8 +56,9 @@ import { LevelRaiser, type LevelRaiserPorts } from '../features/level-raiser.ts'
 
 export interface ControllerPorts
   extends Omit<AdmissionPorts, 'limits'>, Omit<MovesPorts, 'limits' | 'confirm' | 'isUp' | 'map'> {
-  readonly config: Pick<Config, 'placement' | 'raft'>;
+  readonly config: Pick<Config, 'placement' | 'raft' | 'storage'>;
   readonly splitHost: SplitsPorts['splitHost'];
+  readonly stats: SplitsPorts['stats'];
   readonly levels: AdmissionPorts['levels'] & LevelRaiserPorts['levels'];
   readonly levelExchange: LevelRaiserPorts['levelExchange'];
   readonly revocations: Pick<Revocations, 'revoke'>;
@@ -77,6 +79,7 @@ export class Controller {
   readonly #ports: ControllerPorts;
   readonly #moves: Moves;
   readonly #splits: Splits;
+  readonly #partitioning: Partitioning;
   readonly #admission: Admission;
   readonly #levelRaiser: LevelRaiser;
   readonly #plans: Plans;
@@ -107,8 +110,9 @@ export class Controller {
     this.#splits = new Splits(ports);
     this.#admission = new Admission({ ...ports, limits: config.placement });
     this.#levelRaiser = new LevelRaiser({ ...ports, confirm: (deadlineAt) => this.#confirm(deadlineAt) });
+    this.#partitioning = new Partitioning({ ...ports, levelRaiser: this.#levelRaiser }, this.#splits);
     this.#plans = new Plans(ports);
-    this.#leaders = new LeaderBalancer(ports);
+    this.#leaders = new LeaderBalancer({ ...ports, isAuto: () => this.#partitioning.isAuto });
   }
 
   /** Call when the leader of the metadata group changes, or when the group has applied a write. */
@@ -133,8 +137,8 @@ export class Controller {
     return replicas.leader(metadataPartition)?.nodeId === nodeId;
   }
 
-  operations(): readonly OperationStatus[] {
-    return this.#moves.status();
+  operations(): Operations {
+    return { operations: this.#moves.status(), partitioning: this.#partitioning.status(this.#cluster()) };
   }
 
   /** Returns undefined, with nothing started, unless this node leads the metadata group. */
@@ -189,6 +193,8 @@ export class Controller {
         return this.#serialized(options, () => this.#setReplicas(change.factor, options));
       case 'split_partition':
         return this.#serialized(options, () => this.#splits.begin(change.partition, this.#cluster(), options));
+      case 'set_partitions':
+        return this.#serialized(options, () => this.#partitioning.set(change, this.#cluster(), options));
       case 'rebalance':
         return this.#rebalance(options);
     }
@@ -208,7 +214,8 @@ export class Controller {
       return { type: 'refused', detail, ...(mayPass && { mayPass }) };
     }
     const joining = { ...node, standing: 'up' as const };
-    const plan = summaryOf(this.#cluster(), planFor(this.#cluster(), { balance: true, joining }));
+    const moves = summaryOf(this.#cluster(), planFor(this.#cluster(), { balance: true, joining }));
+    const plan = { ...moves, risks: [...moves.risks, ...this.#partitioning.risksOfJoining(this.#cluster())] };
     if (dryRun) return { type: 'accepted', plan };
     const begun = await this.#admission.begin(node, found, deadlineAt);
     return begun ? { type: 'accepted', plan } : notWritten;
@@ -333,10 +340,11 @@ export class Controller {
     await recordAddresses(this.#ports, this.#cluster().isUp, this.#deadline());
     await this.#removeDrained();
     await this.#levelRaiser.step(this.#deadline());
+    if (this.#splits.areInFlight) await this.#splits.step(this.#deadline());
+    await this.#partitioning.grow(this.#cluster(), this.#deadline());
     this.#leadersStuck = false;
     const planned = await this.#startMoves(this.#deadline());
     await this.#moves.step();
-    if (this.#splits.areInFlight) await this.#splits.step(this.#deadline());
     if (planned !== 'settled' || this.#ports.state.moves.size > 0 || this.#splits.isCopying) return;
     if (this.#plans.needsRebalance(this.#cluster())) await this.#startRebalance(this.#deadline());
     else await this.#balanceLeaders();
@@ -419,7 +427,10 @@ export class Controller {
     const cluster = this.#cluster();
     const targets = this.#plans.targets(cluster);
     const changed = targets.filter((target) => state.moves.has(target.partition) && mayRedirect(cluster, target));
-    const fresh = targets.filter(({ partition }) => !state.moves.has(partition));
+    // Smaller partitions balance with less copying. But a split that lacks disk space may be waiting for a move.
+    const awaitsSplits = this.#splits.areInFlight && !cluster.map.nodes.some(({ nodeId }) => cluster.isLow(nodeId));
+    const mayWait = ({ reason }: Target): boolean => awaitsSplits && (reason === 'balance' || reason === 'join');
+    const fresh = targets.filter((target) => !state.moves.has(target.partition) && !mayWait(target));
     const freeSlots = Math.max(0, config.placement.movesMax - state.moves.size);
     for (const target of [...changed, ...fresh.slice(0, freeSlots)]) await this.#beginMove(target, deadlineAt);
     return targets.length === 0 ? 'settled' : 'more';

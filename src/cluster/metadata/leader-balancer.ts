@@ -14,6 +14,8 @@ import { chooseLeaderHost, keepsLeadersTogether, type LeaderHostPorts } from './
 export interface LeaderBalancerPorts extends LeaderHostPorts {
   readonly transfers: LeaderTransfers;
   readonly config: Pick<Config, 'placement'>;
+  /** Whether the cluster chooses its own partition count. */
+  readonly isAuto: () => boolean;
 }
 
 /** `blocked`: a status report or the transfer failed, or no node is fit to lead all partitions. */
@@ -52,7 +54,7 @@ export class LeaderBalancer {
 
   /** The cluster is new. Leaders that its first elections did not put together are gathered at once. */
   bootstrapped(): void {
-    this.#isBalancing = keepsLeadersTogether(this.#ports.map, this.#ports.config);
+    this.#isBalancing = this.#keepsTogether();
   }
 
   /** The cluster is not stable: automatic balancing waits for a full period. */
@@ -79,7 +81,7 @@ export class LeaderBalancer {
     const eligible = map.nodes.flatMap(({ nodeId, standing }) => (standing === 'up' && isUp(nodeId) ? [nodeId] : []));
     // Without its report, a node's partitions would look leaderless and be transferred away from it.
     if (!eligible.every((nodeId) => reports.has(nodeId))) return 'blocked';
-    if (!keepsLeadersTogether(map, config)) this.#host = undefined;
+    if (!this.#keepsTogether()) this.#host = undefined;
     else if (this.#host === undefined || !eligible.includes(this.#host)) {
       this.#host = await chooseLeaderHost(this.#ports, eligible, reports);
       if (this.#host === undefined) return 'blocked';
@@ -96,6 +98,12 @@ export class LeaderBalancer {
     if ((await transfers.transfer({ partition, to, deadlineAt })).type === 'done') return 'transferred';
     this.#failures += 1;
     return 'blocked';
+  }
+
+  /** With `auto`, a split by size then costs no call another hop. */
+  #keepsTogether(): boolean {
+    const { map, config, isAuto } = this.#ports;
+    return keepsLeadersTogether(map, isAuto() ? 'together' : config.placement.leaders);
   }
 
   #wait(periods: number): void {

@@ -21,12 +21,10 @@ const catchUpMsMax = 1000;
  * Leaders are together only while every node holds every partition. Otherwise an added node would add no capacity.
  * A node that is down still counts, so a restart does not change the layout.
  */
-export function keepsLeadersTogether(map: PartitionMap, { placement }: Pick<Config, 'placement'>): boolean {
+export function keepsLeadersTogether(map: PartitionMap, leaders: Config['placement']['leaders']): boolean {
   const holdsAll = (nodeId: NodeId): boolean =>
     map.partitions.every(({ replicas }) => replicas.some((replica) => replica.nodeId === nodeId));
-  return (
-    placement.leaders === 'together' && map.nodes.every(({ nodeId, standing }) => standing !== 'up' || holdsAll(nodeId))
-  );
+  return leaders === 'together' && map.nodes.every(({ nodeId, standing }) => standing !== 'up' || holdsAll(nodeId));
 }
 
 /**

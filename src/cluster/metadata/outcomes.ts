@@ -1,5 +1,5 @@
 /** Outcomes that several cluster changes share. */
-import type { ClusterChangeOutcome } from '../admin/change-types.ts';
+import type { ClusterChangeOutcome, PlannedSplit } from '../admin/change-types.ts';
 
 export const notWritten: ClusterChangeOutcome = {
   type: 'unknown',
@@ -9,4 +9,9 @@ export const notWritten: ClusterChangeOutcome = {
 /** Accepts a change that moves no replica. */
 export function withoutMoves(risks: readonly string[] = []): ClusterChangeOutcome {
   return { type: 'accepted', plan: { moves: [], replicas: 0, bytes: 0, fraction: 0, ideal: 0, risks } };
+}
+
+/** Accepts a change of the partitions. */
+export function withSplits(splits: readonly PlannedSplit[]): ClusterChangeOutcome {
+  return { type: 'accepted', plan: { moves: [], replicas: 0, bytes: 0, fraction: 0, ideal: 0, risks: [], splits } };
 }

@@ -2,8 +2,8 @@
 import { hostsOf, minority, replicasThatFit, spansEnoughHosts } from '../../base/hosts.ts';
 import type { Configuration } from '../../core/raft/types.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
-import { planMoves, type Plan, type PlanNode } from '../placement/planner.ts';
 import { allGroups, type MapNode, type PartitionMap } from '../map/partition-map.ts';
+import { planMoves, type Plan, type PlanNode } from '../placement/planner.ts';
 import type { MoveReason, PlanSummary } from '../admin/change-types.ts';
 import type { MoveRecord } from '../map/records.ts';
 

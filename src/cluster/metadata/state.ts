@@ -19,7 +19,7 @@ import {
   type Revised,
   type RevocationsRecord,
 } from '../map/records.ts';
-import type { SplitRecord } from '../map/split-records.ts';
+import type { PartitioningRecord, SplitRecord } from '../map/split-records.ts';
 
 export interface MetadataStateOptions {
   readonly storage: Pick<Storage, 'values'>;
@@ -38,6 +38,7 @@ export class MetadataState {
   readonly splits = new Map<PartitionId, Revised<SplitRecord>>();
   readonly moves = new Map<PartitionId, Revised<MoveRecord>>();
   balance: Revised<BalanceRecord> | undefined;
+  partitioning: Revised<PartitioningRecord> | undefined;
   replication: Revised<ReplicationRecord> | undefined;
   revocations: Revised<RevocationsRecord> | undefined;
   level: Revised<LevelRecord> | undefined;
@@ -118,6 +119,7 @@ export class MetadataState {
     this.splits.clear();
     this.moves.clear();
     this.balance = undefined;
+    this.partitioning = undefined;
     this.replication = undefined;
     this.revocations = undefined;
     this.level = undefined;
@@ -145,6 +147,8 @@ export class MetadataState {
         const split = { record: decoded.record, revision };
         this.splits.set(decoded.record.child, split);
         optional = { ...optional, splits: [...(optional?.splits ?? []), split] };
+      } else if (decoded.type === 'partitioning') {
+        this.partitioning = { record: decoded.record, revision };
       } else if (decoded.type === 'level') {
         this.level = { record: decoded.record, revision };
       } else if (decoded.type === 'policy') {

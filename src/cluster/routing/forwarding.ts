@@ -12,6 +12,7 @@ import type { PartitionId } from '../../core/ports/ids.ts';
 import { isCount, isFields, type Fields } from '../../base/shapes.ts';
 import { decodeLeaderHint, isBytes, isNodeId, isPartitionId, isTerm } from '../../network/rpc/shapes.ts';
 import type { PartitionDescriptor } from '../map/descriptors.ts';
+import { rootOf, type PartitionMap } from '../map/partition-map.ts';
 import { decodeLineage } from '../replica/lineage.ts';
 import { decodeCollect, decodeCollected, encodeCollect } from './collect-messages.ts';
 import { decodeLeaseQuery } from './lease-queries.ts';
@@ -21,7 +22,6 @@ import { metadataPartition } from '../map/records.ts';
 import type { KvOutcome, KvRequest, Origin } from './requests.ts';
 import type { Rpc } from '../../network/rpc/rpc.ts';
 import { keyHash } from '../../base/key-hash.ts';
-import { rootOf, type PartitionMap } from '../map/partition-map.ts';
 
 export interface ForwardedRequest {
   readonly request: KvRequest;

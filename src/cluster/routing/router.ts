@@ -8,15 +8,16 @@
  * - No caller waits past its deadline, whatever replicas and peers do, because one timer covers all attempts. No
  *   attempt starts afterwards, because each first checks the same monotonic clock.
  */
-import type { LimitsConfig } from '../../config/config.ts';
 import { sleep, type Clock } from '../../base/clock.ts';
+import type { LimitsConfig } from '../../config/config.ts';
 import type { LeaderHint, PartitionId } from '../../core/ports/ids.ts';
 import type { Transport } from '../../core/ports/transport.ts';
+import { rootOf, type PartitionMap } from '../map/partition-map.ts';
 import type { Lineage } from '../replica/lineage.ts';
 import { bestHint, guessLeader, type LeaderSources } from './best-leader.ts';
 import { Deadlines } from './deadlines.ts';
-import { addressOf, forwardRpc, type ForwardedRequest } from './forwarding.ts';
 import { keyHash } from '../../base/key-hash.ts';
+import { addressOf, forwardRpc, type ForwardedRequest } from './forwarding.ts';
 import { beginRouting, giveUp, type RoutingState } from './routing-state.ts';
 import {
   afterFailure,
@@ -31,7 +32,6 @@ import {
 } from './leader-search.ts';
 import { LeaderWatch } from './leader-watch.ts';
 import { StaleReads } from './stale-reads.ts';
-import { rootOf, type PartitionMap } from '../map/partition-map.ts';
 import { DeferredResponses } from './deferred-responses.ts';
 import type { PartitionDescriptor } from '../map/descriptors.ts';
 import type { LocalOutcome, RoutedReplicas } from './local-replicas.ts';

@@ -1,5 +1,5 @@
-import { replicationFactors } from '../../base/replication.ts';
-import { integer, oneOf, section, setting, type Format } from '../declaration.ts';
+import { partitionsMax, replicationFactors } from '../../base/replication.ts';
+import { oneOf, section, setting, type Format } from '../declaration.ts';
 import { hostPort, httpUrl, labels, name } from '../formats.ts';
 
 /** One initial member of a new cluster. */
@@ -32,13 +32,21 @@ const members: Format = {
   },
 };
 
+const partitionCount: Format = {
+  reads: 'number or word',
+  rangeText: `1 to ${partitionsMax}, or \`auto\``,
+  expected: `a whole number from 1 to ${partitionsMax}, or auto`,
+  check: { anyOf: [{ type: 'integer', minimum: 1, maximum: partitionsMax }, { const: 'auto' }] },
+};
+
 export const bootstrap = section('Creates a new cluster. A node has either this section or `join`.', {
-  partitions: integer({
+  partitions: setting<number | 'auto'>(partitionCount, {
     defaultText: '12 in a single-node store',
     required: true,
-    range: [1, 4096],
     public: true,
-    description: 'Number of partitions. It cannot be changed later.',
+    description:
+      'Initial number of partitions. With `auto`, the cluster starts with one and splits as it grows. Change either ' +
+      'with `flotilla partition`, not here.',
   }),
   replicationFactor: oneOf<number>(replicationFactors, {
     defaultText: '1 in a single-node store',

@@ -3,6 +3,7 @@ import type { Member } from '../api/types.ts';
 import { useCluster } from '../cluster/cluster-state.ts';
 import { MovesPanel, useMoves } from '../cluster/moves-panel.tsx';
 import { NodesPanel } from '../cluster/nodes-panel.tsx';
+import { SplitsPanel } from '../cluster/splits-panel.tsx';
 import { useAccess } from '../session/access.ts';
 import { Button, Note, PageHead } from '../ui/parts.tsx';
 import { BackupPanel } from './backup-panel.tsx';
@@ -40,6 +41,7 @@ export function OperationsView() {
       {message !== undefined && <Note tone="good">{message}</Note>}
       <NodesPanel rowAction={isAdmin ? drainButton : undefined} />
       <MovesPanel moves={moves} />
+      {moves.error === undefined && moves.data?.partitioning && <SplitsPanel partitioning={moves.data.partitioning} />}
       {isAdmin && <BackupPanel />}
       {dialog?.type === 'transfer' ? (
         <TransferDialog initialPartition={1} onTransferred={setMessage} onClose={close} />

@@ -3,6 +3,7 @@ import { useCluster } from '../cluster/cluster-state.ts';
 import { HealthText } from '../cluster/health-parts.tsx';
 import { MovesPanel, useMoves } from '../cluster/moves-panel.tsx';
 import { NodesPanel } from '../cluster/nodes-panel.tsx';
+import { isSplitting, SplitsPanel } from '../cluster/splits-panel.tsx';
 import { formatBytes, plural } from '../format.ts';
 import { QueuesIfAny, QueuesPanel } from '../queues/queues-view.tsx';
 import { useQueueList } from '../queues/queues.ts';
@@ -92,5 +93,12 @@ function HealthLine({ children }: { readonly children: ComponentChildren }) {
 
 function CurrentMoves() {
   const moves = useMoves();
-  return moves.error !== undefined || moves.data?.operations.length ? <MovesPanel moves={moves} /> : null;
+  if (moves.error !== undefined) return <MovesPanel moves={moves} />;
+  const { operations = [], partitioning } = moves.data ?? {};
+  return (
+    <>
+      {operations.length > 0 && <MovesPanel moves={moves} />}
+      {partitioning && isSplitting(partitioning) && <SplitsPanel partitioning={partitioning} />}
+    </>
+  );
 }

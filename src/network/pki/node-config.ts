@@ -16,7 +16,7 @@ export type Membership =
   | {
       readonly type: 'bootstrap';
       readonly nodes: readonly NodeAddress[];
-      readonly partitions: number;
+      readonly partitions: number | 'auto';
       readonly replicationFactor: number;
       readonly adminTokenHash: string;
       readonly joinTokenHash: string;

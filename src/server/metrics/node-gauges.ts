@@ -106,6 +106,8 @@ export class NodeGauges {
         'replicas: the fewest that any partition has, on nodes that are up or down.',
         ({ replication }) => replication.achieved,
       ),
+      gauge('splits_running', 'splits: in progress in the whole cluster.', ({ splits }) => splits.running),
+      total('splits', 'splits: finished in the whole cluster since it was created.', ({ splits }) => splits.finished),
       gauge('lock_waiters', 'requests: trying or waiting for a lock on this node.', ({ lockWaiters }) => lockWaiters),
       total('lock_grants', 'requests: granted a lock by this node.', ({ lockGrants }) => lockGrants),
       restoreMetrics(registry),

@@ -86,6 +86,8 @@ export interface NodeReadings {
   readonly ready: boolean;
   /** In the whole cluster, including the metadata group. */
   readonly partitions: number;
+  /** In the whole cluster, since it was created. */
+  readonly splits: { readonly running: number; readonly finished: number };
   /** All local replicas, including the metadata group's, quarantined ones and those being removed. */
   readonly replicas: readonly ReplicaStatus[];
   /** A partition that no operation has reached is absent. */

@@ -36,6 +36,7 @@ import type { RebuildNote } from '../../storage/directory/quarantine-directory.t
 import type { CompactionCycle } from '../../storage/leveldb/compaction-cycle.ts';
 import type { DiskStall } from './admission/storage-watch.ts';
 import type { WriteAdmission } from './admission/write-admission.ts';
+import { withAutoLimits } from './auto-limits.ts';
 import { logWhileNotReady } from './lifecycle/connectivity.ts';
 import { registerLeaving } from './lifecycle/leaving.ts';
 import { isSuperseded, Rebuilding } from './quarantine/rebuilding.ts';
@@ -90,6 +91,8 @@ export interface NodeParts {
   readonly schedule: (turn: () => void) => void;
   /** The highest feature level of this build. Tests pass a lower one to stand in for an older build. */
   readonly supportedLevel: number;
+  /** The highest level at which a new cluster starts. Default: `supportedLevel`. */
+  readonly initialLevelMax?: number | undefined;
   readonly identity: IdentityStore;
   readonly storage: Storage;
   readonly disk: DiskSpace;
@@ -151,8 +154,9 @@ export interface ComposedNode {
 }
 
 /** Resolves before the cluster is bootstrapped or has leaders. Rejects if the transport cannot listen. */
-export async function composeNode(parts: NodeParts): Promise<ComposedNode> {
-  const base = loadBase(parts);
+export async function composeNode(given: NodeParts): Promise<ComposedNode> {
+  const base = loadBase(given);
+  const { parts } = base;
   // The transport calls into subsystems that are built on it. No event arrives before they all exist.
   const attached: { listeners?: PeerListeners } = {};
   const transport = await parts.startTransport(transportBinding(base, () => attached.listeners));
@@ -204,11 +208,13 @@ function loadBase(parts: NodeParts): NodeBase {
   const { config, logger, clock, identity, supportedLevel } = parts;
   const { nodeId, formation } = identity.identity();
   const founding = formation.phase === 'unformed' ? bootstrapListOf(config) : formation.founding;
-  const map = new LiveMap(buildPartitionMap(bootstrapOf(founding)));
+  const bootstrap = bootstrapOf(founding);
+  const map = new LiveMap(buildPartitionMap(bootstrap));
   map.merge(decodeMapChange(identity.map()) ?? { nodes: [], partitions: [] });
   const levels = new NodeLevels({ identity, supportedLevel, logger });
   const events = new EventLog({ nodeId, map, clock, onElection: parts.onElection });
-  return { parts, nodeId, founding, map, levels, events };
+  const limited = bootstrap.partitions === 'auto' ? { ...parts, config: withAutoLimits(config) } : parts;
+  return { parts: limited, nodeId, founding, map, levels, events };
 }
 
 function serveSubsystems(subsystems: Subsystems): RpcServer {

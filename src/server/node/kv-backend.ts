@@ -1,5 +1,5 @@
 /** Connects `KvService` to this node's router and watches. */
-import { splitsLevel } from '../../base/feature-levels.ts';
+import { featureLevels } from '../../base/feature-levels.ts';
 import { keyHash } from '../../base/key-hash.ts';
 import type { LiveMap } from '../../cluster/map/live-map.ts';
 import type { Observation } from '../../cluster/replica/read/collections.ts';
@@ -68,7 +68,7 @@ export class NodeKvBackend implements KvBackend {
 
   /** Every member promises a level before any uses it. */
   maySplit(): boolean {
-    return this.#options.levels.report().promised >= splitsLevel;
+    return this.#options.levels.report().promised >= featureLevels.splits;
   }
 
   layout(): Layout {

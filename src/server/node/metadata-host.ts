@@ -1,4 +1,5 @@
 /** A node's part in cluster metadata: it stores and exchanges the map, and runs the controller while it leads. */
+import type { NodeStats } from '../../cluster/admin/node-stats.ts';
 import type { LeadershipPorts } from '../../cluster/split/leadership.ts';
 import { SplitHost } from '../../cluster/split/split-host.ts';
 import type { Config } from '../../config/config.ts';
@@ -43,6 +44,7 @@ export interface MetadataHostOptions {
   readonly knowledge: LeaderSources & { readonly transport: Pick<Transport, 'request' | 'connected'> };
   readonly transfers: LeaderTransfers;
   readonly reports: () => Promise<StatusReports>;
+  readonly stats: () => Promise<readonly NodeStats[]>;
   readonly identity: IdentityStore;
   readonly knownTokens?: KnownTokensStore | undefined;
   readonly levels: NodeLevels;

@@ -1,9 +1,9 @@
 /** One node on a real machine: its data directory, LevelDB, TCP and the machine's clocks. */
 import { randomBytes } from 'node:crypto';
 import { assert } from '../../base/assert.ts';
+import { supportedLevel } from '../../base/feature-levels.ts';
 import { NodeRemoved, removalAdvice } from '../../base/removal-notice.ts';
 import { canonicalSerial } from '../../base/serial-numbers.ts';
-import { levelOfProcess } from '../../base/splits-switch.ts';
 import type { AdvertiseOrigins, Config } from '../../config/config.ts';
 import { dialList } from '../../cluster/addresses/dial-list.ts';
 import type { NodeAddresses } from '../../cluster/map/descriptors.ts';
@@ -71,6 +71,8 @@ export interface NodeOptions {
   readonly onWaiting: (reason: string) => void;
   /** See `lifecycle/standalone.ts`. */
   readonly isStandalone?: true;
+  /** The highest feature level at which a new cluster starts. Default: the highest that this build supports. */
+  readonly initialLevelMax?: number | undefined;
   /** The path by which a restart finds `config.dataDir`, if that is not the same. */
   readonly dataDirAlias?: string;
   readonly meter?: StorageMeter;
@@ -227,7 +229,8 @@ async function startOn(options: NodeOptions, inherited: Inherited): Promise<Runn
       random,
       // `setImmediate` runs after this iteration's socket reads, so one turn sees everything that has arrived.
       schedule: (turn) => void setImmediate(turn),
-      supportedLevel: levelOfProcess(),
+      supportedLevel,
+      initialLevelMax: options.initialLevelMax,
       identity,
       storage,
       disk,
@@ -367,7 +370,7 @@ async function joinIfNeeded(options: NodeOptions, { identity, storage, listen }:
   const onListening = (): Promise<void> => options.askToJoin(addresses, advertisedOf(options, identity).addresses);
   await awaitAdmission({
     config,
-    supportedLevel: levelOfProcess(),
+    supportedLevel,
     identity,
     storage,
     startTransport: listen,

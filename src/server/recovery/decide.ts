@@ -1,8 +1,8 @@
 /** Derives the recovery decision from the surveys of all survivors. Pure, so every survivor gets the same result. */
 import { createHash } from 'node:crypto';
 import { LiveMap } from '../../cluster/map/live-map.ts';
-import type { MapChange } from '../../cluster/map/records.ts';
 import { allGroups, memberNodes } from '../../cluster/map/partition-map.ts';
+import type { MapChange } from '../../cluster/map/records.ts';
 import { compareText } from '../../cluster/placement/ring.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
 import { recoveredMetadataOf, type RecoveredMetadata } from './recovered-metadata.ts';

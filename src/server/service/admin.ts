@@ -67,7 +67,7 @@ export function createAdmin(parts: AdminParts) {
     events: (limit: number) => monitor.events(limit),
     certificates: () => metadata.revocations.status(),
     upgradeStatus: () => metadata.upgrade.status(),
-    /** The replica moves that are in flight or waiting. Unlike the reads above, it needs a leader. */
+    /** The replica moves and splits that are in flight or waiting. Unlike the reads above, it needs a leader. */
     operations: (deadlineAt: number) => metadata.control.operations(deadlineAt),
 
     transferLeadership(partition: PartitionId, to: NodeId, deadlineAt: number): Promise<TransferOutcome> {
@@ -135,6 +135,8 @@ const shuttingDown = { type: 'no_leader', detail: 'this node is shutting down; t
 /** An older controller would ignore a new factor and move replicas back. An older node would ignore a revocation. */
 const changeFeatures: Partial<Record<ClusterChange['type'], Feature>> = {
   set_replicas: 'replicas',
+  split_partition: 'splits',
+  set_partitions: 'splits',
   revoke_certificate: 'certificateRevocation',
 };
 
@@ -152,6 +154,10 @@ function auditedAs(change: ClusterChange): { readonly action: string; readonly t
       return { action: 'cluster.replicas', target: String(change.factor) };
     case 'split_partition':
       return { action: 'partition.split', target: String(change.partition) };
+    case 'set_partitions': {
+      const auto = change.auto === undefined ? [] : `auto ${change.auto ? 'on' : 'off'}`;
+      return { action: 'cluster.partitions', target: [change.count ?? [], auto].flat().join(', ') };
+    }
     case 'rebalance':
       return { action: 'cluster.rebalance' };
   }

@@ -2,7 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import fs from 'node:fs';
 import path from 'node:path';
-import { levelOfProcess } from '../../base/splits-switch.ts';
+import { baseLevel, supportedLevel } from '../../base/feature-levels.ts';
 import type {
   FormationState,
   IdentityStore,
@@ -19,7 +19,6 @@ import { DataDirectoryError, exists, prepareDirectory } from './data-directory.t
 import { lockDirectory } from './directory-lock.ts';
 import { checkAccess, databaseFiles, identityName, journalName, markerName } from './layout.ts';
 import { FileLost, PinnedFile, throwIfMissing, unlessMissing } from './pinned-file.ts';
-import { baseLevel } from '../../base/feature-levels.ts';
 
 /**
  * Covers everything in the data directory. Format 5 adds `logStore`, and is written only where that is not `wal`.
@@ -371,7 +370,6 @@ function check(stored: IdentityContent | undefined, options: IdentityOptions): v
     const known = `formats ${formatVersionMin} to ${formatVersionMax}`;
     refuse('unsupported_format', `has format ${stored.formatVersion}, but this version supports ${known}`);
   }
-  const supportedLevel = levelOfProcess();
   if (stored.featureLevel > supportedLevel) {
     refuse(
       'unsupported_format',

@@ -10,6 +10,7 @@ import { longestGaps, type Gap, type Gaps } from './gaps.ts';
 import { startLoad, type Load } from './load.ts';
 import { differences } from './replicas.ts';
 import { Rig, type RigOptions } from './rig.ts';
+import { awaitSplits, startSplit } from './splits.ts';
 import { noTotals, sum, type KindTotal, type Totals } from './totals.ts';
 import { TransactionLoad } from './transactions.ts';
 import { operationsOf } from './versions.ts';
@@ -21,6 +22,8 @@ export interface RunOptions extends RigOptions {
   /** The rate of writes, and also of reads. */
   readonly perSecond: number;
   readonly kinds: readonly FaultKind[];
+  /** Starts a split before each fault. */
+  readonly splits?: boolean;
   /** The run continues beyond `seconds` until it has this many kinds of fault and this many writes. */
   readonly atLeast?: { readonly kinds: number; readonly writes: number };
   readonly say: (line: string) => void;
@@ -127,6 +130,7 @@ async function injectAll(rig: Rig, load: Load, options: RunOptions): Promise<Tot
     if (bag.length === 0) bag = random.shuffle(possible);
     const kind = bag.pop();
     if (kind === undefined) throw new Error(`cannot inject ${options.kinds.join(', ')} on this machine`);
+    if (options.splits === true) await startSplit(rig.cluster, load.keys(), random);
     const gaps = await inject(rig, load, kind, { random, partitions, say });
     kinds[kind] = sum(kinds[kind], {
       count: 1,
@@ -137,6 +141,7 @@ async function injectAll(rig: Rig, load: Load, options: RunOptions): Promise<Tot
     });
     await delay(pauseMs);
   }
+  if (options.splits === true) say(`split ${partitions} partitions into ${await awaitSplits(rig.cluster)}`);
   return kinds;
 }
 

@@ -9,6 +9,7 @@ import type { Simulation } from './build-world.ts';
 import { findImbalance } from './checkers/balance-check.ts';
 import { livenessMs } from './checkers/liveness-bound.ts';
 import { findUnsettled, membersOf } from './checkers/settled-check.ts';
+import { splitsMax } from './faults/cluster/partition-splits.ts';
 import { Random } from './random.ts';
 import { availableWithinMs, awaitedTransfersMs, slowestTransferMs } from './recovery-bounds.ts';
 import { Violation } from './violation.ts';
@@ -92,7 +93,7 @@ async function checkSplitsFinish(simulation: Simulation): Promise<void> {
   const { world, nodes, hasFailed, run } = simulation;
   const { scheduler, splits } = world;
   if (splits === undefined) return;
-  const endsAt = scheduler.now() + settledWithinMs + 4 * splits.map.splits.length * slowestTransferMs(simulation);
+  const endsAt = scheduler.now() + settledWithinMs + 4 * splitsMax * slowestTransferMs(simulation);
   for (; !hasFailed(); await run(pollMs)) {
     const pending = splits.unfinished({ isPruned: nodes.every((node) => node.state() !== 'quarantined') });
     if (pending === undefined) return;

@@ -54,7 +54,7 @@ export interface Swarm {
   readonly factorChangeEveryMs: number;
   /** The mean time between attempts to split a partition, or 0 for none. Only `splits` sets it. */
   readonly splitEveryMs: number;
-  /** Whether nodes support splits. No seed selects it. */
+  /** Whether partitions are split. No seed selects it. */
   readonly splits: boolean;
   /** The mean time between attempts to wipe a node's disk, or 0 for none. */
   readonly emptyEveryMs: number;

@@ -166,6 +166,6 @@ test('the times of a peer are corrected by whole seconds if its clock differs, a
 
 test('an event of an unknown type or with a bad time is skipped', () => {
   const good = { atMs: 1, type: 'move', detail: '' };
-  const sent = [{ ...good, type: 'split' }, { ...good, atMs: 2 ** 53 - 1 }, null, good];
+  const sent = [{ ...good, type: 'merge' }, { ...good, atMs: 2 ** 53 - 1 }, null, good];
   expect(eventsRpc.decodeResponse(sent, { limit: 10 })).toEqual([good]);
 });

@@ -26,6 +26,18 @@ test('the canonical text is frozen', () => {
   );
 });
 
+test('auto is stored as one partition and a label, which parsing removes', () => {
+  const node = { nodeId: 'n1', peer: 'h1:2', http: 'http://h1:1', labels: { zone: 'a' } };
+  const list: BootstrapConfig = { replicationFactor: 1, partitions: 'auto', nodes: [node] };
+  const text = encodeBootstrapList(list);
+  expect(text).toBe(
+    '{"version":1,"partitions":1,"replicationFactor":1,"nodes":[' +
+      '{"nodeId":"n1","peer":"h1:2","http":"http://h1:1","labels":[["_auto",""],["zone","a"]]}]}',
+  );
+  expect(parseBootstrapList(text)).toEqual({ type: 'founding', bootstrap: list });
+  expect(parseBootstrapList(text.replace('"partitions":1', '"partitions":2')).type).toBe('unreadable');
+});
+
 test('parsing returns the same list, with any label names', () => {
   const list = bootstrap(3, () => ({ zone: 'a', __proto__x: 'y', 7: 'seven' }));
   const parsed = parseBootstrapList(encodeBootstrapList(list));
@@ -54,7 +66,7 @@ test('all problems of a list are reported', () => {
     nodes: [first, { ...second, peer: first.peer, http: first.http, nodeId: 'n 2' }],
   };
   expect(bootstrapProblems(wrong)).toEqual([
-    'partitions is 4097: expected a whole number from 1 to 4096',
+    'partitions is 4097: expected a whole number from 1 to 4096, or auto',
     'replicationFactor is 3, but only 2 initial members are listed',
     'node id "n 2": expected 1 to 64 of A-Z, a-z, 0-9, ".", "_", "-"',
     'peer 127.0.0.1:7101 is used by several nodes: n1, n 2',

@@ -93,7 +93,7 @@ class World {
     const leads = (): boolean => this.leader?.nodeId === nodeId;
     return {
       leads,
-      operations: () => this.operations,
+      operations: () => ({ operations: this.operations }),
       change: (change: ClusterChange, { dryRun }: { readonly dryRun: boolean }) => {
         if (!leads()) return Promise.resolve(undefined);
         this.asked.push([nodeId, change, dryRun]);

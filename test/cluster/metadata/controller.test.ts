@@ -295,7 +295,7 @@ test('moves in flight are reported', async () => {
   world.silent.add(id(1));
   await world.record({ type: 'move', record: moveRecord(1, ['n1', 'n2']) });
   await world.rest(3000);
-  expect(world.controller.operations()).toMatchObject([
+  expect(world.controller.operations().operations).toMatchObject([
     { partition: 1, step: 'waiting', blockedBy: 'no leader of the partition responds' },
   ]);
 });

@@ -91,7 +91,7 @@ export const samples: readonly Sample[] = [
   ),
   samplesOf(leaderCallRpc(), { partition, payload: {}, remainingMs: 5 }, { type: 'not_leader', hint }),
   samplesOf(
-    forwardRpc({} as never),
+    forwardRpc({ partition: () => undefined } as never),
     { request: unchanged, hops: 1, remainingMs: 5 },
     { type: 'not_leader', partition, hint, http: 'http://n2' },
   ),

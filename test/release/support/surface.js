@@ -144,8 +144,9 @@ async function commands(build, words = []) {
 
 async function settings(build) {
   const { configKeys, environmentName } = await load(build, 'config/schema.js');
+  const acceptedBy = (check) => check.anyOf?.flatMap(acceptedBy) ?? check.enum ?? [check.const ?? check.type];
   return [...configKeys].flatMap(([path, { check }]) =>
-    (check.enum ?? [check.type]).map((accepted) => `${path} ${environmentName(path)} ${accepted}`),
+    acceptedBy(check).map((accepted) => `${path} ${environmentName(path)} ${accepted}`),
   );
 }
 

@@ -58,3 +58,11 @@ export function replacer(cluster: TestCluster, keepWriting: () => Promise<unknow
     await keepWriting();
   };
 }
+
+/** Splits each of the release's twelve partitions, while the clients keep writing. */
+export async function splitAll(store: Store, keepWriting: () => Promise<unknown>) {
+  await store.cluster.setPartitions({ count: 24 });
+  await keepWriting();
+  await expect.poll(() => store.cluster.partitioning(), { timeout: 120_000 }).toMatchObject({ count: 24, splits: [] });
+  await keepWriting();
+}

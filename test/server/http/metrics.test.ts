@@ -207,6 +207,7 @@ function nodeWith(partitions: readonly number[]): NodeReadings {
   return {
     ready: true,
     partitions: 13,
+    splits: { running: 0, finished: 0 },
     replicas: partitions.map((id) => ({
       partition: id as PartitionId,
       nodeId: 'n1' as NodeId,

@@ -51,10 +51,10 @@ export class SplitWorld {
     return 'detail' in outcome ? outcome.detail : outcome.type;
   }
 
-  async untilOpen(isPruned = false): Promise<void> {
+  async untilOpen(isPruned = false, withinMs = 60_000): Promise<void> {
     const { nodes } = this;
     const isOver = (): boolean => nodes.world.splits!.unfinished({ isPruned }) === undefined;
-    if (!(await nodes.untilEvent(isOver, 60_000))) throw new Error(nodes.world.splits!.unfinished({ isPruned }));
+    if (!(await nodes.untilEvent(isOver, withinMs))) throw new Error(nodes.world.splits!.unfinished({ isPruned }));
   }
 
   /** The controller has seen the end too, so another split may begin. */

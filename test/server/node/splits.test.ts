@@ -65,7 +65,7 @@ describe('a split', () => {
 
   test('is refused for an unknown partition, during another one, and while a replica is down', async () => {
     const world = await filled();
-    expect(await world.begin(7)).toBe('There is no partition 7 in this cluster.');
+    expect(await world.begin(7)).toBe('There is no data partition 7 in this cluster.');
     await world.splitWithoutPruning();
     expect(await world.begin(2)).toBe('partition 2 is taking part in another split');
     world.nodes.node('n3').start();

@@ -30,8 +30,8 @@ export interface NodesOptions {
   readonly names?: readonly string[];
   readonly replicationFactor?: number;
   /** Default 1. The helpers below that name no partition use the first. */
-  readonly partitions?: number;
-  /** The nodes support splits. */
+  readonly partitions?: number | 'auto';
+  /** The checkers follow splits. */
   readonly splits?: boolean;
   /** Nodes that start with an older build, and its feature level. */
   readonly supportedLevels?: Readonly<Record<string, number>>;

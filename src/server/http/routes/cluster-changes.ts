@@ -7,7 +7,7 @@ import type { TransferOutcome } from '../../../cluster/admin/transfer-types.ts';
 import type { NodeId, PartitionId } from '../../../core/ports/ids.ts';
 import { metadataPartition } from '../../service/guarded-admin.ts';
 import { isRefusal } from '../../service/refusal.ts';
-import { failure, type Failure } from '../failure.ts';
+import { failure, isFailure, type Failure } from '../failure.ts';
 import { unavailable, unknownOutcome } from '../outcome-failure.ts';
 import { flag } from '../parse/query.ts';
 import { percentDecode } from '../parse/target.ts';
@@ -30,6 +30,18 @@ const setReplicas = endpoint({ ...planned, body: 'setReplicas' }, (request) =>
   change(request, { type: 'set_replicas', factor: request.body.factor }),
 );
 
+/** It shares its route with the list of the partitions, so `admin` checks the role. */
+export const setPartitions = endpoint({ ...planned, body: 'setPartitions' }, (request) => {
+  const { count, auto } = request.body;
+  if (count === undefined && auto === undefined) return failure('invalid_request', 'Send count, auto or both.');
+  return change(request, { type: 'set_partitions', count, auto });
+});
+
+const splitPartition = endpoint(planned, (request) => {
+  const partition = partitionIn(request.variable);
+  return isFailure(partition) ? partition : change(request, { type: 'split_partition', partition });
+});
+
 const revokeCertificate = endpoint({ ...planned, body: 'revokeCertificate' }, (request) => {
   const { serial, force = false } = request.body;
   return change(request, { type: 'revoke_certificate', serial: canonicalSerial(serial), force });
@@ -43,9 +55,8 @@ const finalizeUpgrade = endpoint({ timed: true, body: 'none' }, async ({ admin, 
 
 const moveLeader = endpoint({ timed: true, body: 'moveLeader' }, async (request) => {
   const { admin, principal, variable, body, deadlineAt } = request;
-  // Only the canonical form, so that 01 and 1.0 are not aliases of partition 1.
-  if (!/^(?:0|[1-9][0-9]{0,9})$/.test(variable)) return failure('not_found', 'There is no partition with this id.');
-  const partition = Number(variable) as PartitionId;
+  const partition = partitionIn(variable);
+  if (isFailure(partition)) return partition;
   const outcome = await admin.transferLeadership(principal, partition, body.nodeId as NodeId, deadlineAt);
   if (isRefusal(outcome)) return outcome;
   if (outcome.type !== 'done') return transferFailure(outcome);
@@ -63,6 +74,7 @@ export const clusterChangeRoutes = [
   route('/v1/cluster/certificates/revoke', 'admin', 'change_cluster', { POST: revokeCertificate }),
   route('/v1/cluster/upgrade/finalize', 'admin', 'change_cluster', { POST: finalizeUpgrade }),
   route('/v1/cluster/partitions/{id}/leader', 'admin', 'change_cluster', { POST: moveLeader }),
+  route('/v1/cluster/partitions/{id}/split', 'admin', 'change_cluster', { POST: splitPartition }),
 ];
 
 /** Makes the change, or only plans it in a dry run, and replies with the plan. */
@@ -74,6 +86,12 @@ async function change({ admin, principal, query, deadlineAt }: PlannedRequest, w
   return json('plan', { plan: planInJson(outcome.plan) }, { status: dryRun ? 200 : 202 });
 }
 
+/** Only the canonical form, so that 01 and 1.0 are not aliases of partition 1. */
+function partitionIn(variable: string): PartitionId | Failure {
+  if (/^(?:0|[1-9][0-9]{0,8})$/.test(variable)) return Number(variable) as PartitionId;
+  return failure('not_found', 'There is no partition with this id.');
+}
+
 const nodeIdShape = new RegExp(nodeIdPattern);
 
 /** A change that needs only the node id in the path. */
@@ -83,11 +101,11 @@ async function changeNode(request: PlannedRequest, type: 'remove_node' | 'readmi
   return change(request, { type, nodeId: nodeId as NodeId });
 }
 
-function planInJson({ moves, replicas, bytes, fraction, ideal, risks }: PlanSummary) {
+function planInJson({ moves, replicas, bytes, fraction, ideal, risks, splits }: PlanSummary) {
   const movesInJson = moves.map((move) => {
     return { partition: move.partition, from: move.from ?? null, to: move.to ?? null, bytes: move.bytes };
   });
-  return { moves: movesInJson, replicas, bytes, fraction, ideal, risks };
+  return { moves: movesInJson, replicas, bytes, fraction, ideal, risks, splits };
 }
 
 function changeFailure(outcome: Exclude<ClusterChangeOutcome, { type: 'accepted' }>, dryRun: boolean): Failure {

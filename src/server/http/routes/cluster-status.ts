@@ -12,6 +12,7 @@ import { memberUrl } from '../member-urls.ts';
 import { unavailable } from '../outcome-failure.ts';
 import { keyInJson, parsePathKey } from '../parse/key.ts';
 import { parameter } from '../parse/query.ts';
+import { setPartitions } from './cluster-changes.ts';
 import { endpoint, json, route, type Request } from './endpoint.ts';
 
 const getCluster = endpoint({}, async (request) => json('cluster', await clusterStatus(request)));
@@ -57,7 +58,15 @@ const listOperations = endpoint({ timed: true }, async ({ admin, principal, dead
   const outcome = await admin.operations(principal, deadlineAt);
   if (isRefusal(outcome)) return outcome;
   if (outcome.type === 'no_leader') return unavailable(outcome.type, outcome.detail, metadataPartition);
-  return json('operations', { operations: outcome.operations.map(operationInJson) });
+  const { operations, partitioning } = outcome;
+  const splits = partitioning?.splits.map(({ sinceMs, ...split }) => ({
+    ...split,
+    since: new Date(sinceMs).toISOString(),
+  }));
+  return json('operations', {
+    operations: operations.map(operationInJson),
+    partitioning: partitioning && { ...partitioning, splits: splits ?? [] },
+  });
 });
 
 const getStats = endpoint({}, async ({ admin, principal }) => {
@@ -87,7 +96,10 @@ const getUpgrade = endpoint({}, async ({ admin, principal }) => json('upgrade', 
 
 export const mapRoutes = [
   route('/v1/cluster', 'status', 'cluster', { GET: getCluster }),
-  route('/v1/cluster/partitions', 'status', 'cluster', { GET: listPartitions }),
+  route('/v1/cluster/partitions', 'status', (method) => (method === 'PUT' ? 'change_cluster' : 'cluster'), {
+    GET: listPartitions,
+    PUT: setPartitions,
+  }),
 ];
 
 export const clusterStatusRoutes = [

@@ -3,8 +3,6 @@ import type { IncomingMessage, Server, ServerOptions, ServerResponse } from 'nod
 import type { Socket } from 'node:net';
 import type { ErrorCode } from '../../../api/errors.ts';
 import { assert } from '../../../base/assert.ts';
-import { splitsLevel } from '../../../base/feature-levels.ts';
-import { levelOfProcess } from '../../../base/splits-switch.ts';
 import type { HttpReadings } from '../../metrics/ports.ts';
 import type { Address } from '../../../network/sockets/dial.ts';
 import {
@@ -405,11 +403,12 @@ class Listener implements ExchangeHost {
   }
 }
 
+/** The header limit is fixed when the server starts, and each later split makes watch cursors longer. */
+const splitsPerStartMax = 256;
+
 function serverOptions({ config: { limits }, kv }: HttpContext): ServerOptions {
-  // The limit is fixed when the server starts, and each later split makes watch cursors longer.
-  const splits = levelOfProcess() >= splitsLevel ? 512 : 0;
   return {
-    maxHeaderSize: limits.headerBytesMax + cursorAllowanceBytes(kv.partitionCount() + splits),
+    maxHeaderSize: limits.headerBytesMax + cursorAllowanceBytes(kv.partitionCount() + splitsPerStartMax),
     headersTimeout: limits.headersTimeoutMs,
     requestTimeout: limits.receiveTimeoutMs,
     keepAliveTimeout: limits.keepAliveTimeoutMs,

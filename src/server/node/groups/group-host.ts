@@ -161,7 +161,7 @@ export class GroupHost {
       nodeId,
       config,
       partitionCount: () => map.partitions.length + map.forming.length,
-      firstLeader: keepsLeadersTogether(map, config) ? map.metadata.preferredLeader : undefined,
+      firstLeader: keepsLeadersTogether(map, config.placement.leaders) ? map.metadata.preferredLeader : undefined,
       shared: {
         storage,
         transport,

@@ -2,6 +2,7 @@
 import { unreachable } from '../../../base/assert.ts';
 import { IntMap } from '../../../base/lists.ts';
 import type { IssuedId } from '../../../cluster/replica/write/transaction-ids.ts';
+import type { KvOutcome, LeaderRequest, Moved, Restoring, StaleValue } from '../../../cluster/routing/requests.ts';
 import type { TransactionCommand } from '../../../core/kv/commands/transaction.ts';
 import { ownsKey } from '../../../core/kv/range-record.ts';
 import type { Dedup } from '../../../core/kv/types.ts';
@@ -20,7 +21,6 @@ import type { WriteOptions } from '../../../cluster/replica/write/lock-queue.ts'
 import { metadataPartition } from '../../../cluster/map/records.ts';
 import type { ReplicaStatus } from '../../../cluster/admin/status-types.ts';
 import type { LocalOutcome, RoutedReplicas, StampedReplicas } from '../../../cluster/routing/local-replicas.ts';
-import type { KvOutcome, LeaderRequest, Moved, Restoring, StaleValue } from '../../../cluster/routing/requests.ts';
 import type { ReadRequest } from '../../../cluster/routing/shared-read-messages.ts';
 import type { LocalLeaderships, LocalTransfer } from '../../../cluster/admin/transfer-types.ts';
 import type { LeaderState } from '../../service/backend.ts';

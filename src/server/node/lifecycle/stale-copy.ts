@@ -11,12 +11,12 @@
  * - A peer's directory was copied too. The cluster was moved or restored as a whole, and the copies are all there is.
  * - All members have responded. The directory is then quarantined, provided that they can rebuild the node.
  */
-import { levelOfProcess } from '../../../base/splits-switch.ts';
+import { supportedLevel } from '../../../base/feature-levels.ts';
+import { allGroups, memberNodes, type MapNode } from '../../../cluster/map/partition-map.ts';
 import type { LimitsConfig } from '../../../config/config.ts';
 import type { Logger } from '../../../base/logger.ts';
 import type { DialTarget } from '../../../cluster/addresses/dial-list.ts';
 import type { LiveMap } from '../../../cluster/map/live-map.ts';
-import { allGroups, memberNodes, type MapNode } from '../../../cluster/map/partition-map.ts';
 import { storedMap } from '../../../cluster/map/stored-map.ts';
 import { sleep, type Clock } from '../../../base/clock.ts';
 import type { IdentityStore, PeerIncarnation } from '../../../core/ports/identity.ts';
@@ -102,7 +102,7 @@ export async function findStaleCopy(options: StaleCopyOptions): Promise<string |
     return seenResponse(identity, from);
   });
   const transport = await startTransport({
-    self: { nodeId, incarnation, nonce, clusterId: undefined, featureLevel: levelOfProcess() },
+    self: { nodeId, incarnation, nonce, clusterId: undefined, featureLevel: supportedLevel },
     handlers: {
       onMessage: () => undefined,
       onRequest: (...request) => server.onRequest(...request),

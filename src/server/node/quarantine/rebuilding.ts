@@ -1,7 +1,7 @@
 /** Tracks a node that joined with no data until all replicas are restored. */
 import type { LiveMap } from '../../../cluster/map/live-map.ts';
-import { membershipOf } from '../../../cluster/map/records.ts';
 import { allGroups, lackingReplicas } from '../../../cluster/map/partition-map.ts';
+import { membershipOf } from '../../../cluster/map/records.ts';
 import type { Logger } from '../../../base/logger.ts';
 import type { NodeIdentity } from '../../../core/ports/identity.ts';
 import type { NodeId } from '../../../core/ports/ids.ts';

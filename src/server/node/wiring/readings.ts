@@ -7,9 +7,11 @@ import type { Subsystems } from './subsystems.ts';
 export function nodeReadings(subsystems: Subsystems, { services, admin, reaper }: WiredServices): NodeReadings {
   const { parts, map, levels, transport, quotas, host, watches, audit, cuts, backups } = subsystems;
   const { auth } = subsystems.metadata;
+  const finished = map.splits.filter(({ phase }) => phase === 'done').length;
   return {
     ready: admin.readiness().ready,
     partitions: map.partitions.length + 1,
+    splits: { running: map.splits.length - finished, finished },
     ...host.readings(),
     partitionCounts: host.replicas.counters.counts(),
     pendingBytes: parts.storage.pendingBytes(),

@@ -164,6 +164,7 @@ export function buildControl(base: Routing) {
     knowledge: ports,
     transfers,
     reports,
+    stats: () => monitor.stats(),
     identity,
     knownTokens: parts.knownTokens,
     levels,
@@ -187,7 +188,7 @@ export function buildControl(base: Routing) {
   });
   const formation = new Formation({
     store: identity,
-    supportedLevel,
+    supportedLevel: parts.initialLevelMax ?? supportedLevel,
     transport,
     clock,
     founding,

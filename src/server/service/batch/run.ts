@@ -11,6 +11,7 @@
  * A partition that has been split refuses a step and gets no later one. Its remaining operations are then grouped again.
  */
 import { assert } from '../../../base/assert.ts';
+import { isMoved, type KvOutcome, type KvRequest, type Moved } from '../../../cluster/routing/requests.ts';
 import { encodeCommand } from '../../../core/kv/command.ts';
 import type { Operation } from '../../../core/kv/commands/table.ts';
 import type { OperationResult } from '../../../core/kv/types.ts';
@@ -18,7 +19,6 @@ import type { PartitionId } from '../../../core/ports/ids.ts';
 import type { DedupOf } from '../idempotency.ts';
 import { planOperations, planSteps, type BatchStep, type PlannedOperation } from './plan.ts';
 import { ReadQueue, type ReadSlots } from './reads.ts';
-import { isMoved, type KvOutcome, type KvRequest, type Moved } from '../../../cluster/routing/requests.ts';
 
 /** The values read exceed the limit of one batch, or the memory that the node has left. */
 export type ReadRefusal = { readonly type: 'reads_too_large' } | { readonly type: 'out_of_memory' };

@@ -2,12 +2,12 @@
  * The watches of this node. A watch starts at or after every write to its keys that was acknowledged before the
  * request, and continues through elections, replica moves and restarts of other nodes.
  */
+import { keyHash } from '../../../base/key-hash.ts';
 import { Usage, type Quotas } from '../../../base/quotas.ts';
 import type { WatchConfig } from '../../../config/config.ts';
 import type { ChangePoint } from '../../../cluster/replica/change-log.ts';
 import type { Clock } from '../../../base/clock.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
-import { keyHash } from '../../../base/key-hash.ts';
 import type { PartitionMap } from '../../../cluster/map/partition-map.ts';
 import type { KvOutcome } from '../../../cluster/routing/requests.ts';
 import type { KeyBounds } from '../../../core/kv/key-bounds.ts';

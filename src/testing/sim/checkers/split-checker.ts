@@ -41,6 +41,8 @@ interface Handed {
 export class SplitChecker {
   /** It lists a child from the entry that narrows its parent, with its initial replicas. */
   readonly map: LiveMap;
+  /** The partition count that the controller was last told to reach, and the entry that says so. */
+  #wanted = { count: 0, index: 0 };
   readonly #followers: readonly SplitFollower[];
   readonly #partitions = new Map<PartitionId, PartitionModel>();
   readonly #handed = new Map<PartitionId, Handed>();
@@ -59,8 +61,14 @@ export class SplitChecker {
     this.map.merge({ nodes: [], partitions: [], splits: [{ record: { ...record, phase: 'copy' }, revision: 1 }] });
   }
 
-  /** Describes a split that has not opened its child, or with `isPruned` one whose moved rows are still stored. */
+  requested(count: number, index: number): void {
+    if (index > this.#wanted.index) this.#wanted = { count, index };
+  }
+
+  /** Describes a split that has not opened its child, or with `isPruned` any that is still due or keeps its moved rows. */
   unfinished({ isPruned }: { readonly isPruned: boolean }): string | undefined {
+    const count = this.map.partitions.length;
+    if (isPruned && count < this.#wanted.count) return `there are ${count} partitions instead of ${this.#wanted.count}`;
     for (const { parent, child } of this.map.splits) {
       if (this.#partitions.get(child)?.range?.isOpen !== true) return `partition ${child} is not open`;
       if (isPruned && this.#partitions.get(parent)?.range?.moved !== undefined)

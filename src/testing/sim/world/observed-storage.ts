@@ -14,6 +14,7 @@ function checkRecord({ raftChecker, splits }: World, write: StateWrite, index: n
   const decoded = decodeRecord(write.key, write.record.value);
   if (decoded?.type === 'split') splits?.recorded(decoded.record);
   if (decoded?.type === 'split') raftChecker.created(decoded.record.child);
+  if (decoded?.type === 'partitioning') splits?.requested(decoded.record.count, index);
   if (decoded?.type === 'partition') raftChecker.listed(decoded.record.id, decoded.record.replicas);
   if (decoded?.type === 'move') raftChecker.planned(decoded.record.partition, decoded.record.target, index);
   if (decoded?.type === 'node' && decoded.record.standing === 'removed')

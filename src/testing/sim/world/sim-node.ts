@@ -1,4 +1,5 @@
 /** A simulated machine: a disk and clocks that outlive restarts, and the production node from `composeNode`. */
+import { supportedLevel } from '../../../base/feature-levels.ts';
 import { silentLogger } from '../../../base/logger.ts';
 import { assert } from '../../../base/assert.ts';
 import type { PartitionDescriptor } from '../../../cluster/map/descriptors.ts';
@@ -35,7 +36,6 @@ import type { Random } from '../random.ts';
 import { SimClock, type ClockSetting } from './sim-clock.ts';
 import { StampChecker } from '../checkers/stamp-checker.ts';
 import type { World } from './world.ts';
-import { splitsLevel, supportedLevel } from '../../../base/feature-levels.ts';
 
 export type NodeState = 'down' | 'starting' | 'up' | 'quarantined';
 
@@ -93,7 +93,7 @@ export class SimNode {
   #endListeners = new Set<() => void>();
   starts = 0;
   /** The feature level of the build that the next start runs. */
-  supportedLevel: number;
+  supportedLevel = supportedLevel;
 
   constructor(options: SimNodeOptions) {
     const { world, nodeId, disk, clock } = options;
@@ -101,7 +101,6 @@ export class SimNode {
     this.nodeId = nodeId;
     this.disk = disk;
     this.clock = clock;
-    this.supportedLevel = world.splits === undefined ? supportedLevel : splitsLevel;
     this.#keys = replicaKeys(nodeId, bootstrapGroups(world.map));
   }
 

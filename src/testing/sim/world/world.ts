@@ -18,7 +18,7 @@ export interface World {
   readonly config: Omit<Config, 'nodeId'>;
   /** The partitions as they are now, each with its initial replicas. */
   readonly map: PartitionMap;
-  /** Without it, nodes do not support splits. */
+  /** Only in a world whose partitions are split. */
   readonly splits?: SplitChecker;
   readonly scheduler: Scheduler;
   readonly network: Network;

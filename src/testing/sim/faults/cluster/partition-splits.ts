@@ -1,15 +1,17 @@
 /** Splits partitions through the admin interface, and kills or pauses some parents' leaders while they hand over. */
+import type { ClusterChange } from '../../../../cluster/admin/change-types.ts';
 import type { PartitionDescriptor } from '../../../../cluster/map/descriptors.ts';
 import { rootOf, type PartitionMap } from '../../../../cluster/map/partition-map.ts';
 import type { Fault, FaultContext } from '../fault.ts';
 
 const changeTimeoutMs = 5000;
 /** More partitions make a run slower, and find nothing new. */
-const splitsMax = 8;
+export const splitsMax = 8;
 /** No part of a bootstrap partition gets narrower than this share of it, so its lowest hashes never move. */
 export const narrowestShare = 1 / 16;
 /** A split without faults takes a few dozen round trips, so the other faults would rarely meet one. */
 const disturbedShare = 0.5;
+const countShare = 0.2;
 
 export const partitionSplits: Fault = {
   background: true,
@@ -25,13 +27,19 @@ function attempt(context: FaultContext): void {
   const [partition] = random.shuffle(world.map.partitions.filter((one) => isWideEnough(world.map, one)));
   const admin = contact?.admin();
   if (contact === undefined || admin === undefined || partition === undefined) return;
-  if ((world.splits?.map.splits.length ?? 0) >= splitsMax) return;
+  const splits = world.splits?.map.splits.length ?? 0;
+  if (splits >= splitsMax) return;
+  // The controller then chooses the partitions, and splits several at once.
+  const count = context.swarm.partitions + Math.min(splitsMax, splits + random.whole(1, 3));
+  const change: ClusterChange = random.chance(countShare)
+    ? { type: 'set_partitions', count }
+    : { type: 'split_partition', partition: partition.id };
   contact.run(() => {
     const options = { dryRun: false, deadlineAt: admin.nowMs() + changeTimeoutMs };
-    contact.counted(admin.changeCluster({ type: 'split_partition', partition: partition.id }, options)).then(
+    contact.counted(admin.changeCluster(change, options)).then(
       (outcome) => {
         world.trace.text(`split ${outcome.type}`);
-        world.trace.note(() => `split of partition ${partition.id}: ${JSON.stringify(outcome)}`);
+        world.trace.note(() => `${JSON.stringify(change)}: ${JSON.stringify(outcome)}`);
         if (outcome.type === 'accepted' && random.chance(disturbedShare)) disturbLater(context, partition);
       },
       (error: unknown) => world.violated(error),
