@@ -7,6 +7,7 @@
  * A case is OPERATION:CALLERS[:VALUE_BYTES], with 256-byte values by default. The targets are:
  *
  *   flotilla    connect(urls), with default options
+ *   auto        the same on a cluster with bootstrap.partitions "auto", which has one partition
  *   secure      the same on a cluster with TLS on both ports, with a token that has access to one prefix
  *   etcd3       new Etcd3({ hosts }) with only etcd's leader, so that no member forwards a call
  *   etcd3-all   the same with all three members, of which etcd3 picks one at random for each call
@@ -51,6 +52,7 @@ const figures = {
 
 const clusters = {
   flotilla: (settings) => startNodes({ settings, secure: false }),
+  auto: (settings) => startNodes({ settings, secure: false, partitions: 'auto' }),
   secure: (settings) => startNodes({ settings, secure: true }),
   etcd: () => startEtcd(),
 };
@@ -58,6 +60,7 @@ const clusters = {
 /** Each target's cluster, how its client connects (see lib/client-load.js), and the target that it is compared with. */
 const targets = {
   flotilla: { cluster: 'flotilla', connection: ({ connection }) => connection, baseline: 'etcd3' },
+  auto: { cluster: 'auto', connection: ({ connection }) => connection, baseline: 'etcd3' },
   secure: { cluster: 'secure', connection: ({ connection }) => connection, baseline: 'flotilla' },
   etcd3: { cluster: 'etcd', connection: async (etcd) => ({ library: 'etcd3', urls: [await etcd.leaderUrl()] }) },
   'etcd3-all': { cluster: 'etcd', connection: ({ urls }) => ({ library: 'etcd3', urls }), baseline: 'etcd3' },
@@ -116,8 +119,8 @@ function parseTargets(text) {
   return names;
 }
 
-async function startNodes({ settings, secure }) {
-  const cluster = await startCluster({ settings, secure, timeoutMs: 60_000 });
+async function startNodes({ settings, secure, partitions = 12 }) {
+  const cluster = await startCluster({ settings, secure, partitions, timeoutMs: 60_000 });
   try {
     const options = secure ? { tls: { ca: cluster.ca }, token: await createNarrowToken(cluster) } : {};
     return {

@@ -1,15 +1,16 @@
 /**
  * Compares everyday calls with few callers through the client library and the npm package etcd3.
  *
- *   npm run bench -- everyday [--rows NAME,NAME] [--targets flotilla,etcd3] [--leaders together,spread]
+ *   npm run bench -- everyday [--rows NAME,NAME] [--targets flotilla,etcd3] [--leaders auto,together,spread]
  *       [--seconds 3] [--turns 3] [--warm-up 10] [--keys 20000] [--partitions 12] [--out FILE]
  *
  * The rows are get, set, mixed, watch, atomic, list-10, list-100, transaction, transaction-32, lock, set-large,
  * list-10-tables, list-100-tables, get-120, list-10-120 and set-at-start.
  *
  * Each target has three nodes, and a client in a process of its own. Flotilla runs once for each value of --leaders,
- * which sets placement.leaders; all other settings are the defaults. etcd3 talks to etcd's leader. For each row all
- * warm up, and then take turns in alternating order. Exits with 1 if a call fails or a goal is missed.
+ * which sets placement.leaders, or with auto bootstrap.partitions; all other settings are the defaults. etcd3 talks to
+ * etcd's leader. For each row all warm up, and then take turns in alternating order. Exits with 1 if a call fails or a
+ * goal is missed.
  */
 import { startCluster } from '../dist/testing/cluster.js';
 import { Helper } from './lib/helper.js';
@@ -21,7 +22,7 @@ import { startEtcd } from './lib/targets.js';
 const warmUpSecondsMax = 10;
 const startSeconds = 3;
 /** By layout. */
-const geometricMeansMin = { together: 1.5, spread: 1.05 };
+const geometricMeansMin = { auto: 1.5, together: 1.5, spread: 1.05 };
 /** With 120 partitions, the most that a listing of ten keys may cost, in gets. */
 const listingGetsMax = 10;
 /** More than two memtables of the default size. */
@@ -108,7 +109,7 @@ function chooseRows({ rows: list, seconds, turns, keys, partitions, 'warm-up': w
 function chooseLayouts(list) {
   const layouts = [...new Set(list.split(','))];
   const unknown = layouts.find((layout) => !Object.hasOwn(geometricMeansMin, layout));
-  if (unknown !== undefined) throw new Error(`--leaders accepts together and spread, not "${unknown}"`);
+  if (unknown !== undefined) throw new Error(`--leaders accepts auto, together and spread, not "${unknown}"`);
   return layouts;
 }
 
@@ -189,8 +190,12 @@ class Contender {
   async #start(partitions) {
     await this.stop();
     const isEtcd = this.#library === 'etcd3';
-    const settings = { placement: { leaders: this.#name } };
-    const cluster = isEtcd ? await startEtcd() : await startCluster({ partitions, settings, timeoutMs: 60_000 });
+    const isAuto = this.#name === 'auto';
+    const layout = {
+      partitions: isAuto && partitions === 12 ? 'auto' : partitions,
+      settings: { placement: { leaders: isAuto ? 'together' : this.#name } },
+    };
+    const cluster = isEtcd ? await startEtcd() : await startCluster({ ...layout, timeoutMs: 60_000 });
     const pids = isEtcd ? cluster.pids() : cluster.nodes.map(({ pid }) => pid);
     this.#running = { cluster, pids, partitions, helper: new Helper('everyday-load.js'), isFilled: false };
   }
@@ -242,7 +247,7 @@ function checkGoals(medians) {
   for (const [layout, meanMin] of Object.entries(geometricMeansMin)) {
     const own = (name) => medians.find(({ row }) => row === name)?.byTarget[layout];
     for (const row of withGoal) {
-      if (layout !== 'together' || own(row)?.ratio === undefined) continue;
+      if (layout === 'spread' || own(row)?.ratio === undefined) continue;
       summary.least(`${layout}, ${row}: throughput relative to etcd3`, own(row).ratio, rows[row].goal);
     }
     // Each is NaN unless all its rows were run.

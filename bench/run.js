@@ -27,6 +27,7 @@ const benches = {
   capacity: async () => (await import('./capacity.js')).capacity(args),
   failover: async () => (await import('./failover.js')).failover(args),
   backup: async () => (await import('./backup.js')).backup(args),
+  split: async () => (await import('./split.js')).split(args),
   cliffs: async () => (await import('./cliffs.js')).cliffs(args),
   overload: async () => (await import('./overload.js')).overload(args),
   elastic: async () => (await import('./elastic.js')).elastic(args),
