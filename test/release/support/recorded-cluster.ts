@@ -38,7 +38,9 @@ export function useRecordedCluster(commit: string) {
 
   beforeAll(async () => {
     execFileSync('tar', ['-xzf', recordedFile(commit, 'data.tar.gz'), '-C', directory]);
-    launched = await Promise.all(configs.map((config) => launch(workingTree, directory, config)));
+    // With the recording's ten entries, a few elections would compact the log behind its watch cursor.
+    const raft = { logKeepEntries: 1000 };
+    launched = await Promise.all(configs.map((config) => launch(workingTree, directory, { ...config, raft })));
     await Promise.all(launched.map(({ ready }) => ready));
   });
 
