@@ -196,7 +196,7 @@ async function runAll(contenders, cases, { keys, seconds, turns, 'warm-up': warm
     for (let turn = 1; turn <= turns; turn += 1) {
       for (const contender of turn % 2 === 1 ? contenders : contenders.toReversed()) {
         // Compaction that one run leaves behind must not slow the next.
-        for (const { cluster } of contenders) await waitAtRest(cluster.pids());
+        await waitAtRest(contenders.flatMap(({ cluster }) => cluster.pids()));
         const run = { case: name, turn, ...(await contender.run({ ...load, keys, seconds })) };
         runs.push(run);
         const cells = Object.entries(figures).map(([figure, [, decimals]]) => run[figure].toFixed(decimals));

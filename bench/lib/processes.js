@@ -28,14 +28,14 @@ export function stolenSeconds() {
 const restSpanMs = 1000;
 const restPercent = 10;
 
-/** Waits until these processes use under 10% of a core for a second, so that compaction and catch-up are over. */
+/** Waits until compaction and catch-up are over: for a second, the processes use under 10% of a core per three. */
 export async function waitAtRest(pids, timeoutMs = 120_000) {
   const until = performance.now() + timeoutMs;
   for (;;) {
     const [before, startedAt] = [cpuSeconds(pids), performance.now()];
     await sleep(restSpanMs);
     const percent = ((cpuSeconds(pids) - before) * 100_000) / (performance.now() - startedAt);
-    if (percent < restPercent) return;
+    if (percent < restPercent * Math.max(1, pids.length / 3)) return;
     if (performance.now() > until)
       throw new Error(`the nodes still use ${percent.toFixed(0)}% of a core after ${timeoutMs} ms`);
   }
