@@ -278,7 +278,9 @@ it('messages are sent only after both ends have completed the handshake', async 
 });
 
 async function startA(changes: Partial<Omit<TransportOptions, 'self'>> = {}): Promise<void> {
-  const logger = pino({ level: 'warn' }, { write: (line) => void warnings.push(JSON.parse(line) as never) });
+  // A line that this node logs after its test must not reach the list of the next one.
+  const lines = warnings;
+  const logger = pino({ level: 'warn' }, { write: (line) => void lines.push(JSON.parse(line) as never) });
   node = await startNode(nodeA, witness, { logger, ...changes });
   cleanUps.push(() => node.close());
 }

@@ -38,8 +38,10 @@ async function tokenWith(grants: object, name = 'app'): Promise<CreatedTokenBody
 }
 
 beforeEach(async () => {
-  logged = [];
-  const log = (fields: object | string): void => void logged.push(fields as object);
+  // The audit log reports suppressed lines a second later, perhaps during another test, so each node has its own list.
+  const lines: object[] = [];
+  logged = lines;
+  const log = (fields: object | string): void => void lines.push(fields as object);
   front = await startFront({ logger: { ...silentLogger, info: log, warn: log }, limits: { slowRequestMs: 0 } });
   admin = (await createToken({ name: 'root', roles: ['admin'] }, 'none')).token;
   expectJson(await as(admin, 'POST /v1/auth/enable'), 'authStatus');

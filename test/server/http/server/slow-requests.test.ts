@@ -1,4 +1,5 @@
 /** A slow request logs one line that identifies it. A flood of them logs a few, and a count of the rest. */
+import { once } from 'node:events';
 import { afterEach, expect, it, vi } from 'vitest';
 import { pino } from 'pino';
 import type { LimitsConfig } from '../../../../src/config/config.ts';
@@ -22,7 +23,9 @@ afterEach(async () => {
   for (const front of fronts.splice(0)) await front.close();
 });
 
+/** The clock that times requests moves only when a test moves it, so a busy machine makes no request slow. */
 async function start(limits: Partial<LimitsConfig>): Promise<{ readonly front: Front; readonly lines: Line[] }> {
+  vi.useFakeTimers({ toFake: ['performance'] });
   const { logger, lines } = noted();
   const front = await startFront({ limits, logger });
   fronts.push(front);
@@ -31,7 +34,7 @@ async function start(limits: Partial<LimitsConfig>): Promise<{ readonly front: F
 
 function slowNext({ node }: Front, ms: number): void {
   node.answerNext(async (_request, store) => {
-    await new Promise((resolve) => setTimeout(resolve, ms));
+    vi.advanceTimersByTime(ms);
     return store();
   });
 }
@@ -43,7 +46,7 @@ it('logs a slow request with the request id of its response, and no other reques
   const answer = await send(front.baseUrl, { method: 'PUT', path: '/v1/kv/secret', body: 'x' });
   slowNext(front, 80);
   await send(front.baseUrl, { path: '/v1/kv/none', headers: { 'X-Request-Id': 'mine' } });
-  const common = { level: 40, msg: 'slow request', partition: 1, term: 7, ms: expect.any(Number) as number };
+  const common = { level: 40, msg: 'slow request', partition: 1, term: 7, ms: 80 };
   expect(lines).toEqual([
     {
       ...common,
@@ -56,7 +59,6 @@ it('logs a slow request with the request id of its response, and no other reques
     { ...common, requestId: 'mine', method: 'GET', operation: 'get', outcome: 'not_found', status: 404 },
   ]);
   expect(answer.headers['x-request-id']).toBeTruthy();
-  for (const { ms } of lines) expect(ms).toBeGreaterThanOrEqual(60);
   const families = parseExposition((await send(front.baseUrl, { path: '/metrics' })).body.toString());
   expect(valueOf(families, 'flotilla_http_slow_requests_total')).toBe(2);
 });
@@ -64,8 +66,11 @@ it('logs a slow request with the request id of its response, and no other reques
 it('logs a request whose client disconnected', async () => {
   const { front, lines } = await start({ slowRequestMs: 60 });
   const leaving = await RawConnection.open(front.baseUrl);
-  leaving.write('PUT /v1/kv/a HTTP/1.1\r\nHost: h\r\nContent-Length: 10\r\n\r\nhalf');
-  await new Promise((resolve) => setTimeout(resolve, 100));
+  leaving.write('PUT /v1/kv/a HTTP/1.1\r\nHost: h\r\nContent-Length: 10\r\nExpect: 100-continue\r\n\r\n');
+  // The interim response shows that the node has begun to time the request.
+  await once(leaving.socket, 'data');
+  leaving.write('half');
+  vi.advanceTimersByTime(100);
   leaving.socket.destroy();
   await expect.poll(() => lines).toHaveLength(1);
   expect(lines[0]).toMatchObject({ msg: 'slow request', operation: 'put', outcome: 'gone', method: 'PUT' });
