@@ -121,6 +121,21 @@ describe('after a build, entries and records agree', () => {
   });
 });
 
+it('an entry that a build adds for a value that was just replaced is never read, and is deleted later', async () => {
+  await plain.insert('ada', { email: 'a', team: 'red' });
+  const txn = (send: () => unknown, { then = [] }: Transaction) => {
+    if (!then.some(({ key }) => String(key).startsWith('users/index/'))) return send();
+    return teamsOf(store).update('ada', { team: 'blue' }).then(send);
+  };
+  const batch = () => Promise.reject(new Error('interrupted'));
+  await expect(teamsOf(intercepted(store, { txn, batch })).buildIndexes()).rejects.toThrow('interrupted');
+  expect(await entries()).toEqual(['index/team/s:blue!ada ada', 'index/team/s:red!ada ada']);
+  await expect(teamsOf(store).by('team').count()).rejects.toMatchObject({ code: 'index_not_built' });
+
+  await teamsOf(store).buildIndexes();
+  expect(await entries()).toEqual(['index/team/s:blue!ada ada']);
+});
+
 it('a build does not take a unique entry that a writer has taken since the build read it', async () => {
   await plain.insert('ada', { email: 'same' });
   let written: Promise<unknown> | undefined;

@@ -7,6 +7,7 @@ import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { z } from 'zod';
+import type { BuildState } from '../../src/client/collections/build-state.ts';
 import { collection } from '../../src/client/collections/collection.ts';
 import { indexKeys } from '../../src/client/collections/layout.ts';
 import { connect, type Store } from '../../src/client/connect.ts';
@@ -274,11 +275,15 @@ function drained(store: Store): Promise<void> {
   return expect.poll(living, patience).toBe(0);
 }
 
-/** Returns the number of built indexes. One that is still being built may lack entries, but has no wrong one. */
+/**
+ * Returns the number of built indexes. The records that a build has visited have their entries. Its first pass may add
+ * outdated entries, so while it runs, only the entries that its second pass has visited must have a record.
+ */
 async function checkIndexes(store: Store, after: string): Promise<number> {
   const keys = await vi.waitFor(() => all(store.scan('users/', { consistency: 'snapshot' })), patience);
   const under = (prefix: string) => keys.filter(({ keyText }) => keyText.startsWith(prefix));
   const records = under('users/records/').map(({ keyText, json }) => ({
+    key: keyText,
     id: keyText.split('/')[2]!,
     user: json<{ email: string }>(),
   }));
@@ -286,11 +291,19 @@ async function checkIndexes(store: Store, after: string): Promise<number> {
   const definitions = [{ fields: ['email'], unique: true }, { fields: ['team', 'age'] }] as const;
   const indexes = definitions.map((definition) => indexKeys('users', '', definition));
   return indexes.filter((index) => {
-    const expected = records.map(({ id, user }) => `${index.entryOf(id, user)!} "${id}"`);
-    const entries = under(index.prefix).map(({ keyText, text }) => `${keyText} ${text()}`);
-    const isBuilt = under(index.buildKey)[0]?.json<{ built: boolean }>().built === true;
-    expect(entries, after).toEqual(expected.filter((entry) => isBuilt || entries.includes(entry)).toSorted());
-    return isBuilt;
+    const { built = false, position } = under(index.buildKey)[0]?.json<BuildState>() ?? {};
+    const hasPassed = (pass: string, key: string) => position?.pass === pass && key <= (position.after ?? '');
+    const isIndexed = (key: string) => built || position?.pass === 'entries' || hasPassed('records', key);
+    const mayBeOutdated = (key: string) => !built && position !== undefined && !hasPassed('entries', key);
+
+    const expected = records.map(({ key, id, user }) => ({ key, line: `${index.entryOf(id, user)!} "${id}"` }));
+    const entries = under(index.prefix).map(({ keyText, text }) => ({ key: keyText, line: `${keyText} ${text()}` }));
+    const missing = expected.filter(({ key, line }) => isIndexed(key) && !entries.some((each) => each.line === line));
+    const wrong = entries.filter(
+      ({ key, line }) => !mayBeOutdated(key) && !expected.some((each) => each.line === line),
+    );
+    expect({ missing, wrong }, after).toEqual({ missing: [], wrong: [] });
+    return built;
   }).length;
 }
 
