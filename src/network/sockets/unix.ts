@@ -9,6 +9,8 @@ import { tmpdir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 import { sharedBufferReader, type OnBytes } from './read-in-place.ts';
 
+type Probed = Socket | 'gone' | NodeJS.ErrnoException;
+
 /** The limit on macOS. Linux allows 107. Node.js cuts a longer path without an error. */
 const pathBytesMax = 103;
 
@@ -34,7 +36,13 @@ export function dialUnix(path: string, onBytes?: OnBytes): Socket {
  * for a frozen process, and closes the socket of a process or thread that has ended. Unlike a process id, this works
  * across containers.
  */
-export function probeUnix(path: string): Promise<Socket | 'gone' | NodeJS.ErrnoException> {
+export async function probeUnix(path: string): Promise<Probed> {
+  const probed = await probeOnce(path);
+  // A listener that closes resets the connections in its queue. A second probe makes certain that it is gone.
+  return probed instanceof Error && probed.code === 'ECONNRESET' ? probeOnce(path) : probed;
+}
+
+function probeOnce(path: string): Promise<Probed> {
   return new Promise((resolve) => {
     const socket = dialUnix(path);
     socket.on('connect', () => resolve(socket));
