@@ -18,7 +18,8 @@ const countedAfterwards: readonly Exchange['operation'][] = ['txn', 'cluster', '
 export async function serveRoute(context: HttpContext, exchange: Exchange, route: Route): Promise<void> {
   const { method = '', url = '' } = exchange.request;
   exchange.operation = typeof route.operation === 'string' ? route.operation : route.operation(method);
-  if (route.access !== 'public' && maybeRefuseCaller(context, exchange, route.access, route.path)) return;
+  const access = typeof route.access === 'string' ? route.access : route.access(method);
+  if (access !== 'public' && maybeRefuseCaller(context, exchange, access, route.path)) return;
   if (!route.methods.includes(method)) {
     const refusal = methodNotAllowed(route.methods.join(', '));
     const hint = route.path === '/set/' ? ` ${setSlashHint}` : '';

@@ -46,6 +46,9 @@ const samples: Readonly<Record<string, Sample>> = {
   'POST /v1/cluster/upgrade/finalize': ['admin'],
   'GET /v1/backup': ['backup'],
   'POST /v1/cluster/partitions/{id}/leader': ['admin', () => ['/v1/cluster/partitions/99/leader', { nodeId: 'n1' }]],
+  'POST /v1/cluster/partitions/{id}/split': ['admin', () => ['/v1/cluster/partitions/1/split?dry_run=true']],
+  // It has no body, because the role must be checked before the body is.
+  'PUT /v1/cluster/partitions': ['admin'],
   'POST /v1/restore': ['admin'],
   'DELETE /v1/restore': ['admin'],
   'GET /v1/auth': ['monitor'],
@@ -99,13 +102,16 @@ const keyRoutes = [keyPrefix, base64KeyPrefix].map((path) => {
   return { path, access: 'token' as const, methods: keyMethods.split(', ') };
 });
 const table = [...routes, ...keyRoutes].flatMap(({ path, access, methods }) =>
-  methods.map((method) => ({
-    path,
+  methods.map((method) => {
+    const rule = typeof access === 'string' ? access : access(method);
     // `status` is any token, too. It differs only while the node cannot confirm its policy.
-    access: access === 'status' ? 'token' : access,
-    method,
-    name: `${method === 'HEAD' ? 'GET' : method} ${path}`,
-  })),
+    return {
+      path,
+      access: rule === 'status' ? 'token' : rule,
+      method,
+      name: `${method === 'HEAD' ? 'GET' : method} ${path}`,
+    };
+  }),
 );
 
 /** Each token has one of these roles. `other` may read and write a neighbouring prefix. */

@@ -30,7 +30,7 @@ const setReplicas = endpoint({ ...planned, body: 'setReplicas' }, (request) =>
   change(request, { type: 'set_replicas', factor: request.body.factor }),
 );
 
-/** It shares its route with the list of the partitions, so `admin` checks the role. */
+/** It shares its route with the list of the partitions. */
 export const setPartitions = endpoint({ ...planned, body: 'setPartitions' }, (request) => {
   const { count, auto } = request.body;
   if (count === undefined && auto === undefined) return failure('invalid_request', 'Send count, auto or both.');

@@ -96,10 +96,15 @@ const getUpgrade = endpoint({}, async ({ admin, principal }) => json('upgrade', 
 
 export const mapRoutes = [
   route('/v1/cluster', 'status', 'cluster', { GET: getCluster }),
-  route('/v1/cluster/partitions', 'status', (method) => (method === 'PUT' ? 'change_cluster' : 'cluster'), {
-    GET: listPartitions,
-    PUT: setPartitions,
-  }),
+  route(
+    '/v1/cluster/partitions',
+    (method) => (method === 'PUT' ? 'admin' : 'status'),
+    (method) => (method === 'PUT' ? 'change_cluster' : 'cluster'),
+    {
+      GET: listPartitions,
+      PUT: setPartitions,
+    },
+  ),
 ];
 
 export const clusterStatusRoutes = [

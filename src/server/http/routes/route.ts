@@ -10,8 +10,8 @@ import type { RequestMemory } from '../../service/memory-budget.ts';
 export interface Route {
   /** An exact path. A trailing slash matches any rest, and `{id}` matches one segment. */
   readonly path: string;
-  /** The role that all its methods require. The service authorizes keys, so their routes need only `token`. */
-  readonly access: Permission | 'public';
+  /** The required role, or a function that derives it from the method. For keys it is `token`: the service checks them. */
+  readonly access: Permission | 'public' | ((method: string) => Permission);
   /** The label for metrics and logs, or a function that derives it from the method. */
   readonly operation: Operation | ((method: string) => Operation);
   /** Any other method gets 405. */
