@@ -1,6 +1,6 @@
 /**
- * The program of the node's thread, which `launcher.ts` runs. Whatever happens here ends only this thread: `process.exit` does, and so does an
- * uncaught error, which `NodeThread` reports as a failure.
+ * The program of the node's thread, which `launcher.ts` runs. Whatever happens here ends only this thread:
+ * `process.exit` does, and so does an uncaught error, which `NodeThread` reports as a failure.
  */
 import { parentPort, workerData, type MessagePort } from 'node:worker_threads';
 import { errorMessage } from '../base/errors.ts';
