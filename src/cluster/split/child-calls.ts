@@ -102,7 +102,10 @@ async function takeStep(
     const raised = replica.changeConfiguration({ type: 'raiseIncarnation', incarnation });
     if (raised.type !== 'appended') return blocked("the child cannot take its parent's generation yet");
   }
-  if (!isOpen && logTime > 0) replica.logClock.advanceTo(logTime);
+  if (!isOpen && logTime > 0) {
+    replica.logClock.advanceTo(logTime);
+    if (replica.logClock.now() < logTime) return blocked("the child cannot take its parent's time yet");
+  }
   // The log stamps and keeps the body, and the call may be repeated.
   const result = await propose(Buffer.from(body), deadlineAt);
   if (result.type === 'failed') return blocked(result.detail);

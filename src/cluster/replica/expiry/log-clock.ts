@@ -88,7 +88,8 @@ export class LogClock {
     if (known && timeTerm < this.#timeTerm) return;
     if (known && timeTerm === this.#timeTerm && this.#hasReached(logTime)) return;
     if (timeTerm > this.#timeTerm) this.#leads = false;
-    this.#timeTerm = timeTerm;
+    // A late vote may bring a leader its first reading. With that term, it would take its own entries for a successor's.
+    if (!this.#leads) this.#timeTerm = timeTerm;
     this.#take(Math.max(logTime, this.#appliedTime));
   }
 

@@ -129,3 +129,13 @@ test('only a leader takes a step, and never backwards', () => {
   clock.advanceTo(2000);
   expect(clock.reading()).toEqual(at(2, 5010));
 });
+
+test('a leader that learns the time from a late vote keeps its own term, and can still take a step', () => {
+  const clock = clockWith(unknown);
+  clock.lead(2 as Term);
+  clock.follow(at(1, 46));
+  expect(clock.reading()).toEqual(at(2, 46));
+  clock.applied(at(2, 46));
+  clock.advanceTo(5000);
+  expect(clock.reading()).toEqual(at(2, 5000));
+});
