@@ -6,7 +6,8 @@
  */
 import { expect, test } from 'vitest';
 import { startCluster } from '../../src/testing/cluster.ts';
-import { fuzz } from './fuzz/run.ts';
+import { everyRefusal } from './fuzz/refused.ts';
+import { askEach, fuzz } from './fuzz/run.ts';
 
 const requestsInBrief = 1500;
 const requests = Number(process.env['FUZZ_REQUESTS'] ?? requestsInBrief);
@@ -16,6 +17,16 @@ const timeoutMs = 30_000 + requests * 20;
 
 /** Rules out spurious elections on a busy machine, which would cause a legitimate 503. */
 const settings = { raft: { electionTicksMin: 100, electionTicksMax: 200 } };
+
+test('every node refuses each known bad request with its code', { timeout: 120_000 }, async () => {
+  const cluster = await startCluster({ settings });
+  try {
+    const nodes = cluster.nodes.map(({ url }) => url);
+    await expect(askEach(everyRefusal, nodes)).resolves.toBeUndefined();
+  } finally {
+    await cluster.close();
+  }
+});
 
 test(
   `${requests} requests of all kinds get responses that match their schemas, and the data is byte-exact (seed ${seed})`,

@@ -2,10 +2,10 @@
 import fc from 'fast-check';
 import type { ErrorCode } from '../../../src/api/errors.ts';
 import type { Call } from '../../server/http/http-client.ts';
-import { pathOf, spelling } from './keys.ts';
+import { pathOf, spelling, type Spelling } from './keys.ts';
 import { index, keyAt } from './single-key.ts';
 import { expectRefusal, type Move } from './stream.ts';
-import { badTtl } from './values.ts';
+import { badTtls } from './values.ts';
 
 function refused(request: Call, ...codes: ErrorCode[]): Move {
   return () => ({
@@ -15,7 +15,7 @@ function refused(request: Call, ...codes: ErrorCode[]): Move {
   });
 }
 
-const keyMethod = fc.constantFrom('GET', 'HEAD', 'PUT', 'DELETE');
+const keyMethods = ['GET', 'HEAD', 'PUT', 'DELETE'];
 
 const badKeys = [
   ...['', '%', '%f', '%zz', 'a%', '%FF', '%C0%AF', '%ED%A0%80', '%F4%90%80%80', 'x'.repeat(1025), '%00'.repeat(1025)],
@@ -25,9 +25,9 @@ const badBase64 = ['', '!', 'YQ==', 'YR', 'Y', 'a+b', 'a/b', '%59%51', 'A'.repea
   (key) => `/v1/kv64/${key}`,
 );
 
-const badKey: fc.Arbitrary<Move> = fc
-  .record({ method: keyMethod, path: fc.constantFrom(...badKeys, ...badBase64) })
-  .map((request) => refused(request, 'invalid_key'));
+const withBadKeys: readonly Move[] = [...badKeys, ...badBase64].flatMap((path) =>
+  keyMethods.map((method) => refused({ method, path }, 'invalid_key')),
+);
 
 const badQueries: readonly (readonly [string, ErrorCode])[] = [
   ['?consistency=strong', 'invalid_request'],
@@ -68,28 +68,26 @@ interface Wrong {
   readonly code: ErrorCode;
 }
 
-/** Writes to keys of the stream. */
-const badPut: fc.Arbitrary<Move> = fc
-  .record({
-    at: index,
-    spelling,
-    wrong: fc.oneof(
-      badTtl.map((ttl): Wrong => ({
-        query: `?ttl=${encodeURIComponent(ttl)}`,
-        headers: {},
-        code: 'invalid_ttl',
-      })),
-      fc.constantFrom(...badQueries).map(([query, code]): Wrong => ({ query, headers: {}, code })),
-      fc
-        .constantFrom(...badHeaders)
-        .map(([name, sent, code]): Wrong => ({ query: '', headers: { [name]: sent }, code })),
-    ),
-  })
-  .map((drawn): Move => (stream) => {
-    const path = pathOf(keyAt(stream, drawn.at), drawn.spelling) + drawn.wrong.query;
-    const { headers, code } = drawn.wrong;
+const wrongTtls = badTtls.map((ttl): Wrong => ({
+  query: `?ttl=${encodeURIComponent(ttl)}`,
+  headers: {},
+  code: 'invalid_ttl',
+}));
+const wrongQueries = badQueries.map(([query, code]): Wrong => ({ query, headers: {}, code }));
+const wrongHeaders = badHeaders.map(([name, sent, code]): Wrong => ({ query: '', headers: { [name]: sent }, code }));
+const wrongs = [...wrongTtls, ...wrongQueries, ...wrongHeaders];
+
+/** Writes to a key of the stream. */
+function wrongPut({ query, headers, code }: Wrong, at: number, how: Spelling): Move {
+  return (stream) => {
+    const path = pathOf(keyAt(stream, at), how) + query;
     return refused({ method: 'PUT', path, headers, body: Buffer.from('wrong') }, code)(stream);
-  });
+  };
+}
+
+const badPut: fc.Arbitrary<Move> = fc
+  .tuple(fc.constantFrom(...wrongs), index, spelling)
+  .map((drawn) => wrongPut(...drawn));
 
 const large = 'x'.repeat(1024 * 1024 + 1);
 const deep = '['.repeat(100_000) + ']'.repeat(100_000);
@@ -155,11 +153,9 @@ const badJson: readonly (readonly [string, string, ...ErrorCode[]])[] = [
 
 const jsonHeaders = { 'Content-Type': 'application/json' };
 
-const badBody: fc.Arbitrary<Move> = fc
-  .constantFrom(...badJson)
-  .map(([path, body, ...codes]) =>
-    refused({ method: 'POST', path, headers: jsonHeaders, body: Buffer.from(body) }, ...codes),
-  );
+const badBodies: readonly Move[] = badJson.map(([path, body, ...codes]) =>
+  refused({ method: 'POST', path, headers: jsonHeaders, body: Buffer.from(body) }, ...codes),
+);
 
 const sound = Buffer.from('{"ops":[]}');
 const elsewhere: readonly Move[] = [
@@ -228,8 +224,16 @@ const elsewhere: readonly Move[] = [
 ];
 
 export const refusedMoves: readonly fc.WeightedArbitrary<Move>[] = [
-  { weight: 3, arbitrary: badKey },
+  { weight: 3, arbitrary: fc.constantFrom(...withBadKeys) },
   { weight: 4, arbitrary: badPut },
-  { weight: 4, arbitrary: badBody },
+  { weight: 4, arbitrary: fc.constantFrom(...badBodies) },
   { weight: 3, arbitrary: fc.constantFrom(...elsewhere) },
+];
+
+/** Each of these requests once. A random run draws only some of them. */
+export const everyRefusal: readonly Move[] = [
+  ...withBadKeys,
+  ...wrongs.map((wrong) => wrongPut(wrong, 0, 'usual')),
+  ...badBodies,
+  ...elsewhere,
 ];

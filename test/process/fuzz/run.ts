@@ -55,7 +55,7 @@ export async function fuzz({ nodes, requests, seed }: FuzzOptions): Promise<Fuzz
           plan,
           node,
           answer: asked.answer,
-          where: `seed ${seed}, stream ${number}, request ${sent}`,
+          where: `seed ${seed}, stream ${number}, request ${sent} (replay with FUZZ_SEED)`,
         });
       }
       report.redirects += asked.redirects;
@@ -70,6 +70,23 @@ export async function fuzz({ nodes, requests, seed }: FuzzOptions): Promise<Fuzz
     const [broken] = (await Promise.allSettled(streams)).filter((one) => one.status === 'rejected');
     if (broken !== undefined) throw broken.reason;
     return report;
+  } finally {
+    agent.destroy();
+  }
+}
+
+/** Sends each of the moves to each node, in one stream. */
+export async function askEach(moves: readonly Move[], nodes: readonly string[]): Promise<void> {
+  const agent = new Agent({ keepAlive: true });
+  const stream = new Stream('each', keyPools(1, 1)[0]!);
+  try {
+    for (const [number, one] of moves.entries()) {
+      for (const node of nodes) {
+        const plan = one(stream);
+        const { failure, answer } = await askAndJudge(plan, { node, nodes, agent });
+        if (failure !== undefined) throw described(failure, { plan, node, answer, where: `request ${number}` });
+      }
+    }
   } finally {
     agent.destroy();
   }
@@ -150,7 +167,7 @@ function described(
     bytes === undefined ? 'none' : `${bytes.length} bytes, base64 ${bytes.toString('base64').slice(0, shownBytesMax)}`;
   const lines = [
     failure instanceof Error ? failure.message : String(failure),
-    `${where} (replay with FUZZ_SEED)`,
+    where,
     `${method} ${node}${path}`,
     `headers ${JSON.stringify(headers ?? {})}`,
     `body ${shown}`,

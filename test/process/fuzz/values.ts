@@ -49,7 +49,7 @@ export const longTtl: fc.Arbitrary<string> = fc.constantFrom(
   '86400.5s',
   '36000000ms',
 );
-export const badTtl: fc.Arbitrary<string> = fc.constantFrom(
+export const badTtls: readonly string[] = [
   '',
   '0',
   '0s',
@@ -63,7 +63,7 @@ export const badTtl: fc.Arbitrary<string> = fc.constantFrom(
   '0.1ms',
   '1s ',
   '９s',
-);
+];
 
 export interface ShortTtl {
   readonly sent: string;

@@ -41,6 +41,16 @@ it.each([true, false])('accepts the largest cursor of 4,096 partitions (fast pat
   }
 });
 
+it.each([true, false])('limits the headers by the current partition count (fast path: %s)', async (fastPath) => {
+  front = await startFront({ limits: { fastPath } });
+  const request = { path: '/v1/kv/a', headers: { 'X-Large': 'x'.repeat(17 * 1024) } };
+  expectProblem(await send(front.baseUrl, request), 'headers_too_large');
+
+  const partitions = Array.from({ length: 200 }, (_, at) => (at + 1) as PartitionId);
+  vi.spyOn(FakeNode.prototype, 'partitions').mockReturnValue(partitions);
+  expectProblem(await send(front.baseUrl, request), 'key_not_found');
+});
+
 describe('an EventSource', () => {
   const cursor = largestCursor([onePartition]);
   const accept = { Accept: 'text/event-stream' };

@@ -6,6 +6,7 @@ import { STATUS_CODES } from 'node:http';
 import { errorTable, problem, problemContentType, type ErrorCode } from '../../../api/errors.ts';
 import type { Connection } from './connection.ts';
 import type { ExchangeHost } from './exchange.ts';
+import { headersTooLarge } from './header-limit.ts';
 
 export function refuseBrokenRequest(options: {
   readonly error: NodeJS.ErrnoException;
@@ -53,7 +54,7 @@ interface Description {
 function describe(code: string | undefined): Description | undefined {
   switch (code) {
     case 'HPE_HEADER_OVERFLOW':
-      return { code: 'headers_too_large', detail: 'The request line and headers exceed the size limit.' };
+      return headersTooLarge;
     case 'HPE_CHUNK_EXTENSIONS_OVERFLOW':
       return { code: 'value_too_large', detail: 'The chunk extensions exceed the size limit.' };
     case 'ERR_HTTP_REQUEST_TIMEOUT':

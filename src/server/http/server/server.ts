@@ -25,9 +25,10 @@ import { failure } from '../failure.ts';
 import { maybeHandleFast } from './fast-path.ts';
 import type { HttpContext } from '../http-context.ts';
 import { checkAdmission, checkCluster, checkRequest } from './gate.ts';
+import { checkHeaderSize, parserHeaderBytesMax } from './header-limit.ts';
 import { RequestIds } from './request-ids.ts';
 import { RequestObserver } from './request-observer.ts';
-import { cursorAllowanceBytes, refuse } from '../watch-resume.ts';
+import { refuse } from '../watch-resume.ts';
 
 export interface HttpServer {
   /** The URL that it listens on, without a trailing slash. */
@@ -393,7 +394,9 @@ class Listener implements ExchangeHost {
     // The client disconnected while the request was queued, so it is dropped without being started.
     if (exchange.connection.socket.destroyed) return exchange.abandon();
     const refusal =
-      checkCluster(exchange.request, this.clusterId()) ?? checkRequest(this.#context.config.limits, exchange);
+      checkHeaderSize(this.#context, exchange.request) ??
+      checkCluster(exchange.request, this.clusterId()) ??
+      checkRequest(this.#context.config.limits, exchange);
     if (refusal !== undefined) return exchange.problem(refusal);
     if (maybeHandleFast(this.#context, exchange)) return;
     // The application is a part of the program, so a failure to load it stops the node.
@@ -403,12 +406,10 @@ class Listener implements ExchangeHost {
   }
 }
 
-/** The header limit is fixed when the server starts, and each later split makes watch cursors longer. */
-const splitsPerStartMax = 256;
-
-function serverOptions({ config: { limits }, kv }: HttpContext): ServerOptions {
+function serverOptions(context: HttpContext): ServerOptions {
+  const { limits } = context.config;
   return {
-    maxHeaderSize: limits.headerBytesMax + cursorAllowanceBytes(kv.partitionCount() + splitsPerStartMax),
+    maxHeaderSize: parserHeaderBytesMax(context),
     headersTimeout: limits.headersTimeoutMs,
     requestTimeout: limits.receiveTimeoutMs,
     keepAliveTimeout: limits.keepAliveTimeoutMs,
