@@ -1,10 +1,12 @@
 /**
  * Lets one store at a time start a thread to replace a host. The turn is a socket that is named after that host, and
- * only one store can bind it. If its holder has died, the next number counts.
+ * only one store can create that name. If its holder has died, the next number counts.
  *
  * Safety: a turn only saves work. A store may contend without one, because the lock decides.
  */
+import { randomUUID } from 'node:crypto';
 import fs from 'node:fs';
+import type { Server } from 'node:net';
 import { isListening, listenAt, readHost, removeFiles, sidePath } from './rendezvous.ts';
 
 /** Returns the function that ends the turn, or undefined if another store has it. Rejects if it cannot tell. */
@@ -12,15 +14,34 @@ export async function takeTurn(directory: string): Promise<(() => void) | undefi
   const lastHost = readHost(directory)?.socket ?? 'host-none.sock';
   for (let number = 0; ; number += 1) {
     const path = sidePath(directory, lastHost, `turn${number}`);
-    const server = listenAt(path, (socket) => socket.destroy())?.unref();
+    const server = listenAtOnce(path);
     if (server !== undefined) {
       return () => {
-        server.close();
         removeFiles(path);
+        server.close();
       };
     }
     // No socket can be created here, as in a new directory.
     if (!fs.existsSync(path)) return () => undefined;
     if (await isListening(path)) return undefined;
+  }
+}
+
+/**
+ * Undefined if `path` exists or cannot be created. Between its bind and its listen, a socket refuses connections like
+ * that of a dead holder, so it is linked to `path` only once it listens.
+ */
+function listenAtOnce(path: string): Server | undefined {
+  const ownPath = `${path}.${randomUUID().slice(0, 8)}`;
+  const server = listenAt(ownPath, (socket) => socket.destroy())?.unref();
+  if (server === undefined) return undefined;
+  try {
+    fs.linkSync(ownPath, path);
+    return server;
+  } catch {
+    server.close();
+    return undefined;
+  } finally {
+    removeFiles(ownPath);
   }
 }

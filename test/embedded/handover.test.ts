@@ -6,11 +6,11 @@ import { readHost } from '../../src/embedded/rendezvous.ts';
 import { hostPid, preloading, root, scratchDirectory, startShared, type Driven } from './application.ts';
 
 /** Applications that note the id of their process whenever they start a thread. */
-function watchedThreads(): { readonly env: NodeJS.ProcessEnv; readonly starters: () => number[] } {
+function watchedThreads(preloaded = ''): { readonly env: NodeJS.ProcessEnv; readonly starters: () => number[] } {
   const file = join(scratchDirectory(), 'threads');
   writeFileSync(file, '');
   const note = `require('fs').appendFileSync(${JSON.stringify(file)}, process.pid + ' ')`;
-  const env = preloading(`if (!require('worker_threads').isMainThread) ${note};`);
+  const env = preloading(`if (!require('worker_threads').isMainThread) ${note}; ${preloaded}`);
   return { env, starters: () => readFileSync(file, 'utf8').split(' ').slice(0, -1).map(Number) };
 }
 
@@ -40,8 +40,22 @@ it('hands over to its newest guest, which alone starts a thread, and does so whi
   expect([hostPid(directory), starters()]).toEqual([pids[2], [pids[2]]]);
 });
 
-it('is replaced by one thread when it is killed', async () => {
-  const [directory, { env, starters }] = [scratchDirectory(), watchedThreads()];
+/** Pauses an application between binding a Unix socket and listening on it, as a busy machine may. */
+const slowListen = `
+  if (require('worker_threads').isMainThread) {
+    const { prototype } = process.binding('pipe_wrap').Pipe;
+    const { listen } = prototype;
+    prototype.listen = function (backlog) {
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 100);
+      return listen.call(this, backlog);
+    };
+  }`;
+
+it.each([
+  ['its guests run freely', ''],
+  ['its guests are slow to listen', slowListen],
+])('is replaced by one thread when it is killed and %s', async (_, preloaded) => {
+  const [directory, { env, starters }] = [scratchDirectory(), watchedThreads(preloaded)];
   const host = await startShared(directory);
   const { finish } = await busyGuests(directory, env);
   await host.kill();
