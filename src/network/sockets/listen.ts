@@ -50,5 +50,15 @@ export function interceptConnections(
   if (listeners.length === 0) return undefined;
   return (socket) => {
     for (const listener of listeners) listener.call(server, socket);
+    if (isTls(socket)) parseFromStream(socket);
   };
+}
+
+/**
+ * Node pauses its parser and the socket while earlier responses are unsent. TLS still delivers the records that it has
+ * already read, and the paused parser would refuse them as malformed (`HPE_PAUSED`). A 'data' listener makes the parser
+ * read from the socket's stream instead of its handle, and the stream holds those records until it resumes.
+ */
+function parseFromStream(socket: TLSSocket): void {
+  socket.on('data', () => undefined);
 }

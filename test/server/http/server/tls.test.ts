@@ -1,6 +1,8 @@
 /** TLS on the client port. */
 import { randomBytes, X509Certificate } from 'node:crypto';
+import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { once } from 'node:events';
+import type { IncomingMessage } from 'node:http';
 import { connect, type Socket } from 'node:net';
 import { Duplex } from 'node:stream';
 import { connect as connectTls, type TLSSocket } from 'node:tls';
@@ -38,6 +40,15 @@ const put = (path: string, value: string): string =>
 function ask(connection: RawConnection, request: string): Promise<Answer | undefined> {
   connection.write(request);
   return connection.answer();
+}
+
+/** The requests whose headers Node's parser has read since this call. */
+function parsedRequests(): IncomingMessage[] {
+  const requests: IncomingMessage[] = [];
+  const note = (message: unknown): void => void requests.push((message as { request: IncomingMessage }).request);
+  subscribe('http.server.request.start', note);
+  onTestFinished(() => void unsubscribe('http.server.request.start', note));
+  return requests;
 }
 
 describe.each([true, false])('with the fast path %s', (fastPath) => {
@@ -102,6 +113,26 @@ describe.each([true, false])('with the fast path %s', (fastPath) => {
     release();
     expect([(await connection.answer())?.status, (await connection.answer())?.status]).toEqual([201, 200]);
     expect((await connection.answer())?.body.toString()).toBe(value);
+  });
+
+  it('serves a request of several TLS records that arrives while earlier responses are unsent', async () => {
+    const connection = await (await start({ http: 'required' }, { fastPath })).open();
+    const requests = parsedRequests();
+    await ask(connection, put('/v1/kv/a', 'a'.repeat(1_000_000)));
+    // These responses exceed the kernel's buffers, so Node pauses its parser after the next request's headers.
+    const reads = 15;
+    connection.socket.pause();
+    connection.write(get('/v1/kv/a').repeat(reads));
+    await vi.waitFor(() => expect(requests[1]?.socket.writableNeedDrain).toBe(true), patiently);
+    // The records are small, so that one read of the server returns several.
+    (connection.socket as TLSSocket).setMaxSendFragment(512);
+    const value = randomBytes(2000).toString('hex');
+    connection.write(put('/v1/kv/b', value));
+    await vi.waitFor(() => expect(requests).toHaveLength(reads + 2), patiently);
+    connection.socket.resume();
+    for (let read = 0; read < reads; read += 1) expect((await connection.answer())?.status).toBe(200);
+    expect((await connection.answer())?.status).toBe(201);
+    expect((await ask(connection, get('/v1/kv/b')))?.body.toString()).toBe(value);
   });
 
   it('a corrupt TLS record closes the connection', async () => {
