@@ -38,11 +38,14 @@ export function closeIdleConnection(connection: Connection, host: ExchangeHost):
 }
 
 /** Discards input for a while before it destroys the socket, so that a reset cannot overtake the response. */
-function endWith(description: Description, { socket }: Connection, host: ExchangeHost): void {
-  const lingerTimer = setTimeout(() => socket.destroy(), host.lingerTimeoutMs);
-  socket.once('close', () => clearTimeout(lingerTimer));
-  socket.once('end', () => socket.destroySoon());
-  socket.end(rawProblem(description, host));
+function endWith(description: Description, connection: Connection, host: ExchangeHost): void {
+  const { socket } = connection;
+  connection.afterQueuedResponses(() => {
+    const lingerTimer = setTimeout(() => socket.destroy(), host.lingerTimeoutMs);
+    socket.once('close', () => clearTimeout(lingerTimer));
+    socket.once('end', () => socket.destroySoon());
+    if (socket.writable) socket.end(rawProblem(description, host));
+  });
 }
 
 interface Description {

@@ -2,6 +2,7 @@
  * One client connection, which orders its requests. Pipelined requests run concurrently while all of them are safe. An
  * unsafe one runs alone (RFC 9112, section 9.3.2), so a GET that is sent after a PUT sees it.
  */
+import type { ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { bytesFlushed } from '../../../network/sockets/write-progress.ts';
 import { ConnectionPrincipal } from './authorization.ts';
@@ -24,6 +25,8 @@ export class Connection {
   /** The flushed byte count that `stalledMs` last saw, or -1 if no output was pending, and when it last changed. */
   #flushedBytes = -1;
   #flushedAt = 0;
+  #queuedResponses = 0;
+  #onQueueSent: (() => void) | undefined;
   readonly #onClosed = new Set<() => void>();
   readonly #start: (exchange: Exchange) => void;
 
@@ -101,6 +104,24 @@ export class Connection {
       this.#waiting.shift();
       this.#run(next);
     }
+  }
+
+  /** Call for a complete response that Node holds back until the earlier ones are sent. */
+  noteQueued(response: ServerResponse): void {
+    this.#queuedResponses += 1;
+    response.once('finish', () => {
+      this.#queuedResponses -= 1;
+      if (this.#queuedResponses === 0) this.#onQueueSent?.();
+    });
+  }
+
+  /**
+   * Calls back once no response is queued. Safety: bytes that were written to the socket before that would overtake
+   * the queue, and the client could take an applied write for refused.
+   */
+  afterQueuedResponses(callback: () => void): void {
+    if (this.#queuedResponses === 0) callback();
+    else this.#onQueueSent = callback;
   }
 
   /**

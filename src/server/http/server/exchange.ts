@@ -187,6 +187,10 @@ export class Exchange {
   #finish(): void {
     if (this.#finished) return;
     this.#finished = true;
+    const response = this.#node?.response;
+    // A pipelined response has no socket until the earlier ones are sent.
+    const isQueued = this.responseStarted && response?.socket === null && !response.writableFinished;
+    if (isQueued) this.connection.noteQueued(response);
     this.#host.finished(this);
   }
 

@@ -251,6 +251,49 @@ describe('pipelined requests', () => {
   });
 });
 
+describe('an error that closes the connection', () => {
+  const reads = 15;
+
+  /** Its responses exceed the kernel's buffers, so the last one, that of an applied write, is still queued. */
+  async function slowReader(rest: string): Promise<RawConnection> {
+    await start({ drainIdleMs: 0 });
+    await send(front.baseUrl, { method: 'PUT', path: '/v1/kv/large', body: Buffer.alloc(1_000_000) });
+    const connection = await RawConnection.open(front.baseUrl);
+    connection.socket.pause();
+    const read = 'GET /v1/kv/large HTTP/1.1\r\nHost: x\r\n\r\n';
+    connection.write(`${read.repeat(reads)}${putHead}Content-Length: 1\r\n\r\na${rest}`);
+    await expect.poll(async () => (await send(front.baseUrl, { path: '/v1/kv/slow' })).status).toBe(200);
+    return connection;
+  }
+
+  async function expectResponses(connection: RawConnection): Promise<void> {
+    connection.socket.resume();
+    for (let read = 0; read < reads; read += 1) expect((await connection.answer())?.status).toBe(200);
+    expect((await connection.answer())?.status).toBe(201);
+  }
+
+  it('follows the queued responses when the node stops', async () => {
+    const connection = await slowReader('');
+    const idle = await RawConnection.open(front.baseUrl);
+    idle.write('GET /livez HTTP/1.1\r\nHost: x\r\n\r\n');
+    await idle.answer();
+    const closed = front.server.close(60_000);
+    expectProblem(await idle.answer(), 'shutting_down');
+    await expectResponses(connection);
+    expectProblem(await connection.answer(), 'shutting_down');
+    await closed;
+  });
+
+  it('follows the queued responses when a later request is malformed', async () => {
+    const connection = await slowReader(`${putHead}Transfer-Encoding: chunked\r\n\r\n`);
+    connection.write('not a chunk\r\n');
+    // A round trip on another connection lets the server read it.
+    await send(front.baseUrl, { path: '/livez' });
+    await expectResponses(connection);
+    expectProblem(await connection.answer(), 'invalid_request');
+  });
+});
+
 describe('closing', () => {
   it('finishes requests in flight, closes idle connections, and accepts no new ones', async () => {
     await start();
