@@ -1,4 +1,4 @@
-/** Fetches the member list and the partition map in the background. A failure costs only redirects. */
+/** Fetches the member list and the partition map in the background. A failure costs redirects and batching. */
 import { parseJson } from '../http/response-parts.ts';
 import type { ClusterPin } from './cluster-pin.ts';
 import type { HttpExchanger } from '../http/exchanger.ts';
@@ -17,6 +17,9 @@ interface Parts {
   readonly leaders: Leaders;
   readonly nowMs: () => number;
 }
+
+/** A retry follows an identity check, whose connection it reuses, so it can fail in the same way. */
+const retriesMax = 3;
 
 export class MapLoader {
   readonly #parts: Parts;
@@ -58,12 +61,15 @@ export class MapLoader {
     return new Map(present.filter(({ url }) => guard.allows(url)).map(({ nodeId, url }) => [nodeId, url]));
   }
 
-  async #fetch(node: string, path: string): Promise<unknown> {
+  async #fetch(node: string, path: string, retries = 0): Promise<unknown> {
     const { mapTimeoutMs: timeoutMs, connectTimeoutMs } = clientLimits;
     const request = { method: 'GET', node, path, headers: {}, body: undefined, timeoutMs, connectTimeoutMs };
     const { exchanger, pin } = this.#parts;
     if (!(await exchanger.connections.take(node, waitLimitsOf(timeoutMs)))) return undefined;
     const response = await pin.send({ ...request, background: true });
+    // The server may have just closed the connection as idle, and the next load is a whole interval away.
+    const mayRetry = response.type === 'failure' && response.onReusedConnection && retries < retriesMax;
+    if (mayRetry) return this.#fetch(node, path, retries + 1);
     return response.type === 'answer' && response.status === 200 ? parseJson(response.body) : undefined;
   }
 }
