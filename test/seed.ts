@@ -1,0 +1,18 @@
+/** The seed of every random test. It is fixed, so that a change is refused only for a bug that it made. */
+import { Random } from '../src/testing/sim/random.ts';
+
+const defaultSeed = 1;
+
+/** `FLOTILLA_SEED` overrides it. */
+export const seed = parseSeed(process.env['FLOTILLA_SEED']);
+
+/** A generator for one test or workload. Each `stream` is independent of the others, and of the order of tests. */
+export function seededRandom(stream: string): Random {
+  return new Random(seed, stream);
+}
+
+function parseSeed(text = ''): number {
+  if (text.trim() === '') return defaultSeed;
+  if (/^\s*\d{1,9}\s*$/.test(text)) return Number(text);
+  throw new Error(`FLOTILLA_SEED must be a whole number of at most nine digits, not ${JSON.stringify(text)}`);
+}
