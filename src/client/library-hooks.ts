@@ -1,7 +1,7 @@
 /**
  * What collections and queues may ask of a store and a transaction besides their public calls. The hooks only detect
- * mistakes of the application. They are found by a registered symbol, because the store may come from another copy of
- * the client, and a store of an older release has none.
+ * mistakes of the application, and take back the writes of a refused call. They are found by a registered symbol,
+ * because the store may come from another copy of the client, and a store of an older release has none.
  */
 
 export const libraryHooks = Symbol.for('flotilla.libraryHooks');
@@ -26,4 +26,6 @@ export interface StoreHooks extends KeyHome {
 export interface TxHooks extends KeyHome {
   /** Makes the commit wait for a call. The transaction fails with the call's error if the application ignores it. */
   readonly include: <Result>(call: Promise<Result>) => Promise<Result>;
+  /** Runs a synchronous function, and takes back its writes if it throws. Version 0.4 lacks it. */
+  readonly allOrNothing?: (write: () => void) => void;
 }

@@ -1,6 +1,6 @@
 /** Writes many records. Outside a transaction that takes several commits, so an error says how far the call came. */
 import { isRecord } from '../arguments/option-checker.ts';
-import type { CallOptions, Tx } from '../connect.ts';
+import type { CallOptions } from '../connect.ts';
 import { FlotillaError, invalidArgument, type FlotillaErrorDetails } from '../flotilla-error.ts';
 import { checkedId, durationMs, plainCall } from '../library/arguments.ts';
 import { maybeJson } from '../library/json.ts';
@@ -12,17 +12,20 @@ import { writeCall } from './options.ts';
 import type { Scope } from './scope.ts';
 import { entriesPerSweepMax, sweepEntries } from './sweep.ts';
 import type { Item, RecordOptions, Records } from './types.ts';
-import { deleteRecord, putRecord, type RecordPut } from './writes.ts';
+import { recordDelete, recordPut, writeRecord, writeRecords, type RecordPut, type RecordWrite } from './writes.ts';
 
 type BulkWrites<Input, Value> = Pick<Records<Input, Value, unknown>, 'insertMany' | 'setMany' | 'deleteMany'>;
+
+/** It can join the caller's transaction, or a group that commits by itself. */
+type BulkWrite<Result> = RecordWrite<Result> & GroupedWrite<Result>;
 
 /** The largest page. It holds only keys. */
 const idsPerPage = 10_000;
 
 export function bulkWrites<Input, Value>(definition: Definition<Value>, scope: Scope): BulkWrites<Input, Value> {
-  function writeAll<Result>(writes: readonly GroupedWrite<Result>[], call: CallOptions): Promise<Result[]> {
+  function writeAll<Result>(writes: readonly BulkWrite<Result>[], call: CallOptions): Promise<Result[]> {
     if (!scope.isTransaction) return commitAll(definition, writes, call);
-    return scope.transact((tx) => allOf(writes.map(({ run }) => run(tx))), call);
+    return scope.transact((tx) => writeRecords(tx, writes, call), call);
   }
 
   async function putMany(
@@ -38,10 +41,9 @@ export function bulkWrites<Input, Value>(definition: Definition<Value>, scope: S
       id,
       encoding: encodeRecord(definition, id, value),
       ttlMs,
-      call,
     }));
     // Every value is checked before the first is written.
-    const writes = await allOf(puts.map((put) => groupedPut(definition, put))).catch((error: unknown) => {
+    const writes = await allOf(puts.map((put) => groupedPut(definition, put, call))).catch((error: unknown) => {
       throw partialFailure(error, { written: [], failed: [], total: items.length });
     });
     return writeAll(writes, call);
@@ -99,18 +101,24 @@ async function sweepAll(definition: Definition, index: IndexKeys, call: CallOpti
   } while (after !== undefined);
 }
 
-async function groupedPut<Value>(definition: Definition<Value>, put: RecordPut<Value>): Promise<GroupedWrite<Value>> {
+async function groupedPut<Value>(
+  definition: Definition<Value>,
+  put: RecordPut<Value>,
+  call: CallOptions,
+): Promise<BulkWrite<Value>> {
   const { id } = put;
   const { text } = await put.encoding;
   const json = maybeJson(text);
   const entries = definition.indexes.flatMap((index) => index.entriesOf(id, json));
   const bytes = Buffer.byteLength(text) + Buffer.byteLength(entries.join(id));
-  return { id, bytes, keys: 1 + entries.length, run: (tx) => putRecord(definition, tx, put) };
+  const write = recordPut(definition, put);
+  return { ...write, id, bytes, keys: 1 + entries.length, run: (tx) => writeRecord(tx, write, call) };
 }
 
-function groupedDelete(definition: Definition, id: string, call: CallOptions): GroupedWrite<boolean> {
-  const run = (tx: Tx): Promise<boolean> => deleteRecord(definition, tx, id, call);
-  return { id, bytes: id.length, keys: 1 + definition.indexes.length, run };
+function groupedDelete(definition: Definition, id: string, call: CallOptions): BulkWrite<boolean> {
+  const write = recordDelete(definition, id);
+  const keys = 1 + definition.indexes.length;
+  return { ...write, id, bytes: id.length, keys, run: (tx) => writeRecord(tx, write, call) };
 }
 
 async function commitAll<Result>(

@@ -4,18 +4,19 @@
  * Safety: every write reads the record in its transaction, so the entries that it deletes are those of the version that
  * it replaces. It also reads each unique entry that it takes, so of two claimants only one commits.
  */
-import type { Entry, Tx } from '../connect.ts';
+import type { Tx } from '../connect.ts';
 import type { FlotillaError } from '../flotilla-error.ts';
 import { refusal } from '../library/errors.ts';
-import { asJson, maybeJson } from '../library/json.ts';
+import { maybeJson } from '../library/json.ts';
 import type { Definition, StoredRecord } from './definition.ts';
-import { entryExpiry, recordExpiry, ttlsOf } from './expiry.ts';
+import { Draft, type EntryReader, type SeenEntry } from './draft.ts';
+import { entryTtlMs, ttlsOf } from './expiry.ts';
 import type { IndexKeys } from './layout.ts';
 
 export interface RecordChange {
   readonly id: string;
   /** The record as this transaction has read it. */
-  readonly stored: Entry | undefined;
+  readonly stored: SeenEntry | undefined;
   /** The new JSON. Without it, the record is deleted. */
   readonly text?: string;
   readonly ttlMs?: number | 'keep' | undefined;
@@ -26,26 +27,35 @@ interface EntryChanges {
   readonly removed: readonly string[];
 }
 
-/** Buffers nothing if it fails with `duplicate`. */
+/** Buffers nothing if it fails. */
 export async function applyChange(definition: Definition, tx: Tx, change: RecordChange): Promise<void> {
+  const draft = new Draft(tx);
+  await draftChange(definition, draft, change);
+  draft.apply();
+}
+
+export async function draftChange(definition: Definition, draft: Draft, change: RecordChange): Promise<void> {
   const { id, stored, text, ttlMs } = change;
   const key = definition.records.keyOf(id);
-  const { added, removed } = await planChange(definition, tx, change);
+  const { added, removed } = await planChange(definition, draft, change);
   const needsTtlLeft = ttlMs === 'keep' && stored?.expiresAt !== undefined && added.length > 0;
-  const keptMs = needsTtlLeft ? await ttlsOf(tx).leftMs(definition, key, stored) : undefined;
+  const keptMs = needsTtlLeft ? await ttlsOf(draft.tx).leftMs(definition, key, stored) : undefined;
   const leftMs = ttlMs === 'keep' ? keptMs : ttlMs;
 
-  // In this order, a transaction that catches the error at its limit of writes leaves no record without its entries.
-  for (const entry of added) tx.setJson(entry, id, entryExpiry(leftMs));
-  if (text === undefined) tx.delete(key);
-  else if (ttlMs !== 'keep') tx.set(key, text, { ...asJson, ...recordExpiry(ttlMs) });
-  else if (text !== stored?.text()) tx.set(key, text, { ...asJson, keepTtl: true });
-  for (const entry of removed) tx.delete(entry);
-  if (leftMs !== undefined) ttlsOf(tx).remember(key, leftMs);
+  // In this order, even a transaction that cannot take writes back leaves no record without its entries.
+  for (const entry of added) draft.add({ key: entry, text: JSON.stringify(id), ttlMs: entryTtlMs(leftMs) });
+  const keepTtl = ttlMs === 'keep';
+  if (text === undefined) draft.add({ key });
+  else if (!keepTtl || text !== stored?.text()) draft.add({ key, text, ttlMs: leftMs, keepTtl });
+  for (const entry of removed) draft.add({ key: entry });
 }
 
 /** It only reads, and the transaction remembers its reads. So a write can call it early, to fetch what it will need. */
-export async function planChange(definition: Definition, tx: Tx, change: RecordChange): Promise<EntryChanges> {
+export async function planChange(
+  definition: Definition,
+  reader: EntryReader,
+  change: RecordChange,
+): Promise<EntryChanges> {
   const { id, stored, text, ttlMs } = change;
   const before = maybeJson(stored?.text());
   const after = maybeJson(text);
@@ -59,8 +69,8 @@ export async function planChange(definition: Definition, tx: Tx, change: RecordC
     if (!index.unique) return { added, removed };
 
     const [owners, holders] = await Promise.all([
-      Promise.all(added.map((entry) => ownerOf(definition, tx, index, entry))),
-      Promise.all(removed.map((entry) => tx.getJson(entry))),
+      Promise.all(added.map((entry) => ownerOf(definition, reader, index, entry))),
+      Promise.all(removed.map((entry) => holderOf(reader, entry))),
     ]);
     for (const [at, entry] of added.entries()) {
       const owner = owners[at];
@@ -77,15 +87,20 @@ export async function planChange(definition: Definition, tx: Tx, change: RecordC
 /** The record that holds a unique entry. An entry whose record has expired or has another value is free. */
 export async function ownerOf(
   { records }: Definition,
-  reader: Pick<Tx, 'get'>,
+  reader: EntryReader,
   index: IndexKeys,
   entry: string,
 ): Promise<StoredRecord | undefined> {
-  const id = (await reader.get(entry))?.json<string>();
+  const id = await holderOf(reader, entry);
   if (id === undefined) return undefined;
   const text = (await reader.get(records.keyOf(id)))?.text();
   if (text === undefined) return undefined;
   return index.entriesOf(id, maybeJson(text)).includes(entry) ? { id, text } : undefined;
+}
+
+/** The id that an entry names. */
+async function holderOf(reader: EntryReader, entry: string): Promise<string | undefined> {
+  return maybeJson((await reader.get(entry))?.text()) as string | undefined;
 }
 
 export function duplicateValue(

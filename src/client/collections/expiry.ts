@@ -19,8 +19,14 @@ export function recordExpiry(ttlMs: number | undefined): { ttl?: string } {
 }
 
 export function entryExpiry(recordTtlMs: number | undefined): { ttl?: string } {
-  return recordExpiry(recordTtlMs === undefined ? undefined : recordTtlMs + entryGraceMs);
+  return recordExpiry(entryTtlMs(recordTtlMs));
 }
+
+export function entryTtlMs(recordTtlMs: number | undefined): number | undefined {
+  return recordTtlMs === undefined ? undefined : recordTtlMs + entryGraceMs;
+}
+
+type RecordVersion = Pick<Entry, 'etag' | 'expiresAt'>;
 
 const knownTtls = new WeakMap<Tx, KnownTtls>();
 
@@ -47,12 +53,12 @@ class KnownTtls {
     this.#tx = tx;
   }
 
-  /** Call it after writing a record that expires. */
+  /** Call it after writing a key that expires. */
   remember(key: string, leftMs: number): void {
     this.#written.set(key, leftMs);
   }
 
-  async leftMs(definition: Definition, key: string, stored: Entry): Promise<number> {
+  async leftMs(definition: Definition, key: string, stored: RecordVersion): Promise<number> {
     const written = this.#written.get(key);
     if (written !== undefined) return written;
     if (this.#hasScanned && !this.#scanned.has(key)) await this.#scanAround(definition, key);
@@ -79,7 +85,7 @@ class KnownTtls {
 }
 
 /** A record that the transaction has written has no ETag, but keeps its expiry time. */
-function isSameVersion(scanned: ScanKey, stored: Entry): boolean {
+function isSameVersion(scanned: ScanKey, stored: RecordVersion): boolean {
   if (stored.etag !== '') return scanned.etag === stored.etag;
   return Math.abs(Number(scanned.expiresAt) - Number(stored.expiresAt)) <= expiryJitterMs;
 }

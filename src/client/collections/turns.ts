@@ -9,8 +9,8 @@ import { inOrder } from '../library/in-order.ts';
 
 export interface Turn {
   readonly tx: Tx;
-  /** The key of the record. */
-  readonly key: string;
+  /** The keys of the records. */
+  readonly keys: readonly string[];
   readonly call: CallOptions;
   /** Fetches what the write needs, as for `inOrder`. */
   readonly reading: Promise<unknown>;
@@ -20,21 +20,23 @@ export interface Turn {
 const waitMsDefault = 60_000;
 const holds = new WeakMap<Tx, Map<string, Promise<unknown>>>();
 
-/** Like `inOrder`, but first waits until no function holds the record. */
-export async function inTurn<Result>({ tx, key, call, reading }: Turn, write: () => Promise<Result>): Promise<Result> {
+/** Like `inOrder`, but first waits until no function holds any of the records. */
+export async function inTurn<Result>({ tx, keys, call, reading }: Turn, write: () => Promise<Result>): Promise<Result> {
   for (;;) {
     const outcome = await inOrder(tx, reading, async () => {
-      const released = holds.get(tx)?.get(key);
-      if (released !== undefined) return { type: 'held', released } as const;
+      for (const key of keys) {
+        const released = holds.get(tx)?.get(key);
+        if (released !== undefined) return { type: 'held', key, released } as const;
+      }
       return { type: 'written', result: await write() } as const;
     });
     if (outcome.type === 'written') return outcome.result;
-    await waitForRelease(outcome.released, key, call);
+    await waitForRelease(outcome.released, outcome.key, call);
   }
 }
 
 /** Call it during a turn. Other writes of the record then wait until `work` has ended. */
-export function holdRecord({ tx, key }: Turn, work: Promise<unknown>): void {
+export function holdRecord(tx: Tx, key: string, work: Promise<unknown>): void {
   const held = holds.get(tx) ?? new Map<string, Promise<unknown>>();
   const released = Promise.allSettled([work]).then(() => held.delete(key));
   holds.set(tx, held.set(key, released));

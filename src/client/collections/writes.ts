@@ -7,8 +7,9 @@ import type { Encoded } from '../library/codec.ts';
 import { refusal } from '../library/errors.ts';
 import { inOrder } from '../library/in-order.ts';
 import { isObject, isThenable, maybeJson } from '../library/json.ts';
-import { applyChange, planChange, type RecordChange } from './change.ts';
+import { applyChange, draftChange, planChange, type RecordChange } from './change.ts';
 import { decodeRecord, encodeRecord, type Definition } from './definition.ts';
+import { Draft } from './draft.ts';
 import { writeCall } from './options.ts';
 import type { Scope } from './scope.ts';
 import { holdRecord, inTurn } from './turns.ts';
@@ -25,7 +26,14 @@ export interface RecordPut<Value> {
   readonly id: string;
   readonly encoding: Promise<Encoded<Value>>;
   readonly ttlMs: number | undefined;
-  readonly call: CallOptions;
+}
+
+/** A put or delete, which may be one of many in a call. */
+export interface RecordWrite<Result> {
+  readonly key: string;
+  /** Fetches what the write needs, before its turn. */
+  readonly read: (tx: Tx) => Promise<void>;
+  readonly write: (draft: Draft) => Promise<Result>;
 }
 
 interface RecordUpdate<Value> {
@@ -47,7 +55,7 @@ export function recordWrites<Input, Value>(definition: Definition<Value>, scope:
     // The transaction may refuse its options before it awaits this.
     encoding.catch(() => undefined);
     const ttlMs = durationMs(options.ttl);
-    return scope.transact((tx) => putRecord(definition, tx, { mode, id, encoding, ttlMs, call }), call);
+    return scope.transact((tx) => writeRecord(tx, recordPut(definition, { mode, id, encoding, ttlMs }), call), call);
   }
 
   return {
@@ -72,41 +80,70 @@ export function recordWrites<Input, Value>(definition: Definition<Value>, scope:
     async delete(id, options = {}) {
       const call = plainCall(options);
       checkedId(id);
-      return scope.transact((tx) => deleteRecord(definition, tx, id, call), call);
+      return scope.transact((tx) => writeRecord(tx, recordDelete(definition, id), call), call);
     },
   };
 }
 
-export function putRecord<Value>(definition: Definition<Value>, tx: Tx, put: RecordPut<Value>): Promise<Value> {
-  const { mode, id, encoding, ttlMs, call } = put;
-  const key = definition.records.keyOf(id);
-  const reading = encoding.then(async ({ text }) => {
-    const json = maybeJson(text);
-    const wanted = definition.indexes.flatMap((index) => (index.unique ? index.entriesOf(id, json) : []));
-    const [stored] = await tx.getMany([key, ...wanted]);
-    await readAhead(definition, tx, { id, stored, text, ttlMs });
-  });
-  return inTurn({ tx, key, call, reading }, async () => {
-    const { value, text } = await encoding;
-    const stored = await tx.get(key);
-    if (mode === 'insert' && stored !== undefined) {
-      throw refusal('duplicate', `${definition.name} already has a record "${id}".`, { key });
-    }
-    await applyChange(definition, tx, { id, stored, text, ttlMs });
-    return value;
+/** Makes the writes in order, or none of them if one is refused. */
+export function writeRecords<Result>(
+  tx: Tx,
+  writes: readonly RecordWrite<Result>[],
+  call: CallOptions,
+): Promise<Result[]> {
+  const keys = writes.map(({ key }) => key);
+  const reading = Promise.allSettled(writes.map(({ read }) => read(tx)));
+  return inTurn({ tx, keys, call, reading }, async () => {
+    const draft = new Draft(tx);
+    const results: Result[] = [];
+    for (const { write } of writes) results.push(await write(draft));
+    draft.apply();
+    return results;
   });
 }
 
-/** Returns whether the record existed. */
-export function deleteRecord(definition: Definition, tx: Tx, id: string, call: CallOptions): Promise<boolean> {
+export async function writeRecord<Result>(tx: Tx, write: RecordWrite<Result>, call: CallOptions): Promise<Result> {
+  const [result] = await writeRecords(tx, [write], call);
+  return result as Result;
+}
+
+export function recordPut<Value>(definition: Definition<Value>, put: RecordPut<Value>): RecordWrite<Value> {
+  const { mode, id, encoding, ttlMs } = put;
   const key = definition.records.keyOf(id);
-  const reading = tx.get(key).then((stored) => readAhead(definition, tx, { id, stored }));
-  return inTurn({ tx, key, call, reading }, async () => {
-    const stored = await tx.get(key);
-    if (stored === undefined) return false;
-    await applyChange(definition, tx, { id, stored });
-    return true;
-  });
+  return {
+    key,
+    async read(tx) {
+      const { text } = await encoding;
+      const json = maybeJson(text);
+      const wanted = definition.indexes.flatMap((index) => (index.unique ? index.entriesOf(id, json) : []));
+      const [stored] = await tx.getMany([key, ...wanted]);
+      await readAhead(definition, tx, { id, stored, text, ttlMs });
+    },
+    async write(draft) {
+      const { value, text } = await encoding;
+      const stored = await draft.get(key);
+      if (mode === 'insert' && stored !== undefined) {
+        throw refusal('duplicate', `${definition.name} already has a record "${id}".`, { key });
+      }
+      await draftChange(definition, draft, { id, stored, text, ttlMs });
+      return value;
+    },
+  };
+}
+
+/** Its result is whether the record existed. */
+export function recordDelete(definition: Definition, id: string): RecordWrite<boolean> {
+  const key = definition.records.keyOf(id);
+  return {
+    key,
+    read: async (tx) => readAhead(definition, tx, { id, stored: await tx.get(key) }),
+    async write(draft) {
+      const stored = await draft.get(key);
+      if (stored === undefined) return false;
+      await draftChange(definition, draft, { id, stored });
+      return true;
+    },
+  };
 }
 
 /** Undefined if the record does not exist, and is not to be created. */
@@ -129,7 +166,7 @@ async function updateRecord<Value>(
     const { text } = await encodeRecord(definition, id, change(await oldValueOf(stored)));
     await readAhead(definition, tx, { id, stored, text, ttlMs: ttlMs ?? 'keep' });
   });
-  const turn = { tx, key, call, reading };
+  const turn = { tx, keys: [key], call, reading };
   // The result is wrapped, so that the turn ends without waiting for an asynchronous function.
   const { result } = await inTurn(turn, async (): Promise<{ result?: Value | Promise<Value> }> => {
     const stored = await tx.get(key);
@@ -137,7 +174,7 @@ async function updateRecord<Value>(
     const input = stored === undefined ? create?.() : change(await oldValueOf(stored));
     if (!isThenable(input)) return { result: await write(stored, input) };
     const writing = Promise.resolve(input).then((awaited) => inOrder(tx, reading, () => write(stored, awaited)));
-    holdRecord(turn, writing);
+    holdRecord(tx, key, writing);
     return { result: writing };
   });
   return result;

@@ -35,6 +35,13 @@ export function insideTransaction(store: Store, name: string, tx: Tx): WriteGuar
   );
 }
 
+/** `write` must be synchronous. If it throws, as at the transaction's limit of writes, none of its writes remain. */
+export function allOrNothing(tx: Tx, write: () => void): void {
+  const hooks = Reflect.get(tx, libraryHooks) as TxHooks | undefined;
+  if (hooks?.allOrNothing === undefined) write();
+  else hooks.allOrNothing(write);
+}
+
 function guardWith(wrap: (method: string, write: WriteCall) => WriteCall): WriteGuard {
   return (writes) => {
     const guarded = Object.entries(writes).map(([method, write]) => [method, wrap(method, write as WriteCall)]);

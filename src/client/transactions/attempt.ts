@@ -49,7 +49,8 @@ export class Attempt implements Tx {
     // After the end there is no commit to fail, so a call's error must reach the application by itself.
     const include: TxHooks['include'] = (call) =>
       this.#ended ? call : (this.#included ??= new IncludedCalls()).include(call);
-    return { ...keyHomeOf(this.#connection, this.#keys), include };
+    const allOrNothing = (write: () => void): void => this.#buffer.allOrNothing(write);
+    return { ...keyHomeOf(this.#connection, this.#keys), include, allOrNothing };
   }
 
   async get(key: Key): Promise<Entry | undefined> {

@@ -33,6 +33,8 @@ export class WriteBuffer {
   /** By the key's name. */
   readonly #writes = new Map<string, Write>();
   readonly #replaced = new Map<string, Increment>();
+  /** Within `allOrNothing`, the functions that take back its changes. */
+  #undoSteps: (() => void)[] | undefined;
 
   /** The last operation on each key, by name. */
   get writes(): ReadonlyMap<string, Write> {
@@ -43,8 +45,22 @@ export class WriteBuffer {
     const name = nameOf(write.key);
     const earlier = this.#writes.get(name);
     if (earlier === undefined && this.#writes.size >= operationsMax) throw tooManyKeys();
+    this.#undoSteps?.push(restorerOf(this.#writes, name), restorerOf(this.#replaced, name));
     if (earlier?.op === 'increment' && write.op !== 'increment') this.#replaced.set(name, earlier);
     this.#writes.set(name, earlier === undefined ? write : combined(earlier, write));
+  }
+
+  /** Takes back the writes of a synchronous function if it throws. Calls must not be nested. */
+  allOrNothing(write: () => void): void {
+    this.#undoSteps = [];
+    try {
+      write();
+    } catch (error) {
+      for (const undo of this.#undoSteps.reverse()) undo();
+      throw error;
+    } finally {
+      this.#undoSteps = undefined;
+    }
   }
 
   /** Whether a get must read the stored entry to show the key. */
@@ -75,6 +91,11 @@ export class WriteBuffer {
 
 export function tooManyKeys(): FlotillaError {
   return invalidArgument(`A transaction may read ${operationsMax} keys and write ${operationsMax}. Split the work.`);
+}
+
+function restorerOf<Value>(map: Map<string, Value>, name: string): () => void {
+  const value = map.get(name);
+  return () => (value === undefined ? map.delete(name) : map.set(name, value));
 }
 
 /** Follows the state machine's commands. A new TTL starts at the commit, so its expiry time is an estimate. */
