@@ -22,6 +22,8 @@ const manual = pages.filter((page) => page.startsWith('docs/') && page !== 'docs
 const read = (path: string) => readFileSync(join(root, path), 'utf8');
 const prose = (page: string) => read(page).replaceAll(/^ *```.*?^ *```/gms, '');
 const captures = (text: string, pattern: RegExp) => [...text.matchAll(pattern)].map((match) => match[1]!);
+const codeSpans = (markdown: string) => captures(markdown, /`([^`]+)`/g);
+const quoted = (source: string) => captures(source, /'([^']+)'/g);
 
 describe.each(pages)('%s', (page) => {
   test('every relative link and anchor resolves', () => {
@@ -106,6 +108,78 @@ test('command-line.md lists every command', () => {
     names.sort(),
   );
 });
+
+describe('the lists of names', () => {
+  const monitoring = read('docs/operations/monitoring.md');
+
+  test('authentication.md lists every audited action', () => {
+    const actions = captures(sourcesIn('src/server/'), /\baction(?::| =) '([\w.]+)'/g);
+    const listed = between(read('docs/operations/authentication.md'), '| Actions |', '\n\n');
+    expectSameNames(codeSpans(listed), actions);
+  });
+
+  test.each([
+    ['Operation', '- `operation`:'],
+    ['BatchedOperation', '- `operation` inside a batch:'],
+    ['RequestOutcome', '- `outcome`:'],
+  ])('monitoring.md lists every label value of the type %s', (type, item) => {
+    const values = quoted(between(read('src/server/metrics/ports.ts'), `type ${type} =`, ';'));
+    expectSameNames(codeSpans(between(monitoring, item, '.')), values);
+  });
+
+  test.each([
+    ['flotilla_txn_reads_total', 'server/service/transactions/transactions.ts', 'reads'],
+    ['flotilla_range_checks_total', 'server/service/transactions/ranges.ts', 'counts'],
+    ['flotilla_storage_prefetches_total', 'storage/state/prefetcher.ts', 'counts'],
+    ['flotilla_snapshots_ended_total', 'cluster/snapshot/snapshot-host.ts', '#ended'],
+    ['flotilla_auth_requests_total', 'server/service/auth/access-control.ts', 'requests'],
+    ['flotilla_audit_suppressed_total', 'server/service/auth/audit-log.ts', 'suppressed'],
+    ['flotilla_quota_refusals_total', 'base/quotas.ts', 'refusals'],
+  ])('monitoring.md lists every label value of %s', (metric, path, counters) => {
+    const values = captures(between(read(`src/${path}`), `readonly ${counters}`, ';'), /(\w+): 0/g);
+    const [_label, ...listed] = codeSpans(between(monitoring, `| \`${metric}\` |`, '\n'));
+    expectSameNames(listed, values);
+  });
+
+  test('monitoring.md lists every check of doctor', () => {
+    const checks = captures(between(read('src/cli/doctor/run.ts'), 'const checks =', ';'), /^ +'?([\w-]+)/gm);
+    expectSameNames(firstColumn(between(monitoring, '## Doctor', '\n#')), checks);
+  });
+
+  test('warnings.md lists every code of a process warning', () => {
+    const codes = captures(sourcesIn('src/client/') + sourcesIn('src/embedded/'), /'(FLOTILLA_\w+)'/g);
+    expectSameNames(captures(read('docs/reference/warnings.md'), /^\| `(\w+)`/gm), codes);
+  });
+});
+
+test.each(['README.md', 'docs/operations/security.md', 'docs/operations/deployment.md'])(
+  '%s creates its clusters of three nodes with automatic partitions',
+  (page) => {
+    const commands = captures(read(page), /(flotilla init --nodes (?!.*--nodes-per-host).*)/g);
+    expect(commands).not.toEqual([]);
+    expect(commands.filter((command) => !command.includes('--partitions auto'))).toEqual([]);
+  },
+);
+
+function expectSameNames(listed: string[], inCode: string[]): void {
+  expect(inCode).not.toEqual([]);
+  expect(listed.toSorted()).toEqual([...new Set(inCode)].sort());
+}
+
+function sourcesIn(directory: string): string {
+  const paths = files.filter((path) => path.startsWith(directory));
+  return paths.map(read).join('\n');
+}
+
+/** The text after the first `start`, up to the next `end`. It is empty if `start` is missing. */
+function between(text: string, start: string, end: string): string {
+  return text.split(start)[1]?.split(end)[0] ?? '';
+}
+
+/** The first cell of each row of the section's table, without the header. */
+function firstColumn(section: string): string[] {
+  return captures(section, /^\| (.+?) \|/gm).slice(1);
+}
 
 function commandNames(command: Command): string[] {
   if (command.commands.length === 0) return [command.name()];
