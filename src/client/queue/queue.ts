@@ -3,6 +3,7 @@ import type { CallOptions, Store } from '../connect.ts';
 import { invalidArgument } from '../flotilla-error.ts';
 import { checkedId, checkOwner, durationMs, plainCall } from '../library/arguments.ts';
 import { encode, maybeDecode } from '../library/codec.ts';
+import { Deadline } from '../library/deadline.ts';
 import type { Schema } from '../library/schema.ts';
 import { insideTransaction, outsideTransaction } from '../library/transactions.ts';
 import { QueueAdmin } from './jobs/admin.ts';
@@ -79,10 +80,11 @@ function readsOf<Data>(declaration: Declaration<Data>): Reads<Data> {
   const admin = (given: CallOptions = {}): QueueAdmin<Data> => adminOf(declaration, plainCall(given));
 
   async function* list(given: ListOptions): AsyncGenerator<JobInfo<Data>> {
-    const own = adminOf(declaration, check.list(given));
+    const call = check.list(given);
     let cursor: string | undefined;
     do {
-      const page = await own.page({ state: given.state, limit: jobsPerPageDefault, cursor });
+      // Each page has its own deadline, because the application sets the pace.
+      const page = await adminOf(declaration, call).page({ state: given.state, limit: jobsPerPageDefault, cursor });
       yield* page.jobs;
       cursor = page.cursor;
     } while (cursor !== undefined);
@@ -100,7 +102,8 @@ function readsOf<Data>(declaration: Declaration<Data>): Reads<Data> {
     async *deadLetters(given = {}) {
       for await (const job of list({ state: 'dead', ...plainCall(given) })) yield deadLetterOf(job);
     },
-    result: async (id, given = {}) => waitForResult(store, keys, checkedId(id), check.result(given)),
+    result: async (id: string, given: CallOptions = {}) =>
+      waitForResult(store, keys, checkedId(id), check.result(given)),
     counts: async (given) => admin(given).counts(),
     status: async (given) => admin(given).status(),
     metrics: async (given) => metricsText([await admin(given).status()]),
@@ -112,28 +115,32 @@ function readsOf<Data>(declaration: Declaration<Data>): Reads<Data> {
 function writesOf<Input>(declaration: Declaration<unknown>, producer: Producer): Writes<Input> {
   const { store, keys, schema } = declaration;
   const admin = (given: CallOptions = {}): QueueAdmin<unknown> => adminOf(declaration, plainCall(given));
+  // A queue may have any number of jobs, so each step of a bulk change gets the whole timeout.
+  const bulk = (call: CallOptions): QueueAdmin<unknown> => new QueueAdmin(portOf(store, call), keys, () => undefined);
   return {
     add: (input, given = {}) => producer.add(input, given),
     cancel: async (id, given) => admin(given).cancel(checkedId(id)),
     retry: async (id, given) => admin(given).retry(checkedId(id)),
-    retryAll: async (given) => admin(given).retryAll(),
+    retryAll: async (given = {}) => bulk(plainCall(given)).retryAll(),
     discard: async (id, given) => admin(given).discard(checkedId(id)),
-    clear: async (given) => adminOf(declaration, check.clear(given)).clear(given.state),
+    clear: async (given) => bulk(check.clear(given)).clear(given.state),
     pause: async (given) => admin(given).pause(),
     resume: async (given) => admin(given).resume(),
     async schedule(name, given) {
-      const port = portOf(store, check.schedule(given));
+      const deadline = new Deadline(check.schedule(given));
       const timing = check.timingOf(given);
       const { data = {} } = given;
-      const { text } = await encode(schema, keys.schedule(checkedId(name)), data);
-      await setSchedule(port, keys, name, { timing, data: text });
+      const { text } = await deadline.wait(encode(schema, keys.schedule(checkedId(name)), data));
+      await setSchedule(portOf(store, deadline), keys, name, { timing, data: text });
     },
-    unschedule: async (name, given = {}) => removeSchedule(portOf(store, plainCall(given)), keys, checkedId(name)),
+    unschedule: async (name, given = {}) =>
+      removeSchedule(portOf(store, new Deadline(plainCall(given))), keys, checkedId(name)),
   };
 }
 
 function adminOf<Data>({ store, keys, schema }: Declaration<Data>, call: CallOptions): QueueAdmin<Data> {
-  return new QueueAdmin(portOf(store, call), keys, (text) => maybeDecode(schema, text));
+  const deadline = new Deadline(call);
+  return new QueueAdmin(portOf(store, deadline), keys, (text) => deadline.wait(maybeDecode(schema, text)));
 }
 
 function deadLetterOf<Data>(job: JobInfo<Data>): DeadLetter<Data> {

@@ -105,7 +105,7 @@ export interface WorkOptions {
 export interface FailedJob extends Pick<Job<unknown>, 'id' | 'attempt'> {
   /** Undefined if the stored job does not fit the schema. */
   readonly data?: unknown;
-  /** True if this failure makes the job a dead letter. */
+  /** True if this failure has been stored, and has made the job a dead letter. */
   readonly dead?: boolean;
 }
 
@@ -142,10 +142,12 @@ export interface Queue<Input, Data = Input> {
   /** Returns one page of `list`. */
   page(options: JobPageOptions): Promise<JobPage<Data>>;
   /**
-   * Waits for a job, by default without a time limit, and returns what its handler or its `commit` returned. It needs
-   * workers with `keepFor`. Fails with `job_failed` for a dead letter, and otherwise with `job_not_found`.
+   * Waits for a job, by default without a time limit, and returns what its `commit` returned, or else its handler. It
+   * needs workers with `keepFor`. Fails with `job_failed` for a dead letter, and otherwise with `job_not_found`.
    */
   result(id: string, options?: CallOptions): Promise<unknown>;
+  /** The same, with a type that is not checked, as in `getJson`. */
+  result<Result>(id: string, options?: CallOptions): Promise<Result>;
   /** Not a snapshot. A job is `delayed` until its delay or backoff has passed, and then `waiting`. */
   counts(options?: CallOptions): Promise<JobCounts>;
   /** The counts, the wait of the oldest due job, and whether the queue is paused. */
