@@ -1,5 +1,6 @@
 /** One call of the handler, with its signal, its timeout and its `commit`. */
 import { performance } from 'node:perf_hooks';
+import { isDeepStrictEqual } from 'node:util';
 import { clearTimeout, setTimeout } from '../../../base/real-timers.ts';
 import type { CallOptions, Lease, TransactionFunction, Tx } from '../../connect.ts';
 import { invalidArgument } from '../../flotilla-error.ts';
@@ -7,32 +8,43 @@ import { clockedController } from '../../leases/lease-signal.ts';
 import { decode } from '../../library/codec.ts';
 import { refusal } from '../../library/errors.ts';
 import { write } from '../jobs/port.ts';
-import { completion, endWithin, failure, type Claim, type Ending } from './endings.ts';
+import { completion, endWithin, failure, type Claim, type Ending, type EndingOutcome } from './endings.ts';
+import { workerLimits } from './limits.ts';
+import { warnOfLateResult } from './reporter.ts';
 import type { Work } from './work.ts';
 
 export class Attempt {
   /** The transition that ends the attempt. Undefined if the claim has ended already, as it has after `commit`. */
   readonly ending: Promise<Ending | undefined>;
-  /** Resolves when the handler has returned. After a timeout that is later than `ending`, or never. */
+  /** Resolves when the handler has returned. If it is abandoned, that is later than `ending`, or never. */
   readonly returned: Promise<void>;
-  hasTimedOut = false;
+  /** The attempt has ended without its handler, after a timeout or a cancellation. */
+  isAbandoned = false;
   readonly #work: Work;
   readonly #claim: Claim;
+  readonly #lease: Lease;
   readonly #controller: AbortController;
   readonly #deadlineAtMs: number;
   readonly #timer: NodeJS.Timeout | undefined;
+  #cancelTimer: NodeJS.Timeout | undefined;
   #resolve: (ending: Ending | undefined) => void = () => undefined;
   #hasEnded = false;
+  #hasTimedOut = false;
+  /** The cause of `ending`, if that is a failure. */
+  #failure: { readonly error: unknown } | undefined;
   /** The claim was cancelled, or has passed to another attempt. */
   #isLost = false;
   #data: unknown;
   #lastCommit: Promise<unknown> = Promise.resolve();
   #commitState: 'none' | 'sent' | 'applied' = 'none';
+  /** Why the result of the commit's last run cannot be kept. */
+  #commitProblem: Error | undefined;
 
   constructor(work: Work, claim: Claim, lease: Lease, text: string) {
     const { timeoutMs } = work;
     this.#work = work;
     this.#claim = claim;
+    this.#lease = lease;
     this.#deadlineAtMs = performance.now() + (timeoutMs ?? Infinity);
     this.#timer = timeoutMs === undefined ? undefined : setTimeout(() => this.#timeOut(), timeoutMs);
     // Reading the lease's signal checks its clock, so the job's signal is right even after the process was frozen.
@@ -59,14 +71,35 @@ export class Attempt {
     if (!this.#hasEnded && this.#commitState === 'none') this.#lose();
   }
 
+  /** Only the store decides how a job ends: a commit or a cancellation may have come before `ending`. */
+  async reportEnding(ending: Ending, outcome: EndingOutcome): Promise<void> {
+    const isStored = outcome === 'stored';
+    if (isStored && ending.type === 'complete' && ending.problem !== undefined) this.#work.report(ending.problem);
+    if (this.#failure === undefined) return;
+    if (!isStored && this.#commitState === 'sent') await Promise.allSettled([this.#lastCommit]);
+    // A commit that was sent in time has succeeded, so the timeout has failed nothing.
+    if (this.#hasTimedOut && this.#commitState === 'applied') return;
+    this.#report(this.#failure.error, isStored && ending.type === 'dead');
+  }
+
   #lose(): Error {
     this.#isLost = true;
+    if (!this.#hasEnded)
+      this.#cancelTimer ??= setTimeout(() => this.#abandonIfCancelled(), workerLimits.cancelledMsMax);
     return this.abort('The job was cancelled, or has passed to another attempt.');
+  }
+
+  /** After a lost lease the handler keeps its slot, or the same job could start there while it still runs. */
+  #abandonIfCancelled(): void {
+    if (this.#lease.signal.aborted) return;
+    this.isAbandoned = true;
+    this.#end(undefined);
   }
 
   #end(ending: Ending | undefined): void {
     this.#hasEnded = true;
     clearTimeout(this.#timer);
+    clearTimeout(this.#cancelTimer);
     this.#resolve(ending);
   }
 
@@ -76,8 +109,9 @@ export class Attempt {
   }
 
   #timeOut(): void {
-    if (this.#hasEnded || this.hasTimedOut) return;
-    this.hasTimedOut = true;
+    if (this.#hasEnded || this.#hasTimedOut) return;
+    this.#hasTimedOut = true;
+    this.isAbandoned = true;
     const error = refusal(
       'deadline_exceeded',
       `The attempt did not end within its timeout of ${this.#work.timeoutMs} ms.`,
@@ -87,27 +121,38 @@ export class Attempt {
   }
 
   async #handle(text: string): Promise<void> {
-    const { schema, handler } = this.#work;
+    const { schema, handler, keepMs, keys } = this.#work;
     const { shard, id, state } = this.#claim;
     try {
       this.#data = await decode(schema, shard.key('jobs', id), text);
       const job = { id, data: this.#data as never, attempt: state.attempts, signal: this.#controller.signal };
       const result = await handler({ ...job, commit: this.#commit });
       // Completing the job after a commit that has failed, or is still running, would lose the commit's writes.
-      await this.#lastCommit;
-      this.#end(this.#commitState === 'applied' ? undefined : completion(this.#work, this.#claim, result));
+      const committed = await this.#lastCommit;
+      if (this.#commitState !== 'applied') return this.#end(completion(this.#work, this.#claim, result));
+      this.#end(undefined);
+      const hasResult = keepMs !== undefined && result !== undefined;
+      if (hasResult && !isDeepStrictEqual(result, committed)) warnOfLateResult(keys);
     } catch (error) {
-      // The timeout has been reported as the attempt's error.
-      if (!this.hasTimedOut) this.#fail(error);
+      // The timeout is the attempt's error.
+      if (!this.#hasTimedOut) this.#fail(error);
     }
   }
 
   #fail(error: unknown): void {
-    const { id, state } = this.#claim;
     const holdsClaim = !this.#hasEnded && !this.#isLost && this.#commitState !== 'applied';
-    const ending = holdsClaim ? failure(this.#work, state, error) : undefined;
-    this.#end(ending);
-    this.#work.report(error, { id, data: this.#data, attempt: state.attempts, dead: ending?.type === 'dead' });
+    if (holdsClaim) {
+      this.#failure = { error };
+      this.#end(failure(this.#work, this.#claim.state, error));
+    } else {
+      this.#end(undefined);
+      this.#report(error, false);
+    }
+  }
+
+  #report(error: unknown, dead: boolean): void {
+    const { id, state } = this.#claim;
+    this.#work.report(error, { id, data: this.#data, attempt: state.attempts, dead });
   }
 
   /** If its outcome is unknown, the attempt fails. The failure compares the claim too, so only one of the two applies. */
@@ -126,6 +171,7 @@ export class Attempt {
     try {
       const result = await this.#work.store.transaction((tx) => this.#completeWithin(tx, run), options);
       this.#commitState = 'applied';
+      if (this.#commitProblem !== undefined) this.#work.report(this.#commitProblem);
       return result;
     } catch (error) {
       this.#commitState = 'none';
@@ -141,14 +187,15 @@ export class Attempt {
     if (!(await endWithin(tx, work, this.#claim, { type: 'complete' }))) throw this.#lose();
     const result = await run(tx);
     this.#checkInTime();
-    const { kept } = completion(work, this.#claim, result);
+    const { kept, problem } = completion(work, this.#claim, result);
     if (kept !== undefined) write(tx, [kept]);
+    this.#commitProblem = problem;
     this.#commitState = 'sent';
     return result;
   }
 
   #checkInTime(): void {
     this.#checkDeadline();
-    if (this.hasTimedOut) throw refusal('claim_lost', 'The attempt has timed out, so it cannot commit.');
+    if (this.#hasTimedOut) throw refusal('claim_lost', 'The attempt has timed out, so it cannot commit.');
   }
 }

@@ -14,6 +14,7 @@ import { put, remove, type ShardKeys, type StoredState, type Write } from '../jo
 import { write } from '../jobs/port.ts';
 import { advanceChain } from '../jobs/transitions.ts';
 import { detailsOf, summaryOf } from './error-details.ts';
+import type { Persist } from './persist.ts';
 import type { Work } from './work.ts';
 
 /** A job's active key. */
@@ -35,10 +36,30 @@ interface Completion {
   readonly type: 'complete';
   /** Stores the job's result. */
   readonly kept?: Write;
+  /** Why the result cannot be kept. It is reported once the completion is stored. */
+  readonly problem?: Error;
 }
+
+/** `preempted`: something else has ended the claim. `unknown`: a request failed, and has left no trace if it applied. */
+export type EndingOutcome = 'stored' | 'preempted' | 'unknown';
 
 const backoffSecondsMax = 3600;
 const resultBytesMax = 256 * 1024;
+
+/** Repeats `endClaim` until the claim has ended or the worker stops. */
+export async function storeEnding(work: Work, persist: Persist, claim: Claim, ending: Ending): Promise<EndingOutcome> {
+  let sent = 0;
+  const outcome = await persist(async (): Promise<EndingOutcome> => {
+    sent += 1;
+    if (await endClaim(work, claim, ending)) return 'stored';
+    if (sent === 1) return 'preempted';
+    // An earlier request may have been applied without a response. A dead letter or result has its time to show that.
+    const record = ending.type === 'wait' ? undefined : writesOf(claim, ending).find((each) => each.op === 'put');
+    const isStored = record !== undefined && (await work.store.get(record.key))?.text() === record.value;
+    return isStored ? 'stored' : 'unknown';
+  });
+  return outcome ?? 'unknown';
+}
 
 /** Returns false if the claim had ended already. */
 export async function endClaim(work: Work, claim: Claim, ending: Ending): Promise<boolean> {
@@ -56,8 +77,8 @@ export async function endWithin(tx: Tx, { keys }: Work, claim: Claim, ending: En
   return true;
 }
 
-/** A result that cannot be stored is reported, but does not fail a job whose work is done. */
-export function completion({ keepMs, report }: Work, { shard, id, state }: Claim, result: unknown): Completion {
+/** A result that cannot be stored does not fail a job whose work is done. */
+export function completion({ keepMs }: Work, { shard, id, state }: Claim, result: unknown): Completion {
   if (keepMs === undefined) return { type: 'complete' };
   const stored: StoredResult = { attempts: state.attempts, completedAt: new Date().toISOString() };
   const keeping = (value: object | string): Completion => ({
@@ -70,8 +91,7 @@ export function completion({ keepMs, report }: Work, { shard, id, state }: Claim
     return keeping(text);
   } catch (cause) {
     const error = `Job ${id} is complete, but its result could not be kept. ${summaryOf(detailsOf(cause))}`;
-    report(refusal('invalid_value', error, { cause }));
-    return keeping({ ...stored, error });
+    return { ...keeping({ ...stored, error }), problem: refusal('invalid_value', error, { cause }) };
   }
 }
 

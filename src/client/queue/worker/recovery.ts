@@ -1,6 +1,5 @@
 /** Ends the claims of workers that have disappeared, and returns the attempt of a job that had not started. */
 import type { ScanEntry } from '../../connect.ts';
-import { FlotillaError } from '../../flotilla-error.ts';
 import { maybeDecode } from '../../library/codec.ts';
 import { refusal } from '../../library/errors.ts';
 import { enterWaiting } from '../jobs/due-hints.ts';
@@ -10,7 +9,8 @@ import { write } from '../jobs/port.ts';
 import { leaveState } from '../jobs/transitions.ts';
 import { portOf } from '../store-port.ts';
 import type { Candidate } from './backlog.ts';
-import { endClaim, failure, type Claim } from './endings.ts';
+import { failure, storeEnding, type Claim } from './endings.ts';
+import type { Persist } from './persist.ts';
 import type { Work } from './work.ts';
 
 export function claimOf(shard: ShardKeys, { keyText: key, etag, revision, text }: ScanEntry): Claim {
@@ -18,21 +18,17 @@ export function claimOf(shard: ShardKeys, { keyText: key, etag, revision, text }
 }
 
 /** Counts the attempt as a crash. Of the workers that try, the one that succeeds reports it. */
-export async function recoverClaim(work: Work, claim: Claim): Promise<void> {
+export async function recoverClaim(work: Work, persist: Persist, claim: Claim): Promise<void> {
   const { shard, id, state } = claim;
   const cause = refusal('claim_lost', 'The worker crashed, froze or lost its connection while it ran the job.');
   const ending = failure(work, { ...state, crashes: state.crashes + 1 }, cause, state.claim);
   const stored = await work.store.get(shard.key('jobs', id));
   // A schema that throws must not keep the job active.
   const data = await maybeDecode(work.schema, stored?.text() ?? '').catch(() => undefined);
-  const job = { id, data, attempt: state.attempts, dead: ending.type === 'dead' };
-  try {
-    if (await endClaim(work, claim, ending)) work.report(cause, job);
-  } catch (error) {
-    // If it was applied, no later recovery would find the claim. A second report is better than none.
-    if (error instanceof FlotillaError && error.outcome === 'unknown') work.report(cause, job);
-    throw error;
-  }
+  const outcome = await storeEnding(work, persist, claim, ending);
+  // If the outcome is unknown, no other worker may ever report the crash. A second report is better than none.
+  if (outcome === 'preempted') return;
+  work.report(cause, { id, data, attempt: state.attempts, dead: outcome === 'stored' && ending.type === 'dead' });
 }
 
 /**

@@ -1,5 +1,7 @@
 /** Passes a worker's errors to the application, or else turns them into process warnings. */
 import { performance } from 'node:perf_hooks';
+import { FlotillaError } from '../../flotilla-error.ts';
+import type { QueueKeys } from '../jobs/layout.ts';
 import { detailsOf, summaryOf } from './error-details.ts';
 import type { FailedJob, WorkOptions } from '../types.ts';
 
@@ -7,12 +9,15 @@ import type { FailedJob, WorkOptions } from '../types.ts';
 export type Report = (error: unknown, job?: FailedJob) => void;
 
 const warningIntervalMs = 10_000;
+const warnedOfLateResult = new WeakSet<QueueKeys>();
 
 export function reporter(queue: string, onError: WorkOptions['onError']): Report {
-  let quietUntilMs = 0;
+  // Each error code of the worker's requests has its own interval, so that frequent errors cannot hide a permanent one.
+  const quietUntilMs = new Map<string, number>();
   const warn: Report = (error, job) => {
-    if (performance.now() < quietUntilMs) return;
-    quietUntilMs = performance.now() + warningIntervalMs;
+    const kind = job === undefined && error instanceof FlotillaError ? error.code : 'application';
+    if (performance.now() < (quietUntilMs.get(kind) ?? 0)) return;
+    quietUntilMs.set(kind, performance.now() + warningIntervalMs);
     const subject = job === undefined ? 'A worker' : `Attempt ${job.attempt} of job ${job.id}`;
     process.emitWarning(`${subject} of the queue ${queue} failed: ${summaryOf(detailsOf(error))}`, {
       type: 'FlotillaWarning',
@@ -25,4 +30,15 @@ export function reporter(queue: string, onError: WorkOptions['onError']): Report
     // An `onError` that throws or rejects must not stop the worker, so its own error becomes a warning.
     new Promise((resolve) => resolve(onError(error, job))).catch(warn);
   };
+}
+
+/** The result is stored with the completion. Replacing it later would give two callers of `result` different values. */
+export function warnOfLateResult(keys: QueueKeys): void {
+  if (warnedOfLateResult.has(keys)) return;
+  warnedOfLateResult.add(keys);
+  process.emitWarning(
+    `A handler of the queue ${keys.name} returned a value after its commit had completed the job, so the value was ` +
+      'not kept. Return it from the function that you pass to commit, as in commit(async (tx) => { …; return value; }).',
+    { type: 'FlotillaWarning', code: 'FLOTILLA_RESULT_NOT_KEPT' },
+  );
 }

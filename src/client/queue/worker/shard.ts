@@ -190,7 +190,7 @@ export class Shard {
 
   /** The workers are read after the claims. Otherwise one that has just registered would count as gone. */
   async #recover(claims: readonly Claim[]): Promise<void> {
-    const { work, tasks } = this.#owner;
+    const { work, persist, tasks } = this.#owner;
     const workers = new Set(claims.map(({ state }) => String(state.worker)));
     if (this.#isRegistered) workers.add(this.#lease.id);
     const entries = await work.store.getMany([...workers].map((worker) => this.keys.key('workers', worker)));
@@ -199,7 +199,7 @@ export class Shard {
     if (gone.has(this.#lease.id)) return this.#lease.abandon();
     const isUnstarted = ({ state }: Claim): boolean => tasks.get(String(state.claim))?.hasStarted === false;
     const lost = claims.filter((claim) => gone.has(String(claim.state.worker)) && !isUnstarted(claim));
-    await Promise.all(lost.map((claim) => recoverClaim(work, claim)));
+    await Promise.all(lost.map((claim) => recoverClaim(work, persist, claim)));
   }
 }
 

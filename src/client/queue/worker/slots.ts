@@ -61,7 +61,7 @@ export class Slots {
     this.#onFree();
   }
 
-  /** Counts a handler that has timed out until it returns. It cannot be stopped, and holds memory meanwhile. */
+  /** Counts a handler that has outlasted its attempt until it returns. It cannot be stopped, and holds memory. */
   async abandon(returned: Promise<void>): Promise<void> {
     this.#abandoned += 1;
     await returned;

@@ -4,7 +4,7 @@ import type { Entry, Lease } from '../../connect.ts';
 import { Attempt } from './attempt.ts';
 import type { Candidate } from './backlog.ts';
 import type { Chooser } from './chooser.ts';
-import { endClaim, type Claim, type Ending } from './endings.ts';
+import { endClaim, storeEnding, type Claim, type Ending } from './endings.ts';
 import type { Persist } from './persist.ts';
 import { refundClaim } from './recovery.ts';
 import type { ClaimHolder, Shard } from './shard.ts';
@@ -81,9 +81,12 @@ export class Task implements ClaimHolder {
     const attempt = new Attempt(work, claim, this.lease, text);
     this.attempt = attempt;
     const ending = await attempt.ending;
-    if (attempt.hasTimedOut) void slots.abandon(attempt.returned);
+    if (attempt.isAbandoned) void slots.abandon(attempt.returned);
     slots.finish(this.#slot);
-    if (ending !== undefined) await this.#timed(persist(() => endClaim(work, claim, ending)));
+    if (ending === undefined) return;
+    await this.#timed(
+      storeEnding(work, persist, claim, ending).then((outcome) => attempt.reportEnding(ending, outcome)),
+    );
   }
 
   /** Undefined if the job has been cancelled or replaced since its claim. A replacement's data may not be due yet. */
