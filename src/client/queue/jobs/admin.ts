@@ -5,13 +5,15 @@
 import { hasCode } from '../../library/errors.ts';
 import { maybeJson } from '../../library/json.ts';
 import { changeAll, type BulkChange } from './bulk.ts';
+import { maybeSortedPage, sortedDeadLetters } from './dead-letters.ts';
 import { infoOf, infoOfResult } from './job-info.ts';
 import { dueAtOfKey, idOfKey, put, remove, type QueueKeys, type ShardKeys } from './layout.ts';
 import { listEntries, sectionsOf, type ListRequest } from './listing.ts';
-import { isStateKey, locate, locatedAt, type Located, type StoredJob } from './locate.ts';
+import { jobsIn, locate, readJobs, type Located, type StoredJob } from './locate.ts';
 import type { StoredSchedule } from './occurrences.ts';
-import { pagesOf, write, type QueueStore, type StoredEntry } from './port.ts';
-import type { JobCounts, JobInfo, JobPage, QueueStatus, ScheduleInfo, WorkerInfo } from './records.ts';
+import { pagesOf, write, type QueueStore } from './port.ts';
+import type { JobCounts, JobInfo, JobPage, JobState, QueueStatus, ScheduleInfo, WorkerInfo } from './records.ts';
+import { removeSchedule } from './schedules.ts';
 import { cancelJob, findDeadLetter, removeJob, retryJob } from './transitions.ts';
 
 export type ClearedState = 'waiting' | 'delayed' | 'dead';
@@ -21,6 +23,7 @@ export type Decode<Data> = (text: string) => Data | undefined | Promise<Data | u
 
 /** A job that changes its state between the reads this often in a row fails `get` with `txn_conflict`. */
 const lookupsMax = 20;
+const jobsPerRead = 100;
 
 export class QueueAdmin<Data> {
   readonly #store: QueueStore;
@@ -41,12 +44,31 @@ export class QueueAdmin<Data> {
   }
 
   async page(request: ListRequest): Promise<JobPage<Data>> {
+    const sorted = request.state === 'dead' ? await maybeSortedPage(this.#store, this.#keys, request) : undefined;
+    if (sorted !== undefined) return { jobs: await this.#withData(sorted.jobs), cursor: sorted.cursor };
     const { entries, cursor } = await listEntries(this.#store, this.#keys, request);
     if (request.state === 'completed') {
       return { jobs: entries.map(({ keyText, text }) => infoOfResult(idOfKey(keyText), text())), cursor };
     }
-    const jobs = entries.filter(({ keyText }) => isStateKey(this.#keys, keyText)).map((entry) => this.#infoOf(entry));
-    return { jobs: await Promise.all(jobs), cursor };
+    return { jobs: await this.#withData(jobsIn(this.#keys, entries)), cursor };
+  }
+
+  async *list(state: JobState): AsyncGenerator<JobInfo<Data>> {
+    if (state === 'dead') return yield* this.deadLetters('newest');
+    let cursor: string | undefined;
+    do {
+      const page = await this.page({ state, limit: jobsPerRead, cursor });
+      yield* page.jobs;
+      cursor = page.cursor;
+    } while (cursor !== undefined);
+  }
+
+  async *deadLetters(first: 'oldest' | 'newest'): AsyncGenerator<JobInfo<Data>> {
+    const letters = await sortedDeadLetters(this.#store, this.#keys);
+    if (first === 'newest') letters.reverse();
+    for (let at = 0; at < letters.length; at += jobsPerRead) {
+      yield* await this.#withData(await readJobs(this.#store, this.#keys, letters.slice(at, at + jobsPerRead)));
+    }
   }
 
   async counts(): Promise<JobCounts> {
@@ -101,6 +123,10 @@ export class QueueAdmin<Data> {
     return schedules;
   }
 
+  unschedule(name: string): Promise<boolean> {
+    return removeSchedule(this.#store, this.#keys, name);
+  }
+
   cancel(id: string): Promise<boolean> {
     return this.#store.transaction((tx) => cancelJob(this.#store, tx, this.#keys, id));
   }
@@ -150,10 +176,12 @@ export class QueueAdmin<Data> {
     }
   }
 
-  async #infoOf(entry: StoredEntry): Promise<JobInfo<Data>> {
-    const job = locatedAt(this.#keys, entry.keyText, entry);
-    const data = await this.#store.get(job.shard.key('jobs', job.id));
-    return infoOf(job, data && (await this.#decode(data.text())));
+  #withData(jobs: readonly Located[]): Promise<JobInfo<Data>[]> {
+    const reads = jobs.map(async (job) => {
+      const data = await this.#store.get(job.shard.key('jobs', job.id));
+      return infoOf(job, data && (await this.#decode(data.text())));
+    });
+    return Promise.all(reads);
   }
 
   async #oldestWaitMs(): Promise<number | undefined> {

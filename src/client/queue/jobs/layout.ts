@@ -143,6 +143,10 @@ export function dueAtOfKey(key: string): number {
   return Number(/\}\/(\d{16})\/(?:chained\/)?[^/]+$/.exec(key)?.[1]);
 }
 
+export function isPlace(chain: Chain | undefined): chain is Place {
+  return chain !== undefined && 'key' in chain;
+}
+
 export function sortable(number: number): string {
   return String(number).padStart(numberDigits, '0');
 }

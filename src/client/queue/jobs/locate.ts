@@ -10,7 +10,7 @@ import {
   type ShardKeys,
   type StoredState,
 } from './layout.ts';
-import type { QueueStore, Reader, StoredValue } from './port.ts';
+import type { QueueStore, Reader, StoredEntry, StoredValue } from './port.ts';
 
 export type StateFolder = 'blocked' | 'waiting' | 'active' | 'dead';
 
@@ -72,6 +72,21 @@ export function locatedAt(keys: QueueKeys, key: string, value: StoredValue): Loc
   const folder = key.split('/')[1] as StateFolder;
   const shard = keys.shards[shardOfKey(key)] as ShardKeys;
   return { shard, id: idOfKey(key), folder, key, state: stateOf(value.text()) };
+}
+
+/** The jobs on a page of state keys. */
+export function jobsIn(keys: QueueKeys, entries: readonly StoredEntry[]): Located[] {
+  return entries.flatMap((entry) => (isStateKey(keys, entry.keyText) ? locatedAt(keys, entry.keyText, entry) : []));
+}
+
+/** Reads listed state keys again, and omits those that are gone. */
+export async function readJobs(
+  reader: Reader,
+  keys: QueueKeys,
+  listed: readonly { readonly key: string }[],
+): Promise<Located[]> {
+  const values = await Promise.all(listed.map(({ key }) => reader.get(key)));
+  return listed.flatMap(({ key }, at) => (values[at] === undefined ? [] : locatedAt(keys, key, values[at])));
 }
 
 /** False for a key in a state's folder that no version of the library would have written. */
