@@ -9,7 +9,7 @@
 import { maybeJson } from '../../library/json.ts';
 import { enterWaiting } from './due-hints.ts';
 import { put, remove, sortable, stateOf, type Place, type QueueKeys } from './layout.ts';
-import { write, type QueueTx } from './port.ts';
+import { write, type QueueTx, type Reader } from './port.ts';
 
 export async function joinLine(
   tx: QueueTx,
@@ -31,9 +31,9 @@ export function leaveLine(tx: QueueTx, keys: QueueKeys, place: Place): void {
 }
 
 /** Removes the first job from its line, and unblocks the next. */
-export async function advanceLine(tx: QueueTx, keys: QueueKeys, first: Place): Promise<void> {
+export async function advanceLine(tx: QueueTx, keys: QueueKeys, first: Place, store: Reader): Promise<void> {
   leaveLine(tx, keys, first);
-  const place = await placeAfter(tx, keys, first);
+  const place = await placeAfter(tx, keys, first, store);
   if (place === undefined) return tx.delete(tailKey(keys, first.key));
   const chain = { key: first.key, place };
   const id = String(maybeJson((await tx.get(placeKey(keys, chain)))?.text()));
@@ -41,25 +41,39 @@ export async function advanceLine(tx: QueueTx, keys: QueueKeys, first: Place): P
   const blockedKey = shard.key('blocked', id);
   const blocked = await tx.get(blockedKey);
   // The job has just been cancelled, and the transaction will run again. Or its key was deleted by hand.
-  if (blocked === undefined) return advanceLine(tx, keys, chain);
+  if (blocked === undefined) return advanceLine(tx, keys, chain, store);
   // It is due no earlier than now. With its own due time, a long line would keep overtaking the jobs of other keys.
   const dueAtMs = Math.max(stateOf(blocked.text()).dueAtMs ?? 0, Date.now());
   write(tx, [remove(blockedKey), ...enterWaiting(shard, id, dueAtMs, { chain })]);
 }
 
-async function placeAfter(tx: QueueTx, keys: QueueKeys, { key, place }: Place): Promise<number | undefined> {
-  const start = placeKey(keys, { key, place: place + 1 });
-  if ((await tx.get(start)) !== undefined) return place + 1;
-  if ((await lastPlace(tx, keys, key)) <= place) return undefined;
-  // Cancelled jobs have left a gap.
-  const prefix = `${tailKey(keys, key)}/`;
+/** Every `add` changes the tail. So the transaction reads it only if no job follows, and otherwise asks `store`. */
+async function placeAfter(
+  tx: QueueTx,
+  keys: QueueKeys,
+  { key, place }: Place,
+  store: Reader,
+): Promise<number | undefined> {
+  const next = { key, place: place + 1 };
+  const [nextId, storedLast] = await Promise.all([tx.get(placeKey(keys, next)), lastPlace(store, keys, key)]);
+  if (nextId !== undefined) return next.place;
+  // Cancelled jobs may have left a gap.
+  const afterGap = storedLast > place ? await firstPlaceFrom(tx, keys, next) : undefined;
+  if (afterGap !== undefined) return afterGap;
+  const hasGrown = (await lastPlace(tx, keys, key)) > Math.max(place, storedLast);
+  return hasGrown ? firstPlaceFrom(tx, keys, next) : undefined;
+}
+
+async function firstPlaceFrom(tx: QueueTx, keys: QueueKeys, from: Place): Promise<number | undefined> {
+  const prefix = `${tailKey(keys, from.key)}/`;
+  const start = placeKey(keys, from);
   for await (const { keyText } of tx.scan({ prefix, start, limit: 1 })) return Number(keyText.slice(prefix.length));
   return undefined;
 }
 
 /** 0 if the line is empty. */
-async function lastPlace(tx: QueueTx, keys: QueueKeys, key: string): Promise<number> {
-  return Number((await tx.get(tailKey(keys, key)))?.text() ?? 0);
+async function lastPlace(reader: Reader, keys: QueueKeys, key: string): Promise<number> {
+  return Number((await reader.get(tailKey(keys, key)))?.text() ?? 0);
 }
 
 function tailKey(keys: QueueKeys, key: string): string {

@@ -6,7 +6,7 @@
  */
 import { maybeJson } from '../../library/json.ts';
 import { enterWaiting } from './due-hints.ts';
-import { put, type QueueKeys } from './layout.ts';
+import { isPlace, put, type Chain, type QueueKeys } from './layout.ts';
 import { write, type QueueTx } from './port.ts';
 import { nextTime, type Timing } from './timing.ts';
 
@@ -28,6 +28,12 @@ export interface StoredSchedule extends Definition {
 
 export async function readSchedule(tx: QueueTx, keys: QueueKeys, name: string): Promise<StoredSchedule | undefined> {
   return maybeJson((await tx.get(keys.schedule(name)))?.text()) as StoredSchedule | undefined;
+}
+
+/** True if the job's schedule was removed while the job was running. It then gets no further attempt. */
+export async function isUnscheduled(tx: QueueTx, keys: QueueKeys, chain: Chain | undefined): Promise<boolean> {
+  if (chain === undefined || isPlace(chain)) return false;
+  return (await readSchedule(tx, keys, chain.schedule))?.isRemoved === true;
 }
 
 /** Call it in the transaction that ends the schedule's job `id`. */

@@ -29,7 +29,7 @@ export function setSchedule(store: QueueStore, keys: QueueKeys, name: string, de
   });
 }
 
-/** Returns false if there is no such schedule. An occurrence that is running is left to end. */
+/** Returns false if there is no such schedule. An occurrence that is running is left to end its attempt. */
 export function removeSchedule(store: QueueStore, keys: QueueKeys, name: string): Promise<boolean> {
   return store.transaction(async (tx) => {
     const stored = await readSchedule(tx, keys, name);

@@ -4,7 +4,7 @@ import { dueAtOfKey, put, remove, type Chain, type QueueKeys, type ShardKeys, ty
 import { advanceLine, joinLine, leaveLine } from './lines.ts';
 import { locate, locatedAt, type Located } from './locate.ts';
 import { advanceSchedule } from './occurrences.ts';
-import { write, type QueueStore, type QueueTx } from './port.ts';
+import { write, type QueueStore, type QueueTx, type Reader } from './port.ts';
 
 export interface NewJob {
   readonly shard: ShardKeys;
@@ -69,9 +69,18 @@ export function leaveState({ shard, id, folder, key, state }: Located): Write[] 
   return [remove(key), put(shard.key('withdrawn', String(state.claim)), {}, withdrawalMs)];
 }
 
-/** Starts the job that follows this one. Call it in the transaction in which this one completes, dies or is removed. */
-export function advanceChain(tx: QueueTx, keys: QueueKeys, id: string, chain: Chain): Promise<void> {
-  return 'key' in chain ? advanceLine(tx, keys, chain) : advanceSchedule(tx, keys, chain.schedule, id);
+/**
+ * Starts the job that follows this one. Call it in the transaction in which this one completes, dies or is removed.
+ * With a `store` for reads that the commit need not compare, it conflicts less often with producers.
+ */
+export function advanceChain(
+  tx: QueueTx,
+  keys: QueueKeys,
+  id: string,
+  chain: Chain,
+  store: Reader = tx,
+): Promise<void> {
+  return 'key' in chain ? advanceLine(tx, keys, chain, store) : advanceSchedule(tx, keys, chain.schedule, id);
 }
 
 export async function findDeadLetter(tx: QueueTx, keys: QueueKeys, id: string): Promise<Located | undefined> {
