@@ -8,6 +8,7 @@ import type { WatchEnd, WatchSink } from '../service/watch/watcher.ts';
 import { asText } from './parse/utf8.ts';
 import type { ResponseStream } from './server/response-stream.ts';
 import type { Exchange } from './server/exchange.ts';
+import { oneLineJson } from './json-line.ts';
 
 /** An event with data is `head`, the data in JSON, and `tail`. */
 export interface Format {
@@ -93,7 +94,7 @@ export function sinkOf({ exchange, stream, format, bodies, problemOf }: SinkOpti
     },
     bookmark: (cursor) => stream.send(format.withoutData('bookmark', cursor)),
     synced: (cursor) => stream.send(format.withoutData('synced', cursor)),
-    end: (end) => stream.end(format.head('end', undefined) + JSON.stringify(problemOf(end)) + format.tail),
+    end: (end) => stream.end(format.head('end', undefined) + oneLineJson(problemOf(end)) + format.tail),
     // An ended response still holds the bytes that the client has not read.
     queuedBytes: () => (socket.destroyed ? 0 : response.writableLength),
     drained: () => stream.drained(),
@@ -122,5 +123,5 @@ function changeInJson(change: Change, partition: number): string {
     etag: formatETag(incarnation, revision),
     partition,
   };
-  return JSON.stringify(data);
+  return oneLineJson(data);
 }

@@ -62,7 +62,7 @@ describe('an EventSource', () => {
 
   async function expectRetry(request: Parameters<typeof send>[1], code: string): Promise<void> {
     const { status, headers, body } = await send(front.baseUrl, request);
-    expect([status, headers['content-type']]).toEqual([200, 'text/event-stream']);
+    expect([status, headers['content-type']]).toEqual([200, 'text/event-stream; charset=utf-8']);
     expect(body.toString()).toMatch(
       new RegExp(`^retry: 1000\nid: ${cursor}\nevent: end\ndata: {.*"code":"${code}".*}\n\n$`),
     );

@@ -69,7 +69,7 @@ describe('the stream', () => {
     const client = await open('', { 'X-Request-Id': 'mine' });
     expect(client.answer.statusCode).toBe(200);
     expect(client.answer.headers).toMatchObject({
-      'content-type': 'text/event-stream',
+      'content-type': 'text/event-stream; charset=utf-8',
       'cache-control': 'no-store',
       'x-accel-buffering': 'no',
       'flotilla-node': 'n1',

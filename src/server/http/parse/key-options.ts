@@ -208,7 +208,12 @@ export function parseIdempotencyKey(headers: IncomingHttpHeaders): string | unde
   return failure('invalid_request', 'Idempotency-Key must be 1 to 128 visible ASCII characters, without spaces.');
 }
 
-/** A request with credentials is always forwarded, because clients drop them on a redirect to another port. */
+/**
+ * A request with credentials is always forwarded, because clients drop them on a redirect to another port.
+ *
+ * Safety: a body without a length comes from a stream, which the client cannot read twice. Python's requests follows a
+ * redirect all the same, with an empty body that the leader would store. Such a request is redirected only if it asks.
+ */
 function chooseRoute(
   headers: IncomingHttpHeaders,
   parameter: string | undefined,
@@ -219,7 +224,7 @@ function chooseRoute(
     return failure('invalid_request', 'The route must be forward or redirect.');
   }
   if (headers.authorization !== undefined || headers.cookie !== undefined) return 'forward';
-  return wanted ?? configured;
+  return wanted ?? (headers['transfer-encoding'] === undefined ? configured : 'forward');
 }
 
 /** Parses a boolean query parameter. An absent one is false. */

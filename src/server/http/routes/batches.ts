@@ -17,6 +17,7 @@ import type { Exchange } from '../server/exchange.ts';
 import { runJsonBatch } from './batch.ts';
 import type { Route } from './route.ts';
 import { runJsonTransaction } from './transaction.ts';
+import { oneLineJson } from '../json-line.ts';
 
 export const batchesRoute: Route = {
   path: '/v1/batches',
@@ -90,7 +91,7 @@ class Lines {
   add(line: OutgoingBody<'batchesLine'>): void {
     this.#missing -= 1;
     if (this.#unsent === '' && this.#missing > 0) setImmediate(() => this.#flush());
-    this.#unsent += `${JSON.stringify(line)}\n`;
+    this.#unsent += `${oneLineJson(line)}\n`;
     if (this.#missing === 0) this.#flush();
   }
 

@@ -15,6 +15,7 @@ import { asText } from '../parse/utf8.ts';
 import type { Exchange } from '../server/exchange.ts';
 import { endpoint, json, route, type Reply, type Request } from './endpoint.ts';
 import { deletePrefix } from './many-keys.ts';
+import { oneLineJson } from '../json-line.ts';
 
 const input = { query: scanParameters, timed: true } as const;
 
@@ -74,7 +75,7 @@ async function streamLines(
   let count = 0;
   let last: ScanItem | undefined;
   let text = '';
-  const line = (value: OutgoingBody<'scanLine'>): string => `${JSON.stringify(value)}\n`;
+  const line = (value: OutgoingBody<'scanLine'>): string => `${oneLineJson(value)}\n`;
   try {
     for await (const event of events) {
       if (event.type === 'end') {

@@ -53,6 +53,10 @@ interface Description {
   readonly detail: string;
 }
 
+const encodingAdvice =
+  'In the path and query, percent-encode spaces and characters outside ASCII as UTF-8, as in caf%C3%A9%20noir. ' +
+  'curl encodes a query with -G --data-urlencode.';
+
 /** Returns undefined if the connection itself has failed, so that no response can be sent. */
 function describe(code: string | undefined): Description | undefined {
   switch (code) {
@@ -62,6 +66,11 @@ function describe(code: string | undefined): Description | undefined {
       return { code: 'value_too_large', detail: 'The chunk extensions exceed the size limit.' };
     case 'ERR_HTTP_REQUEST_TIMEOUT':
       return { code: 'request_timeout', detail: 'Timed out waiting for the complete request. Send it again.' };
+    case 'HPE_INVALID_URL':
+      return { code: 'invalid_request', detail: `The URL is not valid. ${encodingAdvice}` };
+    // A space ends the URL, so the parser finds the rest of it in place of "HTTP/".
+    case 'HPE_INVALID_CONSTANT':
+      return { code: 'invalid_request', detail: `This is not a well-formed HTTP/1.1 request. ${encodingAdvice}` };
     default:
       if (code?.startsWith('HPE_') !== true) return undefined;
       return { code: 'invalid_request', detail: 'This is not a well-formed HTTP/1.1 request.' };

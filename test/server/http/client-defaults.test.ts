@@ -1,0 +1,67 @@
+/** What common HTTP clients do by default must neither lose nor garble data. */
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { expectProblem } from './expect-response.ts';
+import { onePartition } from './fake-node.ts';
+import { RawConnection, send } from './http-client.ts';
+import { startFront, type Front } from './start-front.ts';
+
+/** Python's `splitlines`, which requests and httpx use on streams, ends a line at each of these. */
+const lineBreaks = /[\n\r\u0085\u2028\u2029]/;
+const text = 'Å\u0085日\u2028本\u2029😀';
+
+describe.each([true, false])('with fastPath %s', (fastPath) => {
+  let front: Front;
+  beforeAll(async () => {
+    front = await startFront({ limits: { fastPath } });
+  });
+  afterAll(() => front.close());
+
+  it.each([
+    ['PUT', '/v1/kv/k', text],
+    ['PUT', '/v1/kv64/aw', text],
+    ['DELETE', '/v1/kv/k', ''],
+    ['POST', '/v1/txn', '{"then":[{"op":"put","key":"k","value":"v"}]}'],
+  ])('%s %s forwards a streamed body, unless it asks for a redirect', async (method, path, body) => {
+    const routeOf = async (headers: Record<string, string>, query = '') => {
+      front.node.seen.length = 0;
+      await send(front.baseUrl, { method, path: path + query, headers, body });
+      return front.node.seen.at(-1)?.options.route;
+    };
+    const streamed = { 'Transfer-Encoding': 'chunked' };
+    expect(await routeOf(streamed)).toBe('forward');
+    expect(await routeOf({})).toBe('redirect');
+    expect(await routeOf({ ...streamed, 'Flotilla-Route': 'redirect' })).toBe('redirect');
+    expect(await routeOf(streamed, '?route=redirect')).toBe('redirect');
+  });
+
+  it.each(['/v1/kv/é', '/v1/kv?prefix=日本', '/v1/kv/a b'])('says how to encode the URL %s', async (url) => {
+    const connection = await RawConnection.open(front.baseUrl);
+    onTestFinished(() => connection.destroy());
+    connection.write(`GET ${url} HTTP/1.1\r\nHost: localhost\r\n\r\n`);
+    expect(expectProblem(await connection.answer(), 'invalid_request').detail).toContain('percent-encode');
+  });
+
+  it.each([
+    { path: '/v1/kv?prefix=lines', headers: { Accept: 'application/x-ndjson' } },
+    { path: '/v1/batches', method: 'POST', body: '{"batches":[{"ops":[{"op":"get","key":"lines"}]}]}' },
+  ])('$path keeps a value on one line', async (call) => {
+    await send(front.baseUrl, { method: 'PUT', path: '/v1/kv/lines', body: text });
+    const [line] = (await send(front.baseUrl, call)).body.toString().split(lineBreaks);
+    expect(JSON.stringify(JSON.parse(line!))).toContain(text);
+  });
+
+  it.each([1, 1000])('a watch names its charset, and keeps a value of %i parts on one line', async (parts) => {
+    const response = await fetch(`${front.baseUrl}/v1/watch`);
+    const value = text.repeat(parts);
+    const stored = { key: Buffer.from(text), value: Buffer.from(value), contentType: '', revision: 2, incarnation: 1 };
+    front.node.watches.at(-1)!.sink.event({ type: 'put', ...stored }, onePartition, 'c1');
+    let received = '';
+    for await (const chunk of response.body!.pipeThrough(new TextDecoderStream())) {
+      received += chunk;
+      if (received.endsWith('}\n\n')) break;
+    }
+    const data = received.split(lineBreaks).find((line) => line.startsWith('data: '));
+    expect(JSON.parse(data!.slice('data: '.length))).toMatchObject({ key: text, value });
+    expect(response.headers.get('content-type')).toBe('text/event-stream; charset=utf-8');
+  });
+});
