@@ -118,6 +118,12 @@ describe('the lists of names', () => {
     expectSameNames(codeSpans(listed), actions);
   });
 
+  test('http-api.md lists every type of cluster event', () => {
+    const types = quoted(between(read('src/cluster/admin/events.ts'), 'const eventTypes =', ';'));
+    const section = between(read('docs/reference/http-api.md'), '### Cluster events', '\n#');
+    expectSameNames(firstColumn(section).flatMap(codeSpans), types);
+  });
+
   test.each([
     ['Operation', '- `operation`:'],
     ['BatchedOperation', '- `operation` inside a batch:'],
