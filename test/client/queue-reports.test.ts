@@ -56,8 +56,9 @@ describe('a failure', () => {
         await send();
         // Reading the signal checks the attempt's clock.
         const clock = vi.spyOn(performance, 'now').mockReturnValue(performance.now() + 601_000);
-        void runs[0]!.signal.aborted;
+        const { aborted } = runs[0]!.signal;
         clock.mockRestore();
+        expect(aborted).toBe(true);
         await refused.opened;
       },
     };
@@ -148,7 +149,7 @@ describe('a result that cannot be kept', () => {
     const { started, worker } = work(through(), ({ commit }) => commit(() => kept).then(() => returned));
     await started(2);
     await worker.stop();
-    const warning = [expect.stringContaining('from the function'), { code: 'FLOTILLA_RESULT_NOT_KEPT' }];
+    const warning: unknown[] = [expect.stringContaining('from the function'), { code: 'FLOTILLA_RESULT_NOT_KEPT' }];
     expect(warnings.calls).toMatchObject(Array.from({ length: count }, () => warning));
     expect(await through().result('x')).toEqual(kept);
   });

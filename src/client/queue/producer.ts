@@ -5,13 +5,15 @@ import type { CallOptions, Store, Tx } from '../connect.ts';
 import { invalidArgument } from '../flotilla-error.ts';
 import { checkedId, durationMs, plainCall } from '../library/arguments.ts';
 import { encode } from '../library/codec.ts';
-import { inOrder } from '../library/in-order.ts';
+import { Deadline } from '../library/deadline.ts';
 import type { Schema } from '../library/schema.ts';
 import { generatedId } from './jobs/due-hints.ts';
 import type { QueueKeys } from './jobs/layout.ts';
+import type { QueueTx } from './jobs/port.ts';
 import { addJob, cancelJob, writesToAdd, type NewJob } from './jobs/transitions.ts';
 import { KeyedAdds, type Addition } from './keyed-adds.ts';
 import * as check from './options.ts';
+import { changeWithin } from './staged-change.ts';
 import { portOf } from './store-port.ts';
 import type { Added, AddOptions } from './types.ts';
 
@@ -30,32 +32,33 @@ export class Producer {
     this.#store = store;
     this.#keys = keys;
     this.#schema = schema;
-    this.#keyedAdds = new KeyedAdds((additions, call) => this.#commit(additions, call));
+    this.#keyedAdds = new KeyedAdds((additions, deadline) => this.#commit(additions, deadline));
   }
 
   async add(input: unknown, options: AddOptions): Promise<Added> {
-    const call = check.add(options);
+    const deadline = new Deadline(check.add(options));
     const { key, replace = false } = options;
     const preparing = this.#prepare(input, options);
-    if (key !== undefined) return this.#keyedAdds.add(key, preparing, call);
-    const addition = await preparing;
-    if (replace) return (await this.#commit([addition], call))[0] as Added;
+    if (key !== undefined) return this.#keyedAdds.add(key, preparing, deadline);
+    const addition = await deadline.wait(preparing);
+    if (replace) return (await this.#commit([addition], deadline))[0] as Added;
     const compare = [{ key: addition.shard.key('jobs', addition.id), exists: false }];
-    const { succeeded } = await this.#store.txn({ compare, then: writesToAdd(addition) }, call);
+    const { succeeded } = await this.#store.txn({ compare, then: writesToAdd(addition) }, deadline.rest());
     return { id: addition.id, added: succeeded };
   }
 
   async addWithin(tx: Tx, input: unknown, options: AddOptions): Promise<Added> {
-    check.add(options);
+    const deadline = new Deadline(check.add(options));
     const preparing = this.#prepare(input, options);
     const reading = preparing.then((addition) => this.#exists(tx, addition));
-    return inOrder(tx, reading, async () => this.#apply(tx, await preparing));
+    return changeWithin(tx, deadline, reading, async (staged) => this.#apply(staged, await preparing, deadline));
   }
 
   async cancelWithin(tx: Tx, id: string, options: CallOptions): Promise<boolean> {
-    const port = portOf(this.#store, plainCall(options));
+    const deadline = new Deadline(plainCall(options));
+    const port = portOf(this.#store, deadline);
     const reading = tx.get(this.#keys.shardOf(checkedId(id)).key('jobs', id));
-    return inOrder(tx, reading, () => cancelJob(port, tx, this.#keys, id));
+    return changeWithin(tx, deadline, reading, (staged) => cancelJob(port, staged, this.#keys, id));
   }
 
   async #prepare(input: unknown, { id: given, key, delay, replace = false }: AddOptions): Promise<Addition> {
@@ -82,27 +85,27 @@ export class Producer {
     }
   }
 
-  #commit(additions: readonly Addition[], call: CallOptions): Promise<Added[]> {
+  #commit(additions: readonly Addition[], deadline: Deadline): Promise<Added[]> {
     return this.#store.transaction(async (tx) => {
       // The transaction remembers what it has read, so the additions share this round trip.
       await Promise.all(additions.map((addition) => this.#exists(tx, addition)));
       const results: Added[] = [];
-      for (const addition of additions) results.push(await this.#apply(tx, addition, call));
+      for (const addition of additions) results.push(await this.#apply(tx, addition, deadline));
       return results;
-    }, call);
+    }, deadline.rest());
   }
 
-  async #apply(tx: Tx, addition: Addition, call: CallOptions = {}): Promise<Added> {
+  async #apply(tx: QueueTx, addition: Addition, deadline: Deadline): Promise<Added> {
     const { id, replace } = addition;
     if (await this.#exists(tx, addition)) {
       if (!replace) return { id, added: false };
-      await cancelJob(portOf(this.#store, call), tx, this.#keys, id);
+      await cancelJob(portOf(this.#store, deadline), tx, this.#keys, id);
     }
     await addJob(tx, this.#keys, addition);
     return { id, added: true };
   }
 
-  async #exists(tx: Tx, { shard, id, isNamed }: NewJob): Promise<boolean> {
-    return isNamed && tx.has(shard.key('jobs', id));
+  async #exists(tx: QueueTx, { shard, id, isNamed }: NewJob): Promise<boolean> {
+    return isNamed && (await tx.get(shard.key('jobs', id))) !== undefined;
   }
 }
