@@ -7,6 +7,7 @@
  */
 import { runCommandLine, type NodeStart } from './cli/program.ts';
 import { onStopRequest } from './cli/terminal/stop-signals.ts';
+import { checkStandardStreams } from './cli/terminal/write-failure.ts';
 import { version } from './base/version.ts';
 import { AssertionError } from './base/assert.ts';
 import { hostNames } from './base/host-names.ts';
@@ -28,7 +29,7 @@ const exitCodes = { startFailed: 1, bug: 70, diskFailed: 74 } as const;
 /** The time for the final disk writes, in addition to leadership transfer and draining. */
 const closeTimeoutMs = 5000;
 
-ignoreBrokenPipes();
+checkStandardStreams();
 hostNames.use(lookUpIsolated);
 await runCommandLine(process.argv.slice(2), (start) => {
   const fitted = fitToDescriptors(start.config);
@@ -216,13 +217,4 @@ function stopOnBugs(logger: Logger): void {
   };
   process.on('uncaughtException', stop);
   process.on('unhandledRejection', stop);
-}
-
-/** A command's reader may exit early, as `head` does. A node's output has more protection: see `base/output.ts`. */
-function ignoreBrokenPipes(): void {
-  for (const stream of [process.stdout, process.stderr]) {
-    stream.on('error', (error: NodeJS.ErrnoException) => {
-      if (error.code !== 'EPIPE') throw error;
-    });
-  }
 }

@@ -11,6 +11,7 @@ import { isStream, writeAtomically, writeStream, type Write } from '../terminal/
 import { formatBytes, Progress } from '../terminal/progress.ts';
 import { countOf, usageExitCode } from '../terminal/report.ts';
 import { escapeField } from '../terminal/escape.ts';
+import { WriteFailure } from '../terminal/write-failure.ts';
 
 export interface BackupFlags extends ClientFlags {
   readonly credentials?: boolean;
@@ -37,7 +38,7 @@ export async function runBackup(file: string, flags: BackupFlags): Promise<void>
     const mayRetry = (): boolean => !(isPipe && written);
     try {
       const summary = isStdout
-        ? await retrying(() => fill(writeStdout), mayRetry)
+        ? await retrying(() => fill(printChunk), mayRetry)
         : isPipe
           ? await writeStream(file, (write) => retrying(() => fill(write), mayRetry))
           : await retrying(() => writeAtomically(file, fill), mayRetry);
@@ -48,7 +49,7 @@ export async function runBackup(file: string, flags: BackupFlags): Promise<void>
         printNotice('warning: this backup omits the roles and tokens, which need --credentials');
       }
     } catch (error) {
-      fail(error, `write ${isStdout ? 'to standard output' : file}`, 'The download was damaged on its way');
+      fail(error, `write ${file}`, 'The download was damaged on its way');
     }
   });
 }
@@ -108,10 +109,9 @@ async function retrying<Result>(attempt: () => Promise<Result>, mayRetry: () => 
   }
 }
 
-function writeStdout(chunk: Uint8Array): Promise<void> {
-  return new Promise((resolve, reject) => {
-    process.stdout.write(chunk, (error) => (error === undefined || error === null ? resolve() : reject(error)));
-  });
+/** Part of a backup is useless, so a reader that has gone is a failure too. */
+async function printChunk(chunk: Uint8Array): Promise<void> {
+  if (!(await print(chunk))) throw new WriteFailure('to standard output', new Error('broken pipe'));
 }
 
 function report(summary: BackupSummary, { json }: ClientFlags, { file, verb }: { file: string; verb: string }): string {

@@ -1,5 +1,5 @@
 /** `flotilla dev`, which `npm start` runs: a whole cluster on this machine, with one process per node. */
-import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { performance } from 'node:perf_hooks';
@@ -20,6 +20,7 @@ import { leadersAt, readySummary } from './ready-summary.ts';
 import { isRemoved, watchNodes } from './monitor.ts';
 import { reportProblems, shortPath } from '../terminal/report.ts';
 import { onStopRequest } from '../terminal/stop-signals.ts';
+import { writingFile } from '../terminal/write-failure.ts';
 
 export interface DevOptions {
   readonly nodes: number;
@@ -183,7 +184,7 @@ function prepareNodes({ nodes: count, port, flags }: DevOptions, root: string): 
     return undefined;
   }
   for (const notice of environment.notices) process.stderr.write(`flotilla: ${notice}\n`);
-  mkdirSync(root, { recursive: true });
+  writingFile(root, () => mkdirSync(root, { recursive: true }));
   return good.map(({ config, settings }) => toDevNode(root, config, settings));
 }
 
@@ -191,7 +192,11 @@ function toDevNode(root: string, config: Config, settings: readonly Setting[]): 
   const { nodeId } = config;
   const configFile = join(root, `${nodeId}.json`);
   const logFile = join(root, `${nodeId}.log`);
-  writeFileSync(configFile, `${JSON.stringify(withoutDefaults(settings), undefined, 2)}\n`);
+  // The next start would refuse a file that was cut short.
+  writingFile(configFile, () => {
+    writeFileSync(`${configFile}.new`, `${JSON.stringify(withoutDefaults(settings), undefined, 2)}\n`);
+    renameSync(`${configFile}.new`, configFile);
+  });
   return { config, configFile, logFile, process: new NodeProcess({ nodeId, configFile, logFile }) };
 }
 

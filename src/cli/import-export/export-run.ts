@@ -1,12 +1,12 @@
 /** `flotilla export`. After a failure the last line is missing, which lets import detect it. */
-import { getSystemErrorMap } from 'node:util';
 import type { Store } from '../../client/connect.ts';
 import { ExportWriter } from '../../client/import-export/export-format.ts';
 import { exportRecords } from '../../client/import-export/exporter.ts';
-import { exitCodes, print, printLines, printNotice, withStore, type ClientFlags } from '../session/session.ts';
+import { print, printLines, printNotice, withStore, type ClientFlags } from '../session/session.ts';
 import { isStream, writeAtomically, writeStream, type Write } from '../terminal/output-file.ts';
 import { Progress } from '../terminal/progress.ts';
 import { countOf } from '../terminal/report.ts';
+import { WriteFailure } from '../terminal/write-failure.ts';
 
 export interface ExportFlags extends ClientFlags {
   readonly output?: string;
@@ -23,31 +23,16 @@ const writeCharacters = 64 * 1024;
 export async function runExport(prefix: string, flags: ExportFlags): Promise<void> {
   const { output = '-' } = flags;
   await withStore(flags, async (store) => {
-    if (output === '-' || output === '/dev/stdout') {
-      process.stdout.prependListener('error', (error: NodeJS.ErrnoException) => {
-        if (error.code === 'EPIPE') return;
-        reportWriteError(error, 'to standard output');
-        process.exit();
-      });
-      return exportTo(print, store, prefix);
-    }
+    if (output === '-' || output === '/dev/stdout') return exportTo(print, store, prefix);
     const fill = (write: Write): Promise<Counts> =>
       exportTo((text) => write(Buffer.from(text)).then(() => true), store, prefix);
     try {
       const counts = await ((await isStream(output)) ? writeStream : writeAtomically)(output, fill);
       return await printLines(flags, counts, [`exported ${countOf(counts.keys, 'key')}`]);
     } catch (error) {
-      return reportWriteError(error, output);
+      throw (error as NodeJS.ErrnoException).errno === undefined ? error : new WriteFailure(output, error);
     }
   });
-}
-
-/** Throws any error that is not the file system's. */
-function reportWriteError(error: unknown, target: string): void {
-  const reason = getSystemErrorMap().get((error as NodeJS.ErrnoException).errno ?? 0)?.[1];
-  if (reason === undefined) throw error;
-  printNotice(`cannot write ${target}: ${reason}`);
-  process.exitCode = exitCodes.other;
 }
 
 /** `write` resolves to false once the reader has gone. */

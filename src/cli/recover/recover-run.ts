@@ -8,6 +8,7 @@ import type { Survey } from '../../server/recovery/survey.ts';
 import { openSurvivor, type Survivor } from '../../server/recovery/survivor.ts';
 import { decisionLines, doneLines, surveyLines, tokenLines, transactionLines } from './lines.ts';
 import { shortPath, usageExitCode } from '../terminal/report.ts';
+import { writingFile } from '../terminal/write-failure.ts';
 
 export interface RecoverFlags {
   readonly data: string;
@@ -53,7 +54,7 @@ async function recover(survivor: Survivor, flags: RecoverFlags, plans: readonly 
     return say([`${what} is now complete; see ${shortPath(survivor.finish(unfinished))}.`]);
   }
   if (flags.plan !== undefined) {
-    writeFileSync(flags.plan, encodeSurvey(survey), { mode: 0o600 });
+    writingFile(flags.plan, (path) => writeFileSync(path, encodeSurvey(survey), { mode: 0o600 }));
     const then = `Written to ${flags.plan}. Pass it to --plans on the other survivors. Do not start ${nodeId} meanwhile.`;
     return say(['', ...surveyLines(survey), '', then]);
   }

@@ -7,6 +7,7 @@ import { credentialsOf, followTokenFile, type CredentialFlags } from './credenti
 import { chooseServer, otherDevServers } from './default-server.ts';
 import { usageExitCode } from '../terminal/report.ts';
 import { escapeField, escapeLines } from '../terminal/escape.ts';
+import { writeStdout } from '../terminal/write-failure.ts';
 
 export interface ClientFlags extends CredentialFlags {
   readonly server: string;
@@ -140,13 +141,10 @@ export function printNotice(message: string): void {
 
 /**
  * Writes to stdout: escaped on a terminal, byte for byte to a pipe or file. Resolves to false if the reader has gone,
- * as with `| head`.
+ * as with `| head`, and rejects with a `WriteFailure` after any other error.
  */
 export function print(data: string | Uint8Array): Promise<boolean> {
-  const chunk = process.stdout.isTTY ? escapeLines(data) : data;
-  return new Promise((resolve) => {
-    process.stdout.write(chunk, (error) => resolve(error === undefined || error === null));
-  });
+  return writeStdout(process.stdout.isTTY ? escapeLines(data) : data);
 }
 
 /** Prints `value` with `--json`, and otherwise `lines`. */

@@ -4,6 +4,7 @@ import { faultKinds, type FaultKind } from '../../testing/chaos/faults.ts';
 import { leadersTogether, run } from '../../testing/chaos/run.ts';
 import { tableOf } from '../../testing/chaos/table.ts';
 import { added, noTotals, readTotals, writeTotals, type Totals } from '../../testing/chaos/totals.ts';
+import { writingFile } from '../terminal/write-failure.ts';
 
 export interface ChaosFlags {
   readonly minutes: number;
@@ -60,7 +61,7 @@ export async function runChaos(flags: ChaosFlags): Promise<void> {
       say(`seed ${seed}: ${errorMessage(error)}`);
       process.exitCode = 1;
     }
-    if (flags.totals !== undefined) writeTotals(flags.totals, totals);
+    if (flags.totals !== undefined) saveTotals(flags.totals, totals);
   }
   say('');
   for (const line of tableOf(totals, { failed: process.exitCode === 1 })) say(line);
@@ -75,6 +76,10 @@ function earlierTotals(file: string): Totals | undefined {
     process.exitCode = 1;
     return undefined;
   }
+}
+
+function saveTotals(file: string, totals: Totals): void {
+  writingFile(file, () => writeTotals(file, totals));
 }
 
 function say(line: string): void {

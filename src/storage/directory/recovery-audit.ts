@@ -71,7 +71,7 @@ export function appendAudit(directory: string, record: AuditRecord): void {
     const { size } = fs.fstatSync(handle);
     const last = Buffer.alloc(1);
     const isCut = size > 0 && fs.readSync(handle, last, 0, 1, size - 1) === 1 && last.toString() !== '\n';
-    fs.writeSync(handle, `${isCut ? '\n' : ''}${JSON.stringify(record)}\n`);
+    fs.writeFileSync(handle, `${isCut ? '\n' : ''}${JSON.stringify(record)}\n`);
     fs.fsyncSync(handle);
   } finally {
     fs.closeSync(handle);
