@@ -8,6 +8,7 @@ import { constants } from 'node:os';
 import { performance } from 'node:perf_hooks';
 import { setTimeout as delay } from 'node:timers/promises';
 import { printNotice } from '../session/session.ts';
+import { onHangUp } from '../terminal/hang-up.ts';
 
 export interface GuardedCommand {
   readonly command: readonly string[];
@@ -18,7 +19,7 @@ export interface GuardedCommand {
 }
 
 const hasGroups = process.platform !== 'win32';
-const forwarded = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT', 'SIGUSR1', 'SIGUSR2', 'SIGWINCH'] as const;
+const forwarded = ['SIGINT', 'SIGTERM', 'SIGQUIT', 'SIGUSR1', 'SIGUSR2', 'SIGWINCH'] as const;
 const pollMs = 10;
 
 /** Returns the exit code as a shell would: 128 + n after signal n, and 126 or 127 if the command cannot be started. */
@@ -36,6 +37,10 @@ export async function runGuarded({ command, environment, stop, killAfterMs }: Gu
   }
   watchdog?.stdin?.write(`${child.pid}\n`);
   for (const signal of forwarded) process.on(signal, () => signalGroup(child, signal));
+  onHangUp({
+    outlivedTerminal: () => printNotice('the terminal has closed, and the command keeps running'),
+    otherwise: () => signalGroup(child, 'SIGHUP'),
+  });
   // Ctrl-Z would stop the renewals, but not the command.
   if (hasGroups) process.on('SIGTSTP', () => printNotice('cannot be suspended while it holds a lock'));
   const exited = once(child, 'exit') as Promise<[number | null, NodeJS.Signals]>;

@@ -1,6 +1,7 @@
 /** Turns Ctrl-C and other requests to stop into an `AbortSignal`, so that a command can clean up before it exits. */
 import { once } from 'node:events';
 import { constants } from 'node:os';
+import { interruptSignals } from './hang-up.ts';
 
 export class Interruption {
   readonly #controller = new AbortController();
@@ -8,7 +9,7 @@ export class Interruption {
   exitCode = 0;
 
   constructor() {
-    for (const name of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
+    for (const name of interruptSignals) {
       process.on(name, () => {
         this.exitCode ||= 128 + constants.signals[name];
         this.#controller.abort();

@@ -3,10 +3,9 @@ import { randomBytes } from 'node:crypto';
 import { rmSync } from 'node:fs';
 import { open, realpath, rename, rm, stat, type FileHandle } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
+import { interruptSignals } from './hang-up.ts';
 
 export type Write = (chunk: Uint8Array) => Promise<void>;
-
-const stopSignals = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
 
 /** Whether the path is a pipe or a device, which must be written to and not replaced. */
 export async function isStream(path: string): Promise<boolean> {
@@ -34,7 +33,7 @@ export async function writeAtomically<Result>(path: string, fill: (write: Write)
     process.kill(process.pid, signal);
     process.exit(1);
   };
-  for (const signal of stopSignals) process.once(signal, onSignal);
+  for (const signal of interruptSignals) process.once(signal, onSignal);
   try {
     const result = await closing(await open(temporary, 'wx', 0o600), async (handle) => {
       const filled = await fill((chunk) => handle.writeFile(chunk));
@@ -49,7 +48,7 @@ export async function writeAtomically<Result>(path: string, fill: (write: Write)
     await rm(temporary, { force: true }).catch(() => undefined);
     throw error;
   } finally {
-    for (const signal of stopSignals) process.off(signal, onSignal);
+    for (const signal of interruptSignals) process.off(signal, onSignal);
   }
 }
 

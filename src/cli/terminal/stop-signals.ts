@@ -1,6 +1,7 @@
 /** Detects a request to stop: a signal, a message from the parent process, or the parent's exit. */
 import { constants } from 'node:os';
 import { performance } from 'node:perf_hooks';
+import { printsToTerminal } from './hang-up.ts';
 
 /** npm forwards Ctrl-C to a child that has already received it, so signals within this time count as one. */
 const sameKeystrokeMs = 500;
@@ -24,6 +25,8 @@ export function onStopRequest(handlers: StopHandlers): void {
   };
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
     process.on(signal, () => {
+      // A server that logs elsewhere outlives its terminal, and log rotation sends this signal too.
+      if (signal === 'SIGHUP' && !printsToTerminal) return;
       if (requestedAtMs === undefined) stop(signal);
       else if (performance.now() - requestedAtMs > sameKeystrokeMs)
         handlers.stopAtOnce(128 + constants.signals[signal]);

@@ -1,0 +1,45 @@
+/**
+ * Decides what SIGHUP means. `nohup` tells a program to ignore it, but Node.js undoes that when it starts. The only
+ * trace of `nohup` is that it has redirected the standard streams away from the terminal.
+ */
+import { closeSync, openSync } from 'node:fs';
+import { isatty } from 'node:tty';
+
+// These are read at the start, because a terminal that has closed no longer counts as one.
+const isDetached = ![0, 1, 2].some((descriptor) => isatty(descriptor));
+export const printsToTerminal = isatty(1) && isatty(2);
+
+/** The signals that end a command other than `start` and `dev`. */
+export const interruptSignals: readonly NodeJS.Signals[] = isDetached
+  ? ['SIGINT', 'SIGTERM']
+  : ['SIGINT', 'SIGTERM', 'SIGHUP'];
+
+/** A shell may send the signal just before its terminal closes. */
+const terminalClosesWithinMs = 1000;
+
+export function ignoreHangUpIfDetached(): void {
+  if (isDetached) process.on('SIGHUP', () => undefined);
+}
+
+/** Tells the end of the terminal in which `nohup` ran from any other SIGHUP, such as a supervisor's request to reload. */
+export function onHangUp(handlers: Readonly<Record<'outlivedTerminal' | 'otherwise', () => void>>): void {
+  let mayOutliveTerminal = isDetached && hasControllingTerminal();
+  const decide = (): void => {
+    mayOutliveTerminal = hasControllingTerminal();
+    if (mayOutliveTerminal) handlers.otherwise();
+    else handlers.outlivedTerminal();
+  };
+  process.on('SIGHUP', () => {
+    if (mayOutliveTerminal) setTimeout(decide, terminalClosesWithinMs).unref();
+    else handlers.otherwise();
+  });
+}
+
+function hasControllingTerminal(): boolean {
+  try {
+    closeSync(openSync('/dev/tty', 'r'));
+    return true;
+  } catch {
+    return false;
+  }
+}
