@@ -15,6 +15,7 @@ import { addQueueCommands } from './queue/commands.ts';
 import { addRestoreCommand } from './backup/restore-command.ts';
 import { addRecover } from './recover/commands.ts';
 import { loadConfiguration, type ConfigurationResult, type Flag } from '../config/configuration.ts';
+import { checkEncoding } from './terminal/argument-encoding.ts';
 import { reportProblems, usageExitCode } from './terminal/report.ts';
 import { exitForWriteFailure, WriteFailure } from './terminal/write-failure.ts';
 import { addToolCommands } from './tool-commands.ts';
@@ -37,6 +38,9 @@ export async function runCommandLine(
     const { complete } = await import('./completion.ts');
     return void process.stdout.write(`${complete(program, words.slice(1)).join('\n')}\n`);
   }
+  // Otherwise "put k -verbose" would print the version, store nothing and succeed.
+  if (words.length > 2 && !words.includes('--version')) program.enablePositionalOptions();
+  program.hook('preAction', (_, command) => checkEncoding(command, words));
   try {
     await program.parseAsync(commandFirst(program, words), { from: 'user' });
   } catch (error) {
@@ -50,8 +54,7 @@ export function buildProgram(runNode: (start: NodeStart) => Promise<void>): Comm
   const program = new Command('flotilla')
     .description('A strongly consistent, partitioned key-value store')
     .version(version(), '-v, --version', 'print the version')
-    .exitOverride()
-    .configureOutput({ outputError: (message, write) => write(usageError(message)) });
+    .exitOverride();
   addInitCommands(program);
   addStart(program, runNode);
   addConfig(program);
@@ -71,15 +74,26 @@ export function buildProgram(runNode: (start: NodeStart) => Promise<void>): Comm
   addToolCommands(program);
   addEmbeddedCommands(program);
   addHelp(program);
+  explainUsageErrors(program);
   return program;
 }
 
+function explainUsageErrors(command: Command): void {
+  command.configureOutput({ outputError: (message, write) => write(usageError(message, command)) });
+  command.commands.forEach(explainUsageErrors);
+}
+
 /** No flag takes a token, because other users of a machine can read the arguments of its processes. */
-function usageError(message: string): string {
+function usageError(message: string, command: Command): string {
   if (/unknown option '--token['=]/.test(message)) {
     return "flotilla: unknown option '--token'. Use --token-file or FLOTILLA_TOKEN, which keep it out of process lists.\n";
   }
-  return redactTokens(message.replace(/^error: /, 'flotilla: '));
+  const line = redactTokens(message.replace(/^error: /, 'flotilla: '));
+  const mayBeArgument = message.startsWith('error: unknown option') && command.registeredArguments.length > 0;
+  if (!mayBeArgument) return line;
+  const hint = 'If it is an argument, put -- before it, and all options before the --.';
+  // A suggestion such as "(Did you mean --ttl?)" may end the message.
+  return `${line.trimEnd()}${line.endsWith(')\n') ? '' : '.'} ${hint}\n`;
 }
 
 function addStart(program: Command, runNode: (start: NodeStart) => Promise<void>): void {

@@ -1,5 +1,7 @@
 /** Runs the client commands. Results go to stdout; a failure is one line on stderr and an exit code. */
 import { isUtf8 } from 'node:buffer';
+import { fstatSync } from 'node:fs';
+import { buffer as readAll } from 'node:stream/consumers';
 import { rangesMax } from '../../api/limits.ts';
 import { givenPutOptions } from '../../api/put-options.ts';
 import type { Entry, Key, PageOptions, ScanEntry, ScanFolder, ScanKey, Store } from '../../client/connect.ts';
@@ -35,7 +37,7 @@ export async function runPut(key: string, value: string, flags: PutFlags): Promi
   await withStore(flags, async (store) => {
     const { ttl, ifMatch, ifNoneMatch, contentType } = flags;
     const options = { ...definedOnly({ ttl, ifMatch, ifNoneMatch, contentType }), ...givenPutOptions(flags) };
-    const bytes = value === '-' ? await readAll(process.stdin) : Buffer.from(value);
+    const bytes = value === '-' ? await readStandardInput() : Buffer.from(value);
     const { revision, etag, created, expiresAt } = await store.set(key, bytes, options);
     if (flags.json === true) return print(line({ key, revision, etag, created, expiresAt }));
     const what = created ? 'created' : 'replaced';
@@ -172,10 +174,13 @@ export function bytesInJson(name: string, bytes: Uint8Array): object {
   return isUtf8(buffer) ? { [name]: buffer.toString() } : { [`${name}Base64`]: buffer.toString('base64') };
 }
 
-async function readAll(stream: AsyncIterable<unknown>): Promise<Buffer> {
-  const chunks: Buffer[] = [];
-  for await (const chunk of stream) chunks.push(chunk as Buffer);
-  return Buffer.concat(chunks);
+/** For a directory or a block device, Node.js provides an empty stream, which would erase the value. */
+function readStandardInput(): Promise<Buffer> {
+  const stats = fstatSync(0);
+  if (stats.isDirectory() || stats.isBlockDevice()) {
+    throw invalidArgument('Standard input is a directory or a block device. Use a file or a pipe.');
+  }
+  return readAll(process.stdin);
 }
 
 type Defined<T> = { [Name in keyof T]?: Exclude<T[Name], undefined> };

@@ -86,6 +86,9 @@ function addLock(program: Command): void {
       if (command.some((word, i) => word !== tail[i])) {
         program.error('flotilla: put -- before the command, as in "flotilla lock NAME -- COMMAND ARGUMENTS"');
       }
+      if (command.length === 0) {
+        await warnAfterDashes(`no command was given, so the lock ${JSON.stringify(name)} is held until Ctrl-C`);
+      }
       await (await locks()).runLock(name, command, flags);
     });
 }
@@ -100,10 +103,18 @@ function addElect(program: Command): void {
       if (value !== undefined && flags.observe === true) {
         program.error('flotilla: use either a value or --observe, not both');
       }
+      if (value === undefined && flags.observe !== true) {
+        await warnAfterDashes('no value was given, so this prints the leader and does not campaign');
+      }
       const { runLeader, runLock, runObserve } = await locks();
       if (value !== undefined) await runLock(name, [], { ...flags, value });
       else await (flags.observe === true ? runObserve : runLeader)(name, flags);
     });
+}
+
+/** If an argument is missing in spite of a `--`, a variable of the calling script was probably empty. */
+async function warnAfterDashes(message: string): Promise<void> {
+  if (process.argv.includes('--')) (await import('../session/session.ts')).printNotice(`warning: ${message}`);
 }
 
 function contenderCommand(program: Command, name: string): Command {

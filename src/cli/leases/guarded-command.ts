@@ -85,6 +85,6 @@ function startWatchdog(): ChildProcess | undefined {
 function cannotRun(file: string, { code, message }: NodeJS.ErrnoException): number {
   const advice = /\s/.test(file) ? ' It runs without a shell, so pass separate words or use sh -c.' : '';
   const reason = { ENOENT: 'command not found', EACCES: 'permission denied' }[code ?? ''] ?? message;
-  printNotice(`cannot run ${JSON.stringify(file)}: ${reason}.${advice}`);
+  printNotice(`cannot run ${JSON.stringify(file)}: ${file === '' ? 'the command is empty' : reason}.${advice}`);
   return code === 'ENOENT' ? 127 : 126;
 }

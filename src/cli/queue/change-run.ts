@@ -1,7 +1,4 @@
 /** Runs the `flotilla queue` commands that change jobs. Each is one call of the queue library. */
-import { text } from 'node:stream/consumers';
-import { errorMessage } from '../../base/errors.ts';
-import { invalidArgument } from '../../client/flotilla-error.ts';
 import { checkedId } from '../../client/library/arguments.ts';
 import type { ClearOptions } from '../../client/queue/queue.ts';
 import { definedOnly } from '../keys/run.ts';
@@ -9,6 +6,7 @@ import { exitCodes, printLines, printNotice, type ClientFlags } from '../session
 import { isConfirmed, whoIsAsked } from '../terminal/confirmation.ts';
 import { escapeField } from '../terminal/escape.ts';
 import { withQueue } from './find.ts';
+import { readJobData } from './job-data.ts';
 import { jobCount } from './lines.ts';
 
 export interface AddFlags extends ClientFlags {
@@ -33,10 +31,14 @@ const jobsAtOnce = 32;
 /** Prints only the id, so that a script can capture it. */
 export function runAdd(path: string, json: string, flags: AddFlags): Promise<void> {
   return withQueue(path, flags, async (queue) => {
-    const data = parseData(json === '-' ? await text(process.stdin) : json);
+    const { data, rounded } = await readJobData(json);
     const { id, replace, delay, key } = flags;
     const result = await queue.add(data, definedOnly({ id, replace, delay, key }));
     if (result.added || flags.json === true) await printLines(flags, result, [escapeField(result.id)]);
+    if (result.added && rounded !== undefined) {
+      const stored = JSON.stringify(Number(rounded));
+      printNotice(`warning: the number ${rounded} was stored as ${stored}. Write it as a string to keep it exact.`);
+    }
     if (result.added) return;
     process.exitCode = exitCodes.conflict;
     printNotice(`there is already a job ${JSON.stringify(result.id)}; pass --replace to replace it`);
@@ -94,14 +96,6 @@ export function runResume(path: string, flags: ClientFlags): Promise<void> {
     await queue.resume();
     await printLines(flags, { queue: path, paused: false }, ['resumed']);
   });
-}
-
-function parseData(json: string): unknown {
-  try {
-    return JSON.parse(json);
-  } catch (error) {
-    throw invalidArgument(`The job's data must be JSON, as in '{"to":"ada"}'. ${errorMessage(error)}`);
-  }
 }
 
 interface JobChange {

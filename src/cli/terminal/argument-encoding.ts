@@ -1,0 +1,58 @@
+/**
+ * Node.js reads arguments and variables as UTF-8, and replaces other bytes with U+FFFD, so two different keys could
+ * become one. Only the original bytes tell that from a U+FFFD that was typed.
+ */
+import { isUtf8 } from 'node:buffer';
+import { readFileSync } from 'node:fs';
+import type { Command } from 'commander';
+import { redactTokens } from '../../base/tokens.ts';
+import { escapeField } from './escape.ts';
+
+const replacement = '\ufffd';
+
+/** These only warn, as for a configuration file: a node whose data is under a replaced name must still start. */
+const nodeCommands = ['start', 'dev', 'config'];
+
+/** Refuses an argument that is known to have changed, and warns of an argument or variable that may have. */
+export function checkEncoding(command: Command, words: readonly string[]): void {
+  for (const word of words.filter((each) => each.includes(replacement))) {
+    const originals = originalsOf(word, 'cmdline');
+    const invalid = originals.find((bytes) => !isUtf8(bytes));
+    if (invalid !== undefined && !nodeCommands.includes(command.name())) {
+      command.error(
+        `flotilla: the argument "${escapeField(invalid)}" is not UTF-8. Convert it, for example with iconv. ` +
+          'To store other bytes, pipe a value to "put KEY -", or give "txn" a keyBase64.',
+      );
+    }
+    if (!isExact(originals)) warn(`the argument "${word}"`);
+  }
+  for (const [name, value = ''] of Object.entries(process.env)) {
+    // `lock` passes all variables on to its command.
+    const isUsed = name.startsWith('FLOTILLA_') || command.name() === 'lock';
+    if (!isUsed || !value.includes(replacement)) continue;
+    if (!isExact(originalsOf(`${name}=${value}`, 'environ'))) warn(`the variable ${name}`);
+  }
+}
+
+/** npm, pnpm and Yarn run on Node.js too, so the bytes that they pass on are already replaced. */
+function isExact(originals: readonly Buffer[]): boolean {
+  const isFromPackageManager = process.env['npm_execpath'] !== undefined;
+  return !isFromPackageManager && originals.length > 0 && originals.every((bytes) => isUtf8(bytes));
+}
+
+/** The entries of the file that are read as `text`. Only Linux has these files. */
+function originalsOf(text: string, file: 'cmdline' | 'environ'): Buffer[] {
+  try {
+    const entries = readFileSync(`/proc/self/${file}`, 'latin1').split('\0');
+    return entries.map((entry) => Buffer.from(entry, 'latin1')).filter((bytes) => bytes.toString() === text);
+  } catch {
+    return [];
+  }
+}
+
+function warn(subject: string): void {
+  process.stderr.write(
+    `flotilla: warning: ${escapeField(redactTokens(subject))} contains U+FFFD. Unless you typed that character, ` +
+      'it has replaced bytes that are not UTF-8: convert them, and repeat the command.\n',
+  );
+}

@@ -1,0 +1,99 @@
+/** A command stores what was typed, or says that it does not. */
+import { mkdirSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { queue } from '../../src/client/queue/queue.ts';
+import { start } from './program.ts';
+import { Shell } from './shell.ts';
+
+const shell = new Shell();
+const latin1 = String.raw`"$(printf 'caf\351')"`;
+const stored = async (key: string) => (await shell.store.get(key))?.value.toString();
+
+async function expectRefusal(script: string, message: string): Promise<void> {
+  const before = await shell.store.count();
+  const { code, stderr } = await shell.run(script);
+  expect([code, stderr]).toEqual([2, expect.stringContaining(message)]);
+  expect(await shell.store.count()).toBe(before);
+}
+
+describe.runIf(process.platform === 'linux')('bytes that are not UTF-8', () => {
+  it.each([
+    `flotilla put k ${latin1}`,
+    `flotilla put ${latin1} v`,
+    `flotilla put caf\ufffd ${latin1}`,
+    `flotilla del --prefix=${latin1}`,
+    `flotilla lock l -- echo ${latin1}`,
+    `printf '"%s"' ${latin1} | flotilla queue add q -`,
+    `printf '{"then":[{"op":"put","key":"t","value":"%s"}]}' ${latin1} | flotilla txn`,
+    `printf '{"key":"i","value":"%s"}' ${latin1} | flotilla import -`,
+  ])('are refused: %s', (script) => expectRefusal(script, 'UTF-8'));
+
+  it('are stored from standard input', async () => {
+    await shell.run(`printf %s ${latin1} | flotilla put bytes -`);
+    expect((await shell.store.get('bytes'))?.value).toEqual(Buffer.from('café', 'latin1'));
+  });
+
+  it('are told from a U+FFFD that was typed', async () => {
+    expect(await shell.run('flotilla put \ufffd a\ufffd')).toMatchObject({ code: 0, stderr: '' });
+    expect(await stored('\ufffd')).toBe('a\ufffd');
+  });
+
+  it('get a warning through npx, which has already replaced them', async () => {
+    const bin = join(shell.directory, 'node_modules', '.bin');
+    mkdirSync(bin, { recursive: true });
+    writeFileSync(join(bin, 'flotilla'), '#!/bin/sh\nexec "$NODE" "$PROGRAM" "$@"', { mode: 0o755 });
+    const { stderr } = await shell.run(`npx --offline --no-update-notifier flotilla put npx ${latin1}`);
+    expect(stderr).toContain('warning: the argument "caf\ufffd" contains U+FFFD');
+  });
+
+  it.each([
+    [`export FLOTILLA_DATA_DIR=${latin1}; flotilla config`, 'the variable FLOTILLA_DATA_DIR'],
+    [`flotilla config --data ${latin1}`, 'the argument "caf\ufffd"'],
+    [`export OTHER=${latin1}; flotilla lock l -- true`, 'the variable OTHER'],
+  ])('get a warning: %s', async (script, subject) => {
+    const { code, stderr } = await shell.run(script);
+    expect([code, stderr]).toEqual([0, expect.stringContaining(`warning: ${subject} contains U+FFFD`)]);
+  });
+});
+
+it('stores no empty value for a directory on standard input', () =>
+  expectRefusal('flotilla put dir - <.', 'directory'));
+
+it("reads a job's data in UTF-16", async () => {
+  writeFileSync(join(shell.directory, 'job'), '\ufeff"café"', 'utf16le');
+  await shell.run('flotilla queue add wide - --id a <job');
+  expect((await queue(shell.store, 'wide').get('a'))?.data).toBe('café');
+});
+
+it("warns of a number in a job's data that is rounded", async () => {
+  const exact = String.raw`1.10, 1e3, 0.0, -0.00000012, 100, "\"9007199254740995"`;
+  const { stderr } = await shell.run(`flotilla queue add numbers '[${exact}, 9007199254740993]'`);
+  expect(stderr).toContain('the number 9007199254740993 was stored as 9007199254740992');
+});
+
+it.each(['-Xmx1g', '-verbose:gc', '-v', '--color=never'])('says how to pass the value %s', async (value) => {
+  await expectRefusal(`flotilla put flags ${value}`, 'put -- before it');
+  await shell.run(`flotilla put flags -- ${value}`);
+  expect(await stored('flags')).toBe(value);
+});
+
+it.each(['-v', 'start -v', 'queue list --version'])('prints the version for %s', async (words) => {
+  expect((await shell.run(`flotilla ${words}`)).stdout).toMatch(/^\d+\.\d+\.\d+/);
+});
+
+it.each(['empty --', '-- unnamed'])('says that "lock %s" has no command', async (words) => {
+  const holder = start(['lock', '--server', shell.environment['FLOTILLA_SERVER']!, ...words.split(' ')]);
+  onTestFinished(() => void holder.child.kill('SIGKILL'));
+  await holder.prints(/\d/);
+  holder.child.kill();
+  expect((await holder.finished).stderr).toContain('no command was given');
+});
+
+it('says that the name of a command is empty', async () => {
+  expect((await shell.run('flotilla lock l -- ""')).stderr).toBe('flotilla: cannot run "": the command is empty.\n');
+});
+
+it('says that "elect NAME --" does not campaign', async () => {
+  expect((await shell.run('flotilla elect e --')).stderr).toContain('no value was given');
+});
