@@ -3,7 +3,7 @@ import type { RoleBody } from '../../api/auth-schemas.ts';
 import type { ResponseBody } from '../../api/schemas.ts';
 import { requestJson } from '../api/http.ts';
 import { KeyName } from '../keys/entry-parts.tsx';
-import { keyLabel, keyFromText, type Key } from '../keys/key.ts';
+import { checkEncodable, keyLabel, keyFromText, type Key } from '../keys/key.ts';
 import { prefixesOf } from '../session/access.ts';
 import { FormDialog } from '../ui/dialog.tsx';
 import { Button, Check, ErrorNote, Field, Panel, Table } from '../ui/parts.tsx';
@@ -100,7 +100,7 @@ interface Grant {
 }
 
 function grantOf(texts: readonly string[] = [], binary: readonly string[] = []): Grant {
-  const isTypable = (text: string): boolean => keyLabel(keyFromText(text)) === text;
+  const isTypable = (text: string): boolean => keyLabel(keyFromText(text)) === text && text.trim() === text;
   return {
     allKeys: texts.includes(''),
     lines: texts.filter((text) => text !== '' && isTypable(text)).join('\n'),
@@ -113,6 +113,7 @@ function grantOf(texts: readonly string[] = [], binary: readonly string[] = []):
 
 /** A blank line is dropped: as a prefix it would grant all keys. */
 function prefixesInBase64({ allKeys, lines, kept }: Grant): string[] {
+  checkEncodable(lines, 'A prefix');
   const typed = lines.split('\n').map((line) => line.trim());
   return [...(allKeys ? [''] : []), ...typed.filter(Boolean).map(keyFromText), ...kept].map((prefix) => btoa(prefix));
 }
@@ -155,7 +156,10 @@ function RoleDialog({ role, taken, onSaved, onClose }: RoleDialogProps) {
         <GrantFields verb="Read" grant={read} onChange={setRead} />
         <GrantFields verb="Write" grant={write} onChange={setWrite} />
       </div>
-      <p class="muted">Write does not include read. The prefix shop also covers shopping, so end a folder with /.</p>
+      <p class="muted">
+        Write does not include read. The prefix shop also covers shopping, so end a folder with /. Spaces around a
+        prefix are removed.
+      </p>
       <Field
         label="Operations per second, for each token and node"
         value={rate}

@@ -2,6 +2,7 @@ import { useState } from 'preact/hooks';
 import type { CreatedTokenBody, TokenBody } from '../../api/auth-schemas.ts';
 import type { RequestBodies, ResponseBody } from '../../api/schemas.ts';
 import { requestJson } from '../api/http.ts';
+import { checkEncodable } from '../keys/key.ts';
 import { useAccess } from '../session/access.ts';
 import { Copyable } from '../ui/copy.tsx';
 import { Dialog, FormDialog } from '../ui/dialog.tsx';
@@ -17,6 +18,7 @@ export function TokensPanel({ roles }: { readonly roles: readonly string[] }) {
   const [revoking, setRevoking] = useState<TokenBody>();
 
   async function create(json: RequestBodies['createToken']): Promise<void> {
+    checkEncodable(json.name, 'The name');
     setCreated(await requestJson<CreatedTokenBody>('/v1/auth/tokens', { method: 'POST', json }));
     refresh();
   }

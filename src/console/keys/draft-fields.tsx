@@ -10,6 +10,7 @@ import { holdsJson, isJsonType, startsLikeJson } from './json-check.ts';
 import { formatJson } from './json-format.ts';
 import { folderOf, keyAfter, keyText, slash, type Key } from './key.ts';
 import { ValueField } from './value-field.tsx';
+import { lineBreakOf } from './value.ts';
 
 interface DraftFieldsProps {
   readonly name: Key;
@@ -29,6 +30,7 @@ export function DraftFields({ name, draft, canWrite, isSaving, onChange }: Draft
   const tool = useAction();
   const readOnly = !canWrite || isSaving;
   const replacesJson = useMemo(() => base !== null && holdsJson(base), [base]);
+  const lineBreak = useMemo(() => lineBreakOf(original), [original]);
   const edit = (change: Partial<Draft>): void => onChange({ ...draft, ...change });
 
   async function upload(input: HTMLInputElement): Promise<void> {
@@ -79,6 +81,7 @@ export function DraftFields({ name, draft, canWrite, isSaving, onChange }: Draft
         >
           Download
         </Button>
+        {canWrite && text?.includes('\n') && <small class="muted">Line breaks are saved as {lineBreak}.</small>}
         <input
           type="file"
           hidden

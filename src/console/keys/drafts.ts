@@ -1,7 +1,7 @@
 /** Unsaved edits. They stay in memory while the user visits other views, and the browser warns before losing them. */
 import { useState } from 'preact/hooks';
 import { remainingExpiry, type Entry, type Expiry, type Write } from '../api/keys.ts';
-import type { Key } from './key.ts';
+import { checkEncodable, type Key } from './key.ts';
 import { defaultContentType, editableText, editedBytes, valueText, type Bytes } from './value.ts';
 
 export interface Draft {
@@ -37,6 +37,7 @@ export function draftBytes({ original, text }: Draft): Bytes {
 
 /** The write that stores the draft in place of `replaced`. Throws if the draft is incomplete. */
 export function writeOf(key: Key, draft: Draft, replaced: Entry | null | undefined): Write {
+  checkEncodable(draft.text ?? '', 'The value');
   const expected = replaced && replaced.etag;
   return {
     key,

@@ -12,7 +12,7 @@ import { draftOf, useDraft, writeOf } from './drafts.ts';
 import { Editor } from './editor.tsx';
 import { Breadcrumbs, EntryFacts } from './entry-parts.tsx';
 import { useWriteGuard } from './write-guard.tsx';
-import { joinKey, keyLabel, type Key } from './key.ts';
+import { checkEncodable, joinKey, keyLabel, type Key } from './key.ts';
 import { EntryProblem, useEntry } from './use-entry.tsx';
 
 interface KeyViewProps {
@@ -83,6 +83,7 @@ export function NewKeyView({ folder, delimiter }: { readonly folder: Key; readon
   async function create(): Promise<void> {
     if (!covers(write, key))
       throw new Error(`Your token may write only keys that start with ${write.map(keyLabel).join(' or ')}`);
+    checkEncodable(name, 'The key');
     const request = writeOf(key, draft, covers(read, key) ? null : undefined);
     if (!(await writeGuard.allows(request, null))) return;
     try {

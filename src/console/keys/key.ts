@@ -19,6 +19,12 @@ export function encodeUtf8(text: string): Uint8Array<ArrayBuffer> {
   return new TextEncoder().encode(text);
 }
 
+/** Throws for an unpaired surrogate, which `encodeUtf8` would replace with U+FFFD. Forms call it before they write. */
+export function checkEncodable(text: string, subject: string): void {
+  if (!/\p{Surrogate}/u.test(text)) return;
+  throw new Error(`${subject} contains half of a character (an unpaired surrogate). Delete it, or enter it again.`);
+}
+
 /** `binary` has one character per byte. */
 export function bytesOf(binary: string): Uint8Array<ArrayBuffer> {
   return new Uint8Array(binary.length).map((_, index) => binary.charCodeAt(index));

@@ -16,9 +16,13 @@ const usesOnlyCrlf = (text: string): boolean => text.includes('\r') && !/\r(?!\n
 /** Uniform CRLF is edited as LF. In a text with mixed line endings, each CR stays a character that the user sees. */
 export const editableText = (text: string): string => (usesOnlyCrlf(text) ? withLineFeeds(text) : text);
 
+/** How the editor stores the line breaks that are typed or pasted into this value. */
+export const lineBreakOf = (original: Bytes): 'CRLF' | 'LF' =>
+  usesOnlyCrlf(valueText(original) ?? '') ? 'CRLF' : 'LF';
+
 /** The bytes to store for `edited`, the editor's version of `original`. Unchanged parts keep their exact bytes. */
 export function editedBytes(original: Bytes, edited: string): Bytes {
-  return encodeUtf8(usesOnlyCrlf(valueText(original) ?? '') ? edited.replaceAll('\n', '\r\n') : edited);
+  return encodeUtf8(lineBreakOf(original) === 'CRLF' ? edited.replaceAll('\n', '\r\n') : edited);
 }
 
 /** The first `rows` lines of a dump like that of `hexdump -C`. */

@@ -4,7 +4,7 @@ import { isLeased, readEntry, writeEntry, type Expiry, type Write } from '../api
 import { DeleteDialog } from '../keys/delete-dialog.tsx';
 import { EntryFacts, KeyName, ValuePreview } from '../keys/entry-parts.tsx';
 import { useWriteGuard, type WriteGuard } from '../keys/write-guard.tsx';
-import { encodeUtf8, keyFromText, keyLabel, type Key } from '../keys/key.ts';
+import { checkEncodable, encodeUtf8, keyFromText, keyLabel, type Key } from '../keys/key.ts';
 import { EntryProblem, useEntry } from '../keys/use-entry.tsx';
 import { defaultContentType } from '../keys/value.ts';
 import { keyHref } from '../route.ts';
@@ -37,6 +37,7 @@ export function QuickPanel() {
       setOutcome(undefined);
       const grants = kind === 'read' ? read : write;
       if (key === '') throw new Error('Enter a key.');
+      checkEncodable(name, 'The key');
       if (!covers(grants, key)) {
         throw new Error(`Your token may ${kind} only keys that start with ${grants.map(keyLabel).join(' or ')}`);
       }
@@ -62,6 +63,7 @@ export function QuickPanel() {
             <Field label="TTL" value={ttl} onText={setTtl} placeholder="e.g. 5m" />
           </div>
         )}
+        {value.includes('\n') && <small class="muted">Line breaks are saved as LF.</small>}
         <div class="row">
           {read.length > 0 && (
             <Button type="submit" kind="primary" busy={action.busy}>
@@ -109,6 +111,7 @@ interface QuickWrite {
 
 /** Changes only what the form shows: an existing key keeps its content type and, unless a TTL is given, its expiry. */
 async function quickSet({ key, value, ttl, canRead }: QuickWrite, writeGuard: WriteGuard): Promise<string> {
+  checkEncodable(value, 'The value');
   const current = canRead ? await readEntry(key) : null;
   if (value === '' && (!canRead || (current?.bytes.length ?? 0) > 0)) {
     throw new Error('Enter a value. To empty a key, use the editor.');
