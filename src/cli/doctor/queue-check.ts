@@ -10,7 +10,7 @@ import { orOk, skip, warn, type Check, type Finding } from './finding.ts';
 interface ObservedQueue {
   readonly path: string;
   readonly dead: number;
-  /** Only if jobs are due, and the queue is not paused, but has no worker. */
+  /** Only if a job has been due for `stuckAfterMs`, and the queue is not paused, but has no worker. */
   readonly stuck: { readonly jobs: number; readonly waitMs: number } | undefined;
 }
 
@@ -20,6 +20,8 @@ export type QueueObservation =
 
 /** An application may have a queue for each tenant. */
 const findingsMax = 10;
+/** A deployment leaves a queue without workers for a while. */
+const stuckAfterMs = 5 * 60_000;
 
 export async function observeQueues(store: Store, { partitions }: StoreStatus): Promise<QueueObservation> {
   // A listing would wait for its whole timeout, and the other findings are urgent then.
@@ -41,7 +43,7 @@ async function observeQueue(store: Store, found: FoundQueue): Promise<ObservedQu
   const deadPrefix = new QueueKeys(found.name).prefix('dead');
   const [dead, workers] = await Promise.all([storeOf(store, found).count(deadPrefix), queue.workers()]);
   const status = workers.length === 0 ? await queue.status() : undefined;
-  const isStuck = status?.oldestWaitMs !== undefined && !status.paused;
+  const isStuck = status?.oldestWaitMs !== undefined && status.oldestWaitMs >= stuckAfterMs && !status.paused;
   const stuck = isStuck ? { jobs: status.counts.waiting, waitMs: status.oldestWaitMs } : undefined;
   return { path: pathOf(found), dead, stuck };
 }
