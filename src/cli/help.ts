@@ -46,6 +46,7 @@ export const helpGroups: Readonly<Record<string, Examples>> = {
       'flotilla queue retry mail --all',
       'flotilla queue cancel mail "$id"',
       'flotilla queue clear mail --state dead',
+      'flotilla queue unschedule mail digest',
       'flotilla queue pause mail',
       'flotilla queue resume mail',
     ],
@@ -89,7 +90,7 @@ export const helpGroups: Readonly<Record<string, Examples>> = {
   },
   'Secure the cluster': {
     init: [
-      'flotilla init --nodes n1=db1,n2=db2,n3=db3 --out cluster',
+      'flotilla init --nodes n1=db1,n2=db2,n3=db3 --partitions auto --out cluster',
       'flotilla init --nodes a=db1,b=db2,c=db3 --nodes-per-host 4 --out cluster',
     ],
     cert: [

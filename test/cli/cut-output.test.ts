@@ -28,7 +28,7 @@ describe.runIf(process.platform === 'linux')('a command whose output is cut shor
   });
 
   it('stops serving a console whose address is lost', async () => {
-    await shell.run('flotilla export none | flotilla import - --data embedded');
+    await shell.run('mkdir embedded; flotilla export none | flotilla import - --data embedded');
     const result = await shell.run('flotilla console --data embedded >/dev/full');
     expect(result).toEqual(failure('to standard output: no space left on device'));
   });

@@ -24,17 +24,22 @@ interface Setting {
   readonly token?: string;
   readonly input?: string;
   readonly isTerminal?: boolean;
+  /** Sets the command's clock ahead. */
+  readonly laterMs?: number;
 }
 
 function flotilla(
   words: readonly string[],
-  { token = cluster.token, input = '', isTerminal }: Setting = {},
+  { token = cluster.token, input = '', isTerminal, laterMs }: Setting = {},
 ): Promise<Finished> {
   const environment = {
     FLOTILLA_SERVER: cluster.nodes[0]!.url,
     FLOTILLA_CA: join(cluster.dataRoot, 'trusted.pem'),
     FLOTILLA_TOKEN: token,
     ...(isTerminal && { NODE_OPTIONS: '--import=data:text/javascript,process.stdin.isTTY=process.stdout.isTTY=true' }),
+    ...(laterMs !== undefined && {
+      NODE_OPTIONS: `--import=data:text/javascript,const{now}=Date;Date.now=()=>now()+${laterMs}`,
+    }),
   };
   return run([...words, '--timeout', '30s'], { environment, input, detached: true });
 }
@@ -158,12 +163,18 @@ it('doctor names dead letters and due jobs without a worker, but no queue that i
   await using _worker = queue(own, 'worked').work(() => done.opened);
   await expect.poll(async () => (await queue(own, 'worked').counts()).active).toBe(1);
   await store.auth.putRole('doctor', { read: ["doctor's/"] });
-  const findingsOf = async (role: string) => {
+  const findingsOf = async (role: string, laterMs = 600_000) => {
     const { token } = await store.auth.createToken({ name: role, roles: [role] });
-    const [report] = (await json(['doctor'], { token })) as [{ findings: { check: string }[] }];
+    const [report] = (await json(['doctor'], { token, laterMs })) as [{ findings: { check: string }[] }];
     return report.findings.filter(({ check }) => check === 'queues');
   };
-  const [reader, monitor] = await Promise.all([findingsOf('doctor'), findingsOf('monitor')]).finally(done.open);
+  const [early, reader, monitor] = await Promise.all([
+    findingsOf('doctor', 5000),
+    findingsOf('doctor'),
+    findingsOf('monitor'),
+  ]).finally(done.open);
+  // Workers are briefly absent during any deployment.
+  expect(early).toMatchObject([{ message: "doctor's/failed: 2 dead letters" }]);
   expect(reader).toMatchObject([
     {
       level: 'warn',
@@ -173,6 +184,36 @@ it('doctor names dead letters and due jobs without a worker, but no queue that i
     { level: 'warn', message: expect.stringContaining("doctor's/stuck: 1 due job and no worker") as string },
   ]);
   expect(monitor).toMatchObject([{ level: 'ok' }]);
+});
+
+it('removes schedules, and continues after a missing one', async () => {
+  const jobs = queue(store, 'scheduled');
+  for (const name of ['hourly', 'kept']) await jobs.schedule(name, { every: '1h' });
+  expect(await flotilla(['queue', 'unschedule', 'scheduled', 'typo', 'hourly'])).toEqual({
+    code: 3,
+    stdout: 'removed 1 schedule\n',
+    stderr: 'flotilla: there is no schedule "typo"\n',
+  });
+  expect(await jobs.schedules()).toMatchObject([{ name: 'kept' }]);
+  expect(await jobs.counts()).toMatchObject({ waiting: 0, delayed: 1 });
+});
+
+it('lists the newest dead letters first, and retries those of a key in the order given', async () => {
+  const jobs = queue(store, 'ordered', { attempts: 1 });
+  const ids = Array.from({ length: 12 }, (_, n) => `event-${n}`);
+  for (const id of ids) await jobs.add(1, { id, key: 'k' });
+  const started: string[] = [];
+  const fail = ({ id }: { id: string }) => {
+    started.push(id);
+    throw new Error('no');
+  };
+  await using _worker = jobs.work(fail, { onError: () => undefined });
+  await expect.poll(async () => (await jobs.counts()).dead).toBe(ids.length);
+  const newest = await json(['queue', 'jobs', 'ordered', '--state', 'dead', '--limit', '2']);
+  expect.soft(newest).toMatchObject([{ id: 'event-11' }, { id: 'event-10' }]);
+  await flotilla(['queue', 'retry', 'ordered', ...ids]);
+  await expect.poll(() => started.length).toBe(2 * ids.length);
+  expect(started).toEqual([...ids, ...ids]);
 });
 
 it('works on an embedded store', async () => {

@@ -51,6 +51,44 @@ describe.skipIf(browserMissing() !== undefined)('the console', () => {
     return (await store.auth.createToken({ name, roles: [name] })).token;
   }
 
+  it('lists dead letters newest first, with their keys', async () => {
+    const jobs = queue(store, 'ordered', { attempts: 1 });
+    onTestFinished(async () => void (await store.deletePrefix('ordered/')));
+    const ids = range(6).map((n) => `event-${n}`);
+    for (const id of ids) await jobs.add({ total: 12 }, { id, key: 'customer-7' });
+    await using _worker = jobs.work(() => Promise.reject(new Error('declined')), { onError: () => undefined });
+    await expect.poll(async () => (await jobs.counts()).dead).toBe(ids.length);
+    await open('#/queue/ordered?state=dead');
+    await sees('event-0');
+    expect.soft(await tab.panel('Jobs').getByRole('rowheader').allInnerTexts()).toEqual(ids.toReversed());
+    expect((await cells('event-0')).slice(0, 2)).toEqual(['event-0', 'customer-7']);
+    await tab.expectAccessible();
+  });
+
+  it('does not delete a dead letter that was retried while its dialog was open', async () => {
+    const jobs = await addDeadLetters(store, 'raced', ['raced-job']);
+    onTestFinished(async () => void (await store.deletePrefix('raced/')));
+    await open('#/queue/raced?state=dead');
+    await press('raced-job');
+    await press('Cancel job…');
+    await jobs.retry('raced-job');
+    await press('Delete the job');
+    await sees('nothing was changed');
+    expect(await jobs.get('raced-job')).toMatchObject({ state: 'waiting' });
+  });
+
+  it('removes a schedule after asking', async () => {
+    const jobs = queue(store, 'scheduled');
+    await jobs.schedule('café', { every: '1h' });
+    await open('#/queue/scheduled');
+    await tab.button('Unschedule café').waitFor();
+    await tab.expectAccessible();
+    await press('Unschedule café');
+    await press('Unschedule');
+    await sees('No schedules');
+    expect(await jobs.counts()).toMatchObject({ waiting: 0, delayed: 0 });
+  });
+
   it("shows why jobs are dead, and retries one and all, with only the queue's grant", async () => {
     const mail = await addDeadLetters(store.namespace('café:'), 'mail', [markup, ...range(29).map((n) => `j${n}`)], {
       markup,

@@ -49,7 +49,7 @@ export function runRetry(path: string, ids: readonly string[], flags: RetryFlags
   return withQueue(path, flags, async (queue) => {
     const report = (retried: number) => printLines(flags, { queue: path, retried }, [`retried ${jobCount(retried)}`]);
     if (flags.all === true) await report(await queue.retryAll());
-    else await changeEach(ids, { subject: 'dead letter', change: (id) => queue.retry(id), report });
+    else await changeEach(ids, { subject: 'dead letter', change: (id) => queue.retry(id), report, inOrder: true });
   });
 }
 
@@ -58,6 +58,14 @@ export function runCancel(path: string, ids: readonly string[], flags: ClientFla
     const report = (cancelled: number) =>
       printLines(flags, { queue: path, cancelled }, [`cancelled ${jobCount(cancelled)}`]);
     await changeEach(ids, { subject: 'job', change: (id) => queue.cancel(id), report });
+  });
+}
+
+export function runUnschedule(path: string, names: readonly string[], flags: ClientFlags): Promise<void> {
+  return withQueue(path, flags, async (queue) => {
+    const report = (unscheduled: number) =>
+      printLines(flags, { queue: path, unscheduled }, [`removed ${jobCount(unscheduled, 'schedule')}`]);
+    await changeEach(names, { subject: 'schedule', change: (name) => queue.unschedule(name), report });
   });
 }
 
@@ -104,15 +112,20 @@ interface JobChange {
   /** Resolves to false if it does not. */
   readonly change: (id: string) => Promise<boolean>;
   readonly report: (changed: number) => Promise<unknown>;
+  /** Changes one job at a time. The jobs of a key run in the order in which they were retried. */
+  readonly inOrder?: boolean;
 }
 
 /** Like `del`, it continues after a missing job. After any other error it starts no further changes. */
-async function changeEach(ids: readonly string[], { subject, change, report }: JobChange): Promise<void> {
+async function changeEach(
+  ids: readonly string[],
+  { subject, change, report, inOrder = false }: JobChange,
+): Promise<void> {
   const waiting = [...new Set(ids.map(checkedId))];
   const errors: unknown[] = [];
   let changed = 0;
   while (waiting.length > 0 && errors.length === 0) {
-    const group = waiting.splice(0, jobsAtOnce);
+    const group = waiting.splice(0, inOrder ? 1 : jobsAtOnce);
     for (const [at, outcome] of (await Promise.allSettled(group.map(change))).entries()) {
       if (outcome.status === 'rejected') errors.push(outcome.reason);
       else if (outcome.value) changed += 1;

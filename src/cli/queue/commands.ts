@@ -73,6 +73,12 @@ function addQueueChanges(queue: Command): void {
     .option('--dry-run', 'only count them')
     .option('-y, --yes', 'do not ask on a terminal')
     .action(async (path: string, flags: ClearFlags) => (await changes()).runClear(path, flags));
+  queueCommand(queue, 'unschedule')
+    .description('remove schedules and their next jobs; a running job finishes')
+    .argument('<names...>', 'as listed by "flotilla queue show"')
+    .action(async (path: string, names: readonly string[], flags: ClientFlags) =>
+      (await changes()).runUnschedule(path, names, flags),
+    );
   queueCommand(queue, 'pause')
     .description('let workers finish their running jobs, and start no more')
     .action(async (path: string, flags: ClientFlags) => (await changes()).runPause(path, flags));

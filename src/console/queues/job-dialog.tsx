@@ -28,12 +28,13 @@ const shownCharactersMax = 20_000;
 export function JobDialog({ queue, id, canWrite, onDone, onClose }: JobDialogProps) {
   const readJob = async (signal: AbortSignal) => ({ job: await adminOf(queue, signal).get(id) });
   const { data, error } = useRepeated(id, readJob, { isCostly: true });
-  const [isConfirming, setConfirming] = useState(false);
+  // The deletion that awaits confirmation. `discard` spares a dead letter that has been retried meanwhile.
+  const [deletion, setDeletion] = useState<'cancel' | 'discard'>();
   const action = useAction();
   const job = data?.job;
   const canCancel = canWrite && job !== undefined && job.state !== 'completed';
 
-  const change = (transition: 'retry' | 'cancel'): void =>
+  const change = (transition: 'retry' | 'cancel' | 'discard'): void =>
     action.run(async () => {
       const hasChanged = await adminOf(queue)[transition](id);
       if (!hasChanged) throw new Error('The job has ended or moved on meanwhile, so nothing was changed.');
@@ -51,13 +52,13 @@ export function JobDialog({ queue, id, canWrite, onDone, onClose }: JobDialogPro
       {data !== undefined && job === undefined && <p class="muted">There is no such job. It may have completed.</p>}
       {job && <JobDetail job={job} />}
       <ErrorNote error={action.error} isWrite />
-      {isConfirming && canCancel && (
+      {deletion !== undefined && canCancel && (
         <Note tone="warn">
           <div class="row">
             <span class="grow">
               The job is deleted with its data. If it is running, it is aborted and cannot commit.
             </span>
-            <Button kind="danger" busy={action.busy} onClick={() => change('cancel')}>
+            <Button kind="danger" busy={action.busy} onClick={() => change(deletion)}>
               Delete the job
             </Button>
           </div>
@@ -65,7 +66,9 @@ export function JobDialog({ queue, id, canWrite, onDone, onClose }: JobDialogPro
       )}
       <div class="row end">
         <Button onClick={onClose}>Close</Button>
-        {canCancel && <Button onClick={() => setConfirming(true)}>Cancel job…</Button>}
+        {canCancel && (
+          <Button onClick={() => setDeletion(job.state === 'dead' ? 'discard' : 'cancel')}>Cancel job…</Button>
+        )}
         {canWrite && job?.state === 'dead' && (
           <Button kind="primary" busy={action.busy} onClick={() => change('retry')}>
             Retry

@@ -1,5 +1,6 @@
 /** The jobs of a queue in one state, a page at a time. */
 import { useState } from 'preact/hooks';
+import { sortedDeadLettersMax } from '../../client/queue/jobs/dead-letters.ts';
 import { asText } from '../../client/queue/jobs/job-text.ts';
 import type { JobCounts, JobInfo, JobState } from '../../client/queue/jobs/records.ts';
 import { Loading } from '../cluster/health-parts.tsx';
@@ -8,7 +9,7 @@ import { KeyName } from '../keys/entry-parts.tsx';
 import { keyFromText } from '../keys/key.ts';
 import { jobStates, queueHref, type QueueName } from '../route.ts';
 import { FormDialog } from '../ui/dialog.tsx';
-import { Button, Empty, ErrorNote, Field, Form, Table } from '../ui/parts.tsx';
+import { Button, Empty, ErrorNote, Field, Form, Note, Table } from '../ui/parts.tsx';
 import { useRepeated } from '../ui/use-poll.ts';
 import { JobDialog } from './job-dialog.tsx';
 import { JobTime } from './queue-parts.tsx';
@@ -38,6 +39,7 @@ export function JobsPanel({ queue, state, counts, canWrite, onChange }: JobsPane
   const [bulk, setBulk] = useState<'retry' | 'cancel'>();
   const [message, setMessage] = useState('');
   const jobs = page?.jobs ?? [];
+  const hasKeys = jobs.some(({ key }) => key !== undefined);
   const next = page?.cursor;
   const isClearable = state !== 'active' && state !== 'completed';
   const timeLabel = timeLabels[state];
@@ -70,11 +72,17 @@ export function JobsPanel({ queue, state, counts, canWrite, onChange }: JobsPane
         )}
       </div>
       <ErrorNote error={error} />
+      {state === 'dead' && counts !== undefined && counts.dead > sortedDeadLettersMax && (
+        <Note tone="warn">
+          There are too many dead letters to sort here. <code>flotilla queue jobs</code> lists the newest first.
+        </Note>
+      )}
       {jobs.length > 0 && (
         <Table
           label={`${labels[state]} jobs`}
           columns={[
             'Job',
+            hasKeys && ['Key', 'wide'],
             [state === 'completed' ? 'Result' : 'Data', state === 'dead' ? 'wide' : ''],
             state !== 'completed' && ['Last error', state === 'dead' ? '' : 'wide'],
             ['Attempts', 'number wide'],
@@ -82,7 +90,7 @@ export function JobsPanel({ queue, state, counts, canWrite, onChange }: JobsPane
           ]}
         >
           {jobs.map((job) => (
-            <JobRow key={job.id} job={job} state={state} onInspect={() => inspect(job.id)} />
+            <JobRow key={job.id} job={job} state={state} showsKey={hasKeys} onInspect={() => inspect(job.id)} />
           ))}
         </Table>
       )}
@@ -154,10 +162,11 @@ interface JobRowProps {
   readonly job: JobInfo<string>;
   /** The state of the listing, which decides the columns. */
   readonly state: JobState;
+  readonly showsKey: boolean;
   readonly onInspect: () => void;
 }
 
-function JobRow({ job, state, onInspect }: JobRowProps) {
+function JobRow({ job, state, showsKey, onInspect }: JobRowProps) {
   const preview = (value: unknown): string => asText(value).slice(0, previewCharactersMax);
   return (
     <tr>
@@ -166,6 +175,9 @@ function JobRow({ job, state, onInspect }: JobRowProps) {
           <KeyName name={keyFromText(job.id)} />
         </Button>
       </th>
+      {showsKey && (
+        <td class="job-key wide">{job.key !== undefined && <KeyName name={keyFromText(asText(job.key))} />}</td>
+      )}
       <td class={state === 'dead' ? 'preview wide' : 'preview'}>
         <bdi>{preview(state === 'completed' ? JSON.stringify(job.result) : job.data)}</bdi>
       </td>

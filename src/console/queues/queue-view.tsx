@@ -1,19 +1,18 @@
 /** One queue: its state, jobs, workers and schedules. */
 import { useState } from 'preact/hooks';
 import { asText } from '../../client/queue/jobs/job-text.ts';
-import type { JobState, ScheduleInfo, WorkerInfo } from '../../client/queue/jobs/records.ts';
+import type { JobState, WorkerInfo } from '../../client/queue/jobs/records.ts';
 import { Loading } from '../cluster/health-parts.tsx';
-import { formatDuration } from '../format.ts';
 import { KeyName } from '../keys/entry-parts.tsx';
-import { keyFromText } from '../keys/key.ts';
 import type { QueueName } from '../route.ts';
 import { covers, useAccess } from '../session/access.ts';
 import { FormDialog } from '../ui/dialog.tsx';
 import { Button, Empty, ErrorNote, Facts, Note, PageHead, Panel, Table } from '../ui/parts.tsx';
 import { useRepeated } from '../ui/use-poll.ts';
 import { JobsPanel } from './jobs-panel.tsx';
-import { formatWait, JobTime, QueueState } from './queue-parts.tsx';
+import { formatWait, QueueState } from './queue-parts.tsx';
 import { adminOf, pathOf, prefixOf, readerOf, summaryOf } from './queues.ts';
+import { SchedulesPanel } from './schedules-panel.tsx';
 
 interface QueueViewProps {
   readonly queue: QueueName;
@@ -68,7 +67,7 @@ export function QueueView({ queue, state }: QueueViewProps) {
           />
           <div class="side-by-side">
             <WorkersPanel workers={summary?.workers} />
-            <SchedulesPanel schedules={data?.schedules} />
+            <SchedulesPanel queue={queue} schedules={data?.schedules} canWrite={canWrite} onChange={refresh} />
           </div>
         </>
       )}
@@ -110,38 +109,6 @@ function WorkersPanel({ workers }: { readonly workers: readonly WorkerInfo[] | u
         </Table>
       ) : (
         <Empty>{workers ? 'No workers' : <Loading />}</Empty>
-      )}
-    </Panel>
-  );
-}
-
-function SchedulesPanel({ schedules }: { readonly schedules: readonly ScheduleInfo[] | undefined }) {
-  return (
-    <Panel title="Schedules">
-      {schedules?.length ? (
-        <Table label="Schedules" columns={['Name', 'Repeats', ['Next', 'number']]}>
-          {schedules.map(({ name, cron, timeZone, everyMs, nextAt }) => (
-            <tr key={name}>
-              <th scope="row">
-                <KeyName name={keyFromText(name)} />
-              </th>
-              <td>
-                {everyMs === undefined ? (
-                  <>
-                    <code class="nowrap">{asText(cron)}</code> <span class="muted">{asText(timeZone)}</span>
-                  </>
-                ) : (
-                  `every ${formatDuration(everyMs)}`
-                )}
-              </td>
-              <td class="number">
-                <JobTime at={nextAt} />
-              </td>
-            </tr>
-          ))}
-        </Table>
-      ) : (
-        <Empty>{schedules ? 'No schedules' : <Loading />}</Empty>
       )}
     </Panel>
   );
