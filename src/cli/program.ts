@@ -17,7 +17,7 @@ import { addRecover } from './recover/commands.ts';
 import { loadConfiguration, type ConfigurationResult, type Flag } from '../config/configuration.ts';
 import { checkEncoding } from './terminal/argument-encoding.ts';
 import { reportProblems, usageExitCode } from './terminal/report.ts';
-import { exitForWriteFailure, WriteFailure } from './terminal/write-failure.ts';
+import { exitForWriteFailure, isWriteFailure } from './terminal/write-failure.ts';
 import { addToolCommands } from './tool-commands.ts';
 import { addImportExportCommands } from './import-export/commands.ts';
 import { version } from '../base/version.ts';
@@ -44,7 +44,7 @@ export async function runCommandLine(
   try {
     await program.parseAsync(commandFirst(program, words), { from: 'user' });
   } catch (error) {
-    if (error instanceof WriteFailure) exitForWriteFailure(error);
+    if (isWriteFailure(error)) exitForWriteFailure(error);
     if (!(error instanceof CommanderError)) throw error;
     process.exitCode = error.exitCode === 0 ? 0 : usageExitCode;
   }

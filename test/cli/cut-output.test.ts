@@ -11,7 +11,7 @@ describe.runIf(process.platform === 'linux')('a command whose output is cut shor
   const failure = (reason: string) => ({ code: 1, stdout: '', stderr: `flotilla: cannot write ${reason}\n` });
   beforeAll(() => shell.store.set('k', 'v'.repeat(500_000)));
 
-  it.each(['get k', 'scan', 'export', 'backup -', 'status --json', 'config', 'completion bash', '--help'])(
+  it.each(['get k', 'scan', 'export', 'backup -', 'status --json', 'queue list', 'completion bash', '--help'])(
     'fails with one line: %s',
     async (command) => {
       // The limit is in blocks of 512 bytes.

@@ -8,10 +8,17 @@ import { escapeField } from './escape.ts';
 
 /** Ends the command, once its `finally` blocks have released what it holds. */
 export class WriteFailure extends Error {
+  override readonly name = 'WriteFailure';
+
   constructor(target: string, cause: unknown) {
     const reason = getSystemErrorMap().get((cause as NodeJS.ErrnoException).errno ?? 0)?.[1] ?? errorMessage(cause);
     super(`cannot write ${target}: ${reason}`, { cause });
   }
+}
+
+/** `dev` is not bundled, so it has a copy of the class that `instanceof` would miss. */
+export function isWriteFailure(error: unknown): error is WriteFailure {
+  return error instanceof Error && error.name === 'WriteFailure';
 }
 
 export function exitForWriteFailure({ message }: WriteFailure): never {
