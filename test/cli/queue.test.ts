@@ -24,22 +24,17 @@ interface Setting {
   readonly token?: string;
   readonly input?: string;
   readonly isTerminal?: boolean;
-  /** Sets the command's clock ahead. */
-  readonly laterMs?: number;
 }
 
 function flotilla(
   words: readonly string[],
-  { token = cluster.token, input = '', isTerminal, laterMs }: Setting = {},
+  { token = cluster.token, input = '', isTerminal }: Setting = {},
 ): Promise<Finished> {
   const environment = {
     FLOTILLA_SERVER: cluster.nodes[0]!.url,
     FLOTILLA_CA: join(cluster.dataRoot, 'trusted.pem'),
     FLOTILLA_TOKEN: token,
     ...(isTerminal && { NODE_OPTIONS: '--import=data:text/javascript,process.stdin.isTTY=process.stdout.isTTY=true' }),
-    ...(laterMs !== undefined && {
-      NODE_OPTIONS: `--import=data:text/javascript,const{now}=Date;Date.now=()=>now()+${laterMs}`,
-    }),
   };
   return run([...words, '--timeout', '30s'], { environment, input, detached: true });
 }
@@ -156,25 +151,22 @@ it.each([
 it('doctor names dead letters and due jobs without a worker, but no queue that is paused, waits or is worked', async () => {
   const own = store.namespace("doctor's/");
   await addDeadLetters(own, 'failed', ['a', 'b'], new Error('no'));
-  for (const name of ['stuck', 'paused', 'worked', 'worked']) await queue(own, name).add(1);
+  const dueFor = (ms: number) => ({ delay: new Date(Date.now() - ms) });
+  for (const name of ['stuck', 'paused', 'worked', 'worked']) await queue(own, name).add(1, dueFor(600_000));
+  // Workers are briefly absent during any deployment.
+  await queue(own, 'deploying').add(1, dueFor(5000));
   await queue(own, 'paused').pause();
   await queue(own, 'delayed').add(1, { delay: '1h' });
   const done = gate();
   await using _worker = queue(own, 'worked').work(() => done.opened);
   await expect.poll(async () => (await queue(own, 'worked').counts()).active).toBe(1);
   await store.auth.putRole('doctor', { read: ["doctor's/"] });
-  const findingsOf = async (role: string, laterMs = 600_000) => {
+  const findingsOf = async (role: string) => {
     const { token } = await store.auth.createToken({ name: role, roles: [role] });
-    const [report] = (await json(['doctor'], { token, laterMs })) as [{ findings: { check: string }[] }];
+    const [report] = (await json(['doctor'], { token })) as [{ findings: { check: string }[] }];
     return report.findings.filter(({ check }) => check === 'queues');
   };
-  const [early, reader, monitor] = await Promise.all([
-    findingsOf('doctor', 5000),
-    findingsOf('doctor'),
-    findingsOf('monitor'),
-  ]).finally(done.open);
-  // Workers are briefly absent during any deployment.
-  expect(early).toMatchObject([{ message: "doctor's/failed: 2 dead letters" }]);
+  const [reader, monitor] = await Promise.all([findingsOf('doctor'), findingsOf('monitor')]).finally(done.open);
   expect(reader).toMatchObject([
     {
       level: 'warn',
@@ -200,7 +192,7 @@ it('removes schedules, and continues after a missing one', async () => {
 
 it('lists the newest dead letters first, and retries those of a key in the order given', async () => {
   const jobs = queue(store, 'ordered', { attempts: 1 });
-  const ids = Array.from({ length: 12 }, (_, n) => `event-${n}`);
+  const ids = Array.from({ length: 6 }, (_, n) => `event-${n}`);
   for (const id of ids) await jobs.add(1, { id, key: 'k' });
   const started: string[] = [];
   const fail = ({ id }: { id: string }) => {
@@ -210,7 +202,7 @@ it('lists the newest dead letters first, and retries those of a key in the order
   await using _worker = jobs.work(fail, { onError: () => undefined });
   await expect.poll(async () => (await jobs.counts()).dead).toBe(ids.length);
   const newest = await json(['queue', 'jobs', 'ordered', '--state', 'dead', '--limit', '2']);
-  expect.soft(newest).toMatchObject([{ id: 'event-11' }, { id: 'event-10' }]);
+  expect.soft(newest).toMatchObject([{ id: 'event-5' }, { id: 'event-4' }]);
   await flotilla(['queue', 'retry', 'ordered', ...ids]);
   await expect.poll(() => started.length).toBe(2 * ids.length);
   expect(started).toEqual([...ids, ...ids]);

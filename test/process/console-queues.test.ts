@@ -53,7 +53,9 @@ describe.skipIf(browserMissing() !== undefined)('the console', () => {
 
   it('lists dead letters newest first, with their keys', async () => {
     const jobs = queue(store, 'ordered', { attempts: 1 });
-    onTestFinished(async () => void (await store.deletePrefix('ordered/')));
+    onTestFinished(async () => {
+      await store.deletePrefix('ordered/');
+    });
     const ids = range(6).map((n) => `event-${n}`);
     for (const id of ids) await jobs.add({ total: 12 }, { id, key: 'customer-7' });
     await using _worker = jobs.work(() => Promise.reject(new Error('declined')), { onError: () => undefined });
@@ -67,7 +69,9 @@ describe.skipIf(browserMissing() !== undefined)('the console', () => {
 
   it('does not delete a dead letter that was retried while its dialog was open', async () => {
     const jobs = await addDeadLetters(store, 'raced', ['raced-job']);
-    onTestFinished(async () => void (await store.deletePrefix('raced/')));
+    onTestFinished(async () => {
+      await store.deletePrefix('raced/');
+    });
     await open('#/queue/raced?state=dead');
     await press('raced-job');
     await press('Cancel job…');
