@@ -4,9 +4,10 @@
  * an install that replaces the package cannot break a running node.
  *
  * Safety: the cache is code, so it is kept beside the script, where only those who could change the script can write.
- * V8 checks neither the source nor the cache's bytes, so the file starts with a checksum of both. A cache that is
- * missing, stale or cannot be written only costs time.
+ * V8 checks neither the source nor the cache's bytes, and crashes on the cache of another build of the same V8 version.
+ * So the file starts with a checksum of all three. A cache that is missing, stale or cannot be written only costs time.
  */
+import { hash } from 'node:crypto';
 import fs from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
@@ -29,7 +30,9 @@ const checksumBytes = 4;
 
 const scriptFile = fileURLToPath(new URL('./embedded-node.js', import.meta.url));
 const source = fs.readFileSync(scriptFile);
-const cacheFile = cacheFileName();
+const runtimeId = identifyRuntime();
+/** Processes on different binaries do not replace each other's cache. */
+const cacheFile = runtimeId === undefined ? undefined : join(dirname(scriptFile), `embedded-node.${runtimeId}.cache`);
 const cachedData = readCache();
 // The script is ASCII. The build wraps it in a function with the parameters of a CommonJS module.
 const script = new Script(source.toString('latin1'), { filename: scriptFile, ...(cachedData && { cachedData }) });
@@ -40,11 +43,25 @@ const load = script.runInThisContext() as (exports: object, require: NodeJS.Requ
 load(exported, createRequire(import.meta.url), scriptFile);
 await exported.runThread({ onReady: saveCacheLater });
 
-/** The tag covers V8's version and flags, so processes that differ in them do not replace each other's cache. */
-function cacheFileName(): string | undefined {
+/**
+ * Identifies the Node.js binary and V8's flags, or returns undefined if no cache may be used. V8's tag is not enough:
+ * Node.js 20.19.6 and 20.20.2 have the same one. Hashing the binary would take longer than compiling, so its path, size
+ * and time tell two builds of one version apart.
+ */
+function identifyRuntime(): string | undefined {
   // On these runtimes, saving a cache takes long or is not supported.
   if ('bun' in process.versions || 'deno' in process.versions) return undefined;
-  return join(dirname(scriptFile), `embedded-node.${cachedDataVersionTag()}.cache`);
+  try {
+    const { versions, platform, arch, config, execPath } = process;
+    // This link leads to the running binary even after an update has replaced the file.
+    const { size, mtimeMs } = fs.statSync(platform === 'linux' ? '/proc/self/exe' : execPath);
+    // The layers of a container image keep only whole seconds.
+    const binary = [execPath, size, Math.floor(mtimeMs / 1000)];
+    const identity = JSON.stringify([versions, platform, arch, config, binary, cachedDataVersionTag()]);
+    return hash('sha256', identity).slice(0, 16);
+  } catch {
+    return undefined;
+  }
 }
 
 function readCache(): Buffer | undefined {
@@ -88,5 +105,5 @@ function replaceCache(file: string, bytes: Buffer): void {
 }
 
 function checksumOf(data: Buffer): number {
-  return crc32(data, crc32(source));
+  return crc32(data, crc32(source, crc32(runtimeId ?? '')));
 }

@@ -44,6 +44,40 @@ it('uses the code cache of an earlier run, unless the cache is corrupt or the sc
   expect(await usesCache(cwd)).toBe(false);
 });
 
+it('uses no cache of another Node.js binary, although V8 would accept it', async () => {
+  const { cwd, bundle } = freshInstall();
+  const claiming = (object: string, name: string): string =>
+    `Object.defineProperty(${object}, '${name}', { value: ${object}.${name} + '1' });`;
+  const rebuilt = `
+    const { statSync } = require('fs');
+    require('fs').statSync = (path, ...rest) => {
+      const stats = statSync(path, ...rest);
+      return [process.execPath, '/proc/self/exe'].includes(path) ? Object.assign(stats, { mtimeMs: 5000 }) : stats;
+    };`;
+  await usesCache(cwd);
+  const [own = ''] = cachesIn(bundle);
+  for (const other of [claiming('process.versions', 'node'), claiming('process.versions', 'v8'), rebuilt]) {
+    expect(await usesCache(cwd, other), other).toBe(false);
+  }
+  expect(await usesCache(cwd)).toBe(true);
+
+  // Nor does the right name make it acceptable.
+  const foreign = cachesIn(bundle).find((name) => name !== own) ?? '';
+  fs.renameSync(join(bundle, foreign), join(bundle, own));
+  expect(await usesCache(cwd)).toBe(false);
+});
+
+it('uses no cache that was cut short', async () => {
+  const { cwd, bundle } = freshInstall();
+  await usesCache(cwd);
+  const cache = join(bundle, cachesIn(bundle).join());
+  for (const bytes of [0, 4, 100_000]) {
+    fs.truncateSync(cache, bytes);
+    expect(await usesCache(cwd)).toBe(false);
+    expect(fs.statSync(cache).size).toBeGreaterThan(bytes);
+  }
+});
+
 it('works if the cache cannot be written', async () => {
   const { cwd, bundle } = freshInstall();
   const failing = `
