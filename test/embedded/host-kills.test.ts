@@ -5,9 +5,11 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import { open } from '../../src/embedded/open.ts';
 import { readHost } from '../../src/embedded/rendezvous.ts';
+import { seededRandom } from '../seed.ts';
 import { runModule, scratchDirectory, type Application } from './application.ts';
 
 const kills = 50;
+const random = seededRandom('host-kills');
 
 /** Each line is written before the next call, so a kill leaves at most one call of each loop unreported. */
 const worker = (log: string): string => `
@@ -70,7 +72,7 @@ it(`loses and repeats no write, and has one host, through ${kills} kills`, { tim
     // The first kills hit the creation of the directory, and every other one after that a takeover.
     const isServing = round >= 4 && round % 2 === 1;
     const pid = await nextHost(isServing);
-    await sleep(Math.random() * 400);
+    await sleep(random.between(0, 400));
     expect(await nextHost(false)).toBe(pid);
     await kill(pid);
     start();

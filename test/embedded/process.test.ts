@@ -6,6 +6,7 @@ import { expect, it, onTestFinished } from 'vitest';
 import { KeyvFlotilla } from '../../src/client/adapters/keyv.ts';
 import { FlotillaLevel } from '../../src/client/adapters/level.ts';
 import { open } from '../../src/embedded/open.ts';
+import { seededRandom } from '../seed.ts';
 import { root, runModule, scratchDirectory } from './application.ts';
 
 it.runIf(existsSync('/proc/self/task'))('leaks no thread or descriptor when it is opened and closed', async () => {
@@ -35,20 +36,23 @@ it('exits with code 0 in the middle of writes and listings', async () => {
     const [init, lt] = [binding.iterator_init, Buffer.alloc(16 * 1024 * 1024, 255)];
     binding.iterator_init = (db, state, options, snapshot) => init(db, state, { ...options, lt }, snapshot);`,
   );
-  const code = `
+  const code = (delaysMs: readonly number[]): string => `
     const store = await open(directory, { timeoutMs: 30000 });
     await Promise.all(Array.from({ length: 300 }, (_, n) => store.set('key/' + n, '')));
     const repeat = async (work) => { for (let n = 0; ; n += 1) await work(n); };
     for (let caller = 0; caller < 8; caller += 1) {
       repeat(async (n) => {
         for await (const _ of store.scan({ prefix: 'key/', limit: 300, pageSize: 300 }));
-        if (n === 1) setTimeout(() => process.exit(0), Math.random() * 50);
+        if (n === 1) setTimeout(() => process.exit(0), ${JSON.stringify(delaysMs)}[caller]);
       });
     }
     repeat((n) => store.set('other/' + n, 'x'.repeat(1000)));`;
   const env = { NODE_OPTIONS: `--require ${JSON.stringify(preload)}` };
+  const random = seededRandom('exit-delays');
   for (let round = 0; round < 5; round += 1) {
-    expect(await runModule(code, scratchDirectory(), { env }).exited).toEqual({ code: 0, stdout: '', stderr: '' });
+    const delaysMs = Array.from({ length: 8 }, () => random.between(0, 50));
+    const { exited } = runModule(code(delaysMs), scratchDirectory(), { env });
+    expect(await exited).toEqual({ code: 0, stdout: '', stderr: '' });
   }
 });
 
