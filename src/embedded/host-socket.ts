@@ -4,7 +4,17 @@ import fs from 'node:fs';
 import type { Server, Socket } from 'node:net';
 import { giveToOwner } from '../storage/directory/ownership.ts';
 import { Guests } from './handover.ts';
-import { hostName, listenAt, removeFiles, replaceFile, runPath, wantedName, type Host } from './rendezvous.ts';
+import type { ThreadData } from './messages.ts';
+import {
+  hostName,
+  listenAt,
+  processIdentity,
+  removeFiles,
+  replaceFile,
+  runPath,
+  wantedName,
+  type Host,
+} from './rendezvous.ts';
 
 export class HostSocket {
   /** Why it does not listen, if the system has said so. */
@@ -17,10 +27,17 @@ export class HostSocket {
   #guests: Guests | undefined;
 
   /** Listens before the node starts, so that other stores wait for this one instead of contending. Never throws. */
-  constructor(directory: string, { isTool }: { readonly isTool: boolean }) {
+  constructor(directory: string, { role, isStandIn }: ThreadData) {
     this.#directory = directory;
     const name = `host-${randomBytes(6).toString('hex')}`;
-    this.#host = { pid: process.pid, socket: `${name}.sock`, isTool, isReady: false };
+    this.#host = {
+      pid: process.pid,
+      socket: `${name}.sock`,
+      isTool: role === 'tool',
+      exclusiveTo: role === 'exclusive' ? processIdentity : undefined,
+      isStandIn,
+      isReady: false,
+    };
     try {
       const folder = runPath(directory);
       fs.mkdirSync(folder, { recursive: true, mode: 0o700 });

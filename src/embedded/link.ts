@@ -10,7 +10,7 @@ import { offerToSucceed } from './handover.ts';
 import { failureOf, readyTimeoutMs, type Failure, type Opening } from './messages.ts';
 import { NodeThread } from './node-thread.ts';
 import { PinnedStore } from './pinned-store.ts';
-import { livingHost, readHost, runPath, type Host } from './rendezvous.ts';
+import { livingHost, processIdentity, readHost, runPath, type Host } from './rendezvous.ts';
 import { takeTurn } from './turn.ts';
 
 const pollMs = 10;
@@ -39,6 +39,7 @@ export class Link {
   #pinned: PinnedStore | undefined;
   #offer: { readonly hostSocket: string; readonly socket: Socket } | undefined;
   #obstacle: Failure | undefined;
+  #isStandIn = false;
   #isTakingOver = false;
   #failedTakeovers = 0;
   #restsUntilMs = 0;
@@ -52,6 +53,10 @@ export class Link {
   /** Why the last takeover failed, if no host has been reached since. */
   get obstacle(): Failure | undefined {
     return this.#obstacle;
+  }
+
+  get isClosed(): boolean {
+    return this.#isClosed;
   }
 
   /** Resolves with undefined once a host is ready. Never rejects. */
@@ -121,6 +126,7 @@ export class Link {
     this.#obstacle = undefined;
     this.#failedTakeovers = 0;
     if (host === undefined || this.opening.role !== 'shared' || this.#isClosed) return;
+    if (host.exclusiveTo !== undefined && host.exclusiveTo !== processIdentity) this.#isStandIn = true;
     const hostSocket = host.socket;
     if (this.#offer?.hostSocket === hostSocket) return;
     const succeed = (): Promise<void> => this.#takeOver(() => this.#succeed(hostSocket));
@@ -190,7 +196,8 @@ export class Link {
   async #contend(predecessor?: string): Promise<Failure | 'resigned' | undefined> {
     if (this.#isClosed) return 'resigned';
     const stamp = this.#pinned?.check();
-    const thread = new NodeThread({ ...this.opening, isTakeover: stamp !== undefined, stamp, predecessor });
+    const isStandIn = this.#isStandIn;
+    const thread = new NodeThread({ ...this.opening, isTakeover: stamp !== undefined, isStandIn, stamp, predecessor });
     this.#thread = thread;
     const outcome = await Promise.race([thread.ended, thread.ready]);
     if (outcome !== 'ready') {

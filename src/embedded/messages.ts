@@ -25,6 +25,11 @@ export interface Opening {
 export interface ThreadData extends Opening {
   /** The store has used another host, so the directory was not closed in between. */
   readonly isTakeover: boolean;
+  /**
+   * The store has been the guest of another process that did not pass `shared`. That application cannot be a guest, so
+   * the store makes way when it returns.
+   */
+  readonly isStandIn?: boolean;
   /** In a takeover, the only store that the thread may run. */
   readonly stamp?: StoreStamp | undefined;
   /** The socket of the host that has chosen this store as its successor. */

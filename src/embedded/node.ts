@@ -19,7 +19,7 @@ export interface EmbeddedNode extends ConnectionServer {
   readonly ready: Promise<void>;
   /** Resolves when the node must stop. */
   readonly failed: Promise<Error>;
-  /** Resolves when a command must make way for an application. */
+  /** Resolves when a command or stand-in must make way for an application. */
   readonly wanted: Promise<void>;
   close(): Promise<void>;
 }
@@ -63,9 +63,10 @@ export async function startEmbeddedNode(dataDir: string, data: ThreadData): Prom
     // A command may be newer than the application, which could not open the directory afterwards.
     if (role !== 'tool') await finalizeUpgrade(node, role === 'shared' ? sharedLevel : supportedLevel);
   };
+  const makesWay = role === 'tool' || data.isStandIn === true;
   return {
     ready: prepare(),
-    wanted: role === 'tool' && upkeep !== undefined ? upkeep.untilWanted() : new Promise(() => undefined),
+    wanted: makesWay && upkeep !== undefined ? upkeep.untilWanted() : new Promise(() => undefined),
     failed: Promise.race([node.failed, node.full]),
     ...serveConnections({ ...node.services, config, logger, metrics, isEmbedded: true }),
     close() {

@@ -5,7 +5,7 @@
  *     embedded/run/host-ID.sock         its HTTP socket
  *     embedded/run/host-ID-guests.sock  see `handover.ts`
  *     embedded/run/host-ID-turnN.sock   see `turn.ts`
- *     embedded/run/wanted               asks a command that is the host to make way for an application
+ *     embedded/run/wanted               asks a command or stand-in that is the host to make way for an application
  *     embedded/run/ID.{leases,sock}     see `lease-journal.ts`
  *
  * Safety: nothing here lets a store write. Only the lock does, so a stale or missing file costs a retry at most.
@@ -13,6 +13,7 @@
 import fs from 'node:fs';
 import type { Server, Socket } from 'node:net';
 import { join } from 'node:path';
+import { performance } from 'node:perf_hooks';
 import { listenUnix, probeUnix } from '../network/sockets/unix.ts';
 import { giveToOwner } from '../storage/directory/ownership.ts';
 
@@ -22,9 +23,16 @@ export interface Host {
   readonly socket: string;
   /** It is a `flotilla` command, and not an application. */
   readonly isTool: boolean;
+  /** Its `processIdentity`, if it was opened without `shared`. */
+  readonly exclusiveTo?: string | undefined;
+  /** See `ThreadData`. */
+  readonly isStandIn?: boolean | undefined;
   /** Until then, its socket accepts connections but does not read them. */
   readonly isReady: boolean;
 }
+
+/** The same in all threads. The process id alone may be that of a process in another container too. */
+export const processIdentity = `${process.pid}-${performance.timeOrigin}`;
 
 export const guardName = 'embedded';
 export const runName = 'run';

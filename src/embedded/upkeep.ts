@@ -47,7 +47,7 @@ export class Upkeep {
     this.#state = 'stopped';
   }
 
-  /** Resolves when a command must make way for an application. */
+  /** Resolves when a command or stand-in must make way for an application. */
   async untilWanted(): Promise<void> {
     while (!fs.existsSync(runPath(this.#data.directory, wantedName))) await sleep(pollMs);
     if (this.#data.needsOneHost === true) await sleep(toolGraceMs);

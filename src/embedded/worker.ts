@@ -78,7 +78,7 @@ async function claim(): Promise<ClaimedDirectory | undefined> {
 async function host(claimed: ClaimedDirectory, onReady: () => void): Promise<void> {
   const checkPath = (): unknown => data.stamp && checkStore(claimed.path, data.stamp);
   checkPath();
-  if (data.role !== 'temporary') hostSocket = new HostSocket(claimed.path, { isTool: data.role === 'tool' });
+  if (data.role !== 'temporary') hostSocket = new HostSocket(claimed.path, data);
   if (data.role === 'shared' && hostSocket?.isListening !== true) {
     const cause = hostSocket?.problem;
     const advice = cause === undefined ? 'Use a local disk' : errorMessage(cause);
@@ -98,8 +98,10 @@ async function host(claimed: ClaimedDirectory, onReady: () => void): Promise<voi
     hostSocket?.serve(accept);
     tell({ type: 'ready' });
     onReady();
-    await Promise.race([stopped, node.wanted.then(() => tell({ type: 'resigned' }))]);
-    await handOver(node);
+    const end = await Promise.race([stopped, node.wanted.then(() => 'wanted' as const)]);
+    if (end === 'wanted') tell({ type: 'resigned' });
+    // A successor would be in the way of an application that is starting, or that will restart without `shared`.
+    await handOver(node, { needsSuccessor: data.role === 'shared' && end !== 'wanted' });
   };
   const stoppedEarly = stopped.then(() => (accept === undefined ? undefined : new Promise(() => undefined)));
   try {
@@ -118,10 +120,10 @@ async function host(claimed: ClaimedDirectory, onReady: () => void): Promise<voi
   hostSocket?.close();
 }
 
-/** Serves until a successor is loaded, and then finishes the calls in flight. */
-async function handOver(node: EmbeddedNode): Promise<void> {
+/** Serves until a successor is loaded, if one is needed, and then finishes the calls in flight. */
+async function handOver(node: EmbeddedNode, { needsSuccessor }: { readonly needsSuccessor: boolean }): Promise<void> {
   if (hostSocket === undefined || !(await hostSocket.hasCallers())) return;
-  await hostSocket.findSuccessor();
+  if (needsSuccessor) await hostSocket.findSuccessor();
   hostSocket.stopListening();
   await node.finishRequests(finishTimeoutMs);
 }
