@@ -1,11 +1,10 @@
 /** The client of an embedded node. */
-// oxlint-disable-next-line flotilla/sockets -- The link opens the agent's connections.
-import { Agent } from 'node:http';
 import type { Refusal } from '../client/calls/responses.ts';
 import { Connection } from '../client/connection.ts';
 import { clientLimits } from '../client/limits.ts';
 import type { ConnectOptions } from '../client/options.ts';
 import { Store } from '../client/store.ts';
+import { agentOn } from './agent.ts';
 import { LeaseJournal } from './lease-journal.ts';
 import type { Link } from './link.ts';
 import { nodeUrl, type Failure } from './messages.ts';
@@ -13,11 +12,6 @@ import { nodeUrl, type Failure } from './messages.ts';
 /** Closing the store closes the link. Throws a FlotillaError (`invalid_argument`) for a malformed token. */
 export function storeOn(link: Link, options: ConnectOptions): Store {
   return new Store(new LinkConnection(link, options));
-}
-
-/** Sends each request to the directory's host, whatever its address says. */
-export function agentOn(link: Link): Agent {
-  return Object.assign(new Agent(), { createConnection: () => link.dial() });
 }
 
 class LinkConnection extends Connection {

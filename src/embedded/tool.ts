@@ -5,10 +5,10 @@ import { join, resolve } from 'node:path';
 import { invalidArgument } from '../client/flotilla-error.ts';
 import type { ConnectOptions } from '../client/options.ts';
 import type { Store } from '../client/store.ts';
+import { waitingAgentOn } from './agent.ts';
 import { Link } from './link.ts';
 import { openLink, temporaryOpening } from './open-link.ts';
 import { guardName } from './rendezvous.ts';
-import { agentOn } from './store.ts';
 
 export interface ToolOptions extends ConnectOptions {
   /** The command fills a store, so it may create one in an empty directory. */
@@ -31,7 +31,7 @@ export async function openForTool(path: string, options: ToolOptions): Promise<{
       ? await temporaryOpening()
       : { directory, role: 'tool', needsOneHost: options.needsOneHost },
   );
-  return { store: await openLink(link, options), agent: agentOn(link) };
+  return { store: await openLink(link, options), agent: waitingAgentOn(link) };
 }
 
 function checkDirectory(directory: string, { mayCreate }: ToolOptions): 'empty' | 'store' {

@@ -17,6 +17,9 @@ export interface ConsoleFlags {
   readonly port?: number;
 }
 
+/** A host that ends drops the requests that it has. Only a read can safely be sent again. */
+const readAttemptsMax = 3;
+
 export async function runConsole({ data, port = 0 }: ConsoleFlags): Promise<void> {
   await withStore({ data, server: '', timeout: 5000 }, async (_store, agent) => {
     const token = randomBytes(24).toString('base64url');
@@ -46,7 +49,9 @@ function forward(
   incoming: IncomingMessage,
   response: ServerResponse,
   to: { path: string; agent: Agent | undefined },
+  attempt = 1,
 ): void {
+  const isRead = incoming.method === 'GET' || incoming.method === 'HEAD';
   const outgoing = request({ ...to, method: incoming.method, headers: { ...incoming.headers, connection: 'close' } });
   outgoing.on('response', (answer) => {
     // The token must not reach another site as the referrer.
@@ -55,8 +60,12 @@ function forward(
       .flushHeaders();
     pipeline(answer, response, () => undefined);
   });
-  outgoing.on('error', () => {
-    if (response.headersSent) response.destroy();
+  outgoing.on('error', (error) => {
+    const wasSent = outgoing.socket !== null;
+    if (response.headersSent || response.destroyed) response.destroy();
+    else if (!wasSent) respond(response, 502, `The store's host cannot be reached: ${errorMessage(error)}.`);
+    else if (!isRead) respond(response, 502, "The store's host did not respond. The request may have been applied.");
+    else if (attempt < readAttemptsMax) forward(incoming, response, to, attempt + 1);
     else respond(response, 502, 'The store is changing its host. Try again in a moment.');
   });
   response.on('close', () => outgoing.destroy());

@@ -1,0 +1,49 @@
+/** The requests that commands send to the host outside the client's pool. */
+import { join } from 'node:path';
+import { expect, it } from 'vitest';
+import { preloading, root, runNode, scratchDirectory, startModule, type Driven } from './application.ts';
+
+const startPlain = (directory: string): Promise<Driven> =>
+  startModule(`const store = await open(directory, { timeoutMs: 30000 }); await store.set('key', 'value')`, directory);
+
+async function startConsole(directory: string, env = {}): Promise<string> {
+  const { printed } = runNode([join(root, 'dist/flotilla.js'), 'console', '--data', directory], { env });
+  await expect.poll(() => printed.stdout).toMatch(/\n$/);
+  return `${printed.stdout.trim()}v1/kv/key`;
+}
+
+/** Pauses before an empty write to the host, as a busy machine may. The host responds and closes meanwhile. */
+const slowWrites = `
+  const { prototype } = require('net').Socket;
+  const write = prototype._write;
+  prototype._write = function (chunk, ...rest) {
+    if (chunk.length === 0 && !this.server) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1000);
+    return write.call(this, chunk, ...rest);
+  };`;
+
+it('gets the response of a host that has already closed the connection', async () => {
+  const directory = scratchDirectory();
+  await startPlain(directory);
+  const url = await startConsole(directory, preloading(slowWrites));
+  for (const value of ['one', 'two', 'three']) {
+    expect((await fetch(url, { method: 'PUT', body: value })).status).toBe(200);
+    expect(await (await fetch(url)).text()).toBe(value);
+  }
+});
+
+it('fails no read while the application restarts, and waits with a write until there is a host', async () => {
+  const directory = scratchDirectory();
+  const first = await startPlain(directory);
+  const url = await startConsole(directory);
+  await first.kill();
+  expect((await fetch(url, { method: 'PUT', body: 'value' })).status).toBe(200);
+
+  const texts = new Set<string>();
+  const restarted = new AbortController();
+  const read = async (): Promise<void> => {
+    while (!restarted.signal.aborted) texts.add(await (await fetch(url)).text());
+  };
+  const restart = async (): Promise<unknown> => (await startPlain(directory)).ask('store.close()');
+  await Promise.all([read(), read(), restart().finally(() => restarted.abort())]);
+  expect([...texts]).toEqual(['value']);
+});
