@@ -1,10 +1,11 @@
 /** The key that says whether an index is built, and how far its build has come. Its JSON is a stored format. */
 import { performance } from 'node:perf_hooks';
+import { isDeepStrictEqual } from 'node:util';
 import type { CallOptions, Entry } from '../connect.ts';
 import { refusal } from '../library/errors.ts';
 import { maybeJson } from '../library/json.ts';
 import type { Definition } from './definition.ts';
-import { fieldValue, isNested } from './fields.ts';
+import { fieldValue, formerFieldValue, isAmbiguous, isNested } from './fields.ts';
 import type { IndexKeys } from './layout.ts';
 import { outside } from './scope.ts';
 
@@ -19,6 +20,11 @@ export interface BuildState {
   readonly built: boolean;
   /** Version 0.3 does not write it. Its builds left wrong entries in place, and did not look into nested fields. */
   readonly version?: typeof buildVersion;
+  /**
+   * Only for an index with an ambiguous path: whether a build that reads it as `fieldValue` does has begun or finished.
+   * Version 0.4 ignores this field, whereas a new `version` would fail its lookups.
+   */
+  readonly ownFields?: 'building' | 'built' | undefined;
   /** Absent once the build has finished. */
   readonly position?: BuildPosition | undefined;
   /** The progress of a build of version 0.3. It is passed on, so that such a build finishes beside a new one. */
@@ -45,6 +51,30 @@ export function isFinished({ built, version, position }: BuildState): boolean {
   return built && version === buildVersion && position === undefined;
 }
 
+/** Whether the build that the state describes, finished or not, may have misread a path, and so must start again. */
+export function isOutdated(index: IndexKeys, { ownFields }: BuildState): boolean {
+  return ownFields === undefined && index.fields.some(isAmbiguous);
+}
+
+/** Whether version 0.4 has indexed other values. The first record that has the fields shows it. */
+async function wasMisread(
+  { store, records }: Definition,
+  index: IndexKeys,
+  state: BuildState,
+  call: CallOptions,
+): Promise<boolean> {
+  const ambiguous = index.fields.filter(isAmbiguous);
+  if (state.ownFields === 'built' || ambiguous.length === 0) return false;
+  for await (const { text } of store.scan(records.prefix, call)) {
+    const json = maybeJson(text());
+    const values = ambiguous.map((field) => fieldValue(json, field, index));
+    const formerValues = ambiguous.map((field) => formerFieldValue(json, field));
+    if (!isDeepStrictEqual(values, formerValues)) return true;
+    if (!values.includes(undefined)) return false;
+  }
+  return false;
+}
+
 /**
  * Version 0.3 took a name with dots for a top-level field. If it was meant as a path, that version's build indexed
  * nothing. The first record that has the field shows which it is.
@@ -59,7 +89,7 @@ export async function isUsable(
   if (!state.built || state.version !== undefined || dotted.length === 0) return state.built;
   for await (const { text } of store.scan(records.prefix, call)) {
     const json = maybeJson(text());
-    const hasFields = dotted.every((field) => fieldValue(json, field) !== undefined);
+    const hasFields = dotted.every((field) => fieldValue(json, field, index) !== undefined);
     if (hasFields) return !dotted.some((field) => isNested(json, field));
   }
   return true;
@@ -73,7 +103,10 @@ export function builtCheck(definition: Definition, index: IndexKeys): (call: Cal
   async function isBuilt(call: CallOptions): Promise<boolean> {
     const stored = await definition.store.get(index.buildKey, call);
     if (stored === undefined) return false;
-    if (stored.etag !== usableEtag && !(await isUsable(definition, index, buildStateOf(stored), call))) return false;
+    if (stored.etag === usableEtag) return true;
+    const state = buildStateOf(stored);
+    if (!(await isUsable(definition, index, state, call))) return false;
+    if (await wasMisread(definition, index, state, call)) return false;
     usableEtag = stored.etag;
     return true;
   }

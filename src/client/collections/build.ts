@@ -16,6 +16,7 @@ import {
   buildVersion,
   builtTrustMs,
   isFinished,
+  isOutdated,
   isUsable,
   storedFormOf,
   type BuildPosition,
@@ -87,9 +88,10 @@ class IndexBuild {
   async finish(): Promise<void> {
     for (;;) {
       const { state, etag } = await this.#load();
-      if (isFinished(state)) return;
+      const isCurrent = !isOutdated(this.#index, state);
+      if (isCurrent && isFinished(state)) return;
       // The key is written before the first step, so that its ETag shows whether the index was dropped during any step.
-      const hasStarted = etag !== null && state.position !== undefined;
+      const hasStarted = isCurrent && etag !== null && state.position !== undefined;
       const next = hasStarted ? await this.#step(state, state.position, etag) : await this.#firstState(state);
       // If this fails, another process is building too, and the next step continues from its progress.
       await this.#maybeSave(next, etag);
@@ -98,7 +100,8 @@ class IndexBuild {
 
   async #firstState(state: BuildState): Promise<BuildState> {
     const built = await isUsable(this.#definition, this.#index, state, this.#call);
-    return { built, version: buildVersion, position: { pass: 'records' }, after: state.after };
+    const ownFields = isOutdated(this.#index, state) ? 'building' : state.ownFields;
+    return { built, version: buildVersion, ownFields, position: { pass: 'records' }, after: state.after };
   }
 
   async #step(state: BuildState, { pass, after }: BuildPosition, etag: string): Promise<BuildState> {
@@ -115,7 +118,8 @@ class IndexBuild {
     if (pass === 'records') return { ...state, position: await this.#visitRecords(step, after) };
     const { deleted, last } = await sweepEntries(step, this.#entryPace, after);
     this.#findings.repaired += deleted;
-    return last === undefined ? { built: true, version: buildVersion } : { ...state, position: { pass, after: last } };
+    if (last !== undefined) return { ...state, position: { pass, after: last } };
+    return { built: true, version: buildVersion, ownFields: state.ownFields === undefined ? undefined : 'built' };
   }
 
   async #visitRecords(step: BuildStep, after: string | undefined): Promise<BuildPosition> {

@@ -85,7 +85,7 @@ export function indexKeys(collection: string, name: string, definition: IndexDef
 
   /** The values of the fields, once for each element of the first array. A second array makes them unindexable. */
   function rowsOf(json: unknown): unknown[][] {
-    const values = fields.map((field) => fieldValue(json, field));
+    const values = fields.map((field) => fieldValue(json, field, { multiEntry }));
     const arrayAt = multiEntry ? values.findIndex((value) => Array.isArray(value)) : -1;
     const rows = arrayAt === -1 ? [values] : (values[arrayAt] as unknown[]).map((each) => values.with(arrayAt, each));
     return rows.filter((row) => row.every((value) => value !== undefined && value !== null));
@@ -106,7 +106,7 @@ export function indexKeys(collection: string, name: string, definition: IndexDef
   function omittedFieldOf(record: unknown): string | undefined {
     if (multiEntry) return undefined;
     const isContainer = (value: unknown): boolean => isObject(value) && !isDate(value);
-    return fields.find((field) => isNested(record, field) && isContainer(fieldValue(record, field)));
+    return fields.find((field) => isNested(record, field) && isContainer(fieldValue(record, field, { multiEntry })));
   }
 
   function issuesOf(id: string, value: unknown): Issues {

@@ -4,6 +4,7 @@ import { invalidArgument } from '../flotilla-error.ts';
 import { maybeJson } from '../library/json.ts';
 import { maybeItemOf, type Definition, type StoredRecord } from './definition.ts';
 import { withoutExpired } from './expiry.ts';
+import { isAmbiguous } from './fields.ts';
 import { compareKeys, isInRange, type IndexKeys, type IndexSelection, type KeyRange, type Query } from './layout.ts';
 import { listCall } from './options.ts';
 import { collect, type Reader, type Scope } from './scope.ts';
@@ -112,10 +113,12 @@ export function listings<Value>(definition: Definition<Value>, scope: Scope, loo
       const { call, range, reader, mayRepeat } = selection;
       if (lookup === undefined && !scope.isTransaction) return store.count({ ...range, ...call });
       const scanned = reader.scan({ ...range, pageSize: keysPerCount, metadata: scope.isTransaction });
+      // Version 0.4 may have written entries for the length of an array, which today's writes do not delete.
+      const mayBeMisread = lookup?.index.multiEntry === true && lookup.index.fields.some(isAmbiguous);
       let count = 0;
       for await (const entries of chunksOf(scanned, () => keysPerCount)) {
-        // Only an entry that expires can have outlived its record.
-        const uncertain = entries.filter(({ expiresAt }) => mayRepeat || expiresAt !== undefined);
+        // Otherwise, only an entry that expires can have outlived its record.
+        const uncertain = entries.filter(({ expiresAt }) => mayRepeat || mayBeMisread || expiresAt !== undefined);
         const confirmed = await recordsOf(selection, uncertain);
         count += entries.length - uncertain.length + confirmed.length;
       }
