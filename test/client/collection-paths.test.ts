@@ -7,7 +7,7 @@ import { withFieldOf } from '../../src/client/collections/fields.ts';
 import { maybePartOf } from '../../src/client/collections/key-parts.ts';
 import { indexKeys } from '../../src/client/collections/layout.ts';
 import type { Store } from '../../src/client/connect.ts';
-import { useStore } from './store-setup.ts';
+import { useTemporaryStore } from './temporary-store.ts';
 
 function indexed(field: string, record: unknown, { multiEntry }: { multiEntry: boolean }): unknown[] {
   const index = indexKeys('albums', 'index', { fields: [field], multiEntry });
@@ -54,7 +54,7 @@ describe('an index that version 0.4 has built', () => {
   const schema = z.object({ tracks: z.array(track).or(track) });
   let root: Store;
   let store: Store;
-  useStore({ partitions: 1 }, (own) => (root = own));
+  useTemporaryStore((own) => (root = own));
   beforeEach(() => void (store = root.namespace(`${randomUUID()}/`)));
 
   /** The record `a` has an entry for the value 1. */

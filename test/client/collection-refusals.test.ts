@@ -5,7 +5,7 @@ import { z } from 'zod';
 import { collection } from '../../src/client/collections/collection.ts';
 import type { Store } from '../../src/client/connect.ts';
 import { all, gate } from './intercepted.ts';
-import { useStore } from './store-setup.ts';
+import { useTemporaryStore } from './temporary-store.ts';
 
 const schema = z.object({ email: z.string(), team: z.string() });
 const indexes = { email: { fields: ['email'], unique: true }, team: { fields: ['team'] } } as const;
@@ -17,7 +17,7 @@ type Call = (within: ReturnType<typeof users.in>) => Promise<unknown>;
 let root: Store;
 let store: Store;
 let users: ReturnType<typeof usersOf>;
-useStore({ partitions: 1 }, (own) => (root = own));
+useTemporaryStore((own) => (root = own));
 beforeEach(async () => {
   store = root.namespace(`${randomUUID()}/`);
   users = usersOf(store);

@@ -1,6 +1,7 @@
 /** Lists and counts records, by id or by an index. */
 import type { CallOptions, ScanEntry } from '../connect.ts';
 import { invalidArgument } from '../flotilla-error.ts';
+import { Deadline } from '../library/deadline.ts';
 import { maybeJson } from '../library/json.ts';
 import { maybeItemOf, type Definition, type StoredRecord } from './definition.ts';
 import { withoutExpired } from './expiry.ts';
@@ -24,7 +25,7 @@ interface Selection {
   readonly reader: Reader;
   /** A record can have several entries in the range. */
   readonly mayRepeat: boolean;
-  readonly checkBound: () => Promise<void>;
+  readonly checkBound: (call?: CallOptions) => Promise<void>;
 }
 
 const recordsPerRead = 100;
@@ -43,7 +44,12 @@ export function listings<Value>(definition: Definition<Value>, scope: Scope, loo
     const selected = lookup.index.select(query);
     await lookup.checkBuilt(call);
     const mayRepeat = lookup.index.multiEntry && selected.nextField !== undefined;
-    return { ...common, range: selected.range, mayRepeat, checkBound: () => lookup.checkBound(selected, call) };
+    return {
+      ...common,
+      range: selected.range,
+      mayRepeat,
+      checkBound: (rest = call) => lookup.checkBound(selected, rest),
+    };
   }
 
   /** A record may change or expire after its entry was read, so each is checked against its entry. */
@@ -95,13 +101,16 @@ export function listings<Value>(definition: Definition<Value>, scope: Scope, loo
 
     async page(options = {}) {
       if (scope.isTransaction) throw invalidArgument('A transaction has no pages. Use list with a limit.');
+      const deadline = new Deadline(listCall(options));
       const selection = await select(options);
-      const { call, range, reverse } = selection;
+      const { range, reverse } = selection;
       const { limit = recordsPerRead } = options;
+      const call = deadline.rest();
       const { entries, cursor } = await store.page({ ...range, ...call, limit, reverse, cursor: options.cursor });
-      if (entries.length === 0) await selection.checkBound();
+      const rest = lookup === undefined ? call : deadline.rest();
+      if (entries.length === 0) await selection.checkBound(rest);
       const items: Item<Value>[] = [];
-      for (const record of await recordsOf(selection, entries)) {
+      for (const record of await recordsOf({ ...selection, reader: scope.reader(rest) }, entries)) {
         const item = await maybeItemOf(definition, record, options);
         if (item !== undefined) items.push(item);
       }

@@ -2,6 +2,7 @@
 import type { CallOptions } from '../connect.ts';
 import { invalidArgument } from '../flotilla-error.ts';
 import { plainCall } from '../library/arguments.ts';
+import { Deadline } from '../library/deadline.ts';
 import { ownerOf } from './change.ts';
 import { decodeRecord, type Definition } from './definition.ts';
 import type { Query } from './layout.ts';
@@ -23,10 +24,13 @@ export function indexCalls<Value>(definition: Definition<Value>, scope: Scope, l
   }
 
   async function getOwner(entry: string, call: CallOptions): Promise<Item<Value> | undefined> {
+    // Reads within a transaction have its deadline.
+    const deadline = new Deadline(scope.isTransaction ? {} : call);
     await lookup.checkBuilt(call);
-    let owner = await ownerOf(definition, scope.reader(call), index, entry);
+    const reader = { get: (key: string) => scope.reader(deadline.rest()).get(key) };
+    let owner = await ownerOf(definition, reader, index, entry);
     // The value may pass to another record between the two reads. A transaction sees both at one moment.
-    owner ??= await scope.transact((tx) => ownerOf(definition, tx, index, entry), call);
+    owner ??= await scope.transact((tx) => ownerOf(definition, tx, index, entry), deadline.rest());
     return owner === undefined ? undefined : { id: owner.id, value: await decodeRecord(definition, owner) };
   }
 

@@ -2,9 +2,10 @@
  * Orders a transaction's writes around the asynchronous functions of `update`. Such a function may itself write other
  * records, so it cannot keep the transaction's turn while it runs. It holds only its own record.
  */
-import { clearTimeout, setTimeout } from '../../base/real-timers.ts';
 import type { CallOptions, Tx } from '../connect.ts';
 import { invalidArgument } from '../flotilla-error.ts';
+import { Deadline } from '../library/deadline.ts';
+import { hasCode } from '../library/errors.ts';
 import { inOrder } from '../library/in-order.ts';
 
 export interface Turn {
@@ -22,6 +23,7 @@ const holds = new WeakMap<Tx, Map<string, Promise<unknown>>>();
 
 /** Like `inOrder`, but first waits until no function holds any of the records. */
 export async function inTurn<Result>({ tx, keys, call, reading }: Turn, write: () => Promise<Result>): Promise<Result> {
+  let deadline: Deadline | undefined;
   for (;;) {
     const outcome = await inOrder(tx, reading, async () => {
       for (const key of keys) {
@@ -31,7 +33,8 @@ export async function inTurn<Result>({ tx, keys, call, reading }: Turn, write: (
       return { type: 'written', result: await write() } as const;
     });
     if (outcome.type === 'written') return outcome.result;
-    await waitForRelease(outcome.released, outcome.key, call);
+    deadline ??= new Deadline({ ...call, timeoutMs: call.timeoutMs ?? waitMsDefault });
+    await waitForRelease(outcome.released, outcome.key, deadline);
   }
 }
 
@@ -43,13 +46,9 @@ export function holdRecord(tx: Tx, key: string, work: Promise<unknown>): void {
 }
 
 /** The wait is bounded, because the function that holds the record may be waiting for this very write. */
-function waitForRelease(released: Promise<unknown>, key: string, call: CallOptions): Promise<void> {
+async function waitForRelease(released: Promise<unknown>, key: string, deadline: Deadline): Promise<void> {
   const detail = `An update of ${JSON.stringify(key)} has not returned. Its function must not write its own record.`;
-  return new Promise((resolve, reject) => {
-    const timer = setTimeout(() => reject(invalidArgument(detail)), call.timeoutMs ?? waitMsDefault);
-    void released.then(() => {
-      clearTimeout(timer);
-      resolve();
-    });
+  await deadline.wait(released).catch((error: unknown) => {
+    throw hasCode(error, 'deadline_exceeded') ? invalidArgument(detail) : error;
   });
 }
