@@ -36,10 +36,11 @@ export async function advanceLine(tx: QueueTx, keys: QueueKeys, first: Place, st
   const place = await placeAfter(tx, keys, first, store);
   if (place === undefined) return tx.delete(tailKey(keys, first.key));
   const chain = { key: first.key, place };
-  const id = String(maybeJson((await tx.get(placeKey(keys, chain)))?.text()));
+  const holder = await tx.get(placeKey(keys, chain));
+  const id = String(maybeJson(holder?.text()));
   const shard = keys.shardOf(id);
   const blockedKey = shard.key('blocked', id);
-  const blocked = await tx.get(blockedKey);
+  const blocked = holder && (await tx.get(blockedKey));
   // The job has just been cancelled, and the transaction will run again. Or its key was deleted by hand.
   if (blocked === undefined) return advanceLine(tx, keys, chain, store);
   // It is due no earlier than now. With its own due time, a long line would keep overtaking the jobs of other keys.

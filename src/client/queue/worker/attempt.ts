@@ -8,7 +8,7 @@ import { clockedController } from '../../leases/lease-signal.ts';
 import { decode } from '../../library/codec.ts';
 import { refusal } from '../../library/errors.ts';
 import { write } from '../jobs/port.ts';
-import { completion, endWithin, failure, type Claim, type Ending, type EndingOutcome } from './endings.ts';
+import { completion, endWithin, failure, startNext, type Claim, type Ending, type EndingOutcome } from './endings.ts';
 import { workerLimits } from './limits.ts';
 import { warnOfLateResult } from './reporter.ts';
 import type { Work } from './work.ts';
@@ -179,13 +179,17 @@ export class Attempt {
     }
   }
 
-  /** The job is removed first, so that the function may add another with the same id or key. */
+  /**
+   * The job is removed first, so that the function may add another with the same id. Its line is read last, so that a
+   * job which joins or leaves the line while the function runs causes no conflict.
+   */
   async #completeWithin<Result>(tx: Tx, run: TransactionFunction<Result>): Promise<Result> {
     const work = this.#work;
     this.#commitState = 'none';
     this.#checkInTime();
-    if (!(await endWithin(tx, work, this.#claim, { type: 'complete' }))) throw this.#lose();
+    if (!(await endWithin(tx, this.#claim, { type: 'complete' }))) throw this.#lose();
     const result = await run(tx);
+    await startNext(tx, work, this.#claim);
     this.#checkInTime();
     const { kept, problem } = completion(work, this.#claim, result);
     if (kept !== undefined) write(tx, [kept]);

@@ -8,11 +8,14 @@ import type { Tx } from '../../connect.ts';
 import { invalidArgument } from '../../flotilla-error.ts';
 import { durationMs } from '../../library/arguments.ts';
 import { refusal } from '../../library/errors.ts';
+import { inOrder } from '../../library/in-order.ts';
 import { enterWaiting } from '../jobs/due-hints.ts';
 import type { StoredResult } from '../jobs/job-info.ts';
 import { put, remove, type ShardKeys, type StoredState, type Write } from '../jobs/layout.ts';
+import { isUnscheduled } from '../jobs/occurrences.ts';
 import { write } from '../jobs/port.ts';
 import { advanceChain } from '../jobs/transitions.ts';
+import { portOf } from '../store-port.ts';
 import { detailsOf, summaryOf } from './error-details.ts';
 import type { Persist } from './persist.ts';
 import type { Work } from './work.ts';
@@ -63,18 +66,31 @@ export async function storeEnding(work: Work, persist: Persist, claim: Claim, en
 
 /** Returns false if the claim had ended already. */
 export async function endClaim(work: Work, claim: Claim, ending: Ending): Promise<boolean> {
-  if (claim.state.chain !== undefined) return work.store.transaction((tx) => endWithin(tx, work, claim, ending));
+  if (claim.state.chain !== undefined) return work.store.transaction((tx) => endChained(tx, work, claim, ending));
   const compare = [{ key: claim.key, etag: claim.etag }];
   return (await work.store.txn({ compare, then: writesOf(claim, ending) })).succeeded;
 }
 
-/** Like `endClaim`. A job that waits for another attempt keeps its place, so only its last ending starts the next job. */
-export async function endWithin(tx: Tx, { keys }: Work, claim: Claim, ending: Ending): Promise<boolean> {
-  const { id, key, etag, state } = claim;
-  if ((await tx.get(key))?.etag !== etag) return false;
-  write(tx, writesOf(claim, ending));
-  if (state.chain !== undefined && ending.type !== 'wait') await advanceChain(tx, keys, id, state.chain);
+/** A job that waits for another attempt keeps its place, so only its last ending starts the next job. */
+async function endChained(tx: Tx, work: Work, claim: Claim, wanted: Ending): Promise<boolean> {
+  // `unschedule` would have deleted the job if it had been waiting. A completion without a result does the same.
+  const isDropped = wanted.type === 'wait' && (await isUnscheduled(tx, work.keys, claim.state.chain));
+  const ending: Ending = isDropped ? { type: 'complete' } : wanted;
+  if (!(await endWithin(tx, claim, ending))) return false;
+  if (ending.type !== 'wait') await startNext(tx, work, claim);
   return true;
+}
+
+/** Returns false if the claim had ended already. After a job's last ending, the transaction must call `startNext`. */
+export async function endWithin(tx: Tx, claim: Claim, ending: Ending): Promise<boolean> {
+  if ((await tx.get(claim.key))?.etag !== claim.etag) return false;
+  write(tx, writesOf(claim, ending));
+  return true;
+}
+
+/** Starts the next job of the key or schedule. It takes a turn, because an `in(tx)` call may still be running. */
+export async function startNext(tx: Tx, { store, keys }: Work, { id, state: { chain } }: Claim): Promise<void> {
+  if (chain !== undefined) await inOrder(tx, Promise.resolve(), () => advanceChain(tx, keys, id, chain, portOf(store)));
 }
 
 /** A result that cannot be stored does not fail a job whose work is done. */
