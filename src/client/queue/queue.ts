@@ -8,13 +8,13 @@ import type { Schema } from '../library/schema.ts';
 import { insideTransaction, outsideTransaction } from '../library/transactions.ts';
 import { QueueAdmin } from './jobs/admin.ts';
 import { QueueKeys } from './jobs/layout.ts';
-import { removeSchedule, setSchedule } from './jobs/schedules.ts';
+import { setSchedule } from './jobs/schedules.ts';
 import { metricsText } from './metrics.ts';
 import * as check from './options.ts';
 import { Producer } from './producer.ts';
 import { waitForResult } from './results.ts';
 import { portOf } from './store-port.ts';
-import type { DeadLetter, JobInfo, ListOptions, Queue, QueueOptions, Worker, WorkOptions } from './types.ts';
+import type { DeadLetter, JobInfo, Queue, QueueOptions, Worker, WorkOptions } from './types.ts';
 import { defaultBackoff } from './worker/endings.ts';
 import { reporter } from './worker/reporter.ts';
 import type { Work } from './worker/work.ts';
@@ -79,20 +79,11 @@ function readsOf<Data>(declaration: Declaration<Data>): Reads<Data> {
   const { store, keys } = declaration;
   const admin = (given: CallOptions = {}): QueueAdmin<Data> => adminOf(declaration, plainCall(given));
 
-  async function* list(given: ListOptions): AsyncGenerator<JobInfo<Data>> {
-    const call = check.list(given);
-    let cursor: string | undefined;
-    do {
-      // Each page has its own deadline, because the application sets the pace.
-      const page = await adminOf(declaration, call).page({ state: given.state, limit: jobsPerPageDefault, cursor });
-      yield* page.jobs;
-      cursor = page.cursor;
-    } while (cursor !== undefined);
-  }
-
   return {
     get: async (id, given) => admin(given).get(checkedId(id)),
-    list,
+    async *list(given) {
+      yield* bulkAdminOf(declaration, check.list(given)).list(given.state);
+    },
     async page(given) {
       const own = adminOf(declaration, check.page(given));
       const { state, limit = jobsPerPageDefault } = given;
@@ -100,7 +91,8 @@ function readsOf<Data>(declaration: Declaration<Data>): Reads<Data> {
       return own.page({ state, limit, cursor: cursor === '' ? undefined : cursor });
     },
     async *deadLetters(given = {}) {
-      for await (const job of list({ state: 'dead', ...plainCall(given) })) yield deadLetterOf(job);
+      const letters = bulkAdminOf(declaration, plainCall(given)).deadLetters('oldest');
+      for await (const job of letters) yield deadLetterOf(job);
     },
     result: async (id: string, given: CallOptions = {}) =>
       waitForResult(store, keys, checkedId(id), check.result(given)),
@@ -115,15 +107,13 @@ function readsOf<Data>(declaration: Declaration<Data>): Reads<Data> {
 function writesOf<Input>(declaration: Declaration<unknown>, producer: Producer): Writes<Input> {
   const { store, keys, schema } = declaration;
   const admin = (given: CallOptions = {}): QueueAdmin<unknown> => adminOf(declaration, plainCall(given));
-  // A queue may have any number of jobs, so each step of a bulk change gets the whole timeout.
-  const bulk = (call: CallOptions): QueueAdmin<unknown> => new QueueAdmin(portOf(store, call), keys, () => undefined);
   return {
     add: (input, given = {}) => producer.add(input, given),
     cancel: async (id, given) => admin(given).cancel(checkedId(id)),
     retry: async (id, given) => admin(given).retry(checkedId(id)),
-    retryAll: async (given = {}) => bulk(plainCall(given)).retryAll(),
+    retryAll: async (given = {}) => bulkAdminOf(declaration, plainCall(given)).retryAll(),
     discard: async (id, given) => admin(given).discard(checkedId(id)),
-    clear: async (given) => bulk(check.clear(given)).clear(given.state),
+    clear: async (given) => bulkAdminOf(declaration, check.clear(given)).clear(given.state),
     pause: async (given) => admin(given).pause(),
     resume: async (given) => admin(given).resume(),
     async schedule(name, given) {
@@ -133,14 +123,18 @@ function writesOf<Input>(declaration: Declaration<unknown>, producer: Producer):
       const { text } = await deadline.wait(encode(schema, keys.schedule(checkedId(name)), data));
       await setSchedule(portOf(store, deadline), keys, name, { timing, data: text });
     },
-    unschedule: async (name, given = {}) =>
-      removeSchedule(portOf(store, new Deadline(plainCall(given))), keys, checkedId(name)),
+    unschedule: async (name, given) => admin(given).unschedule(checkedId(name)),
   };
 }
 
 function adminOf<Data>({ store, keys, schema }: Declaration<Data>, call: CallOptions): QueueAdmin<Data> {
   const deadline = new Deadline(call);
   return new QueueAdmin(portOf(store, deadline), keys, (text) => deadline.wait(maybeDecode(schema, text)));
+}
+
+/** A queue may have any number of jobs, so each step of a listing or bulk change gets the whole timeout. */
+function bulkAdminOf<Data>({ store, keys, schema }: Declaration<Data>, call: CallOptions): QueueAdmin<Data> {
+  return new QueueAdmin(portOf(store, call), keys, (text) => new Deadline(call).wait(maybeDecode(schema, text)));
 }
 
 function deadLetterOf<Data>(job: JobInfo<Data>): DeadLetter<Data> {

@@ -137,9 +137,9 @@ export interface Queue<Input, Data = Input> {
   work(handler: (job: Job<Data>) => unknown, options?: WorkOptions): Worker;
   /** Undefined if there is no job with this id, and no kept result of one. */
   get(id: string, options?: CallOptions): Promise<JobInfo<Data> | undefined>;
-  /** Iterates over the jobs in one state. Waiting and delayed jobs come in the order of their due times. */
+  /** Iterates over the jobs in one state. Waiting and delayed jobs come by due time, and dead letters newest first. */
   list(options: ListOptions): AsyncIterable<JobInfo<Data>>;
-  /** Returns one page of `list`. */
+  /** Returns one page of `list`. If there are more than 10,000 dead letters, their pages are not sorted. */
   page(options: JobPageOptions): Promise<JobPage<Data>>;
   /**
    * Waits for a job, by default without a time limit, and returns what its `commit` returned, or else its handler. It
@@ -156,11 +156,11 @@ export interface Queue<Input, Data = Input> {
   metrics(options?: CallOptions): Promise<string>;
   /** The workers that hold a lease, in all processes. */
   workers(options?: CallOptions): Promise<WorkerInfo[]>;
-  /** Iterates over the jobs that have used up their attempts, in no particular order. */
+  /** Iterates over the jobs that have used up their attempts, oldest first. */
   deadLetters(options?: CallOptions): AsyncIterable<DeadLetter<Data>>;
   /** Gives a dead letter all its attempts again. Returns false if there is none with this id. */
   retry(id: string, options?: CallOptions): Promise<boolean>;
-  /** Retries every dead letter, and returns their number. */
+  /** Retries every dead letter, and returns their number. The jobs of one key keep their order. */
   retryAll(options?: CallOptions): Promise<number>;
   /** Deletes a dead letter. Returns false if there is none with this id. */
   discard(id: string, options?: CallOptions): Promise<boolean>;
@@ -171,7 +171,7 @@ export interface Queue<Input, Data = Input> {
   resume(options?: CallOptions): Promise<void>;
   /** Stores a repeating job under a name. Storing the same schedule again changes nothing. */
   schedule(name: string, options: ScheduleOptions<Input>): Promise<void>;
-  /** Deletes a schedule, and its job unless that is running. Returns false if there is none with this name. */
+  /** Deletes a schedule and its job. A running job first ends its attempt. Returns false if there is no such schedule. */
   unschedule(name: string, options?: CallOptions): Promise<boolean>;
   schedules(options?: CallOptions): Promise<ScheduleInfo<Data>[]>;
 }

@@ -4,7 +4,7 @@
  */
 import { hasCode } from '../../library/errors.ts';
 import { maybeJson } from '../../library/json.ts';
-import { changeAll, type BulkChange } from './bulk.ts';
+import { clearJobs, retryDeadLetters, type ClearedState } from './bulk.ts';
 import { maybeSortedPage, sortedDeadLetters } from './dead-letters.ts';
 import { infoOf, infoOfResult } from './job-info.ts';
 import { dueAtOfKey, idOfKey, put, remove, type QueueKeys, type ShardKeys } from './layout.ts';
@@ -15,8 +15,6 @@ import { pagesOf, write, type QueueStore } from './port.ts';
 import type { JobCounts, JobInfo, JobPage, JobState, QueueStatus, ScheduleInfo, WorkerInfo } from './records.ts';
 import { removeSchedule } from './schedules.ts';
 import { cancelJob, findDeadLetter, removeJob, retryJob } from './transitions.ts';
-
-export type ClearedState = 'waiting' | 'delayed' | 'dead';
 
 /** Turns a job's JSON text into its `data`. */
 export type Decode<Data> = (text: string) => Data | undefined | Promise<Data | undefined>;
@@ -63,7 +61,7 @@ export class QueueAdmin<Data> {
     } while (cursor !== undefined);
   }
 
-  async *deadLetters(first: 'oldest' | 'newest'): AsyncGenerator<JobInfo<Data>> {
+  async *deadLetters(first: 'oldest' | 'newest'): AsyncGenerator<JobInfo<Data>, void> {
     const letters = await sortedDeadLetters(this.#store, this.#keys);
     if (first === 'newest') letters.reverse();
     for (let at = 0; at < letters.length; at += jobsPerRead) {
@@ -140,19 +138,12 @@ export class QueueAdmin<Data> {
   }
 
   retryAll(): Promise<number> {
-    const apply: BulkChange['apply'] = (tx, job) => retryJob(tx, this.#keys, job);
-    return changeAll(this.#store, this.#keys, { prefix: this.#keys.prefix('dead') }, { selects: () => true, apply });
+    return retryDeadLetters(this.#store, this.#keys);
   }
 
-  /** It leaves the occurrences of schedules, because removing one would add the next. */
-  async clear(state: ClearedState): Promise<number> {
-    const selects = ({ state: { chain } }: Located): boolean => chain === undefined || 'key' in chain;
-    const apply: BulkChange['apply'] = (tx, job) => removeJob(tx, this.#keys, job);
-    // Blocked jobs go first. No job is then left to unblock, so there are only deletes, which work on a full disk.
-    const ranges = sectionsOf(this.#keys, state, Date.now()).reverse().flat();
-    let cleared = 0;
-    for (const range of ranges) cleared += await changeAll(this.#store, this.#keys, range, { selects, apply });
-    return cleared;
+  /** If this clock is slower than a producer's, new jobs look delayed. So those due within `clockLagMs` are left. */
+  clear(state: ClearedState, clockLagMs = 0): Promise<number> {
+    return clearJobs(this.#store, this.#keys, state, clockLagMs);
   }
 
   /** Safety: every claim compares its shard's key, so none succeeds after this has committed. */

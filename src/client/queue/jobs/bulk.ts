@@ -1,62 +1,124 @@
-/** Applies a transition to every job of a range. It is not atomic: a job that moves meanwhile may be left out. */
+/**
+ * Clears or retries any number of jobs, in several transactions. A job that moves meanwhile may be left out.
+ *
+ * Safety: a listing only proposes jobs. Each transaction reads their state keys again, and selects by what it has read
+ * and by the time after that read. Its commit compares those keys.
+ */
 import { rangesMax, operationsMax } from '../../../api/limits.ts';
+import { FlotillaError } from '../../flotilla-error.ts';
+import { positionOf, sortedDeadLetters } from './dead-letters.ts';
 import { groupLength, type Cost } from './groups.ts';
-import type { QueueKeys } from './layout.ts';
-import { isStateKey, locatedAt, type Located } from './locate.ts';
-import { pagesOf, type KeyRange, type QueueStore, type QueueTx } from './port.ts';
+import { stateAt } from './job-info.ts';
+import { isPlace, type QueueKeys } from './layout.ts';
+import { sectionsOf } from './listing.ts';
+import { jobsIn, readJobs, type Located } from './locate.ts';
+import { pagesOf, type QueueStore, type QueueTx } from './port.ts';
+import { removeJob, retryJob } from './transitions.ts';
 
-export interface BulkChange {
+export type ClearedState = 'waiting' | 'delayed' | 'dead';
+
+interface ListedJob {
+  readonly key: string;
+  /** The change may read the job's line. */
+  readonly hasLine: boolean;
+}
+
+interface BulkChange {
+  readonly call: 'clear' | 'retryAll';
+  readonly pages: Iterable<readonly ListedJob[]> | AsyncIterable<readonly ListedJob[]>;
   readonly selects: (job: Located) => boolean;
   readonly apply: (tx: QueueTx, job: Located) => Promise<void>;
 }
 
-/** Returns the number of jobs that it has changed. */
-export async function changeAll(
+/** It leaves the occurrences of schedules, because removing one would add the next. */
+export function clearJobs(
   store: QueueStore,
   keys: QueueKeys,
-  range: KeyRange,
-  change: BulkChange,
+  state: ClearedState,
+  clockLagMs: number,
 ): Promise<number> {
-  let changed = 0;
-  for await (const page of pagesOf(store, range)) {
-    const jobs = page
-      .filter(({ keyText }) => isStateKey(keys, keyText))
-      .map((entry) => locatedAt(keys, entry.keyText, entry))
-      .filter(change.selects);
-    while (jobs.length > 0)
-      changed += await changeGroup(store, keys, jobs.splice(0, groupLength(jobs, costOf)), change);
+  const marginMs = state === 'delayed' ? clockLagMs : 0;
+  const selects = (job: Located): boolean =>
+    stateAt(job, Date.now() + marginMs) === state && (job.state.chain === undefined || isPlace(job.state.chain));
+
+  // A line has one delayed job at most. The next counted as waiting until this call unblocked it, so it stays.
+  const linesSeen = new Set<string>();
+  function isFirstOfLine({ state: { chain } }: Located): boolean {
+    if (!isPlace(chain)) return true;
+    const isFirst = !linesSeen.has(chain.key);
+    linesSeen.add(chain.key);
+    return isFirst;
   }
-  return changed;
+
+  async function* pages(): AsyncGenerator<ListedJob[]> {
+    // Blocked jobs go first. No job is then left to unblock, so there are only deletes, which work on a full disk.
+    for (const range of sectionsOf(keys, state, Date.now()).reverse().flat()) {
+      for await (const page of pagesOf(store, range)) {
+        const jobs = jobsIn(keys, page).filter((job) => selects(job) && (state !== 'delayed' || isFirstOfLine(job)));
+        // Workers claim from the start of a page, so this begins at its end.
+        yield jobs
+          .reverse()
+          .map((job) => ({ key: job.key, hasLine: job.folder === 'waiting' && isPlace(job.state.chain) }));
+      }
+    }
+  }
+
+  return changeAll(store, keys, {
+    call: 'clear',
+    pages: pages(),
+    selects,
+    apply: (tx, job) => removeJob(tx, keys, job),
+  });
 }
 
-/** After a conflict the group is halved, so that workers who keep claiming its first jobs cannot hold up the others. */
-async function changeGroup(
-  store: QueueStore,
-  keys: QueueKeys,
-  group: readonly Located[],
-  change: BulkChange,
-): Promise<number> {
-  let runs = 0;
-  const changed = await store.transaction(async (tx) => {
-    runs += 1;
-    if (runs > 1 && group.length > 1) return undefined;
-    const values = await Promise.all(group.map(({ key }) => tx.get(key)));
-    const current = group.flatMap(({ key }, at) => (values[at] === undefined ? [] : locatedAt(keys, key, values[at])));
-    const jobs = current.filter(change.selects);
-    await applyByLine(tx, jobs, change);
-    return jobs.length;
+/** Oldest first, so the jobs of a key keep their order. One that has failed again since the listing is left. */
+export async function retryDeadLetters(store: QueueStore, keys: QueueKeys): Promise<number> {
+  const letters = await sortedDeadLetters(store, keys);
+  const positions = new Set(letters.map(({ position }) => position));
+  return changeAll(store, keys, {
+    call: 'retryAll',
+    pages: [letters],
+    selects: (job) => positions.has(positionOf(job)),
+    apply: (tx, job) => retryJob(tx, keys, job),
   });
-  if (changed !== undefined) return changed;
-  const half = Math.ceil(group.length / 2);
-  const later = await changeGroup(store, keys, group.slice(half), change);
-  return later + (await changeGroup(store, keys, group.slice(0, half), change));
+}
+
+/** Changes the jobs in the order in which they are listed, and returns their number. */
+async function changeAll(store: QueueStore, keys: QueueKeys, change: BulkChange): Promise<number> {
+  let changed = 0;
+
+  /** After a conflict the group is halved, so that a few busy jobs cannot hold up the others. */
+  async function changeGroup(group: readonly ListedJob[]): Promise<void> {
+    let runs = 0;
+    const count = await store.transaction(async (tx) => {
+      runs += 1;
+      if (runs > 1 && group.length > 1) return undefined;
+      const jobs = (await readJobs(tx, keys, group)).filter(change.selects);
+      await applyByLine(tx, jobs, change);
+      return jobs.length;
+    });
+    if (count === undefined) {
+      const half = Math.ceil(group.length / 2);
+      await changeGroup(group.slice(0, half));
+      await changeGroup(group.slice(half));
+    } else {
+      changed += count;
+    }
+  }
+
+  try {
+    for await (const page of change.pages) for (const group of groupsOf(page)) await changeGroup(group);
+    return changed;
+  } catch (error) {
+    throw changed > 0 && error instanceof FlotillaError ? incomplete(error, change, changed) : error;
+  }
 }
 
 /** The jobs of one line change one after another. Different lines share their round trips. */
 async function applyByLine(tx: QueueTx, jobs: readonly Located[], { apply }: BulkChange): Promise<void> {
   const lastOfLine = new Map<unknown, Promise<void>>();
   for (const job of jobs) {
-    const line = job.state.chain !== undefined && 'key' in job.state.chain ? job.state.chain.key : job;
+    const line = isPlace(job.state.chain) ? job.state.chain.key : job;
     const earlier = lastOfLine.get(line) ?? Promise.resolve();
     const applied = earlier.then(() => apply(tx, job));
     lastOfLine.set(line, applied);
@@ -64,8 +126,24 @@ async function applyByLine(tx: QueueTx, jobs: readonly Located[], { apply }: Bul
   await Promise.all(lastOfLine.values());
 }
 
-function costOf({ key, folder, state }: Located): Cost {
+function* groupsOf(jobs: readonly ListedJob[]): Generator<ListedJob[]> {
+  for (let start = 0; start < jobs.length;) {
+    const end = start + groupLength(jobs.slice(start, start + operationsMax), costOf);
+    yield jobs.slice(start, end);
+    start = end;
+  }
+}
+
+function costOf({ key, hasLine }: ListedJob): Cost {
   // A job that changes its line may need a scan, of which a transaction can hold fewer than of keys.
-  const keys = state.chain === undefined || folder === 'blocked' ? 3 : operationsMax / rangesMax;
+  const keys = hasLine ? operationsMax / rangesMax : 3;
   return { keys, characters: keys * key.length };
+}
+
+/** The cause's outcome describes only the last request. */
+function incomplete(cause: FlotillaError, { call }: BulkChange, changed: number): FlotillaError {
+  const { code, status, requestId } = cause;
+  const detail = `${call} failed after it had changed at least ${changed} of the jobs. Run it again for the rest. Its last request failed with: ${cause.detail}`;
+  const deleted = call === 'clear' ? changed : undefined;
+  return new FlotillaError({ code, status, requestId, detail, outcome: 'unknown', retryable: false, deleted, cause });
 }

@@ -3,7 +3,8 @@
  *
  * For the jobs of one key this is the order of their line, even if the workers' clocks differ: a job is due no earlier
  * than the failure before it, and no worker claims it until its own clock has reached that time. The place only breaks
- * ties, because the places of a line start again once it is empty.
+ * ties, because the places of a line start again once it is empty. Across an empty line or a cancellation, the order
+ * is only as exact as the clocks.
  */
 import { isPlace, sortable, type QueueKeys } from './layout.ts';
 import type { ListRequest } from './listing.ts';

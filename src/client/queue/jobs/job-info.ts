@@ -2,7 +2,7 @@
 import { maybeJson } from '../../library/json.ts';
 import { dueAtOfKey } from './layout.ts';
 import type { Located } from './locate.ts';
-import type { JobInfo } from './records.ts';
+import type { JobInfo, JobState } from './records.ts';
 
 /** The value of a completed job's key. It has `error` instead of `result` if the result could not be kept. */
 export interface StoredResult {
@@ -12,13 +12,19 @@ export interface StoredResult {
   readonly error?: string;
 }
 
-export function infoOf<Data>({ id, folder, key, state }: Located, data: Data | undefined): JobInfo<Data> {
+/** A blocked job counts as waiting, even if it has a delay. */
+export function stateAt({ folder, key }: Located, nowMs: number): JobState {
+  if (folder === 'waiting' && dueAtOfKey(key) > nowMs) return 'delayed';
+  return folder === 'blocked' ? 'waiting' : folder;
+}
+
+export function infoOf<Data>(job: Located, data: Data | undefined): JobInfo<Data> {
+  const { id, folder, key, state } = job;
   const { attempts, chain, worker, error, errorDetails, failedAt } = state;
   const dueAtMs = folder === 'waiting' ? dueAtOfKey(key) : state.dueAtMs;
-  const isDelayed = folder === 'waiting' && Number(dueAtMs) > Date.now();
   return {
     id,
-    state: folder === 'blocked' ? 'waiting' : isDelayed ? 'delayed' : folder,
+    state: stateAt(job, Date.now()),
     data,
     attempts,
     ...(dueAtMs !== undefined && { dueAt: new Date(dueAtMs) }),

@@ -90,7 +90,7 @@ export async function readJobs(
 }
 
 /** False for a key in a state's folder that no version of the library would have written. */
-export function isStateKey(keys: QueueKeys, key: string): boolean {
+function isStateKey(keys: QueueKeys, key: string): boolean {
   if (key.startsWith(keys.prefix('waiting')) && Number.isNaN(dueAtOfKey(key))) return false;
   return !Number.isNaN(shardOfKey(key));
 }
