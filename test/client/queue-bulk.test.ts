@@ -1,15 +1,15 @@
 /** Clearing a queue that is in use, and the order in which dead letters are listed and retried. */
 import { randomUUID } from 'node:crypto';
-import { beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
-import type { Store, Tx } from '../../src/client/connect.ts';
+import { beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { connect, type Store, type Tx } from '../../src/client/connect.ts';
 import { QueueAdmin } from '../../src/client/queue/jobs/admin.ts';
 import { sortedDeadLettersMax } from '../../src/client/queue/jobs/dead-letters.ts';
 import { put, QueueKeys } from '../../src/client/queue/jobs/layout.ts';
 import { queue, type JobPage, type Queue } from '../../src/client/queue/queue.ts';
 import { portOf } from '../../src/client/queue/store-port.ts';
+import { startCluster } from '../../src/testing/cluster.ts';
 import { all, gate, intercepted } from './intercepted.ts';
 import { work } from './queue-workers.ts';
-import { useStore } from './store-setup.ts';
 
 const keys = new QueueKeys('q');
 const events = (length: number) => Array.from({ length }, (_, n) => `event-${n + 1}`);
@@ -20,7 +20,11 @@ const line = async () =>
 let root: Store;
 let store: Store;
 let jobs: Queue<number>;
-useStore({ partitions: 2 }, (own) => (root = own));
+beforeAll(async () => {
+  const cluster = await startCluster({ nodes: 1, partitions: 2 });
+  root = connect(cluster.nodes[0]!.url);
+  return () => root.close().finally(() => cluster.close());
+});
 beforeEach(() => {
   store = root.namespace(`${randomUUID()}/`);
   jobs = queue<number>(store, 'q', { attempts: 1 });

@@ -1,18 +1,22 @@
 /** What the end or removal of a job does to the next job of its key or schedule. */
 import { randomUUID } from 'node:crypto';
-import { beforeEach, describe, expect, it } from 'vitest';
-import type { Store, Tx } from '../../src/client/connect.ts';
+import { beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { connect, type Store, type Tx } from '../../src/client/connect.ts';
 import { queue, type Job, type Queue } from '../../src/client/queue/queue.ts';
+import { startCluster } from '../../src/testing/cluster.ts';
 import { gate, intercepted } from './intercepted.ts';
 import { work } from './queue-workers.ts';
-import { useStore } from './store-setup.ts';
 
 const fail = () => Promise.reject(new Error('no'));
 
 let root: Store;
 let store: Store;
 let jobs: Queue<string>;
-useStore({ partitions: 2 }, (own) => (root = own));
+beforeAll(async () => {
+  const cluster = await startCluster({ nodes: 1, partitions: 2 });
+  root = connect(cluster.nodes[0]!.url);
+  return () => root.close().finally(() => cluster.close());
+});
 beforeEach(() => {
   store = root.namespace(`${randomUUID()}/`);
   jobs = queue<string>(store, 'q', { backoff: 0 });
