@@ -19,6 +19,7 @@ import uuid
 from collections import deque
 from contextlib import contextmanager, suppress
 from http.client import HTTPException
+from queue import Queue
 from urllib.error import HTTPError
 from urllib.parse import quote
 from urllib.request import Request, urlopen
@@ -38,14 +39,20 @@ class Problem(Exception):
         self.transient = problem["retryable"] or problem["outcome"] == "unknown"
 
 
-def send(method, path, body, headers):
+def leave(server):
+    """Moves on from a node that has failed, unless another thread already has."""
+    if servers[0] == server:
+        servers.rotate(-1)
+
+
+def send(server, method, path, body, headers, timeout=15):
     """Makes one attempt, and returns the open response."""
     headers = {"Flotilla-Route": "forward", **headers}
     if os.environ.get("FLOTILLA_TOKEN"):
         headers["Authorization"] = "Bearer " + os.environ["FLOTILLA_TOKEN"]
     try:
-        # The timeout exceeds the node's own, the wait for a lock, and the time between a watch's bookmarks.
-        return urlopen(Request(servers[0] + path, body, headers, method=method), timeout=15)
+        # The default timeout exceeds the node's own, the wait for a lock, and the time between a watch's bookmarks.
+        return urlopen(Request(server + path, body, headers, method=method), timeout=timeout)
     except HTTPError as error:
         raise Problem(json.load(error)) from None
 
@@ -54,8 +61,9 @@ def request(method, path, body=None, headers=None):
     """Returns the body and headers of the response. A write is applied at most once, however many attempts it takes."""
     headers = {"Idempotency-Key": str(uuid.uuid4()), **(headers or {})}
     for _ in range(10):
+        server = servers[0]
         try:
-            with send(method, path, body, headers) as response:
+            with send(server, method, path, body, headers) as response:
                 return response.read(), response.headers
         except Problem as problem:
             if not problem.transient or problem.code == "lock_held":
@@ -63,7 +71,7 @@ def request(method, path, body=None, headers=None):
             last_error = problem
         except NO_RESPONSE as error:
             last_error = error
-        servers.rotate(-1)
+        leave(server)
         time.sleep(1)
     raise TimeoutError(f"Gave up. A write may have been applied. Last error: {last_error}")
 
@@ -111,8 +119,9 @@ def watch(prefix):
     """Yields the current entries, "synced", and then every change. After cursor_expired, discard them and call again."""
     headers = {"Accept": "application/x-ndjson"}
     while True:
+        server = servers[0]
         try:
-            with send("GET", "/v1/watch?initial=true&prefix=" + quote(prefix), None, headers) as stream:
+            with send(server, "GET", "/v1/watch?initial=true&prefix=" + quote(prefix), None, headers) as stream:
                 for event in map(json.loads, stream):
                     if event["event"] == "end":
                         raise Problem(event["data"])
@@ -122,31 +131,48 @@ def watch(prefix):
         except Problem as problem:
             if not problem.transient:
                 raise
+            print(f"Reconnecting: {problem}", file=sys.stderr)
         except NO_RESPONSE as error:
             print(f"Reconnecting: {error}", file=sys.stderr)
-        servers.rotate(-1)
+        leave(server)
         time.sleep(1)
 
 
 @contextmanager
-def lock(name):
-    """Waits for the lock, and holds it for the block. The lock can be lost at any time, so write with fenced_put."""
+def lock(name, on_lost=lambda: print("The lock was lost.", file=sys.stderr)):
+    """Waits for the lock, and holds it for the block. If it is lost, another thread calls on_lost.
+
+    A paused process learns of that too late, so write with fenced_put.
+    """
     lease = post("/v1/leases", {"ttl": "10s"})["id"]
     done = threading.Event()
-    threading.Thread(target=keep_alive, args=(lease, done), daemon=True).start()
+    threading.Thread(target=keep_alive, args=(lease, done, on_lost), daemon=True).start()
     try:
         yield acquire(name, lease)
     finally:
         done.set()
         # Revoking the lease releases the lock. If that fails, the lease expires.
-        with suppress(Problem, TimeoutError):
-            request("DELETE", f"/v1/leases/{lease}")
+        with suppress(Problem, *NO_RESPONSE):
+            send(servers[0], "DELETE", f"/v1/leases/{lease}", None, {}, timeout=5).close()
 
 
-def keep_alive(lease, done):
-    with suppress(Problem, TimeoutError):
-        while not done.wait(3):
-            request("POST", f"/v1/leases/{lease}/keepalive")
+def keep_alive(lease, done, on_lost):
+    """Renews the lease until done is set. The last attempt ends before the lease's 10 seconds do."""
+    renewed_at = time.monotonic()
+    while not done.is_set() and time.monotonic() - renewed_at < 7:
+        server, sent_at = servers[0], time.monotonic()
+        try:
+            # The short timeout leaves time for other nodes if this one is frozen.
+            send(server, "POST", f"/v1/leases/{lease}/keepalive", None, {}, timeout=2).close()
+            renewed_at = sent_at
+            done.wait(2)
+        except (Problem, *NO_RESPONSE) as error:
+            if isinstance(error, Problem) and not error.transient:
+                break
+            leave(server)
+            done.wait(0.2)
+    if not done.is_set():
+        on_lost()
 
 
 def acquire(name, lease):
@@ -166,6 +192,19 @@ def fenced_put(grant, key, value):
     })["succeeded"]
 
 
+def write_under_lock(name, key):
+    lines = Queue()  # Receives a line of stdin, or None if the lock is lost first.
+    with lock(name, on_lost=lambda: lines.put(None)) as grant:
+        print("fencing token", grant["token"], flush=True)
+        # The read is unbuffered, because Python cannot exit cleanly while a thread holds the buffer.
+        threading.Thread(target=lambda: lines.put(sys.stdin.buffer.raw.readline()), daemon=True).start()
+        line = lines.get()
+        if line == b"":
+            sys.exit("The input was empty, so nothing was written.")
+        if line is None or not fenced_put(grant, key, line.decode().rstrip("\r\n")):
+            sys.exit("The lock was lost, so nothing was written.")
+
+
 def main(arguments):
     match arguments:
         case ["put", key, value]:
@@ -177,10 +216,7 @@ def main(arguments):
                 data = event.get("data", {})
                 print(event["event"], *(data[field] for field in ("key", "value") if field in data), flush=True)
         case ["lock", name, key]:
-            with lock(name) as grant:
-                print("fencing token", grant["token"], flush=True)
-                if not fenced_put(grant, key, input()):
-                    sys.exit("The lock was lost, so nothing was written.")
+            write_under_lock(name, key)
         case _:
             sys.exit(__doc__)
 

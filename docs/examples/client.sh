@@ -22,13 +22,14 @@ encode() { jq -rn --arg text "$1" '$text | @uri'; }
 field() { jq -r "$1" "$files/body"; }
 fail() { echo "$1" >&2; exit 1; }
 
+# next_server [SECONDS TO PAUSE]
 next_server() {
   servers=("${servers[@]:1}" "${servers[0]}")
-  sleep 1
+  sleep "${1:-1}"
 }
 
 # send PATH [CURL ARGUMENTS]: makes one attempt.
-send() { curl -sS --path-as-is -H "@$files/common" "${servers[0]}$1" "${@:2}"; }
+send() { curl -sS --connect-timeout 5 --path-as-is -H "@$files/common" "${servers[0]}$1" "${@:2}"; }
 
 # request PATH [CURL ARGUMENTS]: leaves the response in $files, and sets $code to "ok" or the code of the error.
 # A write is applied at most once, however many attempts it takes.
@@ -95,21 +96,34 @@ watch() {
   done
 }
 
-# Renews the lease for as long as this script lives.
+# Renews the lease for as long as this script lives, and sends it SIGUSR1 if the lease is lost. The last attempt ends
+# before the lease's 10 seconds do.
 keep_alive() {
-  while sleep 3 && kill -0 $$; do
-    send "/v1/leases/$lease/keepalive" -X POST -f -m 2 || next_server
+  local renewed_at=$SECONDS sent_at
+  while ((SECONDS - renewed_at < 8)); do
+    kill -0 $$ || return
+    sent_at=$SECONDS
+    # The short timeout leaves time for other nodes if this one is frozen.
+    case $(send "/v1/leases/$lease/keepalive" -X POST -m 2 -o /dev/null -w '%{http_code}') in
+      200) renewed_at=$sent_at; sleep 2 ;;
+      401 | 403 | 404) break ;;
+      *) next_server 0.2 ;;
+    esac
   done
+  kill -USR1 $$
 }
+
+lost() { fail 'The lock was lost, so nothing was written.'; }
 
 lock() {
   local grant value
   request /v1/leases -d '{"ttl":"10s"}'
   expect
   lease=$(field .id)
+  trap lost USR1
   keep_alive &>/dev/null &
   # Revoking the lease releases the lock. If that fails, the lease expires.
-  trap 'kill $!; send "/v1/leases/$lease" -X DELETE -m 5 -o /dev/null || true; rm -rf "$files"' EXIT
+  trap 'set +e; { kill $!; send "/v1/leases/$lease" -X DELETE -m 5; } &>/dev/null; rm -rf "$files"' EXIT
 
   code=lock_held
   while [[ $code == lock_held ]]; do
@@ -119,12 +133,13 @@ lock() {
   grant=$(<"$files/body")
   echo "fencing token $(field .token)"
 
-  # The lock can be lost at any time, so the write checks that it is still held.
   IFS= read -r value
+  # A paused process learns of a loss too late, so the write itself checks that the lock is still held.
+  trap '' USR1
   request /v1/txn -d "$(jq --arg key "$2" --arg value "$value" \
     '{compare: [{key, revision: .token}], "then": [{op: "put", key: $key, value: $value}]}' <<<"$grant")"
   expect
-  [[ $(field .succeeded) == true ]] || fail 'The lock was lost, so nothing was written.'
+  [[ $(field .succeeded) == true ]] || lost
 }
 
 case "${2:-} $#" in

@@ -131,6 +131,30 @@ describe.each(programs)('$file', ({ interpreter, file }) => {
     expect(await second.finished).toMatchObject({ code: 1, stderr: 'The lock was lost, so nothing was written.\n' });
     expect(await read(key)).toBe('first');
   });
+
+  test('renews a lock through another node when its own freezes', async () => {
+    const frozen = await startProxy(freezeAfterLock());
+    const healthy = await startProxy(() => 'pass');
+    const holder = run(`${frozen.url},${healthy.url}`, 'lock', `${file}/moved`, `${file}/moved`);
+    await expect.poll(() => healthy.statuses('POST', '/v1/leases/')).not.toEqual([]);
+    expect(healthy.statuses('POST', '/v1/leases/')[0]).toBe(200);
+    frozen.close();
+    holder.stdin.end('é\n');
+    expect(await holder.finished).toMatchObject({ code: 0 });
+    expect(await read(`${file}/moved`)).toBe('é');
+  });
+
+  test.each(['revoked', 'unreachable'])('notices while it waits that its lease is %s', async (fault) => {
+    const name = `${file}/${fault}`;
+    const proxy = await startProxy(fault === 'revoked' ? () => 'pass' : freezeAfterLock());
+    const { printed, finished } = run(proxy.url, 'lock', name, name);
+    await expect.poll(() => printed.stdout).toContain('fencing token');
+    if (fault === 'revoked') {
+      const { holder } = (await cluster.request('GET', `/v1/locks/${name}`)).json() as { holder: { lease: string } };
+      await cluster.request('DELETE', `/v1/leases/${holder.lease}`);
+    }
+    expect(await finished).toMatchObject({ code: 1, stderr: 'The lock was lost, so nothing was written.\n' });
+  });
 });
 
 test('both programs, and curl -L with a token, work on a secure cluster', async () => {
@@ -181,6 +205,16 @@ function start(command: string, words: readonly string[], variables: Readonly<Re
 /** With `lose`, the node serves the request, and the client's connection closes in place of the response. */
 type Fate = 'pass' | 'lose';
 
+/** Passes requests up to the first one for a lock, and then never responds again. */
+function freezeAfterLock(): (request: IncomingMessage) => Fate | Promise<Fate> {
+  let isFrozen = false;
+  return ({ url }) => {
+    if (isFrozen) return new Promise(() => undefined);
+    isFrozen = url!.startsWith('/v1/locks/');
+    return 'pass';
+  };
+}
+
 /** Stands in front of a follower, and records the statuses of its responses. */
 async function startProxy(fateOf: (request: IncomingMessage) => Fate | Promise<Fate>) {
   const follower = await followerOf(cluster);
@@ -201,6 +235,7 @@ async function startProxy(fateOf: (request: IncomingMessage) => Fate | Promise<F
   onTestFinished(() => server.close().closeAllConnections());
   return {
     url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`,
+    close: () => server.close().closeAllConnections(),
     cutConnections: () => server.closeAllConnections(),
     statuses: (method: string, path = '/') =>
       served
