@@ -74,7 +74,9 @@ export async function takeLock(
   waitMs: number,
 ): Promise<Lock | undefined> {
   const untilMs = performance.now() + waitMs;
-  const limits = connection.limits(options);
+  // Only `tryLock` passes a timeout. It covers the wait for a slot and all requests.
+  const deadlineAtMs = typeof options.timeoutMs === 'number' ? untilMs + options.timeoutMs : undefined;
+  const limits = { ...connection.limits(options), deadlineAtMs };
   const lockName = lockNameOf(name, keys);
   const { starts } = connection.waitingLines;
   const partition = String(connection.caller.routing.leaders.partitionOf(lockName.prefix));
