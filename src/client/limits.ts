@@ -92,6 +92,8 @@ export const clientLimits = {
   backupSilenceMs: 120_000,
   /** The longest backoff before a watch reconnects. Watches have no deadline, so thousands may retry in an outage. */
   watchBackOffMsMax: 5000,
+  /** A watch that cannot resume for this long causes a warning. Elections and restarts take less. */
+  watchWarningMs: 30_000,
   /** Fits the largest value that a cluster can be configured for, 64 MiB, with every byte escaped as `\u0000`. */
   watchLineBytesMax: 400 * 1024 * 1024,
   /** The size limit of an error response to a stream request. */

@@ -394,7 +394,7 @@ export class Store {
     const watched = { prefix: ownBytes(bytesOf(prefix, 'prefix')), initial: true, bookmarks: true };
     const { timeoutMs } = this.#connection.limits(options);
     const watch = (signal: AbortSignal): AsyncIterable<WatchEvent> => this.watch({ ...options, ...watched, signal });
-    return Mirror.open({ watch, timeoutMs, signal: options.signal });
+    return Mirror.open({ watch, warning: this.#connection.watches.warning, timeoutMs, signal: options.signal });
   }
 
   /**

@@ -44,6 +44,8 @@ export interface HttpFailure {
   readonly timedOut: boolean;
   /** The TLS handshake failed in a way that a retry does not fix, such as an untrusted certificate. */
   readonly tlsFailed?: boolean;
+  /** The address belongs to another cluster, or to a server that does not pass requests on to a node. */
+  readonly foreign?: 'cluster' | 'server';
   /** A reused connection broke. The node may have just closed it as idle, so this says little about the node. */
   readonly onReusedConnection: boolean;
   /** The request timed out on a reused connection, before any response. */

@@ -6,12 +6,16 @@ import { clearTimeout, setTimeout } from '../../base/real-timers.ts';
 import { closedRefusal, jsonOf } from '../calls/responses.ts';
 import type { Call, Caller, CallLimits } from '../calls/caller.ts';
 import { FlotillaError } from '../flotilla-error.ts';
+import { RetryWarning } from '../calls/retry-warning.ts';
 import { leaseLimits } from './limits.ts';
 import { ttlText } from '../calls/request-parts.ts';
 import { LeaseState } from './lease-state.ts';
 import { change, hasCode } from './requests.ts';
 
 type KeepAliveResult = ResponseBody<'leaseRenewals'>['results'][number];
+
+/** A renewal that fails with one of these needs an operator, or a new token. */
+const lastingCodes: ReadonlySet<string> = new Set(['unauthenticated', 'forbidden', 'tls_failed']);
 
 /** Learns which leases end with this store. An embedded store records them for its host. */
 export interface KeptLeases {
@@ -27,6 +31,7 @@ export class LeaseKeeper {
   readonly #caller: Caller;
   readonly #kept = new Set<LeaseState>();
   readonly #revoking = new Set<string>();
+  readonly #warning = new RetryWarning('FLOTILLA_LEASE_BLOCKED');
   /** Keeps the process alive while there is a lease to renew. */
   #timer: NodeJS.Timeout | undefined;
   #wakeAtMs = Infinity;
@@ -162,7 +167,25 @@ export class LeaseKeeper {
       const { results } = jsonOf(response, 'unknown') as ResponseBody<'leaseRenewals'>;
       leases.forEach((lease, i) => this.#settle(lease, results[i], sentAtMs));
     } catch (error) {
-      if (error instanceof FlotillaError) for (const lease of leases) lease.obstacle = error;
+      if (error instanceof FlotillaError) for (const lease of leases) this.#renewalFailed(lease, error);
+      await this.#loseIfReplaced(leases);
+    }
+  }
+
+  /** The lease holds until its TTL ends, whatever the error, and a later renewal may still succeed. */
+  #renewalFailed(lease: LeaseState, error: FlotillaError): void {
+    lease.obstacle = error;
+    if (!lastingCodes.has(error.code) || !this.#kept.has(lease)) return;
+    this.#warning.maybeEmit(`Lease ${lease.id} cannot be renewed, and will be lost when its TTL ends. ${error.detail}`);
+  }
+
+  /** Safety: a new cluster does not know these leases, and grants their locks to others without waiting for the TTL. */
+  async #loseIfReplaced(leases: readonly LeaseState[]): Promise<void> {
+    const error = await this.#caller.pin.replacement();
+    if (error === undefined) return;
+    for (const lease of leases) {
+      this.drop(lease);
+      lease.lose(`cannot be renewed. ${error.detail}`, error);
     }
   }
 
@@ -175,7 +198,7 @@ export class LeaseKeeper {
       return lease.lose('has expired or was revoked.');
     }
     const detail = `The last keepalive failed with ${code}.`;
-    lease.obstacle = new FlotillaError({ code, detail, outcome: 'not_applied', retryable: false });
+    this.#renewalFailed(lease, new FlotillaError({ code, detail, outcome: 'not_applied', retryable: false }));
   }
 
   #learnNodes(except?: string): void {

@@ -21,7 +21,9 @@ import { failureOf, type NodeResponse, type HttpFailure, type HttpRequest } from
 import type { HttpExchanger } from '../http/exchanger.ts';
 import type { LoopStalls } from '../http/loop-stalls.ts';
 import { clientLimits } from '../limits.ts';
+import type { FlotillaError } from '../flotilla-error.ts';
 import type { Nodes } from './nodes.ts';
+import { detectReplacement } from './replaced-cluster.ts';
 import { openLines, type LineStream } from '../http/stream-exchange.ts';
 import type { TokenGuard } from '../http/token-guard.ts';
 
@@ -50,6 +52,7 @@ export class ClusterPin {
   readonly #nodes: Nodes;
   readonly #guard: TokenGuard;
   #clusterId: string | undefined;
+  #hasMetOtherCluster = false;
   #vote: Promise<string> | undefined;
   readonly #checks = new Map<string, Check>();
   /** Configured addresses that have never identified themselves: they may be proxies that expose only some routes. */
@@ -101,6 +104,17 @@ export class ClusterPin {
     const failure = this.#checkResponse(request, response);
     if (failure !== undefined && response.type === 'stream') response.close();
     return this.#excuse(failure ?? response, startedAtMs);
+  }
+
+  /**
+   * For loops without a deadline: the error to end with if another cluster has replaced this one. Undefined if it has
+   * not, or if the addresses cannot be checked in time. Never rejects.
+   */
+  async replacement(timeoutMs = 2 * identifyTimeoutMs, signal?: AbortSignal): Promise<FlotillaError | undefined> {
+    if (!this.#hasMetOtherCluster || this.#exchanger.isClosed) return undefined;
+    const detecting = detectReplacement(this.#nodes, (node) => this.#check(node).result);
+    const result = await within(detecting, { timeoutMs }, signal);
+    return result instanceof Error ? result : undefined;
   }
 
   /** Marks a timeout during which this process stalled. */
@@ -264,7 +278,9 @@ export class ClusterPin {
   }
 
   #wrongCluster(found: string): HttpFailure {
-    return failureOf(`belongs to cluster ${found}, but this client is pinned to cluster ${this.#clusterId ?? ''}`);
+    this.#hasMetOtherCluster = true;
+    const reason = `belongs to cluster ${found}, but this client is pinned to cluster ${this.#clusterId ?? ''}`;
+    return { ...failureOf(reason), foreign: 'cluster' };
   }
 }
 
@@ -292,13 +308,13 @@ async function waitForAddress(
 }
 
 /** Stops waiting for `check` after `timeoutMs` or on abort. The check continues for other calls. */
-function within(
-  check: Check['result'],
+function within<Result>(
+  check: Promise<Result>,
   { timeoutMs, background }: Pick<HttpRequest, 'timeoutMs' | 'background'>,
   signal?: AbortSignal,
-): typeof check {
+): Promise<Result | HttpFailure> {
   return new Promise((resolve) => {
-    const finish = (result: Rejection | undefined): void => {
+    const finish = (result: Result | HttpFailure): void => {
       clearTimeout(timer);
       signal?.removeEventListener('abort', giveUp);
       resolve(result);
@@ -315,5 +331,7 @@ function within(
 }
 
 function notANode(status: number): HttpFailure {
-  return failureOf(foreignReason(status));
+  const failure = failureOf(foreignReason(status));
+  const isTemporary = status >= 500 || status === 408 || status === 429;
+  return isTemporary ? failure : { ...failure, foreign: 'server' };
 }

@@ -59,6 +59,11 @@ export class Nodes {
     for (const url of wanted) this.add(url);
   }
 
+  /** The configured and the discovered addresses. */
+  get known(): string[] {
+    return [...this.#health.keys()];
+  }
+
   get count(): number {
     return this.#health.size;
   }

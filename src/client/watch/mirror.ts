@@ -1,5 +1,6 @@
 /** A local, read-only copy of the keys under a prefix, kept current by a watch. */
 import { EventEmitter } from 'node:events';
+import { performance } from 'node:perf_hooks';
 import { inspect } from 'node:util';
 import { clearTimeout, setImmediate, setTimeout, sleep } from '../../base/real-timers.ts';
 import { abortedRefusal, onAbort } from '../abort.ts';
@@ -7,6 +8,7 @@ import { closedRefusal } from '../calls/responses.ts';
 import { FlotillaError, invalidArgument } from '../flotilla-error.ts';
 import { clientLimits } from '../limits.ts';
 import type { Key } from '../options.ts';
+import type { RetryWarning } from '../calls/retry-warning.ts';
 import { bytesOf } from '../calls/request-parts.ts';
 import type { MirrorChange, MirrorEntry, MirrorEvents, WatchChange, WatchEvent } from '../options/watch.ts';
 import { withJson } from '../keys/values.ts';
@@ -14,6 +16,7 @@ import { withJson } from '../keys/values.ts';
 export interface MirrorSource {
   /** Starts a watch with `initial` and `bookmarks`. */
   readonly watch: (signal: AbortSignal) => AsyncIterable<WatchEvent>;
+  readonly warning?: Pick<RetryWarning, 'maybeEmit'>;
   /** The first listing fails if it makes no progress for this long. */
   readonly timeoutMs: number;
   readonly signal: AbortSignal | undefined;
@@ -144,6 +147,7 @@ export class Mirror extends EventEmitter implements ReadonlyMap<MirrorKey, Mirro
     const { signal } = this.#source;
     if (signal?.aborted === true) return this.#fail(new FlotillaError(abortedRefusal(signal)));
     const stopListening = signal && onAbort(signal, () => this.#fail(new FlotillaError(abortedRefusal(signal))));
+    let failingSinceMs = 0;
     for (let attempt = 0; !this.closed; attempt += 1) {
       const confirmedAtMs = this.#confirmedAtMs;
       try {
@@ -151,8 +155,8 @@ export class Mirror extends EventEmitter implements ReadonlyMap<MirrorKey, Mirro
         this.#fail(new FlotillaError(closedRefusal));
       } catch (error) {
         if (this.#confirmedAtMs !== confirmedAtMs) attempt = 0;
-        if (this.#canRecoverFrom(error)) await this.#pause(attempt);
-        else this.#fail(error as Error);
+        if (attempt === 0) failingSinceMs = performance.now();
+        await this.#pauseOrFail(error as Error, { attempt, failingSinceMs });
       }
     }
     stopListening?.();
@@ -205,6 +209,15 @@ export class Mirror extends EventEmitter implements ReadonlyMap<MirrorKey, Mirro
       const previous = old.get(name);
       if (previous?.etag !== entry.etag) this.#emitChange({ type: 'put', key: entry.key, entry, previous });
     }
+  }
+
+  async #pauseOrFail(error: Error, retries: { attempt: number; failingSinceMs: number }): Promise<void> {
+    if (!this.#canRecoverFrom(error)) return this.#fail(error);
+    if (error.cause instanceof FlotillaError && error.cause.code === 'wrong_cluster') return this.#fail(error.cause);
+    if (performance.now() - retries.failingSinceMs >= clientLimits.watchWarningMs) {
+      this.#source.warning?.maybeEmit(`A mirror cannot list its keys, and keeps trying. ${error.message}`);
+    }
+    await this.#pause(retries.attempt);
   }
 
   /** Once open, a mirror waits for a new listing as long as it takes, even if only older nodes respond. */

@@ -4,6 +4,8 @@
  * way.
  *
  * Until a node first accepts it, the watch has a deadline, because the address may be wrong. After that it has none.
+ * It then fails if a node refuses it for good or another cluster has replaced its own. Any other failure may be repaired
+ * on the nodes, so the watch keeps trying, and warns if the failure lasts or needs an operator.
  */
 import { performance } from 'node:perf_hooks';
 import type { Problem } from '../../api/errors.ts';
@@ -21,6 +23,7 @@ import type { ClusterPin } from '../routing/cluster-pin.ts';
 import { FlotillaError } from '../flotilla-error.ts';
 import type { HttpFailure } from '../http/exchange.ts';
 import { clientLimits } from '../limits.ts';
+import type { RetryWarning } from '../calls/retry-warning.ts';
 import type { Nodes } from '../routing/nodes.ts';
 import type { LineStream } from '../http/stream-exchange.ts';
 import type { WatchChoice, WatchedKeys, WatchPlacement } from './placement.ts';
@@ -65,6 +68,7 @@ export interface StreamParts {
 
 export interface WatchParts extends StreamParts {
   readonly placement: WatchPlacement;
+  readonly warning: RetryWarning;
 }
 
 export interface WatchRequest {
@@ -95,6 +99,8 @@ export class ResumableStream {
   #begun = false;
   /** Attempts since a stream last delivered more than its opening line. */
   #attempts = 0;
+  /** When the first of those attempts failed. */
+  #failingSinceMs = 0;
   readonly #refusedBy = new Set<string>();
   #last: Refusal | undefined;
 
@@ -128,8 +134,10 @@ export class ResumableStream {
             node = next.node;
             next = yield* this.#readStream(next, () => release(true));
           }
-        } else if (response.type === 'failure') this.#failed(node, response, leftMs);
-        else retryAfterMs = response.retryAfterMs;
+        } else if (response.type === 'failure') {
+          this.#failed(node, response, leftMs);
+          await this.#reportIfLasting(response);
+        } else retryAfterMs = response.retryAfterMs;
       } catch (error) {
         // The stream has outlived the secret that opened it, and resumes with the store's new one.
         const isRefused = error instanceof FlotillaError && error.code === 'unauthenticated';
@@ -229,8 +237,11 @@ export class ResumableStream {
       count += 1;
       if (lists && count === 2) onStarted();
       // Only progress resets the backoff, so that streams that end at once are not reopened in a tight loop.
-      if (count > 1) this.#attempts = 0;
-      if (count > 1) this.#refusedBy.clear();
+      if (count > 1) {
+        this.#attempts = 0;
+        this.#refusedBy.clear();
+        this.#last = undefined;
+      }
       if (line.cursor !== undefined) this.#cursor = line.cursor;
       yield line;
       if (line.leader === undefined || line.cursor === undefined || this.#isListing()) continue;
@@ -265,6 +276,7 @@ export class ResumableStream {
 
   #ended(node: string, problem: Problem): void {
     if (!problem.retryable) throw new FlotillaError(refusalOf(problem));
+    this.#last = refusalOf(problem);
     if (problem.code === 'shutting_down') this.#parts.nodes.coolDownFor(node, clientLimits.coolDownMsMin);
   }
 
@@ -282,11 +294,28 @@ export class ResumableStream {
     this.#last = moreInformative(this.#last, { code, detail: '', outcome: 'not_applied', retryable: true, cause });
   }
 
+  /** Throws if the cluster was replaced. Warns if no node is left and `failure` needs an operator. */
+  async #reportIfLasting({ foreign, tlsFailed }: HttpFailure): Promise<void> {
+    const { pin, nodes } = this.#parts;
+    if (foreign === 'cluster') {
+      const error = await pin.replacement(this.#begun ? undefined : Math.max(1, this.#leftToStartMs()), this.#signal);
+      if (error !== undefined) throw this.#begun ? error : unreachableBecause(error);
+    }
+    if ((foreign !== undefined || tlsFailed === true) && nodes.allFailed()) this.#warn();
+  }
+
+  #warn(): void {
+    if (!this.#begun || this.#stopped()) return;
+    this.#parts.warning.maybeEmit(`A watch or mirror receives no changes, and keeps trying. ${this.#giveUp().detail}`);
+  }
+
   /** Always waits, because many watches may have lost their node. `retryAfterMs` applies if no other node is left. */
   async #backOff(retryAfterMs: number): Promise<void> {
     const { nodes, failFast } = this.#parts;
     const hasUntried = nodes.hasAvailable(this.#refusedBy);
     if (!hasUntried) this.#refusedBy.clear();
+    if (this.#attempts === 0) this.#failingSinceMs = performance.now();
+    else if (performance.now() - this.#failingSinceMs >= clientLimits.watchWarningMs) this.#warn();
     this.#attempts += 1;
     const { backOffMsMin, watchBackOffMsMax } = clientLimits;
     const longest = Math.min(watchBackOffMsMax, backOffMsMin * 2 ** this.#attempts);
@@ -339,6 +368,12 @@ function parse(text: string, node: string): WatchLine {
     // Reported below.
   }
   throw new FlotillaError(invalidStream(node, 200));
+}
+
+/** A watch that cannot start fails like any other call. */
+function unreachableBecause(cause: FlotillaError): FlotillaError {
+  const { detail, outcome } = cause;
+  return new FlotillaError({ code: 'unreachable', detail, outcome, retryable: true, cause });
 }
 
 /** An older node names the query parameter that it does not know. */

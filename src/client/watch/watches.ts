@@ -5,6 +5,7 @@ import { abortedRefusal, onAbort } from '../abort.ts';
 import { closedRefusal } from '../calls/responses.ts';
 import type { CallLimits } from '../calls/caller.ts';
 import { FlotillaError, invalidArgument } from '../flotilla-error.ts';
+import { RetryWarning } from '../calls/retry-warning.ts';
 import { bytesOf, jsonBytes, keyBytes } from '../calls/request-parts.ts';
 import { keyOf, valueOf, withJson } from '../keys/values.ts';
 import { ResumableStream, type WatchLine, type WatchParts, type WatchRequest } from './resumable-stream.ts';
@@ -28,14 +29,16 @@ interface JsonChange {
 }
 
 export class Watches {
+  /** Shared with mirrors. */
+  readonly warning = new RetryWarning('FLOTILLA_WATCH_BLOCKED');
   readonly #parts: WatchParts;
   readonly #open = new Set<AbortController>();
   readonly #starts = new WatchStarts();
   #closed = false;
   #closedWith = closedRefusal;
 
-  constructor(parts: WatchParts) {
-    this.#parts = parts;
+  constructor(parts: Omit<WatchParts, 'warning'>) {
+    this.#parts = { ...parts, warning: this.warning };
   }
 
   /** The watch starts at the first iteration. */
