@@ -200,7 +200,7 @@ it('lists the newest dead letters first, and retries those of a key in the order
     throw new Error('no');
   };
   await using _worker = jobs.work(fail, { onError: () => undefined });
-  await expect.poll(async () => (await jobs.counts()).dead).toBe(ids.length);
+  await expect.poll(() => jobs.get('event-5')).toMatchObject({ state: 'dead' });
   const newest = await json(['queue', 'jobs', 'ordered', '--state', 'dead', '--limit', '2']);
   expect.soft(newest).toMatchObject([{ id: 'event-5' }, { id: 'event-4' }]);
   await flotilla(['queue', 'retry', 'ordered', ...ids]);

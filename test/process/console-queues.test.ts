@@ -59,7 +59,7 @@ describe.skipIf(browserMissing() !== undefined)('the console', () => {
     const ids = range(6).map((n) => `event-${n}`);
     for (const id of ids) await jobs.add({ total: 12 }, { id, key: 'customer-7' });
     await using _worker = jobs.work(() => Promise.reject(new Error('declined')), { onError: () => undefined });
-    await expect.poll(async () => (await jobs.counts()).dead).toBe(ids.length);
+    await expect.poll(() => jobs.get('event-5')).toMatchObject({ state: 'dead' });
     await open('#/queue/ordered?state=dead');
     await sees('event-0');
     expect.soft(await tab.panel('Jobs').getByRole('rowheader').allInnerTexts()).toEqual(ids.toReversed());
@@ -79,6 +79,21 @@ describe.skipIf(browserMissing() !== undefined)('the console', () => {
     await press('Delete the job');
     await sees('nothing was changed');
     expect(await jobs.get('raced-job')).toMatchObject({ state: 'waiting' });
+  });
+
+  it("spares the due jobs that a browser's slow clock shows as delayed", async () => {
+    const jobs = queue(store, 'skewed');
+    onTestFinished(async () => {
+      await store.deletePrefix('skewed/');
+    });
+    await jobs.add(1);
+    await jobs.add(2, { delay: '1h' });
+    await tab.page.clock.setSystemTime(Date.now() - 600_000);
+    await open('#/queue/skewed?state=delayed');
+    await press('Cancel all…');
+    await press('Delete the jobs');
+    await tab.dialogClosed();
+    expect(await jobs.counts()).toMatchObject({ waiting: 1, delayed: 0 });
   });
 
   it('removes a schedule after asking', async () => {

@@ -3,6 +3,7 @@ import { useState } from 'preact/hooks';
 import { sortedDeadLettersMax } from '../../client/queue/jobs/dead-letters.ts';
 import { asText } from '../../client/queue/jobs/job-text.ts';
 import type { JobCounts, JobInfo, JobState } from '../../client/queue/jobs/records.ts';
+import { clockLagMs } from '../api/http.ts';
 import { Loading } from '../cluster/health-parts.tsx';
 import { formatCount, plural } from '../format.ts';
 import { KeyName } from '../keys/entry-parts.tsx';
@@ -140,7 +141,7 @@ export function JobsPanel({ queue, state, counts, canWrite, onChange }: JobsPane
           title={`Cancel all ${state} jobs?`}
           submit="Delete the jobs"
           isDestructive
-          onSubmit={async () => report(`Cancelled ${plural(await adminOf(queue).clear(state), 'job')}`)}
+          onSubmit={async () => report(`Cancelled ${plural(await adminOf(queue).clear(state, clockLagMs()), 'job')}`)}
           onClose={() => setBulk(undefined)}
         >
           <p>
