@@ -32,8 +32,9 @@ export async function runWatch(prefix: string | undefined, flags: WatchFlags): P
         ({ cursor } = event);
       }
     } catch (error) {
-      // An expired cursor cannot be resumed.
-      if (error instanceof FlotillaError && error.code === 'cursor_expired') cursor = undefined;
+      // A cursor that has expired, or whose cluster was replaced, cannot be resumed.
+      if (error instanceof FlotillaError && ['cursor_expired', 'wrong_cluster'].includes(error.code))
+        cursor = undefined;
       throw error;
     } finally {
       // Scripts parse this line.
