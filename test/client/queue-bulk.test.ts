@@ -134,15 +134,18 @@ describe('retryAll', () => {
   it('keeps the order after a conflict with a producer', async () => {
     await storeDeadLetters(events(6));
     const hasRead = gate();
-    const adding = hasRead.opened.then(() => jobs.add(0, { id: 'new', key: 'k' }));
+    const hasAdded = gate();
     const transaction = (_: unknown, run: (tx: Tx) => Promise<unknown>) =>
       store.transaction(async (tx) => {
         const result = await run(tx);
         hasRead.open();
-        await adding;
+        await hasAdded.opened;
         return result;
       });
-    await queue(intercepted(store, { transaction }), 'q').retryAll();
+    const retrying = queue(intercepted(store, { transaction }), 'q').retryAll();
+    await hasRead.opened;
+    await jobs.add(0, { id: 'new', key: 'k' }).finally(hasAdded.open);
+    await retrying;
     expect(await line()).toEqual(['new', ...events(6)]);
   });
 

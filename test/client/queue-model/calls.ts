@@ -100,7 +100,7 @@ export function schedule(world: World): Promise<void> {
       model.schedules.add(name);
       const job = model.occurrenceOf(name);
       const isReplaceable = job?.attempts === 0 && job.notBeforeMs > startedAtMs;
-      if (isReplaceable) model.remove(job.id);
+      if (isReplaceable && !world.stored.has(job.id)) model.remove(job.id);
     },
   );
 }

@@ -20,7 +20,8 @@ export class Model {
   jobs: ModelJob[] = [];
   isPaused = false;
   readonly schedules = new Set<string>();
-  readonly #pastOccurrences = new Set<string>();
+  /** By schedule, the id of the last occurrence that was claimed. Such ids sort by their time. */
+  readonly #lastOccurrences = new Map<string, string>();
 
   get(id: string): ModelJob | undefined {
     return this.jobs.find((job) => job.id === id);
@@ -54,6 +55,7 @@ export class Model {
   unschedule(name: string): boolean {
     const job = this.occurrenceOf(name);
     if (job?.phase === 'queued') this.remove(job.id);
+    this.#lastOccurrences.delete(name);
     return this.schedules.delete(name);
   }
 
@@ -61,7 +63,7 @@ export class Model {
     assert(!this.isPaused, `${job.id} was claimed during a pause`);
     assert(this.#folderOf(job) === 'waiting', `${job.id} was claimed out of turn`);
     assert(job.notBeforeMs <= Date.now(), `${job.id} was claimed before it was due`);
-    if (job.schedule !== undefined) this.#pastOccurrences.add(job.id);
+    if (job.schedule !== undefined) this.#lastOccurrences.set(job.schedule, job.id);
     job.phase = 'active';
     job.attempts += 1;
   }
@@ -87,7 +89,7 @@ export class Model {
       if (this.occurrenceOf(name) !== undefined) continue;
       const next = [...stored.values()].find((job) => job.schedule === name);
       assert(next !== undefined, `the schedule ${name} has no job`);
-      assert(!this.#pastOccurrences.has(next.id), `${next.id} was added again`);
+      assert(next.id > (this.#lastOccurrences.get(name) ?? ''), `${next.id} was added again`);
       this.add({ id: next.id, data: name, schedule: name, notBeforeMs: next.dueAtMs });
     }
   }
