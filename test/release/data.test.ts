@@ -2,9 +2,7 @@
  * Data written by each release opens intact. In the recorded clusters every partition moved from n3 to n4, and n2 was
  * killed before the last writes (see `support/record.js`).
  */
-import { execFile, execFileSync } from 'node:child_process';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { promisify } from 'node:util';
@@ -15,15 +13,15 @@ import { idOfSecret } from '../../src/base/tokens.ts';
 import { collection } from '../../src/client/collections/collection.ts';
 import { connect, type Store } from '../../src/client/connect.ts';
 import { queue } from '../../src/client/queue/queue.ts';
-import type { open } from '../../src/embedded/open.ts';
 import { startCluster } from '../../src/testing/cluster.ts';
 import { all } from '../client/intercepted.ts';
 import { checkThroughAdapters } from './support/adapters.js';
-import { load, recordedFile, workingTree } from './support/builds.js';
+import { recordedFile, workingTree } from './support/builds.js';
 import { sendInSession } from './support/record-level-2.js';
 import { describeItem } from './support/record-level-3.js';
 import { eventCount, eventsDefinition, userRecords, usersDefinition } from './support/record-level-4.js';
 import {
+  corruption,
   expectEntry,
   hex,
   leadAllFrom,
@@ -32,9 +30,7 @@ import {
   useRecordedCluster,
   type Recording,
 } from './support/recorded-cluster.ts';
-
-/** Not the advice about "unquarantine" that an unpacked directory logs, as a copy, until it has heard from its peers. */
-const corruption = /"level":[56]0|\bquarantin|set aside|corrupt/i;
+import { openRecorded } from './support/recorded-store.ts';
 
 describe('d795091', () => {
   const { store, logs } = useRecordedCluster('d795091');
@@ -62,17 +58,6 @@ type Level3 = Level2 & {
 
 function connectWith(urls: string[], token: string) {
   const store = connect(urls, { token, timeoutMs: 30_000 });
-  onTestFinished(() => store.close());
-  return store;
-}
-
-/** Opens a copy of the directory in `NAME.tar.gz`. */
-async function openRecorded(commit: string, name: 'embedded' | 'shared') {
-  const parent = mkdtempSync(join(tmpdir(), 'flotilla-release-'));
-  onTestFinished(() => rmSync(parent, { recursive: true }));
-  execFileSync('tar', ['-xzf', recordedFile(commit, `${name}.tar.gz`), '-C', parent]);
-  const embedded = (await load(workingTree, 'embedded/open.js')) as { open: typeof open };
-  const store = await embedded.open(join(parent, name), { shared: name === 'shared', timeoutMs: 30_000 });
   onTestFinished(() => store.close());
   return store;
 }
@@ -118,7 +103,7 @@ function testLevel3(store: Store, urls: string[], level3: Level3) {
     checkThroughAdapters(workingTree, urls[0], tokens.admin));
 }
 
-describe.each(['ead60f5', '996b77d4', '1d702b92'])('%s, where n4 keeps its log in LevelDB', (commit) => {
+describe.each(['ead60f5', '996b77d4', '1d702b92', '11f499e6'])('%s, where n4 keeps its log in LevelDB', (commit) => {
   const recording = readRecording(commit) as Level2;
   const { tokens, lease, lock, session, expiredSession, transactions } = recording;
   const { store, urls, restartAlone, logs } = useRecordedCluster(commit);
@@ -207,7 +192,7 @@ describe.each(['ead60f5', '996b77d4', '1d702b92'])('%s, where n4 keeps its log i
   }
 });
 
-test.each(['996b77d4', '1d702b92'])(
+test.each(['996b77d4', '1d702b92', '11f499e6'])(
   'an embedded store of %s opens with every key, and takes writes',
   async (commit) => {
     const store = await openRecorded(commit, 'embedded');
@@ -218,9 +203,9 @@ test.each(['996b77d4', '1d702b92'])(
   },
 );
 
-describe('the shared directory of 1d702b92, whose host and guest were killed', () => {
+describe.each(['1d702b92', '11f499e6'])('the shared directory of %s, whose host and guest were killed', (commit) => {
   test('its collections keep their records and indexes, and an interrupted build finishes', async () => {
-    const store = await openRecorded('1d702b92', 'shared');
+    const store = await openRecorded(commit, 'shared');
     const users = collection(store, 'users', usersDefinition);
     const idsOf = async (items: AsyncIterable<{ id: string }>) => (await all(items)).map(({ id }) => id);
     for (const [id, value] of Object.entries(userRecords)) {
@@ -240,7 +225,7 @@ describe('the shared directory of 1d702b92, whose host and guest were killed', (
   });
 
   test('their locks are free, and a worker continues the jobs from every state', async () => {
-    const store = await openRecorded('1d702b92', 'shared');
+    const store = await openRecorded(commit, 'shared');
     expect(await store.count('locks/')).toBe(0);
     const mail = queue<{ to: string }>(store, 'mail');
     expect(await mail.counts()).toMatchObject({ delayed: 1, dead: 1 });
@@ -262,9 +247,11 @@ test.each([
   ['restore', 'backup.ndjson.gz', 'ead60f5', ['admin', 'app']],
   ['restore', 'backup.ndjson.gz', '996b77d4', ['admin', 'app', 'backup', 'rotated']],
   ['restore', 'backup.ndjson.gz', '1d702b92', ['admin', 'app', 'backup', 'rotated']],
+  ['restore', 'backup.ndjson.gz', '11f499e6', ['admin', 'app', 'backup', 'rotated']],
   ['import', 'export.ndjson', 'ead60f5', []],
   ['import', 'export.ndjson', '996b77d4', []],
   ['import', 'export.ndjson', '1d702b92', []],
+  ['import', 'export.ndjson', '11f499e6', []],
 ])('%s reads every key without a lease from the %s of %s', async (command, file, commit, tokenNames) => {
   const recording = readRecording(commit) as Level2;
   const flags = command === 'restore' ? ['--credentials'] : [];

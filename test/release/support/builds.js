@@ -1,6 +1,6 @@
 /** Runs nodes from any build of Flotilla: the working tree or a released commit. */
 import { execFile } from 'node:child_process';
-import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, existsSync, mkdirSync, mkdtempSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir, userInfo } from 'node:os';
 import { dirname, join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
@@ -11,7 +11,7 @@ const run = promisify(execFile);
 export const workingTree = fileURLToPath(new URL('../../..', import.meta.url));
 
 /** The released commits, oldest first. */
-export const releases = ['d795091', 'ead60f5', '996b77d4', '1d702b92'];
+export const releases = ['d795091', 'ead60f5', '996b77d4', '1d702b92', '11f499e6'];
 
 /** @type {(commit: string, name: string) => string} */
 export const recordedFile = (commit, name) => join(workingTree, 'test/release', commit, name);
@@ -50,6 +50,15 @@ export async function buildOnce(commit) {
     // Another test may have finished the same build first.
     if (!existsSync(target)) throw error;
   }
+}
+
+/** Copies a build into `directory` without its bundle, so that its nodes run the modules, which can be patched. */
+export function patchableCopy(build, directory) {
+  const copy = join(directory, 'build');
+  for (const part of ['dist', 'package.json']) cpSync(join(build, part), join(copy, part), { recursive: true });
+  symlinkSync(join(build, 'node_modules'), join(copy, 'node_modules'));
+  rmSync(join(copy, 'dist/flotilla.js'));
+  return copy;
 }
 
 /** Imports a compiled module of a build. */

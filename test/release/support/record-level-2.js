@@ -11,6 +11,13 @@ export async function until(condition) {
   }
 }
 
+export function untilSplit(store, count) {
+  return until(async () => {
+    const partitioning = await store.cluster.partitioning();
+    return partitioning.count === count && partitioning.splits.length === 0;
+  });
+}
+
 /** Stores a restore record, a second generation and a changed replication factor. */
 export async function restoreAndReplicate(build, store) {
   const source = await (await load(build, 'testing/cluster.js')).startCluster({ nodes: 1, partitions: 1 });
@@ -34,11 +41,13 @@ export async function createTokens(store) {
   return { ...tokens, revoked };
 }
 
+const authorization = (token) => (token === undefined ? {} : { Authorization: `Bearer ${token}` });
+
 /** Sends request `sequence` of a session. The data test repeats such requests. */
 export async function sendInSession(url, token, { id, key }, sequence) {
   const response = await globalThis.fetch(`${url}/v1/kv/${key}?route=forward`, {
     method: 'PUT',
-    headers: { Authorization: `Bearer ${token}`, 'Idempotency-Key': `flotilla-session:${id}:0:${sequence}` },
+    headers: { ...authorization(token), 'Idempotency-Key': `flotilla-session:${id}:0:${sequence}` },
     body: `request ${sequence}`,
   });
   await response.arrayBuffer();
@@ -47,7 +56,7 @@ export async function sendInSession(url, token, { id, key }, sequence) {
 
 /** Makes two requests. The second releases the result of the first. */
 export async function useSession(url, token, key = 'session/current') {
-  const headers = { Authorization: `Bearer ${token}` };
+  const headers = authorization(token);
   const { id } = await (await globalThis.fetch(`${url}/v1/sessions`, { method: 'POST', headers })).json();
   await sendInSession(url, token, { id, key }, 1);
   const latest = await sendInSession(url, token, { id, key }, 2);

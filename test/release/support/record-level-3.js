@@ -4,7 +4,8 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { load } from './builds.js';
-import { until } from './record-level-2.js';
+import { until, untilSplit } from './record-level-2.js';
+import { writeDeadlines } from './record-libraries.js';
 
 /** Returns a function that issues a node's certificate and returns its `tls` settings. */
 export async function issueCertificates(build, directory) {
@@ -40,7 +41,7 @@ export async function createTokens(store) {
   return { backup, replaced, overlapping, rotated };
 }
 
-/** Writes `embedded.tar.gz`. The store is opened twice, so that its data lies in tables and in the logs. */
+/** Writes `embedded.tar.gz`. The store splits, and is opened twice, so that its data lies in tables and in the logs. */
 export async function recordEmbedded(build, out) {
   const { open } = await load(build, 'embedded/open.js');
   const parent = mkdtempSync(join(tmpdir(), 'flotilla-release-'));
@@ -58,6 +59,11 @@ export async function recordEmbedded(build, out) {
         { op: 'put', key: `${run}/transaction`, value: run },
       ],
     });
+    if (run === 'first') {
+      await writeDeadlines(store);
+      await store.cluster.splitPartition(1);
+      await untilSplit(store, 2);
+    }
     if (run === 'second') for await (const item of store.scan({ metadata: true })) entries.push(describeItem(item));
     await store.close();
   }

@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import { z } from 'zod';
 import { load } from './builds.js';
 import { until } from './record-level-2.js';
+import { writeDeadlines, writeLibraries } from './record-libraries.js';
 
 export const usersDefinition = {
   schema: z.object({ email: z.string(), team: z.string(), age: z.number(), joined: z.date(), admin: z.boolean() }),
@@ -40,7 +41,7 @@ export async function incrementLeased(store, lease) {
 
 /**
  * Writes `shared.tar.gz`: a directory whose host and guest were killed while each held a lock and ran a job. It also
- * has two collections, and a job in every other state.
+ * has collections, and a job in every other state.
  */
 export async function recordShared(build, out) {
   const parent = mkdtempSync(join(tmpdir(), 'flotilla-release-'));
@@ -48,6 +49,8 @@ export async function recordShared(build, out) {
   const store = await (await load(build, 'embedded/open.js')).open(directory, { shared: true, timeoutMs: 60_000 });
   await writeCollections(build, store);
   await writeJobs(build, store);
+  await writeLibraries(build, store);
+  await writeDeadlines(store);
   await store.close();
 
   const processes = [];

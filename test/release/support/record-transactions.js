@@ -1,6 +1,7 @@
 /** The steps of `record.js` that leave transactions across partitions unfinished, in two and in three commit rounds. */
-import { appendFileSync, cpSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { appendFileSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { patchableCopy } from './builds.js';
 import { until } from './record-level-2.js';
 
 /**
@@ -8,10 +9,7 @@ import { until } from './record-level-2.js';
  * crashed. The code that stores data is unchanged.
  */
 export function stallableCopy(build, directory) {
-  const copy = join(directory, 'build');
-  for (const part of ['dist', 'package.json']) cpSync(join(build, part), join(copy, part), { recursive: true });
-  symlinkSync(join(build, 'node_modules'), join(copy, 'node_modules'));
-  rmSync(join(copy, 'dist/flotilla.js'));
+  const copy = patchableCopy(build, directory);
   const [stalled, withheld] = ['stalled-steps', 'withheld-steps'].map((name) => join(directory, name));
   for (const file of [stalled, withheld]) writeFileSync(file, '');
   appendFileSync(

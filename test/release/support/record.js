@@ -1,8 +1,8 @@
 /**
  * Pins a release: `node test/release/support/record.js BUILD OUT`, where BUILD is a built checkout of the released
  * commit. Writes its public surface and types, the data directories of a cluster it ran, what that cluster
- * acknowledged, a backup and an export of it, and the directories of embedded stores. Run it once per release; a
- * recorded release never changes.
+ * acknowledged, a backup and an export of it, and the directories of embedded stores and of unfinished splits. Run it
+ * once per release; a recorded release never changes.
  */
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -14,6 +14,7 @@ import { launch, load } from './builds.js';
 import * as level2 from './record-level-2.js';
 import * as level3 from './record-level-3.js';
 import * as level4 from './record-level-4.js';
+import { recordSplits } from './record-splits.js';
 import { openAccounts, stallableCopy, stallTransactions } from './record-transactions.js';
 import { recordTypes } from './record-types.js';
 import { surfaces } from './surface.js';
@@ -28,6 +29,7 @@ for (const [name, describe] of Object.entries(surfaces)) {
 recordTypes(build, out);
 const embedded = await level3.recordEmbedded(build, out);
 await level4.recordShared(build, out);
+await recordSplits(build, out);
 
 // Addresses are stored with the data. These ports lie below the range from which test clusters choose.
 const member = (n) => ({ nodeId: `n${n}`, http: `http://127.0.0.1:${14710 + n}`, peer: `127.0.0.1:${14810 + n}` });

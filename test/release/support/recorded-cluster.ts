@@ -21,6 +21,9 @@ export interface Recording {
   tokens?: { admin: string };
 }
 
+/** Not the advice about "unquarantine" that an unpacked directory logs, as a copy, until it has heard from its peers. */
+export const corruption = /"level":[56]0|\bquarantin|set aside|corrupt/i;
+
 export const hex = (data: string | Uint8Array) => Buffer.from(data).toString('hex');
 export const bytes = (text: string) => Buffer.from(text, 'hex');
 
