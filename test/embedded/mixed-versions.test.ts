@@ -1,14 +1,18 @@
-/** Processes of the last release and of the working tree use one directory, as they do during a deployment. */
+/** Processes of a release and of the working tree use one directory, as they do during a deployment. */
 import { cpSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, expect, it } from 'vitest';
 import { buildOnce, cachedBuild } from '../release/support/builds.js';
 import { hostPid, installCopy, root, scratchDirectory, startModule, startShared, type Driven } from './application.ts';
 
-const release = '1d702b92';
-const builds = { released: cachedBuild(release), current: root };
+const releases = ['1d702b92', '11f499e6'];
+const pairs = releases.flatMap((release): [string, string][] => [
+  [release, 'current'],
+  ['current', release],
+]);
+const directoryOf = (build: string): string => (build === 'current' ? root : cachedBuild(build));
 
-beforeAll(() => buildOnce(release), 600_000);
+beforeAll(() => Promise.all(releases.map(buildOnce)), 600_000);
 
 /** A job counts itself in the transaction that completes it, so `done/ID` shows how often that has happened. */
 const program = `
@@ -31,15 +35,11 @@ const program = `
   };
   let worker, lock;`;
 
-it.each([
-  ['released', 'current'],
-  ['current', 'released'],
-] as const)(
+it.each(pairs)(
   'shares a collection and a queue while the host changes from %s to %s and back',
   async (one, other) => {
     const directory = scratchDirectory();
-    const start = (build: keyof typeof builds): Promise<Driven> =>
-      startModule(program, directory, { cwd: builds[build] });
+    const start = (build: string): Promise<Driven> => startModule(program, directory, { cwd: directoryOf(build) });
     const ids: string[] = [];
     const register = (application: Driven): Promise<unknown> => {
       const added = Array.from({ length: 10 }, (_, n) => `user${ids.length + n}`);
@@ -81,16 +81,13 @@ it.each([
   300_000,
 );
 
-it.each([
-  ['released', 'current'],
-  ['current', 'released'],
-] as const)(
+it.each(pairs)(
   'takes over in a process of the %s version, whose files the %s one has replaced',
   async (loaded, installed) => {
     const [directory, cwd] = [scratchDirectory(), installCopy()];
-    const install = (build: keyof typeof builds): void => {
+    const install = (build: string): void => {
       rmSync(join(cwd, 'dist'), { recursive: true });
-      cpSync(join(builds[build], 'dist'), join(cwd, 'dist'), { recursive: true });
+      cpSync(join(directoryOf(build), 'dist'), join(cwd, 'dist'), { recursive: true });
     };
     install(loaded);
     const [host, guest] = [await startShared(directory), await startShared(directory, { cwd })];

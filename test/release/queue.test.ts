@@ -1,4 +1,4 @@
-/** One queue with the workers and producers of today and of 1d702b92, while processes and nodes are killed. */
+/** One queue with the workers and producers of today and of two releases, while processes and nodes are killed. */
 import { fork, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
@@ -10,12 +10,15 @@ import { portOf } from '../../src/client/queue/store-port.ts';
 import { startCluster, type ClusterOptions } from '../../src/testing/cluster.ts';
 import { all, gate } from '../client/intercepted.ts';
 import { work } from '../client/queue-workers.ts';
+import { seed } from '../seed.ts';
 import { buildOnce, cachedBuild, load, workingTree } from './support/builds.js';
 
-const release = '1d702b92';
+/** Its queue has no keys, schedules or `cancel`. */
+const oldRelease = '1d702b92';
+const lastRelease = '11f499e6';
 const patience = { timeout: 120_000, interval: 100 };
 
-beforeAll(() => buildOnce(release), 600_000);
+beforeAll(() => Promise.all([oldRelease, lastRelease].map(buildOnce)), 600_000);
 
 test(
   'jobs commit once or are cancelled, keys keep their order, and a schedule goes on',
@@ -23,7 +26,8 @@ test(
   async () => {
     const { cluster, store } = await start({ partitions: 3 });
     const servers = cluster.nodes.map(({ url }) => url).join(',');
-    const apps = (['new', 'new', 'old'] as const).map((age) => new Application(servers, age));
+    const builds = [workingTree, workingTree, cachedBuild(lastRelease), cachedBuild(oldRelease)];
+    const apps = builds.map((build, index) => new Application(`app${index}`, build, servers));
     async function progress(): Promise<void> {
       const before = await Promise.all([store.count('done/'), store.count('done/tick')]);
       await expect.poll(() => store.count('done/'), patience).toBeGreaterThan(before[0] + 8);
@@ -64,11 +68,8 @@ test(
 
 test('each version works with the jobs of the other, and the old one leaves those of a key alone', async () => {
   const { cluster, store } = await start({ nodes: 1, partitions: 2 });
-  const oldClient = (await load(cachedBuild(release), 'client/connect.js')) as { connect: typeof connect };
-  const oldLibrary = (await load(cachedBuild(release), 'client/queue/queue.js')) as { queue: typeof queue };
-  const oldStore = oldClient.connect(cluster.nodes[0]!.url, { timeoutMs: 30_000 });
-  onTestFinished(() => oldStore.close());
-  const [old, jobs] = [oldLibrary.queue<number>(oldStore, 'q'), queue<number>(store, 'q', { attempts: 1 })];
+  const old = await releasedQueue(oldRelease, cluster.nodes[0]!.url);
+  const jobs = queue<number>(store, 'q', { attempts: 1 });
 
   const { id } = await old.add(1, { delay: '1h' });
   expect((await findQueues(portOf(store))).queues).toEqual([{ namespace: '', name: 'q' }]);
@@ -91,6 +92,41 @@ test('each version works with the jobs of the other, and the old one leaves thos
   expect(await jobs.counts()).toEqual({ waiting: 1, delayed: 0, active: 0, dead: 1 });
 });
 
+test.each(['released', 'current'])(
+  'the other version manages the results, dead letters and schedules of the %s one',
+  async (writer) => {
+    const { cluster, store } = await start({ nodes: 1, partitions: 2 });
+    const options = { attempts: 1, keepFor: '1h' } as const;
+    const released = await releasedQueue(lastRelease, cluster.nodes[0]!.url, options);
+    const current = queue<number>(store, 'q', options);
+    const [one, other] = writer === 'released' ? [released, current] : [current, released];
+
+    for (const n of [1, 2]) await one.add(n, { id: `${n}`, key: 'k' });
+    const failing = work(one, ({ data }) => (data === 1 ? Promise.reject(new Error('no')) : 10 * data));
+    expect(await other.result('2')).toBe(20);
+    await failing.worker.stop();
+    expect(await all(other.list({ state: 'dead' }))).toMatchObject([{ id: '1', key: 'k', error: 'no' }]);
+
+    await one.pause();
+    await one.schedule('daily', { cron: '30 2,14 * * *', timeZone: 'Europe/Berlin', data: 0 });
+    expect(await other.schedules()).toMatchObject([{ name: 'daily', cron: '30 2,14 * * *', data: 0 }]);
+    expect([await other.unschedule('daily'), await other.retryAll()]).toEqual([true, 1]);
+    expect(await other.status()).toMatchObject({ paused: true, counts: { waiting: 1, delayed: 0, dead: 0 } });
+    await other.resume();
+    work(other, ({ data }) => 10 * data);
+    expect(await one.result('1')).toBe(10);
+    expect([await all(one.deadLetters()), await store.count('q/lines/')]).toEqual([[], 0]);
+  },
+);
+
+async function releasedQueue(commit: string, url: string, options = {}) {
+  const client = (await load(cachedBuild(commit), 'client/connect.js')) as { connect: typeof connect };
+  const library = (await load(cachedBuild(commit), 'client/queue/queue.js')) as { queue: typeof queue };
+  const store = client.connect(url, { timeoutMs: 30_000 });
+  onTestFinished(() => store.close());
+  return library.queue<number>(store, 'q', options);
+}
+
 async function start(options: ClusterOptions) {
   const cluster = await startCluster({ ...options, timeoutMs: 60_000 });
   onTestFinished(() => cluster.close());
@@ -106,12 +142,15 @@ async function start(options: ClusterOptions) {
 class Application {
   /** Of the times that it ended by itself. */
   readonly exitCodes: number[] = [];
+  readonly #name: string;
   readonly #words: string[];
+  #starts = 0;
   #child: ChildProcess;
   #isFinished = false;
 
-  constructor(servers: string, age: 'old' | 'new') {
-    this.#words = [age === 'old' ? cachedBuild(release) : workingTree, servers, age];
+  constructor(name: string, build: string, servers: string) {
+    this.#name = name;
+    this.#words = [build, servers, build === cachedBuild(oldRelease) ? 'old' : 'new', String(seed)];
     this.#child = this.#start();
     onTestFinished(() => {
       this.#isFinished = true;
@@ -126,7 +165,8 @@ class Application {
 
   #start(): ChildProcess {
     const program = fileURLToPath(new URL('support/queue-app.js', import.meta.url));
-    return fork(program, this.#words, { execArgv: [] }).on('exit', (code) => {
+    this.#starts += 1;
+    return fork(program, [...this.#words, `${this.#name}.${this.#starts}`], { execArgv: [] }).on('exit', (code) => {
       if (code !== null) this.exitCodes.push(code);
       if (!this.#isFinished) this.#child = this.#start();
     });

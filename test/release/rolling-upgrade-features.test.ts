@@ -11,7 +11,7 @@ import type { TestNode } from '../../src/testing/cluster.ts';
 import { ClientWorkload } from '../process/support/client-workload.ts';
 import { checkThroughAdapters, writeThroughAdapters } from './support/adapters.js';
 import { workingTree } from './support/builds.js';
-import { replacer, splitAll, startReleased, startWriter, useRelease } from './support/upgrade.ts';
+import { replacer, splitAll, splitAt, startReleased, startWriter, useRelease } from './support/upgrade.ts';
 
 const { version } = JSON.parse(readFileSync(join(workingTree, 'package.json'), 'utf8')) as { version: string };
 const accounts = ['bank/a', 'bank/b', 'bank/c', 'bank/d'];
@@ -64,6 +64,7 @@ describe.each([
   { commit: 'ead60f5', releasedVersion: '0.1.0', level: 2 },
   { commit: '996b77d4', releasedVersion: '0.2.0', level: 3 },
   { commit: '1d702b92', releasedVersion: '0.3.0', level: 4 },
+  { commit: '11f499e6', releasedVersion: '0.4.0', level: 5 },
 ])('$commit', ({ commit, releasedVersion, level }) => {
   const release = useRelease(commit);
   const raisesLevel = level < supportedLevel;
@@ -115,6 +116,11 @@ describe.each([
       const early = await cluster.request('POST', '/v1/cluster/upgrade/finalize', { node: first, timeoutMs: 60_000 });
       expect(early.json()).toMatchObject({ code: 'change_refused' });
     }
+    if (level >= 5) {
+      // Each version leads one split, and follows in the other.
+      await splitAt(store, 1, first);
+      await splitAt(store, 2, third);
+    }
     await replace(third, workingTree);
     if (level < 4) {
       await expect(store.increment('leased-counter', { keepLease: true })).rejects.toMatchObject({
@@ -123,7 +129,7 @@ describe.each([
     }
     await replace(second, release);
     await replace(second, workingTree);
-    await expect(store.cluster.splitPartition(1)).rejects.toMatchObject({ code: 'feature_not_enabled' });
+    if (level < 5) await expect(store.cluster.splitPartition(1)).rejects.toMatchObject({ code: 'feature_not_enabled' });
     const state = raisesLevel ? 'pending' : 'finalized';
     expect(await store.cluster.upgradeStatus()).toMatchObject({ state, activeLevel: level });
     const finalize = () => store.cluster.finalizeUpgrade().catch((error: unknown) => error);
@@ -165,7 +171,7 @@ describe.each([
       await checkThroughAdapters(release, urls[0]);
     });
 
-  // This takes long, and the client of 1d702b92 shares requests in the same way as its predecessor.
+  // This takes long, and later clients share requests in the same way as that of 996b77d4.
   if (level < 4)
     test('concurrent calls of both clients are linearizable on a released, mixed and upgraded cluster', async () => {
       const { cluster, client, urls } = await startReleased(release);

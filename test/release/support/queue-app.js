@@ -1,12 +1,14 @@
 /**
- * An application for `queue.test.ts`: `node queue-app.js BUILD SERVERS old|new`. It adds jobs and works on them with the
- * queue of that build. Each job commits a count of its runs, and one with a key also commits its number.
+ * An application for `queue.test.ts`: `node queue-app.js BUILD SERVERS old|new SEED NAME`. It adds jobs and works on
+ * them with the queue of that build; an old one has no keys, schedules or `cancel`. Each job commits a count of its
+ * runs, and one with a key also commits its number. Every process needs its own NAME, because its ids depend on it.
  */
-import { randomInt, randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { load } from './builds.js';
+import { load, workingTree } from './builds.js';
 
-const [build, servers, age] = process.argv.slice(2);
+const [build, servers, age, seed, name] = process.argv.slice(2);
+const { Random } = await load(workingTree, 'testing/sim/random.js');
+const random = new Random(Number(seed), name);
 const { connect, FlotillaError } = await load(build, 'client/connect.js');
 const { queue } = await load(build, 'client/queue/queue.js');
 const store = connect(servers);
@@ -15,7 +17,7 @@ process.on('disconnect', () => process.exit());
 
 jobs.work(
   async ({ id, data, attempt, commit }) => {
-    await sleep(randomInt(40));
+    await sleep(random.stream(`${id} ${attempt}`).whole(0, 39));
     if (data.isFlaky && attempt === 1) throw new Error('flaky');
     await commit(async (tx) => {
       tx.increment(`done/${id}`);
@@ -30,22 +32,23 @@ jobs.work(
 
 /** Returns undefined once the test has set the key `stop`. */
 function add() {
-  const id = randomUUID();
-  const key = age === 'new' && randomInt(3) > 0 ? `k${randomInt(3)}` : undefined;
+  const id = `${name}-${random.hex(16)}`;
+  const key = age === 'new' && random.chance(2 / 3) ? `k${random.whole(0, 2)}` : undefined;
+  const isFlaky = random.chance(0.2);
   return store.transaction(async (tx) => {
     if (await tx.has('stop')) return undefined;
     const number = key === undefined ? undefined : ((await tx.getJson(`last/${key}`)) ?? 0) + 1;
     if (key !== undefined) tx.setJson(`last/${key}`, number);
     tx.setJson(`added/${id}`, { key, number });
-    await jobs.in(tx).add({ key, number, isFlaky: randomInt(5) === 0 }, key === undefined ? { id } : { id, key });
+    await jobs.in(tx).add({ key, number, isFlaky }, key === undefined ? { id } : { id, key });
     return id;
   });
 }
 
 /** It may cancel a job of any producer, in any state. */
 async function cancelOne() {
-  const { jobs: listed } = await jobs.page({ state: randomInt(2) === 0 ? 'active' : 'waiting', limit: 5 });
-  const id = listed[randomInt(5)]?.id;
+  const { jobs: listed } = await jobs.page({ state: random.pick(['active', 'waiting']), limit: 5 });
+  const id = listed[random.whole(0, 4)]?.id;
   if (id === undefined) return;
   await store.transaction(async (tx) => {
     if (await jobs.in(tx).cancel(id)) tx.set(`cancelled/${id}`, '');
@@ -63,6 +66,6 @@ while (
   (await jobs.schedule('tick', { every: '300ms', data: { isTick: true } }).catch(tolerate)) === false
 );
 while ((await add().catch(tolerate)) !== undefined) {
-  if (age === 'new' && randomInt(3) === 0) await cancelOne().catch(tolerate);
-  await sleep(100);
+  if (age === 'new' && random.chance(1 / 3)) await cancelOne().catch(tolerate);
+  await sleep(150);
 }

@@ -59,6 +59,18 @@ export function replacer(cluster: TestCluster, keepWriting: () => Promise<unknow
   };
 }
 
+/** Splits a partition with `node` as its leader. A split is refused while a restarted node still counts as down. */
+export async function splitAt(store: Store, partition: number, { nodeId }: TestNode) {
+  const patience = { timeout: 120_000 };
+  const { count } = await store.cluster.partitioning();
+  const begin = async () => {
+    expect(await store.cluster.moveLeader(partition, nodeId)).toMatchObject({ leader: nodeId });
+    return store.cluster.splitPartition(partition);
+  };
+  await expect.poll(begin, patience).toBeDefined();
+  await expect.poll(() => store.cluster.partitioning(), patience).toMatchObject({ count: count + 1, splits: [] });
+}
+
 /** Splits each of the release's twelve partitions, while the clients keep writing. */
 export async function splitAll(store: Store, keepWriting: () => Promise<unknown>) {
   await store.cluster.setPartitions({ count: 24 });
