@@ -41,7 +41,7 @@ it(`the queue follows its model with seed ${seed}, and the run repeats exactly`,
 it.each([
   [6, 'clearing the delayed jobs deleted a waiting one'],
   [2, 'retryAll changed the order of a key'],
-  [5, 'a job was retried after its schedule had been removed'],
+  [9, 'a job was retried after its schedule had been removed'],
 ])('seed %i, in which %s', async (kept) => {
   await expect(simulate(kept)).resolves.not.toEqual([]);
 });
