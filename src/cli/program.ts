@@ -169,7 +169,8 @@ function addSim(program: Command): void {
     .option('--faults <kinds>', 'comma-separated kinds of fault to inject')
     .option('--transactions', 'run transactions across partitions in every seed (default: in a third of them)')
     .option('--cold-reads', 'make prefetches late or fail in every seed (default: in a quarter of them)')
-    .option('--splits', 'split partitions during every run')
+    .option('--splits', 'split partitions in every seed (default: in a quarter of them)')
+    .option('--no-splits', 'split no partition')
     .option('--workers <count>', 'worker threads (default: one per core)', countNumber)
     .action(async (options: SimOptions) => {
       const { runSim, parseSimFlags } = await import('./testing/sim.ts');

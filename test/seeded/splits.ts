@@ -234,6 +234,25 @@ export const stories: readonly Story[] = [
     planted: violation('opens with'),
   },
   {
+    bug: 'split-misses-attachments',
+    title: 'keys join a lease throughout the copy',
+    async run() {
+      const world = await SplitWorld.start();
+      const { client } = world;
+      const lease = await client.done(client.kv.leases.grant({ ttlMs: 60_000, near: Buffer.from(stays) }, context));
+      if (lease.type !== 'lease') return lease.detail;
+      await world.begin();
+      for (let count = 0; world.nodes.world.splits!.count === 0; count += 1) {
+        await world.write(put(`{${moves}}/${count}`, 'v', { lease: lease.id }));
+      }
+      await world.untilDone();
+      await client.done(client.kv.leases.revoke(lease.id, context));
+      return world.scan();
+    },
+    without: [],
+    planted: expect.arrayContaining([expect.stringContaining(moves)]),
+  },
+  {
     bug: 'split-narrows-late',
     title: 'a write gets ahead of the entry that narrows the parent',
     run() {

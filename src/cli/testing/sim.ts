@@ -190,7 +190,7 @@ function swarmOf(flags: SimFlags): Partial<Swarm> {
     ...(flags.faults === undefined ? {} : { faults: flags.faults }),
     ...(flags.transactions === true ? { transactional: true } : {}),
     ...(flags.coldReads === true ? { coldReads: true } : {}),
-    ...(flags.splits === true ? { splits: true } : {}),
+    ...(flags.splits === undefined ? {} : { splits: flags.splits }),
   };
 }
 
@@ -205,7 +205,7 @@ function commandFor(seed: number, flags: SimFlags): string {
   }).flatMap(([name, value]) => (value === undefined ? [] : [`--${name} ${value}`]));
   if (flags.transactions === true) options.push('--transactions');
   if (flags.coldReads === true) options.push('--cold-reads');
-  if (flags.splits === true) options.push('--splits');
+  if (flags.splits !== undefined) options.push(flags.splits ? '--splits' : '--no-splits');
   return [commandName(), 'sim', `--seed ${seed}`, ...options].join(' ');
 }
 

@@ -54,7 +54,7 @@ export interface Swarm {
   readonly factorChangeEveryMs: number;
   /** The mean time between attempts to split a partition, or 0 for none. Only `splits` sets it. */
   readonly splitEveryMs: number;
-  /** Whether partitions are split. No seed selects it. */
+  /** Whether partitions are split. */
   readonly splits: boolean;
   /** The mean time between attempts to wipe a node's disk, or 0 for none. */
   readonly emptyEveryMs: number;
@@ -127,6 +127,7 @@ export function drawSwarm(seed: number, overrides: Partial<Swarm> = {}): Swarm {
     inFlightSurvives: random.next(),
   };
   const elastic = random.chance(0.3);
+  const splits = overrides.splits ?? random.stream('partition splits').chance(0.25);
   const swarm: Swarm = {
     nodes,
     replicationFactor: nodes >= 5 ? random.pick(nodes >= 7 ? [3, 5, 7] : [3, 5]) : 3,
@@ -175,9 +176,9 @@ export function drawSwarm(seed: number, overrides: Partial<Swarm> = {}): Swarm {
     expiringSessions: random.chance(0.3),
     outlivesSession: random.chance(0.25),
     keyIndex: random.chance(0.7),
-    splits: false,
+    splits,
     splitEveryMs: 0,
-    ...(overrides.splits === true && drawSplits(new Random(seed, 'splits'))),
+    ...(splits && drawSplits(new Random(seed, 'splits'))),
     ...overrides,
   };
   return {

@@ -1,13 +1,13 @@
 /**
- * Runs the built simulator on all cores with fixed seeds, new seeds and seeded bugs, and checks that a seed always
+ * Runs the built simulator on all cores with fixed seeds and seeded bugs, and checks that a seed always
  * produces the same run. `npm run sim` runs many more seeds.
  */
 import { spawnSync } from 'node:child_process';
-import { randomInt } from 'node:crypto';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, test, vi } from 'vitest';
 import { isBusy, type Activity } from '../../../src/testing/sim/busy.ts';
 import { simulate } from '../../../src/testing/sim/simulation.ts';
+import { keptSeeds } from './kept-seeds.ts';
 
 /** It blocks this process, so the test timeout cannot interrupt it. */
 const programMsMax = 120_000;
@@ -31,14 +31,16 @@ function flotilla(...words: readonly string[]): { readonly status: number | null
 
 describe('no invariant is violated', () => {
   test('by the first seeds', () => {
-    const { status, output } = flotilla('sim', '--from', '1', '--seeds', '5');
+    const { status, output } = flotilla('sim', '--from', '1', '--seeds', '5', '--no-splits');
     expect(status, output).toBe(0);
     expect(output).toMatch(/^[3-5] runs /m);
+    expect(output).toContain(' 0 partitions split');
   });
 
-  test('by new seeds', () => {
-    const { status, output } = flotilla('sim', '--from', String(randomInt(2 ** 40)), '--seeds', '3');
+  test('by a seed that selects splits', () => {
+    const { status, output } = flotilla('sim', '--seed', '4');
     expect(status, output).toBe(0);
+    expect(output).toMatch(/ [1-9] partitions split/);
   });
 
   test('by transactions across partitions, which a flag switches on', () => {
@@ -81,6 +83,7 @@ test.each([
   ['vote-before-durable', '1'],
   ['vote-erased-on-step-down', '1'],
   ['read-past-lock', '22'],
+  ['split-misses-attachments', '4'],
 ])('a seeded bug is caught: %s', (bug, seed) => {
   const { status, output } = flotilla('mutants', '--only', bug, '--from', seed, '--workers', '1');
   expect(output).toContain('1 of 1 caught');
@@ -153,21 +156,7 @@ test.each([
   expect([violation, (faults.get('isolate silent leader') ?? 0) > 0]).toEqual([undefined, happens]);
 });
 
-// In the second seed, the transfer ends just before the five seconds do.
-test.each([2000513, 2000729])(
-  'a quorum that needs snapshots is given time for their transfers: seed %i',
-  async (seed) => {
-    const { violation } = await simulate({
-      seed,
-      swarm: {
-        leaders: 'spread',
-        backedUp: false,
-        transactional: false,
-        expiringSessions: false,
-        outlivesSession: false,
-        coldReads: false,
-      },
-    });
-    expect(violation).toBeUndefined();
-  },
-);
+test.each(keptSeeds)('seed $seed: $title', async ({ seed, swarm }) => {
+  const { violation } = await simulate({ seed, swarm });
+  expect(violation).toBeUndefined();
+});

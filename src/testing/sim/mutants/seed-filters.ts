@@ -5,6 +5,7 @@
 import type { FaultKind } from '../faults/faults.ts';
 import type { Swarm } from '../swarm.ts';
 import type { SeededBug } from './mutants.ts';
+import { splitMutants } from './splits.ts';
 
 type Filter = (swarm: Swarm) => boolean;
 
@@ -134,6 +135,7 @@ const filters: Partial<Record<SeededBug, readonly Filter[]>> = {
   'collect-past-lock': [transactional, fewFaults],
   'checked-before-prefetch': [({ coldReads, keyIndex }) => coldReads && !keyIndex, often('isolate leader')],
   'session-recreated': [({ expiringSessions }) => expiringSessions],
+  'split-misses-attachments': [(swarm) => swarm.leased || swarm.transactional],
 };
 
 /** Runs with many partitions take longer and find no bug sooner. */
@@ -142,5 +144,7 @@ const partitionsMax = 4;
 export function suitsBug(bug: SeededBug, swarm: Swarm): boolean {
   // Many bugs need partitions with different leaders.
   if (swarm.leaders === 'together') return false;
+  // The filters of bugs outside splits rely on a fixed number of partitions.
+  if (swarm.splits !== Object.hasOwn(splitMutants, bug)) return false;
   return swarm.partitions <= partitionsMax && (filters[bug] ?? []).every((filter) => filter(swarm));
 }

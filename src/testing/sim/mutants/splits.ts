@@ -1,4 +1,4 @@
-/** Seeded bugs in splits, one for each rule of docs/internals/splits.md. Runs reach them only with `--splits`. */
+/** Seeded bugs in splits, one for each rule of docs/internals/splits.md. */
 import type { Edit, Mutant } from './patch.ts';
 
 function bug(description: string, ...edits: readonly Edit[]): Mutant & { readonly storyOnly: true } {
@@ -76,6 +76,16 @@ export const splitMutants = {
     find: 'this.#changed.add(writes)',
     replace: 'writes',
   }),
+  'split-misses-attachments': {
+    description: 'A copy does not send the attachments that change while it runs, so keys outlive their lease.',
+    edits: [
+      {
+        file: 'cluster/split/rows',
+        find: "return { table: 'attachment', key: write.key, record: write.attachment };",
+        replace: 'return undefined;',
+      },
+    ],
+  },
   'split-narrows-late': bug('A parent narrows although a write has come between the last load and that entry.', {
     file: 'core/kv/commands/split',
     find: '|| !isNextEntry',

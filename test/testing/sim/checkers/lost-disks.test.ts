@@ -129,7 +129,7 @@ test('in a simulation, wiped nodes end up with their share of replicas again', a
     faults: ['kill' as const],
     seconds: 20,
   };
-  const { violation, happened } = await simulate({ seed: 3, swarm });
+  const { violation, happened } = await simulate({ seed: 3, swarm: { ...swarm, splits: false } });
   expect(violation).toBeUndefined();
   expect(happened.emptied).toBeGreaterThan(1);
 });

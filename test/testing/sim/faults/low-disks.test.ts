@@ -4,7 +4,7 @@ import { simulate } from '../../../../src/testing/sim/simulation.ts';
 
 test('some writes are rejected, none of them is ever read, and the cluster recovers', async () => {
   const swarm = { lowDiskEveryMs: 1500, seconds: 30, partitions: 4, clusterChangeEveryMs: 0 };
-  const { happened, violation, history } = await simulate({ seed: 3, swarm });
+  const { happened, violation, history } = await simulate({ seed: 3, swarm: { ...swarm, splits: false } });
   expect(violation?.message).toBeUndefined();
   expect(happened.lowDisks).toBeGreaterThan(10);
   expect(history.length).toBeGreaterThan(300);

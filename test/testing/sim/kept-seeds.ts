@@ -1,0 +1,24 @@
+/** Runs of the simulator that once found a bug. The overrides switch off what seeds have come to select since. */
+import type { Swarm } from '../../../src/testing/sim/swarm.ts';
+
+interface KeptSeed {
+  readonly title: string;
+  readonly seed: number;
+  readonly swarm: Partial<Swarm>;
+}
+
+const plain = {
+  leaders: 'spread',
+  backedUp: false,
+  transactional: false,
+  expiringSessions: false,
+  outlivesSession: false,
+  coldReads: false,
+  splits: false,
+} as const;
+
+export const keptSeeds: readonly KeptSeed[] = [
+  { title: 'a quorum that needs snapshots is given time for their transfers', seed: 2000513, swarm: plain },
+  { title: 'a snapshot transfer ends just before the time for recovery does', seed: 2000729, swarm: plain },
+  { title: "moved keys expire after a late vote for the child's leader", seed: 2900252, swarm: { splits: true } },
+];
