@@ -4,6 +4,7 @@ import { fileURLToPath } from 'node:url';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
 import { defineConfig, type Plugin, type TestProjectInlineConfiguration } from 'vitest/config';
 import { nodeFlags } from '../src/testing/node-process.ts';
+import SeedReporter from './seed-reporter.ts';
 import StuckReporter from './stuck-reporter.ts';
 import SummaryReporter from './summary-reporter.ts';
 
@@ -18,7 +19,7 @@ const files = readdirSync(`${root}/test`, { recursive: true, encoding: 'utf8' })
 const long = [
   /^process\/(?!(smoke|takeover)$)/,
   /^release\/(?!(surface|parsed-texts)$)/,
-  /^(lint$|seeded-)/,
+  /^(lint$|soak$|seeded-)/,
   /^cli\/(installed|launcher|client|cluster|delete|import-export|lock|queue|tools)$/,
   /^client\/(adapters\/.*|buffered-writes|collection-(builds|bulk)|failures|locks|node-lost|ranges|stale-pool|watch-leader)$/,
   /^cluster\/placement\/planner-scale$/,
@@ -28,7 +29,7 @@ const long = [
   /^server\/node\/(ranges|replication-factor|restore|transactions|two-rounds)$/,
   /^server\/(node\/quarantine\/quarantined-replicas|recovery\/unquarantine)$/,
   /^storage\/(damage|damage-campaign|install|leveldb-log-damage|power-cut)$/,
-  /^testing\/sim\/(simulation|idle|faults\/.*|checkers\/(digest-checker|raft-checker-walk)|world\/disk)$/,
+  /^testing\/sim\/(simulation|random-runs|idle|faults\/.*|checkers\/(digest-checker|raft-checker-walk)|world\/disk)$/,
 ];
 
 /** The part of `npm test` that `npm run test:unit` runs. These need no build. */
@@ -48,7 +49,7 @@ const serial =
  * others share workers, which saves half a second of module loading per file.
  */
 const isolated =
-  /^([^/]+|(base|cli|config|embedded|process|release)\/[^/]+|testing\/(history\/cli|sim\/(simulation|short-run))|storage\/install)$/;
+  /^([^/]+|(base|cli|config|embedded|process|release)\/[^/]+|testing\/(history\/cli|sim\/(simulation|random-runs|short-run))|storage\/install)$/;
 
 /** In a shared worker, a repeating timer that an earlier file left running would move onto the fake clock. */
 function usesFakeTimers(file: string): boolean {
@@ -104,6 +105,7 @@ export default defineConfig({
     testTimeout: 120_000,
     hookTimeout: 120_000,
     expect: { poll: { timeout: 30_000 } },
+    setupFiles: ['test/setup.ts'],
     pool: 'forks',
     // Workers run whole nodes too, and collect garbage less often with a node's flags.
     execArgv: nodeFlags,
@@ -112,7 +114,7 @@ export default defineConfig({
     // Many files start a cluster, which keeps a second core busy.
     maxWorkers: Math.max(2, Math.floor(availableParallelism() / 2)),
     sequence: { sequencer: Sequencer },
-    reporters: ['default', new StuckReporter(), new SummaryReporter()],
+    reporters: ['default', new StuckReporter(), new SeedReporter(), new SummaryReporter()],
     projects: ['unit', 'short', 'faults'].flatMap(projectsOf),
   },
 });

@@ -3,8 +3,8 @@ import { Random } from '../src/testing/sim/random.ts';
 
 const defaultSeed = 1;
 
-/** `FLOTILLA_SEED` overrides it. */
-export const seed = parseSeed(process.env['FLOTILLA_SEED']);
+/** `TEST_SEED` overrides it. */
+export const seed = parseSeed(process.env['TEST_SEED']);
 
 /** A generator for one test or workload. Each `stream` is independent of the others, and of the order of tests. */
 export function seededRandom(stream: string): Random {
@@ -14,5 +14,5 @@ export function seededRandom(stream: string): Random {
 function parseSeed(text = ''): number {
   if (text.trim() === '') return defaultSeed;
   if (/^\s*\d{1,9}\s*$/.test(text)) return Number(text);
-  throw new Error(`FLOTILLA_SEED must be a whole number of at most nine digits, not ${JSON.stringify(text)}`);
+  throw new Error(`TEST_SEED must be a whole number of at most nine digits, not ${JSON.stringify(text)}`);
 }

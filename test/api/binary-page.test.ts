@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { decodeBinaryPage, encodeBinaryPage } from '../../src/api/binary-page.ts';
 
-const runs = { seed: 86, numRuns: 300 };
+const runs = { numRuns: 300 };
 const bytes = fc.uint8Array({ maxLength: 20 }).map((array) => Buffer.from(array));
 const item = fc.record(
   {

@@ -47,7 +47,7 @@ test('all spellings of a duration agree', () => {
     const spellings = [`${d}d${h}h${m}m${s}s`, `${d} days ${h} HRS ${m} min ${s} S`, `P${d}DT${h}H${m}M${s}S`];
     for (const text of spellings) expect(parseTtl(text)).toBe((((d * 24 + h) * 60 + m) * 60 + s) * 1000);
   });
-  fc.assert(property, { seed: 1 });
+  fc.assert(property);
 });
 
 test('any text is refused or gives whole milliseconds within the range', () => {
@@ -56,5 +56,5 @@ test('any text is refused or gives whole milliseconds within the range', () => {
     const ms = parseTtl(one) ?? 1;
     return Number.isInteger(ms) && ms >= 1 && ms <= ttlMsMax;
   });
-  fc.assert(property, { seed: 1, numRuns: 2000 });
+  fc.assert(property, { numRuns: 2000 });
 });

@@ -13,5 +13,5 @@ it.each(encodings)('decodes a stream of %s in chunks of any size', async (_, enc
     for await (const part of decodeStream(chunks)) decoded += part;
     expect(decoded).toBe(text);
   });
-  await fc.assert(property, { seed: 1, numRuns: 30 });
+  await fc.assert(property, { numRuns: 30 });
 });

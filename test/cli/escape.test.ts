@@ -7,12 +7,12 @@ const text = fc.string({ unit: fc.constantFrom(...Array.from('a\\"\n\r\t\0\u001b
 
 test('no control character survives in a field', () => {
   const isSafe = (data: string | Uint8Array): boolean => !/[\p{Cc}\u2028\u202e]/u.test(escapeField(data));
-  fc.assert(fc.property(fc.oneof(text, fc.uint8Array()), isSafe), { seed: 1 });
+  fc.assert(fc.property(fc.oneof(text, fc.uint8Array()), isSafe));
 });
 
 test('JSON keeps its meaning', () => {
   const survives = (value: string): boolean => JSON.parse(escapeLines(JSON.stringify(value))) === value;
-  fc.assert(fc.property(text, survives), { seed: 1 });
+  fc.assert(fc.property(text, survives));
 });
 
 test('a table cell cannot forge a row', () => {

@@ -312,7 +312,7 @@ describe('any other property', () => {
         expect(error).toMatchObject({ code: 'invalid_argument' });
       }
     });
-    fc.assert(property, { seed: 1, numRuns: 200 });
+    fc.assert(property, { numRuns: 200 });
     expect(warned).toHaveLength(100);
   });
 });

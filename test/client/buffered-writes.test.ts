@@ -2,7 +2,8 @@
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { Entry, FlotillaError, ScanEntry, Store, Tx } from '../../src/client/connect.ts';
 import { open } from '../../src/embedded/open.ts';
-import { Random } from '../../src/testing/sim/random.ts';
+import type { Random } from '../../src/testing/sim/random.ts';
+import { seededRandom } from '../seed.ts';
 
 let store: Store;
 let leases: string[];
@@ -103,7 +104,7 @@ it.each([
   ['in gets and scans too', 1000],
 ])('has the effect of generated writes in sequence, %s', async (_, firstSeed) => {
   const runSeed = (seed: number): Promise<void> => {
-    const random = new Random(seed);
+    const random = seededRandom(`writes ${seed}`);
     const stored = keys.flatMap((key) => drawStored(random, key));
     const steps = Array.from({ length: random.pick([2, 3, 4, 6]) }, () =>
       drawWrite(random, random.pick(['a', ...keys])),

@@ -10,7 +10,7 @@ it('hashes ids as SHA-256 does', () => {
   const agrees = (text: string) =>
     firstWordOfSha256(text) === createHash('sha256').update(text).digest().readUInt32BE();
   for (let length = 0; length < 200; length += 1) expect(agrees('x'.repeat(length)), `${length} bytes`).toBe(true);
-  fc.assert(fc.property(fc.string({ unit: 'binary', maxLength: 400, size: 'max' }), agrees), { seed: 1 });
+  fc.assert(fc.property(fc.string({ unit: 'binary', maxLength: 400, size: 'max' }), agrees));
 });
 
 it('bundles without any part of Node.js', async () => {

@@ -3,7 +3,8 @@ import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { connect, type Key, type Store, type Tx } from '../../src/client/connect.ts';
 import { formatCursor } from '../../src/client/keys/page.ts';
 import { startCluster, type TestCluster } from '../../src/testing/cluster.ts';
-import { Random } from '../../src/testing/sim/random.ts';
+import type { Random } from '../../src/testing/sim/random.ts';
+import { seededRandom } from '../seed.ts';
 
 let cluster: TestCluster;
 let store: Store;
@@ -77,7 +78,7 @@ function model(keys: Iterable<string>, { prefix = '', start = '', end, after, de
 
 describe('pages', () => {
   it('list every item once for any range, as scan and the HTTP API do', async () => {
-    const random = new Random(1);
+    const random = seededRandom('scans');
     const keys = new Set(Array.from({ length: 30 }, () => randomKey(random)));
     const { space, prefix } = await spaceWith([...keys]);
     for (let round = 0; round < 40; round += 1) {
@@ -170,7 +171,7 @@ it('a snapshot is one page, and a longer one fails before it yields anything', a
 
 describe('tx.scan', () => {
   it('shows what a scan shows after the commit, for any writes, range and limit', async () => {
-    const random = new Random(2);
+    const random = seededRandom('transactions');
     const keys = new Set(Array.from({ length: 20 }, () => randomKey(random)));
     const { space } = await spaceWith([...keys]);
     for (let round = 0; round < 40; round += 1) {

@@ -3,7 +3,8 @@ import { maxHeaderSize, request, type IncomingHttpHeaders } from 'node:http';
 import { Duplex } from 'node:stream';
 import { expect, it } from 'vitest';
 import { ResponseParser } from '../../src/client/http/response-parser.ts';
-import { Random } from '../../src/testing/sim/random.ts';
+import type { Random } from '../../src/testing/sim/random.ts';
+import { seededRandom } from '../seed.ts';
 
 interface Read {
   readonly status: number;
@@ -106,7 +107,7 @@ function mutated(random: Random, text: string): string {
 }
 
 it('accepts valid responses, and agrees with Node.js on every mutated one that it accepts', async () => {
-  const random = new Random(Number(process.env['FUZZ_SEED'] ?? 1));
+  const random = seededRandom('responses');
   const runs = Number(process.env['FUZZ_REQUESTS'] ?? 4000);
   const mutants = { accepted: 0, refused: 0 };
   for (let run = 0; run < runs; run += 1) {

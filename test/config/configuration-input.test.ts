@@ -80,7 +80,7 @@ describe('the configuration file', () => {
       const content = encode(withMembers(`/* c */ "labels": ${JSON.stringify({ zone })}`));
       expect(accepted(content).config.labels).toStrictEqual({ zone });
     });
-    fc.assert(property, { seed: 1, numRuns: 40 });
+    fc.assert(property, { numRuns: 40 });
   });
 
   it('rejects every truncation with a position', () => {

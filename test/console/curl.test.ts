@@ -38,7 +38,6 @@ it.each(['sh', 'bash'])('passes shell syntax in a value or a content type throug
     expectSent(shell, `a/${type}`, Buffer.from(text)),
   );
   await fc.assert(property, {
-    seed: 52,
     numRuns: 25,
     examples: [
       ['', '@missing-file'],

@@ -17,7 +17,7 @@ import { editableText, editedBytes, valueText } from '../../src/console/keys/val
 import { folderHref, keyHref, newKeyHref, parseRoute } from '../../src/console/route.ts';
 import { parseBase64UrlKey, parsePathKey } from '../../src/server/http/parse/key.ts';
 
-const runs = { seed: 52, numRuns: 300 };
+const runs = { numRuns: 300 };
 const awkward = fc.constantFrom('.', '..', '/', '%', '%2e', '?', '#', '\\', ' ', '\n', 'é', 'a', '\ufeff');
 const keys = fc.oneof(
   fc.uint8Array({ minLength: 1 }).map((bytes) => binaryOf(bytes) as Key),

@@ -8,7 +8,7 @@ import { ownerOf } from '../../src/console/keys/library-keys.ts';
 import { cellsOf } from '../../src/console/keys/records.ts';
 import { jobStates, parseRoute, queueHref } from '../../src/console/route.ts';
 
-const runs = { seed: 7, numRuns: 500 };
+const runs = { numRuns: 500 };
 
 it('a queue comes back from its URL, whatever its namespace', () => {
   const namespaces = fc.tuple(fc.uint8Array(), fc.constantFrom('', '/', ':'));

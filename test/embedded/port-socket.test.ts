@@ -19,7 +19,7 @@ it('delivers writes of any size in order, even if the writer closes at once', as
     writer.destroySoon();
     expect((await buffer(reader)).equals(Buffer.concat(chunks))).toBe(true);
   });
-  await fc.assert(property, { seed: 1, numRuns: 40 });
+  await fc.assert(property, { numRuns: 40 });
 });
 
 it.each([1, 20_000])('delivers %i repeats of strings in their encodings, alone and together', async (count) => {

@@ -2,7 +2,6 @@
  * Garbage on the ports of a working cluster is dropped and logged. No node crashes, no leader changes, and concurrent
  * clients are unaffected.
  */
-import { randomBytes } from 'node:crypto';
 import { connect } from 'node:net';
 import { expect, test } from 'vitest';
 import type { NodeId } from '../../src/core/ports/ids.ts';
@@ -12,6 +11,9 @@ import { encodeHello, helloBytes } from '../../src/network/transport/hello.ts';
 import { FrameType, frameOverheadBytes, sealFrame } from '../../src/network/transport/wire.ts';
 import { violations } from '../testing/chaos/violations.ts';
 import { startLoad } from '../../src/testing/chaos/load.ts';
+import { seededRandom } from '../seed.ts';
+
+const random = seededRandom('garbage');
 
 const settings = {
   // Rules out spurious elections on a slow machine, so that only garbage could cause one.
@@ -59,6 +61,7 @@ test('garbage on peer and HTTP ports crashes no node, changes no data and forces
 });
 
 const kilobyte = 1024;
+const randomBytes = (length: number): Buffer => Buffer.from(random.hex(2 * length), 'hex');
 
 const peerGarbage = {
   random: randomBytes(64 * kilobyte),

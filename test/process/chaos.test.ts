@@ -1,13 +1,11 @@
 /** A short `flotilla chaos` run injects faults into real nodes, one at a time, and detects a seeded bug. */
-import { randomInt } from 'node:crypto';
 import { expect, onTestFinished, test } from 'vitest';
 import { faultKinds, type FaultKind } from '../../src/testing/chaos/faults.ts';
 import { Rig } from '../../src/testing/chaos/rig.ts';
 import { leadersTogether, run } from '../../src/testing/chaos/run.ts';
+import { seed } from '../seed.ts';
 import { answersBeforeFsync, programWith } from './support/patched-program.ts';
 
-/** Each run draws different faults. To reproduce one, pass the printed seed to `flotilla chaos --seed`. */
-const seed = Number(process.env['CHAOS_SEED'] ?? randomInt(1_000_000));
 const options = { seed, nodes: 3, partitions: 6, perSecond: 200 } as const;
 const timeout = 180_000;
 
@@ -38,6 +36,16 @@ test(`seed ${seed}: TLS, tokens and leaders together survive faults and a wiped 
   const asFromInit = { secure: true, settings: leadersTogether };
   const { broken } = await run({ ...options, ...asFromInit, seconds: 10, atLeast, kinds, say: () => undefined });
   expect(broken).toEqual([]);
+});
+
+test(`seed ${seed}: splits finish and lose nothing, although a fault meets each`, { timeout }, async () => {
+  const said: string[] = [];
+  const kinds: FaultKind[] = ['kill leader', 'isolate', 'reset', 'emptied disk', 'kill at start'];
+  const atLeast = { kinds: kinds.length, writes: 1000 };
+  const splitting = { ...options, partitions: 2, splits: true };
+  const { broken } = await run({ ...splitting, seconds: 20, atLeast, kinds, say: (line) => said.push(line) });
+  expect(broken).toEqual([]);
+  expect(Number(/split 2 partitions into (\d+)/.exec(said.join('\n'))?.[1])).toBeGreaterThan(2);
 });
 
 test('the proxies know which node dials, although TLS hides the handshake', async () => {

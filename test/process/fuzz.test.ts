@@ -2,16 +2,16 @@
  * Sends valid, invalid and hostile requests with unusual keys to a healthy three-node cluster. No response is a 5xx,
  * HTML or outside its schema, and reads return exactly the bytes that were written.
  *
- * `FUZZ_REQUESTS=20000` is the full run; `FUZZ_SEED` reproduces a run.
+ * `FUZZ_REQUESTS=20000` is the full run.
  */
 import { expect, test } from 'vitest';
 import { startCluster } from '../../src/testing/cluster.ts';
+import { seed } from '../seed.ts';
 import { everyRefusal } from './fuzz/refused.ts';
 import { askEach, fuzz } from './fuzz/run.ts';
 
 const requestsInBrief = 1500;
 const requests = Number(process.env['FUZZ_REQUESTS'] ?? requestsInBrief);
-const seed = Number(process.env['FUZZ_SEED'] ?? Math.floor(Math.random() * 1_000_000_000));
 /** Allows for a slow machine on which every request is a write. */
 const timeoutMs = 30_000 + requests * 20;
 

@@ -15,6 +15,9 @@ import { shardOfId } from '../../src/client/queue/jobs/layout.ts';
 import { queue } from '../../src/client/queue/queue.ts';
 import { startCluster, type ClusterOptions, type TestCluster } from '../../src/testing/cluster.ts';
 import { all, gate, intercepted } from '../client/intercepted.ts';
+import { seededRandom } from '../seed.ts';
+
+const random = seededRandom('applications');
 
 const patience = { timeout: 90_000, interval: 100 };
 const range = (length: number) => Array.from({ length }, (_, n) => n);
@@ -356,7 +359,7 @@ class Applications {
   #start(): void {
     if (this.#role === undefined) return;
     const program = fileURLToPath(new URL('support/library-app.js', import.meta.url));
-    const child = fork(program, [this.#servers, this.#role], {
+    const child = fork(program, [this.#servers, this.#role, String(random.whole(0, 2 ** 31))], {
       execArgv: [],
       stdio: ['ignore', 'pipe', 'inherit', 'ipc'],
     });

@@ -1,8 +1,11 @@
 /** Invariants over ranges hold for every transaction and snapshot of the client while nodes are killed and frozen. */
-import { randomInt, randomUUID } from 'node:crypto';
+import { randomUUID } from 'node:crypto';
 import { expect, onTestFinished, test } from 'vitest';
 import { connect, FlotillaError, type ScanEntry, type Store, type Tx } from '../../src/client/connect.ts';
 import { startCluster } from '../../src/testing/cluster.ts';
+import { seededRandom } from '../seed.ts';
+
+const random = seededRandom('ranges');
 
 interface Workload {
   /** Read one after another, so a transaction sees them at different moments unless its commit is checked. */
@@ -19,7 +22,7 @@ const workloads: Record<string, Workload> = {
   team: {
     prefixes: ['member/'],
     change: (tx, members) =>
-      members.length < 3 ? tx.set(`member/${randomUUID()}`, '') : tx.delete(members[randomInt(3)]!.key),
+      members.length < 3 ? tx.set(`member/${randomUUID()}`, '') : tx.delete(members[random.whole(0, 2)]!.key),
     holds: (members) => members.length <= 3,
   },
   token: {
@@ -33,7 +36,7 @@ const workloads: Record<string, Workload> = {
   index: {
     prefixes: ['by-city/', 'user/'],
     change(tx, entries) {
-      const [user, city] = [randomInt(5), randomInt(3)];
+      const [user, city] = [random.whole(0, 4), random.whole(0, 2)];
       for (const { key, keyText } of entries) if (keyText.endsWith(`/${user}`)) tx.delete(key);
       if (city === 0) return;
       tx.set(`user/${user}`, String(city));
@@ -89,7 +92,7 @@ function start(name: string, { prefixes, change, holds }: Workload, stores: read
   };
   const run = async (): Promise<void> => {
     while (!state.stopped && state.problems.length === 0) {
-      const reader = spaces[randomInt(spaces.length)]!;
+      const reader = random.pick(spaces);
       const writes = spaces.map((space) => check('write', space.transaction(write, options)));
       const round = { isOver: false };
       const repeat = async (call: () => Promise<void>): Promise<void> => {

@@ -194,7 +194,7 @@ function corruptionTests({ isMapped }: { readonly isMapped: boolean }): void {
     });
 
     test.each([false, true])('of any stored key verifies a block (compression: %s)', async (compression) => {
-      const keys = fc.sample(fc.uint8Array({ minLength: 1, maxLength: 40 }), { seed: 1, numRuns: 1000 });
+      const keys = fc.sample(fc.uint8Array({ minLength: 1, maxLength: 40 }), { numRuns: 1000 });
       const batch = database.batch();
       for (const key of keys) batch.put(Buffer.from(key), Buffer.alloc(100));
       await batch.write();

@@ -1,6 +1,6 @@
 /**
  * Corrupts one file of a data directory at random. Reads must return exactly the acknowledged data or report
- * corruption. Runs 60 new cases by default; DAMAGES=2000 is the full run, and DAMAGE_SEED repeats one.
+ * corruption. Runs 60 cases by default; DAMAGES=2000 is the full run.
  */
 import fs from 'node:fs';
 import { beforeAll, describe, expect, test } from 'vitest';
@@ -11,6 +11,7 @@ import type { LogStoreName } from '../../src/storage/database.ts';
 import { DataDirectoryError } from '../../src/storage/directory/data-directory.ts';
 import { openIdentity, type OpenIdentity } from '../../src/storage/directory/identity.ts';
 import { openLevelStorage } from '../../src/storage/level-storage.ts';
+import { seed } from '../seed.ts';
 import {
   append,
   bodies,
@@ -29,7 +30,6 @@ import { testConfig } from './config.ts';
 import { logStores, readFiles, temporaryDirectory, writeFiles, type Files } from './directories.ts';
 
 const damages = Number(process.env['DAMAGES'] ?? 60);
-const seed = Number(process.env['DAMAGE_SEED'] ?? Math.floor(Math.random() * 2 ** 31));
 
 /** Of 1,500 corruptions, 448 were detected. The others hit bytes that are never read. */
 const shareFound = 0.3;

@@ -73,7 +73,7 @@ describe('the backup format', () => {
       expect((await read(inChunks(file, size))).records).toEqual(records);
       expect((await read(inChunks(gunzipSync(file), size))).records).toEqual(records);
     });
-    await fc.assert(property, { seed: 1, numRuns: 50 });
+    await fc.assert(property, { numRuns: 50 });
   });
 
   it('carries credentials', async () => {
@@ -112,7 +112,7 @@ describe('the backup format', () => {
       fc.pre(!edited.equals(text));
       expect(await verdict(gzipSync(edited))).not.toBe('accepted');
     });
-    await fc.assert(property, { seed: 2, numRuns: 300 });
+    await fc.assert(property, { numRuns: 300 });
   });
 
   it('refuses reordered lines, and anything after the end', async () => {

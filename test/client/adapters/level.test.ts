@@ -100,7 +100,7 @@ it('iterates, seeks and clears as level does', async () => {
     await Promise.all([db.clear(), reference.clear()]);
     expect(await run(db)).toEqual(await run(reference as never));
   });
-  await fc.assert(agree, { seed: 48, numRuns: 100 });
+  await fc.assert(agree, { numRuns: 100 });
 });
 
 it('reads and clears more keys than fit into one request', async () => {

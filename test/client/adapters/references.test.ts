@@ -27,7 +27,7 @@ async function forSequences<Step>(step: fc.Arbitrary<Step>, run: (steps: Step[])
   const property = fc.asyncProperty(fc.array(step, { maxLength: 40, size: 'max' }), run);
   await fc.assert(
     property.beforeEach(() => void (simulated = new SimulatedStore())),
-    { seed: 1, numRuns: 100 },
+    { numRuns: 100 },
   );
 }
 

@@ -11,7 +11,7 @@ import { readDump } from '../../../src/client/import-export/read-dump.ts';
 import { encodings } from '../../cli/encodings.ts';
 
 const fixture = (name: string): string => readFileSync(new URL(`fixtures/${name}`, import.meta.url), 'utf8');
-const seeded = { seed: 51, numRuns: 200 };
+const runs = { numRuns: 200 };
 
 async function read(input: string | Buffer, options: DumpOptions = {}, chunkBytes = 64) {
   const bytes = Buffer.from(input);
@@ -83,7 +83,7 @@ describe('an export', () => {
         problems: [],
       });
     });
-    await fc.assert(property, seeded);
+    await fc.assert(property, runs);
   });
 
   it('is refused with a line missing or added, unless that is allowed', async () => {
@@ -189,7 +189,7 @@ describe.each(Object.entries({ ...dumps, scan: fixture('released-scan.jsonl') })
     const property = fc.asyncProperty(fc.nat(bytes.length - 1), fc.nat(255), async (at, byte) => {
       await expect(read(Buffer.from(bytes).fill(byte, at, at + 1))).resolves.toBeDefined();
     });
-    await fc.assert(property, seeded);
+    await fc.assert(property, runs);
   });
 });
 

@@ -267,7 +267,7 @@ describe('delayed requests', () => {
         await world.clock.advance(4000);
         expect(world.formedIds.size).toBeLessThanOrEqual(1);
       }),
-      { numRuns: 80, seed: 7 },
+      { numRuns: 80 },
     );
   });
 });

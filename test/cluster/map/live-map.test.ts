@@ -156,7 +156,7 @@ test('the result does not depend on the order or repetition of changes', () => {
         [...change.nodes, ...change.partitions].toSorted((a, b) => a.revision - b.revision);
       expect(byRevision(map.changesSince(0))).toEqual(byRevision(inOrder.changesSince(0)));
     }),
-    { seed: 7, numRuns: 200 },
+    { numRuns: 200 },
   );
 });
 

@@ -79,7 +79,7 @@ test('any size has no gap and no duplicate node, and loads and leader counts dif
         expect(spread(counts(map, 'leaders'))).toBeLessThanOrEqual(1);
       },
     ),
-    { numRuns: 150, seed: 1 },
+    { numRuns: 150 },
   );
 });
 

@@ -166,6 +166,6 @@ test('whatever fails, no plan gives a host a majority, and repeated plans conver
       const second = planned(cluster({ ...setup, placement: made }), balance);
       expect(planned(cluster({ ...setup, placement: second }), balance)).toEqual(second);
     }),
-    { numRuns: 300, seed: 1 },
+    { numRuns: 300 },
   );
 });

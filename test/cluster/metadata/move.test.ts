@@ -246,7 +246,7 @@ test('any move, even if redirected, ends with exactly its target and promotes no
       }
       expect(group.fewestVoters).toBeGreaterThanOrEqual(Math.min(...sizes));
     }),
-    { seed: 7, numRuns: 1000 },
+    { numRuns: 1000 },
   );
 });
 

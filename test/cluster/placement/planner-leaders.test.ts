@@ -123,6 +123,6 @@ test('the result is optimally balanced, with the fewest changes', () => {
       }
       expect(made).toEqual(best);
     }),
-    { numRuns: 600, seed: 1 },
+    { numRuns: 600 },
   );
 });

@@ -38,7 +38,7 @@ test.each(['any', 'free'] as const)(
           draft.move(partition, { from, to });
         }
       }),
-      { numRuns: 300, seed: 1 },
+      { numRuns: 300 },
     );
   },
 );

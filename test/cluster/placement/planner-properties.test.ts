@@ -10,7 +10,7 @@ import {
 import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
 import { after, loads, node, nodes, request, settled, spread, standing, worse } from './planner-world.ts';
 
-const runs = { numRuns: 300, seed: 1 };
+const runs = { numRuns: 300 };
 
 const anyLabels = fc.oneof(
   fc.constant({}),

@@ -34,5 +34,5 @@ test('a truncated share is malformed, and arbitrary values never count as unchan
     expect(decodeCollected({ ...query.previous, isUnchanged: value })?.isUnchanged).toBe(value === true);
     expect(decodeCollected({ isUnchanged: true, versions: value })).toBeUndefined();
   });
-  fc.assert(property, { seed: 1, numRuns: 200 });
+  fc.assert(property, { numRuns: 200 });
 });

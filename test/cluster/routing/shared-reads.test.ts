@@ -192,7 +192,7 @@ describe('the wire form', () => {
     const property = fc.property(fc.array(read), (list) => {
       expect(overTheWire(rpc.decodeRequest(sent({ reads: list }))?.reads)).toEqual(overTheWire(list));
     });
-    fc.assert(property, { seed: 1, numRuns: 200 });
+    fc.assert(property, { numRuns: 200 });
   });
 
   test.each([

@@ -4,7 +4,7 @@ import { changesOf, changesToKeep, type Change } from '../../../src/core/kv/chan
 import { encodeCommand, stampCommand } from '../../../src/core/kv/command.ts';
 import type { Command, Operation } from '../../../src/core/kv/commands/table.ts';
 import { unconditional, type Conditions, type StateEvent } from '../../../src/core/kv/types.ts';
-import { Random } from '../../../src/testing/sim/random.ts';
+import { seededRandom } from '../../seed.ts';
 import { increment, named, Partition, touch } from './partition.ts';
 
 const bytes = (text: string): Buffer => Buffer.from(text);
@@ -119,7 +119,7 @@ describe('an entry that deviates from its command has a change record', () => {
 });
 
 test('derived events equal the original ones for arbitrary entries', () => {
-  const random = new Random(1, 'changes');
+  const random = seededRandom('changes');
   const partition = new Partition();
   let logTime = 1000;
   let kept = 0;

@@ -80,5 +80,5 @@ test('no order of requests, copies and expiries applies a write twice', () => {
     }
     expect(counts(partition).filter((count) => count !== '1')).toEqual([]);
   });
-  fc.assert(property, { seed: 1, numRuns: 300 });
+  fc.assert(property, { numRuns: 300 });
 });

@@ -1,7 +1,7 @@
 /** A leader's view of one follower: probing, replicating within a window, and waiting for a snapshot. */
 import { describe, expect, test } from 'vitest';
 import { Progress } from '../../../src/core/raft/progress.ts';
-import { Random } from '../../../src/testing/sim/random.ts';
+import { seededRandom } from '../../seed.ts';
 import { at, replica } from './member.ts';
 
 const window = { inflightMessagesMax: 3, inflightBytesMax: 100 };
@@ -94,7 +94,7 @@ describe('replicating', () => {
   });
 
   test('the window counts exactly the unacknowledged messages, in any order of sends and responses', () => {
-    const random = new Random(5);
+    const random = seededRandom('progress');
     const draw = (below: number): number => random.whole(0, below - 1);
     const progress = replicating(0);
     let underWay: { readonly last: number; readonly bytes: number }[] = [];

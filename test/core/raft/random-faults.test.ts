@@ -3,10 +3,11 @@
  * compaction, snapshots, leadership transfers, membership changes, quiescence and false death hints. The safety
  * properties must hold at every step, and a confirmed read must include every entry committed before it began. Once the
  * faults end, the group must elect a leader, all members must apply the same entries, and removed replicas must know of
- * their removal. A failure prints its seed, and `FLOTILLA_SEED=<seed>` runs that history alone.
+ * their removal. Histories have consecutive seeds, starting with that of the test run.
  */
 import { expect, test } from 'vitest';
 import type { Configuration } from '../../../src/core/raft/types.ts';
+import { seed as firstSeed } from '../../seed.ts';
 import { History, noCounts } from './history.ts';
 import { configurationOf, replica } from './member.ts';
 
@@ -21,13 +22,10 @@ const configurations: readonly { name: string; seeds: number; configuration: Con
   },
 ];
 
-const only = process.env['FLOTILLA_SEED'];
-
 const totals = { ...noCounts, leaders: 0, applied: 0 };
 
 test.each(configurations)('$name: all invariants hold', ({ seeds: seedCount, configuration }) => {
-  const seeds = only === undefined ? Array.from({ length: seedCount }, (_, seed) => seed) : [Number(only)];
-  for (const seed of seeds) {
+  for (let seed = firstSeed; seed < firstSeed + seedCount; seed += 1) {
     const history = new History(seed, configuration);
     try {
       history.run();
@@ -41,7 +39,7 @@ test.each(configurations)('$name: all invariants hold', ({ seeds: seedCount, con
   }
 });
 
-test.skipIf(only !== undefined)('the histories cover enough events to be meaningful', () => {
+test('the histories cover enough events to be meaningful', () => {
   const count = configurations.reduce((sum, { seeds }) => sum + seeds, 0);
   const least = { leaders: 1.5, applied: 10, crashes: 2, reads: 0.5, changes: 0.5, transfers: 0.5, silences: 0.1 };
   const rare = { truncations: 0.05, installs: 0.03, removals: 0.05 };

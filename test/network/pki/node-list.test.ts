@@ -65,6 +65,6 @@ test('any text is refused, or gives an address that nodes accept and that parses
     expect(new URL(`https://${address}`).host).toBe(address);
     expect(parseNodes(nodes.map(formatNode))).toEqual(nodes);
   });
-  fc.assert(property, { seed: 1, numRuns: 2000 });
+  fc.assert(property, { numRuns: 2000 });
   expect(accepted).toBeGreaterThan(500);
 });

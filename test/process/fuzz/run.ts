@@ -55,7 +55,7 @@ export async function fuzz({ nodes, requests, seed }: FuzzOptions): Promise<Fuzz
           plan,
           node,
           answer: asked.answer,
-          where: `seed ${seed}, stream ${number}, request ${sent} (replay with FUZZ_SEED)`,
+          where: `seed ${seed}, stream ${number}, request ${sent}`,
         });
       }
       report.redirects += asked.redirects;
@@ -156,7 +156,7 @@ function expectSound({ status, headers, body }: Answer, request: Call): void {
 
 const shownBytesMax = 2000;
 
-/** What is needed to reproduce a failure: `FUZZ_SEED` and the exact request. */
+/** What is needed to reproduce a failure: the seed and the exact request. */
 function described(
   failure: unknown,
   { plan, node, answer, where }: { plan: Plan; node: string; answer: Answer | undefined; where: string },

@@ -8,7 +8,6 @@
  *   second revision, and one that was wrongly labelled `not_applied` is present.
  * - `counter/N` is incremented. Its increments must return exactly 1 to n.
  */
-import { randomInt } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'vitest';
 import { parseSessionKey } from '../../../src/api/session-keys.ts';
@@ -16,6 +15,9 @@ import type { BatchOperation, BatchOptions, BatchResult, FlotillaError, Store } 
 import { checkHistory } from '../../../src/testing/history/check.ts';
 import { describeViolation } from '../../../src/testing/history/describe.ts';
 import type { Operation } from '../../../src/testing/history/types.ts';
+import { seededRandom } from '../../seed.ts';
+
+const random = seededRandom('client workload');
 
 export interface WorkloadOptions {
   readonly prefix: string;
@@ -123,8 +125,8 @@ export class ClientWorkload {
   }
 
   async #call(): Promise<void> {
-    const isBatch = randomInt(8) === 0;
-    const planned = Array.from({ length: isBatch ? randomInt(1, 6) : 1 }, () => this.#plan());
+    const isBatch = random.chance(1 / 8);
+    const planned = Array.from({ length: isBatch ? random.whole(1, 5) : 1 }, () => this.#plan());
     // A released node gives two writes of one key in a batch the same revision.
     const operations = [...new Map(planned.map((operation) => [operation.key, operation])).values()];
     const call = { operations, isBatch, calledAt: performance.now() };
@@ -145,7 +147,7 @@ export class ClientWorkload {
     if (parseSessionKey(unknown.idempotencyKey!)?.position !== undefined) this.seen.unknownInSharedRequest += 1;
     const { store, otherStore } = this.#options;
     const retry = (from: Store): Promise<void> => this.#retry(from, call, results, unknown.idempotencyKey!);
-    const choice = randomInt(4);
+    const choice = random.whole(0, 3);
     if (choice === 0 && operations.every(({ op }) => op !== 'increment')) {
       this.seen.abandoned += 1;
       this.#record(call, labelled);
@@ -165,8 +167,8 @@ export class ClientWorkload {
   #plan(): Planned {
     const { prefix, increments } = this.#options;
     const value = `v${(this.#serial += 1)}`;
-    const register = `${prefix}register/${randomInt(registers)}`;
-    const counter = `${prefix}counter/${randomInt(counters)}`;
+    const register = `${prefix}register/${random.whole(0, registers - 1)}`;
+    const counter = `${prefix}counter/${random.whole(0, counters - 1)}`;
     const etag = this.#lastEtags.get(register);
     const choices: Planned[] = [
       { op: 'get', key: register },
@@ -178,20 +180,20 @@ export class ClientWorkload {
       { op: 'put', key: `${prefix}unique/${this.#serial}`, value },
     ];
     if (increments) choices.push({ op: 'increment', key: counter }, { op: 'get', key: counter });
-    return choices[randomInt(choices.length)]!;
+    return random.pick(choices);
   }
 
   /** Most calls have the default options. The others end before, while or just after they are sent. */
   #limits(): BatchOptions {
-    const choice = randomInt(24);
-    if (choice === 0) return { timeoutMs: randomInt(1, 10) };
-    if (choice === 1) return { timeoutMs: randomInt(10, 300) };
+    const choice = random.whole(0, 23);
+    if (choice === 0) return { timeoutMs: random.whole(1, 9) };
+    if (choice === 1) return { timeoutMs: random.whole(10, 299) };
     if (choice > 4 || !this.#options.aborts) return {};
     const controller = new AbortController();
     const abort = (): void => controller.abort();
     if (choice === 2) queueMicrotask(abort);
     else if (choice === 3) setImmediate(abort);
-    else setTimeout(abort, randomInt(50));
+    else setTimeout(abort, random.whole(0, 49));
     return { signal: controller.signal };
   }
 

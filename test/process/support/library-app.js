@@ -2,14 +2,16 @@
  * An application for `library-faults.test.ts`. It changes users, adds jobs in the same transactions, and works on them.
  * It prints the id of each job whose transaction was acknowledged, and exits on an error that no fault explains.
  */
-import { randomInt, randomUUID } from 'node:crypto';
+import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect, FlotillaError } from 'flotilla';
 import { collection } from 'flotilla/collections';
 import { queue } from 'flotilla/queue';
 import { z } from 'zod';
+import { Random } from '../../../dist/testing/sim/random.js';
 
-const [servers, role] = process.argv.slice(2);
+const [servers, role, seed] = process.argv.slice(2);
+const random = new Random(Number(seed));
 const store = connect(servers);
 const users = collection(store, 'users', {
   schema: z.object({ email: z.string(), team: z.string(), age: z.number(), seen: z.date() }),
@@ -21,7 +23,7 @@ process.on('disconnect', () => process.exit());
 jobs.work(
   async ({ id, data, attempt, commit }) => {
     if (data === 'poison') process.kill(process.pid, 'SIGKILL');
-    await sleep(randomInt(50));
+    await sleep(random.whole(0, 49));
     if (data === 'hopeless' || (data === 'flaky' && attempt === 1)) throw new Error(data);
     await commit((tx) => tx.increment(`done/${id}`));
   },
@@ -29,8 +31,13 @@ jobs.work(
 );
 
 async function write() {
-  const [id, other] = [`u${randomInt(40)}`, `u${randomInt(40)}`];
-  const user = { email: `e${randomInt(60)}`, team: `t${randomInt(3)}`, age: randomInt(20), seen: new Date() };
+  const [id, other] = [`u${random.whole(0, 39)}`, `u${random.whole(0, 39)}`];
+  const user = {
+    email: `e${random.whole(0, 59)}`,
+    team: `t${random.whole(0, 2)}`,
+    age: random.whole(0, 19),
+    seen: new Date(),
+  };
   const job = randomUUID();
   const changes = [
     (own) => own.set(id, user),
@@ -44,8 +51,8 @@ async function write() {
     },
   ];
   await store.transaction(async (tx) => {
-    await changes[randomInt(changes.length)](users.in(tx));
-    const kind = ['plain', 'plain', 'plain', 'flaky', 'hopeless'][randomInt(5)];
+    await random.pick(changes)(users.in(tx));
+    const kind = random.pick(['plain', 'plain', 'plain', 'flaky', 'hopeless']);
     await jobs.in(tx).add(kind, { id: job });
     tx.set(`added/${job}`, kind);
   });

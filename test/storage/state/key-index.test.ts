@@ -182,7 +182,7 @@ test('every read equals a scan, whatever happens while it and the loads of the i
     await group.install([]);
     expect(group.budget.bytes).toBe(0);
   });
-  await fc.assert(property, { seed: 1, numRuns: 80, endOnFailure: true });
+  await fc.assert(property, { numRuns: 80, endOnFailure: true });
   expect(unscanned / reads).toBeGreaterThan(0.3);
 });
 

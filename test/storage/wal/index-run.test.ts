@@ -1,10 +1,10 @@
 /** An index run behaves like a Map under any order of puts and deletes. */
 import { expect, test } from 'vitest';
-import { Random } from '../../../src/testing/sim/random.ts';
 import { IndexRun, type ValueLocation } from '../../../src/storage/wal/index-run.ts';
+import { seededRandom } from '../../seed.ts';
 
 test('a run holds what a Map would, while its ends move and it is emptied', () => {
-  const random = new Random(7, 'run');
+  const random = seededRandom('run');
   const run = new IndexRun();
   const expected = new Map<number, ValueLocation>();
   let next = 1000;

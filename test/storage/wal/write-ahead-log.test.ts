@@ -3,13 +3,13 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import type { PartitionId } from '../../../src/core/ports/ids.ts';
-import { Random } from '../../../src/testing/sim/random.ts';
 import { groupKey, indexKey, RecordKind } from '../../../src/storage/format/keys.ts';
 import { blockBytes, frameHeaderBytes, recordHeaderBytes, sealFrame } from '../../../src/storage/wal/frames.ts';
 import { parseSegmentName } from '../../../src/storage/wal/segment.ts';
 import { openWriteAheadLog, type WriteAheadLog } from '../../../src/storage/wal/write-ahead-log.ts';
 import { present } from '../building.ts';
 import { readFiles, writeFiles, type Files } from '../directories.ts';
+import { seededRandom } from '../../seed.ts';
 
 const KiB = 1024;
 const config = { sync: true, logSegmentBytes: 64 * KiB, logUnusedBytesMax: 256 * KiB };
@@ -84,7 +84,7 @@ test('what was just written is found at once, and what was just deleted is not',
 });
 
 test('a log reflects its latest batches after appends, compactions, truncations and reopening', async () => {
-  const random = new Random(Number(process.env['WAL_SEED'] ?? Math.floor(Math.random() * 2 ** 31)), 'wal');
+  const random = seededRandom('wal');
   const model: Model = new Map();
   const ends = new Map([1, 2, 300].map((partition) => [partition, { first: 1, last: 0 }]));
   const body = (): Buffer => Buffer.alloc(Math.round(random.magnitude(1, 9000)), random.whole(0, 255));

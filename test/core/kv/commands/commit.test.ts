@@ -154,7 +154,7 @@ test('shares in three partitions give the result and the values that one partiti
       const branch = result.type !== 'transaction' ? 'neither' : result.succeeded ? 'then' : 'otherwise';
       expect(atHome.transactions.records()).toMatchObject([{ decision: { branch } }]);
     }),
-    { seed: 1, numRuns: 200 },
+    { numRuns: 200 },
   );
 });
 

@@ -82,7 +82,6 @@ test('the sum of any two 64-bit integers is exact or rejected', () => {
       partition.apply(batch(increment('n', by)));
       expect(partition.value('n')).toBe(String(start + by < min || start + by > max ? start : start + by));
     }),
-    { seed: 1 },
   );
 });
 

@@ -263,6 +263,6 @@ test('an id has one spelling, and all other text names an unknown lease', () => 
         expect(parsed === unknownLease || formatLeaseId(parsed) === text).toBe(true);
       },
     ),
-    { seed: 1, numRuns: 500 },
+    { numRuns: 500 },
   );
 });

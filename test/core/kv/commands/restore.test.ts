@@ -156,7 +156,7 @@ describe('the encoding', () => {
       }
       return again.equals(body);
     });
-    expect(fc.check(property, { seed: 1, numRuns: 1000 }).counterexample).toBeNull();
+    expect(fc.check(property, { numRuns: 1000 }).counterexample).toBeNull();
   });
 
   test('of its results can be decoded', () => {

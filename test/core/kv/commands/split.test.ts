@@ -2,9 +2,9 @@
 import { describe, expect, test } from 'vitest';
 import { decodeCommand, encodeCommand } from '../../../../src/core/kv/command.ts';
 import type { SplitStep } from '../../../../src/core/kv/commands/split.ts';
-import { Random } from '../../../../src/testing/sim/random.ts';
 import { batch, del, get, named, put, transaction } from '../partition.ts';
 import { keyThat, SplitPartition, upper, valueRow, whole } from '../split-partition.ts';
+import { seededRandom } from '../../../seed.ts';
 
 const [stays, moves] = [keyThat('stays'), keyThat('moves')];
 
@@ -133,7 +133,7 @@ describe('the encoding', () => {
   });
 
   test('is refused with a format error when it is cut short or changed', () => {
-    const random = new Random(1, 'split steps');
+    const random = seededRandom('split steps');
     for (let round = 0; round < 2000; round += 1) {
       const body = encodeCommand({ type: 'split', ...random.pick(steps) });
       body[random.whole(0, body.length - 1)] = random.whole(0, 255);

@@ -48,7 +48,7 @@ test('empty list elements are ignored', () => {
   const ignored = fc.property(elements, (list) => {
     expect(parse(list.join())).toEqual(parse(list.filter((element) => element.trim() !== '').join()));
   });
-  fc.assert(ignored, { seed: 1 });
+  fc.assert(ignored);
 });
 
 test('more ETags than a command can carry are refused', () => {

@@ -58,5 +58,5 @@ it('measures any JSON as a walk over the parsed value does', () => {
       nestedBytes: Buffer.byteLength(nested.map((one) => JSON.stringify(one)).join('')),
     });
   });
-  fc.assert(property, { seed: 1, numRuns: 500 });
+  fc.assert(property, { numRuns: 500 });
 });

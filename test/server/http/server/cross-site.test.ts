@@ -74,5 +74,5 @@ it('treats any other Origin as foreign', () => {
       headers: { host: 'db.test', origin, forwarded },
     }),
   );
-  fc.assert(refused, { seed: 1 });
+  fc.assert(refused);
 });

@@ -150,7 +150,7 @@ describe('request smuggling', () => {
         expect(found).toHaveLength(2);
         expect(found).toEqual(expect.arrayContaining([request, plain().read(next)]));
       }),
-      { numRuns: 5000, seed: 1 },
+      { numRuns: 5000 },
     );
     expect(accepted).toBeGreaterThan(500);
   });

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { KeyRanges } from '../../../../src/server/service/auth/key-ranges.ts';
-import { Random } from '../../../../src/testing/sim/random.ts';
+import { seededRandom } from '../../../seed.ts';
 
 /** Adjacent bytes at both ends, where the end of a prefix carries or does not exist. */
 const alphabet = [0, 1, 0xfe, 0xff];
@@ -12,7 +12,7 @@ function keysUpTo(length: number, bytes: readonly number[]): Buffer[] {
 }
 
 test('a key or a range is covered exactly when each of its keys has a granted prefix', () => {
-  const random = new Random(1, 'key ranges');
+  const random = seededRandom('key ranges');
   const short = keysUpTo(2, alphabet);
   // The byte 2 stands for all those between 1 and 0xfe.
   const keys = keysUpTo(3, [...alphabet, 2]);

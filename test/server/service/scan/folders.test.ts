@@ -136,7 +136,7 @@ describe('a scan with a delimiter', () => {
       const found = await new Cluster(keys, shape).list(query, limit, { limits });
       expect(found).toEqual(reverse ? expected.reverse() : expected);
     });
-    await fc.assert(property, { seed: 52, numRuns: 600 });
+    await fc.assert(property, { numRuns: 600 });
   });
 
   const tree = (folders: number, keys: number): [string, State][] =>
@@ -196,6 +196,6 @@ describe('a range within one tag', () => {
       const tagged = throughTag(bytes(key));
       if (tagged !== undefined) expect(keyHash(Buffer.concat([tagged, bytes(suffix)]))).toBe(keyHash(bytes(key)));
     });
-    fc.assert(property, { seed: 52, numRuns: 2000 });
+    fc.assert(property, { numRuns: 2000 });
   });
 });

@@ -5,7 +5,7 @@ import { rangesMax } from '../../../../src/api/limits.ts';
 import { defaults } from '../../../../src/config/config.ts';
 import { formatMark, parseMark, type Mark } from '../../../../src/server/service/scan/mark.ts';
 
-const options = { seed: 62_000, numRuns: 500 };
+const options = { numRuns: 500 };
 const bytes = fc.uint8Array({ maxLength: 40 }).map((array) => Buffer.from(array));
 const number = fc.oneof(fc.nat(300), fc.maxSafeNat());
 const marks: fc.Arbitrary<Mark> = fc.record({

@@ -66,6 +66,6 @@ test('any mix of sizes is delivered whole and in order under a small budget', as
     fc.asyncProperty(fc.array(item, { maxLength: 80, size: 'max' }), fc.boolean(), async (layout, reverse) => {
       expect(await peakReadAhead(layout, { reverse, limits })).toBeLessThan(3 * MB);
     }),
-    { seed: 1, numRuns: 200 },
+    { numRuns: 200 },
   );
 });

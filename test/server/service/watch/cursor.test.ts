@@ -128,5 +128,5 @@ test('the cursor of a listing keeps its key, is recognized by clients, and is re
       expect(parseCursor(watched, Buffer.from(text, 'base64url').toString('base64url', 0, bytes))).toBe('malformed');
     }
   });
-  fc.assert(property, { seed: 1 });
+  fc.assert(property);
 });
