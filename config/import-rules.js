@@ -51,7 +51,15 @@ const clientLayers = [
 
 const pure = ['base/assert', 'base/bytes', 'base/lists'];
 const shared = ['base', 'core/ports', 'config/config'];
-const library = ['client/flotilla-error', 'client/library-hooks', 'client/arguments/option-checker', 'api/ttl', 'base'];
+const library = [
+  'client/abort',
+  'client/limits',
+  'client/flotilla-error',
+  'client/library-hooks',
+  'client/arguments/option-checker',
+  'api/ttl',
+  'base',
+];
 const consensus = ['core/raft', 'core/kv', 'cluster/replica', 'network/rpc', ...shared];
 const nodeParts = ['storage', 'network/transport', 'cluster', 'cluster/snapshot', 'cluster/scrub', 'server/service'];
 
