@@ -84,8 +84,26 @@ describe('clear', () => {
     expect([await jobs.clear({ state: 'delayed' }), await jobs.get('a')]).toMatchObject([1, { state }]);
   });
 
-  it('of delayed jobs can allow for a slow clock', async () => {
+  it('of delayed jobs leaves the jobs without a delay, however slow its clock is', async () => {
+    await storeDeadLetters(['retried']);
+    await jobs.retry('retried');
+    for (const id of ['first', 'unblocked']) await jobs.add(0, { id, key: 'other' });
+    await jobs.cancel('first');
     await Promise.all([jobs.add(0, { delay: '1h' }), jobs.add(1)]);
+    advanceClock(-600_000);
+    expect(await jobs.clear({ state: 'delayed' })).toBe(1);
+  });
+
+  it('of delayed jobs takes one that had no delay, but now waits for a retry', async () => {
+    await jobs.add(0);
+    jobs = queue<number>(store, 'q', { attempts: 2, backoff: '1h' });
+    await failJobs(1);
+    expect(await jobs.clear({ state: 'delayed' })).toBe(1);
+  });
+
+  it('of delayed jobs can allow for a slow clock, which the jobs of version 0.4 need', async () => {
+    await jobs.add(0, { delay: '1h' });
+    await store.set(keys.shardOf('old').waiting('old', Date.now()), '{}');
     advanceClock(-600_000);
     expect(await new QueueAdmin(portOf(store), keys, String).clear('delayed', 600_000)).toBe(1);
   });

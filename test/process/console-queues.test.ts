@@ -86,7 +86,8 @@ describe.skipIf(browserMissing() !== undefined)('the console', () => {
     onTestFinished(async () => {
       await store.deletePrefix('skewed/');
     });
-    await jobs.add(1);
+    await jobs.add(1, { delay: '200ms' });
+    await expect.poll(() => jobs.counts()).toMatchObject({ waiting: 1 });
     await jobs.add(2, { delay: '1h' });
     await tab.page.clock.setSystemTime(Date.now() - 600_000);
     await open('#/queue/skewed?state=delayed');

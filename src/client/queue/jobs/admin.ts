@@ -141,7 +141,7 @@ export class QueueAdmin<Data> {
     return retryDeadLetters(this.#store, this.#keys);
   }
 
-  /** If this clock is slower than a producer's, new jobs look delayed. So those due within `clockLagMs` are left. */
+  /** Delayed jobs that are due within `clockLagMs` are left, for a caller whose clock may be that slow. */
   clear(state: ClearedState, clockLagMs = 0): Promise<number> {
     return clearJobs(this.#store, this.#keys, state, clockLagMs);
   }

@@ -37,9 +37,13 @@ export function clearJobs(
   state: ClearedState,
   clockLagMs: number,
 ): Promise<number> {
-  const marginMs = state === 'delayed' ? clockLagMs : 0;
-  const selects = (job: Located): boolean =>
-    stateAt(job, Date.now() + marginMs) === state && (job.state.chain === undefined || isPlace(job.state.chain));
+  function selects(job: Located): boolean {
+    const { chain, wasDue } = job.state;
+    if (chain !== undefined && !isPlace(chain)) return false;
+    if (state !== 'delayed') return stateAt(job, Date.now()) === state;
+    // Safety: every new job looks delayed to a clock that is slower than its producer's.
+    return wasDue !== true && stateAt(job, Date.now() + clockLagMs) === state;
+  }
 
   // A line has one delayed job at most. The next counted as waiting until this call unblocked it, so it stays.
   const linesSeen = new Set<string>();

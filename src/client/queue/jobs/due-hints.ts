@@ -21,7 +21,8 @@ export function dueAtOfId(id: string): number {
 }
 
 export function enterWaiting(shard: ShardKeys, id: string, dueAtMs: number, state: Partial<StoredState>): Write[] {
-  const waiting = put(shard.waiting(id, dueAtMs, state.chain !== undefined), state);
+  const wasDue = dueAtMs <= Date.now() ? true : undefined;
+  const waiting = put(shard.waiting(id, dueAtMs, state.chain !== undefined), { ...state, wasDue });
   if (dueAtOfId(id) === dueAtMs) return [waiting];
   const ttlMs = Math.max(0, dueAtMs - Date.now()) + pointerGraceMs;
   return [waiting, put(shard.key('due', id), String(dueAtMs), ttlMs)];

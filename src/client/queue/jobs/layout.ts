@@ -20,7 +20,7 @@ export interface Place {
 
 export type Chain = Place | { readonly schedule: string };
 
-/** The value of a job's state key. A new job's is `{}`. */
+/** The value of a job's state key. Any field may be absent. */
 export interface StoredState {
   /** The attempts that have been claimed, and those of them whose worker disappeared. */
   readonly attempts: number;
@@ -31,6 +31,8 @@ export interface StoredState {
   readonly errorDetails?: ErrorDetails | undefined;
   /** Only while blocked. The due time of a waiting job is in its key. */
   readonly dueAtMs?: number | undefined;
+  /** The job was due when it began to wait, by the writer's clock. Versions before 0.5 omit and ignore it. */
+  readonly wasDue?: true | undefined;
   /** Only while active: the id of the worker's lease, and a random token that identifies the claim. */
   readonly worker?: string | undefined;
   readonly claim?: string | undefined;
