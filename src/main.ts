@@ -6,7 +6,7 @@
  * stopped immediately by signal n.
  */
 import { runCommandLine, type NodeStart } from './cli/program.ts';
-import { ignoreHangUpIfDetached } from './cli/terminal/hang-up.ts';
+import { prepareForHangUp } from './cli/terminal/hang-up.ts';
 import { onStopRequest } from './cli/terminal/stop-signals.ts';
 import { checkStandardStreams } from './cli/terminal/write-failure.ts';
 import { version } from './base/version.ts';
@@ -30,7 +30,7 @@ const exitCodes = { startFailed: 1, bug: 70, diskFailed: 74 } as const;
 /** The time for the final disk writes, in addition to leadership transfer and draining. */
 const closeTimeoutMs = 5000;
 
-ignoreHangUpIfDetached();
+prepareForHangUp();
 checkStandardStreams();
 hostNames.use(lookUpIsolated);
 await runCommandLine(process.argv.slice(2), (start) => {

@@ -80,6 +80,19 @@ describe.runIf(spawnSync('script', ['-V']).status === 0)('when the terminal clos
     await expect.poll(() => isPortFree(port + 100)).toBe(true);
   });
 
+  it('a node that logs to a file outlives it, and later stops cleanly', async () => {
+    const port = await freePortBlock([0, 100]);
+    const node = `"$NODE" "$PROGRAM" start --data logged --port ${port} --peer-port ${port + 100}`;
+    const script = `trap "" HUP; exec 3<&0; ${node} <&3 >node.log 2>&1 & echo $! >pid; wait $!; echo $? >code`;
+    const terminal = openTerminal(`sh -c '${script}'`);
+    await expect.poll(() => textOf('node.log')).toMatch(/ready/i);
+    await terminal.close();
+    const put = await shell.run(`flotilla put k v --timeout 30s --server 127.0.0.1:${port}`);
+    process.kill(Number(textOf('pid')));
+    await expect.poll(() => textOf('code')).not.toBe('');
+    expect([put.code, textOf('code')]).toEqual([0, '0\n']);
+  });
+
   it('a lock is released, even if the output is redirected', async () => {
     const terminal = openTerminal('"$NODE" "$PROGRAM" lock typed --ttl 1h >token 2>&1');
     await expect.poll(() => textOf('token')).not.toBe('');

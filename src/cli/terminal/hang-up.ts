@@ -3,10 +3,12 @@
  * trace of `nohup` is that it has redirected the standard streams away from the terminal.
  */
 import { closeSync, openSync } from 'node:fs';
+import { devNull } from 'node:os';
 import { isatty } from 'node:tty';
 
 // These are read at the start, because a terminal that has closed no longer counts as one.
-const isDetached = ![0, 1, 2].some((descriptor) => isatty(descriptor));
+const terminals = [0, 1, 2].filter((descriptor) => isatty(descriptor));
+const isDetached = terminals.length === 0;
 export const printsToTerminal = isatty(1) && isatty(2);
 
 /** The signals that end a command other than `start` and `dev`. */
@@ -17,8 +19,18 @@ export const interruptSignals: readonly NodeJS.Signals[] = isDetached
 /** A shell may send the signal just before its terminal closes. */
 const terminalClosesWithinMs = 1000;
 
-export function ignoreHangUpIfDetached(): void {
+export function prepareForHangUp(): void {
   if (isDetached) process.on('SIGHUP', () => undefined);
+  else process.once('exit', releaseClosedTerminals);
+}
+
+/** At its exit, Node.js restores the modes of the terminals that it still holds, and aborts if one has closed. */
+function releaseClosedTerminals(): void {
+  for (const descriptor of terminals.filter((one) => !isatty(one))) {
+    closeSync(descriptor);
+    // This takes the free number, so that late output cannot reach a file that is opened next.
+    openSync(devNull, 'r+');
+  }
 }
 
 /** Tells the end of the terminal in which `nohup` ran from any other SIGHUP, such as a supervisor's request to reload. */
