@@ -38,11 +38,12 @@ export async function runCommandLine(
     const { complete } = await import('./completion.ts');
     return void process.stdout.write(`${complete(program, words.slice(1)).join('\n')}\n`);
   }
-  // Otherwise "put k -verbose" would print the version, store nothing and succeed.
-  if (words.length > 2 && !words.includes('--version')) program.enablePositionalOptions();
+  const ordered = commandFirst(program, words);
+  // Otherwise "put k -verbose" and "lock l node --version" would print the version, do nothing and succeed.
+  if (words.length > 2 && (ordered[0] === 'lock' || !words.includes('--version'))) program.enablePositionalOptions();
   program.hook('preAction', (_, command) => checkEncoding(command, words));
   try {
-    await program.parseAsync(commandFirst(program, words), { from: 'user' });
+    await program.parseAsync(ordered, { from: 'user' });
   } catch (error) {
     if (isWriteFailure(error)) exitForWriteFailure(error);
     if (!(error instanceof CommanderError)) throw error;

@@ -78,6 +78,16 @@ it.each(['-Xmx1g', '-verbose:gc', '-v', '--color=never'])('says how to pass the 
   expect(await stored('flags')).toBe(value);
 });
 
+it.each(['lock l df -h', 'lock l pg_dump -h db', 'lock l df --help', 'lock l node --version'])(
+  'does not report success for %s, which runs nothing',
+  (words) => expectRefusal(`flotilla ${words}`, 'put -- before'),
+);
+
+it.each(['lock -h', 'lock l --ttl 5s --help', 'help lock'])('prints the help for %s', async (words) => {
+  const { code, stdout } = await shell.run(`flotilla ${words}`);
+  expect([code, stdout]).toEqual([0, expect.stringContaining('Usage: flotilla lock')]);
+});
+
 it.each(['-v', 'start -v', 'queue list --version'])('prints the version for %s', async (words) => {
   expect((await shell.run(`flotilla ${words}`)).stdout).toMatch(/^\d+\.\d+\.\d+/);
 });

@@ -69,7 +69,12 @@ function addLease(lease: Command): void {
 }
 
 function addLock(program: Command): void {
-  contenderCommand(program, 'lock')
+  const lock = contenderCommand(program, 'lock');
+  const askForDashes = (): never =>
+    program.error('flotilla: put -- before the command, as in "flotilla lock NAME -- COMMAND ARGUMENTS"');
+  // Otherwise "lock l pg_dump -h db" would print the help, run nothing and succeed.
+  lock.addHelpText('before', () => (lock.args.findIndex((word) => word.startsWith('-')) > 1 ? askForDashes() : ''));
+  lock
     .description('run a command while holding a lock, or hold it until Ctrl-C')
     .usage('[options] <name> [-- command...]')
     .argument('[command...]', 'runs without a shell, with the fencing token in FLOTILLA_LOCK_TOKEN')
@@ -83,9 +88,7 @@ function addLock(program: Command): void {
     .action(async (name: string, command: readonly string[], flags: LockFlags) => {
       // Otherwise a flag that was meant for the command would silently be taken as one of ours.
       const tail = process.argv.slice(process.argv.length - command.length);
-      if (command.some((word, i) => word !== tail[i])) {
-        program.error('flotilla: put -- before the command, as in "flotilla lock NAME -- COMMAND ARGUMENTS"');
-      }
+      if (command.some((word, i) => word !== tail[i])) askForDashes();
       if (command.length === 0) {
         await warnAfterDashes(`no command was given, so the lock ${JSON.stringify(name)} is held until Ctrl-C`);
       }
