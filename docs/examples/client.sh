@@ -21,6 +21,8 @@ if [[ ${FLOTILLA_TOKEN:-} ]]; then echo "Authorization: Bearer $FLOTILLA_TOKEN" 
 encode() { jq -rn --arg text "$1" '$text | @uri'; }
 field() { jq -r "$1" "$files/body"; }
 fail() { echo "$1" >&2; exit 1; }
+# jq would silently replace the bytes that are not UTF-8.
+check_text() { [[ $(jq -rn --arg text "$1." '$text') == "$1." ]] || fail 'Keys and values must be UTF-8.'; }
 
 # next_server [SECONDS TO PAUSE]
 next_server() {
@@ -133,7 +135,8 @@ lock() {
   grant=$(<"$files/body")
   echo "fencing token $(field .token)"
 
-  IFS= read -r value
+  LC_ALL=C IFS= read -r value || [[ $value ]] || fail 'There is no line to write.'
+  check_text "$value"
   # A paused process learns of a loss too late, so the write itself checks that the lock is still held.
   trap '' USR1
   request /v1/txn -d "$(jq --arg key "$2" --arg value "$value" \
@@ -142,6 +145,7 @@ lock() {
   [[ $(field .succeeded) == true ]] || lost
 }
 
+check_text "$*"
 case "${2:-} $#" in
   'put 4') put "$3" "$4"; expect ;;
   'increment 3') increment "$3" ;;

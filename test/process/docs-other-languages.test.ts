@@ -67,6 +67,24 @@ describe.each(programs)('$file', ({ interpreter, file }) => {
     expect(await read(key)).toBe('@ü &\n');
   });
 
+  const inShell = async (line: string) => {
+    const client = `${interpreter} "$0" ${await followerOf(cluster)}`;
+    return start('bash', ['-c', line.replace('CLIENT', client), join(docs, 'examples', file)]).finished;
+  };
+
+  test.each([String.raw`CLIENT put $'latin/\xe9' v`, String.raw`echo $'caf\xe9 noir' | CLIENT lock latin latin/value`])(
+    'stores no altered text for %s',
+    async (line) => {
+      expect((await inShell(line)).code).toBe(1);
+      expect((await cluster.request('GET', '/v1/kv?prefix=latin/')).text()).not.toContain('latin/');
+    },
+  );
+
+  test('takes a line without a line break', async () => {
+    expect(await inShell(`printf abc | CLIENT lock unended ${file}/unended`)).toMatchObject({ code: 0 });
+    expect(await read(`${file}/unended`)).toBe('abc');
+  });
+
   test('fails with an error that a retry cannot cure', async () => {
     const { code, stderr } = await run(await followerOf(cluster), 'put', 'k'.repeat(1025), 'v').finished;
     expect([code, stderr.split(':')[0]]).toEqual([1, 'invalid_key']);
