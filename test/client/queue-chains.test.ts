@@ -116,6 +116,18 @@ describe('a job that is running when its schedule is removed', () => {
     expect([inHandler.runs(), await keysLeft()]).toEqual([1, 0]);
   });
 
+  it('is not retried under a new schedule of that name, whose own jobs are', async () => {
+    await jobs.schedule('s', { every: '1ms', data: 'old' });
+    const inHandler = interruption();
+    const { runs, started } = work(jobs, () => inHandler.wait().then(fail));
+    await inHandler.interfere(async () => {
+      await jobs.unschedule('s');
+      for (const data of ['interim', 'new']) await jobs.schedule('s', { every: '1ms', data });
+    });
+    await started(3);
+    expect(runs.slice(0, 3).map(({ data, attempt }) => `${data} ${attempt}`)).toEqual(['old 1', 'new 1', 'new 2']);
+  });
+
   it('is not put back by a worker that stops', async () => {
     await jobs.schedule('s', { every: '1ms', data: '' });
     const { worker, started } = work(jobs, () => gate().opened);

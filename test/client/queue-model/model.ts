@@ -10,6 +10,8 @@ export interface ModelJob {
   readonly data: string;
   readonly key?: string | undefined;
   schedule?: string | undefined;
+  /** Its schedule was removed while it was running. */
+  isUnscheduled?: boolean;
   phase: 'queued' | 'active' | 'dead';
   attempts: number;
   notBeforeMs: number;
@@ -55,6 +57,7 @@ export class Model {
   unschedule(name: string): boolean {
     const job = this.occurrenceOf(name);
     if (job?.phase === 'queued') this.remove(job.id);
+    if (job?.phase === 'active') job.isUnscheduled = true;
     this.#lastOccurrences.delete(name);
     return this.schedules.delete(name);
   }
@@ -74,7 +77,7 @@ export class Model {
       this.#requeue(job);
     } else {
       this.remove(job.id);
-      this.jobs.push({ ...job, phase: 'dead', schedule: undefined });
+      this.jobs.push({ ...job, phase: 'dead', schedule: undefined, isUnscheduled: false });
     }
   }
 
@@ -110,7 +113,7 @@ export class Model {
 
   #requeue(job: ModelJob): void {
     job.phase = 'queued';
-    if (job.schedule !== undefined && !this.schedules.has(job.schedule)) this.remove(job.id);
+    if (job.isUnscheduled === true) this.remove(job.id);
   }
 
   #folderOf(job: ModelJob): string {

@@ -24,6 +24,8 @@ export interface StoredSchedule extends Definition {
   readonly previousAtMs: number;
   /** It was unscheduled while its job was running, and is deleted when that ends. */
   readonly isRemoved?: true;
+  /** The job that was running when it was unscheduled. Unlike `isRemoved`, this stays if the name is scheduled again. */
+  readonly removedJobId?: string;
 }
 
 export async function readSchedule(tx: QueueTx, keys: QueueKeys, name: string): Promise<StoredSchedule | undefined> {
@@ -33,7 +35,8 @@ export async function readSchedule(tx: QueueTx, keys: QueueKeys, name: string): 
 /** True if the job's schedule was removed while the job was running. It then gets no further attempt. */
 export async function isUnscheduled(tx: QueueTx, keys: QueueKeys, chain: Chain | undefined): Promise<boolean> {
   if (chain === undefined || isPlace(chain)) return false;
-  return (await readSchedule(tx, keys, chain.schedule))?.isRemoved === true;
+  const stored = await readSchedule(tx, keys, chain.schedule);
+  return stored !== undefined && (stored.isRemoved === true || stored.removedJobId === stored.jobId);
 }
 
 /** Call it in the transaction that ends the schedule's job `id`. */

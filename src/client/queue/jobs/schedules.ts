@@ -37,7 +37,7 @@ export function removeSchedule(store: QueueStore, keys: QueueKeys, name: string)
     const job = await jobOf(store, tx, keys, stored);
     if (job?.folder === 'active') {
       // The key stays until then, so that a new schedule of this name cannot overlap with the job.
-      write(tx, [put(keys.schedule(name), { ...stored, isRemoved: true })]);
+      write(tx, [put(keys.schedule(name), { ...stored, isRemoved: true, removedJobId: job.id })]);
     } else {
       write(tx, job === undefined ? [] : writesToRemove(job));
       tx.delete(keys.schedule(name));
