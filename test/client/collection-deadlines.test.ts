@@ -1,9 +1,9 @@
 /** The timeout and the signal of a collection's call cover all its steps. */
-import { expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { collection } from '../../src/client/collections/collection.ts';
-import type { CallOptions, Store } from '../../src/client/connect.ts';
-import { gate, intercepted } from './intercepted.ts';
+import type { CallOptions, Store, Tx } from '../../src/client/connect.ts';
+import { all, gate, intercepted } from './intercepted.ts';
 import { useTemporaryStore } from './temporary-store.ts';
 
 const indexes = { email: { fields: ['email'], unique: true } } as const;
@@ -40,3 +40,83 @@ it('stops waiting for the function of an update when its signal aborts', async (
     await updating;
   });
 });
+
+type Users = ReturnType<ReturnType<typeof usersOf>['in']>;
+type Call = (users: Users, call: CallOptions) => Promise<unknown>;
+
+const changed = { email: 'changed' };
+const callsWithSchema = Object.entries<Call>({
+  get: (users, call) => users.get('a', call),
+  getMany: (users, call) => users.getMany(['a'], call),
+  list: (users, call) => all(users.list(call)),
+  lookup: (users, call) => users.by('email').get('a', call),
+  set: (users, call) => users.set('a', changed, call),
+  update: (users, call) => users.update('a', changed, call),
+});
+const calls = Object.entries<Call>({
+  ...Object.fromEntries(callsWithSchema),
+  count: (users, call) => users.count(call),
+  setMany: (users, call) => users.setMany([{ id: 'a', value: changed }], call),
+  delete: (users, call) => users.delete('a', call),
+  deleteMany: (users, call) => users.deleteMany(['a'], call),
+});
+
+function withSlowReads(tx: Tx, opened: Promise<void>): Tx {
+  const get = (send: () => never) => opened.then(send);
+  async function* scan(send: () => AsyncIterable<unknown>) {
+    yield* await opened.then(send);
+  }
+  return intercepted(tx as never, { get, getMany: get, scan }) as never;
+}
+
+describe.each<[string, () => CallOptions]>([
+  ['deadline_exceeded', () => ({ timeoutMs: 20 })],
+  ['aborted', () => ({ signal: AbortSignal.timeout(20) })],
+])('a call that ends with %s', (code, limit) => {
+  it.each(calls)('leaves a transaction whose reads are slow unchanged: %s', async (_, call) => {
+    await addUser();
+    await store.transaction(async (tx) => {
+      const release = gate();
+      const users = usersOf(store).in(withSlowReads(tx, release.opened));
+      await expect(call(users, limit())).rejects.toMatchObject({ code, outcome: 'not_applied' });
+      release.open();
+      await users.set('later', { email: 'later' });
+    });
+    expect(await usersOf(store).get('a')).toEqual({ email: 'a' });
+  });
+
+  it.each(callsWithSchema)('does not wait for the schema: %s', async (_, call) => {
+    await addUser();
+    const schema = z.object({ email: z.string() }).refine(() => gate().opened);
+    await expect(call(collection(store, 'users', { schema, indexes }), limit())).rejects.toMatchObject({ code });
+  });
+
+  it('does not wait for the function of an update, and drops its late result', async () => {
+    await addUser();
+    const release = gate();
+    const slow = () => release.opened.then(() => changed);
+    await expect(usersOf(store).update('a', slow, limit())).rejects.toMatchObject({ code });
+    await store.transaction(async (tx) => {
+      const users = usersOf(store).in(tx);
+      await users.get('a');
+      await expect(users.update('a', slow, limit())).rejects.toMatchObject({ code });
+      release.open();
+      await users.update('a', (old) => old);
+    });
+    expect(await usersOf(store).get('a')).toEqual({ email: 'a' });
+  });
+});
+
+it.each(calls)('refuses a signal that has aborted already, within a transaction: %s', async (_, call) => {
+  await addUser();
+  await store.transaction(async (tx) => {
+    const calling = call(usersOf(store).in(tx), { signal: AbortSignal.abort() });
+    await expect(calling).rejects.toMatchObject({ code: 'aborted' });
+  });
+  expect(await usersOf(store).get('a')).toEqual({ email: 'a' });
+});
+
+async function addUser(): Promise<void> {
+  await usersOf(store).buildIndexes();
+  await usersOf(store).set('a', { email: 'a' });
+}

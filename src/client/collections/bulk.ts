@@ -3,6 +3,7 @@ import { isRecord } from '../arguments/option-checker.ts';
 import type { CallOptions } from '../connect.ts';
 import { FlotillaError, invalidArgument, type FlotillaErrorDetails } from '../flotilla-error.ts';
 import { checkedId, durationMs, plainCall } from '../library/arguments.ts';
+import { Deadline } from '../library/deadline.ts';
 import { maybeJson } from '../library/json.ts';
 import { allOf } from './change.ts';
 import { encodeRecord, type Definition } from './definition.ts';
@@ -21,11 +22,14 @@ type BulkWrite<Result> = RecordWrite<Result> & GroupedWrite<Result>;
 
 /** The largest page. It holds only keys. */
 const idsPerPage = 10_000;
+/** The writes of a group wait only for reads, which have the limits of the group's transaction. */
+const unlimited = new Deadline({});
 
 export function bulkWrites<Input, Value>(definition: Definition<Value>, scope: Scope): BulkWrites<Input, Value> {
-  function writeAll<Result>(writes: readonly BulkWrite<Result>[], call: CallOptions): Promise<Result[]> {
+  function writeAll<Result>(writes: readonly BulkWrite<Result>[], deadline: Deadline): Promise<Result[]> {
+    const { call } = deadline;
     if (!scope.isTransaction) return commitAll(definition, writes, call);
-    return scope.transact((tx) => writeRecords(tx, writes, call), call);
+    return scope.transact((tx) => writeRecords(tx, writes, deadline), call);
   }
 
   async function putMany(
@@ -33,7 +37,7 @@ export function bulkWrites<Input, Value>(definition: Definition<Value>, scope: S
     given: Iterable<Item<Input>>,
     options: RecordOptions,
   ): Promise<Value[]> {
-    const call = writeCall(options);
+    const deadline = new Deadline(writeCall(options));
     const ttlMs = durationMs(options.ttl);
     const items = listOf(given, 'items, as in [{ id, value }]').map(checkedItem);
     const puts = items.map(({ id, value }) => ({
@@ -43,19 +47,22 @@ export function bulkWrites<Input, Value>(definition: Definition<Value>, scope: S
       ttlMs,
     }));
     // Every value is checked before the first is written.
-    const writes = await allOf(puts.map((put) => groupedPut(definition, put, call))).catch((error: unknown) => {
+    const checking = allOf(puts.map((put) => groupedPut(definition, put)));
+    // Outside a transaction there may be any number of values, so the timeout is only for each commit.
+    const limit = scope.isTransaction ? deadline : new Deadline({ ...deadline.call, timeoutMs: Infinity });
+    const writes = await limit.wait(checking).catch((error: unknown) => {
       throw partialFailure(error, { written: [], failed: [], total: items.length });
     });
-    return writeAll(writes, call);
+    return writeAll(writes, deadline);
   }
 
   return {
     insertMany: (items, options = {}) => putMany('insert', items, options),
     setMany: (items, options = {}) => putMany('set', items, options),
     async deleteMany(ids, options = {}) {
-      const call = plainCall(options);
-      const writes = listOf(ids, 'ids').map((id) => groupedDelete(definition, checkedId(id), call));
-      const existed = await writeAll(writes, call);
+      const deadline = new Deadline(plainCall(options));
+      const writes = listOf(ids, 'ids').map((id) => groupedDelete(definition, checkedId(id)));
+      const existed = await writeAll(writes, deadline);
       return existed.filter(Boolean).length;
     },
   };
@@ -75,7 +82,7 @@ export async function clear(definition: Definition, call: CallOptions): Promise<
         .map(({ keyText }) => records.idOf(keyText));
       const outcome = await writeInGroups(
         definition,
-        ids.map((id) => groupedDelete(definition, id, call)),
+        ids.map((id) => groupedDelete(definition, id)),
         call,
       );
       deleted += outcome.results.filter(Boolean).length;
@@ -101,24 +108,20 @@ async function sweepAll(definition: Definition, index: IndexKeys, call: CallOpti
   } while (after !== undefined);
 }
 
-async function groupedPut<Value>(
-  definition: Definition<Value>,
-  put: RecordPut<Value>,
-  call: CallOptions,
-): Promise<BulkWrite<Value>> {
+async function groupedPut<Value>(definition: Definition<Value>, put: RecordPut<Value>): Promise<BulkWrite<Value>> {
   const { id } = put;
   const { text } = await put.encoding;
   const json = maybeJson(text);
   const entries = definition.indexes.flatMap((index) => index.entriesOf(id, json));
   const bytes = Buffer.byteLength(text) + Buffer.byteLength(entries.join(id));
   const write = recordPut(definition, put);
-  return { ...write, id, bytes, keys: 1 + entries.length, run: (tx) => writeRecord(tx, write, call) };
+  return { ...write, id, bytes, keys: 1 + entries.length, run: (tx) => writeRecord(tx, write, unlimited) };
 }
 
-function groupedDelete(definition: Definition, id: string, call: CallOptions): BulkWrite<boolean> {
+function groupedDelete(definition: Definition, id: string): BulkWrite<boolean> {
   const write = recordDelete(definition, id);
   const keys = 1 + definition.indexes.length;
-  return { ...write, id, bytes: id.length, keys, run: (tx) => writeRecord(tx, write, call) };
+  return { ...write, id, bytes: id.length, keys, run: (tx) => writeRecord(tx, write, unlimited) };
 }
 
 async function commitAll<Result>(

@@ -2,6 +2,7 @@
 import type { Store } from '../connect.ts';
 import type { FlotillaError } from '../flotilla-error.ts';
 import { decode, encode, type Encoded } from '../library/codec.ts';
+import { Deadline } from '../library/deadline.ts';
 import { hasCode, invalid, type Issues } from '../library/errors.ts';
 import { elementsMax, type IndexKeys, type RecordKeys } from './layout.ts';
 import type { Item, ListOptions, Schema } from './types.ts';
@@ -60,9 +61,10 @@ export async function maybeItemOf<Value>(
   definition: Definition<Value>,
   record: StoredRecord,
   { onInvalid }: ListOptions,
+  deadline = new Deadline({}),
 ): Promise<Item<Value> | undefined> {
   try {
-    return { id: record.id, value: await decodeRecord(definition, record) };
+    return { id: record.id, value: await deadline.wait(decodeRecord(definition, record)) };
   } catch (error) {
     if (onInvalid === undefined || !hasCode(error, 'invalid_record')) throw error;
     await onInvalid(error as FlotillaError, record.id);

@@ -88,7 +88,7 @@ export function listings<Value>(definition: Definition<Value>, scope: Scope, loo
       for await (const entries of chunksOf(scan(selection, limit), size)) {
         skipped += entries.length;
         for (const record of await recordsOf(selection, entries)) {
-          const item = await maybeItemOf(definition, record, options);
+          const item = await maybeItemOf(definition, record, options, new Deadline(selection.call));
           if (item === undefined) continue;
           yield item;
           skipped -= 1;
@@ -111,7 +111,7 @@ export function listings<Value>(definition: Definition<Value>, scope: Scope, loo
       if (entries.length === 0) await selection.checkBound(rest);
       const items: Item<Value>[] = [];
       for (const record of await recordsOf({ ...selection, reader: scope.reader(rest) }, entries)) {
-        const item = await maybeItemOf(definition, record, options);
+        const item = await maybeItemOf(definition, record, options, deadline);
         if (item !== undefined) items.push(item);
       }
       return { entries: items, cursor };

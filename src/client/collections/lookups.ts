@@ -24,14 +24,16 @@ export function indexCalls<Value>(definition: Definition<Value>, scope: Scope, l
   }
 
   async function getOwner(entry: string, call: CallOptions): Promise<Item<Value> | undefined> {
-    // Reads within a transaction have its deadline.
-    const deadline = new Deadline(scope.isTransaction ? {} : call);
+    const deadline = new Deadline(call);
     await lookup.checkBuilt(call);
     const reader = { get: (key: string) => scope.reader(deadline.rest()).get(key) };
     let owner = await ownerOf(definition, reader, index, entry);
     // The value may pass to another record between the two reads. A transaction sees both at one moment.
-    owner ??= await scope.transact((tx) => ownerOf(definition, tx, index, entry), deadline.rest());
-    return owner === undefined ? undefined : { id: owner.id, value: await decodeRecord(definition, owner) };
+    if (!scope.isTransaction)
+      owner ??= await scope.transact((tx) => ownerOf(definition, tx, index, entry), deadline.rest());
+    return owner === undefined
+      ? undefined
+      : { id: owner.id, value: await deadline.wait(decodeRecord(definition, owner)) };
   }
 
   return {

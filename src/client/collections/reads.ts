@@ -2,6 +2,7 @@
 import type { CallOptions, Entry } from '../connect.ts';
 import { invalidArgument } from '../flotilla-error.ts';
 import { plainCall } from '../library/arguments.ts';
+import { Deadline } from '../library/deadline.ts';
 import { decodeRecord, type Definition } from './definition.ts';
 import type { Scope } from './scope.ts';
 import type { Records } from './types.ts';
@@ -21,12 +22,17 @@ export function recordReads<Value>(definition: Definition<Value>, scope: Scope):
 
   return {
     getRaw,
-    get: async (id, options) => valueOf(id, await getRaw(id, options)),
+    async get(id, options = {}) {
+      const deadline = new Deadline(plainCall(options));
+      const entry = await scope.reader(deadline.call).get(records.keyOf(id));
+      return deadline.wait(valueOf(id, entry));
+    },
     async getMany(given, options = {}) {
       if (!Array.isArray(given)) throw invalidArgument('Pass an array of ids.');
       const ids = Array.from<string>(given);
-      const entries = await scope.reader(plainCall(options)).getMany(ids.map(records.keyOf));
-      return Promise.all(ids.map((id, at) => valueOf(id, entries[at])));
+      const deadline = new Deadline(plainCall(options));
+      const entries = await scope.reader(deadline.call).getMany(ids.map(records.keyOf));
+      return deadline.wait(Promise.all(ids.map((id, at) => valueOf(id, entries[at]))));
     },
   };
 }

@@ -1,5 +1,6 @@
 /** Where a collection's calls read and write: directly on the store, or within the caller's transaction. */
 import type { CallOptions, ScanEntry, Store, Tx } from '../connect.ts';
+import { Deadline } from '../library/deadline.ts';
 import type { TxScanOptions } from '../options.ts';
 
 /** A transaction, or a store with the options of one call. */
@@ -27,7 +28,26 @@ export function storeScope(store: Store): Scope {
 }
 
 export function transactionScope(tx: Tx): Scope {
-  return { isTransaction: true, reader: () => tx as Reader, transact: (run) => run(tx) };
+  return { isTransaction: true, reader: (call) => transactionReader(tx, call), transact: (run) => run(tx) };
+}
+
+/** As on a store, each read gets the whole timeout. One that the call gives up on remains a read of the transaction. */
+function transactionReader(tx: Tx, call: CallOptions): Reader {
+  const reader = tx as Reader;
+  if (new Deadline(call).isUnlimited) return reader;
+  const wait = <Result>(read: Promise<Result>): Promise<Result> => new Deadline(call).wait(read);
+  return {
+    get: (key) => wait(reader.get(key)),
+    getMany: (keys) => wait(reader.getMany(keys)),
+    scan(range) {
+      const entries = reader.scan(range)[Symbol.asyncIterator]();
+      const limited: AsyncIterator<ScanEntry> = {
+        next: () => wait(entries.next()),
+        return: async () => entries.return?.() ?? { done: true, value: undefined },
+      };
+      return { [Symbol.asyncIterator]: () => limited };
+    },
+  };
 }
 
 /**

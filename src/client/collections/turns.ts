@@ -2,17 +2,17 @@
  * Orders a transaction's writes around the asynchronous functions of `update`. Such a function may itself write other
  * records, so it cannot keep the transaction's turn while it runs. It holds only its own record.
  */
-import type { CallOptions, Tx } from '../connect.ts';
+import type { Tx } from '../connect.ts';
 import { invalidArgument } from '../flotilla-error.ts';
 import { Deadline } from '../library/deadline.ts';
 import { hasCode } from '../library/errors.ts';
-import { inOrder } from '../library/in-order.ts';
+import { inOrderUntil } from '../library/in-order.ts';
 
 export interface Turn {
   readonly tx: Tx;
   /** The keys of the records. */
   readonly keys: readonly string[];
-  readonly call: CallOptions;
+  readonly deadline: Deadline;
   /** Fetches what the write needs, as for `inOrder`. */
   readonly reading: Promise<unknown>;
 }
@@ -21,11 +21,14 @@ export interface Turn {
 const waitMsDefault = 60_000;
 const holds = new WeakMap<Tx, Map<string, Promise<unknown>>>();
 
-/** Like `inOrder`, but first waits until no function holds any of the records. */
-export async function inTurn<Result>({ tx, keys, call, reading }: Turn, write: () => Promise<Result>): Promise<Result> {
-  let deadline: Deadline | undefined;
+/** Like `inOrderUntil`, but first waits until no function holds any of the records. */
+export async function inTurn<Result>(
+  { tx, keys, deadline, reading }: Turn,
+  write: () => Promise<Result>,
+): Promise<Result> {
+  let bounded = deadline;
   for (;;) {
-    const outcome = await inOrder(tx, reading, async () => {
+    const outcome = await inOrderUntil(tx, deadline, reading, async () => {
       for (const key of keys) {
         const released = holds.get(tx)?.get(key);
         if (released !== undefined) return { type: 'held', key, released } as const;
@@ -33,8 +36,8 @@ export async function inTurn<Result>({ tx, keys, call, reading }: Turn, write: (
       return { type: 'written', result: await write() } as const;
     });
     if (outcome.type === 'written') return outcome.result;
-    deadline ??= new Deadline({ ...call, timeoutMs: call.timeoutMs ?? waitMsDefault });
-    await waitForRelease(outcome.released, outcome.key, deadline);
+    if (bounded.leftMs === Infinity) bounded = new Deadline({ ...deadline.call, timeoutMs: waitMsDefault });
+    await waitForRelease(outcome.released, outcome.key, bounded);
   }
 }
 

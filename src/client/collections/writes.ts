@@ -1,13 +1,18 @@
-/** Writes one record. */
+/**
+ * Writes one record.
+ *
+ * Safety: a deadline interrupts only the steps before a draft is applied, so a call that it ends never writes later.
+ */
 import { isRecord } from '../arguments/option-checker.ts';
-import type { CallOptions, Entry, Tx } from '../connect.ts';
+import type { Entry, Tx } from '../connect.ts';
 import { invalidArgument } from '../flotilla-error.ts';
 import { checkedId, durationMs, plainCall } from '../library/arguments.ts';
 import type { Encoded } from '../library/codec.ts';
+import { Deadline } from '../library/deadline.ts';
 import { refusal } from '../library/errors.ts';
-import { inOrder } from '../library/in-order.ts';
+import { inOrderUntil } from '../library/in-order.ts';
 import { isObject, isThenable, maybeJson } from '../library/json.ts';
-import { applyChange, draftChange, planChange, type RecordChange } from './change.ts';
+import { draftChange, planChange, type RecordChange } from './change.ts';
 import { decodeRecord, encodeRecord, type Definition } from './definition.ts';
 import { Draft } from './draft.ts';
 import { writeCall } from './options.ts';
@@ -45,17 +50,20 @@ interface RecordUpdate<Value> {
   /** `change` has no effects, so it may also run early to show which keys the write will need. */
   readonly isPure: boolean;
   readonly ttlMs: number | undefined;
-  readonly call: CallOptions;
+  readonly deadline: Deadline;
 }
 
 export function recordWrites<Input, Value>(definition: Definition<Value>, scope: Scope): RecordWrites<Input, Value> {
   async function put(mode: 'insert' | 'set', id: string, input: Input, options: RecordOptions): Promise<Value> {
-    const call = writeCall(options);
+    const deadline = new Deadline(writeCall(options));
     const encoding = encodeRecord(definition, checkedId(id), input);
     // The transaction may refuse its options before it awaits this.
     encoding.catch(() => undefined);
     const ttlMs = durationMs(options.ttl);
-    return scope.transact((tx) => writeRecord(tx, recordPut(definition, { mode, id, encoding, ttlMs }), call), call);
+    return scope.transact(
+      (tx) => writeRecord(tx, recordPut(definition, { mode, id, encoding, ttlMs }), deadline),
+      deadline.call,
+    );
   }
 
   return {
@@ -64,23 +72,23 @@ export function recordWrites<Input, Value>(definition: Definition<Value>, scope:
     async update(id, given, options = {}) {
       const isFunction = typeof given === 'function';
       if (!isFunction && !isRecord(given)) throw invalidArgument('Pass the fields to replace, or a function.');
-      const call = writeCall(options);
+      const deadline = new Deadline(writeCall(options));
       const change = isFunction ? given : mergerOf(definition, { ...given });
       const isPure = !isFunction && scope.isTransaction;
-      const update = { id: checkedId(id), change, isPure, ttlMs: durationMs(options.ttl), call };
-      return scope.transact((tx) => updateRecord(definition, tx, update), call);
+      const update = { id: checkedId(id), change, isPure, ttlMs: durationMs(options.ttl), deadline };
+      return scope.transact((tx) => updateRecord(definition, tx, update), deadline.call);
     },
     async upsert(id, change, options = {}) {
       if (typeof change !== 'function') throw invalidArgument('Pass a function, as in upsert(id, (old) => value).');
-      const call = writeCall(options);
+      const deadline = new Deadline(writeCall(options));
       const create = (): unknown => change(undefined);
-      const update = { id: checkedId(id), change, create, isPure: false, ttlMs: durationMs(options.ttl), call };
-      return (await scope.transact((tx) => updateRecord(definition, tx, update), call)) as Value;
+      const update = { id: checkedId(id), change, create, isPure: false, ttlMs: durationMs(options.ttl), deadline };
+      return (await scope.transact((tx) => updateRecord(definition, tx, update), deadline.call)) as Value;
     },
     async delete(id, options = {}) {
-      const call = plainCall(options);
+      const deadline = new Deadline(plainCall(options));
       checkedId(id);
-      return scope.transact((tx) => writeRecord(tx, recordDelete(definition, id), call), call);
+      return scope.transact((tx) => writeRecord(tx, recordDelete(definition, id), deadline), deadline.call);
     },
   };
 }
@@ -89,21 +97,21 @@ export function recordWrites<Input, Value>(definition: Definition<Value>, scope:
 export function writeRecords<Result>(
   tx: Tx,
   writes: readonly RecordWrite<Result>[],
-  call: CallOptions,
+  deadline: Deadline,
 ): Promise<Result[]> {
   const keys = writes.map(({ key }) => key);
   const reading = Promise.allSettled(writes.map(({ read }) => read(tx)));
-  return inTurn({ tx, keys, call, reading }, async () => {
+  return inTurn({ tx, keys, deadline, reading }, async () => {
     const draft = new Draft(tx);
     const results: Result[] = [];
-    for (const { write } of writes) results.push(await write(draft));
+    for (const { write } of writes) results.push(await deadline.wait(write(draft)));
     draft.apply();
     return results;
   });
 }
 
-export async function writeRecord<Result>(tx: Tx, write: RecordWrite<Result>, call: CallOptions): Promise<Result> {
-  const [result] = await writeRecords(tx, [write], call);
+export async function writeRecord<Result>(tx: Tx, write: RecordWrite<Result>, deadline: Deadline): Promise<Result> {
+  const [result] = await writeRecords(tx, [write], deadline);
   return result as Result;
 }
 
@@ -150,14 +158,18 @@ export function recordDelete(definition: Definition, id: string): RecordWrite<bo
 async function updateRecord<Value>(
   definition: Definition<Value>,
   tx: Tx,
-  { id, change, create, isPure, ttlMs, call }: RecordUpdate<Value>,
+  { id, change, create, isPure, ttlMs, deadline }: RecordUpdate<Value>,
 ): Promise<Value | undefined> {
   const key = definition.records.keyOf(id);
-  const oldValueOf = (stored: Entry): Promise<Value> => decodeRecord(definition, { id, text: stored.text() });
+  const oldValueOf = (stored: Entry): Promise<Value> =>
+    deadline.wait(decodeRecord(definition, { id, text: stored.text() }));
 
   async function write(stored: Entry | undefined, input: unknown): Promise<Value> {
-    const { value, text } = await encodeRecord(definition, id, input);
-    await applyChange(definition, tx, { id, stored, text, ttlMs: stored === undefined ? ttlMs : (ttlMs ?? 'keep') });
+    const { value, text } = await deadline.wait(encodeRecord(definition, id, input));
+    const draft = new Draft(tx);
+    const newTtlMs = stored === undefined ? ttlMs : (ttlMs ?? 'keep');
+    await deadline.wait(draftChange(definition, draft, { id, stored, text, ttlMs: newTtlMs }));
+    draft.apply();
     return value;
   }
 
@@ -166,14 +178,16 @@ async function updateRecord<Value>(
     const { text } = await encodeRecord(definition, id, change(await oldValueOf(stored)));
     await readAhead(definition, tx, { id, stored, text, ttlMs: ttlMs ?? 'keep' });
   });
-  const turn = { tx, keys: [key], call, reading };
+  const turn = { tx, keys: [key], deadline, reading };
   // The result is wrapped, so that the turn ends without waiting for an asynchronous function.
   const { result } = await inTurn(turn, async (): Promise<{ result?: Value | Promise<Value> }> => {
-    const stored = await tx.get(key);
+    const stored = await deadline.wait(tx.get(key));
     if (stored === undefined && create === undefined) return {};
     const input = stored === undefined ? create?.() : change(await oldValueOf(stored));
     if (!isThenable(input)) return { result: await write(stored, input) };
-    const writing = Promise.resolve(input).then((awaited) => inOrder(tx, reading, () => write(stored, awaited)));
+    const writing = deadline
+      .wait(Promise.resolve(input))
+      .then((awaited) => inOrderUntil(tx, deadline, reading, () => write(stored, awaited)));
     holdRecord(tx, key, writing);
     return { result: writing };
   });

@@ -22,6 +22,10 @@ export class Deadline {
     this.#signal = 'addEventListener' in Object(signal) ? signal : undefined;
   }
 
+  get isUnlimited(): boolean {
+    return this.#atMs === Infinity && this.#signal === undefined;
+  }
+
   /** Infinity without a `timeoutMs`. Each request then has the store's timeout. */
   get leftMs(): number {
     return this.#atMs - performance.now();
@@ -37,7 +41,7 @@ export class Deadline {
 
   /** Stops waiting at the deadline or on an abort. The work goes on, so it must change nothing. */
   wait<Result>(work: Promise<Result>): Promise<Result> {
-    if (this.#atMs === Infinity && this.#signal === undefined) return work;
+    if (this.isUnlimited) return work;
     return new Promise((resolve, reject) => {
       work.finally(this.onEnd(reject)).then(resolve, reject);
     });

@@ -4,7 +4,7 @@
  */
 import type { Tx } from '../connect.ts';
 import type { Deadline } from '../library/deadline.ts';
-import { inOrder } from '../library/in-order.ts';
+import { inOrderUntil } from '../library/in-order.ts';
 import { allOrNothing } from '../library/transactions.ts';
 import type { KeyRange, QueueTx, StoredValue } from './jobs/port.ts';
 
@@ -20,19 +20,12 @@ export function changeWithin<Result>(
   reading: Promise<unknown>,
   transition: (staged: QueueTx) => Promise<Result>,
 ): Promise<Result> {
-  const turn = new Promise<void>((begin) => {
-    void inOrder(tx, deadline.wait(reading), () => {
-      begin();
-      return Promise.allSettled([changing]);
-    });
-  });
-  const changing: Promise<Result> = deadline.wait(turn).then(async () => {
+  return inOrderUntil(tx, deadline, reading, async () => {
     const staged = new StagedTx(tx);
     const result = await deadline.wait(transition(staged));
     allOrNothing(tx, () => staged.flush());
     return result;
   });
-  return changing;
 }
 
 class StagedTx implements QueueTx {
