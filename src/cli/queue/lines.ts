@@ -43,7 +43,9 @@ export function scheduleLines(schedules: readonly ScheduleInfo[]): string[] {
   return rows.length === 0 ? [] : ['', ...table([['SCHEDULE', 'REPEATS', 'NEXT'], ...rows])];
 }
 
+/** The key comes last, so that scripts find the other columns in the same places with or without it. */
 export function jobListLines(jobs: readonly JobInfo[]): string[] {
+  const hasKeys = jobs.some(({ key }) => key !== undefined);
   const rows = jobs.map((job) => [
     job.id,
     job.state,
@@ -51,8 +53,9 @@ export function jobListLines(jobs: readonly JobInfo[]): string[] {
     timeText(job.dueAt ?? job.failedAt ?? job.completedAt) ?? '-',
     shortened(JSON.stringify(job.state === 'completed' ? job.result : job.data)),
     shortened(job.error),
+    ...(hasKeys ? [shortened(job.key)] : []),
   ]);
-  return table([['ID', 'STATE', 'ATTEMPTS', 'TIME', 'DATA', 'ERROR'], ...rows]);
+  return table([['ID', 'STATE', 'ATTEMPTS', 'TIME', 'DATA', 'ERROR', ...(hasKeys ? ['KEY'] : [])], ...rows]);
 }
 
 /** The lines of an error are indented, so none can pass for a field. */
