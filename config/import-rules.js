@@ -54,6 +54,7 @@ const shared = ['base', 'core/ports', 'config/config'];
 const library = [
   'client/abort',
   'client/limits',
+  'client/keys/json-text',
   'client/flotilla-error',
   'client/library-hooks',
   'client/arguments/option-checker',

@@ -77,6 +77,12 @@ describe('a failure', () => {
     expect([failures, await through().result('x')]).toMatchObject([[{ dead: false }], 7]);
   });
 
+  it('is not called a dead letter if the handler throws after its commit', async () => {
+    const { failures } = workThrough({}, ({ commit }) => commit(() => 7).then(fail));
+    await expect.poll(() => failures).toMatchObject([{ dead: false }]);
+    expect(await through().result('x')).toBe(7);
+  });
+
   it('is not called a dead letter if the job is cancelled first', async () => {
     const cancelling = firstEnding((send) => through().cancel('x').then(send));
     const { failures } = workThrough(cancelling, fail);
@@ -167,4 +173,15 @@ describe('a handler that hangs', () => {
     await worker.stop();
     expect([result, errors]).toEqual(['done', []]);
   });
+});
+
+it.each<[string, (job: Job<number>) => unknown]>([
+  ['result.ids (Set)', () => ({ ids: new Set([1]) })],
+  ['result (NaN)', () => NaN],
+  ['result (Map)', ({ commit }) => commit(() => new Map([[1, 2]]))],
+])('warns that JSON loses %s', async (part, handler) => {
+  const { calls } = spyOnWarnings();
+  workThrough({}, handler);
+  await through().result('x');
+  expect(calls).toMatchObject([[expect.stringContaining(part), { code: 'FLOTILLA_JSON_DATA_LOSS' }]]);
 });

@@ -6,6 +6,7 @@
  */
 import type { Tx } from '../../connect.ts';
 import { invalidArgument } from '../../flotilla-error.ts';
+import { jsonText } from '../../keys/json-text.ts';
 import { durationMs } from '../../library/arguments.ts';
 import { refusal } from '../../library/errors.ts';
 import { inOrder } from '../../library/in-order.ts';
@@ -102,7 +103,7 @@ export function completion({ keepMs }: Work, { shard, id, state }: Claim, result
     kept: put(shard.key('results', id), value, keepMs),
   });
   try {
-    const text = JSON.stringify({ ...stored, result });
+    const text = jsonText({ ...stored, result });
     if (Buffer.byteLength(text) > resultBytesMax) throw new Error(`It has more than ${resultBytesMax} bytes as JSON.`);
     return keeping(text);
   } catch (cause) {
