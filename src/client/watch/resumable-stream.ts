@@ -297,7 +297,7 @@ export class ResumableStream {
   /** Throws if the cluster was replaced. Warns if no node is left and `failure` needs an operator. */
   async #reportIfLasting({ foreign, tlsFailed }: HttpFailure): Promise<void> {
     const { pin, nodes } = this.#parts;
-    if (foreign === 'cluster') {
+    if (foreign === 'cluster' || nodes.allFailed()) {
       const error = await pin.replacement(this.#begun ? undefined : Math.max(1, this.#leftToStartMs()), this.#signal);
       if (error !== undefined) throw this.#begun ? error : unreachableBecause(error);
     }
