@@ -32,7 +32,8 @@ export interface StartOptions {
 }
 
 export function start(words: readonly string[], options: StartOptions = {}): Running {
-  const own = Object.entries(process.env).filter(([name]) => !name.startsWith('FLOTILLA_'));
+  // Node.js parses the extra certificates at every start, which can take a quarter of a command's time.
+  const own = Object.entries(process.env).filter(([name]) => !/^(FLOTILLA_|NODE_EXTRA_CA_CERTS$)/.test(name));
   const child = spawn(process.execPath, [options.script ?? program, ...words], {
     env: { ...Object.fromEntries(own), ...options.environment },
     stdio: ['pipe', 'pipe', 'pipe'],

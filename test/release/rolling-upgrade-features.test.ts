@@ -63,14 +63,14 @@ function startUser(store: Store, name: string, level: number) {
 describe.each([
   { commit: 'ead60f5', releasedVersion: '0.1.0', level: 2 },
   { commit: '996b77d4', releasedVersion: '0.2.0', level: 3 },
-  { commit: '1d702b92', releasedVersion: '0.3.0', level: 4 },
+  { commit: '1d702b92', releasedVersion: '0.3.0', level: 4, partitions: 12 },
   { commit: '11f499e6', releasedVersion: '0.4.0', level: 5 },
-])('$commit', ({ commit, releasedVersion, level }) => {
+])('$commit', ({ commit, releasedVersion, level, partitions }) => {
   const release = useRelease(commit);
   const raisesLevel = level < supportedLevel;
 
   test('a rolling upgrade, a rollback, finalizing and splits disturb no write, watch, transaction, lease or lock', async () => {
-    const { cluster, client, urls } = await startReleased(release);
+    const { cluster, client, urls } = await startReleased(release, partitions);
     const stores = Object.entries({
       released: client.connect(urls, { timeoutMs: 30_000 }),
       current: connect(urls, { timeoutMs: 30_000 }),

@@ -35,10 +35,11 @@ export function startWriter(store: Store, name: string) {
   return Object.assign(writer, { done: write().catch((error: unknown) => writer.errors.push(error)) });
 }
 
-export async function startReleased(release: string) {
+/** By default each node leads one partition. More make every transaction, restart and split slower. */
+export async function startReleased(release: string, partitions = 3) {
   const testing = (await load(release, 'testing/cluster.js')) as { startCluster: typeof startCluster };
   const client = (await load(release, 'client/connect.js')) as { connect: typeof connect };
-  const cluster = await testing.startCluster();
+  const cluster = await testing.startCluster({ partitions });
   onTestFinished(() => cluster.close());
   return { cluster, client, urls: cluster.nodes.map(({ url }) => url) };
 }
@@ -71,10 +72,11 @@ export async function splitAt(store: Store, partition: number, { nodeId }: TestN
   await expect.poll(() => store.cluster.partitioning(), patience).toMatchObject({ count: count + 1, splits: [] });
 }
 
-/** Splits each of the release's twelve partitions, while the clients keep writing. */
+/** Doubles the number of partitions, while the clients keep writing. */
 export async function splitAll(store: Store, keepWriting: () => Promise<unknown>) {
-  await store.cluster.setPartitions({ count: 24 });
+  const count = 2 * (await store.cluster.partitioning()).count;
+  await store.cluster.setPartitions({ count });
   await keepWriting();
-  await expect.poll(() => store.cluster.partitioning(), { timeout: 120_000 }).toMatchObject({ count: 24, splits: [] });
+  await expect.poll(() => store.cluster.partitioning(), { timeout: 120_000 }).toMatchObject({ count, splits: [] });
   await keepWriting();
 }

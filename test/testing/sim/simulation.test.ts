@@ -38,7 +38,7 @@ describe('no invariant is violated', () => {
   });
 
   test('by a seed that selects splits', () => {
-    const { status, output } = flotilla('sim', '--seed', '4');
+    const { status, output } = flotilla('sim', '--seed', '4', '--seconds', '15');
     expect(status, output).toBe(0);
     expect(output).toMatch(/ [1-9] partitions split/);
   });
