@@ -41,7 +41,8 @@ test(
     await Promise.all(apps.map((app) => app.kill())).then(progress);
     await expect.poll(() => store.count('cancelled/'), patience).toBeGreaterThan(3);
     await store.set('stop', '');
-    await expect.poll(() => store.count('jobs/jobs/'), patience).toBe(1);
+    // A count is not atomic: it can miss the schedule's job on its way to another partition, and count another instead.
+    await expect.poll(() => all(store.scan('jobs/jobs/', { consistency: 'snapshot' })), patience).toHaveLength(1);
     expect(apps.flatMap(({ exitCodes }) => exitCodes)).toEqual([]);
 
     const keys = await all(store.scan({ consistency: 'snapshot' }));
