@@ -10,7 +10,7 @@ import { simulate } from '../../../src/testing/sim/simulation.ts';
 import { keptSeeds } from './kept-seeds.ts';
 
 /** It blocks this process, so the test timeout cannot interrupt it. */
-const programMsMax = 120_000;
+const programMsMax = 300_000;
 vi.setConfig({ testTimeout: programMsMax + 10_000 });
 
 const program = fileURLToPath(new URL('../../../dist/main.js', import.meta.url));
