@@ -3,6 +3,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../src/client/connect.ts';
 import { startCluster, type TestCluster, type TestNode } from '../../src/testing/cluster.ts';
 import { ClientWorkload } from './support/client-workload.ts';
+import { pauseLoadUntilListening } from './support/load-pause.ts';
 import { sharedRequests } from './support/shared-requests.ts';
 
 const partitions = 6;
@@ -35,7 +36,7 @@ test('the history is linearizable, no write is lost or doubled, and not_applied 
     const killed = await cluster.mostLeading();
     await killed.kill();
     await workload.progress(500);
-    await killed.restart();
+    await pauseLoadUntilListening(killed, killed.restart());
     await recover();
 
     // The node wakes up as a deposed leader, with requests in its sockets that have since been retried elsewhere.

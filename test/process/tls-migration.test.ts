@@ -7,6 +7,7 @@ import { createCa } from '../../src/network/pki/certificates.ts';
 import { startCluster, type TestNode } from '../../src/testing/cluster.ts';
 import { HttpClient } from '../../src/testing/http.ts';
 import { issue, writePem } from '../network/sockets/pki.ts';
+import { loadResumed, pauseLoadUntilListening } from './support/load-pause.ts';
 import { ManualPage } from './support/page-shell.ts';
 
 const writers = 4;
@@ -22,6 +23,7 @@ function startLoad(name: string, urls: readonly string[], options: ConnectOption
   const state = { written: 0, stopped: false, problems: [] as string[] };
   const write = async (key: string): Promise<void> => {
     for (let count = 1; !state.stopped; count += 1) {
+      await loadResumed();
       const { value } = await store.increment(key);
       if (Number(value) !== count) throw new Error(`${key} is ${value} after ${count} increments`);
       state.written += 1;
@@ -68,7 +70,8 @@ it('moves a plaintext cluster to TLS and tokens without a failed write', { timeo
       configure(node, 'tls', tls);
       await node.kill('SIGTERM');
       expect(await node.exited()).toEqual({ code: 0, signal: null });
-      await node.restart();
+      for (const load of loads) await load.expectProgress();
+      await pauseLoadUntilListening(node, node.restart());
       for (const load of loads) await load.expectProgress();
     }
   };
@@ -120,7 +123,7 @@ it('moves a plaintext cluster to TLS and tokens without a failed write', { timeo
     await node.kill('SIGTERM');
     rmSync(node.dataDir, { recursive: true });
     writeFileSync(configFile(node), readFileSync(configFile(node), 'utf8').replaceAll('http://', `${scheme}//`));
-    await node.restart();
+    await pauseLoadUntilListening(node, node.restart());
     const progress = async (): Promise<object> => {
       const read = async (path: string): Promise<object> =>
         (await http.request('GET', `${tlsUrls[index]}${path}`, { token })).json() as object;

@@ -9,6 +9,7 @@ import { supportedLevel } from '../../src/base/feature-levels.ts';
 import { connect, type Content, type Store } from '../../src/client/connect.ts';
 import type { TestNode } from '../../src/testing/cluster.ts';
 import { ClientWorkload } from '../process/support/client-workload.ts';
+import { loadResumed } from '../process/support/load-pause.ts';
 import { checkThroughAdapters, writeThroughAdapters } from './support/adapters.js';
 import { workingTree } from './support/builds.js';
 import { replacer, splitAll, splitAt, startReleased, startWriter, useRelease } from './support/upgrade.ts';
@@ -34,6 +35,7 @@ function startUser(store: Store, name: string, level: number) {
   const user = { rounds: 0, stopped: false, errors: [] as unknown[] };
   const run = async () => {
     for (; !user.stopped; user.rounds += 1) {
+      await loadResumed();
       const [from, to] = [accounts[user.rounds % 4]!, accounts[(user.rounds + 1) % 4]!];
       await store.transaction(async (tx) => {
         tx.set(from, String(numberIn(await tx.get(from)) - user.rounds));
@@ -84,8 +86,8 @@ describe.each([
       await store.set(`kept/${name}`, '', { lease: leases[index]! });
 
     const keepWriting = async () => {
-      for (const worker of [...writers, ...users]) {
-        const goal = worker.rounds + 3;
+      const goals = [...writers, ...users].map((worker) => ({ worker, goal: worker.rounds + 3 }));
+      for (const { worker, goal } of goals) {
         await expect.poll(() => worker.rounds >= goal || worker.errors.length > 0, { timeout: 60_000 }).toBe(true);
         expect(worker.errors).toEqual([]);
       }

@@ -31,8 +31,8 @@ test('a rolling upgrade, a rollback, finalizing and splits fail no write, lose n
   ];
   for (const { store } of writers) onTestFinished(() => store.close());
   const keepWriting = async () => {
-    for (const { watched, errors } of writers) {
-      const goal = watched.length + 20;
+    const goals = writers.map(({ watched, errors }) => ({ watched, errors, goal: watched.length + 20 }));
+    for (const { watched, errors, goal } of goals) {
       await expect.poll(() => watched.length >= goal || errors.length > 0, { timeout: 60_000 }).toBe(true);
       expect(errors).toEqual([]);
     }

@@ -16,6 +16,7 @@ import { checkHistory } from '../../../src/testing/history/check.ts';
 import { describeViolation } from '../../../src/testing/history/describe.ts';
 import type { Operation } from '../../../src/testing/history/types.ts';
 import { seededRandom } from '../../seed.ts';
+import { loadResumed } from './load-pause.ts';
 
 const random = seededRandom('client workload');
 
@@ -80,7 +81,10 @@ export class ClientWorkload {
   constructor(options: WorkloadOptions) {
     this.#options = options;
     const caller = async (): Promise<void> => {
-      while (!this.#stopped) await this.#call();
+      while (!this.#stopped) {
+        await this.#call();
+        await loadResumed();
+      }
     };
     const callers = Array.from({ length: options.callers }, caller);
     this.#running = Promise.all(callers.map((done) => done.catch((error: unknown) => this.#errors.push(error))));

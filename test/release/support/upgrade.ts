@@ -4,6 +4,7 @@ import { beforeAll, expect, onTestFinished } from 'vitest';
 import type { connect, Store } from '../../../src/client/connect.ts';
 import type { startCluster, TestCluster, TestNode } from '../../../src/testing/cluster.ts';
 import type { NodeProcess } from '../../../src/testing/node-process.ts';
+import { loadResumed, pauseLoadUntilListening } from '../../process/support/load-pause.ts';
 import { buildOnce, cachedBuild, launch, load } from './builds.js';
 
 /** Builds a release for the tests of the calling suite, and returns its directory, which they must not change. */
@@ -18,6 +19,7 @@ export function startWriter(store: Store, name: string) {
   const write = async () => {
     let { etag } = await store.set(name, '0');
     for (; !writer.stopped; writer.rounds += 1) {
+      await loadResumed();
       ({ etag } = await store.set(name, String(writer.rounds + 1), { ifMatch: etag }));
       const put = { op: 'put', value: name, ifNoneMatch: '*', ttl: '1h' } as const;
       const results = await store.batch(
@@ -54,7 +56,7 @@ export function replacer(cluster: TestCluster, keepWriting: () => Promise<unknow
     const { node, ready } = await launch(build, cluster.dataRoot, config);
     running.set(member, node);
     onTestFinished(() => node.kill());
-    await ready;
+    await pauseLoadUntilListening(member, ready);
     await expect.poll(async () => (await cluster.request('GET', '/readyz', { node: member })).status).toBe(200);
     await keepWriting();
   };

@@ -1,0 +1,36 @@
+/**
+ * Background load takes all the processor time that it can get, so a node starts several times slower beside it. Until
+ * the node listens, the others cannot tell it from a stopped one, so load in that time tests nothing new.
+ */
+import { once } from 'node:events';
+import { connect } from 'node:net';
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { TestNode } from '../../../src/testing/cluster.ts';
+
+let pause: Promise<void> | undefined;
+
+/** A workload awaits this before each of its rounds. */
+export const loadResumed = () => pause;
+
+/** Awaits `ready`, and pauses the load until the node's peer port is open. The node rejoins and catches up under load. */
+export async function pauseLoadUntilListening({ peer }: TestNode, ready: Promise<void>) {
+  const start = { hasEnded: false };
+  const listening = async () => {
+    while (!start.hasEnded && !(await accepts(peer))) await sleep(20);
+  };
+  pause = listening();
+  await ready.finally(() => (start.hasEnded = true));
+}
+
+async function accepts(address: string) {
+  const [host, port] = address.split(':');
+  const socket = connect(Number(port), host);
+  try {
+    await once(socket, 'connect');
+    return true;
+  } catch {
+    return false;
+  } finally {
+    socket.destroy();
+  }
+}
