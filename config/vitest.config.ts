@@ -113,6 +113,8 @@ export default defineConfig({
     execArgv: nodeFlags,
     // Otherwise each project transforms the sources again. The key includes a module's id, which holds any patch.
     experimental: { fsModuleCache: true },
+    // Builds, also those of releases, run as they are. Transformed, they would load and run more slowly.
+    server: { deps: { external: [/\/dist\/.*\.js$/] } },
     // Many files start a cluster, which keeps a second core busy.
     maxWorkers: Math.max(2, Math.floor(availableParallelism() / 2)),
     sequence: { sequencer: Sequencer },

@@ -7,27 +7,20 @@ import { recordedFile, releases, workingTree } from './support/builds.js';
 import { surfaces } from './support/surface.js';
 import { changesSince, typeChanges } from './support/type-changes.ts';
 
-/** The commands are read by starting about a hundred processes in turn. */
-const surfaceTimeoutMs = 400_000;
-
-test.each(Object.entries(surfaces))(
-  'nothing released is missing: %s',
-  async (name, describe) => {
-    const current = new Set(await describe(workingTree));
-    // The first recording has no list of defaults.
-    for (const commit of releases.slice(name === 'defaults' ? 1 : 0)) {
-      const released = readFileSync(recordedFile(commit, `${name}.txt`), 'utf8')
-        .trimEnd()
-        .split('\n');
-      expect(released.length).toBeGreaterThan(10);
-      expect(
-        released.filter((fact) => !current.has(fact)),
-        commit,
-      ).toEqual([]);
-    }
-  },
-  surfaceTimeoutMs,
-);
+test.each(Object.entries(surfaces))('nothing released is missing: %s', async (name, describe) => {
+  const current = new Set(await describe(workingTree));
+  // The first recording has no list of defaults.
+  for (const commit of releases.slice(name === 'defaults' ? 1 : 0)) {
+    const released = readFileSync(recordedFile(commit, `${name}.txt`), 'utf8')
+      .trimEnd()
+      .split('\n');
+    expect(released.length).toBeGreaterThan(10);
+    expect(
+      released.filter((fact) => !current.has(fact)),
+      commit,
+    ).toEqual([]);
+  }
+});
 
 /** `client-package.test.ts` checks both packages as they are installed. */
 test('the types are compatible with those of every release', () => {

@@ -2,10 +2,8 @@
  * Describes the public surface of a build as a list of facts, one per line. A compatible change only adds facts.
  * Descriptions and messages are not part of the surface.
  */
-import { execFile } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { promisify } from 'node:util';
 import ts from 'typescript';
 import { load } from './builds.js';
 
@@ -120,24 +118,29 @@ async function packageExports(build) {
   return facts;
 }
 
-/** Read from `--help`, recursively. */
-async function commands(build, words = []) {
-  const { stdout } = await promisify(execFile)(process.execPath, [join(build, 'dist/flotilla.js'), ...words, '--help']);
-  const at = ['flotilla', ...words].join(' ');
-  const positional = stdout.split('\n')[0].match(/[<[](?!options|command)[^ ]+/g) ?? [];
+async function commands(build) {
+  const { buildProgram } = await load(build, 'cli/program.js');
+  return commandFacts(buildProgram(), 'flotilla');
+}
+
+/** Read from the text of `--help`, recursively. */
+function commandFacts(command, at) {
+  const help = command.helpInformation();
+  const positional = help.split('\n')[0].match(/[<[](?!options|command)[^ ]+/g) ?? [];
   const facts = positional.flatMap((name, index) => [
     `${at} argument ${index}`,
     ...(name.startsWith('[') ? [`${at} argument ${index} optional`] : []),
   ]);
-  for (const [, flags, value] of stdout.matchAll(/^ {2}((?:-\w, )?--[\w-]+)( [<[])?/gm)) {
+  for (const [, flags, value] of help.matchAll(/^ {2}((?:-\w, )?--[\w-]+)( [<[])?/gm)) {
     for (const flag of flags.split(', ')) facts.push(`${at} ${flag}${value === undefined ? '' : ' VALUE'}`);
   }
   // Commands are listed under one heading, or under several by task.
-  const sections = stdout.split('\n\n').filter((section) => /^(?!Options|Arguments|Examples)[\w ]+:\n/.test(section));
+  const sections = help.split('\n\n').filter((section) => /^(?!Options|Arguments|Examples)[\w ]+:\n/.test(section));
   const list = sections.join('\n');
   for (const [, names] of list.matchAll(/^ {2}(?!help)([\w|-]+)/gm)) {
     for (const name of names.split('|')) facts.push(`${at} ${name}`);
-    facts.push(...(await commands(build, [...words, names.split('|')[0]])));
+    const subcommand = command.commands.find((one) => one.name() === names.split('|')[0]);
+    facts.push(...commandFacts(subcommand, `${at} ${subcommand.name()}`));
   }
   return facts;
 }
