@@ -599,7 +599,9 @@ describe('a worker', () => {
       prefixes.push(prefix);
       return prefixes.length > 4 && !prefix.includes('{') ? Promise.reject(failed('no_leader')) : send();
     }
-    work(through({ watch, page }));
+    // A shard that is still checking the worker's key at the next poll reads by itself, so that check takes no time.
+    const getMany = (_: unknown, keys: string[]) => Promise.resolve(keys.map((key) => ({ key })));
+    work(through({ watch, page, getMany }));
     await expect.poll(() => prefixes.length).toBeGreaterThan(40);
     expect(prefixes.findLastIndex((prefix) => !prefix.includes('{'))).toBe(5);
   });
