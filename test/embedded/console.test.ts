@@ -31,6 +31,29 @@ it('gets the response of a host that has already closed the connection', async (
   }
 });
 
+/** Gives the first N responses for a key `refused-N` the status of a host that is shutting down. */
+const refusals = `
+  const { prototype } = require('http').ClientRequest;
+  const { emit } = prototype;
+  const counts = {};
+  prototype.emit = function (event, ...rest) {
+    if (event === 'response') {
+      const request = this.method + this.path;
+      counts[request] = (counts[request] ?? 0) + 1;
+      if (counts[request] <= Number(this.path.split('refused-')[1])) rest[0].statusCode = 503;
+    }
+    return emit.call(this, event, ...rest);
+  };`;
+
+it('repeats a read that the host refuses with 503, but not a write, and not forever', async () => {
+  const directory = scratchDirectory();
+  await startPlain(directory);
+  const url = await startConsole(directory, preloading(refusals));
+  expect((await fetch(new URL('refused-2', url))).status).toBe(404);
+  expect((await fetch(new URL('refused-100', url))).status).toBe(503);
+  expect((await fetch(new URL('refused-1', url), { method: 'PUT', body: 'value' })).status).toBe(503);
+});
+
 it('fails no read while the application restarts, and waits with a write until there is a host', async () => {
   const directory = scratchDirectory();
   const first = await startPlain(directory);

@@ -17,7 +17,7 @@ export interface ConsoleFlags {
   readonly port?: number;
 }
 
-/** A host that ends drops the requests that it has. Only a read can safely be sent again. */
+/** A host that ends drops the requests that it has, or refuses them with 503. Only a read can safely be sent again. */
 const readAttemptsMax = 3;
 
 export async function runConsole({ data, port = 0 }: ConsoleFlags): Promise<void> {
@@ -54,6 +54,12 @@ function forward(
   const isRead = incoming.method === 'GET' || incoming.method === 'HEAD';
   const outgoing = request({ ...to, method: incoming.method, headers: { ...incoming.headers, connection: 'close' } });
   outgoing.on('response', (answer) => {
+    if (answer.statusCode === 503 && isRead && attempt < readAttemptsMax) {
+      // The end of this connection must not cause a second retry.
+      outgoing.removeAllListeners('error').on('error', () => undefined);
+      answer.resume();
+      return forward(incoming, response, to, attempt + 1);
+    }
     // The token must not reach another site as the referrer.
     response
       .writeHead(answer.statusCode ?? 502, { ...answer.headers, 'referrer-policy': 'same-origin' })
