@@ -37,8 +37,17 @@ const common = {
 const { output } = await build({
   ...common,
   input: { flotilla: `${directory}/main.js`, 'bundle/embedded-worker': `${directory}/embedded/launcher.js` },
-  output: { dir: directory, format: 'esm', entryFileNames: '[name].js', chunkFileNames: 'bundle/[name].js' },
+  // An import reads every export of a built-in module, and since Node 22 those of this one load a WebSocket client.
+  plugins: [...common.plugins, requiredOnDemand(['node:http'])],
+  output: {
+    dir: directory,
+    format: 'esm',
+    comments: false,
+    entryFileNames: '[name].js',
+    chunkFileNames: 'bundle/[name].js',
+  },
 });
+for (const { fileName, code } of output) writeFileSync(`${directory}/${fileName}`, inAscii(code));
 const nodeScript = `${directory}/bundle/embedded-node.js`;
 await build({
   ...common,
@@ -68,7 +77,7 @@ function inAscii(script) {
   return script.replace(/[\u0080-\uffff]/g, escape);
 }
 
-/** A script requires its external packages at its start. These wait for the first module that imports them. */
+/** A bundle loads its external packages at its start. These are required by the first module that imports them. */
 function requiredOnDemand(names) {
   const prefix = '\0on-demand:';
   return {
