@@ -1,6 +1,16 @@
 /** Runs nodes from any build of Flotilla: the working tree or a released commit. */
 import { execFile } from 'node:child_process';
-import { cpSync, existsSync, mkdirSync, mkdtempSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir, userInfo } from 'node:os';
 import { dirname, join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
@@ -16,17 +26,34 @@ export const releases = ['d795091', 'ead60f5', '996b77d4', '1d702b92', '11f499e6
 /** @type {(commit: string, name: string) => string} */
 export const recordedFile = (commit, name) => join(workingTree, 'test/release', commit, name);
 
-/** Builds a commit of this repository in `directory`, with the dependencies it was released with. */
-export async function buildCommit(commit, directory) {
+/**
+ * Builds a commit of this repository in `directory`, with the runtime dependencies it was released with. The build tools
+ * come from the working tree, through a link in the parent folder. Installing them, and checking types, would take
+ * most of the time.
+ */
+async function buildCommit(commit, directory) {
   mkdirSync(directory, { recursive: true });
   const archive = join(directory, 'source.tar');
   await run('git', ['archive', '--output', archive, commit], { cwd: workingTree }).catch((cause) => {
     throw new Error(`Commit ${commit} is not available. Use a full clone, or run "git fetch --unshallow".`, { cause });
   });
   await run('tar', ['-xf', archive], { cwd: directory });
-  await run('npm', ['ci', '--prefer-offline', '--include=dev'], { cwd: directory });
-  // Except in the first release, `npm ci` has already built it.
-  if (!existsSync(join(directory, 'dist'))) await run('npm', ['run', 'build'], { cwd: directory });
+  dependOnPeers(join(directory, 'package.json'));
+  await run('npm', ['ci', '--prefer-offline', '--omit=dev', '--ignore-scripts', '--no-audit'], { cwd: directory });
+  const tools = join(workingTree, 'node_modules');
+  symlinkSync(tools, join(dirname(directory), 'node_modules'));
+  await run(join(tools, '.bin/tsc'), ['--noCheck', '--declaration', 'false'], { cwd: directory });
+  await run(process.execPath, ['config/bundle.js', 'dist'], { cwd: directory });
+}
+
+/** The adapters load their peer libraries, which a release locks as development dependencies. */
+function dependOnPeers(manifestFile) {
+  const { peerDependencies = {}, ...manifest } = JSON.parse(readFileSync(manifestFile, 'utf8'));
+  for (const name of Object.keys(peerDependencies)) {
+    manifest.dependencies[name] = manifest.devDependencies[name];
+    delete manifest.devDependencies[name];
+  }
+  writeFileSync(manifestFile, JSON.stringify(manifest));
 }
 
 /**
@@ -40,15 +67,17 @@ export async function buildOnce(commit) {
   const target = cachedBuild(commit);
   if (existsSync(target)) return;
   mkdirSync(dirname(target), { recursive: true, mode: 0o700 });
-  const directory = mkdtempSync(`${target}-`);
+  const scratch = mkdtempSync(`${target}-`);
+  const directory = join(scratch, 'build');
   try {
     await buildCommit(commit, directory);
     // The rename is atomic, so the target is either absent or complete.
     renameSync(directory, target);
   } catch (error) {
-    rmSync(directory, { recursive: true });
     // Another test may have finished the same build first.
     if (!existsSync(target)) throw error;
+  } finally {
+    rmSync(scratch, { recursive: true });
   }
 }
 
@@ -70,10 +99,15 @@ export function load(build, path) {
  * Starts a node that keeps its files in `directory`. `ready` resolves when it prints its ready line.
  * @returns {Promise<{ node: import('../../../src/testing/node-process.ts').NodeProcess, ready: Promise<void> }>}
  */
-export async function launch(build, directory, config) {
+export async function launch(build, directory, config, environment = {}) {
   const { NodeProcess } = await load(build, 'testing/node-process.js');
   const dataDir = join(directory, config.nodeId);
   writeFileSync(`${dataDir}.json`, JSON.stringify({ ...config, dataDir }));
-  const node = new NodeProcess({ nodeId: config.nodeId, configFile: `${dataDir}.json`, logFile: `${dataDir}.log` });
+  const node = new NodeProcess({
+    nodeId: config.nodeId,
+    configFile: `${dataDir}.json`,
+    logFile: `${dataDir}.log`,
+    environment,
+  });
   return { node, ready: node.start() };
 }
