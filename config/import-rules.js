@@ -97,7 +97,14 @@ const modules = {
   'client/import-export': { values: ['api/backup', 'client/connect', 'api/ttl', ...shared], packages: ['node:'] },
   /** Runs in the browser, and reaches the node only through the public API. It runs the queue's own transitions. */
   console: {
-    values: ['base/errors', 'base/key-hash', 'api/limits', 'client/queue/jobs', 'client/library/errors'],
+    values: [
+      'base/abandoned-splits',
+      'base/errors',
+      'base/key-hash',
+      'api/limits',
+      'client/queue/jobs',
+      'client/library/errors',
+    ],
     types: ['api'],
     packages: [
       'preact',

@@ -21,18 +21,35 @@ const long = [
   /^release\/(?!(surface|parsed-texts)$)/,
   /^(lint$|soak$|seeded-)/,
   /^cli\/(installed|launcher|client|cluster|delete|import-export|lock|queue|tools)$/,
-  /^cli\/(cut-output|exact-input|hang-up|replaced-cluster)$/,
+  /^cli\/(cut-output|exact-input|hang-up|replaced-cluster|splits)$/,
   /^client\/(adapters\/.*|buffered-writes|collection-(builds|bulk)|failures|locks|node-lost|ranges|stale-pool|watch-leader)$/,
   /^client\/queue-model$/,
   /^cluster\/placement\/planner-scale$/,
   /^embedded\/(?!contract$|port-socket$)/,
   /^core\/raft\/random-faults$/,
-  /^server\/node\/(large-records|lock-contention|move-kills|quotas)$/,
+  /^server\/node\/(auto-partitions|split-control|large-records|lock-contention|move-kills|quotas)$/,
   /^server\/node\/(ranges|replication-factor|restore|transactions|two-rounds)$/,
   /^server\/(node\/quarantine\/quarantined-replicas|recovery\/unquarantine)$/,
   /^storage\/(damage|damage-campaign|install|leveldb-log-damage|power-cut)$/,
-  /^testing\/sim\/(simulation|random-runs|idle|faults\/.*|checkers\/(digest-checker|raft-checker-walk)|world\/disk)$/,
+  /^testing\/sim\/(simulation|campaigns|random-runs|idle|faults\/.*|checkers\/(digest-checker|raft-checker-walk)|world\/disk)$/,
 ];
+
+/** The part of the long suite that mostly starts commands and applications. `.ci/run` runs it on another Node. */
+const commands = [
+  /^(cli|embedded)\//,
+  /^process\/(docs-.*|client-runtimes|client-tools|deploy)$/,
+  /^release\/(client-package|install)$/,
+  /^(lint|soak)$/,
+];
+
+/** The part of the long suite that runs on virtual time. `.ci/run` runs it beside the others, at a low priority. */
+const simulated = [
+  /^(client\/queue-model|seeded-bugs)$/,
+  /^(cluster|core|server\/node)\//,
+  /^testing\/sim\/(?!campaigns$|random-runs$|world\/)/,
+];
+/** A test at a low priority may get only a few percent of a core. */
+const simulatedTimeouts = { testTimeout: 1_800_000, hookTimeout: 1_800_000 };
 
 /** The part of `npm test` that `npm run test:unit` runs. These need no build. */
 const unit = [
@@ -43,15 +60,14 @@ const unit = [
 ];
 
 /** These starve next to another file, so they run last and one at a time. */
-const serial =
-  /^(process\/(bank|client-load|crash|bad-input|move-kills|overload|lease-faults|host-loss)|cluster\/placement\/planner-scale)$/;
+const serial = /^process\/(bank|client-load|crash|bad-input|move-kills|overload|lease-faults|host-loss)$/;
 
 /**
  * These leave child processes, environment variables or patched modules behind, so each gets a process of its own. The
  * others share workers, which saves half a second of module loading per file.
  */
 const isolated =
-  /^([^/]+|(base|cli|config|embedded|process|release)\/[^/]+|testing\/(history\/cli|sim\/(simulation|random-runs|short-run))|storage\/install)$/;
+  /^([^/]+|(base|cli|config|embedded|process|release)\/[^/]+|testing\/(history\/cli|sim\/(simulation|campaigns|random-runs|short-run))|storage\/install)$/;
 
 /** In a shared worker, a repeating timer that an earlier file left running would move onto the fake clock. */
 function usesFakeTimers(file: string): boolean {
@@ -65,18 +81,25 @@ const modes = {
   serial: { maxWorkers: 1 },
 };
 
-function projectOf(file: string): string {
+function suiteOf(file: string): string {
   const matches = (pattern: RegExp): boolean => pattern.test(file);
-  const suite = long.some(matches) ? 'faults' : unit.some(matches) ? 'unit' : 'short';
+  if (!long.some(matches)) return unit.some(matches) ? 'unit' : 'short';
+  if (simulated.some(matches)) return 'faults-simulated';
+  return commands.some(matches) ? 'faults-commands' : 'faults-nodes';
+}
+
+function projectOf(file: string): string {
+  const suite = suiteOf(file);
   if (serial.test(file)) return `${suite}-serial`;
   return `${suite}-${isolated.test(file) || usesFakeTimers(file) ? 'isolated' : 'shared'}`;
 }
 
 function projectsOf(suite: string): TestProjectInlineConfiguration[] {
+  const timeouts = suite === 'faults-simulated' ? simulatedTimeouts : {};
   return Object.entries(modes).flatMap(([mode, options]) => {
     const name = `${suite}-${mode}`;
     const include = files.filter((file) => projectOf(file) === name).map((file) => `test/${file}.test.ts`);
-    return include.length === 0 ? [] : { extends: true, test: { name, include, ...options } };
+    return include.length === 0 ? [] : { extends: true, test: { name, include, ...options, ...timeouts } };
   });
 }
 
@@ -119,6 +142,6 @@ export default defineConfig({
     maxWorkers: Math.max(2, Math.floor(availableParallelism() / 2)),
     sequence: { sequencer: Sequencer },
     reporters: ['default', new StuckReporter(), new SeedReporter(), new SummaryReporter()],
-    projects: ['unit', 'short', 'faults'].flatMap(projectsOf),
+    projects: ['unit', 'short', 'faults-commands', 'faults-nodes', 'faults-simulated'].flatMap(projectsOf),
   },
 });

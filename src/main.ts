@@ -48,7 +48,7 @@ async function runNode({ config, advertiseOrigins, notices }: NodeStart): Promis
     async (addresses, { http, peer }) => {
       const own = { ...config, http: { ...config.http, advertise: http }, peer: { ...config.peer, advertise: peer } };
       const onWaiting = (reason: string): void => (findRemovalNotice(reason) ? onRemoved() : logger.info(reason));
-      await (await joinModule).askToJoin({ config: own, addresses, onWaiting });
+      await (await joinModule).askToJoin({ config: own, addresses, onWaiting, onRisk: (risk) => logger.warn(risk) });
     };
   const startNode = (joinAt: readonly string[] | undefined): Promise<RunningNode> =>
     reportingWaits({ config, certificates, logger }, async (onWaiting) =>

@@ -87,6 +87,17 @@ groups:
           description: GET /readyz names the node. Free disk space or delete keys.
           runbook: docs/operations/recovery.md#free-disk-space
 
+      # Every node reports the whole cluster's count, so increase() would also fire when a new node learns it.
+      - alert: FlotillaSplitAbandoned
+        expr: >-
+          max by (job) (flotilla_splits_abandoned_total{cause="disk"})
+          > max by (job) (flotilla_splits_abandoned_total{cause="disk"} offset 30m)
+        labels: { severity: warning }
+        annotations:
+          summary: A split was abandoned because a node was running out of disk space.
+          description: The partition keeps serving. Free disk space, then check "flotilla ops".
+          runbook: docs/operations/recovery.md#free-disk-space
+
       - alert: FlotillaOperationsFailing
         expr: >-
           sum by (job) (rate(flotilla_operations_total{outcome=~"unavailable|unknown|error"}[5m]))

@@ -127,12 +127,23 @@ const split = object(
     progress: share,
     since: time,
   },
-  { blockedBy: text },
+  { blockedBy: text, slowsWrites: { ...flag, description: 'Writes are being slowed, so that the copy can catch up.' } },
 );
+
+const abandonedSplit = object({
+  partition: count,
+  child: { ...count, description: 'No partition will ever have this id.' },
+  cause: { enum: ['cancelled', 'disk'], description: '`disk`: a node was running out of space.' },
+  at: time,
+});
 
 const partitioning = object(
   { count, target: count, auto: flag, splits: list(split) },
-  { blockedBy: { ...text, description: 'Why a split that is due has not begun.' } },
+  {
+    blockedBy: { ...text, description: 'Why a split that is due has not begun.' },
+    notice: { ...text, description: 'Describes a split that is postponed on purpose.' },
+    abandoned: { ...list(abandonedSplit), description: 'The splits that were abandoned in the last hour, if any.' },
+  },
 );
 
 const setPartitions = object(

@@ -108,12 +108,12 @@ export const schemas = {
   batchesLine: {
     oneOf: [
       object({ batch: count, servedBy: list(name), results: list(result) }),
-      object({ batch: count, servedBy: list(name), succeeded: flag, results: list(result) }),
+      object({ batch: count, servedBy: list(name), succeeded: flag, results: list(result) }, { markExpired: flag }),
       object({ batch: count, error: problem }),
     ],
   },
   session: object({ id: name, ttlMs: count }),
-  transaction: object({ succeeded: flag, results: list(result) }),
+  transaction: object({ succeeded: flag, results: list(result) }, { markExpired: flag }),
   simpleSet: {
     oneOf: [withKey({ value: text, revision: count }), withKey({ valueBase64: base64, revision: count })],
   },

@@ -13,7 +13,7 @@ export const baseLevel = 1;
 export const unknownLevel = 0;
 
 /** The highest level that this build supports. */
-export const supportedLevel = 5;
+export const supportedLevel = 6;
 
 /**
  * The level that enables each feature. An operation is listed under its `type`. Levels up to 5 are released and closed:
@@ -42,6 +42,8 @@ export const featureLevels = {
   keepLease: 3,
   incrementKeepLease: 4,
   splits: 5,
+  splitCancel: 6,
+  limitFactor: 6,
 } as const satisfies Record<string, number>;
 
 export type Feature = keyof typeof featureLevels;

@@ -83,6 +83,7 @@ export const helpGroups: Readonly<Record<string, Examples>> = {
       'flotilla partition split 3 --dry-run',
       'flotilla partition count 16 --wait',
       'flotilla partition auto on',
+      'flotilla partition cancel 3',
     ],
     rebalance: ['flotilla rebalance --dry-run'],
     replicas: ['flotilla replicas 3 --dry-run', 'flotilla replicas 3 --wait'],

@@ -207,7 +207,7 @@ function addChaos(program: Command): void {
     )
     .option('--rate <perSecond>', 'writes per second, and the same number of reads', countNumber, 300)
     .option('--faults <kinds>', 'comma-separated kinds of fault to inject')
-    .option('--splits', 'start a split before each fault')
+    .option('--splits', 'start a split before each fault, and cancel half of them')
     .option('--secure', 'require TLS and tokens (Linux only)')
     .option('--totals <file>', 'accumulate results across runs in this JSON file')
     .action(async (options: ChaosOptions) => {

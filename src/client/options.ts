@@ -269,6 +269,8 @@ export interface TxnOutcome<Succeeded, Results> {
   readonly succeeded: [Succeeded] extends [symbol] ? boolean : Succeeded;
   /** One result for each operation of the branch that ran. */
   readonly results: [Results] extends [symbol] ? readonly Exclude<BatchResult, { type: 'failed' }>[] : Results;
+  /** Set if it failed because a mark in `ranges` could no longer be checked. The range may be unchanged. */
+  readonly markExpired?: true;
 }
 
 // oxlint-disable-next-line typescript/no-explicit-any

@@ -36,3 +36,8 @@ export function formatNames(names: readonly string[]): string {
     names.length > 3 ? [...names.slice(0, 2), `${names.length - 2} more`] : names,
   );
 }
+
+/** Turns a lower-case clause from a node into a sentence. */
+export function sentence(clause: string): string {
+  return `${clause.charAt(0).toUpperCase()}${clause.slice(1)}.`;
+}

@@ -12,6 +12,7 @@ import { processFigures } from '../server/node/process-figures.ts';
 import { embeddedConfig } from './config.ts';
 import { keepPrivate } from './directory.ts';
 import { readyTimeoutMs, type ThreadData } from './messages.ts';
+import { splitDelay } from './split-delay.ts';
 import { Upkeep } from './upkeep.ts';
 
 export interface EmbeddedNode extends ConnectionServer {
@@ -26,6 +27,8 @@ export interface EmbeddedNode extends ConnectionServer {
 
 /** A process of version 0.3 may have to take over a shared store, which therefore stays at its level until it splits. */
 const sharedLevel = 4;
+/** If a shared store must be raised, a process of version 0.4 can still take it over. */
+const sharedLevelMax = 5;
 
 /** Loads the modules that a start would load on demand. */
 export async function loadNode(): Promise<void> {
@@ -42,6 +45,7 @@ export async function startEmbeddedNode(dataDir: string, data: ThreadData): Prom
     config,
     isStandalone: true,
     initialLevelMax: role === 'shared' ? sharedLevel : undefined,
+    splitDelay: splitDelay(role, config.placement, systemClock),
     dataDirAlias: directory,
     advertiseOrigins: { http: 'derived', peer: 'derived' },
     logger,
@@ -61,7 +65,7 @@ export async function startEmbeddedNode(dataDir: string, data: ThreadData): Prom
     await Promise.race([node.ready, failWhenOverdue(node)]);
     await upkeep?.start();
     // A command may be newer than the application, which could not open the directory afterwards.
-    if (role !== 'tool') await finalizeUpgrade(node, role === 'shared' ? sharedLevel : supportedLevel);
+    if (role !== 'tool') await finalizeUpgrade(node, { isShared: role === 'shared' });
   };
   const makesWay = role === 'tool' || data.isStandIn === true;
   return {
@@ -77,10 +81,11 @@ export async function startEmbeddedNode(dataDir: string, data: ThreadData): Prom
 }
 
 /** No other node has to be upgraded first, and there is no operator to run `flotilla upgrade finalize`. */
-async function finalizeUpgrade({ admin }: RunningNode, neededLevel: number): Promise<void> {
-  const { state, activeLevel } = await admin.upgradeStatus();
-  if (state !== 'raising' && activeLevel >= neededLevel) return;
-  const outcome = await admin.finalizeUpgrade(admin.nowMs() + readyTimeoutMs);
+async function finalizeUpgrade({ admin }: RunningNode, { isShared }: { readonly isShared: boolean }): Promise<void> {
+  const { state, activeLevel, nodes } = await admin.upgradeStatus();
+  if (state !== 'raising' && activeLevel >= (isShared ? sharedLevel : supportedLevel)) return;
+  const level = isShared ? Math.max(sharedLevelMax, nodes[0]?.promisedLevel ?? 0) : supportedLevel;
+  const outcome = await admin.finalizeUpgrade(admin.nowMs() + readyTimeoutMs, level);
   if (outcome.type !== 'finalized') throw new Error(`the upgrade of its data did not finish: ${outcome.detail}`);
 }
 

@@ -93,6 +93,11 @@ export interface ScanRange {
   readonly limit?: number;
   /** Read-ahead hint: about how many records the caller will consume. Unused records cost as much as used ones. */
   readonly atOnce?: number;
+  /**
+   * Lets one read take all `atOnce` records, up to about this size. Each read waits for a turn of the event loop, so
+   * with the usual short ones, a busy node writes records faster than it scans them.
+   */
+  readonly bulkBytes?: number | undefined;
   /** The caller does not need the values, which may be returned empty. */
   readonly keysOnly?: boolean;
   /** A client is listing the range, so it is worth a compaction if deleted records make the scan slow. */

@@ -64,6 +64,8 @@ export interface GroupCommitOptions {
   readonly onFailure: (error: unknown) => void;
   /** Called after each fsync, before any durability callback. For power failure tests. */
   readonly onSynced?: (database: DatabaseName) => void;
+  /** Called when a database has deleted much of a partition, so that it can return the space. */
+  readonly onBulkDelete?: (database: DatabaseName, partition: PartitionId) => void;
   readonly meter?: StorageMeter | undefined;
   /** Without it, nothing is prefetched. */
   readonly prefetch?: PrefetchOptions | undefined;
@@ -134,6 +136,7 @@ export class GroupCommit implements OfflineStorage {
       values: new ValueCache(config.valueCacheBytes),
       keys: new KeyIndexBudget(config.valueCacheBytes / 4),
       stateHeaders: new StateHeaders(recovered.stateHeaders),
+      onBulkDelete: (partition) => options.onBulkDelete?.('state', partition),
     };
     const { batchBytesMax } = config;
     const onFailure = (error: unknown): void => this.#fail(error);
@@ -300,6 +303,10 @@ export class GroupCommit implements OfflineStorage {
     return this.#group(partition).state.durableAppliedIndex();
   }
 
+  reclaimLog(partition: PartitionId): void {
+    this.#options.onBulkDelete?.('log', partition);
+  }
+
   openSnapshot(partition: PartitionId): StateSnapshot {
     return this.#snapshots.open(partition);
   }
@@ -455,6 +462,7 @@ export class GroupCommit implements OfflineStorage {
       this.#destructions.delete(work);
     }
     const emptied = group.emptied();
+    this.reclaimLog(emptied.partition);
     this.#groups.set(emptied.partition, this.#open(emptied, false));
   }
 

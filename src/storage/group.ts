@@ -49,6 +49,7 @@ export class Group {
       recovered,
       state: this.state,
       queue: options.queue,
+      onSwept: () => shared.onBulkDelete?.(recovered.partition),
       onBackgroundFailure,
     });
     this.#initialized = initialized;

@@ -124,6 +124,7 @@ export async function openLevelStorage(options: LevelStorageOptions): Promise<Le
       afterTurn: setImmediate,
       hashSecret: [randomInt(2 ** 32), randomInt(2 ** 32)],
       onFailure,
+      onBulkDelete: (name, partition) => (name === 'log' ? log : state).reclaim(partition),
       prefetch: {
         get: (key) => state.database.prefetch(key),
         poolThreads: poolThreads(),

@@ -195,7 +195,9 @@ describe('the lists', () => {
 it('a removed node is listed, but not counted as a member', async () => {
   const gone = { ...nodes[1], nodeId: 'n3', state: 'removed', replicas: 0 };
   const status: Script = ({ url }) =>
-    ok(url.pathname === '/v1/cluster' ? { clusterId: 'c', name: 'x', nodes: [...nodes, gone] } : partitions);
+    url.pathname === '/v1/cluster/operations'
+      ? ok({ operations: [] })
+      : ok(url.pathname === '/v1/cluster' ? { clusterId: 'c', name: 'x', nodes: [...nodes, gone] } : partitions);
   const { stdout } = await flotilla(['status'], status);
   expect(stdout.split('\n')[0]).toBe('cluster x: 1 of 2 nodes up, 2 partitions');
   expect(stdout).toMatch(/^ {2}n3 +removed /m);

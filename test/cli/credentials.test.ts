@@ -30,7 +30,7 @@ const token = newToken();
 const ca = await createCa();
 const [tokenFile, caFile] = [fileOf(`${token}\n`), fileOf(ca.cert)];
 const script: Script = ({ headers }) =>
-  headers.authorization === `Bearer ${token}` ? ok({ plan: {} }) : refusal('unauthenticated');
+  headers.authorization === `Bearer ${token}` ? ok({ plan: { risks: [] } }) : refusal('unauthenticated');
 const secure = await startStub(script, { tls: await issueNodeCertificate(ca, { nodeId: 'n1', hosts: ['127.0.0.1'] }) });
 const plain = await startStub(script);
 afterAll(async () => {

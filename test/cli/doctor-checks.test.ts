@@ -156,6 +156,33 @@ it('advises a split when a single partition fills a core', () => {
   ]);
 });
 
+const split = { partition: 1, child: 3, step: 'copy', progress: 0, since: new Date(nowMs) } as const;
+
+it('names each blocked split, and advises cancelling it while that is possible', () => {
+  const splits = [
+    { ...split, blockedBy: 'a key is locked' },
+    { ...split, partition: 2, child: 4, step: 'prune', blockedBy: 'n2 lags' } as const,
+  ];
+  expect(problems({ all: { partitioning: { count: 3, target: 4, auto: false, splits } } })).toEqual([
+    expect.stringMatching(/^warn partitions: .*a key is locked \(splitting partition 1\).*partition cancel 1"/),
+    expect.stringMatching(/^warn partitions: .*n2 lags.*no longer be cancelled/),
+  ]);
+});
+
+it('does not call a split that was abandoned for lack of space waiting', () => {
+  const blockedBy = 'a split was abandoned for lack of disk space, so none starts by itself for 60 minutes';
+  expect(problems({ all: { partitioning: { count: 1, target: 1, auto: false, splits: [], blockedBy } } })).toEqual([
+    expect.stringMatching(/^warn partitions: a split was abandoned.*--dry-run/),
+  ]);
+});
+
+it('does not warn of a split that is postponed, slows writes or was cancelled', () => {
+  const abandoned = [{ partition: 1, child: 2, cause: 'cancelled', at: new Date(nowMs) } as const];
+  const splits = [{ ...split, slowsWrites: true }];
+  const partitioning = { count: 1, target: 2, auto: true, notice: 'auto waits', splits, abandoned };
+  expect(problems({ all: { partitioning } })).toEqual([]);
+});
+
 it('advises switching auto off when it keeps the leaders on a full core', () => {
   const partitioning = { count: 2, target: 2, auto: true, splits: [] };
   const { status, history } = together(fullMinute).all!;

@@ -36,6 +36,15 @@ test('a node that the cluster could not reach retries, and reports that once', a
   expect(member?.requests).toHaveLength(3);
 });
 
+test('a node reports the risks of its join', async () => {
+  const risks = ['the cluster splits into 16 partitions in 10 minutes'];
+  const plan = { moves: [], replicas: 0, bytes: 0, fraction: 0, ideal: 0, risks };
+  member = await startStub(() => ({ ...ok({ plan }), status: 202 }));
+  const said: string[] = [];
+  await askToJoin({ config, addresses: [member.url], onWaiting: () => undefined, onRisk: (risk) => said.push(risk) });
+  expect(said).toEqual(risks);
+});
+
 test('a node that is refused permanently does not retry', async () => {
   await expect(join(() => refusal('change_refused'))).rejects.toThrow('The stub says change_refused.');
   expect(member?.requests).toHaveLength(1);

@@ -84,6 +84,7 @@ const calls: Record<Exclude<keyof typeof optionCheckers, Untested>, (options: ne
   certificates: (options) => store.cluster.certificates(options),
   removeNode: (options) => store.cluster.removeNode('n3', options),
   setReplicas: (options) => store.cluster.setReplicas(3, options),
+  cancelSplits: (options) => store.cluster.cancelSplits(options),
   splitPartition: (options) => store.cluster.splitPartition(1, options),
   setPartitions: (options) => store.cluster.setPartitions({ count: 2 }, options),
   partitioning: (options) => store.cluster.partitioning(options),

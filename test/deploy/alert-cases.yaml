@@ -231,6 +231,23 @@ tests:
               runbook: docs/operations/recovery.md#free-disk-space
       - { alertname: FlotillaDiskFull, eval_time: 12m, exp_alerts: [] }
 
+  - name: a split is cancelled, and later one runs out of disk space
+    interval: 1m
+    input_series:
+      - { series: 'flotilla_splits_abandoned_total{job="flotilla",instance="n1",cause="cancelled"}', values: 0x30 1x50 }
+      - { series: 'flotilla_splits_abandoned_total{job="flotilla",instance="n1",cause="disk"}', values: 0x40 1x40 }
+    alert_rule_test:
+      - { alertname: FlotillaSplitAbandoned, eval_time: 35m, exp_alerts: [] }
+      - alertname: FlotillaSplitAbandoned
+        eval_time: 45m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: flotilla }
+            exp_annotations:
+              summary: A split was abandoned because a node was running out of disk space.
+              description: The partition keeps serving. Free disk space, then check "flotilla ops".
+              runbook: docs/operations/recovery.md#free-disk-space
+      - { alertname: FlotillaSplitAbandoned, eval_time: 75m, exp_alerts: [] }
+
   - name: a tenth of the operations fail
     interval: 1m
     input_series:

@@ -18,7 +18,7 @@ beforeAll(() => Promise.all(releases.map(buildOnce)), 600_000);
 const program = `
   import { collection } from 'flotilla/collections';
   import { queue } from 'flotilla/queue';
-  import { z } from 'zod';
+  import { z } from ${JSON.stringify(import.meta.resolve('zod'))};
   const store = await open(directory, { shared: true, timeoutMs: 60000 });
   const users = collection(store, 'users', {
     schema: z.object({ email: z.string(), team: z.string() }),

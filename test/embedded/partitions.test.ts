@@ -1,12 +1,13 @@
 /** The partitions and the feature level of a new directory. */
 import { expect, it } from 'vitest';
+import { supportedLevel } from '../../src/base/feature-levels.ts';
 import { open } from '../../src/embedded/open.ts';
 import { scratchDirectory } from './application.ts';
 
 const keys = Array.from({ length: 50 }, (_, number) => `key/${number}`);
 
 it.each([
-  [false, 5],
+  [false, supportedLevel],
   [true, 4],
 ])('with shared: %s, starts at level %i with one partition and auto, and can split', async (shared, activeLevel) => {
   const reopen = (directory: string) => open(directory, { shared, timeoutMs: 30_000 });

@@ -38,15 +38,19 @@ test(`seed ${seed}: TLS, tokens and leaders together survive faults and a wiped 
   expect(broken).toEqual([]);
 });
 
-test(`seed ${seed}: splits finish and lose nothing, although a fault meets each`, { timeout }, async () => {
-  const said: string[] = [];
-  const kinds: FaultKind[] = ['kill leader', 'isolate', 'reset', 'emptied disk', 'kill at start'];
-  const atLeast = { kinds: kinds.length, writes: 1000 };
-  const splitting = { ...options, partitions: 2, splits: true };
-  const { broken } = await run({ ...splitting, seconds: 20, atLeast, kinds, say: (line) => said.push(line) });
-  expect(broken).toEqual([]);
-  expect(Number(/split 2 partitions into (\d+)/.exec(said.join('\n'))?.[1])).toBeGreaterThan(2);
-});
+test(
+  `seed ${seed}: splits end or are cancelled and lose nothing, although a fault meets each`,
+  { timeout },
+  async () => {
+    const said: string[] = [];
+    const kinds: FaultKind[] = ['kill leader', 'isolate', 'reset', 'emptied disk', 'kill at start'];
+    const atLeast = { kinds: kinds.length, writes: 1000 };
+    const splitting = { ...options, partitions: 2, splits: true };
+    const { broken } = await run({ ...splitting, seconds: 20, atLeast, kinds, say: (line) => said.push(line) });
+    expect(broken).toEqual([]);
+    expect(Number(/split 2 partitions into (\d+)/.exec(said.join('\n'))?.[1])).toBeGreaterThan(2);
+  },
+);
 
 test('the proxies know which node dials, although TLS hides the handshake', async () => {
   const rig = await Rig.start({ nodes: 3, partitions: 2, secure: true });

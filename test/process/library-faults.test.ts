@@ -98,6 +98,8 @@ test('one node with one partition grows to five, with kills, and loses nothing',
     [5, 17],
   ] as const) {
     await cluster.addNode();
+    // By itself, the cluster would wait ten minutes for a single new node.
+    await vi.waitFor(() => store.cluster.setPartitions({ auto: true }), patience);
     await expect.poll(count, { ...patience, interval: 20 }).toBeGreaterThanOrEqual(killAt);
     await Promise.all([killLeader(), apps.kill(1)]).then(progress);
     await expect.poll(() => store.cluster.partitioning(), patience).toMatchObject({ count: 4 * nodes, splits: [] });

@@ -8,6 +8,7 @@ import { connect } from '../../src/client/connect.ts';
 import { startCluster, type TestCluster, type TestNode } from '../../src/testing/cluster.ts';
 import { freePorts } from '../../src/testing/ports.ts';
 import { ClientWorkload } from '../process/support/client-workload.ts';
+import { pauseLoad } from '../process/support/load-pause.ts';
 import { sharedRequests } from '../process/support/shared-requests.ts';
 import { readFiles } from '../storage/directories.ts';
 import { launch, workingTree } from './support/builds.js';
@@ -115,8 +116,9 @@ test('concurrent calls of both clients are linearizable on a released, mixed, up
   for (const member of cluster.nodes) await replace(member, workingTree);
   expect(await sharedRequests(cluster)).toBe(0);
   await expect.poll(async () => (await finalize(cluster)).status, { timeout: 60_000 }).toBe(200);
-  // The running client finds out by itself that it may batch now.
-  await expect.poll(() => sharedRequests(cluster), { timeout: 120_000, interval: 1000 }).toBeGreaterThan(0);
+  // The running client finds out by itself that it may batch now, which takes up to half a minute.
+  const sharedAfterPause = () => pauseLoad(1000).then(() => sharedRequests(cluster));
+  await expect.poll(sharedAfterPause, { timeout: 120_000, interval: 100 }).toBeGreaterThan(0);
   await keepWriting();
   await replace(cluster.nodes[0]!, workingTree);
 

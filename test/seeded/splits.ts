@@ -6,10 +6,13 @@ import { encodeCommand } from '../../src/core/kv/command.ts';
 import { recordNameOf } from '../../src/core/kv/sessions.ts';
 import { revisionOf } from '../../src/core/kv/revision.ts';
 import { dedupFor } from '../../src/server/service/idempotency.ts';
+import { Random } from '../../src/testing/sim/random.ts';
 import { clientContext } from '../../src/testing/sim/workload/context.ts';
+import { heavyFrameBytes, HeavyWriters } from '../../src/testing/sim/workload/heavy-writers.ts';
 import { increment, put } from '../core/kv/partition.ts';
-import { keyThat, SplitPartition, upper, valueRow } from '../core/kv/split-partition.ts';
+import { keyThat, SplitPartition, upper, valueRow, whole } from '../core/kv/split-partition.ts';
 import { startBackup } from '../server/node/backup-world.ts';
+import { goodDisk } from '../server/node/quality.ts';
 import { commit, scan } from '../server/node/range-world.ts';
 import { allKeys, context, moves, numbered, SplitWorld, stays } from '../server/node/split-world.ts';
 import { p1 } from '../server/node/world.ts';
@@ -27,6 +30,24 @@ async function withBothKeys(): Promise<SplitWorld> {
   const world = await SplitWorld.start();
   await world.fill([stays, moves]);
   return world;
+}
+
+const cancelled = { child: 2, cause: 'cancelled' } as const;
+
+/** Its copy has begun, and takes a few seconds. */
+async function copying(): Promise<SplitWorld> {
+  const settings = { placement: { moveBytesPerSecondMax: 2500 }, snapshots: { chunkBytes: 500 } };
+  const world = await SplitWorld.start({ settings });
+  await world.fill(numbered('k/', 100));
+  await world.begin();
+  await world.nodes.until(() => world.stored(2).some((keys) => keys > 0));
+  return world;
+}
+
+async function cancel({ client }: SplitWorld): Promise<string> {
+  const admin = client.node.admin()!;
+  const options = { dryRun: false, deadlineAt: admin.nowMs() + 5000 };
+  return (await client.done(admin.changeCluster({ type: 'cancel_splits', partition: p1 }, options))).type;
 }
 
 export const stories: readonly Story[] = [
@@ -250,7 +271,7 @@ export const stories: readonly Story[] = [
       return world.scan();
     },
     without: [],
-    planted: expect.arrayContaining([expect.stringContaining(moves)]),
+    planted: violation('opens without the lease'),
   },
   {
     bug: 'split-narrows-late',
@@ -263,6 +284,84 @@ export const stories: readonly Story[] = [
     },
     without: false,
     planted: true,
+  },
+  {
+    bug: 'split-narrows-abandoned',
+    title: 'a cancel is applied during the last load',
+    run() {
+      const parent = new SplitPartition();
+      const attempt = parent.begin();
+      parent.step({ step: 'abandon', range: whole, ...cancelled });
+      return parent.step(parent.narrowing(attempt));
+    },
+    without: false,
+    planted: true,
+  },
+  {
+    bug: 'split-abandons-narrowed',
+    title: 'a cancel follows the entry that narrows the parent',
+    run() {
+      const parent = new SplitPartition();
+      parent.step(parent.narrowing(parent.begin()));
+      return parent.step({ step: 'abandon', range: whole, ...cancelled });
+    },
+    without: false,
+    planted: true,
+  },
+  {
+    bug: 'split-cancel-undecided',
+    title: 'a split is cancelled before the controller has learned that the parent has narrowed',
+    async run() {
+      const world = await copying();
+      await world.nodes.untilEvent(() => world.nodes.world.splits!.count > 0, 60_000);
+      return [await cancel(world), (await world.count()).count];
+    },
+    without: ['refused', 100],
+    planted: violation("its parent's log has not abandoned it"),
+  },
+  {
+    bug: 'split-keeps-abandoned',
+    title: 'a split is cancelled during its copy',
+    async run() {
+      const world = await copying();
+      await cancel(world);
+      await world.nodes.run(2000);
+      return world.stored(2).length;
+    },
+    without: 0,
+    planted: 3,
+  },
+  {
+    bug: 'split-ignores-disk',
+    title: "a follower's disk fills up to its reserve during the copy",
+    async run() {
+      const { nodes } = await copying();
+      const { splits, config } = nodes.world;
+      nodes.all.at(-1)!.disk.setFreeBytes(config.storage.diskFreeBytesMin);
+      await nodes.untilEvent(() => splits!.copying.length === 0, 60_000);
+      return splits!.abandonedFor('disk');
+    },
+    without: 1,
+    planted: 0,
+  },
+  {
+    bug: 'split-never-slows',
+    title: 'each commit overwrites more than a round of the copy can send',
+    async run() {
+      const splitting = await SplitWorld.start({
+        nodes: 1,
+        settings: { transport: { frameBytesMax: heavyFrameBytes } },
+      });
+      const { nodes } = splitting;
+      const { world } = nodes;
+      nodes.usualDisk = { ...goodDisk, fsyncMsMin: 40, fsyncMsMax: 40 };
+      await splitting.begin();
+      const writers = new HeavyWriters({ world, random: new Random(1), nodes: nodes.all, writers: 48, imports: false });
+      writers.start(world.splits!.copying[0]!, () => false);
+      return nodes.untilEvent(() => world.splits!.count > 0, 4000);
+    },
+    without: true,
+    planted: false,
   },
   {
     bug: 'split-opens-incomplete',
@@ -340,6 +439,18 @@ export const stories: readonly Story[] = [
     run: () => actionsFor({ phase: 'copy', child: 'open' })[0],
     without: 'narrows',
     planted: 'continues',
+  },
+  {
+    bug: 'split-recovery-narrows-abandoned',
+    title: 'the survivor is a deposed leader, whose last entry would have narrowed the parent',
+    run() {
+      const parent = new SplitPartition();
+      parent.step(parent.narrowing(parent.begin()));
+      parent.step({ step: 'recover', range: whole, opens: true, children: [], abandoned: [cancelled] });
+      return parent.apply(put(moves, 'v')).result.type;
+    },
+    without: 'put',
+    planted: 'wrong_epoch',
   },
   {
     bug: 'split-recovery-hides-loss',

@@ -7,6 +7,7 @@ import type { StateWrite } from '../../src/core/kv/types.ts';
 import type { PartitionId } from '../../src/core/ports/ids.ts';
 import type { LevelStorage } from '../../src/storage/level-storage.ts';
 import { liveTables } from '../../src/storage/leveldb/manifest.ts';
+import { ReclaimSchedule } from '../../src/storage/reclaim-schedule.ts';
 import { append, del, entries, hardState, logWrite, machineState, p1, put, settled, value } from './building.ts';
 import { open, temporaryDirectory } from './directories.ts';
 
@@ -18,6 +19,8 @@ let directory: string;
 let storage: LevelStorage;
 
 beforeEach(async () => {
+  // The reclaiming that follows every start would race with that of a low disk. `bulk-deletes.test.ts` tests it.
+  vi.spyOn(ReclaimSchedule.prototype, 'request').mockReturnValue();
   directory = temporaryDirectory();
   storage = await open(directory, small);
 });

@@ -28,7 +28,7 @@ export interface BackupHeader {
   readonly createdAt: string;
   /** The highest recovery generation (`incarnation`) of any partition. A restore must start above it. */
   readonly generation: number;
-  /** The revision of each data partition at the cut, partition 1 first. */
+  /** The revision of each data partition at the cut, in the order of their ids, which may have gaps. */
   readonly revisions: readonly number[];
   /** Upper bounds for the totals, which also count the expired and leased keys that the file omits. */
   readonly keysMax: number;

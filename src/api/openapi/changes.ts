@@ -1,6 +1,7 @@
 /** The routes that change the cluster, and those that report the progress of a change. */
 import type { ErrorCode } from '../errors.ts';
-import type { ParameterName } from './parameters.ts';
+import { count } from '../schema-parts.ts';
+import { inQuery, type Parameter, type ParameterName } from './parameters.ts';
 import { jsonBody, type BodyDescription, type OperationDescription, type RouteDescription } from './types.ts';
 
 export const changeRouteDescriptions: readonly RouteDescription[] = [
@@ -84,8 +85,21 @@ export const changeRouteDescriptions: readonly RouteDescription[] = [
     path: '/v1/cluster/partitions/{id}/split',
     operations: {
       post: change('splitPartition', 'Split a partition', {
-        description: 'Gives the upper half of its range to a new partition, while both serve. This cannot be undone.',
+        description:
+          'Gives the upper half of its range to a new partition, while both serve. They cannot be merged again.',
         of: 'partitionId',
+        problem: ['not_found', 'feature_not_enabled'],
+      }),
+    },
+  },
+  {
+    path: '/v1/cluster/splits/cancel',
+    operations: {
+      post: change('cancelSplits', 'Cancel splits', {
+        description:
+          'Cancels splits that are still copying keys, and those that have not begun. `splits` in the plan lists the ' +
+          'former. It is too late for a split in the step `prune`: naming it is refused, and otherwise `risks` says so.',
+        of: inQuery('partition', 'The partition that is being split, or the new one. Default: all splits.', count),
         problem: ['not_found', 'feature_not_enabled'],
       }),
     },
@@ -204,7 +218,7 @@ function change(
   summary: string,
   more: {
     readonly description: string;
-    readonly of?: ParameterName;
+    readonly of?: ParameterName | Parameter;
     readonly body?: BodyDescription;
     readonly problem?: ErrorCode | readonly ErrorCode[];
   },

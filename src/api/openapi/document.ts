@@ -19,6 +19,7 @@ import {
   type ContentDescription,
   type OperationDescription,
   type RouteDescription,
+  type TagName,
 } from './types.ts';
 import { watchRoutes } from './watch.ts';
 
@@ -112,7 +113,7 @@ function operation(one: OperationDescription, { isHead } = { isHead: false }): J
     ...(body === undefined ? {} : { requestBody: requestBody(body) }),
     responses: {
       ...problemResponses(one, isHead),
-      ...Object.fromEntries(one.responses.map((each) => [each.status, response(each, isHead)])),
+      ...Object.fromEntries(one.responses.map((each) => [each.status, response(each, tag, isHead)])),
     },
   };
 }
@@ -130,7 +131,13 @@ function requestBody(body: BodyDescription): Json {
   };
 }
 
-function response({ description, headers: named = [], content }: ResponseDescription, isHead: boolean): Json {
+function response(
+  { description, headers: own = [], content }: ResponseDescription,
+  tag: TagName,
+  isHead: boolean,
+): Json {
+  const hasCount = tag === 'many keys' || tag === 'leases' || tag === 'locks';
+  const named = hasCount ? [...own, 'Flotilla-Partition-Count' as const] : own;
   return {
     description,
     headers: headerReferences(['Flotilla-Node', 'Flotilla-Cluster', 'X-Request-Id', ...named]),

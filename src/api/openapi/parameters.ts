@@ -273,6 +273,7 @@ export const headers = {
   'Flotilla-Node': { description: 'The node that responded.', schema: nonEmptyText },
   'Flotilla-Cluster': { description: 'The id of the node’s cluster, once it has joined one.', schema: nonEmptyText },
   'Flotilla-Partition': { description: 'The partition of the key.', schema: count },
+  'Flotilla-Partition-Count': { description: 'The number of partitions, which a split raises.', schema: count },
   'Flotilla-Term': { description: 'The term of the partition’s leader.', schema: count },
   'Flotilla-Leader': { description: 'The leader, if it is not the responding node.', schema: nonEmptyText },
   'Flotilla-Revision': { description: 'The revision at which the value was written.', schema: count },

@@ -22,6 +22,7 @@ export function addClusterCommands(program: Command): void {
   addPartitionSplit(partition);
   addPartitionCount(partition);
   addPartitionAuto(partition);
+  addPartitionCancel(partition);
   addRebalance(program);
   addReplicas(program);
   addOperations(program);
@@ -120,7 +121,7 @@ function addPartitionTransfer(partition: Command): void {
 
 function addPartitionSplit(partition: Command): void {
   splitCommand(partition, 'split')
-    .description("give half of a partition's keys to a new one; this cannot be undone")
+    .description("give half of a partition's keys to a new one; they cannot be merged again")
     .argument('<id>', 'partition number', partitionId)
     .action(async (id: number, flags: SplitFlags) => {
       const { runSplit } = await import('./split-run.ts');
@@ -148,10 +149,23 @@ function addPartitionAuto(partition: Command): void {
     });
 }
 
+function addPartitionCancel(partition: Command): void {
+  clientCommand(partition, 'cancel')
+    .description('cancel splits that are still copying keys, and those that have not begun')
+    .argument('[id]', 'the partition that is being split, or the new one (default: all)', partitionId)
+    .addOption(dryRunOption())
+    .action(async (id: number | undefined, flags: ChangeFlags) => {
+      const { runCancel } = await import('./split-run.ts');
+      await runCancel(id, flags);
+    });
+}
+
 function splitCommand(partition: Command, name: string): Command {
   return clientCommand(partition, name)
     .addOption(dryRunOption())
-    .addOption(new Option('--wait', 'return once the splits have finished').conflicts('dryRun'));
+    .addOption(
+      new Option('--wait', 'return once the splits have finished; fail if one is abandoned').conflicts('dryRun'),
+    );
 }
 
 function addRebalance(program: Command): void {

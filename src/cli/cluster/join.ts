@@ -16,13 +16,15 @@ export interface JoinOptions {
   readonly addresses: readonly string[];
   /** Reports what the node is waiting for. */
   readonly onWaiting: (reason: string) => void;
+  /** Receives each warning of the cluster about this join, such as the splits that it causes. */
+  readonly onRisk?: (risk: string) => void;
 }
 
 /** The pause between attempts while the cluster is unreachable or has no leader. */
 const retryMs = 1000;
 
 /** Resolves once the cluster has accepted the node. Rejects with the reason if it never will. */
-export async function askToJoin({ config, addresses, onWaiting }: JoinOptions): Promise<void> {
+export async function askToJoin({ config, addresses, onWaiting, onRisk }: JoinOptions): Promise<void> {
   const { nodeId, http, peer, labels, placement } = config;
   const node = { nodeId, http: http.advertise, peer: peer.advertise, labels, weight: placement.weight };
   if (addresses.length === 0) return onWaiting(`waiting to join; add this node with: ${curlCommand(node, config)}`);
@@ -31,7 +33,8 @@ export async function askToJoin({ config, addresses, onWaiting }: JoinOptions): 
   for (;;) {
     for (const [at, servers] of groups.entries()) {
       try {
-        return await addNode(node, servers, config);
+        for (const risk of await addNode(node, servers, config)) onRisk?.(risk);
+        return;
       } catch (error) {
         if (!(error instanceof FlotillaError) || isFinal(error)) throw error;
         if (error.code === 'unauthenticated' || error.code === 'forbidden') throw tokenRefused(error, config);
@@ -65,7 +68,11 @@ export function addressGroups(addresses: readonly string[], mode: Config['tls'][
 }
 
 /** Reads the token and the CA for each attempt, so that a node that waits for long follows their rotation. */
-async function addNode(node: NewNode, servers: readonly string[], { tls, auth, insecure }: JoinConfig): Promise<void> {
+async function addNode(
+  node: NewNode,
+  servers: readonly string[],
+  { tls, auth, insecure }: JoinConfig,
+): Promise<readonly string[]> {
   const isTls = servers.some(usesTls);
   const ca = isTls && tls.caFile !== undefined ? await readCaFile(tls.caFile, 'tls.caFile') : undefined;
   const store = new Store({
@@ -78,7 +85,7 @@ async function addNode(node: NewNode, servers: readonly string[], { tls, auth, i
     failFast: false,
   });
   try {
-    await store.cluster.addNode(node);
+    return (await store.cluster.addNode(node)).risks;
   } finally {
     await store.close();
   }

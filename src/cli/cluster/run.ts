@@ -5,7 +5,7 @@ import { FlotillaError } from '../../client/flotilla-error.ts';
 import { printLines, printNotice, withStore, type ClientFlags } from '../session/session.ts';
 import { historyLines } from './history-lines.ts';
 import { eventLines, nodeLines, operationLines, partitionLines, planLines } from './lines.ts';
-import { growthLines } from './split-lines.ts';
+import { growthLines, partitioningLines } from './split-lines.ts';
 import { upgradeLines } from './upgrade-lines.ts';
 
 export interface ChangeFlags extends ClientFlags {
@@ -89,7 +89,11 @@ export async function runPartitionTransfer(
 export async function runOperations(flags: ClientFlags): Promise<void> {
   await withStore(flags, async ({ cluster }) => {
     const { operations, partitioning } = await ClusterCalls.progressOf(cluster);
-    return printLines(flags, operations, [...operationLines(operations), ...growthLines(partitioning)]);
+    const onlySplits = operations.length === 0 && partitioning !== undefined && partitioning.splits.length > 0;
+    const lines = onlySplits
+      ? partitioningLines(partitioning)
+      : [...operationLines(operations), ...growthLines(partitioning)];
+    return printLines(flags, operations, lines);
   });
 }
 

@@ -1,23 +1,21 @@
-/** Runs `flotilla partition split`, `count` and `auto`. */
-import { setTimeout as sleep } from 'node:timers/promises';
+/** Runs `flotilla partition split`, `count`, `auto` and `cancel`. */
 import type { Partitioning, PartitioningChange, Plan, Store } from '../../client/connect.ts';
-import { printLines, printNotice, withStore } from '../session/session.ts';
-import { escapeField } from '../terminal/escape.ts';
-import { Progress } from '../terminal/progress.ts';
+import { exitCodes, printLines, printNotice, withStore } from '../session/session.ts';
 import { usageExitCode } from '../terminal/report.ts';
 import { explainOldNode, type ChangeFlags } from './run.ts';
-import { partitioningLine, splitLines, splitPlanLines } from './split-lines.ts';
+import { cancelLines, finishCommand, partitioningLines, splitPlanLines } from './split-lines.ts';
+import { awaitSplits, type AwaitedSplits } from './split-wait.ts';
 
 export interface SplitFlags extends ChangeFlags {
   readonly wait?: boolean;
 }
 
-const pollMs = 250;
+const dryRunLine = 'Dry run: nothing was changed.';
 
 export async function runSplit(partition: number, flags: SplitFlags): Promise<void> {
   await withStore(flags, async (store) => {
     const plan = await store.cluster.splitPartition(partition, { dryRun: flags.dryRun === true }).catch(explainOldNode);
-    await follow(store, plan, flags);
+    await follow(store, plan, flags, { isSingle: true });
   });
 }
 
@@ -29,51 +27,58 @@ export async function runPartitioning(change: PartitioningChange | undefined, fl
     return;
   }
   await withStore(flags, async (store) => {
-    if (change === undefined)
-      return show(flags, await (flags.wait === true ? awaitSplits(store) : store.cluster.partitioning()));
+    if (change === undefined) return show(flags, await finalState(store, flags, {}));
     const plan = await store.cluster.setPartitions(change, { dryRun: flags.dryRun === true });
-    await follow(store, plan, flags);
+    await follow(store, plan, flags, { count: change.count });
   });
 }
 
-async function follow(store: Store, plan: Plan, flags: SplitFlags): Promise<void> {
+/** Without a partition, it cancels all splits. */
+export async function runCancel(partition: number | undefined, flags: ChangeFlags): Promise<void> {
+  await withStore(flags, async ({ cluster }) => {
+    const dryRun = flags.dryRun === true;
+    const plan = await cluster.cancelSplits({ partition, dryRun });
+    await printLines(flags, plan, [...cancelLines(plan, dryRun), ...(dryRun ? [dryRunLine] : [])]);
+  });
+}
+
+async function follow(store: Store, plan: Plan, flags: SplitFlags, awaited: AwaitedSplits): Promise<void> {
   const { splits = [] } = plan;
-  const runsOn = flags.wait !== true && splits.length > 0 ? ['Follow progress with: flotilla ops'] : [];
-  const end = flags.dryRun === true ? ['Dry run: nothing was changed.'] : runsOn;
-  await printLines(flags, plan, [...splitPlanLines(splits), ...end]);
+  const isSplitting = splits.length > 0 || (await store.cluster.partitioning()).splits.length > 0;
+  const runsOn = flags.wait !== true && splits.length > 0;
+  const end: string[] = [];
+  if (flags.dryRun === true) end.push(dryRunLine);
+  else if (runsOn) end.push(...(await nextStepLines(store, flags)));
+  // The state that follows has the notice of a postponed split, which the plan's risks would repeat.
+  await printLines(flags, plan, [...splitPlanLines(splits, end.length > 0 ? plan.risks : [], isSplitting), ...end]);
   if (end.length > 0) return;
-  const partitioning = await (flags.wait === true ? awaitSplits(store) : store.cluster.partitioning());
-  if (flags.json !== true) await show(flags, partitioning);
+  const partitioning = await finalState(store, flags, { ...awaited, firstChild: splits[0]?.child });
+  if (flags.json === true || partitioning === undefined) return;
+  // Splits that were abandoned earlier would read like a failure of this command.
+  const lines = partitioningLines({ ...partitioning, abandoned: [] });
+  const mayStop = flags.data !== undefined && partitioning.splits.length > 0;
+  await printLines(flags, partitioning, [...lines, ...(mayStop ? await nextStepLines(store, flags) : [])]);
 }
 
-async function show(flags: SplitFlags, partitioning: Partitioning): Promise<void> {
-  await printLines(flags, partitioning, [partitioningLine(partitioning), ...splitLines(partitioning.splits)]);
+/** For a command that ends before the splits do. */
+async function nextStepLines({ cluster }: Store, { data }: SplitFlags): Promise<string[]> {
+  if (data === undefined) return ['Follow progress with: flotilla ops'];
+  return [
+    'After this command, a split continues only while an application has the store open.',
+    `To finish it now, run: ${finishCommand(await cluster.partitioning(), data)}`,
+  ];
 }
 
-/** Polls until the target is reached and the moved rows are deleted. Each new obstacle is reported once. */
-async function awaitSplits(store: Store): Promise<Partitioning> {
-  const progress = new Progress({ label: 'Splitting', unit: 'partitions' });
-  const reported = new Set<string | undefined>([undefined]);
-  try {
-    for (let shown = 0; ; await sleep(pollMs)) {
-      const partitioning = await store.cluster.partitioning();
-      const { count, target, splits, blockedBy } = partitioning;
-      if (count >= target && splits.length === 0) return partitioning;
-      if (!reported.has(blockedBy)) {
-        progress.clear();
-        printNotice(`waiting: ${escapeField(blockedBy ?? '')}`);
-        reported.add(blockedBy);
-      }
-      // A child counts once it serves, and pruning is the second half of its split.
-      const done = splits.reduce(
-        (sum, { step, progress: share }) => sum + (share - (step === 'copy' ? 0 : 1)) / 2,
-        count,
-      );
-      progress.total = target;
-      progress.add(Math.round(10 * done) / 10 - shown);
-      shown = Math.round(10 * done) / 10;
-    }
-  } finally {
-    progress.clear();
-  }
+/** Undefined once it has reported that the wait has failed. */
+async function finalState(store: Store, flags: SplitFlags, awaited: AwaitedSplits): Promise<Partitioning | undefined> {
+  if (flags.wait !== true) return store.cluster.partitioning();
+  const ended = await awaitSplits(store, { ...awaited, directory: flags.data });
+  if (ended.type === 'finished') return ended.partitioning;
+  printNotice(ended.reason);
+  process.exitCode = exitCodes.other;
+  return undefined;
+}
+
+async function show(flags: SplitFlags, partitioning: Partitioning | undefined): Promise<void> {
+  if (partitioning !== undefined) await printLines(flags, partitioning, partitioningLines(partitioning));
 }

@@ -17,7 +17,7 @@ export function statusLines(status: StoreStatus): string[] {
     String(replicas),
   ]);
   return [
-    `cluster ${name}: ${up} of ${members} nodes up, ${partitions.length} partitions`,
+    `cluster ${name}: ${up} of ${members} nodes up, ${partitions.length} ${partitions.length === 1 ? 'partition' : 'partitions'}`,
     ...table([['node', 'state', 'API', 'leads', 'replicas'], ...rows]).map((line) => `  ${line}`),
     ...(leaderless.length === 0 ? [] : [`without a leader: partitions ${leaderless.join(', ')}`]),
     ...missingNodes(partitions),

@@ -8,13 +8,18 @@ export const utilizationMax = 0.9;
 /** A shorter history, as after a start, says nothing about sustained load. */
 const historyMsMin = 60_000;
 
-export const leaders: Check = ({ status: { partitions }, stats, history }) => {
+export const leaders: Check = ({ status: { partitions }, stats, history, partitioning }) => {
   if (stats instanceof FlotillaError) return [statsMissing(stats)];
   // A node of a release without the setting spreads leaders. One that reports nothing at all may be joining.
   const reporting = stats.filter(({ version }) => version !== undefined);
   const together = reporting.filter((node) => node.leaders === 'together').map(({ id }) => id);
   const spread = reporting.filter((node) => node.leaders !== 'together').map(({ id }) => id);
-  if (together.length === 0) return [ok('placement.leaders is "spread"')];
+  if (together.length === 0) {
+    const isAuto = !(partitioning instanceof FlotillaError) && partitioning?.auto === true;
+    const autoLayout =
+      'auto keeps the leaders together while every node holds every partition, and otherwise spreads them';
+    return [ok(isAuto ? autoLayout : 'placement.leaders is "spread"')];
+  }
   if (spread.length > 0) {
     return [
       warn(

@@ -1,4 +1,6 @@
 /** Whether splits are stuck, and whether a busy core could share its work if there were more partitions. */
+import { abandonedForDisk } from '../../base/split-holdups.ts';
+import type { Partitioning } from '../../client/connect.ts';
 import { FlotillaError } from '../../client/flotilla-error.ts';
 import { orOk, warn, type Check, type Finding } from './finding.ts';
 import { meanUtilization, utilizationMax } from './leaders-check.ts';
@@ -9,15 +11,34 @@ const manual = 'See docs/operations/partitions.md.';
 export const partitions: Check = (observed) => {
   const { status, partitioning } = observed;
   const known = partitioning instanceof FlotillaError ? undefined : partitioning;
-  const blocked = [known?.blockedBy, ...(known?.splits ?? []).map(({ blockedBy }) => blockedBy)].find(Boolean);
+  const notice = known?.notice === undefined ? '' : `; ${known.notice}`;
   return orOk(
     [
-      blocked !== undefined && warn(`a split is waiting: ${blocked}`, 'It continues by itself once that is resolved.'),
+      ...(known === undefined ? [] : waitingSplits(known)),
       ...status.nodes.map(({ nodeId }) => splitAdvice(observed, nodeId, known?.auto === true)),
     ],
-    `${status.partitions.length}${known?.auto === true ? ', chosen by the cluster' : ''}`,
+    `${status.partitions.length}${known?.auto === true ? ', chosen by the cluster' : ''}${notice}`,
   );
 };
+
+/** A split that is postponed on purpose, or that slows writes in order to finish, is no cause for a warning. */
+function waitingSplits({ blockedBy, splits }: Partitioning): Finding[] {
+  const waiting = (cause: string, choice: string): Finding =>
+    warn(`a split is waiting: ${cause}`, `It continues by itself once that is resolved. ${choice} ${manual}`);
+  const running = splits.flatMap(({ partition, child, step, blockedBy: cause }) => {
+    const choice =
+      step === 'copy'
+        ? `To give it up, run "flotilla partition cancel ${partition}".`
+        : `It can no longer be cancelled, because partition ${child} has taken over its keys.`;
+    return cause === undefined ? [] : waiting(`${cause} (splitting partition ${partition})`, choice);
+  });
+  if (blockedBy === undefined) return running;
+  if (blockedBy.startsWith(abandonedForDisk)) {
+    const advice = `To find the node that lacks space, run "flotilla partition split <id> --dry-run", or read the log of the partition's leader.`;
+    return [warn(blockedBy, `${advice} ${manual}`), ...running];
+  }
+  return [waiting(blockedBy, 'To give it up, run "flotilla partition cancel".'), ...running];
+}
 
 /** Leaders can share the load only if there are other replicas, and more partitions than this node must lead. */
 function splitAdvice({ status, stats, history }: Observation, nodeId: string, isAuto: boolean): Finding | undefined {

@@ -172,7 +172,7 @@ function addStatus(program: Command): void {
   clientCommand(program, 'status')
     .description('show the nodes and how many partitions each leads')
     .action(async (flags: ClientFlags) => {
-      const { runStatus } = await import('./run.ts');
+      const { runStatus } = await import('../cluster/status-run.ts');
       await runStatus(flags);
     });
 }

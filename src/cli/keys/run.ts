@@ -8,7 +8,6 @@ import type { Entry, Key, PageOptions, ScanEntry, ScanFolder, ScanKey, Store } f
 import { invalidArgument } from '../../client/flotilla-error.ts';
 import type { IncrementOptions, SetOptions } from '../../client/options.ts';
 import { exitCodes, line, print, printNotice, withStore, type ClientFlags } from '../session/session.ts';
-import { statusLines } from '../cluster/status-lines.ts';
 import { escapeField } from '../terminal/escape.ts';
 
 export type PutFlags = ClientFlags & SetOptions;
@@ -125,13 +124,6 @@ export async function runCount(prefix: string | undefined, flags: CountFlags): P
     const { start, after, end } = flags;
     const count = await store.count(definedOnly({ prefix, start, after, end }));
     return print(flags.json === true ? line({ count }) : `${count}\n`);
-  });
-}
-
-export async function runStatus(flags: ClientFlags): Promise<void> {
-  await withStore(flags, async (store) => {
-    const status = await store.status();
-    return print(flags.json === true ? line(status) : `${statusLines(status).join('\n')}\n`);
   });
 }
 

@@ -86,13 +86,20 @@ const rewordings = [
   ['a lease from store.lease(), or its id', 'the id of a lease, as a string'],
 ] as const;
 
+/** `flotilla upgrade` takes no `--data`. */
+const embeddedRewording = [
+  'Upgrade every node, then run "flotilla upgrade finalize".',
+  'Upgrade every process that opens the store, then call store.cluster.finalizeUpgrade() in one of them.',
+] as const;
+
 function refuse(error: FlotillaError, { data }: ClientFlags): void {
   const { code, detail, idempotencyKey } = error;
   const message =
     idempotencyKey === undefined
       ? detail
       : detail.replace(/: repeat it with the idempotencyKey.*$/, '; read it to find out.');
-  const reworded = rewordings.reduce((text, [from, to]) => text.replaceAll(from, to), message);
+  const applicable = data === undefined ? rewordings : [...rewordings, embeddedRewording];
+  const reworded = applicable.reduce((text, [from, to]) => text.replaceAll(from, to), message);
   const hint = code === 'unreachable' && data !== undefined ? undefined : hints[code];
   printNotice((hint === undefined ? reworded : asSentence(reworded) + hint).replaceAll(/\s+/g, ' '));
   process.exitCode = exitCodeOf(error);

@@ -6,6 +6,7 @@ import { optionCheckers, partCheckers } from '../arguments/arguments.ts';
 import type { Call, Caller, CallLimits } from '../calls/caller.ts';
 import { FlotillaError, invalidArgument } from '../flotilla-error.ts';
 import type {
+  CancelSplitsOptions,
   CertificateStatus,
   ChangeOptions,
   ClusterEvent,
@@ -117,7 +118,21 @@ export class ClusterCalls {
     const body = jsonBody({ count, auto });
     return this.#change({ method: 'PUT', path: '/v1/cluster/partitions', ...body }, options).catch((error: unknown) => {
       // An earlier release can only list the partitions at this path.
-      throw error instanceof FlotillaError && error.code === 'method_not_allowed' ? tooOldForSplits() : error;
+      throw error instanceof FlotillaError && error.code === 'method_not_allowed' ? tooOld(cannotSplit) : error;
+    });
+  }
+
+  /**
+   * Cancels one split or all, and drops those that have not begun. It is too late for a split that has reached `prune`:
+   * naming it fails with `change_refused`, and otherwise the plan's `risks` mention it.
+   */
+  async cancelSplits(options: CancelSplitsOptions = {}): Promise<Plan> {
+    optionCheckers.cancelSplits.check(options);
+    const { partition } = options;
+    if (partition !== undefined) checkPartition(partition, 'cancelSplits({ partition: 3 })');
+    const path = `/v1/cluster/splits/cancel${partition === undefined ? '' : `?partition=${partition}`}`;
+    return this.#change({ method: 'POST', path, newRoute: true }, options).catch((error: unknown) => {
+      throw error instanceof FlotillaError && error.code === 'route_not_found' ? tooOld(cannotCancel) : error;
     });
   }
 
@@ -125,7 +140,7 @@ export class ClusterCalls {
   async partitioning(options: CallOptions = {}): Promise<Partitioning> {
     optionCheckers.partitioning.check(options);
     const { partitioning } = await ClusterCalls.progressOf(this, options);
-    if (partitioning === undefined) throw tooOldForSplits();
+    if (partitioning === undefined) throw tooOld(cannotSplit);
     return partitioning;
   }
 
@@ -209,10 +224,9 @@ export class ClusterCalls {
   static async progressOf(calls: ClusterCalls, options: CallOptions = {}): Promise<Progress> {
     const call = { method: 'GET', path: '/v1/cluster/operations', ...calls.#limitsOf(options) } as const;
     const { operations, partitioning } = jsonOf(await calls.#caller.call(call), 'not_applied') as OperationsBody;
-    const splits = partitioning?.splits.map((one) => ({ ...one, since: new Date(one.since) })) ?? [];
     return {
       operations: operations.map((one) => ({ ...one, since: new Date(one.since), blockedBy: one.blockedBy })),
-      partitioning: partitioning && { ...partitioning, splits },
+      partitioning: partitioning && withDates(partitioning),
     };
   }
 
@@ -221,7 +235,7 @@ export class ClusterCalls {
     // A dry run changes nothing, so it is retried like a read.
     const request: Call =
       options.dryRun === true
-        ? { ...call, ...limits, path: `${call.path}?dry_run=true` }
+        ? { ...call, ...limits, path: `${call.path}${call.path.includes('?') ? '&' : '?'}dry_run=true` }
         : { ...call, ...limits, once: true };
     const response = await this.#caller.call(request);
     return (jsonOf(response, request.once === true ? 'unknown' : 'not_applied') as Documented<'plan', { plan: Plan }>)
@@ -245,6 +259,14 @@ export async function clusterStatus(caller: Caller, limits: CallLimits): Promise
   };
 }
 
+function withDates({ splits, abandoned, ...others }: NonNullable<OperationsBody['partitioning']>): Partitioning {
+  return {
+    ...others,
+    splits: splits.map((one) => ({ ...one, since: new Date(one.since) })),
+    ...(abandoned && { abandoned: abandoned.map((one) => ({ ...one, at: new Date(one.at) })) }),
+  };
+}
+
 function checkPartition(partition: number, example: string): void {
   if (Number.isSafeInteger(partition) && partition >= 0) return;
   throw invalidArgument(`The partition must be a whole number, as in ${example}.`);
@@ -258,8 +280,11 @@ function checkPartitioningChange(change: unknown): PartitioningChange {
   throw invalidArgument(`Pass a count from 1 to ${partitionsMax}, auto or both, as in setPartitions({ count: 16 }).`);
 }
 
-function tooOldForSplits(): FlotillaError {
-  const detail = 'The cluster runs a release without splits. Upgrade every node first.';
+const cannotSplit = 'The cluster runs a release without splits. Upgrade every node first.';
+const cannotCancel =
+  'The cluster runs a release that cannot cancel splits. Upgrade every node, then run "flotilla upgrade finalize".';
+
+function tooOld(detail: string): FlotillaError {
   return new FlotillaError({ code: 'feature_not_enabled', detail, outcome: 'not_applied', retryable: false });
 }
 

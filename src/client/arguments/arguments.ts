@@ -5,6 +5,7 @@
 import { isUint8Array } from 'node:util/types';
 import type { EnableAuthOptions, NewToken, RevokeOptions, Role, RotateOptions } from '../options/auth.ts';
 import type {
+  CancelSplitsOptions,
   ChangeOptions,
   EventsOptions,
   HistoryOptions,
@@ -334,6 +335,11 @@ export const optionCheckers = {
   setReplicas: optionsOf<ChangeOptions>('setReplicas', { dryRun, ...call }),
   splitPartition: optionsOf<ChangeOptions>('splitPartition', { dryRun, ...call }),
   setPartitions: optionsOf<ChangeOptions>('setPartitions', { dryRun, ...call }),
+  cancelSplits: optionsOf<CancelSplitsOptions>('cancelSplits', {
+    partition: number('id', 'partitionId', 'parent', 'child', 'split'),
+    dryRun,
+    ...call,
+  }),
   partitioning: optionsOf<Options.CallOptions>('partitioning', call),
   moveLeader: optionsOf<Options.CallOptions>('moveLeader', change),
   locate: optionsOf<Options.CallOptions>('locate', call),

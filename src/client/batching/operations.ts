@@ -62,7 +62,7 @@ export class Operations {
   #transaction(prepared: PreparedTransaction, settings: WriteSettings): Promise<TxnResult> {
     if (settings.idempotencyKey !== undefined || !prepared.writes) return this.#sender.transaction(prepared, settings);
     if (this.#batcher !== undefined && canShareTransaction(prepared)) {
-      return this.#batcher.run(prepared, homeKey(this.#caller, prepared) as Buffer, settings) as Promise<TxnResult>;
+      return this.#batcher.run(prepared, homeKey(prepared) as Buffer, settings) as Promise<TxnResult>;
     }
     void this.#sessions.use(1);
     return this.#sender.transaction(prepared, settings);

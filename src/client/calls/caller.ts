@@ -209,6 +209,7 @@ export class Caller {
       return { mayApply: !response.neverSent && response.noEffect !== true };
     }
     if (response.headers['flotilla-node'] !== undefined) this.#nodes.responded(node);
+    this.routing.checkPartitionCount(node, response.headers);
     const verdict = classifyResponse(response, node);
     return { mayApply: verdict.type === 'result' || verdict.refusal.outcome === 'unknown', status: response.status };
   }
@@ -363,6 +364,7 @@ export class Caller {
     else if (state.call.upload !== undefined) state.mayApply = true;
     if (verdict.type === 'redirect') return this.#redirected(state, verdict, headers);
     if (isFinal(verdict) && key !== undefined) this.routing.learn(node, key, headers);
+    this.routing.checkPartitionCount(node, headers);
     if (verdict.type === 'result') return 'result';
     const { refusal, again } = verdict;
     const isOldNode = state.call.newRoute === true && refusal.code === 'route_not_found';

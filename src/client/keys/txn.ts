@@ -1,6 +1,7 @@
 /** Transactions: comparisons and two lists of operations, applied atomically. */
 import { rangesMax } from '../../api/limits.ts';
 import type { ResponseBody } from '../../api/schemas.ts';
+import { keyHash } from '../../base/key-hash.ts';
 import { explainOldNode } from '../calls/old-nodes.ts';
 import { jsonOf } from '../calls/responses.ts';
 import { partCheckers } from '../arguments/arguments.ts';
@@ -30,6 +31,7 @@ export interface PreparedTransaction {
 /** Like `JsonResult`, it keeps the schema's type out of exported signatures. */
 export interface TxnResponse {
   readonly succeeded: boolean;
+  readonly markExpired?: boolean;
   readonly results: readonly JsonResult[];
 }
 
@@ -73,10 +75,10 @@ export function prepareTransaction(transaction: Transaction, keys: KeySpace, fen
   };
 }
 
-/** A key in the lowest partition. Its leader has the most steps to run, and so is the best node to ask. */
-export function homeKey({ routing: { leaders } }: Caller, { keys }: PreparedTransaction): Buffer | undefined {
-  const partitions = keys.map((key) => leaders.partitionOf(key) ?? 0);
-  return keys[partitions.indexOf(partitions.reduce((one, other) => Math.min(one, other), Infinity))];
+/** The key with the lowest hash. Its partition's leader has the most steps to run, and so is the best node to ask. */
+export function homeKey({ keys }: PreparedTransaction): Buffer | undefined {
+  const hashes = keys.map((key) => keyHash(key));
+  return keys[hashes.indexOf(hashes.reduce((one, other) => Math.min(one, other), Infinity))];
 }
 
 export async function sendTransaction(
@@ -84,7 +86,7 @@ export async function sendTransaction(
   prepared: PreparedTransaction,
   policy: CallPolicy,
 ): Promise<TxnResult> {
-  const key = homeKey(caller, prepared);
+  const key = homeKey(prepared);
   const call = { method: 'POST', path: '/v1/txn', headers, body: prepared.body, ...policy } as const;
   const response = await caller.call(key === undefined ? call : { key, ...call }).catch(explainOldNode);
   const json = jsonOf(response, prepared.writes ? 'unknown' : 'not_applied') as ResponseBody<'transaction'>;
@@ -94,7 +96,7 @@ export async function sendTransaction(
 /** Throws the FlotillaError of an operation that failed. */
 export function transactionResultOf(
   { onSuccess, onFailure }: PreparedTransaction,
-  { succeeded, results }: TxnResponse,
+  { succeeded, results, markExpired }: TxnResponse,
   policy: RetryPolicy,
   resent: boolean,
 ): TxnResult {
@@ -103,7 +105,7 @@ export function transactionResultOf(
     if (result.type === 'failed') throw result.error;
     return result;
   });
-  return { succeeded, results: outcomes };
+  return { succeeded, results: outcomes, ...(markExpired === true && { markExpired }) };
 }
 
 function checkedRanges(transaction: Transaction): string[] {

@@ -37,7 +37,7 @@ export interface Plan {
   readonly ideal: number;
   /** Human-readable warnings about reduced fault tolerance during or after the change. */
   readonly risks: readonly string[];
-  /** Only for a change of the partitions. */
+  /** Only for a change of the partitions. For `cancelSplits`, the splits that are cancelled. */
   readonly splits?: readonly PlannedSplit[];
 }
 
@@ -65,7 +65,26 @@ export interface Partitioning {
   readonly auto: boolean;
   /** A human-readable reason, if a split is due and has not begun. */
   readonly blockedBy?: string;
+  /** Describes a split that is postponed on purpose. */
+  readonly notice?: string;
   readonly splits: readonly Split[];
+  /** The splits that were abandoned in the last hour. Absent if there are none. */
+  readonly abandoned?: readonly AbandonedSplit[];
+}
+
+export interface AbandonedSplit {
+  /** It has kept all its keys. */
+  readonly partition: number;
+  /** No partition will ever have this id. */
+  readonly child: number;
+  /** `disk`: a node was running out of space. Later releases may add causes. */
+  readonly cause: 'cancelled' | 'disk';
+  readonly at: Date;
+}
+
+export interface CancelSplitsOptions extends ChangeOptions {
+  /** The partition that is being split, or the new one. Default: all splits. */
+  readonly partition?: number | undefined;
 }
 
 /** A split in progress. */
@@ -80,6 +99,8 @@ export interface Split {
   readonly since: Date;
   /** A human-readable reason, if the split is blocked. */
   readonly blockedBy?: string;
+  /** Writes are being slowed, so that the copy can catch up. */
+  readonly slowsWrites?: boolean;
 }
 
 /** A running or queued replica move. */

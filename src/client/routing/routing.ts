@@ -34,15 +34,15 @@ interface Parts {
 
 const none: ReadonlySet<string> = new Set();
 /** The map costs about as much as a few listings, so a store that makes only a few does not fetch it. */
-const prefixCallsBeforeMap = 16;
-const prefixCallsPerMap = 1024;
+const unconfirmedCallsBeforeMap = 16;
+const unconfirmedCallsPerMap = 1024;
 
 export class Routing {
   readonly leaders = new Leaders();
   readonly loader: MapLoader;
   readonly #parts: Parts;
   readonly #probing = new Set<string>();
-  #prefixCallsLeft = prefixCallsBeforeMap;
+  #unconfirmedCallsLeft = unconfirmedCallsBeforeMap;
 
   constructor(parts: Parts) {
     this.#parts = parts;
@@ -65,12 +65,7 @@ export class Routing {
     const leader = this.leaders.leaderOfPrefix(prefix);
     const isUsable = leader !== undefined && !except.has(leader) && this.#parts.nodes.isUsable(leader);
     const target = isUsable ? { node: leader, forward: false } : this.anyNode(except);
-    // The responses to these calls name no leaders, so a store that makes no others learns them only from the map.
-    this.#prefixCallsLeft -= 1;
-    if (this.#prefixCallsLeft === 0) {
-      this.#prefixCallsLeft = prefixCallsPerMap;
-      void this.loader.maybeLoad(target.node);
-    }
+    this.#countUnconfirmed(target.node);
     return target;
   }
 
@@ -109,13 +104,19 @@ export class Routing {
   learn(node: string, key: Uint8Array, headers: IncomingHttpHeaders): void {
     const partition = numberHeader(headers, 'flotilla-partition');
     const term = numberHeader(headers, 'flotilla-term');
-    if (partition === undefined || term === undefined) return;
+    if (partition === undefined || term === undefined) return this.#countUnconfirmed(node);
     const leader = headers['flotilla-leader'];
     if (typeof leader === 'string') this.servedBy(partition, leader, node);
     else this.leaders.learn(partition, { node, term });
     // Ranges have moved since the map was fetched.
     const expected = this.leaders.partitionOf(key);
     if (expected !== undefined && expected !== partition) void this.loader.maybeLoad(node);
+  }
+
+  /** Fetches the map again if a response of `node` shows that it lacks partitions. */
+  checkPartitionCount(node: string, headers: IncomingHttpHeaders): void {
+    const count = numberHeader(headers, 'flotilla-partition-count') ?? 0;
+    if (this.leaders.hasMap && count > this.leaders.partitionCount) void this.loader.maybeLoad(node);
   }
 
   /** The node `nodeId` has just served the partition, according to `via`. */
@@ -133,6 +134,14 @@ export class Routing {
   /** Probes the addresses that are not known to work. */
   probeAll(): void {
     for (const node of this.#parts.nodes.toProbe()) this.#probe(node);
+  }
+
+  /** Counts a call whose response names no leader. A store that makes no others learns leaders only from the map. */
+  #countUnconfirmed(node: string): void {
+    this.#unconfirmedCallsLeft -= 1;
+    if (this.#unconfirmedCallsLeft > 0) return;
+    this.#unconfirmedCallsLeft = unconfirmedCallsPerMap;
+    void this.loader.maybeLoad(node);
   }
 
   #probe(node: string): void {

@@ -26,7 +26,13 @@ export interface Conflict {
   readonly shared?: readonly string[];
   /** The cluster's error, if it gave one for a locked key. */
   readonly cause?: FlotillaError | undefined;
+  /** The cluster could no longer check a scan, so no writer is known to have interfered. */
+  readonly markExpired?: true | undefined;
 }
+
+const expiredReason =
+  'Its scans could no longer be checked, though their keys may be unchanged: too much was written to a partition ' +
+  'meanwhile, or it was split or restored. Do slow work before scanning, or read the keys with get.';
 
 const backOffMsMax = 1000;
 /** A request that is cut short by the deadline would end `unknown`, or blame a healthy node. */
@@ -221,10 +227,11 @@ export class ConflictRetries {
     });
     const more = suspects.length > keysShownMax ? ` or ${suspects.length - keysShownMax} more` : '';
     const place = keys.length === 0 || cause?.code === 'txn_conflict' ? '' : `, on ${keys.join(' or ')}${more}`;
-    const reason =
+    const conflicts =
       this.#conflicts === 0 && this.#obstacle !== undefined
         ? `It was queued after conflicting calls of this store${place}.`
         : `Conflicts with other writers: ${this.#conflicts}${place}. ${cause?.detail ?? ''}`;
+    const reason = this.#obstacle?.markExpired === true ? expiredReason : conflicts;
     const detail = `The ${this.#options.call} could not finish within ${this.#totalMs} ms. ${reason}`.trimEnd();
     return new FlotillaError({ code: 'deadline_exceeded', detail, outcome: 'not_applied', retryable: true, cause });
   }

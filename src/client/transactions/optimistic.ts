@@ -85,7 +85,7 @@ async function attemptUntilDone<Result>(
     const read = [...[...versions.keys()].map(stored), ...scans.map(({ whole }) => rangeName(keys, whole))];
     const suspects = changed.length > 0 ? changed.map(stored) : read;
     const shared = sharedPrefixes(keys, { versions, scans, writes }, runs);
-    await retries.retry({ read, suspects, shared, cause: verdict.cause });
+    await retries.retry({ read, suspects, shared, cause: verdict.cause, markExpired: verdict.markExpired });
   }
 }
 
@@ -119,9 +119,8 @@ async function tryCommit(
   retries: ConflictRetries,
 ): Promise<Verdict> {
   try {
-    return {
-      isValid: (await commit(transaction, signal === undefined ? { timeoutMs } : { timeoutMs, signal })).succeeded,
-    };
+    const result = await commit(transaction, signal === undefined ? { timeoutMs } : { timeoutMs, signal });
+    return { isValid: result.succeeded, markExpired: result.markExpired };
   } catch (error) {
     if (!(error instanceof FlotillaError)) throw error;
     if (error.outcome === 'unknown' && transaction.then.length > 0) throw retries.undecided(error);
@@ -132,5 +131,6 @@ async function tryCommit(
 
 interface Verdict {
   readonly isValid: boolean;
+  readonly markExpired?: true | undefined;
   readonly cause?: FlotillaError;
 }

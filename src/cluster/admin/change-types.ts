@@ -1,5 +1,6 @@
 /** Changes of the cluster's membership, and the replica moves that they cause. */
 import type { ResponseBody } from '../../api/schemas.ts';
+import type { AbandonCause } from '../../core/kv/range-record.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { NodeDescriptor } from '../map/descriptors.ts';
 
@@ -38,6 +39,8 @@ export type ClusterChange =
   | { readonly type: 'set_replicas'; readonly factor: number }
   | { readonly type: 'split_partition'; readonly partition: PartitionId }
   | ({ readonly type: 'set_partitions' } & PartitioningChange)
+  /** `partition` is the parent or the child of one split. Without it, all splits are cancelled. */
+  | { readonly type: 'cancel_splits'; readonly partition?: PartitionId | undefined }
   | { readonly type: 'rebalance' };
 
 /** What is undefined stays as it is. */
@@ -71,7 +74,7 @@ export interface PlannedSplit {
 }
 
 export interface PlanSummary {
-  /** Only for a change of the partitions. */
+  /** Only for a change of the partitions: the splits that it starts, or those that it cancels. */
   readonly splits?: readonly PlannedSplit[];
   readonly moves: readonly PlannedMove[];
   /** The number of replicas that move. */
@@ -125,6 +128,8 @@ export interface SplitOperation {
   /** When the split was decided, in ms since 1970. */
   readonly sinceMs: number;
   readonly blockedBy: string | undefined;
+  /** Writes to the moving keys are being slowed, so that the copy can catch up. */
+  readonly slowsWrites?: boolean | undefined;
 }
 
 export interface PartitioningStatus {
@@ -134,7 +139,19 @@ export interface PartitioningStatus {
   readonly auto: boolean;
   /** Why a split that is due has not begun. */
   readonly blockedBy: string | undefined;
+  /** Describes a split that is postponed on purpose. It is not a fault. */
+  readonly notice?: string | undefined;
   readonly splits: readonly SplitOperation[];
+  /** Those of the last hour. Undefined if there are none. */
+  readonly abandoned?: readonly AbandonedSplit[] | undefined;
+}
+
+export interface AbandonedSplit {
+  readonly partition: PartitionId;
+  readonly child: PartitionId;
+  readonly cause: AbandonCause;
+  /** In ms since 1970. */
+  readonly atMs: number;
 }
 
 export type Operations = {

@@ -2,6 +2,7 @@
  * The recent events that this node has observed, kept in memory. Several nodes observe each event, so it outlives the
  * restart of any one of them. `events.ts` merges their observations.
  */
+import { describeAbandoned } from '../../base/abandoned-splits.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { LeaderHint, NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { PartitionDescriptor } from '../map/descriptors.ts';
@@ -154,6 +155,12 @@ export class EventLog {
       if (!isSeen) continue;
       const detail = `partition ${partition} ${phase === 'done' ? 'has split off' : 'began to split off'} partition ${child}`;
       this.#record({ id: `split ${child} ${phase}`, type: 'split', partition, detail });
+    }
+    for (const { parent: partition, child, cause } of this.#map.abandoned) {
+      // A node that joins also learns of splits that ended long ago.
+      if (!before.has(child)) continue;
+      const detail = describeAbandoned({ partition, child, cause });
+      this.#record({ id: `split ${child} abandoned`, type: 'split', partition, detail });
     }
   }
 

@@ -4,7 +4,7 @@
  */
 import { historyLimits } from '../../api/limits.ts';
 import type { Clock } from '../../base/clock.ts';
-import type { NodeId } from '../../core/ports/ids.ts';
+import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { Transport } from '../../core/ports/transport.ts';
 import { tryCall } from '../../network/rpc/rpc.ts';
 import type { RpcRegistry } from '../../network/rpc/server.ts';
@@ -18,7 +18,7 @@ import { statsRpc, type NodeMeasurements, type NodeStats } from './node-stats.ts
 
 export interface MonitorPorts {
   readonly nodeId: NodeId;
-  readonly map: Pick<PartitionMap, 'nodes'>;
+  readonly map: Pick<PartitionMap, 'nodes' | 'partition'>;
   readonly transport: Pick<Transport, 'request'>;
   readonly clock: Pick<Clock, 'monotonicMs' | 'wallMs'>;
   readonly statusTimeoutMs: number;
@@ -60,7 +60,10 @@ export class ClusterMonitor {
           : await tryCall(transport, id, historyRpc, request, statusTimeoutMs);
       return { id, history: history ?? undefined, receivedAtMs: clock.wallMs() };
     });
-    return mergeHistories(await Promise.all(reports), nowMs, lastMs);
+    const merged = mergeHistories(await Promise.all(reports), nowMs, lastMs);
+    // The child of an abandoned split had load, and no longer exists.
+    const partitions = merged.partitions.filter(({ id }) => map.partition(id as PartitionId) !== undefined);
+    return { ...merged, partitions };
   }
 
   async events(limit: number): Promise<readonly ClusterEvent[]> {

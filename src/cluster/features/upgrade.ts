@@ -63,10 +63,9 @@ export class Upgrade {
     return upgradeStatus(this.#ports.levels.report(), members);
   }
 
-  /** Activates the level that this node supports. Safe to repeat. */
-  async finalize(deadlineAt: number): Promise<FinalizeOutcome> {
+  /** Activates the level, by default the one that this node supports. Safe to repeat. */
+  async finalize(deadlineAt: number, level = this.#ports.levels.report().supported): Promise<FinalizeOutcome> {
     const { levels, levelExchange, questions } = this.#ports;
-    const level = levels.report().supported;
     // Checked here as well as on the leader, because a leader that runs an old build does not know the call.
     const refused = await this.#refusal(level);
     if (refused !== undefined) return refused;

@@ -31,6 +31,7 @@ export class LiveMap implements PartitionMap {
   #replication: Revised<ReplicationRecord> | undefined;
   #revocations: Revised<RevocationsRecord> | undefined;
   #sortedSplits: readonly SplitRecord[] = [];
+  #abandoned: readonly SplitRecord[] = [];
   #current: PartitionMap;
 
   constructor(initial: PartitionMap) {
@@ -69,14 +70,20 @@ export class LiveMap implements PartitionMap {
     return this.#current;
   }
 
-  /** In the order in which they began. */
+  /** In the order in which they began, without the abandoned ones. */
   get splits(): readonly SplitRecord[] {
     return this.#sortedSplits;
+  }
+
+  /** In the order in which they began. Their children appear nowhere else in the map, and their ids are not used again. */
+  get abandoned(): readonly SplitRecord[] {
+    return this.#abandoned;
   }
 
   /** The partition as it was created, by the bootstrap or by a split. Its replicas are the group's initial voters. */
   created(id: PartitionId): PartitionDescriptor | undefined {
     const split = this.#splits.get(id)?.record;
+    if (split?.phase === 'abandoned') return undefined;
     return split === undefined ? this.initial.partition(id) : childOf(split);
   }
 
@@ -148,7 +155,7 @@ export class LiveMap implements PartitionMap {
     const newerNodes = mergeNewer(this.#nodes, ({ nodeId }) => nodeId, nodes);
     const newerPartitions = mergeNewer(this.#partitions, ({ id }) => id, partitions);
     const newerSplits = mergeNewer(this.#splits, ({ child }) => child, splits);
-    if (newerSplits > 0) this.#sortedSplits = [...this.#splits.values()].map(({ record }) => record).sort(byChild);
+    if (newerSplits > 0) this.#sortSplits();
     const isNewFactor = replication !== undefined && replication.revision > (this.#replication?.revision ?? 0);
     if (isNewFactor) this.#replication = replication;
     const isNewList = revocations !== undefined && revocations.revision > (this.#revocations?.revision ?? 0);
@@ -178,6 +185,12 @@ export class LiveMap implements PartitionMap {
       ...(this.#replication && { replication: this.#replication }),
       ...(this.#revocations && isNewer(this.#revocations) && { revocations: this.#revocations }),
     };
+  }
+
+  #sortSplits(): void {
+    const sorted = [...this.#splits.values()].map(({ record }) => record).sort(byChild);
+    this.#sortedSplits = sorted.filter(({ phase }) => phase !== 'abandoned');
+    this.#abandoned = sorted.filter(({ phase }) => phase === 'abandoned');
   }
 
   #changed(epoch: number): void {

@@ -1,13 +1,16 @@
-/** The metadata records of splits, and the partitions that follow from them. Written only at feature level 5. */
-import { isCount, type Fields } from '../../base/shapes.ts';
-import type { HashRange } from '../../core/kv/range-record.ts';
+/** The metadata records of splits, and the partitions that follow from them. Written from feature level 5 on. */
+import { fieldsOf, isCount, type Fields } from '../../base/shapes.ts';
+import { isAbandonCause, type AbandonCause, type HashRange } from '../../core/kv/range-record.ts';
 import type { NodeId, PartitionId, ReplicaDescriptor } from '../../core/ports/ids.ts';
 import { isNodeId, isPartitionId } from '../../network/rpc/shapes.ts';
 import type { PartitionDescriptor } from './descriptors.ts';
 import { toReplicas } from './replica-lists.ts';
 
-/** `copy`: the parent still owns the range. `prune`: the child does, and the parent still stores its rows. */
-export const splitPhases = ['copy', 'prune', 'done'] as const;
+/**
+ * `copy`: the parent still owns the range. `prune`: the child does, and the parent still stores its rows. `abandoned`
+ * follows only `copy`, and needs feature level 6: the parent keeps the range, and the child no longer exists.
+ */
+export const splitPhases = ['copy', 'prune', 'done', 'abandoned'] as const;
 export type SplitPhase = (typeof splitPhases)[number];
 
 /** It is never deleted: it is to the child what the bootstrap map is to the first partitions. */
@@ -23,19 +26,49 @@ export interface SplitRecord extends HashRange {
   readonly phase: SplitPhase;
   /** Wall time in ms since 1970, for display only. */
   readonly sinceMs: number;
+  /** Why and when the split was abandoned, if it was. */
+  readonly cause?: AbandonCause;
+  readonly abandonedAtMs?: number;
 }
 
-/** What an operator has asked for. Without this record, the bootstrap list applies. */
+/** What an operator has asked for, and what `auto` has decided. Without this record, the bootstrap list applies. */
 export interface PartitioningRecord {
   /** The cluster splits until it has at least this many partitions. */
   readonly count: number;
   readonly auto: boolean;
+  /** The count that `auto` has adopted for the nodes. Version 0.4 ignores this field and the next, and may drop them. */
+  readonly autoCount?: number | undefined;
+  /** The least size at which `auto` splits a partition, if that is above the default. */
+  readonly autoBytes?: number | undefined;
+  /** Written from feature level 6 on. */
+  readonly pause?: SplitPause | undefined;
+}
+
+/** After a split was abandoned, the cluster starts none by itself for a while. */
+export interface SplitPause {
+  readonly cause: AbandonCause;
+  /** Wall time in ms since 1970. */
+  readonly sinceMs: number;
 }
 
 export const partitioningKey = Buffer.from('partitioning/wanted');
 
-export function toPartitioningRecord({ count, auto }: Fields): PartitioningRecord | undefined {
-  return isCount(count) && typeof auto === 'boolean' ? { count, auto } : undefined;
+export function toPartitioningRecord({
+  count,
+  auto,
+  autoCount,
+  autoBytes,
+  pause,
+}: Fields): PartitioningRecord | undefined {
+  if (!isCount(count) || typeof auto !== 'boolean') return undefined;
+  const { cause, sinceMs } = fieldsOf(pause);
+  return {
+    count,
+    auto,
+    ...(isCount(autoCount) && { autoCount }),
+    ...(isCount(autoBytes) && { autoBytes }),
+    ...(isAbandonCause(cause) && isCount(sinceMs) && { pause: { cause, sinceMs } }),
+  };
 }
 
 export function splitKey(child: PartitionId): Buffer {
@@ -47,12 +80,13 @@ export function isSplitPhase(value: unknown): value is SplitPhase {
 }
 
 export function toSplitRecord(fields: Fields): SplitRecord | undefined {
-  const { child, parent, from, to, incarnation, preferredLeader, phase, sinceMs } = fields;
+  const { child, parent, from, to, incarnation, preferredLeader, phase, sinceMs, cause, abandonedAtMs } = fields;
   const replicas = toReplicas(fields['replicas']);
   if (!isPartitionId(child) || !isPartitionId(parent) || parent >= child) return undefined;
   if (!isCount(from) || !isCount(to) || !isCount(incarnation) || !isCount(sinceMs)) return undefined;
   if (replicas === undefined || !isNodeId(preferredLeader) || !isSplitPhase(phase)) return undefined;
-  return { child, parent, from, to, incarnation, replicas, preferredLeader, phase, sinceMs };
+  const ending = isAbandonCause(cause) && isCount(abandonedAtMs) && { cause, abandonedAtMs };
+  return { child, parent, from, to, incarnation, replicas, preferredLeader, phase, sinceMs, ...ending };
 }
 
 /** The child as it was created. */

@@ -113,6 +113,9 @@ function decodeChange(change: Fields): ClusterChange | undefined {
       return { type };
     case 'split_partition':
       return isPartitionId(partition) ? { type, partition } : undefined;
+    case 'cancel_splits':
+      if (partition === undefined || partition === null) return { type };
+      return isPartitionId(partition) ? { type, partition } : undefined;
     case 'set_partitions': {
       const decoded = decodePartitioningChange(change);
       return decoded && { type, ...decoded };

@@ -24,41 +24,37 @@ import type {
 import type { LocalReplicas } from '../routing/local-replicas.ts';
 import { Admission, type AdmissionPorts } from './admission.ts';
 import { LeaderBalancer } from './leader-balancer.ts';
-import { Partitioning } from './partitioning.ts';
+import { MoveStarter } from './move-starter.ts';
+import { PartitioningGoal } from './partitioning-goal.ts';
+import { Partitioning, type PartitioningPorts } from './partitioning.ts';
 import { removeFromGroup, type LeaveResponse, type LeaveRequest } from './replica-removal.ts';
 import { Moves, type MovesPorts } from './moves.ts';
 import {
   allPartitions,
-  mayRedirect,
   planFor,
   planForFactor,
   refusalToRemove,
   refusalToSetFactor,
   summaryOf,
   type Cluster,
-  type Target,
 } from './placements.ts';
 import { Plans } from './plans.ts';
 import { notWritten, withoutMoves } from './outcomes.ts';
 import type { Revocations } from './revocations.ts';
-import {
-  anyStart,
-  mayReturn,
-  metadataPartition,
-  type MoveRecord,
-  type NodeRecord,
-  type Revised,
-} from '../map/records.ts';
+import { anyStart, mayReturn, metadataPartition, type NodeRecord, type Revised } from '../map/records.ts';
+import { cancelSplits } from './split-cancel.ts';
 import { Splits, type SplitsPorts } from './splits.ts';
 import { removeUnlistedMember } from './unlisted-learners.ts';
 import type { Written } from './writer.ts';
 import { LevelRaiser, type LevelRaiserPorts } from '../features/level-raiser.ts';
 
 export interface ControllerPorts
-  extends Omit<AdmissionPorts, 'limits'>, Omit<MovesPorts, 'limits' | 'confirm' | 'isUp' | 'map'> {
+  extends
+    Omit<AdmissionPorts, 'limits'>,
+    Omit<MovesPorts, 'limits' | 'confirm' | 'isUp' | 'map'>,
+    Pick<PartitioningPorts, 'largeTags' | 'splitDelay'> {
   readonly config: Pick<Config, 'placement' | 'raft' | 'storage'>;
-  readonly splitHost: SplitsPorts['splitHost'];
-  readonly stats: SplitsPorts['stats'];
+  readonly splitHost: SplitsPorts['splitHost'] & PartitioningPorts['splitHost'];
   readonly levels: AdmissionPorts['levels'] & LevelRaiserPorts['levels'];
   readonly levelExchange: LevelRaiserPorts['levelExchange'];
   readonly revocations: Pick<Revocations, 'revoke'>;
@@ -78,6 +74,8 @@ const drainedDownMsMax = 30_000;
 export class Controller {
   readonly #ports: ControllerPorts;
   readonly #moves: Moves;
+  readonly #moveStarter: MoveStarter;
+  readonly #goal: PartitioningGoal;
   readonly #splits: Splits;
   readonly #partitioning: Partitioning;
   readonly #admission: Admission;
@@ -91,6 +89,8 @@ export class Controller {
   #bytes: ReadonlyMap<PartitionId, number> = new Map();
   /** The last attempt to balance leaders failed, so the next one waits for the idle interval. */
   #leadersStuck = false;
+  /** While splits keep a rebalance open, leaders are not checked again before this monotonic time. */
+  #leadersCheckAt = 0;
   #lastChange: Promise<unknown> = Promise.resolve();
   #cancel: () => void = () => undefined;
   #running = false;
@@ -107,12 +107,19 @@ export class Controller {
       isUp: (nodeId) => this.#cluster().isUp(nodeId),
       confirm: () => this.#confirm(),
     });
-    this.#splits = new Splits(ports);
+    this.#goal = new PartitioningGoal(ports);
+    this.#splits = new Splits({ ...ports, goal: this.#goal });
     this.#admission = new Admission({ ...ports, limits: config.placement });
     this.#levelRaiser = new LevelRaiser({ ...ports, confirm: (deadlineAt) => this.#confirm(deadlineAt) });
-    this.#partitioning = new Partitioning({ ...ports, levelRaiser: this.#levelRaiser }, this.#splits);
+    this.#partitioning = new Partitioning({
+      ...ports,
+      levelRaiser: this.#levelRaiser,
+      goal: this.#goal,
+      splits: this.#splits,
+    });
     this.#plans = new Plans(ports);
-    this.#leaders = new LeaderBalancer({ ...ports, isAuto: () => this.#partitioning.isAuto });
+    this.#moveStarter = new MoveStarter({ ...ports, plans: this.#plans, splits: this.#splits });
+    this.#leaders = new LeaderBalancer({ ...ports, isAuto: () => this.#goal.record.auto });
   }
 
   /** Call when the leader of the metadata group changes, or when the group has applied a write. */
@@ -135,6 +142,11 @@ export class Controller {
   leads(): boolean {
     const { replicas, nodeId } = this.#ports;
     return replicas.leader(metadataPartition)?.nodeId === nodeId;
+  }
+
+  /** Why an embedded store, whose only node is the controller, should not copy a partition of this size yet. */
+  copyDelay(bytes: number): string | undefined {
+    return this.#partitioning.copyDelay(bytes);
   }
 
   operations(): Operations {
@@ -192,9 +204,13 @@ export class Controller {
       case 'set_replicas':
         return this.#serialized(options, () => this.#setReplicas(change.factor, options));
       case 'split_partition':
-        return this.#serialized(options, () => this.#splits.begin(change.partition, this.#cluster(), options));
+        return this.#serialized(options, () => this.#partitioning.split(change.partition, this.#cluster(), options));
       case 'set_partitions':
         return this.#serialized(options, () => this.#partitioning.set(change, this.#cluster(), options));
+      case 'cancel_splits': {
+        const ports = { ...this.#ports, goal: this.#goal, splits: this.#splits, bytesOf: this.#cluster().bytesOf };
+        return this.#serialized(options, () => cancelSplits(ports, change.partition, options));
+      }
       case 'rebalance':
         return this.#rebalance(options);
     }
@@ -215,7 +231,10 @@ export class Controller {
     }
     const joining = { ...node, standing: 'up' as const };
     const moves = summaryOf(this.#cluster(), planFor(this.#cluster(), { balance: true, joining }));
-    const plan = { ...moves, risks: [...moves.risks, ...this.#partitioning.risksOfJoining(this.#cluster())] };
+    const plan = {
+      ...moves,
+      risks: [...moves.risks, ...this.#partitioning.risksOfJoining(this.#cluster(), node.nodeId)],
+    };
     if (dryRun) return { type: 'accepted', plan };
     const begun = await this.#admission.begin(node, found, deadlineAt);
     return begun ? { type: 'accepted', plan } : notWritten;
@@ -273,7 +292,9 @@ export class Controller {
     const cluster = this.#cluster();
     const refused = refusalToSetFactor(cluster, factor);
     if (refused !== undefined) return { type: 'refused', detail: refused };
-    const plan = planForFactor(cluster, factor);
+    const moves = planForFactor(cluster, factor);
+    const splitRisks = this.#partitioning.risksOf({ ...cluster, replicationFactor: factor });
+    const plan = { ...moves, risks: [...moves.risks, ...splitRisks] };
     if (dryRun) return { type: 'accepted', plan };
     // An unchanged factor is written too, so that an earlier change with an unknown outcome cannot take effect later.
     const record = { type: 'replication', record: { factor } } as const;
@@ -329,7 +350,7 @@ export class Controller {
       ({ record }) => record.standing === 'joining' || record.standing === 'draining',
     );
     const movesLeaders = (state.balance !== undefined && !this.#leadersStuck) || this.#leaders.isGathering;
-    return state.moves.size > 0 || this.#splits.areInFlight || movesLeaders || hasNodeInTransition;
+    return state.moves.size > 0 || this.#splits.advancing().length > 0 || movesLeaders || hasNodeInTransition;
   }
 
   /** Each phase has its own deadline, so a phase that times out in every pass cannot starve the later ones. */
@@ -340,12 +361,16 @@ export class Controller {
     await recordAddresses(this.#ports, this.#cluster().isUp, this.#deadline());
     await this.#removeDrained();
     await this.#levelRaiser.step(this.#deadline());
-    if (this.#splits.areInFlight) await this.#splits.step(this.#deadline());
-    await this.#partitioning.grow(this.#cluster(), this.#deadline());
+    this.#splits.step(this.#deadline());
+    // Repairs come before splits, and splits before balancing, because smaller partitions balance with less copying.
+    const requiredMove = await this.#moveStarter.startRequired(this.#cluster(), this.#deadline());
+    await this.#partitioning.grow(this.#cluster(), { requiredMove, deadlineAt: this.#deadline() });
+    await this.#moveStarter.startBalancing(this.#cluster(), this.#deadline());
     this.#leadersStuck = false;
-    const planned = await this.#startMoves(this.#deadline());
     await this.#moves.step();
-    if (planned !== 'settled' || this.#ports.state.moves.size > 0 || this.#splits.isCopying) return;
+    if (this.#ports.state.moves.size > 0) return;
+    // Moves that wait for a split do not hold up the leaders.
+    if (!this.#splits.areInFlight && this.#plans.targets(this.#cluster()).length > 0) return;
     if (this.#plans.needsRebalance(this.#cluster())) await this.#startRebalance(this.#deadline());
     else await this.#balanceLeaders();
   }
@@ -363,6 +388,7 @@ export class Controller {
       this.#confirmedTerm = term;
       // A node that was down in an earlier term may have been up since.
       this.#downSince.clear();
+      this.#partitioning.reset();
       this.#leaders.postpone();
       if (term === 1) this.#leaders.bootstrapped();
     }
@@ -421,37 +447,17 @@ export class Controller {
     }
   }
 
-  /** Starts moves, up to `movesMax`. `settled`: no moves are needed beyond those in flight. */
-  async #startMoves(deadlineAt: number): Promise<'settled' | 'more'> {
-    const { state, config } = this.#ports;
-    const cluster = this.#cluster();
-    const targets = this.#plans.targets(cluster);
-    const changed = targets.filter((target) => state.moves.has(target.partition) && mayRedirect(cluster, target));
-    // Smaller partitions balance with less copying. But a split that lacks disk space may be waiting for a move.
-    const awaitsSplits = this.#splits.areInFlight && !cluster.map.nodes.some(({ nodeId }) => cluster.isLow(nodeId));
-    const mayWait = ({ reason }: Target): boolean => awaitsSplits && (reason === 'balance' || reason === 'join');
-    const fresh = targets.filter((target) => !state.moves.has(target.partition) && !mayWait(target));
-    const freeSlots = Math.max(0, config.placement.movesMax - state.moves.size);
-    for (const target of [...changed, ...fresh.slice(0, freeSlots)]) await this.#beginMove(target, deadlineAt);
-    return targets.length === 0 ? 'settled' : 'more';
-  }
-
-  async #beginMove({ partition, target, reason }: Target, deadlineAt: number): Promise<void> {
-    const { state, writer, logger } = this.#ports;
-    const record: MoveRecord = { partition, target, reason, sinceMs: this.#now() };
-    const revision = state.moves.get(partition)?.revision ?? 0;
-    logger.info({ partition, target, reason }, 'starting a replica move');
-    await writer.write([{ type: 'put', record: { type: 'move', record }, revision }], deadlineAt);
-  }
-
-  /** A rebalance ends when the leaders are balanced too. */
+  /** A rebalance ends when the leaders are balanced too, and no split is in flight. */
   async #balanceLeaders(): Promise<void> {
-    const { state, writer } = this.#ports;
+    const { state, writer, clock, config } = this.#ports;
     const { balance } = state;
     if (balance === undefined && !this.#leaders.isDue()) return;
+    const isSplitting = this.#splits.areInFlight;
+    if (isSplitting && clock.monotonicMs() < this.#leadersCheckAt) return;
     const step = await this.#leaders.step(this.#cluster().isUp);
     this.#leadersStuck = step === 'blocked';
-    if (step !== 'balanced' || balance === undefined) return;
+    if (step !== 'transferred') this.#leadersCheckAt = clock.monotonicMs() + config.placement.idleStepMs;
+    if (step !== 'balanced' || balance === undefined || isSplitting) return;
     const { record, revision } = balance;
     await writer.write([{ type: 'delete', record: { type: 'balance', record }, revision }], this.#deadline());
   }

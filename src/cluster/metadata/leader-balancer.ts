@@ -88,6 +88,10 @@ export class LeaderBalancer {
     }
     const mayLead = new Set(this.#host === undefined ? eligible : [this.#host]);
     const partitions = partitionStatuses(map, reports).map(({ id, replicas, leader }) => {
+      // A copy starts again whenever its parent's leader changes.
+      if (map.forming.some(({ parent }) => parent === id)) {
+        return { id, replicas: leader === null ? [] : [leader], leader: leader ?? undefined };
+      }
       return { id, replicas: replicas.map(({ nodeId }) => nodeId), leader: leader ?? undefined };
     });
     const planned = [...planLeaderTransfers({ partitions, mayLead })];

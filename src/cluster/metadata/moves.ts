@@ -76,9 +76,17 @@ export class Moves {
   }
 
   async #stepOf(id: PartitionId, move: Revised<MoveRecord>): Promise<void> {
-    const { members, limits, clock, isLow, isUp } = this.#ports;
+    const { state, writer, members, limits, clock, isLow, isUp } = this.#ports;
     const { target } = move.record;
     const deadlineAt = clock.monotonicMs() + limits.stepTimeoutMs;
+    // The move was decided before the split was abandoned, and recorded afterwards.
+    if (state.splits.get(id)?.record.phase === 'abandoned') {
+      await writer.write(
+        [{ type: 'delete', record: { type: 'move', record: move.record }, revision: move.revision }],
+        deadlineAt,
+      );
+      return;
+    }
     const view = await members.view(id, deadlineAt);
     if (isUnanswered(view)) return this.#setProgress(id, waiting('waiting', 'no leader of the partition responds'));
     const next = nextStep(view, target, { ...limits, isLow, isUp });
@@ -87,7 +95,7 @@ export class Moves {
       this.#setProgress(id, { step: 'record', progress: 1, lag: 0, blockedBy: undefined });
       return this.#record(move, view, deadlineAt);
     }
-    if (!(await this.#ports.confirm()) || this.#ports.state.moves.get(id)?.revision !== move.revision) return;
+    if (!(await this.#ports.confirm()) || state.moves.get(id)?.revision !== move.revision) return;
     return this.#change(id, next, { view, target, deadlineAt });
   }
 

@@ -12,6 +12,6 @@ export function withoutMoves(risks: readonly string[] = []): ClusterChangeOutcom
 }
 
 /** Accepts a change of the partitions. */
-export function withSplits(splits: readonly PlannedSplit[]): ClusterChangeOutcome {
-  return { type: 'accepted', plan: { moves: [], replicas: 0, bytes: 0, fraction: 0, ideal: 0, risks: [], splits } };
+export function withSplits(splits: readonly PlannedSplit[], risks: readonly string[] = []): ClusterChangeOutcome {
+  return { type: 'accepted', plan: { moves: [], replicas: 0, bytes: 0, fraction: 0, ideal: 0, risks, splits } };
 }

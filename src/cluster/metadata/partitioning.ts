@@ -3,134 +3,277 @@
  * has set, and with `auto` what its nodes and the size of its data call for. Partitions are never merged.
  */
 import { featureLevels } from '../../base/feature-levels.ts';
-import { partitionsMax } from '../../base/replication.ts';
 import type { Config } from '../../config/config.ts';
+import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type {
   ChangeOptions,
   ClusterChangeOutcome,
   PartitioningChange,
   PartitioningStatus,
 } from '../admin/change-types.ts';
-import { parseBootstrapList } from '../bootstrap/bootstrap-list.ts';
 import type { LevelRaiser } from '../features/level-raiser.ts';
 import type { NodeLevels } from '../features/node-levels.ts';
 import type { PartitionDescriptor } from '../map/descriptors.ts';
-import type { PartitioningRecord } from '../map/split-records.ts';
+import { AutoCount } from './auto-count.ts';
+import { AutoSize, type AutoSizePorts } from './auto-size.ts';
+import type { LargeTags } from './large-tags.ts';
 import { notWritten, withSplits } from './outcomes.ts';
-import type { Cluster } from './placements.ts';
-import { countForNodes, oversizedPartitions, partitionCount, planSplits, widestPartitions } from './split-plan.ts';
+import type { Cluster, Target } from './placements.ts';
+import { countForNodes, partitionCount, planSplits, servingNodes, widestPartitions } from './split-plan.ts';
+import { SplitSurvey, type SurveyPorts } from './split-survey.ts';
 import type { Splits, SplitsPorts } from './splits.ts';
 
-export interface PartitioningPorts extends SplitsPorts {
-  readonly config: Pick<Config, 'placement' | 'storage'>;
-  readonly levels: Pick<NodeLevels, 'active'>;
-  readonly levelRaiser: Pick<LevelRaiser, 'begin'>;
-  readonly cluster: { readonly founding: string };
+/** Keeps a node from copying a partition that it was not asked to split. */
+export interface SplitDelay {
+  readonly reason: string;
+  /** Whether a partition of this size must still wait. */
+  applies(bytes: number): boolean;
 }
 
-/** With `auto`, a partition is split once its replica would take longer than this to rebuild. */
-const rebuildSecondsMax = 180;
-/** A check costs one status request per node, and wakes no partition. */
+export interface PartitioningPorts extends Omit<SplitsPorts, 'splitHost'>, Omit<SurveyPorts, 'state'>, AutoSizePorts {
+  readonly config: Pick<Config, 'placement' | 'raft' | 'storage'>;
+  readonly splits: Splits;
+  readonly largeTags: Pick<LargeTags, 'isDivisible'>;
+  readonly levels: Pick<NodeLevels, 'active'>;
+  readonly levelRaiser: Pick<LevelRaiser, 'begin'>;
+  /** Only an embedded store has one. */
+  readonly splitDelay?: SplitDelay | undefined;
+}
+
+export interface GrowOptions {
+  /** A repair or a drain that is not finished. It comes before any split. */
+  readonly requiredMove: Target | undefined;
+  readonly deadlineAt: number;
+}
+
+/** Why a split that is due has not begun. */
+type Holdup = Partial<Pick<PartitioningStatus, 'blockedBy' | 'notice'>>;
+
+/** A check costs two requests per node, and wakes no partition. */
 const sizeCheckMs = 10_000;
 
 export class Partitioning {
   readonly #ports: PartitioningPorts;
-  readonly #splits: Splits;
-  /** In force until an operator changes it. */
-  readonly #initial: PartitioningRecord;
+  readonly #autoCount: AutoCount;
+  readonly #autoSize: AutoSize;
+  /** The monotonic times before which no survey is taken for the count, and for the sizes. */
+  #countCheckAt = 0;
   #sizeCheckAt = 0;
-  /** Why the last pass started no split although one was due. */
-  #blockedBy: string | undefined;
+  #holdup: Holdup = {};
+  #wasAskedToSplit = false;
 
-  constructor(ports: PartitioningPorts, splits: Splits) {
-    const parsed = parseBootstrapList(ports.cluster.founding);
+  constructor(ports: PartitioningPorts) {
     this.#ports = ports;
-    this.#splits = splits;
-    this.#initial = { count: 1, auto: parsed.type === 'founding' && parsed.bootstrap.partitions === 'auto' };
+    this.#autoCount = new AutoCount(ports, ports.goal);
+    this.#autoSize = new AutoSize(ports, ports.goal);
   }
 
-  get isAuto(): boolean {
-    return this.#record().auto;
+  /** Call it in each new term. */
+  reset(): void {
+    this.#autoCount.reset();
+    this.#holdup = {};
+  }
+
+  /** The `splitDelay`, which ends once this node has accepted a request to split. */
+  copyDelay(bytes: number): string | undefined {
+    const { splitDelay } = this.#ports;
+    return !this.#wasAskedToSplit && splitDelay?.applies(bytes) === true ? splitDelay.reason : undefined;
   }
 
   status(cluster: Cluster): PartitioningStatus {
-    const count = cluster.map.partitions.length;
-    const { auto } = this.#record();
-    return { count, target: this.#target(cluster), auto, blockedBy: this.#blockedBy, splits: this.#splits.status() };
+    const { goal, splits, splitDelay } = this.#ports;
+    const { blockedBy, notice } = this.#explain(cluster);
+    const running = splits.status();
+    // The parent's leader reports the delay like an obstacle, but it is no fault.
+    const delayed = running.filter((split) => splitDelay !== undefined && split.blockedBy === splitDelay.reason);
+    const abandoned = splits.recentlyAbandoned();
+    return {
+      count: cluster.map.partitions.length,
+      target: this.#target(cluster),
+      auto: goal.record.auto,
+      blockedBy,
+      // The leader's report of a delay outlasts the request that ends it.
+      notice: (this.#wasAskedToSplit ? undefined : delayed[0]?.blockedBy) ?? notice,
+      splits: running.map((split) => (delayed.includes(split) ? { ...split, blockedBy: undefined } : split)),
+      ...(abandoned.length > 0 && { abandoned }),
+    };
   }
 
-  /** Only records the wish. `grow` does the rest. */
+  /** The warning for an operator who adds this node, if that causes splits. */
+  risksOfJoining(cluster: Cluster, nodeId: NodeId): readonly string[] {
+    return this.risksOf(cluster, servingNodes(cluster).includes(nodeId) ? 0 : 1);
+  }
+
+  /** The warning for a change that leads to this cluster, if that causes splits. */
+  risksOf(cluster: Cluster, joining = 0): readonly string[] {
+    const { goal } = this.#ports;
+    const notice = goal.record.auto ? this.#autoCount.notice(cluster, joining) : undefined;
+    if (notice === undefined) return [];
+    return [goal.pause === undefined ? notice : goal.describe(goal.pause)];
+  }
+
+  /** An operator's request to split one partition. If the copy of its split is delayed, that is resumed instead. */
+  async split(id: PartitionId, cluster: Cluster, options: ChangeOptions): Promise<ClusterChangeOutcome> {
+    const { splits } = this.#ports;
+    const survey = await SplitSurvey.take(this.#ports);
+    const bytes = survey.bytesOf(id);
+    const begun = splits.of(id);
+    const isDelayed = begun?.parent === id && begun.phase === 'copy' && this.copyDelay(bytes) !== undefined;
+    const outcome = isDelayed
+      ? withSplits([{ partition: id, child: begun.child, bytes: Math.round(bytes / 2) }])
+      : await splits.begin(id, cluster, survey, options);
+    if (outcome.type === 'accepted' && !options.dryRun) {
+      this.#wasAskedToSplit = true;
+      this.#holdup = {};
+    }
+    return outcome;
+  }
+
+  /** Only records the wish. `grow` does the rest. A count, or switching `auto` on, ends a pause. */
   async set(change: PartitioningChange, cluster: Cluster, options: ChangeOptions): Promise<ClusterChangeOutcome> {
-    const { state, writer, logger } = this.#ports;
-    const { count = this.#record().count, auto = this.#record().auto } = change;
+    const { goal, splits, map, logger } = this.#ports;
+    const survey = await SplitSurvey.take(this.#ports);
+    const { count = goal.record.count, auto = goal.record.auto } = change;
     const present = partitionCount(cluster);
     if (change.count !== undefined && count < present) {
       return { type: 'refused', detail: `the cluster has ${present} partitions, and partitions cannot be merged` };
     }
-    const survey = await this.#splits.survey(cluster);
-    const splits = planSplits(survey.cluster, this.#target(cluster, { count, auto }));
-    const parents = cluster.map.partitions.filter(({ id }) => splits.some(({ partition }) => partition === id));
-    const shortage = parents.map(survey.shortage).find((detail) => detail !== undefined);
-    if (shortage !== undefined) return { type: 'refused', detail: shortage, mayPass: true };
-    if (options.dryRun) return withSplits(splits);
-    const record = { type: 'partitioning', record: { count, auto } } as const;
-    const put = { type: 'put', record, revision: state.partitioning?.revision ?? 0 } as const;
-    if ((await writer.write([put], options.deadlineAt)) !== 'written') return notWritten;
+    // The request may follow a join so closely that the node is not admitted yet.
+    const joining = map.nodes.filter(({ standing }) => standing === 'joining').length;
+    const autoCount = change.auto === true ? countForNodes(cluster, joining) : this.#autoCount.wanted(cluster);
+    const planned = planSplits({ map, bytesOf: survey.bytesOf }, Math.max(count, auto ? autoCount : 1));
+    const asksToSplit = change.count !== undefined || change.auto === true;
+    // Splits that fit only one at a time run one at a time.
+    const shortage = map.partitions
+      .filter(({ id }) => planned.some(({ partition }) => partition === id) && splits.of(id) === undefined)
+      .map((parent) => survey.shortage(parent, 'alone'))
+      .find((detail) => detail !== undefined);
+    if (asksToSplit && shortage !== undefined) return { type: 'refused', detail: shortage, mayPass: true };
+    if (options.dryRun) return withSplits(planned);
+    const pause = asksToSplit ? undefined : goal.pause;
+    const fields = { count, auto, pause, ...(change.auto === true && { autoCount }) };
+    if (!(await goal.write(fields, options.deadlineAt))) return notWritten;
+    this.#wasAskedToSplit ||= asksToSplit;
+    this.#holdup = {};
+    this.#countCheckAt = 0;
+    this.#sizeCheckAt = 0;
     logger.info({ count, auto }, 'partition count set');
-    return withSplits(splits);
-  }
-
-  /** The warning for an operator who adds a node, if that causes splits. */
-  risksOfJoining(cluster: Cluster): readonly string[] {
-    const count = Math.min(partitionsMax, countForNodes(cluster, 1));
-    if (!this.isAuto || count <= this.#target(cluster)) return [];
-    const advice = 'to replace a node without that, first run "flotilla partition auto off"';
-    return [`the cluster splits into ${count} partitions, which cannot be merged again: ${advice}`];
+    return withSplits(planned);
   }
 
   /** Starts one split if one is due. They count against `placement.movesMax`, apart from the moves. */
-  async grow(cluster: Cluster, deadlineAt: number): Promise<void> {
-    const { map, config, clock } = this.#ports;
-    const { movesMax, moveBytesPerSecondMax } = config.placement;
-    const inFlight = this.#splits.status().length;
-    if (inFlight >= movesMax) return;
-    if (partitionCount(cluster) < this.#target(cluster)) {
-      this.#blockedBy = await this.#splitOneOf(widestPartitions(cluster), cluster, deadlineAt);
-      // The widest partitions may only be waiting for their own splits.
-      if (inFlight > 0) this.#blockedBy = undefined;
-    } else if (!this.isAuto || inFlight > 0) {
-      this.#blockedBy = undefined;
-    } else if (clock.monotonicMs() >= this.#sizeCheckAt) {
-      this.#sizeCheckAt = clock.monotonicMs() + sizeCheckMs;
-      const sized = await this.#splits.withSizes(cluster);
-      const oversized = oversizedPartitions(sized, map.splits, rebuildSecondsMax * moveBytesPerSecondMax);
-      this.#blockedBy = await this.#splitOneOf(oversized, cluster, deadlineAt);
+  async grow(cluster: Cluster, options: GrowOptions): Promise<void> {
+    const { goal, clock, logger } = this.#ports;
+    const autoCount = this.#autoCount.review(cluster);
+    if (goal.record.auto && autoCount !== undefined) {
+      if (!this.#hasLevel()) await this.#raiseLevel(options.deadlineAt);
+      else if (await goal.write({ autoCount }, options.deadlineAt))
+        logger.info({ autoCount }, 'automatic count changed');
     }
+    const due = this.#due(cluster);
+    if (due === undefined) this.#holdup = {};
+    if (due === 'count' && clock.monotonicMs() >= this.#countCheckAt) {
+      this.#holdup = await this.#growToCount(cluster, options);
+      this.#sizeCheckAt = 0;
+    }
+    if (due === 'size' && clock.monotonicMs() >= this.#sizeCheckAt) {
+      this.#sizeCheckAt = clock.monotonicMs() + sizeCheckMs;
+      this.#holdup = await this.#growBySize(cluster, options);
+    }
+  }
+
+  /** The reason for which a split may start now. Check it again after a survey: an operator may have intervened. */
+  #due(cluster: Cluster): 'count' | 'size' | undefined {
+    const { goal, splits, config } = this.#ports;
+    const inFlight = splits.unfinished().length;
+    if (goal.pause !== undefined || inFlight >= config.placement.movesMax) return undefined;
+    if (partitionCount(cluster) < this.#target(cluster)) return 'count';
+    return goal.record.auto && inFlight === 0 ? 'size' : undefined;
+  }
+
+  async #growToCount(cluster: Cluster, options: GrowOptions): Promise<Holdup> {
+    const { splits, clock, config } = this.#ports;
+    // The widest partitions may only be waiting for their own splits, or for the space that those will return.
+    const unlessSplitting = (holdup: Holdup): Holdup => (splits.areInFlight ? {} : holdup);
+    const obstacles = widestPartitions(cluster).map((widest) => this.#obstacle(widest, cluster, options));
+    if (!obstacles.includes(undefined)) return unlessSplitting({ blockedBy: obstacles[0] });
+    const survey = await SplitSurvey.take(this.#ports);
+    if (this.#due(cluster) !== 'count') return {};
+    const widest = widestPartitions(cluster);
+    const notice = widest[0] && this.copyDelay(survey.bytesOf(widest[0].id));
+    const blockedBy = notice === undefined ? await this.#splitOneOf(widest, cluster, survey, options) : undefined;
+    if ((notice ?? blockedBy) !== undefined) this.#countCheckAt = clock.monotonicMs() + config.placement.idleStepMs;
+    return unlessSplitting({ blockedBy, notice });
+  }
+
+  async #growBySize(cluster: Cluster, options: GrowOptions): Promise<Holdup> {
+    const { goal, splitDelay, largeTags } = this.#ports;
+    const survey = await SplitSurvey.take(this.#ports);
+    const autoBytes = this.#autoSize.review(survey);
+    if (autoBytes !== undefined && this.#hasLevel()) await goal.write({ autoBytes }, options.deadlineAt);
+    if (this.#due(cluster) !== 'size') return {};
+    const oversized = this.#autoSize.oversized(survey);
+    if (oversized[0] && splitDelay?.applies(survey.bytesOf(oversized[0].id)) === true)
+      return { notice: splitDelay.reason };
+    const candidates = oversized.filter((partition) => largeTags.isDivisible(partition, survey.bytesOf(partition.id)));
+    return { blockedBy: await this.#splitOneOf(candidates, cluster, survey, options) };
   }
 
   /** Returns the reason if none of them can be split now. */
   async #splitOneOf(
     candidates: readonly PartitionDescriptor[],
     cluster: Cluster,
-    deadlineAt: number,
+    survey: SplitSurvey,
+    options: GrowOptions,
   ): Promise<string | undefined> {
-    const obstacles = candidates.map((candidate) => this.#splits.obstacle(candidate, cluster));
-    const free = candidates[obstacles.indexOf(undefined)];
-    if (free === undefined) return obstacles[0];
-    // Only a shared embedded store has `auto` below this level. No earlier version created it, so none is rolled back to.
-    if (this.#ports.levels.active() < featureLevels.splits) {
-      await this.#ports.levelRaiser.begin(featureLevels.splits, deadlineAt);
+    const { deadlineAt } = options;
+    const obstacleOf = (candidate: PartitionDescriptor): string | undefined =>
+      this.#obstacle(candidate, cluster, options) ?? survey.shortage(candidate, 'now');
+    const free = candidates.find((candidate) => obstacleOf(candidate) === undefined);
+    if (free === undefined) return candidates[0] && obstacleOf(candidates[0]);
+    if (!this.#hasLevel()) {
+      await this.#raiseLevel(deadlineAt);
       return `feature level ${featureLevels.splits} is not active yet`;
     }
-    const outcome = await this.#splits.begin(free.id, cluster, { dryRun: false, deadlineAt });
+    const outcome = await this.#ports.splits.begin(free.id, cluster, survey, { dryRun: false, deadlineAt });
     return outcome.type === 'refused' ? outcome.detail : undefined;
   }
 
-  #target(cluster: Cluster, { count, auto } = this.#record()): number {
-    return Math.max(partitionCount(cluster), count, auto ? Math.min(partitionsMax, countForNodes(cluster)) : 1);
+  #obstacle(partition: PartitionDescriptor, cluster: Cluster, { requiredMove }: GrowOptions): string | undefined {
+    const own = this.#ports.splits.obstacle(partition, cluster);
+    if (own !== undefined) return own;
+    if (requiredMove !== undefined)
+      return `a replica of partition ${requiredMove.partition} must be moved or rebuilt first`;
+    // Its repair can be planned only once the wiped node has rejoined.
+    const isAdmitting = cluster.map.nodes.some(({ standing }) => standing === 'joining');
+    const lacksReplica = partition.replicas.length < cluster.replicationFactor;
+    return isAdmitting && lacksReplica ? `a replica of partition ${partition.id} must be rebuilt first` : undefined;
   }
 
-  #record(): PartitioningRecord {
-    return this.#ports.state.partitioning?.record ?? this.#initial;
+  #hasLevel(): boolean {
+    return this.#ports.levels.active() >= featureLevels.splits;
+  }
+
+  /**
+   * Only a shared embedded store has `auto` below this level. No earlier version created it, so none is rolled back to.
+   * It is raised no further, because version 0.4 may share it.
+   */
+  #raiseLevel(deadlineAt: number): Promise<void> {
+    return this.#ports.levelRaiser.begin(featureLevels.splits, deadlineAt);
+  }
+
+  #explain(cluster: Cluster): Holdup {
+    const { goal } = this.#ports;
+    const { pause, record } = goal;
+    if (pause?.cause === 'disk') return { blockedBy: goal.describe(pause) };
+    if (pause !== undefined) return record.auto ? { notice: goal.describe(pause) } : {};
+    return { ...this.#holdup, notice: this.#holdup.notice ?? this.risksOf(cluster)[0] };
+  }
+
+  /** It leaves out the splits that are postponed on purpose. */
+  #target(cluster: Cluster): number {
+    const { record, pause } = this.#ports.goal;
+    const autoCount = record.auto && pause?.cause !== 'cancelled' ? this.#autoCount.wanted(cluster) : 1;
+    return Math.max(partitionCount(cluster), record.count, autoCount);
   }
 }

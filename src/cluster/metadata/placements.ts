@@ -94,6 +94,12 @@ export function placementOf({ map, moves }: Pick<Cluster, 'map' | 'moves'>, id: 
   return map.partition(id)?.replicas.map(({ nodeId }) => nodeId) ?? [];
 }
 
+/** The nodes that the move gives a new replica. */
+export function destinationsOf({ map }: Pick<Cluster, 'map'>, { partition, target }: Target): readonly NodeId[] {
+  const replicas = map.partition(partition)?.replicas ?? [];
+  return target.filter((nodeId) => !replicas.some((replica) => replica.nodeId === nodeId));
+}
+
 /**
  * Removes a node that has lost its data from a move's target. A current voter that the move would have replaced stays
  * instead, so that the group does not lose a replica needlessly. That voter already exists, so it needs no catch-up.
@@ -132,10 +138,14 @@ export function targetsOf(cluster: Pick<Cluster, 'map' | 'moves' | 'isLost'>, { 
  * A draining node counts as down, because it may be connected but wiped, and is then not admitted again.
  * Safety: a quarantined replica that is kept this way stays silent, and repeats its request to be removed.
  */
-export function mayRedirect({ map, moves, isUp, isLow }: Cluster, { partition, target }: Target): boolean {
+export function mayRedirect({ map, moves, isUp, isLow }: Cluster, { partition, target, reason }: Target): boolean {
   const current = placementOf({ map, moves }, partition);
   const held = placementOf({ map, moves: new Map() }, partition);
-  const returns = target.some((nodeId) => held.includes(nodeId) && !current.includes(nodeId));
+  const isPurge = moves.get(partition)?.record.reason === 'purge';
+  // The quarantined replica may be a new one that the directory does not list, so any node may be the one that returns.
+  if (isPurge && (reason === 'balance' || reason === 'join')) return false;
+  const purgesUnlisted = isPurge && held.every((nodeId) => current.includes(nodeId));
+  const returns = target.some((nodeId) => (purgesUnlisted || held.includes(nodeId)) && !current.includes(nodeId));
   const abandoned = current.filter((nodeId) => !held.includes(nodeId) && !target.includes(nodeId));
   const lacksMajority = current.filter(isUp).length < majority(current.length);
   const isDown = (nodeId: NodeId): boolean =>

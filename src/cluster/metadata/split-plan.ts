@@ -1,33 +1,46 @@
 /** Chooses the partitions to split. Pure. */
-import type { PartitionId } from '../../core/ports/ids.ts';
+import { partitionsMax } from '../../base/replication.ts';
+import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { PlannedSplit } from '../admin/change-types.ts';
 import type { PartitionDescriptor } from '../map/descriptors.ts';
+import type { LiveMap } from '../map/live-map.ts';
 import { allGroups } from '../map/partition-map.ts';
-import type { SplitRecord } from '../map/split-records.ts';
 import type { Cluster } from './placements.ts';
 
-type Partitions = Pick<Cluster, 'map' | 'bytesOf'>;
+type Partitions = Pick<Cluster, 'bytesOf'> & { readonly map: LiveMap };
 
 /** With several partitions per node, every node leads some, and a lost node's load spreads over the others. */
 const partitionsPerNode = 4;
 /** A store on its way to three copies has three nodes before it can have three replicas, and splits cannot be undone. */
 const unsplitNodesMin = 3;
-/** A split that left less than this share of the data on its other side has met one large hash tag. */
-const lopsidedShare = 1 / 8;
 
 /** The partitions that exist or are being filled. */
 export function partitionCount({ map }: Pick<Cluster, 'map'>): number {
   return map.partitions.length + map.forming.length;
 }
 
-export function nextPartitionId({ map }: Pick<Cluster, 'map'>): PartitionId {
-  return (Math.max(...allGroups(map).map(({ id }) => id)) + 1) as PartitionId;
+/** Safety: the id of an abandoned child is never used again, because a node that was down may still have its replica. */
+export function nextPartitionId({ map }: Pick<Partitions, 'map'>): PartitionId {
+  return (Math.max(map.abandoned.at(-1)?.child ?? 0, ...allGroups(map).map(({ id }) => id)) + 1) as PartitionId;
 }
 
-/** The count that `auto` wants. A node that is down or leaving does not count, so a replacement causes no split. */
-export function countForNodes({ map, isUp, replicationFactor }: Cluster, joining = 0): number {
-  const nodes = joining + map.nodes.filter(({ nodeId, standing }) => standing === 'up' && isUp(nodeId)).length;
-  return nodes > Math.max(replicationFactor, unsplitNodesMin) ? partitionsPerNode * nodes : 1;
+/** The members that are neither down nor leaving. */
+export function servingNodes({ map, isUp }: Cluster): readonly NodeId[] {
+  return map.nodes.flatMap(({ nodeId, standing }) => (standing === 'up' && isUp(nodeId) ? [nodeId] : []));
+}
+
+/** The count that suits the serving nodes, and `joining` more. */
+export function countForNodes(cluster: Cluster, joining = 0): number {
+  return countFor({ nodes: servingNodes(cluster).length + joining, factor: cluster.replicationFactor });
+}
+
+export function countFor({ nodes, factor }: { readonly nodes: number; readonly factor: number }): number {
+  return nodes > Math.max(factor, unsplitNodesMin) ? Math.min(partitionsMax, partitionsPerNode * nodes) : 1;
+}
+
+/** The most nodes for which this count is enough. */
+export function nodesServedBy({ count, factor }: { readonly count: number; readonly factor: number }): number {
+  return Math.max(factor, unsplitNodesMin, Math.floor(count / partitionsPerNode));
 }
 
 /** The partitions whose range is the widest once the splits in flight have finished. */
@@ -55,21 +68,6 @@ export function planSplits(cluster: Partitions, count: number): readonly Planned
     splits.push({ partition: widest.id, child, bytes: Math.round(widest.bytes) });
   }
   return splits;
-}
-
-/** The partitions above the size, largest first, except those that a split has failed to make smaller. */
-export function oversizedPartitions(
-  { map, bytesOf }: Partitions,
-  splits: readonly SplitRecord[],
-  bytesMax: number,
-): readonly PartitionDescriptor[] {
-  const isLopsided = (id: PartitionId): boolean => {
-    const last = splits.findLast(({ parent, child }) => parent === id || child === id);
-    return last !== undefined && bytesOf(last.parent === id ? last.child : last.parent) < lopsidedShare * bytesOf(id);
-  };
-  return map.partitions
-    .filter(({ id }) => bytesOf(id) > bytesMax && !isLopsided(id))
-    .sort((one, other) => bytesOf(other.id) - bytesOf(one.id));
 }
 
 function widthsAfterSplits({ map }: Pick<Cluster, 'map'>): ReadonlyMap<PartitionId, number> {

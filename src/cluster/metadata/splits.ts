@@ -5,21 +5,20 @@
 import type { Clock } from '../../base/clock.ts';
 import type { Logger } from '../../base/logger.ts';
 import { partitionsMax } from '../../base/replication.ts';
-import type { Config } from '../../config/config.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { ReplicaId } from '../../core/raft/types.ts';
-import type { ChangeOptions, ClusterChangeOutcome, SplitOperation } from '../admin/change-types.ts';
-import type { NodeStats } from '../admin/node-stats.ts';
-import { partitionStatuses, type StatusReports } from '../admin/status.ts';
+import type { AbandonedSplit, ChangeOptions, ClusterChangeOutcome, SplitOperation } from '../admin/change-types.ts';
 import type { PartitionDescriptor } from '../map/descriptors.ts';
 import type { LiveMap } from '../map/live-map.ts';
-import { moveKey, nodeKey, partitionKey, type Revised } from '../map/records.ts';
-import { splitPhases, type SplitRecord } from '../map/split-records.ts';
+import { moveKey, nodeKey, partitionKey } from '../map/records.ts';
+import { partitioningKey, splitPhases, type SplitRecord } from '../map/split-records.ts';
 import { isUnanswered } from '../routing/leader-calls.ts';
 import type { SplitHost, SplitStatus } from '../split/split-host.ts';
 import { notWritten, withSplits } from './outcomes.ts';
+import type { PartitioningGoal } from './partitioning-goal.ts';
 import type { Cluster } from './placements.ts';
 import { nextPartitionId, partitionCount } from './split-plan.ts';
+import type { SplitSurvey } from './split-survey.ts';
 import type { MetadataState } from './state.ts';
 import type { Guard, MetadataWriter, RecordChange } from './writer.ts';
 
@@ -27,53 +26,92 @@ export interface SplitsPorts {
   readonly map: LiveMap;
   readonly state: MetadataState;
   readonly writer: MetadataWriter;
-  readonly splitHost: Pick<SplitHost, 'status'>;
-  readonly reports: () => Promise<StatusReports>;
-  readonly stats: () => Promise<readonly NodeStats[]>;
-  readonly config: Pick<Config, 'storage'>;
+  readonly goal: PartitioningGoal;
+  readonly splitHost: Pick<SplitHost, 'status' | 'cancel'>;
   readonly clock: Clock;
   readonly logger: Logger;
+  readonly onFailure: (error: unknown) => void;
 }
 
-/** What the nodes report about the partitions and their disks. */
-export interface SplitSurvey {
-  /** With the current sizes. */
-  readonly cluster: Cluster;
-  readonly leaderOf: (partition: PartitionId) => NodeId | undefined;
-  /** Names a node of the partition that lacks the disk space for a second copy of half of it. */
-  readonly shortage: (partition: PartitionDescriptor) => string | undefined;
+interface SplitProgress extends SplitStatus {
+  /** The furthest that the phase has come, and the monotonic time at which it did. A copy may start again. */
+  readonly peak: { readonly progress: number; readonly atMs: number };
 }
+
+/** A split that has come no further for this long is stalled, and other work stops giving way to it. */
+const stalledAfterMs = 30_000;
+/** How long the status lists an abandoned split. */
+const abandonedListedMs = 60 * 60_000;
 
 export class Splits {
   readonly #ports: SplitsPorts;
   /** By child, as of the last step. */
-  readonly #progress = new Map<PartitionId, Omit<SplitStatus, 'phase'>>();
+  readonly #progress = new Map<PartitionId, SplitProgress>();
+  /** The children whose step is in flight. */
+  readonly #stepping = new Set<PartitionId>();
 
   constructor(ports: SplitsPorts) {
     this.#ports = ports;
   }
 
   get areInFlight(): boolean {
-    return this.#unfinished().length > 0;
+    return this.unfinished().length > 0;
   }
 
-  /** A copy starts again whenever its parent's leader changes. */
-  get isCopying(): boolean {
-    return this.#unfinished().some(({ record }) => record.phase === 'copy');
+  unfinished(): readonly SplitRecord[] {
+    const records = [...this.#ports.state.splits.values()].map(({ record }) => record);
+    return records.filter(({ phase }) => phase === 'copy' || phase === 'prune');
+  }
+
+  /** The unfinished splits that are not stalled. */
+  advancing(): readonly SplitRecord[] {
+    const now = this.#ports.clock.monotonicMs();
+    return this.unfinished().filter(
+      ({ child }) => now - (this.#progress.get(child)?.peak.atMs ?? now) < stalledAfterMs,
+    );
+  }
+
+  /** The unfinished split in which the partition takes part. */
+  of(id: PartitionId): SplitRecord | undefined {
+    return this.unfinished().find(({ parent, child }) => parent === id || child === id);
   }
 
   status(): readonly SplitOperation[] {
-    return this.#unfinished().map(({ record: { parent: partition, child, phase, sinceMs } }) => {
-      const { progress = 0, blockedBy = null } = this.#progress.get(child) ?? {};
+    return this.unfinished().map(({ parent: partition, child, phase, sinceMs }) => {
+      const { progress = 0, blockedBy = null, slowsWrites = false } = this.#progress.get(child) ?? {};
       const step = phase === 'copy' ? phase : 'prune';
-      return { partition, child, step, progress, sinceMs, blockedBy: blockedBy ?? undefined };
+      return {
+        partition,
+        child,
+        step,
+        progress,
+        sinceMs,
+        blockedBy: blockedBy ?? undefined,
+        ...(slowsWrites && { slowsWrites }),
+      };
     });
   }
 
-  /** Gives the upper half of the partition's range to a new partition on the same nodes. */
-  async begin(id: PartitionId, cluster: Cluster, { dryRun, deadlineAt }: ChangeOptions): Promise<ClusterChangeOutcome> {
-    const { map, writer, logger } = this.#ports;
-    const survey = await this.survey(cluster);
+  recentlyAbandoned(): readonly AbandonedSplit[] {
+    const { map, clock } = this.#ports;
+    return map.abandoned
+      .map(({ parent: partition, child, cause = 'cancelled', abandonedAtMs: atMs = 0 }) => ({
+        partition,
+        child,
+        cause,
+        atMs,
+      }))
+      .filter(({ atMs }) => clock.wallMs() - atMs < abandonedListedMs);
+  }
+
+  /** Gives the upper half of the partition's range to a new partition on the same nodes. That ends a pause. */
+  async begin(
+    id: PartitionId,
+    cluster: Cluster,
+    survey: SplitSurvey,
+    { dryRun, deadlineAt }: ChangeOptions,
+  ): Promise<ClusterChangeOutcome> {
+    const { map, goal, writer, logger } = this.#ports;
     // Safety: the checks, the record and its guards are taken in one synchronous step.
     const parent = map.partitions.find((partition) => partition.id === id);
     if (parent === undefined) return { type: 'not_found', detail: `There is no data partition ${id} in this cluster.` };
@@ -81,27 +119,42 @@ export class Splits {
       return { type: 'refused', detail: `a cluster can have at most ${partitionsMax} partitions` };
     }
     if (parent.from === parent.to) return { type: 'refused', detail: `partition ${id} has only one hash` };
-    const obstacle = this.obstacle(parent, cluster) ?? survey.shortage(parent);
+    const obstacle = this.obstacle(parent, cluster) ?? survey.shortage(parent, 'now');
     if (obstacle !== undefined) return { type: 'refused', detail: obstacle, mayPass: true };
     const record = this.#recordFor(parent, survey.leaderOf(id));
-    const planned = withSplits([
-      { partition: id, child: record.child, bytes: Math.round(survey.cluster.bytesOf(id) / 2) },
-    ]);
+    const planned = withSplits([{ partition: id, child: record.child, bytes: Math.round(survey.bytesOf(id) / 2) }]);
     if (dryRun) return planned;
     const put = { type: 'put', record: { type: 'split', record }, revision: 0 } as const;
-    if ((await writer.write([put], deadlineAt, this.#guardsOf(parent))) !== 'written') return notWritten;
+    const changes = goal.record.pause === undefined ? [put] : [put, goal.change({ pause: undefined })];
+    if ((await writer.write(changes, deadlineAt, this.#guardsOf(parent))) !== 'written') return notWritten;
     logger.info({ partition: id, child: record.child }, 'starting a split');
     return planned;
   }
 
-  async step(deadlineAt: number): Promise<void> {
-    await Promise.all(this.#unfinished().map((split) => this.#stepOf(split, deadlineAt)));
+  /** Asks the parent to abandon the split. Returns it with its phase afterwards, which is `copy` if that is unknown. */
+  async cancel(record: SplitRecord, deadlineAt: number): Promise<SplitRecord> {
+    if (record.phase !== 'copy') return record;
+    const status = await this.#ports.splitHost.cancel(record, deadlineAt);
+    if (isUnanswered(status)) return record;
+    await this.#recordPhase(record.child, status, deadlineAt);
+    return { ...record, phase: status.phase };
+  }
+
+  /** It does not wait for the parents, so that one without a leader slows no other work of the controller. */
+  step(deadlineAt: number): void {
+    for (const child of this.#progress.keys()) if (this.of(child)?.child !== child) this.#progress.delete(child);
+    for (const record of this.unfinished()) {
+      if (this.#stepping.has(record.child)) continue;
+      this.#stepping.add(record.child);
+      this.#stepOf(record, deadlineAt)
+        .finally(() => this.#stepping.delete(record.child))
+        .catch(this.#ports.onFailure);
+    }
   }
 
   /** Why the partition cannot be split now, as far as the directory shows. */
   obstacle({ id, replicas }: PartitionDescriptor, { map, moves, isUp, isLow }: Cluster): string | undefined {
-    const isSplitting = this.#unfinished().some(({ record }) => record.parent === id || record.child === id);
-    if (isSplitting) return `partition ${id} is taking part in another split`;
+    if (this.of(id) !== undefined) return `partition ${id} is taking part in another split`;
     if (moves.has(id)) return `a replica of partition ${id} is being moved`;
     const isMember = (nodeId: NodeId): boolean =>
       map.nodes.some((node) => node.nodeId === nodeId && node.standing === 'up');
@@ -112,51 +165,42 @@ export class Splits {
     return undefined;
   }
 
-  async withSizes(cluster: Cluster): Promise<Cluster & Pick<SplitSurvey, 'leaderOf'>> {
-    const reports = await this.#ports.reports();
-    const statuses = new Map(partitionStatuses(this.#ports.map, reports).map((status) => [status.id, status]));
-    return {
-      ...cluster,
-      bytesOf: (id) => statuses.get(id)?.bytes ?? 0,
-      leaderOf: (id) => statuses.get(id)?.leader ?? undefined,
-    };
+  async #stepOf(record: SplitRecord, deadlineAt: number): Promise<void> {
+    const { splitHost, clock } = this.#ports;
+    const response = await splitHost.status(record, deadlineAt);
+    const unanswered = { phase: record.phase, progress: 0, blockedBy: 'no leader of the partition responds' };
+    const status = isUnanswered(response) ? unanswered : response;
+    const last = this.#progress.get(record.child);
+    const isNoFurther = last?.phase === status.phase && status.progress <= last.peak.progress;
+    const peak = isNoFurther ? last.peak : { progress: status.progress, atMs: clock.monotonicMs() };
+    this.#progress.set(record.child, { ...status, peak });
+    await this.#recordPhase(record.child, status, deadlineAt);
   }
 
-  async survey(cluster: Cluster): Promise<SplitSurvey> {
-    const { stats, config } = this.#ports;
-    const [sized, nodes] = await Promise.all([this.withSizes(cluster), stats()]);
-    const shortage = ({ id, replicas }: PartitionDescriptor): string | undefined => {
-      const neededBytes = sized.bytesOf(id) / 2 + config.storage.diskFreeBytesMin;
-      for (const { nodeId } of replicas) {
-        const freeBytes = nodes.find((node) => node.id === nodeId)?.figures?.disk?.freeBytes ?? Infinity;
-        if (freeBytes >= neededBytes) continue;
-        const [free, needed] = [freeBytes, neededBytes].map((bytes) => Math.ceil(bytes / 2 ** 20));
-        return `${nodeId} has ${free} MiB of free disk space, and needs ${needed} MiB to split partition ${id}`;
-      }
-      return undefined;
-    };
-    return { cluster: sized, leaderOf: sized.leaderOf, shortage };
-  }
-
-  async #stepOf({ record, revision }: Revised<SplitRecord>, deadlineAt: number): Promise<void> {
-    const { splitHost, state, writer, clock } = this.#ports;
-    const status = await splitHost.status(record, deadlineAt);
-    const unanswered = { progress: 0, blockedBy: 'no leader of the partition responds' };
-    this.#progress.set(record.child, isUnanswered(status) ? unanswered : status);
-    if (isUnanswered(status) || splitPhases.indexOf(status.phase) <= splitPhases.indexOf(record.phase)) return;
-    const advanced = { type: 'split', record: { ...record, phase: status.phase } } as const;
-    const changes: RecordChange[] = [{ type: 'put', record: advanced, revision }];
-    if (status.phase === 'done') this.#progress.delete(record.child);
+  /** If the write is lost, a later step repeats it. */
+  async #recordPhase(
+    child: PartitionId,
+    { phase, cause = 'cancelled' }: SplitStatus,
+    deadlineAt: number,
+  ): Promise<void> {
+    const { state, goal, writer, clock } = this.#ports;
+    const known = state.splits.get(child);
+    if (known === undefined || splitPhases.indexOf(phase) <= splitPhases.indexOf(known.record.phase)) return;
+    const nowMs = Math.floor(clock.wallMs());
+    const record = { ...known.record, phase, ...(phase === 'abandoned' && { cause, abandonedAtMs: nowMs }) };
+    const changes: RecordChange[] = [{ type: 'put', record: { type: 'split', record }, revision: known.revision }];
     // The child is on its parent's nodes, whose share of the replicas has grown.
-    if (status.phase === 'done' && state.balance === undefined) {
-      const balance = { type: 'balance', record: { sinceMs: Math.floor(clock.wallMs()) } } as const;
-      changes.push({ type: 'put', record: balance, revision: 0 });
+    if (phase === 'done' && state.balance === undefined) {
+      changes.push({ type: 'put', record: { type: 'balance', record: { sinceMs: nowMs } }, revision: 0 });
+    }
+    if (phase === 'abandoned') {
+      const move = state.moves.get(child);
+      if (move)
+        changes.push({ type: 'delete', record: { type: 'move', record: move.record }, revision: move.revision });
+      // A cancel has recorded its pause beforehand.
+      if (cause === 'disk') changes.push(goal.change({ pause: goal.pauseFromNow(cause) }));
     }
     await writer.write(changes, deadlineAt);
-  }
-
-  #unfinished(): readonly Revised<SplitRecord>[] {
-    return [...this.#ports.state.splits.values()].filter(({ record }) => record.phase !== 'done');
   }
 
   /** The child is led where the parent is, so that its rows cross the network only to its followers. */
@@ -177,8 +221,10 @@ export class Splits {
 
   /** Safety: a node that is rejoining or leaving was cleared of all groups that existed, and must not get a new one. */
   #guardsOf({ id, replicas }: PartitionDescriptor): readonly Guard[] {
-    const { nodes, partitions } = this.#ports.state;
+    const { nodes, partitions, partitioning } = this.#ports.state;
     return [
+      // No split slips in after a cancel, or after `auto` was switched off.
+      { key: partitioningKey, revision: partitioning?.revision ?? 0 },
       { key: moveKey(id), revision: 0 },
       { key: partitionKey(id), revision: partitions.get(id)?.revision ?? 0 },
       ...replicas.map(({ nodeId }) => ({ key: nodeKey(nodeId), revision: nodes.get(nodeId)?.revision ?? 0 })),

@@ -45,6 +45,17 @@ export function compactionPoint(view: CompactionView, limits: CompactionLimits):
   return isFullStep(log, through, { limits, bytesMax }) ? through : undefined;
 }
 
+/**
+ * Like `compactionPoint`, for a log whose entries up to `last` are of use only to followers. They stay for a follower
+ * that is away too, if it could continue from this log.
+ */
+export function discardPoint(view: CompactionView, last: number): LogIndex | undefined {
+  const { log, followers, durableAppliedIndex } = view;
+  const resumable = followers.map(({ matchIndex }) => matchIndex).filter((index) => index >= log.firstIndex() - 1);
+  const through = Math.min(last, firstNeeded(view) - 1, ...resumable, durableAppliedIndex, log.lastIndex() - 1);
+  return through < log.firstIndex() ? undefined : (through as LogIndex);
+}
+
 /** The first entry that is retained for followers that may return. */
 function firstKept(log: LogSizes, { logKeepEntries, logKeepBytes }: CompactionLimits): number {
   return Math.max(log.lastIndex() - logKeepEntries + 1, log.firstOfNewest(logKeepBytes));

@@ -77,7 +77,7 @@ export function createComponents(options: ReplicaOptions, wake: () => void): Com
   const hosts = new MemberHosts(members, () => raft.committedConfiguration.configuration.replicaIdMax);
   hosts.learn(raft.configuration.configuration);
   const leadership = new ReplicaLeadership({ partition, nodeId, raft, hosts, wake });
-  const compactor = new LogCompactor({ partition, logBytes, raft, storage, pinnedIndex, limits });
+  const compactor = new LogCompactor({ partition, logBytes, raft, storage, pinnedIndex, limits, range });
 
   // Writes.
   const idempotency = new IdempotentRequests({ state: reader, kept: (): number => applier.state.remembered, limits });
@@ -116,7 +116,15 @@ export function createComponents(options: ReplicaOptions, wake: () => void): Com
     propose: (body, deadlineAt, answer) => proposals.admit(body, deadlineAt, answer),
   });
   const { onTransactionOverdue } = options;
-  const transactions = new TransactionTimers({ partition, state: reader, now, onTransactionOverdue, onFailure });
+  const { limitFactor } = limits;
+  const transactions = new TransactionTimers({
+    partition,
+    state: reader,
+    limitFactor,
+    now,
+    onTransactionOverdue,
+    onFailure,
+  });
   const transactionIds = new TransactionIds({
     partition,
     state: reader,
@@ -133,6 +141,7 @@ export function createComponents(options: ReplicaOptions, wake: () => void): Com
     partition,
     state: reader,
     storage,
+    limitFactor,
     now,
     propose,
     onLeasesDue: options.onLeasesDue,

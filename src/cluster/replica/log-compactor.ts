@@ -3,7 +3,13 @@ import type { PartitionId } from '../../core/ports/ids.ts';
 import type { Storage } from '../../core/ports/storage.ts';
 import type { Raft } from '../../core/raft/raft.ts';
 import type { LogIndex, Persist } from '../../core/raft/types.ts';
-import { type CompactionLimits, compactionPoint, isCompactionDue } from './compaction.ts';
+import {
+  type CompactionLimits,
+  compactionPoint,
+  type CompactionView,
+  discardPoint,
+  isCompactionDue,
+} from './compaction.ts';
 import { LogSizes } from './log-sizes.ts';
 import type { ReplicaLimits, ReplicaOptions } from './options.ts';
 
@@ -16,10 +22,17 @@ export interface LogCompactorOptions {
   /** The size of the recovered log. */
   readonly logBytes: number;
   readonly raft: Pick<Raft, 'status' | 'compact'>;
-  readonly storage: Pick<Storage, 'durableAppliedIndex'>;
+  readonly storage: Pick<Storage, 'durableAppliedIndex' | 'reclaimLog'>;
   readonly pinnedIndex: ReplicaOptions['pinnedIndex'];
   readonly limits: Limits;
+  readonly range: () => { readonly isOpen: boolean };
 }
+
+/** Entries are discarded early only if they make up this share of `logKeepBytes`. */
+const discardedShareMin = 1 / 64;
+
+/** No watch reads the log of a child that is being filled, and each retained load adds to the space of its split. */
+const closedKeepBytesMax = 16 * 1024 * 1024;
 
 export class LogCompactor {
   readonly #options: LogCompactorOptions;
@@ -42,14 +55,34 @@ export class LogCompactor {
 
   /** Compacts one bounded step if the log exceeds its limits. `tighter` replaces the configured byte limits. */
   compactIfDue(tighter?: LogByteLimits): void {
-    const limits = tighter === undefined ? this.#options.limits : { ...this.#options.limits, ...tighter };
+    let limits = tighter === undefined ? this.#options.limits : { ...this.#options.limits, ...tighter };
+    if (this.logBytes > closedKeepBytesMax && !this.#options.range().isOpen) {
+      limits = { ...limits, logKeepBytes: Math.min(limits.logKeepBytes, closedKeepBytesMax) };
+    }
     if (!isCompactionDue(this.#sizes, limits)) return;
+    const through = compactionPoint(this.#view(), limits);
+    if (through !== undefined) this.#compactStep(through);
+  }
+
+  /** Compacts one bounded step of the entries up to `last`, whatever the retention, and returns their disk space. */
+  discard(last: number): void {
+    const { partition, storage, limits } = this.#options;
+    if (!this.#sizes.hasBytesThrough(last as LogIndex, discardedShareMin * limits.logKeepBytes)) return;
+    const through = discardPoint(this.#view(), last);
+    if (through === undefined) return;
+    this.#compactStep(through);
+    storage.reclaimLog(partition);
+  }
+
+  #view(): CompactionView {
     const { partition, raft, storage, pinnedIndex } = this.#options;
     const { progress: followers } = raft.status();
     const durableAppliedIndex = storage.durableAppliedIndex(partition);
-    const view = { log: this.#sizes, durableAppliedIndex, followers, pinnedIndex: pinnedIndex(partition) };
-    const through = compactionPoint(view, limits);
-    if (through === undefined) return;
+    return { log: this.#sizes, durableAppliedIndex, followers, pinnedIndex: pinnedIndex(partition) };
+  }
+
+  #compactStep(through: LogIndex): void {
+    const { raft, limits } = this.#options;
     const stepEnd = this.#sizes.firstIndex() + limits.compactEntriesMax - 1;
     raft.compact(Math.min(through, stepEnd) as LogIndex);
   }

@@ -31,6 +31,10 @@ export interface ReplicaLimits extends RaftLimits, CompactionLimits, SweepLimits
   readonly pendingBytesMax: number;
   readonly earlyCampaignDelayMs: number;
   readonly compactEntriesMax: number;
+  /** Multiplies the leader's fixed limits, so that one partition can take the load of this many. */
+  readonly limitFactor: number;
+  /** The same for the state machine's limits (`CommandStamp`). It is 1 until the feature level allows more. */
+  readonly stampedFactor: () => number;
 }
 
 /** A participant in the node's drive loop, usually a replica. */

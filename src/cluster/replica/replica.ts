@@ -273,6 +273,14 @@ export class Replica implements Driven {
     if (this.#parts.raft.hasReady()) this.#wake();
   }
 
+  /** Like `trimLog`, for the entries up to a position that no watch reads. One of another generation is ignored. */
+  discardLog({ index, incarnation }: { readonly index: number; readonly incarnation?: number }): void {
+    const { raft, compactor } = this.#parts;
+    if (this.#stopped || (incarnation !== undefined && incarnation !== raft.incarnation)) return;
+    compactor.discard(index);
+    if (raft.hasReady()) this.#wake();
+  }
+
   // Snapshots.
 
   /** Responds to a leader's offer, which precedes the transfer. */
@@ -302,6 +310,10 @@ export class Replica implements Driven {
 
   get leads(): boolean {
     return this.#parts.leadership.leads;
+  }
+
+  get isStopped(): boolean {
+    return this.#stopped;
   }
 
   leader(): LeaderHint | undefined {

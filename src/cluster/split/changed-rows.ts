@@ -3,7 +3,7 @@ import { asBuffer } from '../../base/bytes.ts';
 import { formatLeaseId } from '../../core/kv/leases.ts';
 import type { SplitRow } from '../../core/kv/split-rows.ts';
 import type { StateWrite } from '../../core/kv/types.ts';
-import { bytesOfRow, inherited, rowOfWrite, rowsPerEntryMax, type Inheritance } from './rows.ts';
+import { bytesOfRow, inherited, loadsOf, rowOfWrite, type Inheritance } from './rows.ts';
 
 /** Beyond this the child cannot keep up with the parent's writes, and the attempt is given up. */
 const bytesMax = 64 * 1024 * 1024;
@@ -15,11 +15,13 @@ export class ChangedRows {
   /** Why the rows no longer describe the parent's changes. */
   failure: string | undefined;
   readonly #child: Inheritance;
+  readonly #entryBytes: number;
   /** Only the latest version of each row. */
   readonly #rows = new Map<string, { readonly row: SplitRow; readonly bytes: number }>();
   #bytes = 0;
 
-  constructor(child: Inheritance) {
+  constructor(child: Inheritance, entryBytes: number) {
+    this.#entryBytes = entryBytes;
     this.#child = child;
   }
 
@@ -27,9 +29,9 @@ export class ChangedRows {
     return this.#rows.size === 0;
   }
 
-  /** Whether one entry of this size can take them all. */
-  fitsIn(entryBytes: number): boolean {
-    return this.#rows.size <= 1 || (this.#bytes <= entryBytes && this.#rows.size <= rowsPerEntryMax);
+  /** How many loads they would fill. */
+  get loads(): number {
+    return loadsOf({ rows: this.#rows.size, bytes: this.#bytes }, this.#entryBytes);
   }
 
   /** Must see the writes of every entry. */
@@ -45,12 +47,12 @@ export class ChangedRows {
     this.#bytes = 0;
   }
 
-  /** Removes and returns the oldest rows: as many as fit in one entry, and at least one if there is any. */
-  take(entryBytes: number): readonly SplitRow[] {
+  /** Removes and returns the oldest rows: as many as it takes to fill `loads`, or all. */
+  take(loads: number): readonly SplitRow[] {
     const rows: SplitRow[] = [];
     let taken = 0;
     for (const [name, { row, bytes }] of this.#rows) {
-      if (rows.length === rowsPerEntryMax || (rows.length > 0 && taken + bytes > entryBytes)) break;
+      if (loadsOf({ rows: rows.length, bytes: taken }, this.#entryBytes) >= loads) break;
       this.#rows.delete(name);
       rows.push(row);
       taken += bytes;

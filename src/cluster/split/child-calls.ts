@@ -9,7 +9,7 @@ import type { RpcRegistry } from '../../network/rpc/server.ts';
 import { isBytes } from '../../network/rpc/shapes.ts';
 import { isUnanswered, type LeaderCall, type LeaderCallArgs, type LeaderCalls } from '../routing/leader-calls.ts';
 import type { Leadership, Leaderships } from './leadership.ts';
-import { readRows, removalOf, type RowCursor, type RowPage } from './rows.ts';
+import { readRows, removalOf, rowsPerEntryMax, type PageSize, type RowCursor, type RowPage } from './rows.ts';
 
 export type ChildStep = Extract<SplitStep, { step: 'reset' | 'load' | 'open' }>;
 
@@ -34,14 +34,13 @@ type LeftoversRequest = { readonly attempt: number; readonly from: RowCursor };
 /** `body` is a `load` of the rows' removals. */
 type Leftovers = { readonly type: 'rows'; readonly body: Uint8Array; readonly next: RowCursor | null };
 
-const leftoverBytesMax = 32 * 1024;
-
 export class ChildCalls {
   readonly #calls: LeaderCalls;
   readonly #step: LeaderCall<StepRequest, ChildState | Blocked>;
   readonly #leftovers: LeaderCall<LeftoversRequest, Leftovers | Blocked>;
 
-  constructor(calls: LeaderCalls, leaderships: Leaderships) {
+  constructor(calls: LeaderCalls, leaderships: Leaderships, entryBytes: number) {
+    const page = { limit: rowsPerEntryMax, bytesMax: entryBytes };
     this.#calls = calls;
     this.#step = {
       kind: 'split.step',
@@ -54,7 +53,7 @@ export class ChildCalls {
       kind: 'split.leftovers',
       decodePayload: decodeLeftoversRequest,
       decodeResponse: (fields) => decodeLeftovers(fields) ?? decodeBlocked(fields),
-      handle: (partition, request) => leaderships.run(partition, (child) => listLeftovers(child, request)),
+      handle: (partition, request) => leaderships.run(partition, (child) => listLeftovers(child, request, page)),
     };
   }
 
@@ -115,9 +114,13 @@ async function takeStep(
 }
 
 /** No quorum is needed: once the attempt's `reset` is applied, only that attempt adds rows. */
-async function listLeftovers(child: Leadership, { attempt, from }: LeftoversRequest): Promise<Leftovers | Blocked> {
+async function listLeftovers(
+  child: Leadership,
+  { attempt, from }: LeftoversRequest,
+  page: PageSize,
+): Promise<Leftovers | Blocked> {
   if (child.replica.range().attempt < attempt) return blocked("the child's leader lags behind");
-  const { rows, next } = await readRows(child, from, leftoverBytesMax);
+  const { rows, next } = await readRows(child, from, page);
   const body = encodeCommand({ type: 'split', step: 'load', attempt, loads: 0, rows: rows.map(removalOf) });
   return { type: 'rows', body, next: next ?? null };
 }

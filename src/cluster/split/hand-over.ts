@@ -22,20 +22,30 @@ const stalledPollMs = 200;
 
 /** Resolves once the parent has applied the entry. */
 export async function handOver(parent: Parent, copy: Copy): Promise<void> {
-  const { split } = parent.leadership.replica;
   for (let pauseMs = pauseMsMin; ; pauseMs = Math.min(pauseMsMax, 2 * pauseMs)) {
     await copy.approach();
     if (await maybeNarrow(parent, copy, pauseMs)) return;
-    // Work that has outlasted a pause is probably stalled, and another pause would only delay other clients.
-    const stalled = split.unfinished(copy.child);
-    const restsUntil = parent.ports.clock.monotonicMs() + restFactor * pauseMs;
-    for (;;) {
-      const awaited = split.unfinished(copy.child).find((work) => stalled.includes(work));
-      if (awaited === undefined && parent.ports.clock.monotonicMs() >= restsUntil) break;
-      if (!copy.isCaughtUp) await copy.approach();
-      parent.status.blockedBy = awaited && `waiting for ${awaited}`;
-      await parent.wait(stalledPollMs);
-    }
+    copy.meter.turnOff();
+    await rest(parent, copy, pauseMs);
+    // The writes in flight may be what outlasted the pause. They drain during the approach.
+    copy.meter.allow(0);
+  }
+}
+
+/** Work that has outlasted a pause is probably stalled, and until it ends another pause would only delay clients. */
+async function rest(parent: Parent, copy: Copy, pauseMs: number): Promise<void> {
+  const { split } = parent.leadership.replica;
+  const { clock } = parent.ports;
+  const stalled = new Set(split.unfinished(copy.child));
+  const endsAt = clock.monotonicMs() + restFactor * pauseMs;
+  const tooSlow =
+    pauseMs === pauseMsMax ? `the last writes were not copied within a pause of ${pauseMs} ms` : undefined;
+  for (;;) {
+    const awaited = split.unfinished(copy.child).find((work) => stalled.has(work));
+    parent.status.setObstacle('step', awaited === undefined ? tooSlow : `waiting for ${awaited}`);
+    if (awaited === undefined && clock.monotonicMs() >= endsAt) return;
+    const pollsAt = clock.monotonicMs() + stalledPollMs;
+    while (clock.monotonicMs() < pollsAt) await copy.idle();
   }
 }
 

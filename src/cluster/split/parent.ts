@@ -1,40 +1,53 @@
-/** The means of a parent's leader during a split, and how far the split has come. */
+/** The means of a parent's leader during a split. */
 import type { ByteRate } from '../../base/byte-rate.ts';
 import { sleep, type Clock } from '../../base/clock.ts';
+import type { Logger } from '../../base/logger.ts';
+import type { Config } from '../../config/config.ts';
 import { encodeCommand } from '../../core/kv/command.ts';
 import type { SplitResult, SplitStep } from '../../core/kv/commands/split.ts';
-import type { PartitionId } from '../../core/ports/ids.ts';
+import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { GroupMembers } from '../admin/group-members.ts';
+import type { NodeLevels } from '../features/node-levels.ts';
+import type { PartitionDescriptor } from '../map/descriptors.ts';
+import type { LiveMap } from '../map/live-map.ts';
 import type { Blocked, ChildCalls, ChildState, ChildStep } from './child-calls.ts';
 import type { Leadership } from './leadership.ts';
+import { SplitProgress } from './progress.ts';
+import type { SpareSpace } from './space.ts';
 
 export interface ParentPorts {
   readonly children: ChildCalls;
   readonly members: Pick<GroupMembers, 'view'>;
+  readonly map: Pick<LiveMap, 'forming' | 'created' | 'partition'>;
+  readonly levels: Pick<NodeLevels, 'active'>;
+  readonly space: Pick<SpareSpace, 'measure' | 'shortNode'>;
+  /** While it returns a reason, the copy to that child does not begin. */
+  readonly copyDelay?: ((child: PartitionId) => string | undefined) | undefined;
+  readonly config: Pick<Config, 'raft' | 'storage'>;
+  readonly logger: Logger;
   readonly clock: Clock;
   /** Paces the reads of all splits on this node. */
   readonly rate: ByteRate;
   readonly limits: {
     readonly stepTimeoutMs: number;
-    /** The size of one read of the parent's rows. */
+    /** One read of the parent's rows takes `pagesPerRead` times `pageBytes`. */
     readonly pageBytes: number;
-    /** The size of an entry with changed rows. */
+    readonly pagesPerRead: number;
+    /** The size of a full load. */
     readonly entryBytes: number;
     /** No log entry may be larger. */
     readonly entryBytesMax: number;
   };
 }
 
-export interface SplitProgress {
-  /** The share of the current phase that is done, 0 to 1. */
-  progress: number;
-  /** What the split is waiting for, for the operator. */
-  blockedBy: string | undefined;
-}
-
 /** The attempt cannot succeed, and another one must start from the beginning. */
 export class AttemptFailed extends Error {
   override readonly name = 'AttemptFailed';
+}
+
+/** The condition of `Parent.unless` has come true. */
+class Interrupted extends Error {
+  override readonly name = 'Interrupted';
 }
 
 const retryMs = 200;
@@ -43,25 +56,66 @@ const retryMs = 200;
 export class Parent {
   readonly leadership: Leadership;
   readonly ports: ParentPorts;
-  readonly status: SplitProgress = { progress: 0, blockedBy: undefined };
+  readonly status: SplitProgress;
+  readonly #interruptions: (() => boolean)[] = [];
 
   constructor(leadership: Leadership, ports: ParentPorts) {
     this.leadership = leadership;
     this.ports = ports;
+    this.status = new SplitProgress(ports.clock, (blockedBy) =>
+      ports.logger.warn({ partition: leadership.partition, blockedBy }, 'a split is blocked'),
+    );
   }
 
   deadline(): number {
     return this.ports.clock.monotonicMs() + this.ports.limits.stepTimeoutMs;
   }
 
-  async wait(ms: number): Promise<void> {
-    await sleep(this.ports.clock, ms);
-    this.leadership.check();
+  /** Runs `work`, and ends it at its next wait once `isOver` returns true. Returns whether it ran to its end. */
+  async unless(isOver: () => boolean, work: () => Promise<void>): Promise<boolean> {
+    this.#interruptions.push(isOver);
+    try {
+      this.check();
+      await work();
+      return true;
+    } catch (error) {
+      if (error instanceof Interrupted && error.cause === isOver) return false;
+      throw error;
+    } finally {
+      this.#interruptions.pop();
+    }
   }
 
-  async pace(bytes: number): Promise<void> {
-    await this.ports.rate.take(bytes).granted;
+  check(): void {
     this.leadership.check();
+    const cause = this.#interruptions.find((isOver) => isOver());
+    if (cause !== undefined) throw new Interrupted('the work is no longer wanted', { cause });
+  }
+
+  /** Call it before `shortNode`, which could otherwise use the measurements of an earlier split. */
+  async measureSpace(partition: PartitionId): Promise<void> {
+    await Promise.all(this.#nodesOf(partition).map((nodeId) => this.ports.space.measure(nodeId)));
+    this.check();
+  }
+
+  /** A node of the partition that cannot spare `bytes` of disk space. */
+  shortNode(partition: PartitionId, bytes = 0): NodeId | undefined {
+    return this.ports.space.shortNode(this.#nodesOf(partition), bytes);
+  }
+
+  /** Returns the number of a new attempt, which exceeds those of all earlier leaders. */
+  async begin(): Promise<number> {
+    const range = this.ports.map.created(this.leadership.partition) as PartitionDescriptor;
+    const { accepted, revision } = await this.propose({ step: 'begin', range });
+    if (!accepted) throw new AttemptFailed('the partition is closed for a restore, or not open yet');
+    return revision;
+  }
+
+  async wait(ms: number): Promise<void> {
+    for (let leftMs = ms; leftMs > 0; leftMs -= retryMs) {
+      await sleep(this.ports.clock, Math.min(leftMs, retryMs));
+      this.check();
+    }
   }
 
   /** Proposes a step to the parent until it is applied. */
@@ -74,27 +128,51 @@ export class Parent {
 
   /** Sends a step to the child until it is applied. */
   send(child: PartitionId, step: ChildStep): Promise<ChildState> {
+    return this.retry(() => this.#sendOnce(child, step, this.deadline()));
+  }
+
+  /**
+   * Sends one or more steps without waiting in between. One that fails, or overtakes another and is refused, is sent again
+   * after those before it. Returns the state after the last step, or after the first that is refused even then.
+   */
+  async sendAll(child: PartitionId, steps: readonly ChildStep[]): Promise<ChildState> {
+    const { stepTimeoutMs } = this.ports.limits;
+    const replies = steps.map((step, at) => this.#sendOnce(child, step, this.deadline() + (at * stepTimeoutMs) / 4));
+    for (let at = 0; ; at += 1) {
+      const reply = await (replies[at] as Promise<ChildState | Blocked>);
+      this.check();
+      this.status.setObstacle('call', isBlocked(reply) ? reply.detail : undefined);
+      const state = !isBlocked(reply) && reply.accepted ? reply : await this.send(child, steps[at] as ChildStep);
+      if (!state.accepted || at === steps.length - 1) return state;
+      // The later steps have met the same gap.
+      if (!isBlocked(reply) && !reply.accepted) return this.sendAll(child, steps.slice(at + 1));
+    }
+  }
+
+  async retry<Reply extends { readonly type: string }>(call: () => Promise<Reply | Blocked>): Promise<Reply> {
+    for (;;) {
+      const reply = await call();
+      this.check();
+      this.status.setObstacle('call', isBlocked(reply) ? reply.detail : undefined);
+      if (!isBlocked(reply)) return reply;
+      await this.wait(retryMs);
+    }
+  }
+
+  #sendOnce(child: PartitionId, step: ChildStep, deadlineAt: number): Promise<ChildState | Blocked> {
     const { replica } = this.leadership;
     const body = encodeCommand({ type: 'split', ...step });
     // Safety: an entry that no frame can carry would stall the child for good.
     if (body.length > this.ports.limits.entryBytesMax) {
       throw new AttemptFailed(`a row of ${body.length} bytes cannot be sent; raise transport.frameBytesMax`);
     }
-    return this.retry(() => {
-      const { incarnation } = replica.committedConfiguration();
-      const logTime = step.step === 'open' ? replica.logClock.now() : 0;
-      return this.ports.children.step(child, { body, incarnation, logTime }, this.deadline());
-    });
+    const { incarnation } = replica.committedConfiguration();
+    const logTime = step.step === 'open' ? replica.logClock.now() : 0;
+    return this.ports.children.step(child, { body, incarnation, logTime }, deadlineAt);
   }
 
-  async retry<Reply extends { readonly type: string }>(call: () => Promise<Reply | Blocked>): Promise<Reply> {
-    for (;;) {
-      const reply = await call();
-      this.leadership.check();
-      this.status.blockedBy = isBlocked(reply) ? reply.detail : undefined;
-      if (!isBlocked(reply)) return reply;
-      await this.wait(retryMs);
-    }
+  #nodesOf(partition: PartitionId): readonly NodeId[] {
+    return this.ports.map.partition(partition)?.replicas.map(({ nodeId }) => nodeId) ?? [];
   }
 }
 

@@ -1,28 +1,38 @@
 /** Deletes the rows that a parent has handed over. It does so through its log, so its replicas stay equal. */
-import { successor } from '../../base/bytes.ts';
 import { containsKey } from '../../core/kv/range-record.ts';
+import type { SplitRow } from '../../core/kv/split-rows.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
-import type { ValuePage } from '../../core/ports/storage.ts';
 import type { GroupView } from '../admin/group-members.ts';
 import { isUnanswered } from '../routing/leader-calls.ts';
+import { OldRows, ratePollMs } from './old-rows.ts';
 import type { Parent } from './parent.ts';
-import { bytesOfRow, rowsPerEntryMax } from './rows.ts';
+import { inEntries, removalOf } from './rows.ts';
 
 const voterPollMs = 200;
+
+/** Long enough for a voter that is up. */
+const tightDiskWaitMs = 2000;
 
 /**
  * Waits until every voter of the child has its log up to `index`.
  *
  * Safety: a forced recovery may have to continue the child from any of them. Until it has the rows, the parent's are
- * needed to fill it again.
+ * needed to fill it again. Only a disk that is about to refuse writes ends the wait early. The rows are then on a
+ * majority, like every other write.
  */
 export async function awaitVoters(parent: Parent, child: PartitionId, index: number): Promise<void> {
+  const { clock } = parent.ports;
+  const mayEndAt = clock.monotonicMs() + tightDiskWaitMs;
   for (;;) {
     const view = await parent.ports.members.view(child, parent.deadline());
     parent.leadership.check();
     const lagging = isUnanswered(view) ? 'a leader' : laggingVoter(view, index);
-    parent.status.blockedBy = lagging && `the moved rows are kept until ${lagging} has them in partition ${child}`;
+    parent.status.setObstacle(
+      'step',
+      lagging && `the moved rows are kept until ${lagging} has them in partition ${child}`,
+    );
     if (lagging === undefined) return;
+    if (parent.shortNode(parent.leadership.partition) !== undefined && clock.monotonicMs() >= mayEndAt) return;
     await parent.wait(voterPollMs);
   }
 }
@@ -36,20 +46,17 @@ function laggingVoter({ configuration, progress }: GroupView, index: number): st
 
 /** The leader's lease timers drop the attachments of these keys, like those of any deleted key. */
 export async function dropMovedRows(parent: Parent): Promise<void> {
-  const { partition, replica, storage, check } = parent.leadership;
+  const { replica } = parent.leadership;
   const total = replica.range().moved?.keys ?? 0;
-  const page = { to: undefined, reverse: false, keysOnly: false, limit: rowsPerEntryMax, expiredBy: 0, expiredMax: 1 };
-  for (let from: Uint8Array | undefined = Buffer.alloc(0); from !== undefined;) {
-    const { values, moreAfter }: ValuePage = await storage.values(partition, {
-      ...page,
-      from,
-      bytesMax: parent.ports.limits.pageBytes,
-    });
-    check();
-    const keys = values.flatMap(({ key }) => (containsKey(replica.range(), key) ? [] : key));
-    if (keys.length > 0) await parent.propose({ step: 'drop', keys });
+  for (const scan = new OldRows(parent); scan.hasMoreValues;) {
+    while (!scan.isDue) await parent.wait(ratePollMs);
+    const moved = (await scan.read()).filter((row) => row.table === 'value' && !containsKey(replica.range(), row.key));
+    const entries = inEntries(moved.map(removalOf), parent.ports.limits.entryBytes);
+    await Promise.all(entries.map((rows) => parent.propose({ step: 'drop', keys: keysOf(rows) })));
     parent.status.progress = 1 - (replica.range().moved?.keys ?? 0) / Math.max(1, total);
-    await parent.pace(values.reduce((bytes, value) => bytes + bytesOfRow({ table: 'value', ...value }), 0));
-    from = moreAfter && successor(moreAfter);
   }
+}
+
+function keysOf(rows: readonly SplitRow[]): readonly Uint8Array[] {
+  return rows.flatMap((row) => (row.table === 'value' ? row.key : []));
 }

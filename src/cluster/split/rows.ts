@@ -29,6 +29,11 @@ export interface RowPage {
   readonly next: RowCursor | undefined;
 }
 
+export interface PageSize {
+  readonly limit: number;
+  readonly bytesMax: number;
+}
+
 const tables = ['value', 'idempotency', 'lease', 'attachment'] as const;
 const noName = Buffer.alloc(0);
 
@@ -44,9 +49,9 @@ const rowOverheadBytes = 48;
  * Returns about `bytesMax`, and at least one row if any is left. The pages include every row that exists and is unchanged
  * from the first to the last of them. Rejects if the storage does.
  */
-export async function readRows(source: RowSource, from: RowCursor, bytesMax: number): Promise<RowPage> {
+export async function readRows(source: RowSource, from: RowCursor, size: PageSize): Promise<RowPage> {
   for (let cursor = from; cursor.table < tables.length; cursor = { ...firstRow, table: cursor.table + 1 }) {
-    const { rows, next } = await (cursor.table === 0 ? readValues : readIndexed)(source, cursor, bytesMax);
+    const { rows, next } = await (cursor.table === 0 ? readValues : readIndexed)(source, cursor, size);
     if (rows.length > 0 || next !== undefined) return { rows, next: next ?? { ...firstRow, table: cursor.table + 1 } };
   }
   return { rows: [], next: undefined };
@@ -55,10 +60,15 @@ export async function readRows(source: RowSource, from: RowCursor, bytesMax: num
 async function readValues(
   { partition, storage, check }: RowSource,
   cursor: RowCursor,
-  bytesMax: number,
+  { limit, bytesMax }: PageSize,
 ): Promise<RowPage> {
-  const range = { from: cursor.name, to: undefined, reverse: false, keysOnly: false, limit: rowsPerEntryMax, bytesMax };
-  const { values, moreAfter } = await storage.values(partition, { ...range, expiredBy: 0, expiredMax: 1 });
+  const range = { from: cursor.name, to: undefined, reverse: false, keysOnly: false, limit, bytesMax };
+  const { values, moreAfter } = await storage.values(partition, {
+    ...range,
+    expiredBy: 0,
+    expiredMax: 1,
+    isBulk: true,
+  });
   check();
   const rows = values.map(({ key, record }): SplitRow => ({ table: 'value', key, record }));
   return { rows, next: moreAfter && { ...cursor, name: successor(moreAfter) } };
@@ -67,10 +77,10 @@ async function readValues(
 async function readIndexed(
   { partition, storage, check }: RowSource,
   cursor: RowCursor,
-  bytesMax: number,
+  { limit, bytesMax }: PageSize,
 ): Promise<RowPage> {
   const table = tables[cursor.table];
-  const range = { after: cursor, through: Infinity, limit: rowsPerEntryMax };
+  const range = { after: cursor, through: Infinity, limit, isBulk: true };
   const positions = await (table === 'idempotency'
     ? storage.rememberedResults(partition, range)
     : storage.leaseIndex(partition, table === 'lease' ? 'records' : 'attachments', range));
@@ -82,7 +92,7 @@ async function readIndexed(
     const row = rowAt(state, table, position);
     rows.push(row);
     bytes += bytesOfRow(row);
-    if (bytes >= bytesMax || rows.length === rowsPerEntryMax) return { rows, next: { ...cursor, ...position } };
+    if (bytes >= bytesMax || rows.length === limit) return { rows, next: { ...cursor, ...position } };
   }
   return { rows, next: undefined };
 }
@@ -142,4 +152,30 @@ export function removalOf(row: SplitRow): SplitRow {
 export function bytesOfRow(row: SplitRow): number {
   if (row.table !== 'value') return writeRow(new ByteWriter(), row).finish().length;
   return rowOverheadBytes + row.key.length + (row.record?.value.length ?? 0) + (row.record?.contentType.length ?? 0);
+}
+
+/** The work of copying rows, as a number of full loads. It need not be whole. */
+export function loadsOf(
+  { rows, bytes }: { readonly rows: number; readonly bytes: number },
+  entryBytes: number,
+): number {
+  return Math.max(rows / rowsPerEntryMax, bytes / entryBytes);
+}
+
+/** Divides rows among entries, in order. A row that is larger than `entryBytes` gets one of its own. */
+export function inEntries(rows: readonly SplitRow[], entryBytes: number): readonly (readonly SplitRow[])[] {
+  const entries: SplitRow[][] = [];
+  let entry: SplitRow[] | undefined;
+  let bytes = 0;
+  for (const row of rows) {
+    const rowBytes = bytesOfRow(row);
+    if (entry === undefined || entry.length === rowsPerEntryMax || bytes + rowBytes > entryBytes) {
+      entry = [];
+      entries.push(entry);
+      bytes = 0;
+    }
+    entry.push(row);
+    bytes += rowBytes;
+  }
+  return entries;
 }

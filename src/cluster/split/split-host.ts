@@ -1,31 +1,47 @@
 /** A node's part in splits: it runs those of the partitions that it leads, and serves the calls to a child's leader. */
 import { ByteRate } from '../../base/byte-rate.ts';
-import type { Logger } from '../../base/logger.ts';
 import type { Fields } from '../../base/shapes.ts';
 import type { Config } from '../../config/config.ts';
-import type { PartitionId } from '../../core/ports/ids.ts';
+import { encodeCommand } from '../../core/kv/command.ts';
+import { hasAbandoned, hasChild, isAbandonCause, type AbandonCause } from '../../core/kv/range-record.ts';
+import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { RpcRegistry } from '../../network/rpc/server.ts';
 import { isPartitionId } from '../../network/rpc/shapes.ts';
+import type { PartitionDescriptor } from '../map/descriptors.ts';
 import type { LiveMap } from '../map/live-map.ts';
 import { metadataPartition } from '../map/records.ts';
 import { isSplitPhase, type SplitPhase, type SplitRecord } from '../map/split-records.ts';
+import type { Replica } from '../replica/replica.ts';
 import type { LeaderCall, LeaderCalls, Unanswered } from '../routing/leader-calls.ts';
 import { ChildCalls } from './child-calls.ts';
 import { Leaderships, type LeadershipPorts } from './leadership.ts';
 import { Parent, type ParentPorts } from './parent.ts';
-import { hasChild, hasSplitWork, runSplits } from './splitter.ts';
+import { SpareSpace, type SpareSpacePorts } from './space.ts';
+import { hasSplitWork, runSplits } from './splitter.ts';
 
-export interface SplitHostPorts extends LeadershipPorts, Pick<ParentPorts, 'members' | 'clock'> {
+export interface SplitHostPorts
+  extends LeadershipPorts, SpareSpacePorts, Pick<ParentPorts, 'members' | 'levels' | 'copyDelay' | 'logger'> {
   readonly map: LiveMap;
   readonly calls: LeaderCalls;
-  readonly config: Pick<Config, 'placement' | 'snapshots' | 'transport'>;
-  readonly logger: Logger;
+  readonly config: Pick<Config, 'placement' | 'raft' | 'snapshots' | 'storage' | 'transport'>;
 }
 
 /** A split as its parent's leader sees it. */
-export type SplitStatus = { readonly phase: SplitPhase; readonly progress: number; readonly blockedBy: string | null };
+export type SplitStatus = {
+  readonly phase: SplitPhase;
+  readonly progress: number;
+  readonly blockedBy: string | null;
+  readonly slowsWrites?: boolean;
+  /** Present if the split was abandoned. */
+  readonly cause?: AbandonCause;
+};
 
+const catchUpPollMs = 5;
 const entryBytesMax = 256 * 1024;
+
+/** A read is large enough to reach the rate although each one waits for a commit. */
+const readsPerSecond = 8;
+const pagesPerReadMax = 8;
 
 /** What a peer message adds to an entry. */
 const frameOverheadBytes = 1024;
@@ -35,24 +51,29 @@ export class SplitHost {
   readonly #leaderships: Leaderships;
   readonly #parentPorts: ParentPorts;
   readonly #status: LeaderCall<{ readonly child: PartitionId }, SplitStatus>;
+  readonly #cancel: LeaderCall<{ readonly child: PartitionId }, SplitStatus>;
+  readonly #space: SpareSpace;
   readonly #running = new Map<PartitionId, Parent>();
 
   constructor(ports: SplitHostPorts) {
-    const { map, calls, members, clock, config } = ports;
+    const { map, calls, clock, config } = ports;
     const { frameBytesMax } = config.transport;
     const { stepTimeoutMs, moveBytesPerSecondMax: bytesPerSecondMax } = config.placement;
     const entryBytes = Math.min(entryBytesMax, frameBytesMax / 4);
+    const pageBytes = Math.min(entryBytes, config.snapshots.chunkBytes);
     this.#ports = ports;
     this.#leaderships = new Leaderships(ports);
+    this.#space = new SpareSpace(ports);
     this.#parentPorts = {
-      children: new ChildCalls(calls, this.#leaderships),
-      members,
-      clock,
+      ...ports,
+      children: new ChildCalls(calls, this.#leaderships, entryBytes),
+      space: this.#space,
       rate: new ByteRate(clock, { bytesPerSecondMax, burstBytes: bytesPerSecondMax / 10 }),
       limits: {
         stepTimeoutMs,
         entryBytes,
-        pageBytes: Math.min(entryBytes, config.snapshots.chunkBytes),
+        pageBytes,
+        pagesPerRead: Math.min(pagesPerReadMax, Math.ceil(bytesPerSecondMax / readsPerSecond / pageBytes)),
         entryBytesMax: frameBytesMax - frameOverheadBytes,
       },
     };
@@ -62,6 +83,11 @@ export class SplitHost {
       decodeResponse: decodeStatus,
       handle: (partition, { child }) => this.#statusHere(partition, child),
     };
+    this.#cancel = {
+      ...this.#status,
+      kind: 'split.cancel',
+      handle: (partition, { child }, deadlineAt) => this.#cancelHere(partition, child, deadlineAt),
+    };
     map.onChange(() => {
       for (const { parent, phase } of map.splits) if (phase !== 'done') this.review(parent);
     });
@@ -70,6 +96,8 @@ export class SplitHost {
   register(server: RpcRegistry): void {
     this.#parentPorts.children.register(server);
     this.#ports.calls.register(server, this.#status);
+    this.#ports.calls.register(server, this.#cancel);
+    this.#space.register(server);
   }
 
   stop(): void {
@@ -78,6 +106,16 @@ export class SplitHost {
 
   status({ parent, child }: SplitRecord, deadlineAt: number): Promise<SplitStatus | Unanswered> {
     return this.#ports.calls.ask(this.#status, { partition: parent, payload: { child }, deadlineAt });
+  }
+
+  /** Needs feature level 6. The phase is `abandoned` on success, and `copy` if the outcome is not known yet. */
+  cancel({ parent, child }: SplitRecord, deadlineAt: number): Promise<SplitStatus | Unanswered> {
+    return this.#ports.calls.ask(this.#cancel, { partition: parent, payload: { child }, deadlineAt });
+  }
+
+  /** The node's free disk space above its reserve and its margin. Infinity if that is unknown. */
+  spareBytes(nodeId: NodeId): Promise<number> {
+    return this.#space.measure(nodeId);
   }
 
   /** Call it when the local replica's leader or range may have changed. */
@@ -97,34 +135,57 @@ export class SplitHost {
   }
 
   async #run(partition: PartitionId): Promise<void> {
-    const { map, clock, logger } = this.#ports;
+    const { clock } = this.#ports;
     await this.#leaderships.run(partition, async (leadership) => {
       const parent = new Parent(leadership, this.#parentPorts);
       this.#running.set(partition, parent);
       // The replica may be in the middle of its turn.
-      await parent.wait(0);
-      logger.info({ partition }, 'splitting the partition');
-      await runSplits(parent, map);
-      logger.info({ partition }, 'split finished');
+      do await parent.wait(catchUpPollMs);
+      while (!hasCaughtUp(leadership.replica));
+      await runSplits(parent);
     });
     // This node may have lost the leadership and won it again.
     if (this.#running.delete(partition)) clock.after(0, () => this.review(partition));
   }
 
+  async #cancelHere(partition: PartitionId, child: PartitionId, deadlineAt: number): Promise<SplitStatus | undefined> {
+    await this.#leaderships.run(partition, ({ propose }) => {
+      const range = this.#ports.map.created(partition) as PartitionDescriptor;
+      return propose(encodeCommand({ type: 'split', step: 'abandon', range, child, cause: 'cancelled' }), deadlineAt);
+    });
+    return this.#statusHere(partition, child);
+  }
+
   /** No quorum is needed, because a phase that a deposed leader reports has been reached too. */
   #statusHere(partition: PartitionId, child: PartitionId): Promise<SplitStatus | undefined> {
     this.review(partition);
-    return this.#leaderships.run(partition, ({ replica }) => {
-      const range = replica.range();
-      const hasRows = range.moved !== undefined && range.children.at(-1)?.partition === child;
-      const phase = !hasChild(range, child) ? 'copy' : hasRows ? 'prune' : 'done';
-      const { progress = 0, blockedBy = null } = this.#running.get(partition)?.status ?? {};
-      return Promise.resolve({ phase, progress, blockedBy });
-    });
+    return this.#leaderships.run(partition, ({ replica }) => Promise.resolve(this.#statusOf(replica, child)));
+  }
+
+  #statusOf(replica: Replica, child: PartitionId): SplitStatus {
+    const range = replica.range();
+    if (range.abandoned !== undefined && hasAbandoned(range, child)) {
+      return { phase: 'abandoned', progress: 0, blockedBy: null, cause: range.abandoned.cause };
+    }
+    const hasRows = range.moved !== undefined && range.children.at(-1)?.partition === child;
+    const phase = !hasChild(range, child) || !hasCaughtUp(replica) ? 'copy' : hasRows ? 'prune' : 'done';
+    const { progress = 0, blockedBy = null, slowsWrites = false } = this.#running.get(replica.partition)?.status ?? {};
+    return { phase, progress, blockedBy, slowsWrites };
   }
 }
 
-function decodeStatus({ phase, progress, blockedBy }: Fields): SplitStatus | undefined {
+/** Safety: until a leader has applied an entry of its own term, a forced recovery's entry may still undo a `narrow`. */
+function hasCaughtUp(replica: Replica): boolean {
+  return replica.machineState().appliedTerm === replica.leader()?.term;
+}
+
+function decodeStatus({ phase, progress, blockedBy, slowsWrites, cause }: Fields): SplitStatus | undefined {
   if (!isSplitPhase(phase) || typeof progress !== 'number') return undefined;
-  return { phase, progress, blockedBy: typeof blockedBy === 'string' ? blockedBy : null };
+  return {
+    phase,
+    progress,
+    blockedBy: typeof blockedBy === 'string' ? blockedBy : null,
+    slowsWrites: slowsWrites === true,
+    ...(isAbandonCause(cause) && { cause }),
+  };
 }

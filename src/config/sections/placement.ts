@@ -62,7 +62,8 @@ export const placement = section(description, {
     default: 16 * MiB,
     range: [64 * KiB, 64 * GiB],
     public: true,
-    description: 'Rate at which this node sends Raft snapshots, for moves and lagging followers together.',
+    description:
+      'Rate at which this node sends Raft snapshots, for moves and lagging followers together. It also paces splits.',
   }),
   stepMs: milliseconds({
     default: 50,

@@ -94,7 +94,9 @@ export const storage = section(description, {
   spaceCheckMs: milliseconds({
     default: 10_000,
     range: [10, hourMs],
-    description: 'Shortest interval between compactions that reclaim space on a low disk.',
+    description:
+      'Shortest interval between compactions that reclaim space on a low disk. After a bulk delete, any disk ' +
+      'waits a fifth of it.',
   }),
   blockCacheBytes: bytes({
     default: 32 * MiB,

@@ -3,20 +3,27 @@ import type { Member } from '../api/types.ts';
 import { useCluster } from '../cluster/cluster-state.ts';
 import { MovesPanel, useMoves } from '../cluster/moves-panel.tsx';
 import { NodesPanel } from '../cluster/nodes-panel.tsx';
-import { SplitsPanel } from '../cluster/splits-panel.tsx';
+import { SplitsPanel, type Split } from '../cluster/splits-panel.tsx';
 import { useAccess } from '../session/access.ts';
 import { Button, Note, PageHead } from '../ui/parts.tsx';
 import { BackupPanel } from './backup-panel.tsx';
+import { CancelSplitsDialog } from './cancel-splits-dialog.tsx';
 import { PlanDialog, type ClusterChange } from './plan-dialog.tsx';
 import { TransferDialog } from './transfer-dialog.tsx';
+
+type OpenDialog =
+  | ClusterChange
+  | { readonly type: 'transfer' }
+  | { readonly type: 'cancel'; readonly split: Split | undefined };
 
 export function OperationsView() {
   const { isAdmin } = useAccess();
   const { refresh } = useCluster();
   const moves = useMoves();
-  const [dialog, setDialog] = useState<ClusterChange | { readonly type: 'transfer' }>();
+  const [dialog, setDialog] = useState<OpenDialog>();
   const [message, setMessage] = useState<string>();
   const close = (): void => setDialog(undefined);
+  const cancel = (split: Split | undefined): void => setDialog({ type: 'cancel', split });
 
   function onStarted(text: string): void {
     setMessage(text);
@@ -41,12 +48,16 @@ export function OperationsView() {
       {message !== undefined && <Note tone="good">{message}</Note>}
       <NodesPanel rowAction={isAdmin ? drainButton : undefined} />
       <MovesPanel moves={moves} />
-      {moves.error === undefined && moves.data?.partitioning && <SplitsPanel partitioning={moves.data.partitioning} />}
+      {moves.error === undefined && moves.data?.partitioning && (
+        <SplitsPanel partitioning={moves.data.partitioning} onCancel={isAdmin ? cancel : undefined} />
+      )}
       {isAdmin && <BackupPanel />}
-      {dialog?.type === 'transfer' ? (
+      {dialog?.type === 'transfer' && (
         <TransferDialog initialPartition={1} onTransferred={setMessage} onClose={close} />
-      ) : (
-        dialog && <PlanDialog change={dialog} onStarted={onStarted} onClose={close} />
+      )}
+      {dialog?.type === 'cancel' && <CancelSplitsDialog split={dialog.split} onCancelled={onStarted} onClose={close} />}
+      {(dialog?.type === 'drain' || dialog?.type === 'rebalance') && (
+        <PlanDialog change={dialog} onStarted={onStarted} onClose={close} />
       )}
     </>
   );

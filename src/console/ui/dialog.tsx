@@ -37,13 +37,16 @@ export function focusTitle(): void {
 interface FormDialogProps extends DialogProps {
   /** The text of the submit button. Without it the dialog can only be cancelled. */
   readonly submit: string | undefined;
+  /** The text of the button that closes the dialog. Default: Cancel. */
+  readonly dismiss?: string;
   readonly isDestructive?: boolean;
   /** The dialog closes if this succeeds, and otherwise shows the error. */
   readonly onSubmit: () => Promise<unknown>;
 }
 
 /** Cancel comes first, so in a dialog without fields it has the focus and a stray Enter changes nothing. */
-export function FormDialog({ title, submit, isDestructive = false, onSubmit, onClose, children }: FormDialogProps) {
+export function FormDialog(props: FormDialogProps) {
+  const { title, submit, dismiss = 'Cancel', isDestructive = false, onSubmit, onClose, children } = props;
   const action = useAction();
   return (
     <Dialog title={title} onClose={onClose}>
@@ -51,7 +54,7 @@ export function FormDialog({ title, submit, isDestructive = false, onSubmit, onC
         {children}
         <ErrorNote error={action.error} isWrite />
         <div class="row end">
-          <Button onClick={onClose}>Cancel</Button>
+          <Button onClick={onClose}>{dismiss}</Button>
           {submit !== undefined && (
             <Button type="submit" kind={isDestructive ? 'danger' : 'primary'} busy={action.busy}>
               {submit}

@@ -5,7 +5,8 @@
  * ```
  *  0  u8   command version (1)
  *  1  u8   flags: bit 0 = an idempotency block follows the header
- *  2  u16  reserved, 0
+ *  2  u8   limit factor minus 1; 0 before feature level 6
+ *  3  u8   reserved, 0
  *  4  u64  log time in ms, stamped by the leader that appends it
  * 12  u32  range epoch under which it was routed, checked again at apply
  * 16  u32  partition incarnation
@@ -18,6 +19,7 @@ import { ByteReader, CommandFormatError } from './byte-reader.ts';
 import { batchCode } from './commands/batch.ts';
 import { compoundHeadBytes } from './commands/compound.ts';
 import { isRenewal, lease, type LeaseStep } from './commands/lease.ts';
+import { splitCodec } from './commands/split-codec.ts';
 import { anyCommand, type Command } from './commands/table.ts';
 import { dedupBytes, dedupDigestBytes, readDedup, writeDedup } from './idempotency.ts';
 import { isPrepare, isSettlement } from './commands/two-phase-codec.ts';
@@ -28,16 +30,23 @@ export { CommandFormatError } from './byte-reader.ts';
 export const commandVersion = 1;
 export const commandHeaderBytes = 20;
 const dedupFlag = 1;
+/** The slots of transaction records are numbered in 16 bits. */
+const limitFactorMax = 15;
 
 /** The header fields that only the leader knows. */
 export interface CommandStamp {
   readonly logTime: number;
   readonly rangeEpoch: number;
   readonly incarnation: number;
+  /**
+   * Multiplies the limits on leases, transaction records and touched bytes for this entry. Default: 1. Safety: it is in
+   * the entry, so every replica applies the same limits, and an older entry keeps the result that it had.
+   */
+  readonly limitFactor?: number;
 }
 
 export interface DecodedCommand {
-  readonly stamp: CommandStamp;
+  readonly stamp: Required<CommandStamp>;
   readonly dedup: Dedup | undefined;
   readonly command: Command;
 }
@@ -58,6 +67,7 @@ export function encodeCommand(command: Command, dedup?: Dedup): Buffer {
 
 /** Writes the stamp in place. Call it once, before the body is handed to Raft. */
 export function stampCommand(body: Buffer, stamp: CommandStamp): void {
+  body[2] = (stamp.limitFactor ?? 1) - 1;
   writeU64(body, stamp.logTime, 4);
   writeU32(body, stamp.rangeEpoch, 12);
   writeU32(body, stamp.incarnation, 16);
@@ -75,8 +85,11 @@ export function decodeCommand(body: Buffer): DecodedCommand {
   }
   const reader = new ByteReader(body, 1);
   const flags = reader.u8();
-  if (flags > dedupFlag || reader.u16() !== 0) throw new CommandFormatError('unknown command flags');
-  const stamp = { logTime: reader.u64(), rangeEpoch: reader.u32(), incarnation: reader.u32() };
+  const limitFactor = reader.u8() + 1;
+  if (flags > dedupFlag || limitFactor > limitFactorMax || reader.u8() !== 0) {
+    throw new CommandFormatError('unknown command flags');
+  }
+  const stamp = { logTime: reader.u64(), rangeEpoch: reader.u32(), incarnation: reader.u32(), limitFactor };
   const dedup = flags === dedupFlag ? readDedup(reader) : undefined;
   if (flags === dedupFlag && dedup === undefined) throw new CommandFormatError('an empty idempotency key');
   return { stamp, dedup, command: anyCommand.read(reader) };
@@ -101,6 +114,11 @@ export function requestOf({ dedup, command }: DecodedCommand): Dedup | undefined
 export function settlesTransaction(body: Buffer): boolean {
   const nameLength = body[1] === dedupFlag ? body.readUInt8(commandHeaderBytes) : undefined;
   return isSettlement(body, commandHeaderBytes + (nameLength === undefined ? 0 : 1 + nameLength + dedupDigestBytes));
+}
+
+/** Whether an encoded command is a step of a split. Its leader bounds how many are in flight. */
+export function isSplitStep(body: Buffer): boolean {
+  return body[1] === 0 && body[commandHeaderBytes] === splitCodec.code;
 }
 
 /** The names of the idempotency records that an encoded command may use. Decodes the operations only of a prepare. */

@@ -34,6 +34,11 @@ interface Touched {
   lease: AttachedLease | undefined;
 }
 
+interface EntryStamp extends Version {
+  readonly logTime: number;
+  readonly limitFactor?: number;
+}
+
 const linearSearchMax = 16;
 
 export class EntryEffects {
@@ -42,6 +47,8 @@ export class EntryEffects {
   incarnation: number;
   /** Keys that expire by this time are absent. */
   logTime: number;
+  /** See `CommandStamp`. */
+  limitFactor: number;
   /** Set if the entry's writes have the version of an earlier entry. */
   preparedVersion: Version | undefined;
   /** The number of keys in the partition before this entry. */
@@ -64,7 +71,7 @@ export class EntryEffects {
 
   constructor(
     reader: StateReader,
-    { revision, incarnation, logTime }: Version & { readonly logTime: number },
+    { revision, incarnation, logTime, limitFactor = 1 }: EntryStamp,
     keysBefore: number,
   ) {
     this.keysBefore = keysBefore;
@@ -72,6 +79,7 @@ export class EntryEffects {
     this.revision = revision;
     this.incarnation = incarnation;
     this.logTime = logTime;
+    this.limitFactor = limitFactor;
   }
 
   /** The `expiresAt` for a TTL that starts with this entry. 0 means never, in both. */
@@ -156,13 +164,17 @@ export class EntryEffects {
     return new EntryEffects(this.#reader, this, this.keysBefore);
   }
 
-  /** Runs `write` with the version and log time of an intent. The entry must access no key outside it. */
+  /**
+   * Runs `write` with the version and log time of an intent. The entry must access no key outside it. Safety: no limit
+   * applies, because the prepare has passed its own, and this entry may have a lower factor.
+   */
   asOf({ revision, incarnation, at }: Intent, write: () => void): void {
-    const { logTime } = this;
+    const { logTime, limitFactor } = this;
     this.preparedVersion = { revision, incarnation };
-    Object.assign(this, { revision, incarnation, logTime: at });
+    Object.assign(this, { revision, incarnation, logTime: at, limitFactor: Infinity });
     write();
     this.logTime = logTime;
+    this.limitFactor = limitFactor;
   }
 
   get leases(): LeaseEffects {

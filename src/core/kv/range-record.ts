@@ -7,9 +7,11 @@
  * child   u32 partition | u32 from | u32 to | u64 index | u64 revision | u32 generation | u64 start index
  * moved   u64 attempt | u32 loads | u64 keys | u64 bytes | u8 released
  * ```
+ *
+ * Once a split was abandoned, which needs feature level 6, the record ends with u32 child | u8 position in `abandonCauses`.
  */
 import { keyHash } from '../../base/key-hash.ts';
-import type { ByteReader } from './byte-reader.ts';
+import { CommandFormatError, type ByteReader } from './byte-reader.ts';
 import type { ByteWriter } from './byte-writer.ts';
 
 /** The hashes with `from` <= hash <= `to`. */
@@ -31,6 +33,17 @@ export interface RangeRecord extends HashRange {
   readonly children: readonly ChildRecord[];
   /** Set while the rows of the newest child are still stored here. */
   readonly moved: MovedRows | undefined;
+  /** The newest split that was abandoned. Ids only rise, so no child up to this one can be given a range any more. */
+  readonly abandoned?: Abandonment;
+}
+
+/** An operator cancelled the split, or a node was running out of disk space. Stored by position: only append. */
+const abandonCauses = ['cancelled', 'disk'] as const;
+export type AbandonCause = (typeof abandonCauses)[number];
+
+export interface Abandonment {
+  readonly child: number;
+  readonly cause: AbandonCause;
 }
 
 /** A partition that was split off, with the range that it took. */
@@ -85,12 +98,25 @@ export function ownsKey(range: RangeRecord, key: Uint8Array): boolean {
   return range === neverSplit || (range.isOpen && containsKey(range, key));
 }
 
+export function hasChild({ children }: RangeRecord, child: number): boolean {
+  return children.some(({ partition }) => partition === child);
+}
+
+/** Whether the child has no range, and never will. */
+export function hasAbandoned(record: RangeRecord, child: number): boolean {
+  return child <= (record.abandoned?.child ?? 0) && !hasChild(record, child);
+}
+
+export function isAbandonCause(value: unknown): value is AbandonCause {
+  return abandonCauses.some((cause) => cause === value);
+}
+
 export function writeRangeRecord(writer: ByteWriter, record: RangeRecord): ByteWriter {
-  const { moved } = record;
+  const { moved, abandoned } = record;
   writeHashRange(writer, record).flag(record.isOpen).u64(record.revisionBase).u64(record.attempt).u32(record.loads);
   writer.list(record.children, (child) => writeChildRecord(writer, child)).flag(moved !== undefined);
-  if (moved === undefined) return writer;
-  return writer.u64(moved.attempt).u32(moved.loads).u64(moved.keys).u64(moved.bytes).flag(moved.isReleased);
+  if (moved) writer.u64(moved.attempt).u32(moved.loads).u64(moved.keys).u64(moved.bytes).flag(moved.isReleased);
+  return abandoned ? writeAbandonment(writer, abandoned) : writer;
 }
 
 export function readRangeRecord(reader: ByteReader): RangeRecord {
@@ -102,7 +128,19 @@ export function readRangeRecord(reader: ByteReader): RangeRecord {
     loads: reader.u32(),
     children: reader.list(() => readChildRecord(reader)),
     moved: reader.flag() ? readMovedRows(reader) : undefined,
+    ...(!reader.isAtEnd() && { abandoned: readAbandonment(reader) }),
   };
+}
+
+export function writeAbandonment(writer: ByteWriter, { child, cause }: Abandonment): ByteWriter {
+  return writer.u32(child).u8(abandonCauses.indexOf(cause));
+}
+
+export function readAbandonment(reader: ByteReader): Abandonment {
+  const child = reader.u32();
+  const cause = abandonCauses[reader.u8()];
+  if (cause === undefined) throw new CommandFormatError('a split was abandoned for an unknown cause');
+  return { child, cause };
 }
 
 export function writeHashRange(writer: ByteWriter, { from, to }: HashRange): ByteWriter {

@@ -62,8 +62,9 @@ export class TransactionTable {
   }
 
   /** The lowest free slot, which is the same on every replica. Undefined if the table is full. */
-  freeSlot(): number | undefined {
-    if (this.size >= transactionRecordsMax || this.#intentBytes >= intentBytesMax) return undefined;
+  freeSlot(limitFactor: number): number | undefined {
+    if (this.size >= transactionRecordsMax * limitFactor) return undefined;
+    if (this.#intentBytes >= intentBytesMax * limitFactor) return undefined;
     const slot = this.#slots.indexOf(undefined);
     return slot === -1 ? this.#slots.length : slot;
   }

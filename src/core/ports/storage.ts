@@ -197,6 +197,8 @@ export interface TimeRange {
   /** Log time in ms, inclusive. */
   readonly through: number;
   readonly limit: number;
+  /** See `ValueRange`. */
+  readonly isBulk?: boolean;
 }
 
 /** Keys with `from` <= key < `to` in byte order. Without `to`, there is no upper bound. */
@@ -209,6 +211,8 @@ export interface ValueRange extends KeyRange {
   readonly endsAtExpiryAfter?: number;
   /** Keys with a higher hash are left out. A split has moved them, and they are about to be deleted. */
   readonly hashMax?: number | undefined;
+  /** A page of a background pass over all keys. It is read in few turns of the event loop, and fills no cache. */
+  readonly isBulk?: boolean;
   /** Once this is true, the page ends after the records that were read from the database so far. */
   readonly isLate?: () => boolean;
 }
@@ -258,7 +262,7 @@ export interface Storage {
    * with a higher id may then be created. Rejects if the storage fails or closes first. The deletion then resumes at
    * the next start.
    *
-   * Safety: call this only after a committed configuration has removed the replica.
+   * Safety: call this only after a committed configuration has removed the replica, or its split was abandoned.
    */
   destroyGroup(partition: PartitionId, dead: RemovedReplica): Promise<void>;
   group(partition: PartitionId): RecoveredGroup;
@@ -296,6 +300,8 @@ export interface Storage {
   keptChanges(partition: PartitionId, index: LogIndex): Uint8Array | undefined;
   /** The applied index of the partition's durable state. The log must not be compacted beyond it. */
   durableAppliedIndex(partition: PartitionId): LogIndex;
+  /** A hint that much of the partition's log has been compacted, and that its disk space should return soon. */
+  reclaimLog(partition: PartitionId): void;
   openSnapshot(partition: PartitionId): StateSnapshot;
   /** The view stays readable even if the replica is destroyed or installs a snapshot. */
   openView(partition: PartitionId): StateView;

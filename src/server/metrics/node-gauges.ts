@@ -108,6 +108,7 @@ export class NodeGauges {
       ),
       gauge('splits_running', 'splits: in progress in the whole cluster.', ({ splits }) => splits.running),
       total('splits', 'splits: finished in the whole cluster since it was created.', ({ splits }) => splits.finished),
+      splitsAbandoned(registry),
       gauge('lock_waiters', 'requests: trying or waiting for a lock on this node.', ({ lockWaiters }) => lockWaiters),
       total('lock_grants', 'requests: granted a lock by this node.', ({ lockGrants }) => lockGrants),
       restoreMetrics(registry),
@@ -146,6 +147,19 @@ function snapshotsEnded(registry: Registry): (readings: NodeReadings) => void {
   return ({ snapshots }) => {
     ended.reset();
     for (const [outcome, count] of Object.entries(snapshots.ended)) ended.inc({ outcome }, count);
+  };
+}
+
+function splitsAbandoned(registry: Registry): (readings: NodeReadings) => void {
+  const abandoned = new Counter({
+    name: 'flotilla_splits_abandoned_total',
+    help: 'Counter, splits: abandoned in the whole cluster since it was created, by cause.',
+    labelNames: ['cause'],
+    registers: [registry],
+  });
+  return (readings) => {
+    abandoned.reset();
+    for (const [cause, count] of Object.entries(readings.splitsAbandoned)) abandoned.inc({ cause }, count);
   };
 }
 

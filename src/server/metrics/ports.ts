@@ -88,6 +88,8 @@ export interface NodeReadings {
   readonly partitions: number;
   /** In the whole cluster, since it was created. */
   readonly splits: { readonly running: number; readonly finished: number };
+  /** In the whole cluster, by cause. */
+  readonly splitsAbandoned: { readonly cancelled: number; readonly disk: number };
   /** All local replicas, including the metadata group's, quarantined ones and those being removed. */
   readonly replicas: readonly ReplicaStatus[];
   /** A partition that no operation has reached is absent. */

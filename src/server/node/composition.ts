@@ -19,6 +19,7 @@ import type { NodeAddresses } from '../../cluster/map/descriptors.ts';
 import { LiveMap } from '../../cluster/map/live-map.ts';
 import { buildPartitionMap } from '../../cluster/map/partition-map.ts';
 import { decodeMapChange } from '../../cluster/map/records.ts';
+import type { SplitDelay } from '../../cluster/metadata/partitioning.ts';
 import type { Replica } from '../../cluster/replica/replica.ts';
 import type { BootstrapConfig, Config } from '../../config/config.ts';
 import type { IdentityStore, NodeIdentity } from '../../core/ports/identity.ts';
@@ -37,6 +38,7 @@ import type { CompactionCycle } from '../../storage/leveldb/compaction-cycle.ts'
 import type { DiskStall } from './admission/storage-watch.ts';
 import type { WriteAdmission } from './admission/write-admission.ts';
 import { withAutoLimits } from './auto-limits.ts';
+import { partitionLimits } from './groups/partition-limits.ts';
 import { logWhileNotReady } from './lifecycle/connectivity.ts';
 import { registerLeaving } from './lifecycle/leaving.ts';
 import { isSuperseded, Rebuilding } from './quarantine/rebuilding.ts';
@@ -93,6 +95,8 @@ export interface NodeParts {
   readonly supportedLevel: number;
   /** The highest level at which a new cluster starts. Default: `supportedLevel`. */
   readonly initialLevelMax?: number | undefined;
+  /** Postpones the copies of splits. Only an embedded store has one. */
+  readonly splitDelay?: SplitDelay | undefined;
   readonly identity: IdentityStore;
   readonly storage: Storage;
   readonly disk: DiskSpace;
@@ -213,8 +217,10 @@ function loadBase(parts: NodeParts): NodeBase {
   map.merge(decodeMapChange(identity.map()) ?? { nodes: [], partitions: [] });
   const levels = new NodeLevels({ identity, supportedLevel, logger });
   const events = new EventLog({ nodeId, map, clock, onElection: parts.onElection });
-  const limited = bootstrap.partitions === 'auto' ? { ...parts, config: withAutoLimits(config) } : parts;
-  return { parts: limited, nodeId, founding, map, levels, events };
+  const isAuto = bootstrap.partitions === 'auto';
+  const replicaLimits = partitionLimits({ config, isAuto, map, activeLevel: () => levels.active() });
+  const limited = isAuto ? { ...parts, config: withAutoLimits(config) } : parts;
+  return { parts: limited, nodeId, founding, map, levels, events, replicaLimits };
 }
 
 function serveSubsystems(subsystems: Subsystems): RpcServer {

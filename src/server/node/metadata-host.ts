@@ -1,5 +1,4 @@
 /** A node's part in cluster metadata: it stores and exchanges the map, and runs the controller while it leads. */
-import type { NodeStats } from '../../cluster/admin/node-stats.ts';
 import type { LeadershipPorts } from '../../cluster/split/leadership.ts';
 import { SplitHost } from '../../cluster/split/split-host.ts';
 import type { Config } from '../../config/config.ts';
@@ -14,6 +13,8 @@ import { memberNodes } from '../../cluster/map/partition-map.ts';
 import { storedMap } from '../../cluster/map/stored-map.ts';
 import { Control } from '../../cluster/metadata/control.ts';
 import { Controller } from '../../cluster/metadata/controller.ts';
+import { LargeTags } from '../../cluster/metadata/large-tags.ts';
+import type { SplitDelay } from '../../cluster/metadata/partitioning.ts';
 import { mayReturn, metadataPartition } from '../../cluster/map/records.ts';
 import { Revocations } from '../../cluster/metadata/revocations.ts';
 import type { MetadataState } from '../../cluster/metadata/state.ts';
@@ -44,7 +45,8 @@ export interface MetadataHostOptions {
   readonly knowledge: LeaderSources & { readonly transport: Pick<Transport, 'request' | 'connected'> };
   readonly transfers: LeaderTransfers;
   readonly reports: () => Promise<StatusReports>;
-  readonly stats: () => Promise<readonly NodeStats[]>;
+  /** Postpones the copies of splits. Only an embedded store has one. */
+  readonly splitDelay?: SplitDelay | undefined;
   readonly identity: IdentityStore;
   readonly knownTokens?: KnownTokensStore | undefined;
   readonly levels: NodeLevels;
@@ -56,6 +58,8 @@ export interface MetadataHostOptions {
   readonly onFailure: (error: unknown) => void;
   /** Makes the local replicas that the map places elsewhere check whether they were removed. */
   readonly checkUnplaced: () => void;
+  /** On this node's disk, if the system reports it. */
+  readonly freeBytes: () => number | undefined;
   readonly isLow: (nodeId: NodeId) => boolean;
   /** The serial number of the certificate that this node presents to peers. */
   readonly ownSerial: () => string | undefined;
@@ -73,6 +77,7 @@ export class MetadataHost {
   readonly #leaderCalls: LeaderCalls;
   readonly #members: GroupMembers;
   readonly #controller: Controller;
+  readonly #largeTags: LargeTags;
   readonly #exchange: MapExchange;
   readonly #levelExchange: LevelExchange;
   #savedEssentials: string;
@@ -98,7 +103,16 @@ export class MetadataHost {
         levelExchange.poll();
       },
     });
-    this.splits = new SplitHost({ ...options, ...options.local, calls: this.#leaderCalls, members: this.#members });
+    this.splits = new SplitHost({
+      ...options,
+      ...options.local,
+      nodeId,
+      transport,
+      calls: this.#leaderCalls,
+      members: this.#members,
+      copyDelay: (child) => this.#copyDelay(child),
+    });
+    this.#largeTags = new LargeTags({ ...options, ...options.local, calls: this.#leaderCalls });
     const writer = new MetadataWriter(replicas);
     this.revocations = new Revocations({ ...options, nodeId, transport, writer, limits: config.limits });
     this.#controller = new Controller({
@@ -110,6 +124,7 @@ export class MetadataHost {
       revocations: this.revocations,
       members: this.#members,
       splitHost: this.splits,
+      largeTags: this.#largeTags,
       levelExchange,
       cluster: {
         clusterId: () => clusterIdOf(identity),
@@ -147,6 +162,7 @@ export class MetadataHost {
     this.auth.cache.stop();
     this.#controller.stop();
     this.splits.stop();
+    this.#largeTags.stop();
   }
 
   leaderChanged(partition: PartitionId): void {
@@ -174,12 +190,19 @@ export class MetadataHost {
     this.#members.register(server);
     this.control.register(server);
     this.splits.register(server);
+    this.#largeTags.register(server);
     this.revocations.register(server);
     server.register(memberSeenRpc, (_request, from) => seenResponse(identity, from));
     server.register(joinStateRpc, () => {
       const { incarnation } = identity.identity();
       return { phase: 'member', clusterId: clusterIdOf(identity), incarnation, levels: levels.report() };
     });
+  }
+
+  #copyDelay(child: PartitionId): string | undefined {
+    const { map, local } = this.#options;
+    const parent = local.replicas.replica(map.partition(child)?.parent ?? child);
+    return this.#controller.copyDelay(parent?.machineState().bytes ?? 0);
   }
 
   #maybeSaveEssentials(): boolean {
@@ -211,5 +234,6 @@ export class MetadataHost {
 function essentialsOf(map: LiveMap): string {
   const members = memberNodes(map).map(({ nodeId }) => nodeId);
   const returning = map.changesSince(0).nodes.flatMap(({ record }) => (mayReturn(record) ? [record.nodeId] : []));
-  return JSON.stringify([map.replicationFactor, members, returning, map.revoked.length, map.splits.length]);
+  const counts = [map.revoked.length, map.splits.length, map.abandoned.length];
+  return JSON.stringify([map.replicationFactor, members, returning, counts]);
 }

@@ -7,6 +7,7 @@ import { canonicalSerial } from '../../base/serial-numbers.ts';
 import type { AdvertiseOrigins, Config } from '../../config/config.ts';
 import { dialList } from '../../cluster/addresses/dial-list.ts';
 import type { NodeAddresses } from '../../cluster/map/descriptors.ts';
+import type { SplitDelay } from '../../cluster/metadata/partitioning.ts';
 import { storedMap } from '../../cluster/map/stored-map.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { Certificates } from '../../network/sockets/certificates.ts';
@@ -73,6 +74,8 @@ export interface NodeOptions {
   readonly isStandalone?: true;
   /** The highest feature level at which a new cluster starts. Default: the highest that this build supports. */
   readonly initialLevelMax?: number | undefined;
+  /** Postpones the copies of splits. Only an embedded store has one. */
+  readonly splitDelay?: SplitDelay | undefined;
   /** The path by which a restart finds `config.dataDir`, if that is not the same. */
   readonly dataDirAlias?: string;
   readonly meter?: StorageMeter;
@@ -231,6 +234,7 @@ async function startOn(options: NodeOptions, inherited: Inherited): Promise<Runn
       schedule: (turn) => void setImmediate(turn),
       supportedLevel,
       initialLevelMax: options.initialLevelMax,
+      splitDelay: options.splitDelay,
       identity,
       storage,
       disk,

@@ -4,9 +4,11 @@
  */
 import type { PartitionDescriptor } from '../../cluster/map/descriptors.ts';
 import type { LiveMap } from '../../cluster/map/live-map.ts';
+import { metadataPartition } from '../../cluster/map/records.ts';
 import type { SplitRecord } from '../../cluster/map/split-records.ts';
 import { configurationOf } from '../../cluster/replica/initial-configuration.ts';
 import { encodeCommand, stampCommand } from '../../core/kv/command.ts';
+import type { Abandonment } from '../../core/kv/range-record.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import { EntryKind, type Entry, type LogIndex, type ReplicaId, type Term } from '../../core/raft/types.ts';
 import type { SurveyedChild } from './split-survey.ts';
@@ -26,11 +28,13 @@ export const unrecordedRevision = 1;
 /** Adds the splits that a parent's log shows, and that no survivor's map has. */
 export function addUnrecordedSplits(map: LiveMap, surveys: readonly Survey[]): void {
   const replicas = surveys.flatMap((survey) => survey.replicas).toSorted((a, b) => a.partition - b.partition);
+  const isAbandoned = (id: PartitionId): boolean => map.abandoned.some(({ child }) => child === id);
   for (const { partition: parent, split } of replicas) {
+    if (isAbandoned(parent)) continue;
     const { incarnation, preferredLeader, replicas: hosts } = map.partition(parent) as PartitionDescriptor;
     for (const { partition, from, to } of split?.children ?? []) {
       const child = partition as PartitionId;
-      if (map.created(child) !== undefined) continue;
+      if (map.created(child) !== undefined || isAbandoned(child)) continue;
       const initial = hosts.map(({ nodeId }, at) => ({ replicaId: (at + 1) as ReplicaId, nodeId }));
       const created = { child, parent, from, to, incarnation, replicas: initial, preferredLeader };
       const record: SplitRecord = { ...created, phase: 'copy', sinceMs: 0 };
@@ -71,13 +75,14 @@ export function recoveredSplitsOf(map: LiveMap, verdicts: readonly Verdict[]): R
     const hasKeys = split === undefined ? verdict.type !== 'empty' : !opens || survivors.isOpen(partition);
     if (!hasKeys) emptied.push(partition);
     const children = survivors.childrenOf(partition);
-    if (children.length === 0 && (split === undefined || !opens)) continue;
+    const abandoned = survivors.abandonedBy(partition);
+    if (children.length + abandoned.length === 0 && (split === undefined || !opens)) continue;
     // The child's keys have expiry times on its parent's clock.
     const logTime = Math.max(
       survivors.logTimeOf(partition),
       split === undefined ? 0 : survivors.logTimeOf(split.parent),
     );
-    entries.set(partition, recoverEntry(verdict.beginning, { range, opens, children, logTime }));
+    entries.set(partition, recoverEntry(verdict.beginning, { range, opens, children, abandoned, logTime }));
   }
   return { entries, emptied };
 }
@@ -85,21 +90,35 @@ export function recoveredSplitsOf(map: LiveMap, verdicts: readonly Verdict[]): R
 class SplitSurvivors {
   readonly #map: LiveMap;
   readonly #verdicts: ReadonlyMap<PartitionId, Verdict>;
+  /**
+   * Safety: the map lacks the records at the end of the metadata group's log, which may be applied after the restart.
+   * Committed or not, each reports what a parent has committed.
+   */
+  readonly #outcomes: readonly SplitRecord[];
 
   constructor(map: LiveMap, verdicts: readonly Verdict[]) {
     this.#map = map;
     this.#verdicts = new Map(verdicts.map((verdict) => [verdict.partition, verdict]));
+    const unapplied = this.#held(metadataPartition).flatMap(({ splitOutcomes = [] }) => splitOutcomes);
+    this.#outcomes = [...map.splits.filter(({ phase }) => phase !== 'copy'), ...map.abandoned, ...unapplied];
   }
 
   /** Safety: the child may then have served clients, so the parent must never serve its range again. */
-  hasHandedOver({ parent, child, phase }: SplitRecord): boolean {
+  hasHandedOver({ parent, child, from }: SplitRecord): boolean {
+    const outcome = this.#outcomes.find((split) => split.child === child);
+    if (outcome !== undefined) return outcome.phase !== 'abandoned';
     const isNarrowed = (replica: SurveyedReplica): boolean => (rowsIn(replica, child) ?? 'proposed') !== 'proposed';
     return (
-      phase !== 'copy' ||
       this.#held(parent).some(isNarrowed) ||
       this.#held(child).some(({ split }) => split?.isOpen === true) ||
-      this.#map.splits.some((later) => later.parent === child || (later.parent === parent && later.child > child))
+      this.#map.splits.some((later) => later.parent === child || (later.parent === parent && later.to < from))
     );
+  }
+
+  abandonedBy(partition: PartitionId): readonly Abandonment[] {
+    return this.#outcomes
+      .filter(({ parent, phase }) => parent === partition && phase === 'abandoned')
+      .map(({ child, cause = 'cancelled' }) => ({ child, cause }));
   }
 
   /** The partitions that own a part of this one's first range, oldest first. */
@@ -140,15 +159,23 @@ interface RangeRecovery {
   readonly range: PartitionDescriptor;
   readonly opens: boolean;
   readonly children: readonly SplitRecord[];
+  readonly abandoned: readonly Abandonment[];
   readonly logTime: number;
 }
 
 function recoverEntry({ index, term, incarnation }: RecoveredReplica, recovery: RangeRecovery): Entry {
-  const { range, opens, logTime } = recovery;
+  const { range, opens, abandoned, logTime } = recovery;
   // No generation is 0, so a watch that reaches this entry ends, and does not miss the child's earlier changes.
   const unknown = { index: 0, revision: 0, start: { incarnation: 0, index: 0 } };
   const children = recovery.children.map(({ child, from, to }) => ({ partition: child, from, to, ...unknown }));
-  const body = encodeCommand({ type: 'split', step: 'recover', range, opens, children });
+  const body = encodeCommand({
+    type: 'split',
+    step: 'recover',
+    range,
+    opens,
+    children,
+    ...(abandoned.length > 0 && { abandoned }),
+  });
   stampCommand(body, { logTime, rangeEpoch: range.epoch, incarnation });
   return { index: (index + 1) as LogIndex, term, kind: EntryKind.command, body };
 }

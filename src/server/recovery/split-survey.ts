@@ -1,7 +1,9 @@
 /** What a stopped replica shows of its partition's splits, in its applied state and in the rest of its log. */
 import { decodeAll, fieldsOf, isCount } from '../../base/shapes.ts';
+import { decodeRecord } from '../../cluster/map/records.ts';
+import type { SplitRecord } from '../../cluster/map/split-records.ts';
 import type { HashRange, RangeRecord } from '../../core/kv/range-record.ts';
-import { splitStepIn } from '../../core/kv/split-step.ts';
+import { commandIn, splitStepIn } from '../../core/kv/split-step.ts';
 import { EntryKind, type Entry } from '../../core/raft/types.ts';
 
 export interface SurveyedSplit {
@@ -55,11 +57,23 @@ export function withEntry(split: SurveyedSplit | undefined, { kind, body }: Entr
     }
     case 'recover': {
       const added = command.children.filter(isNew).map((child) => childOf(child, 'kept'));
-      return { isOpen: isOpen || command.opens, children: adding(added) };
+      const abandoned = new Set(command.abandoned?.map(({ child }) => child));
+      const kept = adding(added).filter(({ partition }) => !abandoned.has(partition));
+      return { isOpen: isOpen || command.opens, children: kept };
     }
     default:
       return split;
   }
+}
+
+/** The records in an entry of the metadata group that say how a copy has ended. */
+export function splitOutcomesIn({ kind, body }: Entry): readonly SplitRecord[] {
+  const command = kind === EntryKind.command ? commandIn(body) : undefined;
+  const batched = command?.type === 'batch' ? command.items.map(({ operation }) => operation) : [];
+  return (command?.type === 'transaction' ? command.then : batched).flatMap((operation) => {
+    const decoded = operation.type === 'put' ? decodeRecord(operation.key, operation.value) : undefined;
+    return decoded?.type === 'split' && decoded.record.phase !== 'copy' ? decoded.record : [];
+  });
 }
 
 /** Undefined if it is malformed. */

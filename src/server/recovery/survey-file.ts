@@ -1,6 +1,7 @@
 /** The file format in which surveys are copied between survivors, so that all decide from the same input. */
 import { parseBootstrapList } from '../../cluster/bootstrap/bootstrap-list.ts';
 import { decodeMapChange, encodeMapChange } from '../../cluster/map/records.ts';
+import { toSplitRecord } from '../../cluster/map/split-records.ts';
 import { isCount, isFields, type Fields } from '../../base/shapes.ts';
 import { isNodeId, isPartitionId } from '../../network/rpc/shapes.ts';
 import { decodeConfiguration, encodeConfiguration } from '../../core/raft/configuration.ts';
@@ -62,6 +63,8 @@ function toReplica(fields: Fields): SurveyedReplica | undefined {
   const transactions = listOf(fields['transactions'] ?? [], toTransaction);
   const split = decodeSurveyedSplit(fields['split']);
   if (transactions === undefined || (split === undefined && 'split' in fields)) return undefined;
+  const splitOutcomes = listOf(fields['splitOutcomes'] ?? [], toSplitRecord);
+  if (splitOutcomes === undefined) return undefined;
   try {
     return {
       partition,
@@ -78,6 +81,7 @@ function toReplica(fields: Fields): SurveyedReplica | undefined {
       removed,
       ...(transactions.length > 0 && { transactions }),
       ...(split && { split }),
+      ...(splitOutcomes.length > 0 && { splitOutcomes }),
     };
   } catch {
     return undefined;

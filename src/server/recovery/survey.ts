@@ -1,8 +1,14 @@
 /** A survey lists the replicas and the cluster map in a stopped node's directory. It is the input of a recovery. */
 import { parseBootstrapList } from '../../cluster/bootstrap/bootstrap-list.ts';
 import { LiveMap } from '../../cluster/map/live-map.ts';
-import { decodeMapChange, givenUpNonce, membershipOf, type MapChange } from '../../cluster/map/records.ts';
-import { childOf } from '../../cluster/map/split-records.ts';
+import {
+  decodeMapChange,
+  givenUpNonce,
+  membershipOf,
+  metadataPartition,
+  type MapChange,
+} from '../../cluster/map/records.ts';
+import { childOf, type SplitRecord } from '../../cluster/map/split-records.ts';
 import { MetadataState } from '../../cluster/metadata/state.ts';
 import { buildPartitionMap, type PartitionMap } from '../../cluster/map/partition-map.ts';
 import type { PartitionDescriptor } from '../../cluster/map/descriptors.ts';
@@ -14,7 +20,7 @@ import { configurationOf } from '../../cluster/replica/initial-configuration.ts'
 import type { IdentityStore, PeerIncarnation } from '../../core/ports/identity.ts';
 import type { NodeId, PartitionId, ReplicaDescriptor } from '../../core/ports/ids.ts';
 import type { QuarantineStore, Storage } from '../../core/ports/storage.ts';
-import { appliedSplit, withEntry, type SurveyedSplit } from './split-survey.ts';
+import { appliedSplit, splitOutcomesIn, withEntry, type SurveyedSplit } from './split-survey.ts';
 
 export interface SurveyedReplica {
   readonly partition: PartitionId;
@@ -39,6 +45,8 @@ export interface SurveyedReplica {
   readonly transactions?: readonly SurveyedTransaction[];
   /** Absent if the partition has taken no part in a split. */
   readonly split?: SurveyedSplit;
+  /** The outcomes of splits in the metadata group's log after the applied index. Absent if there are none. */
+  readonly splitOutcomes?: readonly SplitRecord[];
 }
 
 export interface SurveyedTransaction {
@@ -158,10 +166,12 @@ function surveyReplica(
   const lastIndex = log.lastIndex();
   const configurations = new Configurations(configurationOf(configuration, replicas));
   let split = appliedSplit(storage.state(partition).rangeRecord());
+  const splitOutcomes: SplitRecord[] = [];
   for (let next = (appliedIndex + 1) as LogIndex; next <= lastIndex;) {
     const entries = log.entries(next, lastIndex, entriesBytesMax);
     for (const entry of entries) if (isConfiguration(entry)) configurations.append(entry);
     split = entries.reduce(withEntry, split);
+    if (partition === metadataPartition) splitOutcomes.push(...entries.flatMap(splitOutcomesIn));
     next = (next + entries.length) as LogIndex;
   }
   const removed = hasRemoved(configurations.newestCommitted.configuration, replicaId);
@@ -181,6 +191,7 @@ function surveyReplica(
     removed,
     ...(transactions.length > 0 && { transactions }),
     ...(split && { split }),
+    ...(splitOutcomes.length > 0 && { splitOutcomes }),
   };
 }
 

@@ -82,9 +82,9 @@ export function createAdmin(parts: AdminParts) {
       if (refused !== undefined) return Promise.resolve({ type: refused.code, detail: refused.detail });
       return metadata.control.change(change, options);
     },
-    /** Activates this build's highest feature level. May overrun the deadline by `limits.statusTimeoutMs`. */
-    finalizeUpgrade(deadlineAt: number): Promise<FinalizeOutcome> {
-      return health.isShutDown ? Promise.resolve(shuttingDown) : metadata.upgrade.finalize(deadlineAt);
+    /** Activates a feature level, by default the highest. May overrun the deadline by `limits.statusTimeoutMs`. */
+    finalizeUpgrade(deadlineAt: number, level?: number): Promise<FinalizeOutcome> {
+      return health.isShutDown ? Promise.resolve(shuttingDown) : metadata.upgrade.finalize(deadlineAt, level);
     },
   };
 }
@@ -137,6 +137,7 @@ const changeFeatures: Partial<Record<ClusterChange['type'], Feature>> = {
   set_replicas: 'replicas',
   split_partition: 'splits',
   set_partitions: 'splits',
+  cancel_splits: 'splitCancel',
   revoke_certificate: 'certificateRevocation',
 };
 
@@ -158,6 +159,8 @@ function auditedAs(change: ClusterChange): { readonly action: string; readonly t
       const auto = change.auto === undefined ? [] : `auto ${change.auto ? 'on' : 'off'}`;
       return { action: 'cluster.partitions', target: [change.count ?? [], auto].flat().join(', ') };
     }
+    case 'cancel_splits':
+      return { action: 'partition.cancel', target: String(change.partition ?? 'all') };
     case 'rebalance':
       return { action: 'cluster.rebalance' };
   }

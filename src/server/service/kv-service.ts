@@ -268,7 +268,7 @@ export class KvService {
   }
 
   partitionCount(): number {
-    return this.#ports.backend.partitions().length;
+    return this.#ports.backend.layout().partitions.length;
   }
 
   /** Converts a record's `expiresAt` to wall time, given the log time of the outcome that it came with. */

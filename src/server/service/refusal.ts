@@ -1,7 +1,6 @@
 import { quoteKey } from '../../base/quote-key.ts';
 import type { Origin } from '../../cluster/routing/requests.ts';
 import { touchedBytesMax } from '../../core/kv/commands/touch.ts';
-import { leaseRecordsMax } from '../../core/kv/leases.ts';
 import type { RejectionReason } from '../../core/kv/types.ts';
 import type { ErrorCode } from '../../api/errors.ts';
 
@@ -47,12 +46,12 @@ export const rejections: Readonly<Record<RejectionReason, Refusal>> = {
   integer_overflow: refusal('integer_overflow', 'The counter must stay within -(2^63) to 2^63 - 1.'),
   touches_too_large: refusal(
     'value_too_large',
-    `This request has already touched ${touchedBytesMax} bytes of values in the partition. Touch fewer keys at once.`,
+    `This request has already touched at least ${touchedBytesMax} bytes of values in the partition. Touch fewer keys at once.`,
   ),
   lease_not_found: refusal('lease_not_found', 'The lease is unknown, revoked or expired. Grant a new one.'),
   too_many_transactions: refusal('overloaded', 'A partition has too many unfinished transactions. Retry shortly.'),
   too_many_leases: refusal(
     'overloaded',
-    `The partition already holds ${leaseRecordsMax} leases. Revoke some, or attach more keys to each.`,
+    'The partition is at its limit of leases. Revoke some, or attach more keys to each.',
   ),
 };

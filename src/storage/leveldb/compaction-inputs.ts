@@ -24,8 +24,8 @@ export class CompactionInputs {
     return this.#unverifiedBytes;
   }
 
-  get hasPinned(): boolean {
-    return this.#pinned.size > 0;
+  get pinnedCount(): number {
+    return this.#pinned.size;
   }
 
   unverified(): readonly TableFile[] {

@@ -18,6 +18,8 @@ import { afterAllKeys } from '../format/keys.ts';
 import { openFailure } from './level-errors.ts';
 import { LevelFiles } from './level-files.ts';
 import { LiveTables } from './live-tables.ts';
+import type { LiveTable } from './manifest.ts';
+import { RangeCompactions } from './range-compactions.ts';
 import { tableDescriptors, type TableDescriptors } from './table-descriptors.ts';
 import { TableLinks } from './table-links.ts';
 import { giveAllToOwner, giveToOwner } from '../directory/ownership.ts';
@@ -26,9 +28,13 @@ export interface LevelDatabase extends StateDatabase {
   getUnverified(key: Buffer): Buffer | undefined;
   /** Reads the record on a pool thread, without verifying it. `close` waits for it. */
   prefetch(key: Buffer): Promise<unknown>;
+  /** An unverified lookup on a pool thread, for estimates only. It leaves errors to the reads that verify. */
+  seemsDeleted(key: Buffer): Promise<boolean>;
+  /** Writes the memtable to a table. */
+  flush(): Promise<void>;
   /**
-   * Compacts all tables that overlap the range, which drops its deleted records. Use it only under light writes:
-   * LevelDB starts over for each new table that overlaps the range, and runs no other compaction until it is done.
+   * Compacts all tables that overlap the range, which drops its deleted records. Keep the range small, because
+   * LevelDB's own compactions wait meanwhile.
    */
   compactRange(from: Buffer, to: Buffer): Promise<void>;
   /** Like `compactRange`, but also rewrites the range's deepest tables, which no table above them may overlap. */
@@ -37,6 +43,10 @@ export interface LevelDatabase extends StateDatabase {
   compactLevel0(): Promise<void>;
   /** Deletes compacted tables that an iterator had kept. LevelDB itself does so only at its next compaction. */
   deleteObsolete(): Promise<void>;
+  obsoleteTables(): number;
+  /** The live tables by number. */
+  tables(): ReadonlyMap<number, LiveTable>;
+  readonly openSnapshots: ReadonlySet<unknown>;
   level0Tables(): number;
   tableCount(): number;
   /** Rejects with a FileLost if a restart would not find the files that writes go to. */
@@ -104,19 +114,30 @@ async function openLevel(options: LevelDatabaseOptions, maxOpenFiles: number): P
 
 function databaseOf(opened: Opened, files: LevelFiles, config: StorageConfig): LevelDatabase {
   const { level, tables, links } = opened;
+  const compactions = new RangeCompactions();
+  const openSnapshots = new Set<Snapshot>();
   return {
     ...readerOf(opened),
     getUnverified: (key) => lookUp(opened, key, noOptions),
     prefetch: (key) => level.get(key),
-    batch: () => new LevelBatch(level, config.sync),
-    snapshot: () => openSnapshot(opened),
+    seemsDeleted: (key) =>
+      level.get(key, { fillCache: false }).then(
+        (value) => value === undefined,
+        () => false,
+      ),
+    batch: () => compactions.marked(new LevelBatch(level, config.sync)),
+    snapshot: () => openSnapshot(opened, openSnapshots),
+    openSnapshots,
+    flush: () => flush(level),
     approximateBytes: (from, to) => level.approximateSize(from, to),
-    compactRange: (from, to) => level.compactRange(from, to),
-    rewriteRange: (from, to) => rewriteRange(level, from, to),
+    compactRange: (from, to) => compactions.during(level.compactRange(from, to)),
+    rewriteRange: (from, to) => compactions.during(rewriteRange(level, from, to)),
     compactLevel0: () => compactLevel0(level),
     deleteObsolete: async () => {
-      if (tables.hasObsolete) await level.compactRange(afterAllKeys, afterAllKeys);
+      if (tables.obsoleteCount > 0) await flush(level);
     },
+    obsoleteTables: () => tables.obsoleteCount,
+    tables: () => tables.current(),
     level0Tables: () => Number(level.getProperty('leveldb.num-files-at-level0')),
     tableCount: () => tables.count,
     checkFiles: () => files.check(),
@@ -129,12 +150,16 @@ function databaseOf(opened: Opened, files: LevelFiles, config: StorageConfig): L
   };
 }
 
+/** LevelDB flushes before it compacts a range, and no table reaches this one. It also deletes obsolete tables. */
+function flush(level: Opened['level']): Promise<void> {
+  const afterAllTables = Buffer.concat([afterAllKeys, Buffer.of(0xff)]);
+  return level.compactRange(afterAllTables, afterAllTables);
+}
+
 /**
  * LevelDB compacts by key range, and includes every level-0 table that overlaps a selected one. A tombstone at
  * `afterAllKeys` extends the next flushed table to a key that no other table reaches. Compacting that single key
  * selects this table and those that overlap it, but no later ones. The compaction drops the tombstone.
- *
- * A wide range would not do: under steady writes its compaction never finishes, and blocks automatic ones meanwhile.
  */
 async function compactLevel0(level: Opened['level']): Promise<void> {
   await level.del(afterAllKeys);
@@ -150,7 +175,7 @@ async function compactLevel0(level: Opened['level']): Promise<void> {
  */
 async function rewriteRange(level: Opened['level'], from: Buffer, to: Buffer): Promise<void> {
   const [first, last] = [from, to].map((key) => Buffer.concat([key, Buffer.alloc(0x10100)])) as [Buffer, Buffer];
-  await level.compactRange(afterAllKeys, afterAllKeys);
+  await flush(level);
   await level.batch([first, last].map((key) => ({ type: 'del', key })));
   await level.compactRange(from, last);
 }
@@ -238,9 +263,10 @@ function asCorruption(error: unknown): unknown {
   return isCorrupt ? new StorageCorruption(`LevelDB: ${error.message}`, undefined, { cause: error }) : error;
 }
 
-function openSnapshot(opened: Opened): DatabaseSnapshot {
+function openSnapshot(opened: Opened, open: Set<Snapshot>): DatabaseSnapshot {
   const snapshot = opened.level.snapshot();
-  return { ...readerOf(opened, snapshot), close: () => snapshot.close() };
+  open.add(snapshot);
+  return { ...readerOf(opened, snapshot), close: () => snapshot.close().finally(() => open.delete(snapshot)) };
 }
 
 /** A scan's read-ahead. Each read costs a round trip to a worker thread. */
@@ -252,18 +278,19 @@ function scanChunks(
   range: ScanRange,
   snapshot?: Snapshot,
 ): AsyncIterable<readonly DatabaseRecord[]> {
-  const { from, to, reverse = false, limit = -1, keysOnly = false, atOnce = readAtOnceMax } = range;
+  const { from, to, reverse = false, limit = -1, keysOnly = false, atOnce = readAtOnceMax, bulkBytes } = range;
   const bounds = {
     gte: from,
     lte: to,
     reverse,
     limit,
     fillCache: false,
-    highWaterMarkBytes,
+    highWaterMarkBytes: bulkBytes ?? highWaterMarkBytes,
     ...(snapshot ? { snapshot } : {}),
   };
-  const step = Math.min(atOnce, limit === -1 ? readAtOnceMax : limit, readAtOnceMax);
-  return keysOnly ? withoutValues(inSteps(level.keys(bounds), step)) : inSteps(level.iterator(bounds), step);
+  const max = bulkBytes === undefined ? readAtOnceMax : atOnce;
+  const steps = { first: Math.min(atOnce, limit === -1 ? max : limit, max), max };
+  return keysOnly ? withoutValues(inSteps(level.keys(bounds), steps)) : inSteps(level.iterator(bounds), steps);
 }
 
 /**
@@ -273,7 +300,10 @@ function scanChunks(
  * that it read last. Steps are therefore short, and a final read of one entry releases the copies. Without this,
  * scanning a million keys in pages retained 100 MiB.
  */
-async function* inSteps<Item>(iterator: Steps<Item>, first: number): AsyncGenerator<readonly Item[]> {
+async function* inSteps<Item>(
+  iterator: Steps<Item>,
+  { first, max }: { readonly first: number; readonly max: number },
+): AsyncGenerator<readonly Item[]> {
   let step = first;
   let more = true;
   try {
@@ -281,7 +311,7 @@ async function* inSteps<Item>(iterator: Steps<Item>, first: number): AsyncGenera
       const items = await iterator.nextv(step);
       more = items.length > 0;
       if (more) yield items;
-      step = Math.min(2 * step, readAtOnceMax);
+      step = Math.min(2 * step, max);
     }
   } catch (error) {
     throw asCorruption(error);

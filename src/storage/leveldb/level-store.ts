@@ -1,8 +1,11 @@
 /** Opens one of a node's LevelDB databases, with table verification and background compaction. */
 import fs from 'node:fs';
 import path from 'node:path';
+import type { PartitionId } from '../../core/ports/ids.ts';
 import { readFailure } from '../corruption.ts';
 import { databaseFiles } from '../directory/layout.ts';
+import { ReclaimSchedule } from '../reclaim-schedule.ts';
+import { compactDeadTables, examinedBytesMin, totalBytes } from './dead-tables.ts';
 import { openLevelDatabase, type LevelDatabase, type LevelDatabaseOptions } from './level-database.ts';
 import { SpaceReclaimer } from './space-reclaimer.ts';
 import { checkTables, type CheckedTables } from './table-check.ts';
@@ -16,6 +19,8 @@ export interface LevelStoreOptions extends LevelDatabaseOptions {
 export interface LevelStore {
   readonly database: LevelDatabase;
   readonly checked: CheckedTables;
+  /** Returns the space of the records that were deleted from a partition in bulk. */
+  reclaim(partition: PartitionId): void;
   /** While the disk is low, the space of deleted records is reclaimed. */
   saveSpace(isLow: boolean): void;
 }
@@ -32,13 +37,19 @@ export async function openLevelStore(options: LevelStoreOptions): Promise<LevelS
   const upkeep = { database: level, config, after, nowMs: () => performance.now(), onFailure };
   const space = new SpaceReclaimer(upkeep);
   const tombstones = new TombstoneCompactor(upkeep);
+  const schedule = new ReclaimSchedule({
+    ...upkeep,
+    steps: (scope) => compactDeadTables(level, scope, config.tableBytesMax),
+  });
+  if (totalBytes(level.tables().values()) >= examinedBytesMin) schedule.request('all');
   const close = async (): Promise<void> => {
-    await Promise.all([space.stop(), tombstones.stop()]);
+    await Promise.all([space.stop(), tombstones.stop(), schedule.stop()]);
     await level.close();
   };
   return {
     database: { ...tombstones.observing(space.observing(level)), close },
     checked,
+    reclaim: (partition) => schedule.request(partition),
     saveSpace(isLow) {
       if (isLow) space.requestFullPass();
       space.setDiskLow(isLow);

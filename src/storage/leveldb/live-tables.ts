@@ -78,9 +78,15 @@ export class LiveTables {
     return this.#live.size;
   }
 
-  /** Whether LevelDB has kept compacted tables because an iterator was using them. */
-  get hasObsolete(): boolean {
-    return this.#inputs.hasPinned;
+  /** The compacted tables that LevelDB has kept because an iterator was using them. */
+  get obsoleteCount(): number {
+    return this.#inputs.pinnedCount;
+  }
+
+  /** The live tables by number. */
+  current(): ReadonlyMap<number, LiveTable> {
+    this.#inBackground(() => this.#catchUp());
+    return this.#manifest.tables;
   }
 
   /** Call after a get. Throws a StorageCorruption if its result may be wrong, or if any table was found corrupt before. */

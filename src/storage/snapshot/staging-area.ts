@@ -30,12 +30,13 @@ import { sealUnder } from '../format/value-record.ts';
 const sweptKeysMax = 256;
 /** The approximate size of one delete in a batch. */
 const sweptKeyBytes = 64;
+const inOneRead = { atOnce: sweptKeysMax, bulkBytes: 256 * 1024 };
 
 /** A write to the state database other than an applied entry. */
 export interface StagingWrite {
   /** Upper bound on its size in a batch. */
   readonly bytes: number;
-  /** A caller is waiting, so the batch starts without the `stateFlushDelayMs` delay. */
+  /** A caller or further work is waiting, so the batch starts without the `stateFlushDelayMs` delay. */
   readonly urgent: boolean;
   /** Returns the bytes added. */
   readonly encode: (batch: DatabaseBatch, scratch: Scratch) => number;
@@ -67,6 +68,7 @@ export class StagingArea {
   readonly #partition: PartitionId;
   readonly #state: GroupState;
   readonly #queue: StagingQueue;
+  readonly #onSwept: () => void;
   readonly #onBackgroundFailure: (error: unknown) => void;
   #phase: Phase = { type: 'idle' };
   /** The latest install or sweep of this run. Clearing the area waits for it. */
@@ -80,6 +82,8 @@ export class StagingArea {
     readonly recovered: StoredGroup;
     readonly state: GroupState;
     readonly queue: StagingQueue;
+    /** Called after each durable batch of deletes. */
+    readonly onSwept: () => void;
     /** Called for errors in work that no caller awaits. */
     readonly onBackgroundFailure: (error: unknown) => void;
   }) {
@@ -87,6 +91,7 @@ export class StagingArea {
     this.#partition = options.recovered.partition;
     this.#state = options.state;
     this.#queue = options.queue;
+    this.#onSwept = options.onSwept;
     this.#onBackgroundFailure = options.onBackgroundFailure;
     const { unswept, rollForward } = options.recovered;
     this.#empty = unswept === undefined && rollForward === undefined;
@@ -250,14 +255,15 @@ export class StagingArea {
     for (let swept = false, first = true; !swept; first = false) {
       const keys: Buffer[] = [];
       const range = { from: areaKey(this.#partition, area, next), to, limit: sweptKeysMax, keysOnly: true };
-      for await (const [key] of this.#database.scan(range)) keys.push(key);
+      for await (const [key] of this.#database.scan({ ...range, ...inOneRead })) keys.push(key);
       const last = keys.at(-1);
       swept = keys.length < sweptKeysMax;
       if (last !== undefined) next = successorKey(withinArea(last));
       const mark = swept ? markAfter : next;
       await this.#queue.push({
         bytes: (keys.length + 1) * sweptKeyBytes,
-        urgent: this.#phase.type === 'emptying',
+        // With the flush delay between its batches, a sweep of a million keys would take seven minutes.
+        urgent: !swept || this.#phase.type === 'emptying',
         encode: (batch, scratch) => {
           // A staged snapshot must not count as complete once any of its records is deleted.
           if (first) batch.delete(groupKey(this.#partition, RecordKind.stagedSnapshot));
@@ -267,6 +273,7 @@ export class StagingArea {
           return 0;
         },
       });
+      if (keys.length > 0) this.#onSwept();
     }
     if (from.length === 0) this.#empty = true;
   }

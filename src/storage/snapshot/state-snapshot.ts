@@ -12,6 +12,8 @@ import { readDurableState } from '../recovery.ts';
 import { ChunkWriter } from './snapshot-chunk.ts';
 import { StateScan } from '../state/state-scan.ts';
 
+const readAhead = { atOnce: 1024, bulkBytes: 256 * 1024 };
+
 /**
  * A point-in-time snapshot of one partition's durable state. The machine state matches the values, because both are
  * written in the same batch and read from the same database snapshot. Consecutive reads share one scan. Only its
@@ -126,7 +128,9 @@ export class DurableSnapshot implements StateSnapshot {
     if (after !== undefined) await this.#countThrough(after);
     if (this.#closed) throw new Error('the snapshot was closed during a read');
     const from = this.#keyAfter(after);
-    this.#scan = new StateScan(this.#snapshot.scanChunks({ from, to: areaEnd(this.#partition, this.#area) }));
+    this.#scan = new StateScan(
+      this.#snapshot.scanChunks({ from, to: areaEnd(this.#partition, this.#area), ...readAhead }),
+    );
     return this.#scan;
   }
 }

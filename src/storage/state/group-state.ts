@@ -44,6 +44,7 @@ import { rowWriteOf } from '../system-tables/table-list.ts';
 import { loadTransactions } from '../system-tables/transactions.ts';
 import { GroupValues, isValueWrite, valueWriteBytes, type StagedValues, type ValueCaches } from './group-values.ts';
 import { ChangeRecordStore } from './change-records.ts';
+import { Shrinkage } from './shrinkage.ts';
 import type { StateHeaders } from './state-headers.ts';
 import type { StagedState } from './state-view.ts';
 
@@ -70,6 +71,8 @@ export interface StagedChange extends StagedValues, EntryExtras {
 /** Shared by all groups of the node. */
 export interface SharedState extends ValueCaches {
   readonly stateHeaders: StateHeaders;
+  /** Called once the deletes are durable. */
+  readonly onBulkDelete?: (partition: PartitionId) => void;
 }
 
 /**
@@ -82,6 +85,8 @@ export class GroupState implements StateReader {
   readonly #values: GroupValues;
   readonly #tables: GroupTables;
   readonly #stateHeaders: StateHeaders;
+  readonly #onBulkDelete: SharedState['onBulkDelete'];
+  readonly #shrinkage: Shrinkage;
   /** Undefined until the first change record. Most groups have none. */
   #changeRecords: ChangeRecordStore | undefined;
   /** Undefined until its first use after a start or a snapshot. */
@@ -112,6 +117,8 @@ export class GroupState implements StateReader {
     if (isEmpty) this.#rangeRecord = null;
     if (isEmpty) this.#transactions = new TransactionTable();
     this.#stateHeaders = shared.stateHeaders;
+    this.#onBulkDelete = shared.onBulkDelete;
+    this.#shrinkage = new Shrinkage(machineState);
     if (recovered.changeRecordIndexes.length > 0)
       this.#changeRecords = new ChangeRecordStore(database, partition, recovered.changeRecordIndexes);
     this.#area = area;
@@ -314,6 +321,7 @@ export class GroupState implements StateReader {
   /** The database now has this change and all others up to `batchEnd`. */
   durable(change: StagedChange, batchEnd: number): void {
     this.#durableAppliedIndex = change.machineState.appliedIndex as LogIndex;
+    if (this.#shrinkage.hasShrunk(change.machineState)) this.#onBulkDelete?.(this.partition);
     if (change.kept !== undefined) this.#changeRecords?.durable(this.#durableAppliedIndex);
     if (this.#pendingOrdinal !== undefined && this.#pendingOrdinal > batchEnd) {
       this.#values.durable(change);

@@ -30,8 +30,10 @@ export async function readRange(source: RangeSource, range: ValueRange, page = n
   let next = 0;
   // Usually enough for the page. Reading further ahead would be wasted work.
   const atOnce = range.limit + 1 + staged.length;
-  const chunks =
-    range.folding === undefined ? storedWithin(source, range, { atOnce }) : skipFolders(source, range, page);
+  // Stored records are larger than what the page counts of them.
+  const size =
+    range.isBulk === true ? { atOnce, bulkBytes: Math.ceil(1.25 * range.bytesMax), isListing: false } : { atOnce };
+  const chunks = range.folding === undefined ? storedWithin(source, range, size) : skipFolders(source, range, page);
   let last: Buffer | undefined;
   for await (const chunk of chunks) {
     for (const [storedKey, value] of chunk) {
@@ -62,7 +64,7 @@ export async function readRange(source: RangeSource, range: ValueRange, page = n
 function storedWithin(
   source: RangeSource,
   range: ValueRange,
-  size: Pick<ScanRange, 'atOnce' | 'limit'>,
+  size: Pick<ScanRange, 'atOnce' | 'limit' | 'bulkBytes' | 'isListing'>,
 ): AsyncIterable<readonly DatabaseRecord[]> {
   const [from, to] = scanEnds(source, range);
   return source.database.scanChunks({ from, to, reverse: range.reverse, isListing: true, ...size });

@@ -18,6 +18,8 @@ export interface TimeOrder<Item> {
   readonly staged: () => Iterable<Item>;
 }
 
+const bulkBytes = 1024 * 1024;
+
 /** Omits no item that exists throughout the call, so a result shorter than the limit ends the range. */
 export async function readTimeOrder<Item>(order: TimeOrder<Item>, range: TimeRange): Promise<readonly Item[]> {
   const { database, place, prefix, decode, isLive, positionOf } = order;
@@ -31,7 +33,12 @@ export async function readTimeOrder<Item>(order: TimeOrder<Item>, range: TimeRan
   const from =
     after === undefined ? namedKey(place, prefix, noName) : successorKey(timedKey(place, prefix, after.at, after.name));
   const to = timedKey(place, prefix, Math.min(through, Number.MAX_SAFE_INTEGER - 1) + 1, noName);
-  for await (const [key, value] of database.scan({ from, to, atOnce: limit })) {
+  for await (const [key, value] of database.scan({
+    from,
+    to,
+    atOnce: limit,
+    ...(range.isBulk === true && { bulkBytes }),
+  })) {
     const item = decode(key, value);
     if (!isLive(item)) continue;
     durable.push(item);
@@ -47,7 +54,7 @@ export async function readTimeOrder<Item>(order: TimeOrder<Item>, range: TimeRan
   if (scanned.length === limit) return scanned;
   return [
     ...scanned,
-    ...(await readTimeOrder(order, { after: positionOf(last), through, limit: limit - scanned.length })),
+    ...(await readTimeOrder(order, { ...range, after: positionOf(last), limit: limit - scanned.length })),
   ];
 }
 

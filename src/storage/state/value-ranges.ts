@@ -35,6 +35,7 @@ const getBytesMax = 256 * 1024;
 export async function readValues(live: LiveValues, range: ValueRange): Promise<ValuePage> {
   const { index, reader } = live;
   const page = new Page(range);
+  if (range.isBulk === true) return scanRest(live, range, page, undefined);
   let [gets, bytes] = [0, 0];
   for (let rest = range; !isEmptyRange(rest);) {
     const names = namesOf(rest);

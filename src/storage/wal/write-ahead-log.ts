@@ -17,6 +17,7 @@ import { readFailure, StorageCorruption } from '../corruption.ts';
 import { prepareDirectory } from '../directory/data-directory.ts';
 import { FileLost, PinnedFile, unlessMissing } from '../directory/pinned-file.ts';
 import type { Database, DatabaseBatch, DatabaseRecord, ScanRange } from '../database.ts';
+import type { ReclaimSteps } from '../reclaim-schedule.ts';
 import { releaseAlignedMemory, acquireAlignedMemory } from './aligned-memory.ts';
 import { LiveRecords } from './live-records.ts';
 import { frameHeaderBytes, sealFrame, wholeBlocks } from './frames.ts';
@@ -47,6 +48,8 @@ type Prepared = Pick<ActiveSegment, 'segment' | 'file'>;
 
 /** Live records of old segments are rewritten in frames of about this size, which bounds the delay for appends. */
 const rewriteFrameBytes = 256 * 1024;
+/** `shrink` leaves this much unused space, relative to the live records. */
+const unusedShareMax = 1 / 4;
 const chunkRecords = 64;
 /** New records are rarely read, so they are indexed lazily. That touches a group's index once for several entries. */
 const unindexedBytesMax = 512 * 1024;
@@ -160,6 +163,34 @@ export class WriteAheadLog implements Database {
     this.#updateIndex();
     this.#unused.removeKept();
     this.#maybeCollectGarbage();
+  }
+
+  /** Whether `shrink` would free enough to be worth its writes. */
+  canShrink(): boolean {
+    const active = this.#active;
+    if (this.#closed || active === undefined) return false;
+    this.#updateIndex();
+    const unusedBytes = this.#fileBytes - this.#liveBytes - (active.segment.fileBytes - active.segment.liveBytes);
+    return unusedBytes > Math.max(this.#options.config.logSegmentBytes, unusedShareMax * this.#liveBytes);
+  }
+
+  /**
+   * Frees unused space, a segment at a time. Appends tolerate more of it, because later ones usually free it without
+   * copying. A bulk delete may be followed by none.
+   */
+  async *shrink(): ReclaimSteps {
+    const end = this.#active?.segment.number ?? 0;
+    for (let left = this.#segments.size; left > 0 && this.canShrink(); left -= 1) {
+      await this.#collect(async () => {
+        await this.#dropUnused();
+        const oldest = this.#oldestLive();
+        if (oldest.number >= end || !this.canShrink()) return;
+        await this.#rewrite(oldest);
+        await this.#dropUnused();
+      });
+      yield 'worked';
+    }
+    if (!this.#closed) this.#unused.removeKept();
   }
 
   /** Rejects with a FileLost if a restart would not find the segments that it needs. */
@@ -326,35 +357,45 @@ export class WriteAheadLog implements Database {
   }
 
   #maybeCollectGarbage(): void {
-    if (this.#collecting !== undefined || !this.#isWasteful()) return;
-    this.#collecting = this.#collectGarbage()
+    if (this.#collecting === undefined && this.#isWasteful()) void this.#collect(() => this.#collectGarbage());
+  }
+
+  /** Runs `work` unless a collection is running already. Resolves when either has ended. */
+  #collect(work: () => Promise<void>): Promise<void> {
+    this.#collecting ??= work()
       // Corruption fails the next write. After any other error, the next write triggers another attempt.
       .catch((error: unknown) => (error instanceof StorageCorruption ? this.#refuseWrites(error) : undefined))
       .catch(() => undefined)
       .finally(() => (this.#collecting = undefined));
+    return this.#collecting;
   }
 
   /** Rewrites the live records of the oldest segments, so that those segments can be dropped. */
   async #collectGarbage(): Promise<void> {
-    while (this.#isWasteful()) {
-      const oldest = this.#oldestLive();
-      const records = new LiveRecords(await readSegment(oldest), oldest, this.#index);
-      while (!records.isDone && !this.#closed) {
-        // Liveness is checked when the frame's turn comes, so a copy never overwrites a newer version.
-        await this.#append(() => {
-          this.#updateIndex();
-          const batch = new BatchMemory();
-          records.copyTo(batch, rewriteFrameBytes);
-          return batch;
-        });
-      }
-      this.#updateIndex();
-      if (records.isDone && oldest.liveBytes > 0) {
-        throw new StorageCorruption(`${oldest.path} has lost ${oldest.liveBytes} bytes of live records`);
-      }
+    while (this.#isWasteful()) await this.#rewrite(this.#oldestLive());
+    await this.#dropUnused();
+  }
+
+  async #rewrite(oldest: Segment): Promise<void> {
+    const records = new LiveRecords(await readSegment(oldest), oldest, this.#index);
+    while (!records.isDone && !this.#closed) {
+      // Liveness is checked when the frame's turn comes, so a copy never overwrites a newer version.
+      await this.#append(() => {
+        this.#updateIndex();
+        const batch = new BatchMemory();
+        records.copyTo(batch, rewriteFrameBytes);
+        return batch;
+      });
     }
-    // An empty frame records that the old segments are obsolete.
-    await this.#append(() => new BatchMemory());
+    this.#updateIndex();
+    if (records.isDone && oldest.liveBytes > 0) {
+      throw new StorageCorruption(`${oldest.path} has lost ${oldest.liveBytes} bytes of live records`);
+    }
+  }
+
+  /** An empty frame records that the old segments are obsolete. */
+  #dropUnused(): Promise<void> {
+    return this.#append(() => new BatchMemory());
   }
 
   #refuseWrites(reason: unknown): Promise<void> {

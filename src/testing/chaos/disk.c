@@ -205,7 +205,7 @@ int unlink(const char *path) {
   static unlink_call real;
   struct stat file;
   if (real == NULL) real = (unlink_call)dlsym(RTLD_NEXT, "unlink");
-  int known = lstat(path, &file) == 0 && S_ISREG(file.st_mode);
+  int known = lstat(path, &file) == 0 && S_ISREG(file.st_mode) && file.st_nlink == 1;
   int result = real(path);
   if (result == 0 && known && control()->free_bytes >= 0)
     __atomic_add_fetch(&control()->free_bytes, file.st_size, __ATOMIC_SEQ_CST);

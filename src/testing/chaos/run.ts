@@ -10,7 +10,7 @@ import { longestGaps, type Gap, type Gaps } from './gaps.ts';
 import { startLoad, type Load } from './load.ts';
 import { differences } from './replicas.ts';
 import { Rig, type RigOptions } from './rig.ts';
-import { awaitSplits, startSplit } from './splits.ts';
+import { ChaosSplits } from './splits.ts';
 import { noTotals, sum, type KindTotal, type Totals } from './totals.ts';
 import { TransactionLoad } from './transactions.ts';
 import { operationsOf } from './versions.ts';
@@ -22,7 +22,7 @@ export interface RunOptions extends RigOptions {
   /** The rate of writes, and also of reads. */
   readonly perSecond: number;
   readonly kinds: readonly FaultKind[];
-  /** Starts a split before each fault. */
+  /** Starts a split before each fault, and cancels every second one. */
   readonly splits?: boolean;
   /** The run continues beyond `seconds` until it has this many kinds of fault and this many writes. */
   readonly atLeast?: { readonly kinds: number; readonly writes: number };
@@ -116,6 +116,7 @@ export async function run(options: RunOptions): Promise<RunResult> {
 async function injectAll(rig: Rig, load: Load, options: RunOptions): Promise<Totals['kinds']> {
   const { seed, seconds, partitions, say, atLeast = { kinds: 1, writes: 0 } } = options;
   const random = new Random(seed, 'chaos');
+  const splits = options.splits === true ? new ChaosSplits(rig.cluster, random) : undefined;
   const startedAt = performance.now();
   const kinds: Record<string, KindTotal> = {};
   const isEnough = (): boolean =>
@@ -130,7 +131,7 @@ async function injectAll(rig: Rig, load: Load, options: RunOptions): Promise<Tot
     if (bag.length === 0) bag = random.shuffle(possible);
     const kind = bag.pop();
     if (kind === undefined) throw new Error(`cannot inject ${options.kinds.join(', ')} on this machine`);
-    if (options.splits === true) await startSplit(rig.cluster, load.keys(), random);
+    await splits?.start(load.keys());
     const gaps = await inject(rig, load, kind, { random, partitions, say });
     kinds[kind] = sum(kinds[kind], {
       count: 1,
@@ -141,7 +142,10 @@ async function injectAll(rig: Rig, load: Load, options: RunOptions): Promise<Tot
     });
     await delay(pauseMs);
   }
-  if (options.splits === true) say(`split ${partitions} partitions into ${await awaitSplits(rig.cluster)}`);
+  if (splits !== undefined) {
+    const count = await splits.finish();
+    say(`split ${partitions} partitions into ${count}, and cancelled ${splits.cancelled.size} splits`);
+  }
   return kinds;
 }
 

@@ -1,4 +1,5 @@
 /** Builds the nodes, network, faults, clients and checkers of one simulation. Each gets its own random stream. */
+import { featureLevels } from '../../base/feature-levels.ts';
 import { keyHash } from '../../base/key-hash.ts';
 import { buildPartitionMap, type PartitionMap } from '../../cluster/map/partition-map.ts';
 import type { RangeClients } from '../history/range-clients.ts';
@@ -115,6 +116,7 @@ export function buildWorld({ seed, swarm: overrides = {}, print }: SimulationOpt
   const injector: FaultInjector = new FaultInjector({ world, swarm, nodes, onCutOff });
   world.raftChecker.onElected = (partition) => injector.elected(partition);
   world.raftChecker.onShrinking = (target) => injector.shrinking(target);
+  if (splits !== undefined) splits.onMoment = (split, moment) => injector.splitting(split, moment);
 
   const watchers = new Watchers({ world, random: new Random(seed, 'watchers'), nodes });
   const leases = new LeaseClients({ scheduler, trace, random: new Random(seed, 'leases'), nodes, swarm, violated });
@@ -196,6 +198,7 @@ function buildNodes(world: World, swarm: Swarm, injector: () => FaultInjector): 
       corruptionExpected: () => injector().isCorrupted(nodeId),
       onStopped: () => injector().restartLater(node),
     });
+    if (swarm.cannotAbandon) node.supportedLevel = featureLevels.splits;
     return node;
   });
 }

@@ -9,17 +9,25 @@ import type { Simulation } from './build-world.ts';
 import { findImbalance } from './checkers/balance-check.ts';
 import { livenessMs } from './checkers/liveness-bound.ts';
 import { findUnsettled, membersOf } from './checkers/settled-check.ts';
-import { splitsMax } from './faults/cluster/partition-splits.ts';
 import { Random } from './random.ts';
-import { availableWithinMs, awaitedTransfersMs, slowestTransferMs } from './recovery-bounds.ts';
+import { availableWithinMs, awaitedTransfersMs, settledWithinMs, slowestTransferMs } from './recovery-bounds.ts';
+import {
+  checkAbandonedChildrenVanish,
+  checkSplitOutrunsWriters,
+  checkSplitsFinish,
+  checkSplitYieldsDisk,
+} from './split-checks.ts';
 import { Violation } from './violation.ts';
 import { ProgressProbe } from './workload/progress.ts';
 import type { SimNode } from './world/sim-node.ts';
 
 /** In the order in which they run. */
-export const finalChecks: readonly ((simulation: Simulation) => Promise<void> | void)[] = [
-  checkLiveness,
-  checkSplitsFinish,
+export type Checks = readonly ((simulation: Simulation) => Promise<void> | void)[];
+
+/** These run first. The clients may continue meanwhile if a split is unfinished. */
+export const recoveryChecks: Checks = [checkLiveness, checkSplitsFinish];
+
+export const finalChecks: Checks = [
   checkClusterSettles,
   checkLeasesEnd,
   checkTransactionsResolve,
@@ -30,12 +38,13 @@ export const finalChecks: readonly ((simulation: Simulation) => Promise<void> | 
   checkReplicasAgree,
   checkWatchersCatchUp,
   checkRemovedDataIsDeleted,
+  checkAbandonedChildrenVanish,
   checkCorruptionIsFound,
   checkLinearizability,
 ];
 
 /** These run last, with their own clients. Their time does not count when a run's activity is measured. */
-export const epilogues: typeof finalChecks = [checkSessionExpires, checkProgress];
+export const epilogues: Checks = [checkSessionExpires, checkSplitOutrunsWriters, checkSplitYieldsDisk, checkProgress];
 
 const pollMs = 100;
 /** A removed replica that missed its removal has to ask for it, and then deletes its data in steps. */
@@ -51,8 +60,6 @@ const progressWithinMs = 60_000;
 const restartEveryMs = 3000;
 /** In a scrub, nodes wait for each other, messages are late, and each state is read at a limited rate. */
 const foundWithinMs = 120_000;
-/** Without transfers: a move takes about ten steps, and each may meet stragglers or an election. */
-const settledWithinMs = 180_000;
 /** Enough for two requests of `findUnsettled` to time out. */
 const statusMsMax = 15_000;
 
@@ -86,19 +93,6 @@ async function checkLiveness(simulation: Simulation): Promise<void> {
     `${waiting.size} of ${partitions.length} partitions took no write within ${boundMs} ms after all faults had ended, partition ${id} among them`,
     id,
   );
-}
-
-/** A quarantined node stays a voter of the child for good, so the parent keeps the moved rows. */
-async function checkSplitsFinish(simulation: Simulation): Promise<void> {
-  const { world, nodes, hasFailed, run } = simulation;
-  const { scheduler, splits } = world;
-  if (splits === undefined) return;
-  const endsAt = scheduler.now() + settledWithinMs + 4 * splitsMax * slowestTransferMs(simulation);
-  for (; !hasFailed(); await run(pollMs)) {
-    const pending = splits.unfinished({ isPruned: nodes.every((node) => node.state() !== 'quarantined') });
-    if (pending === undefined) return;
-    if (scheduler.now() > endsAt) throw new Violation('liveness', `a split does not finish: ${pending}`);
-  }
 }
 
 /** No abandoned contender blocks the lock for good. The last holder also reads the fenced counter. */

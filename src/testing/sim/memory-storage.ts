@@ -112,6 +112,7 @@ async function open(options: MemoryStorageOptions, disk: Disk): Promise<MemorySt
       storage.stageState(partition, writes, machineState, configuration, kept),
     keptChanges: (partition, index) => storage.keptChanges(partition, index),
     durableAppliedIndex: (partition) => storage.durableAppliedIndex(partition),
+    reclaimLog: (partition) => storage.reclaimLog(partition),
     openSnapshot: (partition) => storage.openSnapshot(partition),
     openView: (partition) => storage.openView(partition),
     openBarrier: (partition, index) => storage.openBarrier(partition, index),

@@ -5,6 +5,9 @@ import { livenessBoundMs } from './checkers/liveness-bound.ts';
 import { leaderStatus } from './checkers/settled-check.ts';
 import { lowestFactor } from './faults/cluster/factor-changes.ts';
 
+/** Without transfers: a move takes about ten steps, and each may meet stragglers or an election. */
+export const settledWithinMs = 180_000;
+
 /** A generous size for one key in a snapshot, alone in its chunk. */
 const recordBytes = 250;
 /** The round trip of a snapshot chunk, without the fsync. */

@@ -1,6 +1,7 @@
 import { defaults, type Config } from '../../config/config.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
 import type { Swarm } from './swarm.ts';
+import { heavyFrameBytes } from './workload/heavy-writers.ts';
 import type { World } from './world/world.ts';
 
 type SimConfig = World['config'] & { readonly bootstrap: NonNullable<Config['bootstrap']> };
@@ -21,7 +22,10 @@ export function simConfig(swarm: Swarm): SimConfig {
       headerCacheBytes: swarm.headerCacheBytes,
       // Small enough to be overwritten many times.
       valueCacheBytes: swarm.keyIndex ? 8 * 1024 : 0,
+      // Most of these small splits would otherwise end between two measurements.
+      ...(swarm.fillsSplitDisks && { diskCheckMs: 50 }),
     },
+    transport: { ...defaults.transport, ...(swarm.heavyWriters > 0 && { frameBytesMax: heavyFrameBytes }) },
     raft: {
       ...defaults.raft,
       appendBytesMax: swarm.appendBytesMax,

@@ -1,6 +1,6 @@
 /** One run of a simulated cluster under load and faults. The seed determines everything. */
 import { buildWorld, type Simulation, type SimulationOptions } from './build-world.ts';
-import { epilogues, finalChecks } from './final-checks.ts';
+import { epilogues, finalChecks, recoveryChecks, type Checks } from './final-checks.ts';
 import { buildReport, type SimulationReport } from './report.ts';
 import { Violation } from './violation.ts';
 import type { SimNode } from './world/sim-node.ts';
@@ -9,6 +9,8 @@ import type { SimNode } from './world/sim-node.ts';
 const bootstrapMsMax = 30_000;
 /** A fault can affect operations that start up to this long after it. */
 const calmAfterMs = 3000;
+/** At lower transfer rates, clients add data about as fast as snapshots and splits may read it. */
+const keepsUpBytesPerSecondMin = 32 * 1024;
 
 export async function simulate(options: SimulationOptions): Promise<SimulationReport> {
   const simulation = buildWorld(options);
@@ -18,13 +20,9 @@ export async function simulate(options: SimulationOptions): Promise<SimulationRe
   try {
     await bootstrap(simulation);
     await runUnderFaults(simulation);
-    for (const check of finalChecks) {
-      if (!simulation.hasFailed()) await check(simulation);
-    }
+    await runChecks(simulation, finalChecks);
     const checkedAt = world.scheduler.now();
-    for (const check of epilogues) {
-      if (!simulation.hasFailed()) await check(simulation);
-    }
+    await runChecks(simulation, epilogues);
     epilogueMs = world.scheduler.now() - checkedAt;
   } catch (error) {
     world.violated(error);
@@ -45,23 +43,16 @@ async function bootstrap({ world, swarm, nodes, run }: Simulation): Promise<void
   }
 }
 
-async function runUnderFaults({
-  world,
-  swarm,
-  injector,
-  workload,
-  watchers,
-  leases,
-  locks,
-  backups,
-  transactionClients,
-  rangeClients,
-  groups,
-  baton,
-  metadata,
-  sessions,
-  run,
-}: Simulation): Promise<void> {
+async function runChecks(simulation: Simulation, checks: Checks): Promise<void> {
+  for (const check of checks) {
+    if (!simulation.hasFailed()) await check(simulation);
+  }
+}
+
+/** Resolves once the cluster has recovered from the faults and the clients have stopped. */
+async function runUnderFaults(simulation: Simulation): Promise<void> {
+  const { world, swarm, injector, workload, watchers, leases, locks, backups, run } = simulation;
+  const { transactionClients, rangeClients, groups, baton, metadata, sessions } = simulation;
   const durationMs = swarm.seconds * 1000;
   workload.start();
   injector.start(durationMs);
@@ -76,18 +67,26 @@ async function runUnderFaults({
   if (swarm.transactional) metadata.run().catch(world.violated);
   if (swarm.expiringSessions) sessions.start();
   await run(durationMs);
-  sessions.stop();
-  groups.stop();
-  baton.stop();
-  metadata.stop();
-  transactionClients.stop();
-  rangeClients.stop();
-  backups.stop();
-  leases.stop();
-  locks.stop();
-  workload.stop();
+  const clients = [
+    sessions,
+    groups,
+    baton,
+    metadata,
+    transactionClients,
+    rangeClients,
+    backups,
+    leases,
+    locks,
+    workload,
+  ];
+  const stopClients = (): void => clients.forEach((client) => client.stop());
+  const isSplitting = world.splits?.unfinished({ isPruned: true }) !== undefined;
+  const clientsContinue = isSplitting && swarm.snapshotBytesPerSecondMax >= keepsUpBytesPerSecondMin;
+  if (!clientsContinue) stopClients();
   watchers.settle();
   injector.heal();
+  await runChecks(simulation, recoveryChecks);
+  if (clientsContinue) stopClients();
 }
 
 /** The returned counts grow as operations end. */

@@ -56,6 +56,15 @@ export interface Swarm {
   readonly splitEveryMs: number;
   /** Whether partitions are split. */
   readonly splits: boolean;
+  /** The number of clients that write to a splitting partition without pausing. */
+  readonly heavyWriters: number;
+  /** Whether they add ever more keys during the last split, instead of overwriting a few. */
+  readonly imports: boolean;
+  readonly cancelsSplits: boolean;
+  /** Whether disks run low on space during splits. */
+  readonly fillsSplitDisks: boolean;
+  /** Whether the cluster stays at feature level 5, where a split that lacks space empties its child and waits. */
+  readonly cannotAbandon: boolean;
   /** The mean time between attempts to wipe a node's disk, or 0 for none. */
   readonly emptyEveryMs: number;
   /** The time between scrubs of a partition, or 0 for none. */
@@ -179,6 +188,12 @@ export function drawSwarm(seed: number, overrides: Partial<Swarm> = {}): Swarm {
     splits,
     splitEveryMs: 0,
     ...(splits && drawSplits(new Random(seed, 'splits'))),
+    cancelsSplits: splits && random.stream('cancelled splits').chance(0.5),
+    fillsSplitDisks: splits && random.stream('disks in splits').chance(0.4),
+    cannotAbandon: splits && random.stream('feature level').chance(0.2),
+    heavyWriters: 0,
+    imports: false,
+    ...(splits && overrides.heavyWriters !== 0 && drawHeavyWriters(new Random(seed, 'heavy writers'))),
     ...overrides,
   };
   return {
@@ -232,6 +247,18 @@ function drawElastic(
 /** Few partitions, so that each split moves keys that are in use. */
 function drawSplits(random: Random): Partial<Swarm> {
   return { splitEveryMs: random.magnitude(1000, 8000), partitions: random.pick([1, 1, 2, 3, 4]) };
+}
+
+/** Watchers and the slowest transfers could not keep up with these writers, whether or not a partition is split. */
+function drawHeavyWriters(random: Random): Partial<Swarm> {
+  if (!random.chance(0.25)) return {};
+  return {
+    heavyWriters: Math.floor(random.magnitude(8, 64)),
+    imports: random.chance(0.4),
+    watched: false,
+    snapshotChunkBytes: 4096,
+    snapshotBytesPerSecondMax: 1024 * 1024,
+  };
 }
 
 const noScrub = { scrubEveryMs: 0, scrubBytesPerSecondMax: 1, scrubPieceBytes: 1, rot: false } as const;

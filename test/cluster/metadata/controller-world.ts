@@ -5,6 +5,7 @@ import { memberNodes } from '../../../src/cluster/map/partition-map.ts';
 import type { StatusReports } from '../../../src/cluster/admin/status.ts';
 import type { ClusterChange, ClusterChangeOutcome } from '../../../src/cluster/admin/change-types.ts';
 import type { ReplicaStatus } from '../../../src/cluster/admin/status-types.ts';
+import type { SplitStatus } from '../../../src/cluster/split/split-host.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
 import { addition } from './admission-world.ts';
 import { MetadataWorld } from './metadata-world.ts';
@@ -18,11 +19,18 @@ export class ControllerWorld extends MetadataWorld {
   readonly reported = new Map<string, Partial<ReplicaStatus>>();
   /** Nodes that have not acknowledged the one committed entry. */
   readonly lagging = new Set<string>();
+  /** What the leader of each parent reports. By default its copy comes no further. */
+  splitStatus = (): Promise<SplitStatus> => Promise.resolve({ phase: 'copy', progress: 0, blockedBy: null });
   mostMoves = 0;
   readonly controller = new Controller({
     ...this.ports(),
     levelExchange: { raiseAll: () => expect.unreachable('no raise was begun') },
     revocations: { revoke: () => expect.unreachable('nothing is revoked') },
+    splitHost: {
+      status: () => this.splitStatus(),
+      cancel: () => this.splitStatus(),
+      spareBytes: () => Promise.resolve(Infinity),
+    },
     reports: () => Promise.resolve(this.#reports()),
     onFailure: (error) => void this.failures.push(error),
   });

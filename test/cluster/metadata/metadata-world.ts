@@ -160,7 +160,7 @@ export class MetadataWorld {
       contact: (nodeId: NodeId, peer: string | undefined) => {
         this.contacts.push(peer === undefined ? nodeId : `${nodeId} ${peer}`);
       },
-      config: { placement, raft },
+      config: { placement, raft, storage: defaults.storage },
       limits: { ...placement, promotionLagMax },
       cluster: { clusterId: () => clusterId, clusterName: 'demo', founding: 'the founders' },
       isLow: (nodeId: NodeId) => this.low.has(nodeId),

@@ -3,12 +3,7 @@ import { LiveMap } from '../../../src/cluster/map/live-map.ts';
 import { buildPartitionMap } from '../../../src/cluster/map/partition-map.ts';
 import type { SplitPhase, SplitRecord } from '../../../src/cluster/map/split-records.ts';
 import type { Cluster } from '../../../src/cluster/metadata/placements.ts';
-import {
-  countForNodes,
-  oversizedPartitions,
-  planSplits,
-  widestPartitions,
-} from '../../../src/cluster/metadata/split-plan.ts';
+import { countForNodes, planSplits, widestPartitions } from '../../../src/cluster/metadata/split-plan.ts';
 import type { PartitionId } from '../../../src/core/ports/ids.ts';
 
 function cluster({ partitions = 1, nodes = 3, replicationFactor = 3, down = '', bytes = [] as readonly number[] }) {
@@ -80,19 +75,4 @@ test.each([
   [{ nodes: 6, replicationFactor: 5 }, 24],
 ])('auto wants for %j this many partitions: %i', (shape, count) => {
   expect(countForNodes(cluster(shape))).toBe(count);
-});
-
-test('a large partition is split again only if its last split made it smaller', () => {
-  for (const [bytes, expected] of [
-    [
-      [300, 200],
-      [1, 2],
-    ],
-    [[90, 200], [2]],
-    [[300, 20], []],
-  ] as const) {
-    const one = cluster({ bytes });
-    one.split(1, 'done');
-    expect(ids(oversizedPartitions(one, one.map.splits, 100))).toEqual(expected);
-  }
 });

@@ -123,6 +123,9 @@ export class World {
         ...defaults.raft,
         ...defaults.state,
         pendingBytesMax: defaults.storage.pendingBytesMax,
+        commandBytesMax: defaults.limits.commandBytesMax,
+        limitFactor: 1,
+        stampedFactor: () => 1,
         // Most tests expect one entry per write. Tests of batching enable it themselves.
         joinedBytesMax: 0,
         ...limits,

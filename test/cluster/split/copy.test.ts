@@ -21,8 +21,11 @@ async function filledCopy(range = upper) {
     leadership: {
       check: () => undefined,
       replica: {
-        split: { follow: (listener: typeof apply) => void (apply = listener) },
-        machineState: () => ({ keys: 0, remembered: 0 }),
+        split: { follow: ({ applied }: { applied: typeof apply }) => void (apply = applied) },
+        machineState: () => ({ keys: 0, remembered: 0, appliedIndex: 1, logTime: 0 }),
+        configuration: () => ({ configuration: { incarnation: 1 } }),
+        range: () => ({ revisionBase: 0 }),
+        logClock: { now: () => 0 },
       },
       storage: {
         state: () => ({ sessionHorizon: () => -1 }),
@@ -31,12 +34,13 @@ async function filledCopy(range = upper) {
         leaseIndex: none,
       },
     },
-    ports: { limits: { pageBytes: mebibyte, entryBytes: mebibyte } },
+    ports: { limits: { pageBytes: mebibyte, pagesPerRead: 1, entryBytes: mebibyte }, clock: { monotonicMs: () => 0 } },
     status: {},
-    pace: () => Promise.resolve(),
+    check: () => undefined,
     retry: () => Promise.resolve({ rows: [] }),
-    send(_child: PartitionId, step: ChildStep) {
-      if (step.step === 'load') loaded.push(...step.rows);
+    send: () => Promise.resolve({ accepted: true }),
+    sendAll(_child: PartitionId, steps: ChildStep[]) {
+      for (const step of steps) if (step.step === 'load') loaded.push(...step.rows);
       return Promise.resolve({ accepted: true });
     },
   };

@@ -6,7 +6,7 @@ import type { Command, Operation } from '../../../src/core/kv/commands/table.ts'
 import type { Conditions } from '../../../src/core/kv/types.ts';
 import { del, get, match, named, put } from './partition.ts';
 
-const stamp = { logTime: 1_790_000_000_123, rangeEpoch: 7, incarnation: 3 };
+const stamp = { logTime: 1_790_000_000_123, rangeEpoch: 7, incarnation: 3, limitFactor: 1 };
 const stampBytes = '000001a0c4506c7b' + '00000007' + '00000003';
 
 function stamped(command: Command, dedup?: Parameters<typeof encodeCommand>[1]): Buffer {

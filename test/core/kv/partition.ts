@@ -29,6 +29,7 @@ import {
 export const incarnation = 1;
 
 interface When {
+  readonly limitFactor?: number;
   readonly logTime?: number;
   readonly rangeEpoch?: number;
   readonly dedup?: Dedup;
@@ -66,9 +67,9 @@ export class Partition {
 
   /** Applies the next entry. */
   apply(command: Command, when: When = {}): Applied {
-    const { logTime = 1000, rangeEpoch = 1, dedup } = when;
+    const { logTime = 1000, rangeEpoch = 1, limitFactor = 1, dedup } = when;
     const body = encodeCommand(command, dedup);
-    stampCommand(body, { logTime, rangeEpoch, incarnation: when.incarnation ?? incarnation });
+    stampCommand(body, { logTime, rangeEpoch, incarnation: when.incarnation ?? incarnation, limitFactor });
     const index = this.state.appliedIndex + 1;
     const applied = applyCommand({ epoch: 1, initial: this.initial }, this.#reader, this.state, {
       index,

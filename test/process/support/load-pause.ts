@@ -12,6 +12,9 @@ let pause: Promise<void> | undefined;
 /** A workload awaits this before each of its rounds. */
 export const loadResumed = () => pause;
 
+/** Pauses the load while a test only waits for a timer of the client or a node. */
+export const pauseLoad = (ms: number) => (pause = sleep(ms));
+
 /** Awaits `ready`, and pauses the load until the node's peer port is open. The node rejoins and catches up under load. */
 export async function pauseLoadUntilListening({ peer }: TestNode, ready: Promise<void>) {
   const start = { hasEnded: false };

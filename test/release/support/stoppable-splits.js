@@ -24,6 +24,7 @@ export function stoppableSplits(build, directory) {
       journal.add('stop', step);
       return until(() => journal.steps('waiting').includes(step));
     },
+    resume: (partition) => journalOf(file, partition).add('stop', 'nowhere'),
   };
 }
 

@@ -1,8 +1,9 @@
 /** What the rolling upgrade tests of all releases share. */
 import { readFileSync } from 'node:fs';
 import { beforeAll, expect, onTestFinished } from 'vitest';
+import { supportedLevel } from '../../../src/base/feature-levels.ts';
 import type { connect, Store } from '../../../src/client/connect.ts';
-import type { startCluster, TestCluster, TestNode } from '../../../src/testing/cluster.ts';
+import type { ClusterOptions, startCluster, TestCluster, TestNode } from '../../../src/testing/cluster.ts';
 import type { NodeProcess } from '../../../src/testing/node-process.ts';
 import { loadResumed, pauseLoadUntilListening } from '../../process/support/load-pause.ts';
 import { buildOnce, cachedBuild, launch, load } from './builds.js';
@@ -38,26 +39,34 @@ export function startWriter(store: Store, name: string) {
 }
 
 /** By default each node leads one partition. More make every transaction, restart and split slower. */
-export async function startReleased(release: string, partitions = 3) {
+export async function startReleased(release: string, partitions = 3, options: ClusterOptions = {}) {
   const testing = (await load(release, 'testing/cluster.js')) as { startCluster: typeof startCluster };
   const client = (await load(release, 'client/connect.js')) as { connect: typeof connect };
-  const cluster = await testing.startCluster({ partitions });
+  const cluster = await testing.startCluster({ timeoutMs: 60_000, ...options, partitions });
   onTestFinished(() => cluster.close());
   return { cluster, client, urls: cluster.nodes.map(({ url }) => url) };
 }
 
 /** Returns a function that restarts a member on another build. It awaits `keepWriting` after the stop and the start. */
-export function replacer(cluster: TestCluster, keepWriting: () => Promise<unknown>) {
+export function replacer(
+  cluster: TestCluster,
+  keepWriting: () => Promise<unknown>,
+  environment?: ClusterOptions['environment'],
+) {
   const running = new Map<TestNode, NodeProcess>();
+  const readiness = async (node: TestNode) => {
+    const response = await cluster.request('GET', '/readyz', { node });
+    return response.status === 200 ? 'ready' : response.text();
+  };
   return async (member: TestNode, build: string) => {
     await (running.get(member) ?? member).kill('SIGTERM');
     await keepWriting();
     const config = JSON.parse(readFileSync(`${member.dataDir}.json`, 'utf8')) as object;
-    const { node, ready } = await launch(build, cluster.dataRoot, config);
+    const { node, ready } = await launch(build, cluster.dataRoot, config, environment?.(member.nodeId));
     running.set(member, node);
     onTestFinished(() => node.kill());
     await pauseLoadUntilListening(member, ready);
-    await expect.poll(async () => (await cluster.request('GET', '/readyz', { node: member })).status).toBe(200);
+    await expect.poll(() => readiness(member)).toBe('ready');
     await keepWriting();
   };
 }
@@ -81,4 +90,11 @@ export async function splitAll(store: Store, keepWriting: () => Promise<unknown>
   await keepWriting();
   await expect.poll(() => store.cluster.partitioning(), { timeout: 120_000 }).toMatchObject({ count, splits: [] });
   await keepWriting();
+}
+
+/** Finalizing is refused while a restarted node still counts as down. */
+export async function finalize(store: Store) {
+  await expect
+    .poll(() => store.cluster.finalizeUpgrade(), { timeout: 60_000 })
+    .toMatchObject({ state: 'finalized', activeLevel: supportedLevel });
 }

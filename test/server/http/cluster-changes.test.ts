@@ -63,7 +63,9 @@ describe.each([
       body: typeof body === 'string' || body instanceof Uint8Array ? body : JSON.stringify(body),
       headers: { ...json, ...headers },
     });
-  /** Each of the three, as it is most plainly asked. */
+  const cancel = (query = '', headers: Record<string, string> = {}): Promise<Answer> =>
+    send(front.baseUrl, { method: 'POST', path: `/v1/cluster/splits/cancel${query}`, headers });
+  /** Each change, as it is most plainly asked. */
   const changes: readonly [string, (query?: string, headers?: Record<string, string>) => Promise<Answer>][] = [
     ['adding a node', (query = '', headers = {}) => add(n4, headers, query)],
     [
@@ -74,7 +76,20 @@ describe.each([
       'rebalancing',
       (query = '', headers = {}) => send(front.baseUrl, { method: 'POST', path: `${rebalance}${query}`, headers }),
     ],
+    ['cancelling splits', cancel],
   ];
+
+  it('cancels all splits only if no partition is sent', async () => {
+    for (const query of ['?partition=', '?partition=x', '?partition=-1', '?id=3']) {
+      expectProblem(await cancel(query), 'invalid_request');
+    }
+    await cancel('?partition=3');
+    await cancel();
+    expect(front.node.seenChanges.map(({ change }) => change)).toEqual([
+      { type: 'cancel_splits', partition: 3 },
+      { type: 'cancel_splits' },
+    ]);
+  });
 
   describe.each(changes)('%s', (_what, change) => {
     it('is accepted and returns its plan', async () => {

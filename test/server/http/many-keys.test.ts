@@ -155,7 +155,7 @@ describe('batch', () => {
   it('reports the outcome of each operation when a part of it fails', async () => {
     front.node.answerNext(() => ({ type: 'unknown', partition: localOrigin.partition, detail: 'lost' }));
     front.node.answerNext(() => ({ type: 'no_leader', partition: localOrigin.partition, detail: 'nobody' }));
-    expect(resultsOf(await batch([put('f1'), put('f2'), get('f1'), put('f3')]), 'batch')).toMatchObject([
+    expect(resultsOf(await batch([put('{f}1'), put('{f}2'), get('{f}1'), put('{f}3')]), 'batch')).toMatchObject([
       { status: 504, error: { code: 'outcome_unknown', outcome: 'unknown' } },
       { status: 504 },
       { status: 503, error: { code: 'no_leader', outcome: 'not_applied' } },

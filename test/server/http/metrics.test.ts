@@ -208,6 +208,7 @@ function nodeWith(partitions: readonly number[]): NodeReadings {
     ready: true,
     partitions: 13,
     splits: { running: 0, finished: 0 },
+    splitsAbandoned: { cancelled: 0, disk: 0 },
     replicas: partitions.map((id) => ({
       partition: id as PartitionId,
       nodeId: 'n1' as NodeId,

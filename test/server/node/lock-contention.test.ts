@@ -227,6 +227,7 @@ test('commits that wait for an unavailable participant do not delay the other re
   new TransactionTimers({
     partition: 1 as PartitionId,
     state: { transactions: () => table },
+    limitFactor: 1,
     now: () => 1,
     onTransactionOverdue: (_, { id }) => new Promise(() => resolving.push(id.revision)),
     onFailure: () => undefined,

@@ -53,9 +53,9 @@ test('a token that hoards leases leaves a lock to the others, also under a new l
     code: 'overloaded',
     detail: expect.stringMatching(/quota reached: token \w{16} has 90000 leases .* Revoke some/) as string,
   });
-}, 120_000);
+});
 
-describe('idempotency records', { timeout: 120_000 }, () => {
+describe('idempotency records', () => {
   const settings = { state: { idempotencyEntriesMax: 3000, idempotencyRetentionMs: 20_000 } };
   const inSession = (now: number, n: number, sequence = 0): string =>
     sessionKey(sessionId(Math.floor(now), Buffer.alloc(10)), n, sequence);
@@ -181,4 +181,4 @@ test('an administrator revokes the leases of a revoked token, which releases its
   expect(await done(kv().locks.acquire(lock, as(other)))).toMatchObject({ type: 'granted' });
   const own = { ...request, owner: principalOf(stranger).id };
   expect(await done(kv().leases.revokeAll(own, as(stranger)))).toMatchObject({ count: 3 });
-}, 120_000);
+});

@@ -36,9 +36,9 @@ export interface NodesOptions {
   /** Nodes that start with an older build, and its feature level. */
   readonly supportedLevels?: Readonly<Record<string, number>>;
   readonly settings?: {
-    readonly [Part in 'raft' | 'state' | 'snapshots' | 'placement' | 'scrub' | 'limits' | 'auth' | 'watch']?: Partial<
-      Config[Part]
-    >;
+    readonly [
+      Part in 'raft' | 'state' | 'snapshots' | 'placement' | 'scrub' | 'limits' | 'auth' | 'watch' | 'transport'
+    ]?: Partial<Config[Part]>;
   };
 }
 
@@ -60,6 +60,8 @@ export class Nodes {
   readonly slow = new Set<string>();
   /** Whose disks take an hour for each write that begins now. */
   readonly hung = new Set<string>();
+  /** How all other disks behave. */
+  usualDisk = goodDisk;
   readonly world: World;
   readonly #nodes: SimNode[];
   #broken: unknown;
@@ -97,6 +99,7 @@ export class Nodes {
       storage: smallCacheConfig,
       raft: { ...defaults.raft, ...settings.raft },
       limits: { ...defaults.limits, ...settings.limits },
+      transport: { ...defaults.transport, ...settings.transport },
       watch: { ...defaults.watch, ...settings.watch },
       auth: { ...defaults.auth, ...settings.auth },
       state: { ...defaults.state, ...settings.state },
@@ -168,7 +171,7 @@ export class Nodes {
       clusterName: config.clusterName,
       random: new Random(seed, `disk ${nodeId}`).next,
       after,
-      faults: () => (this.hung.has(nodeId) ? hungDisk : this.slow.has(nodeId) ? slowDisk : goodDisk),
+      faults: () => (this.hung.has(nodeId) ? hungDisk : this.slow.has(nodeId) ? slowDisk : this.usualDisk),
     });
     return new SimNode({
       world: this.world,

@@ -1,8 +1,11 @@
 /** Forced recovery during and after a split. `test/process/split-recovery.test.ts` runs it on real nodes. */
 import { expect, test } from 'vitest';
 import { decisionLines } from '../../../src/cli/recover/lines.ts';
-import { decodeCommand } from '../../../src/core/kv/command.ts';
+import { decodeCommand, encodeCommand } from '../../../src/core/kv/command.ts';
+import { EntryKind, type Entry } from '../../../src/core/raft/types.ts';
+import { splitOutcomesIn } from '../../../src/server/recovery/split-survey.ts';
 import { decodeSurvey, encodeSurvey } from '../../../src/server/recovery/survey-file.ts';
+import { batch, put, transaction } from '../../core/kv/partition.ts';
 import { actionsFor, decided, splitSurvey, type SplitState } from './split-surveys.ts';
 
 test.each<[string, SplitState, string[]]>([
@@ -17,6 +20,14 @@ test.each<[string, SplitState, string[]]>([
   ['that only the child shows', { phase: 'copy', child: 'open' }, ['narrows', 'continues']],
   ['that only the map shows', { phase: 'done' }, ['narrows', 'continues']],
   ['that only the parent shows', { rows: 'kept' }, ['narrows', 'continues']],
+  ['that only the end of the metadata log shows', { phase: 'copy', unapplied: 'prune' }, ['narrows', 'continues']],
+  ['that was abandoned', { phase: 'abandoned', child: 'filling' }, ['abandons']],
+  ['that was abandoned, although a deposed leader narrows', { phase: 'abandoned', rows: 'proposed' }, ['abandons']],
+  [
+    'that is abandoned at the end of the metadata log',
+    { phase: 'copy', unapplied: 'abandoned', rows: 'proposed' },
+    ['abandons', 'continues'],
+  ],
   ['that is complete', { phase: 'done', rows: 'released', child: 'open' }, ['narrows', 'opens']],
   ['whose rows are gone', { phase: 'done', rows: 'released' }, ['narrows', 'opens without its keys']],
   [
@@ -51,4 +62,13 @@ test('the plan says which children lose their keys', () => {
     /NO COMPLETE REPLICA LEFT[^]*1 of them have no/,
   );
   expect(lines({ phase: 'prune', rows: 'kept' })).not.toMatch(/NO .*REPLICA|no surviving/);
+});
+
+test.each([transaction, batch])('the outcome of a split is found in an entry of the metadata group (%#)', (wrap) => {
+  const found = (['copy', 'prune', 'abandoned'] as const).flatMap((phase) => {
+    const { record } = splitSurvey('n1', { phase }).map.splits![0]!;
+    const body = encodeCommand(wrap(put('split/2', JSON.stringify(record))));
+    return splitOutcomesIn({ kind: EntryKind.command, body } as unknown as Entry);
+  });
+  expect(found.map(({ phase }) => phase)).toEqual(['prune', 'abandoned']);
 });

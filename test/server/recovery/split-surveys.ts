@@ -21,13 +21,15 @@ const { replicas } = partitions[0]!;
 export interface SplitState {
   /** Undefined if the node does not know the split. */
   readonly phase?: SplitPhase;
+  /** The phase in an entry that the metadata replica has not applied. */
+  readonly unapplied?: SplitPhase;
   /** Undefined if the parent's log has no entry that narrows it. */
   readonly rows?: SurveyedChild['rows'];
   /** Undefined if the node has no replica of the child. */
   readonly child?: 'open' | 'filling';
 }
 
-export function splitSurvey(nodeId: string, { phase, rows, child }: SplitState): Survey {
+export function splitSurvey(nodeId: string, { phase, unapplied, rows, child }: SplitState): Survey {
   const held = (id: number, hosts: typeof replicas, more = {}) => {
     const configuration = members({ voters: Object.fromEntries(hosts.map((one) => [one.replicaId, one.nodeId])) });
     return replica(id, hosts.find((one) => one.nodeId === nodeId)!.replicaId, { configuration, ...more });
@@ -40,7 +42,7 @@ export function splitSurvey(nodeId: string, { phase, rows, child }: SplitState):
         ? noRecords
         : ({ ...noRecords, splits: [{ record: { ...created, phase }, revision: 5 }] } as Survey['map']),
     replicas: [
-      held(0, metadata.replicas),
+      held(0, metadata.replicas, unapplied && { splitOutcomes: [{ ...created, phase: unapplied }] }),
       held(1, replicas, rows && { split: { isOpen: true, children: [{ partition: 2, ...upper, rows }] } }),
       ...(child === undefined
         ? []
@@ -62,6 +64,7 @@ export function actionsFor(state: SplitState): string[] {
   return verdicts.slice(1).map(({ partition }) => {
     const body = entries.get(partition)?.body;
     const step = body && (decodeCommand(Buffer.from(body)).command as { opens: boolean; children: readonly unknown[] });
+    if (step && 'abandoned' in step && step.children.length === 0) return 'abandons';
     const action = step === undefined ? 'continues' : step.children.length > 0 ? 'narrows' : 'opens';
     return emptied.includes(partition) ? `${action} without its keys` : action;
   });

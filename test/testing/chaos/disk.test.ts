@@ -72,6 +72,19 @@ test('statfs reports the free space, which writes reduce and deletions restore; 
   expect(story.left).toBe(100 * KiB);
 });
 
+test('a file with several links returns its space once, with the last of them', () => {
+  const story = run(
+    { freeBytes: 100 * KiB },
+    `fs.writeFileSync('a', Buffer.alloc(60 * 1024));
+     fs.linkSync('a', 'b');
+     for (const name of ['a', 'b']) {
+       fs.unlinkSync(name);
+       say(free());
+     }`,
+  );
+  expect(story.said).toEqual([40 * KiB, 100 * KiB]);
+});
+
 test('a slow disk delays each sync by a fixed time and by its new bytes, and charges no byte twice', () => {
   const story = run(
     { syncDelayMs: 20, syncMsPerKiB: 10 },

@@ -7,7 +7,7 @@ interface KeptSeed {
   readonly swarm: Partial<Swarm>;
 }
 
-const plain = {
+export const plain = {
   leaders: 'spread',
   backedUp: false,
   transactional: false,
@@ -17,8 +17,17 @@ const plain = {
   splits: false,
 } as const;
 
+export const plainSplits = {
+  splits: true,
+  heavyWriters: 0,
+  cancelsSplits: false,
+  fillsSplitDisks: false,
+  cannotAbandon: false,
+} as const;
+
 export const keptSeeds: readonly KeptSeed[] = [
   { title: 'a quorum that needs snapshots is given time for their transfers', seed: 2000513, swarm: plain },
   { title: 'a snapshot transfer ends just before the time for recovery does', seed: 2000729, swarm: plain },
-  { title: "moved keys expire after a late vote for the child's leader", seed: 2900252, swarm: { splits: true } },
+  { title: "moved keys expire after a late vote for the child's leader", seed: 2900252, swarm: plainSplits },
+  { title: 'a split outruns writers that saturate the disk', seed: 5, swarm: { splits: true, seconds: 3 } },
 ];

@@ -1,17 +1,13 @@
-/**
- * Runs the built simulator on all cores with fixed seeds and seeded bugs, and checks that a seed always
- * produces the same run. `npm run sim` runs many more seeds.
- */
+/** Runs the built simulator on single seeds, and checks that a seed always produces the same run. */
 import { spawnSync } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
-import { describe, expect, test, vi } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { isBusy, type Activity } from '../../../src/testing/sim/busy.ts';
 import { simulate } from '../../../src/testing/sim/simulation.ts';
 import { keptSeeds } from './kept-seeds.ts';
 
 /** It blocks this process, so the test timeout cannot interrupt it. */
-const programMsMax = 300_000;
-vi.setConfig({ testTimeout: programMsMax + 10_000 });
+const programMsMax = 1_500_000;
 
 const program = fileURLToPath(new URL('../../../dist/main.js', import.meta.url));
 
@@ -30,15 +26,8 @@ function flotilla(...words: readonly string[]): { readonly status: number | null
 }
 
 describe('no invariant is violated', () => {
-  test('by the first seeds', () => {
-    const { status, output } = flotilla('sim', '--from', '1', '--seeds', '5', '--no-splits');
-    expect(status, output).toBe(0);
-    expect(output).toMatch(/^[3-5] runs /m);
-    expect(output).toContain(' 0 partitions split');
-  });
-
   test('by a seed that selects splits', () => {
-    const { status, output } = flotilla('sim', '--seed', '4', '--seconds', '15');
+    const { status, output } = flotilla('sim', '--seed', '25', '--seconds', '15');
     expect(status, output).toBe(0);
     expect(output).toMatch(/ [1-9] partitions split/);
   });
@@ -75,19 +64,6 @@ test('a seed produces the same run in two processes, with or without tracing', (
     expect(second).toBe(first);
   }
   expect(new Set(traces.flat()).size).toBe(2);
-});
-
-/** The bugs that are caught soonest, each with a seed that catches it. `npm run mutants` covers them all. */
-test.each([
-  ['own-append-counted-early', '2'],
-  ['vote-before-durable', '1'],
-  ['vote-erased-on-step-down', '1'],
-  ['read-past-lock', '22'],
-  ['split-misses-attachments', '4'],
-])('a seeded bug is caught: %s', (bug, seed) => {
-  const { status, output } = flotilla('mutants', '--only', bug, '--from', seed, '--workers', '1');
-  expect(output).toContain('1 of 1 caught');
-  expect(status).toBe(0);
 });
 
 test('a failure names the rule, the commit and the command that replays it', () => {

@@ -13,6 +13,8 @@ import type { ReplicaOptions, ReplicaOutcome } from '../options.ts';
 import { isAttached, KeyPage, listRecords, pageKeysMax, walk, type LeaseTables } from '../read/lease-reads.ts';
 
 export interface LeaseTimersOptions extends LeaseTables, Pick<ReplicaOptions, 'onLeasesDue' | 'onFailure'> {
+  /** The most batches of records that one tick hands to the node. */
+  readonly limitFactor: number;
   /** Log time in ms. */
   readonly now: () => number;
   readonly propose: (body: Buffer, answer: (outcome: ReplicaOutcome) => void) => void;
@@ -28,8 +30,7 @@ const retryMs = 1000;
 const auditIntervalMs = 30_000;
 /** After pruning, the pause is this many times as long as the run. */
 const pruneRestFactor = 50;
-/** The most records handed to the node in one tick. */
-const dueRecordsMax = 256;
+const batchRecordsMax = 256;
 
 interface Timer {
   record: LeaseRecord;
@@ -177,6 +178,7 @@ export class LeaseTimers {
   }
 
   #dispatchDue(leading: LeaderState, now: number): void {
+    const dueMax = batchRecordsMax * this.#options.limitFactor;
     const overdue: Timer[] = [];
     const others: Timer[] = [];
     leading.nextAt = Infinity;
@@ -186,10 +188,12 @@ export class LeaseTimers {
       else (timer.record.state === 'active' && !isStub(timer.record) ? overdue : others).push(timer);
     }
     // Cleanups that wait for an unavailable partition must not delay expiries.
-    const due = [...overdue, ...others];
-    if (due.length > dueRecordsMax) leading.nextAt = now;
-    const batch = due.slice(0, dueRecordsMax);
-    if (batch.length === 0) return;
+    const due = overdue.concat(others).slice(0, dueMax);
+    if (overdue.length + others.length > dueMax) leading.nextAt = now;
+    while (due.length > 0) this.#dispatch(leading, due.splice(0, batchRecordsMax));
+  }
+
+  #dispatch(leading: LeaderState, batch: readonly Timer[]): void {
     for (const timer of batch) timer.busy = true;
     this.#run(leading, async () => {
       await this.#options.onLeasesDue(

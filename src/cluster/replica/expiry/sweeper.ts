@@ -17,7 +17,7 @@ import type { Intent } from '../../../core/kv/intents.ts';
 import { lockName } from '../../../core/kv/transaction-table.ts';
 import type { ExpiringKey, MachineState, RememberedAt, StateReader, StateWrite } from '../../../core/kv/types.ts';
 import type { ReplicaOutcome } from '../options.ts';
-import type { StateConfig } from '../../../config/config.ts';
+import type { LimitsConfig, StateConfig } from '../../../config/config.ts';
 import type { Clock } from '../../../base/clock.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
 import type { Storage, TimePosition, TimeRange } from '../../../core/ports/storage.ts';
@@ -25,7 +25,8 @@ import type { Storage, TimePosition, TimeRange } from '../../../core/ports/stora
 export type SweepLimits = Pick<
   StateConfig,
   'sweepItemsMax' | 'sweepItemsUnhurried' | 'sweepPercent' | 'sweepLateMs' | 'idempotencyRetentionMs'
->;
+> &
+  Pick<LimitsConfig, 'commandBytesMax'>;
 
 export interface SweeperOptions {
   readonly partition: PartitionId;
@@ -47,6 +48,8 @@ export interface SweeperOptions {
  * Safety: a checkpoint is stamped like any write, with time that has really elapsed, so no key expires early.
  */
 const clockCheckpointMs = 5000;
+/** An upper bound for what an item takes in a sweep, besides its name. */
+const itemOverheadBytes = 16;
 
 export class Sweeper {
   readonly #options: SweeperOptions;
@@ -156,14 +159,18 @@ export class Sweeper {
     const { partition, storage, clock, limits, propose } = this.#options;
     const { idempotencyRetentionMs, sweepPercent } = limits;
     const startedAt = clock.monotonicMs();
+    // Keys and idempotency records share the entry.
+    const bytesMax = limits.commandBytesMax / 2;
     const due = await this.#expiringKeys.scan((range) => storage.expiringKeys(partition, range), {
       through: logTime,
       limit,
+      bytesMax,
       positionOf: positionOfKey,
     });
     const old = await this.#idempotencyRecords.scan((range) => storage.rememberedResults(partition, range), {
       through: logTime - idempotencyRetentionMs,
       limit: limit - due.length,
+      bytesMax,
       positionOf: (record) => record,
     });
     const unlocked = this.#stopped ? [] : due.filter((item) => !this.#maybeSkip(item));
@@ -189,6 +196,8 @@ export class Sweeper {
 interface ScanOptions<Item> {
   readonly through: number;
   readonly limit: number;
+  /** What the items may take in a sweep. The first is returned whatever its size. */
+  readonly bytesMax: number;
   readonly positionOf: (item: Item) => TimePosition;
 }
 
@@ -228,7 +237,7 @@ class SweepCursor {
   /** Returns up to `limit` items that have expired by `through`, and updates `#nextAt`. */
   async scan<Item>(
     read: (range: TimeRange) => Promise<readonly Item[]>,
-    { through, limit, positionOf }: ScanOptions<Item>,
+    { through, limit, bytesMax, positionOf }: ScanOptions<Item>,
   ): Promise<readonly Item[]> {
     if (this.#nextAt > through || limit === 0) return [];
     const after = this.#sweptThrough;
@@ -236,7 +245,14 @@ class SweepCursor {
     this.#nextAt = Infinity;
     this.#addedAt = Infinity;
     const found = await read({ after, through: Infinity, limit: limit + 1 });
-    const due = found.filter((item) => positionOf(item).at <= through).slice(0, limit);
+    const due: Item[] = [];
+    let bytes = 0;
+    for (const item of found.slice(0, limit)) {
+      const { at, name } = positionOf(item);
+      bytes += name.length + itemOverheadBytes;
+      if (at > through || (bytes > bytesMax && due.length > 0)) break;
+      due.push(item);
+    }
     const next = found[due.length];
     // An expired item stays due until it is removed.
     const first = due[0] ?? next;

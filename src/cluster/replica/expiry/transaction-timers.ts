@@ -12,6 +12,7 @@ export interface TransactionTimersOptions extends Pick<
   'partition' | 'onTransactionOverdue' | 'onFailure'
 > {
   readonly state: Pick<StateReader, 'transactions'>;
+  readonly limitFactor: number;
   /** Log time in ms. */
   readonly now: () => number;
 }
@@ -37,7 +38,7 @@ export class TransactionTimers {
     const now = this.#options.now();
     for (const record of table.records()) {
       const isDue = now >= (this.#retryAt.get(record) ?? record.at + record.timeoutMs);
-      if (isDue && (this.#resolving.get(partitionsNeeded(record)) ?? 0) < resolvingMax) {
+      if (isDue && (this.#resolving.get(partitionsNeeded(record)) ?? 0) < resolvingMax * this.#options.limitFactor) {
         this.#resolve(record).catch(this.#options.onFailure);
       }
     }

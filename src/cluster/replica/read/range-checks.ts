@@ -17,7 +17,7 @@ import { lockName } from '../../../core/kv/transaction-table.ts';
 import type { StateReader } from '../../../core/kv/types.ts';
 import type { ChangeLog, ChangePoint } from '../change-log.ts';
 import { coversRange, type WholeRange } from '../lineage.ts';
-import type { ReplicaOutcome } from '../options.ts';
+import type { ReplicaLimits, ReplicaOutcome } from '../options.ts';
 import type { Waiting } from '../pending.ts';
 import { ChangedKeys, sliceBytes } from './changed-keys.ts';
 
@@ -25,6 +25,7 @@ export interface RangeChecksOptions {
   readonly state: Pick<StateReader, 'transactions' | 'restoreRecord'>;
   readonly changes: Pick<ChangeLog, 'readKeys'>;
   readonly clock: Clock;
+  readonly limits: Pick<ReplicaLimits, 'limitFactor'>;
   /** Log time now, ms. */
   readonly now: () => number;
   /** The applied position. */
@@ -43,7 +44,7 @@ interface NameRange {
   readonly index: number;
 }
 
-/** The most log that one check reads. Its transaction keeps keys locked meanwhile. */
+/** The most log that one check reads, times the limit factor. Its transaction keeps keys locked meanwhile. */
 export const checkedBytesMax = 4 * 1024 * 1024;
 
 const notLeader: ReplicaOutcome = { type: 'not_leader' };
@@ -117,11 +118,12 @@ export class RangeChecks {
     applied: ChangePoint,
     deadlineAt: number,
   ): Promise<Verdict | undefined> {
-    const { clock, leads } = this.#options;
+    const { clock, leads, limits } = this.#options;
     let [bytes, yieldedAtBytes] = [0, 0];
     for (let index = Math.min(...ranges.map((range) => range.index)) + 1; index <= applied.index; index += 1) {
-      if (bytes > checkedBytesMax) return 'too_old';
-      if (bytes - yieldedAtBytes >= sliceBytes) {
+      if (bytes > checkedBytesMax * limits.limitFactor) return 'too_old';
+      // The number of turns stays the same. On a busy node, more of them would outlast the transaction's locks.
+      if (bytes - yieldedAtBytes >= sliceBytes * limits.limitFactor) {
         yieldedAtBytes = bytes;
         await sleep(clock, 0);
         if (!leads() || clock.monotonicMs() >= deadlineAt) return undefined;

@@ -21,7 +21,7 @@ export interface QueueMember {
   readonly isPrepare: boolean;
 }
 
-/** Per partition. A request uses one slot for each `slotBytes` of its body, so the bodies total at most 64 MiB. */
+/** Per partition. A request uses one slot for each `slotBytes` of its body, so these slots hold at most 64 MiB. */
 const slotsMax = 2048;
 const slotBytes = 32 * 1024;
 const samplesMin = 2;
@@ -33,7 +33,12 @@ export function slotsFor(body: Buffer): number {
 
 export class KeyQueues {
   readonly #queues = new Map<string, KeyQueue>();
+  readonly #limitFactor: number;
   #slots = 0;
+
+  constructor(limitFactor: number) {
+    this.#limitFactor = limitFactor;
+  }
 
   find(name: string): KeyQueue | undefined {
     return this.#queues.get(name);
@@ -41,10 +46,13 @@ export class KeyQueues {
 
   /**
    * A key may use as many slots as remain free, so hot keys always leave some to other keys (Choudhury and Hahne,
-   * "Dynamic queue length thresholds for shared-memory packet switches", 1998).
+   * "Dynamic queue length thresholds for shared-memory packet switches", 1998). The limit factor makes space for more
+   * keys, but not for a longer queue of one, which could take all of the node's request slots.
    */
   hasCapacity(name: string, { slots }: QueueMember): boolean {
-    return (this.find(name)?.slots ?? 0) + slots <= slotsMax - this.#slots;
+    const own = this.find(name)?.slots ?? 0;
+    const others = (this.#slots - own) / this.#limitFactor;
+    return own + slots <= slotsMax - own - others;
   }
 
   join(name: string, { slots, isPrepare }: QueueMember): KeyQueue {

@@ -25,7 +25,7 @@ export interface LockQueueOptions {
   /** Log time in ms. */
   readonly now: () => number;
   readonly leads: () => boolean;
-  readonly limits: Pick<ReplicaLimits, 'tickMs'>;
+  readonly limits: Pick<ReplicaLimits, 'tickMs' | 'limitFactor'>;
   readonly onWait: () => void;
   readonly propose: (body: Buffer, deadlineAt: number, answer: (outcome: ReplicaOutcome) => void) => void;
 }
@@ -99,7 +99,7 @@ export class LockQueue {
   readonly #options: LockQueueOptions;
   /** In order of arrival. */
   #entries: Entry[] = [];
-  readonly #queues = new KeyQueues();
+  readonly #queues: KeyQueues;
   readonly #claimedNames = new Set<string>();
   #claimedRanges: NameRange[] = [];
   #stuckSlots = 0;
@@ -107,6 +107,7 @@ export class LockQueue {
 
   constructor(options: LockQueueOptions) {
     this.#options = options;
+    this.#queues = new KeyQueues(options.limits.limitFactor);
   }
 
   /** Proposes a write, and proposes it again for as long as it finds its keys locked. */

@@ -62,7 +62,7 @@ export class OwnerQuotas {
 
   /** On the leader. Returns why the write is refused, or the function that must receive its outcome. */
   admit(body: Buffer, answer: Answer): Answer | string {
-    const { quotas, state } = this.#options;
+    const { quotas, state, limits } = this.#options;
     if (quotas?.areEnforced !== true) return answer;
     const step = leaseStepOf(body);
     if (step?.step === 'grant' || (step?.step === 'open' && state.lease(step.id) === undefined)) {
@@ -72,8 +72,9 @@ export class OwnerQuotas {
     if (names[0] === undefined) return answer;
     // All names in a command come from one request.
     const owner = ownerOfRecord(names[0]);
-    if (owner !== '' && this.#state().recordedBytes.of(owner) >= recordedBytesMax) {
-      const detail = `the idempotency records of token ${owner} hold ${recordedBytesMax} bytes in this partition`;
+    const bytesMax = recordedBytesMax * limits.limitFactor;
+    if (owner !== '' && this.#state().recordedBytes.of(owner) >= bytesMax) {
+      const detail = `the idempotency records of token ${owner} hold ${bytesMax} bytes in this partition`;
       return quotas.refuse('idempotency_bytes', `${detail}. Retry when some have expired, and read outside of writes`);
     }
     // Only a table that is filling up is worth the lookups that tell new records from existing ones.
@@ -110,7 +111,7 @@ export class OwnerQuotas {
     const reserved = this.#state().reserved[table];
     const [stored, capacity, usage] =
       table === 'leases'
-        ? [state.leaseCount(), leaseRecordsMax, leases()]
+        ? [state.leaseCount(), leaseRecordsMax * limits.stampedFactor(), leases()]
         : [machineState().remembered, limits.idempotencyEntriesMax, this.#recordUsage()];
     const total = stored + reserved.total;
     if (usage !== undefined) {

@@ -7,7 +7,7 @@
  */
 import { unreachable } from '../../../base/assert.ts';
 import { appended, emptyList } from '../../../base/lists.ts';
-import { decodeCommand, settlesTransaction, stampCommand } from '../../../core/kv/command.ts';
+import { decodeCommand, isSplitStep, settlesTransaction, stampCommand } from '../../../core/kv/command.ts';
 import { anyCommand } from '../../../core/kv/commands/table.ts';
 import type { Applied } from '../../../core/kv/machine.ts';
 import type { NodeId } from '../../../core/ports/ids.ts';
@@ -34,7 +34,8 @@ export interface ProposalsOptions {
   readonly quotas: Pick<OwnerQuotas, 'admit'>;
   readonly storage: Pick<Storage, 'pendingBytes'>;
   readonly lowDisks: ReadonlyMap<NodeId, string>;
-  readonly limits: ProposalBatchLimits & Pick<ReplicaLimits, 'pendingRequestsMax' | 'pendingBytesMax'>;
+  readonly limits: ProposalBatchLimits &
+    Pick<ReplicaLimits, 'pendingRequestsMax' | 'pendingBytesMax' | 'stampedFactor'>;
   readonly wake: () => void;
 }
 
@@ -92,8 +93,9 @@ export class Proposals {
     if (this.#queued.length === 0 || this.isHeld) return;
     const { raft, logClock, epoch, limits } = this.#options;
     const proposals = batchProposals(this.#takeQueued(), limits);
+    const limitFactor = limits.stampedFactor();
     // The recovery generation comes from the log. The partition map may be stale, and a generation must never decrease.
-    const stamp = { logTime: logClock.now(), rangeEpoch: epoch, incarnation: raft.incarnation };
+    const stamp = { logTime: logClock.now(), rangeEpoch: epoch, incarnation: raft.incarnation, limitFactor };
     for (const { body, deadlineAt, answer, requests } of proposals) {
       stampCommand(body, stamp);
       const result = raft.propose(EntryKind.command, body);
@@ -166,10 +168,10 @@ export class Proposals {
     const { pendingRequestsMax, pendingBytesMax } = limits;
     const lowDisk = this.#lowDisk(body);
     if (lowDisk !== undefined) return { type: 'disk_full', detail: lowDisk };
-    if (this.size >= pendingRequestsMax && !settlesTransaction(body)) {
+    if (this.size >= pendingRequestsMax && !ignoresLoad(body)) {
       return { type: 'overloaded', detail: `${pendingRequestsMax} writes are already waiting for this partition` };
     }
-    if (storage.pendingBytes() <= pendingBytesMax || settlesTransaction(body)) return undefined;
+    if (storage.pendingBytes() <= pendingBytesMax || ignoresLoad(body)) return undefined;
     return { type: 'overloaded', detail: `more than ${pendingBytesMax} bytes are waiting for the disk` };
   }
 
@@ -193,6 +195,11 @@ export class Proposals {
     const { idempotency, leadership, logClock } = this.#options;
     return idempotency.refuse(body, refusal, { term: leadership.term, logTime: logClock.now() });
   }
+}
+
+/** Clients can keep a node at its limits, which must neither keep keys locked nor stall a split. */
+function ignoresLoad(body: Buffer): boolean {
+  return settlesTransaction(body) || isSplitStep(body);
 }
 
 function answerUnknown(writes: readonly Waiting<ReplicaOutcome>[], detail: string): void {

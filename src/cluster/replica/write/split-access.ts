@@ -15,24 +15,41 @@ export interface SplitAccessOptions {
   readonly wake: () => void;
 }
 
+export interface GatedWrite {
+  readonly body: Buffer;
+  readonly deadlineAt: number;
+  readonly proceed: () => void;
+}
+
+export interface SplitFollower {
+  /** Receives the writes of every entry. */
+  readonly applied: (writes: readonly StateWrite[]) => void;
+  /** Whether a client's write has to wait before it is admitted. If so, its `proceed` is called later. */
+  readonly holds: (write: GatedWrite) => boolean;
+}
+
 export class SplitAccess {
   readonly #options: SplitAccessOptions;
-  #onWrites: ((writes: readonly StateWrite[]) => void) | undefined;
+  #follower: SplitFollower | undefined;
 
   constructor(options: SplitAccessOptions) {
     this.#options = options;
   }
 
-  /** Calls `listener` with the writes of every entry from now on. Returns the function that ends this. */
-  follow(listener: (writes: readonly StateWrite[]) => void): () => void {
-    this.#onWrites = listener;
+  get follower(): SplitFollower | undefined {
+    return this.#follower;
+  }
+
+  /** Returns the function that ends this. */
+  follow(follower: SplitFollower): () => void {
+    this.#follower = follower;
     return () => {
-      if (this.#onWrites === listener) this.#onWrites = undefined;
+      if (this.#follower === follower) this.#follower = undefined;
     };
   }
 
   applied(writes: readonly StateWrite[]): void {
-    this.#onWrites?.(writes);
+    this.#follower?.applied(writes);
   }
 
   /**

@@ -113,7 +113,9 @@ function belongsTo(record: LeaseRecord, owner: string | undefined): boolean {
 }
 
 function create(entry: EntryEffects, record: LeaseRecord): CommandResult {
-  if (entry.leases.count() >= leaseRecordsMax) return { type: 'rejected', reason: 'too_many_leases' };
+  if (entry.leases.count() >= leaseRecordsMax * entry.limitFactor) {
+    return { type: 'rejected', reason: 'too_many_leases' };
+  }
   entry.leases.set(record.id, record);
   return { type: 'leases', records: [record] };
 }

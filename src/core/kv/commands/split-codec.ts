@@ -5,13 +5,20 @@
 import { writeBytes } from '../../../base/bytes.ts';
 import { CommandFormatError, type ByteReader } from '../byte-reader.ts';
 import { ByteWriter } from '../byte-writer.ts';
-import { readChildRecord, readHashRange, writeChildRecord, writeHashRange } from '../range-record.ts';
+import {
+  readAbandonment,
+  readChildRecord,
+  readHashRange,
+  writeAbandonment,
+  writeChildRecord,
+  writeHashRange,
+} from '../range-record.ts';
 import { readRow, writeRow } from '../split-rows.ts';
 import type { CommandSpec } from './spec.ts';
 import type { SplitCommand, SplitStep } from './split.ts';
 
 /** Stored by position: only append. */
-const steps = ['begin', 'reset', 'load', 'narrow', 'open', 'release', 'drop', 'finish', 'recover'] as const;
+const steps = ['begin', 'reset', 'load', 'narrow', 'open', 'release', 'drop', 'finish', 'recover', 'abandon'] as const;
 
 export const splitCodec: Pick<CommandSpec<SplitCommand>, 'code' | 'bytes' | 'write' | 'read'> = {
   code: 33,
@@ -53,7 +60,10 @@ function writeFields(writer: ByteWriter, command: SplitStep): ByteWriter {
       return writer.list(command.keys, (key) => writer.key(key));
     case 'recover':
       writeHashRange(writer, command.range).flag(command.opens);
-      return writer.list(command.children, (child) => writeChildRecord(writer, child));
+      writer.list(command.children, (child) => writeChildRecord(writer, child));
+      return command.abandoned ? writer.list(command.abandoned, (one) => writeAbandonment(writer, one)) : writer;
+    case 'abandon':
+      return writeAbandonment(writeHashRange(writer, command.range), command);
   }
 }
 
@@ -89,6 +99,9 @@ function readStep(reader: ByteReader): SplitStep {
         range: readHashRange(reader),
         opens: reader.flag(),
         children: reader.list(() => readChildRecord(reader)),
+        ...(!reader.isAtEnd() && { abandoned: reader.list(() => readAbandonment(reader)) }),
       };
+    case 'abandon':
+      return { step, range: readHashRange(reader), ...readAbandonment(reader) };
   }
 }

@@ -10,13 +10,16 @@
  * Safety: a step may be repeated, or arrive arbitrarily late. The child takes loads only from its latest attempt, in
  * order, and only until it is open. The parent narrows only in the entry right after the state that the child has. So
  * the child opens with exactly what the parent gave up, and no two partitions ever serve one key.
- * `split-codec.ts` has the encoding.
+ * Of `narrow` and `abandon`, the parent accepts only the one that comes first in its log. `split-codec.ts` has the encoding.
  */
 import type { EntryEffects } from '../entry-effects.ts';
 import {
   containsKey,
+  hasAbandoned,
+  hasChild,
   neverLoaded,
   neverSplit,
+  type Abandonment,
   type ChildRecord,
   type HashRange,
   type RangeRecord,
@@ -41,7 +44,9 @@ export type SplitStep =
   /** `release` lets `drop` delete the child's rows, and `finish` records that none is left. */
   | { readonly step: 'release' | 'finish'; readonly child: number }
   | { readonly step: 'drop'; readonly keys: readonly Uint8Array[] }
-  | Recover;
+  | Recover
+  /** Ends the split for good, and needs feature level 6. It may precede `begin`, and takes `range` like it. */
+  | ({ readonly step: 'abandon'; readonly range: HashRange } & Abandonment);
 
 /** Gives up the child's range. This is the point of no return. */
 export interface Narrow {
@@ -64,6 +69,8 @@ export interface Recover {
   readonly opens: boolean;
   /** The partitions that were split off, oldest first. Their positions are ignored. */
   readonly children: readonly ChildRecord[];
+  /** The splits that were abandoned. Absent if there are none, as always below feature level 6. */
+  readonly abandoned?: readonly Abandonment[];
 }
 
 export interface SplitResult {
@@ -80,7 +87,9 @@ export const split: CommandSpec<SplitCommand, SplitResult> = {
     if (command.step === 'load') return command.rows.flatMap((row) => (row.table === 'value' ? row.key : []));
     return command.step === 'drop' ? command.keys : [];
   },
-  grows: ({ step }) => step === 'load',
+  // A child must be emptied on a full disk too.
+  grows: (command) =>
+    command.step === 'load' && command.rows.some((row) => 'record' in row && row.record !== undefined),
   implies: () => [],
   apply: (entry, command) => ({ type: 'split', accepted: take(entry, command), revision: entry.revision }),
 };
@@ -109,6 +118,8 @@ function take(entry: EntryEffects, command: SplitStep): boolean {
     case 'recover':
       entry.setRangeRecord(recovered(entry, stored, command));
       return true;
+    case 'abandon':
+      return abandon(entry, stored ?? { ...neverSplit, ...command.range }, command);
   }
 }
 
@@ -151,10 +162,21 @@ function narrow(entry: EntryEffects, record: RangeRecord, { attempt, loads, chil
   const isNextEntry = child.index === indexOf(entry, record);
   const isUpperPart = child.from > record.from && child.to === record.to;
   if (attempt !== record.attempt || !isNextEntry || !isUpperPart || record.moved !== undefined) return false;
+  if (hasAbandoned(record, child.partition)) return false;
   if (isRestoring(entry.restoreRecord()) || locksKeyIn(entry.transactions, child)) return false;
   const moved = { attempt, loads, keys, bytes, isReleased: false };
   entry.setRangeRecord({ ...withChild(entry, record, child), moved });
   return true;
+}
+
+function abandon(entry: EntryEffects, record: RangeRecord, abandonment: Abandonment): boolean {
+  if (hasChild(record, abandonment.child)) return false;
+  entry.setRangeRecord(withAbandonment(record, abandonment));
+  return true;
+}
+
+function withAbandonment(record: RangeRecord, { child, cause }: Abandonment): RangeRecord {
+  return hasAbandoned(record, child) ? record : { ...record, abandoned: { child, cause } };
 }
 
 function prune(
@@ -177,12 +199,25 @@ function prune(
 function recovered(entry: EntryEffects, stored: RangeRecord | undefined, command: Recover): RangeRecord {
   let record = stored ?? { ...neverLoaded, ...command.range };
   if (command.opens) record = { ...record, isOpen: true };
+  for (const abandonment of command.abandoned ?? []) {
+    record = withAbandonment(withoutChild(record, abandonment.child), abandonment);
+  }
   for (const child of command.children) {
-    if (record.children.some(({ partition }) => partition === child.partition)) continue;
+    if (hasChild(record, child.partition)) continue;
     const moved = { attempt: 0, loads: 0, keys: 0, bytes: 0, isReleased: false };
     record = { ...withChild(entry, record, child), moved };
   }
   return record;
+}
+
+/**
+ * A forced recovery commits the end of a deposed leader's log, where a `narrow` may stand that lost against `abandon`.
+ * Safety: that leader never applied it, so the child was not opened, and the rows were not released.
+ */
+function withoutChild(record: RangeRecord, child: number): RangeRecord {
+  const newest = record.children.at(-1);
+  if (newest?.partition !== child) return record;
+  return { ...record, to: newest.to, children: record.children.slice(0, -1), moved: undefined };
 }
 
 function withChild(entry: EntryEffects, record: RangeRecord, child: ChildRecord): RangeRecord {

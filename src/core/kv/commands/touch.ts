@@ -34,7 +34,7 @@ export const touch: OperationSpec<TouchOperation> = {
   apply(entry, { key, ttlMs, conditions }) {
     const header = entry.header(key);
     if (!conditionsHold(conditions, header)) return conditionFailed(header);
-    if (header !== undefined && entry.rewrittenBytes >= touchedBytesMax) {
+    if (header !== undefined && entry.rewrittenBytes >= touchedBytesMax * entry.limitFactor) {
       return { type: 'rejected', reason: 'touches_too_large' };
     }
     const current = entry.record(key);

@@ -82,7 +82,7 @@ function prepare(shares: Shares, entry: EntryEffects, command: Prepare): Command
   if (earlier !== undefined) return earlier;
   const { revision, incarnation, logTime: at, transactions } = entry;
   const id = command.id.revision === 0 ? { home: command.id.home, revision } : command.id;
-  const slot = transactions.freeSlot();
+  const slot = transactions.freeSlot(entry.limitFactor);
   if (slot === undefined) return { type: 'rejected', reason: 'too_many_transactions' };
 
   const tried = shares.apply(entry.fork(), { ...share, otherwise: [] });

@@ -9,7 +9,7 @@ import { metadataPartition } from '../../service/guarded-admin.ts';
 import { isRefusal } from '../../service/refusal.ts';
 import { failure, isFailure, type Failure } from '../failure.ts';
 import { unavailable, unknownOutcome } from '../outcome-failure.ts';
-import { flag } from '../parse/query.ts';
+import { flag, parameter } from '../parse/query.ts';
 import { percentDecode } from '../parse/target.ts';
 import { endpoint, json, route, type Reply, type Request } from './endpoint.ts';
 
@@ -41,6 +41,12 @@ const splitPartition = endpoint(planned, (request) => {
   const partition = partitionIn(request.variable);
   return isFailure(partition) ? partition : change(request, { type: 'split_partition', partition });
 });
+
+const cancelQuery = { partition: parameter(parseCancelled), ...planned.query };
+
+const cancelSplits = endpoint({ ...planned, query: cancelQuery }, (request) =>
+  change(request, { type: 'cancel_splits', partition: request.query.partition }),
+);
 
 const revokeCertificate = endpoint({ ...planned, body: 'revokeCertificate' }, (request) => {
   const { serial, force = false } = request.body;
@@ -75,6 +81,7 @@ export const clusterChangeRoutes = [
   route('/v1/cluster/upgrade/finalize', 'admin', 'change_cluster', { POST: finalizeUpgrade }),
   route('/v1/cluster/partitions/{id}/leader', 'admin', 'change_cluster', { POST: moveLeader }),
   route('/v1/cluster/partitions/{id}/split', 'admin', 'change_cluster', { POST: splitPartition }),
+  route('/v1/cluster/splits/cancel', 'admin', 'change_cluster', { POST: cancelSplits }),
 ];
 
 /** Makes the change, or only plans it in a dry run, and replies with the plan. */
@@ -90,6 +97,13 @@ async function change({ admin, principal, query, deadlineAt }: PlannedRequest, w
 function partitionIn(variable: string): PartitionId | Failure {
   if (/^(?:0|[1-9][0-9]{0,8})$/.test(variable)) return Number(variable) as PartitionId;
   return failure('not_found', 'There is no partition with this id.');
+}
+
+/** An empty value, as from an unset shell variable, must not mean all splits. */
+function parseCancelled(sent: string | undefined): PartitionId | undefined | Failure {
+  if (sent === undefined) return undefined;
+  if (/^\d+$/.test(sent)) return partitionIn(sent);
+  return failure('invalid_request', 'partition must be a partition number. Omit it to cancel all splits.');
 }
 
 const nodeIdShape = new RegExp(nodeIdPattern);

@@ -1,7 +1,7 @@
 /** The routes that report the state of the cluster. */
 import { eventsDefault, eventsMax, historyLimits } from '../../../api/limits.ts';
 import { explainDuration, parseTtl } from '../../../api/ttl.ts';
-import type { OperationStatus } from '../../../cluster/admin/change-types.ts';
+import type { OperationStatus, PartitioningStatus } from '../../../cluster/admin/change-types.ts';
 import type { ClusterEvent } from '../../../cluster/admin/events.ts';
 import type { NodeStats } from '../../../cluster/admin/node-stats.ts';
 import type { ClusterStatus } from '../../../cluster/admin/status-types.ts';
@@ -59,13 +59,9 @@ const listOperations = endpoint({ timed: true }, async ({ admin, principal, dead
   if (isRefusal(outcome)) return outcome;
   if (outcome.type === 'no_leader') return unavailable(outcome.type, outcome.detail, metadataPartition);
   const { operations, partitioning } = outcome;
-  const splits = partitioning?.splits.map(({ sinceMs, ...split }) => ({
-    ...split,
-    since: new Date(sinceMs).toISOString(),
-  }));
   return json('operations', {
     operations: operations.map(operationInJson),
-    partitioning: partitioning && { ...partitioning, splits: splits ?? [] },
+    partitioning: partitioning && partitioningInJson(partitioning),
   });
 });
 
@@ -155,6 +151,14 @@ function statsInJson({ id, reachable, figures }: NodeStats) {
 
 function eventInJson({ atMs, type, partition, node, detail }: ClusterEvent) {
   return { at: new Date(atMs).toISOString(), type, partition, node, detail };
+}
+
+function partitioningInJson({ splits, abandoned, ...others }: PartitioningStatus) {
+  return {
+    ...others,
+    splits: splits.map(({ sinceMs, ...split }) => ({ ...split, since: new Date(sinceMs).toISOString() })),
+    abandoned: abandoned?.map(({ atMs, ...split }) => ({ ...split, at: new Date(atMs).toISOString() })),
+  };
 }
 
 function operationInJson(operation: OperationStatus) {

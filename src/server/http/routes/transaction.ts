@@ -54,7 +54,7 @@ async function serveTransaction(
 
 interface TransactionResponse {
   readonly type: 'response';
-  readonly body: { readonly succeeded: boolean; readonly results: readonly JsonResult[] };
+  readonly body: { readonly succeeded: boolean; readonly markExpired?: true; readonly results: readonly JsonResult[] };
   readonly headers: string[];
   readonly servedBy: readonly string[];
 }
@@ -69,9 +69,10 @@ export async function runJsonTransaction(
   if (transaction.type === 'failure') return transaction;
 
   const outcome = await context.kv.transaction(transaction, request, fields.ranges);
+  const expiry = outcome.markExpired && { markExpired: outcome.markExpired };
   if (outcome.type === 'empty') {
     const succeeded = outcome.hasFailed !== true;
-    return { type: 'response', body: { succeeded, results: [] }, headers: [], servedBy: [] };
+    return { type: 'response', body: { succeeded, results: [], ...expiry }, headers: [], servedBy: [] };
   }
   if (outcome.type === 'refused' && outcome.origin !== undefined) {
     const { origin } = outcome;
@@ -86,7 +87,7 @@ export async function runJsonTransaction(
   };
   const operations = succeeded ? transaction.then : transaction.otherwise;
   const inJson = results.map((result, i) => resultInJson((operations[i] as Operation).key, result, resultContext));
-  const body = { succeeded, results: retagOverwritten(operations, inJson) };
+  const body = { succeeded, results: retagOverwritten(operations, inJson), ...expiry };
   return { type: 'response', body, headers: writtenHeaders(call, outcome), servedBy: [outcome.origin.nodeId] };
 }
 

@@ -31,6 +31,7 @@ export interface DiskWatchOptions {
   readonly clock: Clock;
   readonly transport: Pick<Transport, 'request' | 'connected'>;
   readonly members: () => readonly NodeId[];
+  readonly isSplitting: () => boolean;
   /** The local disk has become low on space, or has recovered. */
   readonly onChange: (isLow: boolean) => void;
   /** The node must stop. Called once. */
@@ -44,6 +45,9 @@ const diskRpc = notification('disk', (payload) => {
   return isCount(freeBytes) || freeBytes === null ? { freeBytes } : undefined;
 });
 
+/** The space of a split's second copy returns within this time after its end. */
+const splitSpaceMs = 60_000;
+
 export class DiskWatch {
   readonly #options: DiskWatchOptions;
   readonly #low = new Map<NodeId, string>();
@@ -51,6 +55,8 @@ export class DiskWatch {
   readonly #announcedAt = new Map<NodeId, number>();
   #freeBytes: number | undefined;
   #space: { readonly freeBytes: number; readonly totalBytes: number } | undefined;
+  #splitSeenAt = -Infinity;
+  #marginBytes = 0;
   #isUnknown = false;
   #isFull = false;
   #cancel: () => void = () => undefined;
@@ -68,6 +74,11 @@ export class DiskWatch {
   /** This node's disk at the last check. Undefined if the system did not report it. */
   get space(): { readonly freeBytes: number; readonly totalBytes: number } | undefined {
     return this.#space;
+  }
+
+  /** At the last check that succeeded. */
+  get freeBytes(): number | undefined {
+    return this.#freeBytes;
   }
 
   /** Resolves after the first measurement. */
@@ -122,18 +133,31 @@ export class DiskWatch {
     }
     this.#isUnknown = false;
     this.#freeBytes = freeBytes;
-    const { diskFreeBytesMin, diskFreeBytesMargin, diskFreeBytesStop } = limits;
+    const { diskFreeBytesMin, diskFreeBytesStop } = limits;
     if (freeBytes < diskFreeBytesStop && !this.#isFull) {
       // The announcements continue until the node has closed, because the entries that peers send must still fit.
       this.#isFull = true;
       onFull(new DiskFullError({ directory: dataDir, freeBytes, freeBytesStop: diskFreeBytesStop }));
     }
     const wasLow = this.#low.has(nodeId);
-    const isLow = freeBytes < diskFreeBytesMin + (wasLow ? diskFreeBytesMargin : 0);
+    this.#chooseMargin(wasLow);
+    const isLow = freeBytes < diskFreeBytesMin + (wasLow ? this.#marginBytes : 0);
     if (isLow) this.#setLow(nodeId, freeBytes);
     else this.#clearLow(nodeId);
     if (isLow || wasLow) this.#announce(isLow ? freeBytes : null);
     if (isLow !== wasLow) this.#options.onChange(isLow);
+  }
+
+  /**
+   * A node that was low during a split might not have been without it. It needs no margin, so writes resume as soon as
+   * the split has returned its space.
+   */
+  #chooseMargin(wasLow: boolean): void {
+    const { clock, limits, isSplitting } = this.#options;
+    const now = clock.monotonicMs();
+    if (isSplitting()) this.#splitSeenAt = now;
+    if (now - this.#splitSeenAt < splitSpaceMs) this.#marginBytes = 0;
+    else if (!wasLow) this.#marginBytes = limits.diskFreeBytesMargin;
   }
 
   #announce(freeBytes: number | null): void {

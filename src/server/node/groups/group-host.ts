@@ -30,11 +30,13 @@ import type { GroupReadiness } from './readiness.ts';
 import { RemovedReplicas } from './removed-replicas.ts';
 import { ReplicaFactory } from './replica-factory.ts';
 import { ReplicaLifecycle } from './replica-lifecycle.ts';
+import { SpentLoads } from './spent-loads.ts';
 import { TermStamps } from './term-stamps.ts';
 import { Ticker } from './ticker.ts';
 
 export interface GroupHostOptions {
   readonly config: Config;
+  readonly replicaLimits: ReplicaOptions['limits'];
   readonly map: LiveMap;
   readonly history?: Pick<HistoryLeases, 'pinnedIndex' | 'isWatching'>;
   readonly nodeId: NodeId;
@@ -132,7 +134,18 @@ export class GroupHost {
     this.#termStamps = termStamps;
     const shouldFreeSpace = (): boolean => disks.low.has(nodeId) && peers.areAllConnected();
     const logBudget = new LogBudget({ limits: config.raft, logs: replicas, shouldFreeSpace });
-    this.#ticker = new Ticker({ clock, limits: config.raft, replicas, peers, termStamps, logBudget, wake, contain });
+    const spentLoads = new SpentLoads(replicas);
+    this.#ticker = new Ticker({
+      clock,
+      limits: config.raft,
+      replicas,
+      peers,
+      termStamps,
+      logBudget,
+      spentLoads,
+      wake,
+      contain,
+    });
 
     // Snapshots, scrubbing and quarantine.
     this.#snapshots = new SnapshotHost({ ...options, map: { partition: (id) => map.created(id) }, replica, onFailure });
@@ -159,8 +172,7 @@ export class GroupHost {
     // Creating and ending replicas.
     this.#factory = new ReplicaFactory({
       nodeId,
-      config,
-      partitionCount: () => map.partitions.length + map.forming.length,
+      limits: options.replicaLimits,
       firstLeader: keepsLeadersTogether(map, config.placement.leaders) ? map.metadata.preferredLeader : undefined,
       shared: {
         storage,

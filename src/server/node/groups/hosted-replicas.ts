@@ -8,7 +8,7 @@ import { ownsKey } from '../../../core/kv/range-record.ts';
 import type { Dedup } from '../../../core/kv/types.ts';
 import type { LeaseId } from '../../../core/kv/leases.ts';
 import { isRestoring } from '../../../core/kv/restore-record.ts';
-import { isLeaseRenewal, settlesTransaction } from '../../../core/kv/command.ts';
+import { isLeaseRenewal, isSplitStep, settlesTransaction } from '../../../core/kv/command.ts';
 import type { RaftStatus, Term } from '../../../core/raft/types.ts';
 import type { LeaderHint, NodeId, PartitionId } from '../../../core/ports/ids.ts';
 import type { ChangePoint, ChangesOutcome } from '../../../cluster/replica/change-log.ts';
@@ -272,13 +272,22 @@ export class HostedReplicas implements RoutedReplicas, StampedReplicas, LocalLea
   }
 
   #write(replica: Replica, write: Write): void {
-    const { admission, stalled } = this.#options;
     const { body, deadlineAt, respond } = write;
-    // Client load must not block metadata writes, expire leases or keep keys locked. A follower redirects instead
-    // of reporting its load.
-    if (replica.partition === metadataPartition || !replica.leads || isLeaseRenewal(body) || settlesTransaction(body)) {
+    // Client load must not block metadata writes, expire leases, keep keys locked or stall a split. A follower
+    // redirects instead of reporting its load.
+    const isUrgent = isLeaseRenewal(body) || settlesTransaction(body) || isSplitStep(body);
+    if (replica.partition === metadataPartition || !replica.leads || isUrgent) {
       return replica.propose(body, deadlineAt, respond);
     }
+    const isHeld = replica.split.follower?.holds({ body, deadlineAt, proceed: () => this.#admit(replica, write) });
+    if (isHeld !== true) this.#admit(replica, write);
+  }
+
+  #admit(replica: Replica, write: Write): void {
+    const { admission, stalled } = this.#options;
+    const { body, deadlineAt, respond } = write;
+    // A split may have held the write for a while.
+    if (replica.isStopped || !replica.leads) return respond({ type: 'not_leader' });
     if (stalled.size === 0 && admission.begin() === undefined) return this.#propose(replica, write);
     const refuse = (detail: string): void => respond({ type: 'overloaded', detail });
     const start = (): void => {

@@ -1,7 +1,9 @@
 /** Deletes the data of replicas that a committed configuration excludes, and responds to messages sent to them. */
 import type { ReplicaStatus } from '../../../cluster/admin/status-types.ts';
 import type { Logger } from '../../../base/logger.ts';
-import { decodeConfiguration } from '../../../core/raft/configuration.ts';
+import type { SplitRecord } from '../../../cluster/map/split-records.ts';
+import { configurationOf } from '../../../cluster/replica/initial-configuration.ts';
+import { decodeConfiguration, encodeConfiguration } from '../../../core/raft/configuration.ts';
 import { hasRemoved } from '../../../core/raft/membership.ts';
 import type { Message, ReplicaId } from '../../../core/raft/types.ts';
 import type { NodeId, PartitionId } from '../../../core/ports/ids.ts';
@@ -109,4 +111,9 @@ export class RemovedReplicas {
     if (this.#stopped) throw new Error('the node is shutting down');
     await storage.destroyGroup(partition, { replicaId, configuration });
   }
+}
+
+/** The configuration with which a replica of an abandoned child is deleted, if it is not running. */
+export function tombstoneOf({ replicas }: SplitRecord): Uint8Array {
+  return encodeConfiguration(configurationOf(undefined, replicas).configuration);
 }

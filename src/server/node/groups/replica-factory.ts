@@ -1,7 +1,6 @@
 /** Constructs replicas, connects them to the services that all groups of a node share, and counts their elections. */
 import type { PartitionDescriptor } from '../../../cluster/map/descriptors.ts';
 import { metadataPartition } from '../../../cluster/map/records.ts';
-import type { Config } from '../../../config/config.ts';
 import type { NodeId } from '../../../core/ports/ids.ts';
 import type { ReplicaId } from '../../../core/raft/types.ts';
 import type { ReplicaLimits, ReplicaOptions, StateObserver } from '../../../cluster/replica/options.ts';
@@ -26,9 +25,7 @@ type SharedOptions = Pick<
 
 export interface ReplicaFactoryOptions {
   readonly nodeId: NodeId;
-  readonly config: Pick<Config, 'raft' | 'state' | 'storage'>;
-  /** Data partitions in the cluster. */
-  readonly partitionCount: () => number;
+  readonly limits: ReplicaLimits;
   /** The node that campaigns first in every group, instead of each group's preferred leader. */
   readonly firstLeader: NodeId | undefined;
   readonly shared: SharedOptions;
@@ -44,8 +41,6 @@ export class ReplicaFactory {
   /** Requests that had to wait for a locked key. */
   lockWaits = 0;
   readonly #options: ReplicaFactoryOptions;
-  /** Shared by the replicas. Each object built by spreading can get its own V8 shape, which slows every access. */
-  #limits: ReplicaLimits | undefined;
 
   constructor(options: ReplicaFactoryOptions) {
     this.#options = options;
@@ -68,7 +63,7 @@ export class ReplicaFactory {
       self: { replicaId, nodeId },
       members: partition.replicas,
       campaignsFirst: firstToCampaign === nodeId,
-      limits: this.#currentLimits(),
+      limits: this.#options.limits,
       storage,
       transport,
       clock,
@@ -97,13 +92,5 @@ export class ReplicaFactory {
       onSplitStep,
       onFailure,
     });
-  }
-
-  /** The partitions share the log cache. After a split, new replicas get a smaller part of it. */
-  #currentLimits(): ReplicaLimits {
-    const { raft, state, storage } = this.#options.config;
-    const logCacheBytesMax = Math.floor(raft.logCacheBytesMax / (1 + this.#options.partitionCount()));
-    if (this.#limits?.logCacheBytesMax === logCacheBytesMax) return this.#limits;
-    return (this.#limits = { ...raft, ...state, logCacheBytesMax, pendingBytesMax: storage.pendingBytesMax });
   }
 }

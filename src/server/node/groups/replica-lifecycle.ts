@@ -1,6 +1,7 @@
 /**
  * Decides which replicas run on this node. A replica starts because the node is an initial member of its group, at
- * bootstrap or in a split, because its data is on disk, or because a leader writes to it. It ends when its group removes it or it is quarantined.
+ * bootstrap or in a split, because its data is on disk, or because a leader writes to it. It ends when its group
+ * removes it, it is quarantined, or its split is abandoned.
  *
  * Safety: a removed or quarantined replica id is never started again, because it may have forgotten its votes.
  */
@@ -20,7 +21,7 @@ import type { SnapshotHost } from '../../../cluster/snapshot/snapshot-host.ts';
 import type { QuarantinedReplicas } from '../quarantine/quarantined-replicas.ts';
 import type { HostedReplicas } from './hosted-replicas.ts';
 import { GroupReadiness } from './readiness.ts';
-import type { RemovedReplicas } from './removed-replicas.ts';
+import { tombstoneOf, type RemovedReplicas } from './removed-replicas.ts';
 import type { ReplicaFactory } from './replica-factory.ts';
 
 export interface ReplicaLifecycleOptions {
@@ -70,7 +71,11 @@ export class ReplicaLifecycle {
     for (const partition of this.#initial) this.#startInitial(partition);
     for (const id of this.#options.storage.partitions()) this.#startStored(id);
     this.#startChildren();
-    this.#options.map.onChange(() => this.#startChildren());
+    this.#deleteAbandoned();
+    this.#options.map.onChange(() => {
+      this.#startChildren();
+      this.#deleteAbandoned();
+    });
   }
 
   /** No replica starts after this. */
@@ -167,6 +172,22 @@ export class ReplicaLifecycle {
     }
   }
 
+  /** Safety: the record follows the parent's `abandon` entry, so the child has never served and never will. */
+  #deleteAbandoned(): void {
+    const { map, storage, replicas, removed, quarantined } = this.#options;
+    for (const split of this.#isStopped ? [] : map.abandoned) {
+      const partition = split.child;
+      const running = replicas.replica(partition);
+      if (running !== undefined) this.#destroy(running);
+      this.readiness.stopAwaiting(partition);
+      if (!storage.partitions().includes(partition) || !removed.canCreate(partition) || quarantined.has(partition))
+        continue;
+      const { replicaId } = storage.group(partition);
+      if (replicaId === undefined || removed.isDead(partition, replicaId)) continue;
+      removed.destroy({ partition, replicaId, configuration: tombstoneOf(split) });
+    }
+  }
+
   #add(partition: PartitionDescriptor, replicaId: ReplicaId): Replica {
     const { factory, metadata, replicas } = this.#options;
     const replica: Replica = factory.create(partition, replicaId, {
@@ -187,7 +208,7 @@ export class ReplicaLifecycle {
     if (hint !== undefined) this.readiness.stopAwaiting(partition);
   }
 
-  /** Stops a replica that a committed configuration excludes, and deletes its data. */
+  /** Stops a replica that a committed configuration excludes or whose split was abandoned, and deletes its data. */
   #destroy(replica: Replica): void {
     const { replicas, digests, metadata, removed, logger } = this.#options;
     const { partition, replicaId } = replica;

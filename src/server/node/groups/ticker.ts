@@ -10,6 +10,7 @@ import type { Driven } from '../../../cluster/replica/options.ts';
 import type { Replica } from '../../../cluster/replica/replica.ts';
 import type { LogBudget } from './log-budget.ts';
 import type { PeerLiveness } from './peer-liveness.ts';
+import type { SpentLoads } from './spent-loads.ts';
 import type { TermStamps } from './term-stamps.ts';
 
 type TickedReplica = Pick<Replica, 'tick' | 'stalled' | 'leader' | 'peerChanged' | 'peerGone'>;
@@ -20,6 +21,7 @@ export interface TickerOptions {
   readonly replicas: () => readonly TickedReplica[];
   readonly peers: Pick<PeerLiveness, 'disconnected' | 'gone'>;
   readonly termStamps: Pick<TermStamps, 'tick'>;
+  readonly spentLoads: Pick<SpentLoads, 'tick'>;
   readonly logBudget: Pick<LogBudget, 'tick'>;
   readonly wake: (driven: Driven) => void;
   /** See `DriveLoopOptions`. */
@@ -49,7 +51,7 @@ export class Ticker implements Driven {
   }
 
   drive(): void {
-    const { replicas, contain, logBudget } = this.#options;
+    const { replicas, contain, logBudget, spentLoads } = this.#options;
     for (const replica of replicas()) {
       try {
         replica.tick();
@@ -59,6 +61,11 @@ export class Ticker implements Driven {
       }
     }
     logBudget.tick();
+    try {
+      spentLoads.tick();
+    } catch (error) {
+      if (!contain(error)) throw error;
+    }
   }
 
   #fire(elapsedMs: number): void {

@@ -18,7 +18,7 @@ import type { Clock } from '../../../base/clock.ts';
 import type { NodeId, PartitionId } from '../../../core/ports/ids.ts';
 import type { QuarantineRecord, QuarantineStore } from '../../../core/ports/storage.ts';
 import type { Replica } from '../../../cluster/replica/replica.ts';
-import type { RemovedReplica } from '../groups/removed-replicas.ts';
+import { tombstoneOf, type RemovedReplica } from '../groups/removed-replicas.ts';
 import { inactiveStatus } from '../groups/inactive-status.ts';
 
 export interface QuarantinedReplicasOptions {
@@ -118,8 +118,10 @@ export class QuarantinedReplicas {
 
   async #requestRemovalOnce(record: QuarantineRecord): Promise<void> {
     if (this.#isStopped()) return;
-    const { nodeId, leave, clock, limits, logger } = this.#options;
+    const { nodeId, map, leave, clock, limits, logger } = this.#options;
     const { partition, replicaId } = record;
+    const abandoned = map.abandoned.find(({ child }) => child === partition);
+    if (abandoned !== undefined) return this.#removed(record, tombstoneOf(abandoned));
     const response = await leave({ partition, nodeId, replicaId }, clock.monotonicMs() + limits.stepTimeoutMs);
     if (this.#isStopped()) return;
     if (response.type === 'left_out') return this.#removed(record, response.configuration);

@@ -8,10 +8,13 @@ export function nodeReadings(subsystems: Subsystems, { services, admin, reaper }
   const { parts, map, levels, transport, quotas, host, watches, audit, cuts, backups } = subsystems;
   const { auth } = subsystems.metadata;
   const finished = map.splits.filter(({ phase }) => phase === 'done').length;
+  const splitsAbandoned = { cancelled: 0, disk: 0 };
+  for (const { cause } of map.abandoned) if (cause !== undefined) splitsAbandoned[cause] += 1;
   return {
     ready: admin.readiness().ready,
     partitions: map.partitions.length + 1,
     splits: { running: map.splits.length - finished, finished },
+    splitsAbandoned,
     ...host.readings(),
     partitionCounts: host.replicas.counters.counts(),
     pendingBytes: parts.storage.pendingBytes(),

@@ -40,6 +40,7 @@ export interface NodeBase {
   readonly map: LiveMap;
   readonly levels: NodeLevels;
   readonly events: EventLog;
+  readonly replicaLimits: ReplicaOptions['limits'];
 }
 
 export type ConnectedBase = NodeBase & { readonly transport: NodeTransport };
@@ -67,6 +68,7 @@ export function buildGroups(base: ConnectedBase, hooks: GroupHooks) {
     clock,
     transport,
     members,
+    isSplitting: () => map.splits.some(({ phase }) => phase !== 'done'),
     onChange: (isLow) => parts.onDiskChange?.(isLow),
     onFull: parts.onDiskFull ?? onFailure,
     logger,
@@ -82,6 +84,7 @@ export function buildGroups(base: ConnectedBase, hooks: GroupHooks) {
     history,
     quotas,
     config,
+    replicaLimits: base.replicaLimits,
     map,
     nodeId,
     incarnation: identity.identity().incarnation,
@@ -164,7 +167,7 @@ export function buildControl(base: Routing) {
     knowledge: ports,
     transfers,
     reports,
-    stats: () => monitor.stats(),
+    splitDelay: parts.splitDelay,
     identity,
     knownTokens: parts.knownTokens,
     levels,
@@ -174,6 +177,7 @@ export function buildControl(base: Routing) {
     onFailure,
     checkUnplaced: () => host.lifecycle.checkUnplaced(),
     ownSerial: () => parts.ownSerial?.(),
+    freeBytes: () => disks.freeBytes,
     isLow: (peer) => disks.low.has(peer),
     contact: (peer, address) => dialer.contact(peer, address),
   });

@@ -1,5 +1,6 @@
 /** Splits the operations that a batch has for one partition into steps, which run one after another. */
 import { asBuffer } from '../../../base/bytes.ts';
+import { keyHash } from '../../../base/key-hash.ts';
 import { anyOperation, type Operation } from '../../../core/kv/commands/table.ts';
 import type { BatchItem } from '../../../core/kv/commands/batch.ts';
 import type { DedupOf } from '../idempotency.ts';
@@ -39,18 +40,33 @@ export function planOperations(operations: readonly Operation[], dedupOf: DedupO
   return planned.reverse();
 }
 
-/** Consecutive reads form one step. Consecutive writes form as few as their keys and their size allow. */
+/** A run of reads forms one step. A run of writes forms as few as its keys and its size allow. */
 export function planSteps(operations: readonly PlannedOperation[], commandBytesMax: number): BatchStep[] {
-  const runs: BatchStep[] = [];
-  for (const planned of operations) {
-    const type = planned.operation.type === 'get' ? 'read' : 'write';
-    const run = runs.at(-1);
-    if (run?.type === type) run.operations.push(planned);
-    else runs.push({ type, operations: [planned] });
-  }
-  return runs.flatMap((run) =>
+  return runsOf(operations).flatMap((run) =>
     run.type === 'read' ? [run] : splitByKey(run.operations).flatMap((round) => splitBySize(round, commandBytesMax)),
   );
+}
+
+/**
+ * Groups the operations into alternating runs of reads and of writes. Each joins the first run of its kind that keeps it
+ * after the earlier operations of its hash, so those of one key or tag stay in order. Other keys might as well be in
+ * other partitions, and keeping their order would cost a commit for each write that follows a read.
+ */
+function runsOf(operations: readonly PlannedOperation[]): BatchStep[] {
+  const runs: BatchStep[] = [];
+  /** The position of each hash's latest run, unless that is the first. */
+  const latest = new Map<number, number>();
+  for (const planned of operations) {
+    const { key } = planned.operation;
+    const type = planned.operation.type === 'get' ? 'read' : 'write';
+    let at = latest.size === 0 ? 0 : (latest.get(keyHash(key)) ?? 0);
+    if ((runs[at]?.type ?? type) !== type) {
+      at += 1;
+      latest.set(keyHash(key), at);
+    }
+    (runs[at] ??= { type, operations: [] }).operations.push(planned);
+  }
+  return runs;
 }
 
 /**

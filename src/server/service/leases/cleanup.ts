@@ -3,7 +3,7 @@
  * does this fails, the leader of the lease's home starts again. Several nodes may do it at once.
  */
 import type { LeaseId, LeaseRecord } from '../../../core/kv/leases.ts';
-import { isRefusal, type Refusal } from '../refusal.ts';
+import { isRefusal, rejections, type Refusal } from '../refusal.ts';
 import { byPartition, type LeasePartitions } from './partitions.ts';
 
 /** Safety: the leases have ended, so their stub lists are final. An unavailable partition delays only its own keys. */
@@ -37,6 +37,9 @@ export async function closeStubs(
   partition: number,
   leases: readonly { readonly id: LeaseId }[],
 ): Promise<Refusal | undefined> {
+  // After a forced recovery, a lease may list a child whose split was abandoned.
+  const isUnknown = partitions.maySplit && !partitions.exists(partition);
+  if (isUnknown && (await partitions.unknownHome(partition)) === rejections.lease_not_found) return undefined;
   const ids = leases.map(({ id }) => id);
   const closed = await partitions.write(partition, { step: 'end', ids, owner: undefined });
   if (isRefusal(closed)) return closed;

@@ -3,7 +3,7 @@ import { assert } from '../../../base/assert.ts';
 import { successor } from '../../../base/bytes.ts';
 import { sleep } from '../../../base/clock.ts';
 import { isQuotaRefusal } from '../../../base/quotas.ts';
-import { metadataPartition } from '../../../cluster/map/records.ts';
+import { decodeRecord, metadataPartition } from '../../../cluster/map/records.ts';
 import { splitKey } from '../../../cluster/map/split-records.ts';
 import type { KvOutcome, KvRequest } from '../../../cluster/routing/requests.ts';
 import { encodeCommand } from '../../../core/kv/command.ts';
@@ -54,10 +54,11 @@ export class LeasePartitions {
   async unknownHome(home: number): Promise<Refusal> {
     if (home === metadataPartition || !this.maySplit) return rejections.lease_not_found;
     const from = splitKey(home as PartitionId);
-    const range = { from, to: successor(from), reverse: false, keysOnly: true, limit: 1, bytesMax: 0 };
+    const range = { from, to: successor(from), reverse: false, keysOnly: false, limit: 1, bytesMax: 0 };
     const found = await this.#execute({ type: 'range', partition: metadataPartition, range });
     if (found.type !== 'values') return refusalOf(found);
-    if (found.page.values.length === 0) return rejections.lease_not_found;
+    const split = found.page.values.map(({ key, record }) => decodeRecord(key, record.value))[0];
+    if (split?.type !== 'split' || split.record.phase === 'abandoned') return rejections.lease_not_found;
     return refusal('no_leader', `This node does not know partition ${home} yet.`);
   }
 

@@ -20,6 +20,11 @@ const retryDelayMsMax = 50;
 /** An attempt that starts with less time than this can fail for lack of time alone. */
 const lastAttemptMs = 1000;
 
+const causes = {
+  changed: 'keys of the page changed while it was read',
+  expired: 'a partition was split, or logged too many writes to check, while the page was read',
+};
+
 export async function readSnapshot(
   ports: SnapshotPorts,
   request: ScanRequest,
@@ -29,19 +34,21 @@ export async function readSnapshot(
   const { clock } = ports;
   const deadlineAt = deadlineOf(ports, context);
   const heldBytes = memory.bytes;
+  let cause: keyof typeof causes = 'changed';
   for (let conflicts = 0; ; conflicts += 1) {
     const startedAt = clock.monotonicMs();
     const timeoutMs = Math.max(1, Math.ceil(deadlineAt - startedAt));
     const outcome = await attempt(ports, request, { ...context, timeoutMs }, memory);
     const now = clock.monotonicMs();
-    if (outcome !== 'changed') {
+    if (typeof outcome !== 'string') {
       // A leader is not to blame for an attempt that the conflicts left too little time.
       const wasCutShort = outcome.type === 'failed' && conflicts > 0 && timeoutMs < lastAttemptMs;
-      return wasCutShort ? keptChanging(conflicts) : outcome;
+      return wasCutShort ? noSnapshot(cause, conflicts) : outcome;
     }
+    cause = outcome;
     memory.maybeReserve(heldBytes - memory.bytes);
     const delayMs = Math.min(retryDelayMsMax, conflicts * retryDelayMsStep);
-    if (now + delayMs + (now - startedAt) >= deadlineAt) return keptChanging(conflicts + 1);
+    if (now + delayMs + (now - startedAt) >= deadlineAt) return noSnapshot(cause, conflicts + 1);
     if (delayMs > 0) await sleep(clock, delayMs);
   }
 }
@@ -51,7 +58,7 @@ async function attempt(
   request: ScanRequest,
   context: RequestContext,
   memory: RequestMemory,
-): Promise<PageOutcome | 'changed'> {
+): Promise<PageOutcome | keyof typeof causes> {
   const deadlineAt = deadlineOf(ports, context);
   const page = await readPage(ports, { ...request, marked: true, prefersWhole: true }, context, memory);
   if (page.type !== 'page' || page.mark === undefined) return page;
@@ -59,13 +66,14 @@ async function attempt(
   if (page.isOneRead === true && request.query.metadata !== true) return page;
   const outcome = await ports.ranges.validate([page.mark], { deadlineAt });
   if (outcome.type !== 'compared') return { type: 'failed', outcome };
+  if (outcome.markExpired === true) return 'expired';
   return outcome.holds ? page : 'changed';
 }
 
-function keptChanging(attempts: number): PageOutcome {
+function noSnapshot(cause: keyof typeof causes, attempts: number): PageOutcome {
   return refusal(
     'txn_conflict',
-    `No snapshot was possible within the timeout: keys of the page changed while it was read (attempts: ${attempts}). ` +
+    `No snapshot was possible within the timeout: ${causes[cause]} (attempts: ${attempts}). ` +
       'Retry, scan a smaller range, or omit consistency=snapshot.',
   );
 }

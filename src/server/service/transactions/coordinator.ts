@@ -28,7 +28,9 @@
 import { sleep } from '../../../base/clock.ts';
 import type { KvOutcome } from '../../../cluster/routing/requests.ts';
 import { branchOf } from '../../../core/kv/commands/commit.ts';
+import { readBytesOf } from '../../../core/kv/commands/trials.ts';
 import type { Decision, TransactionId } from '../../../core/kv/intents.ts';
+import type { Trial } from '../../../core/kv/types.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
 import type { ServicePorts } from '../backend.ts';
 import type { RangesOutcome } from './ranges.ts';
@@ -94,7 +96,7 @@ export class Coordinator {
 
   async #attempt(attempt: Attempt): Promise<KvOutcome | Retry> {
     const [home, ...others] = attempt.shares as [Share, ...Share[]];
-    const { readBytesMax } = this.#steps;
+    const readBytesMax = this.#steps.triedBytesMax;
     const opening = { id: { home: home.partition, revision: 0 }, readBytesMax, waits: true, request: attempt.dedup };
     const first = await this.#steps.prepare(attempt, home, opening);
     if (first.type !== 'share') return first;
@@ -113,14 +115,17 @@ export class Coordinator {
       if (round.shares.some(hasFailedEarly)) break;
     }
     const ranges = await this.#validate(attempt, id, prepared);
-    if (ranges.type === 'compared' && this.#steps.hasTimeToDecide(attempt, stepMs)) {
+    const result = ranges.type === 'compared' ? combineShares(prepared, ranges.holds) : undefined;
+    const isTooLarge = result !== undefined && readBytesOf(result) > this.#steps.readBytesMax;
+    if (result !== undefined && !isTooLarge && this.#steps.hasTimeToDecide(attempt, stepMs)) {
       // Safety: a failed validation is decided too, or a delayed attempt of the same request could still succeed.
-      return this.#decide(attempt, id, prepared, ranges.holds);
+      return this.#decide(attempt, id, prepared, result);
     }
     void this.resolver.release(
       id,
       prepared.map(({ partition }) => partition),
     );
+    if (isTooLarge) return { ...first.outcome, result: { type: 'result_too_large' } };
     return ranges.type === 'compared' ? tooLate(home.partition) : ranges;
   }
 
@@ -139,11 +144,10 @@ export class Coordinator {
     attempt: Attempt,
     id: TransactionId,
     prepared: readonly PreparedShare[],
-    rangesHold: boolean,
+    result: Trial,
   ): Promise<KvOutcome | Retry> {
     const { resolver } = this;
     const { dedup } = attempt;
-    const result = combineShares(prepared, rangesHold);
     const decision: Decision = { branch: branchOf(result), participants: participantsOf(prepared.slice(1)) };
     const partitions = decision.participants.map(({ partition }) => partition);
     // Without an idempotency key the home need not know the results.

@@ -31,8 +31,13 @@ interface Check extends Validation {
   readonly layout: Layout;
 }
 
-/** A partition that did not respond leaves the question open, and its outcome is returned instead. */
-export type RangesOutcome = { readonly type: 'compared'; readonly holds: boolean } | KvOutcome;
+/**
+ * `markExpired`: a mark could no longer be checked, so its range may be unchanged. A partition that did not respond
+ * leaves the question open, and its outcome is returned instead.
+ */
+export type RangesOutcome =
+  | { readonly type: 'compared'; readonly holds: boolean; readonly markExpired?: true }
+  | KvOutcome;
 
 /**
  * Transactions that insert into each other's ranges find each other's locks, and could all fail every time. So the one
@@ -91,7 +96,7 @@ export class RangeValidator {
       return result;
     }
     this.counts[result === 'contended' ? 'locked' : result] += 1;
-    return { type: 'compared', holds: result === 'unchanged' };
+    return { type: 'compared', holds: result === 'unchanged', ...(result === 'too_old' && { markExpired: true }) };
   }
 
   /**

@@ -68,6 +68,8 @@ export class Steps {
   readonly resolver: Resolver;
   /** The limit on the values that a transaction reads. Its response is part of the deciding command. */
   readonly readBytesMax: number;
+  /** The limit for both branches together, which a prepare returns in one message. */
+  readonly triedBytesMax: number;
   /** A moving average of how long a decision takes. */
   #decideMs: number | undefined;
 
@@ -75,6 +77,7 @@ export class Steps {
     this.ports = ports;
     this.resolver = new Resolver(ports);
     this.readBytesMax = Math.min(transactionReadBytesMax, Math.floor(ports.limits.commandBytesMax / 2));
+    this.triedBytesMax = 2 * this.readBytesMax;
   }
 
   /** Prepares the shares in parallel, dividing the read limit. If one fails, releases all of the attempt's locks. */

@@ -16,12 +16,18 @@ import type { Layout } from '../layout.ts';
 import { isRefusal, refusal, rejections, type Refusal } from '../refusal.ts';
 import { formatMark, type Mark } from '../scan/mark.ts';
 import { Coordinator } from './coordinator.ts';
-import { RangeValidator } from './ranges.ts';
+import { RangeValidator, type RangesOutcome } from './ranges.ts';
 import { isReadOnly, readWithoutLocks } from './read-only.ts';
 import { splitTransaction } from './shares.ts';
+import type { SpanningTransaction } from './steps.ts';
 
 /** `empty`: the transaction names no key, so it wrote no log entry. It has failed only if one of its ranges has. */
-export type TransactionOutcome = KvOutcome | Refusal | { readonly type: 'empty'; readonly hasFailed?: true };
+export type TransactionOutcome = (KvOutcome | Refusal | { readonly type: 'empty'; readonly hasFailed?: true }) & {
+  /** See `RangesOutcome`. It is not recorded for retries. */
+  readonly markExpired?: true;
+};
+
+type Validate = SpanningTransaction['validate'];
 
 /** Runs a transaction through the log. */
 type Commit = (context: RequestContext) => Promise<KvOutcome> | Refusal;
@@ -58,15 +64,21 @@ export class Transactions {
         : withMarks(dedupFor(idempotencyKey, principal.id)(transaction), marks.map(formatMark));
     const partition = layout.ownerOf(key);
     const spans = marks.length > 0 || keys.some((one) => layout.ownerOf(one) !== partition);
+    let compared: RangesOutcome | undefined;
+    const validate: Validate =
+      marks.length === 0 ? undefined : async (validation) => (compared = await this.ranges.validate(marks, validation));
     const commit: Commit = (within) =>
       spans
-        ? this.#span(transaction, { dedup, marks, layout }, within)
+        ? this.#span(transaction, { dedup, validate, layout }, within)
         : this.#send(transaction, { key, partition, dedup }, within);
     // Safety: a request with an idempotency key stays in the log, so that its retries get the same result.
     const isPlainRead = dedup === undefined && this.#needsNoLog(transaction);
-    const outcome = await (isPlainRead ? this.#read(transaction, { marks, commit, layout }, context) : commit(context));
+    const outcome = await (isPlainRead
+      ? this.#read(transaction, { validate, commit, layout }, context)
+      : commit(context));
     if (isRefusal(outcome) || outcome.type !== 'done') return outcome;
     const { result, origin } = outcome;
+    if (result.type === 'transaction' && !result.succeeded) return withExpiry(outcome, compared);
     if (result.type === 'aborted') {
       const { succeeded, position, reason } = result;
       // The client sends a lone increment as a transaction, and its caller knows no position.
@@ -75,7 +87,7 @@ export class Transactions {
     }
     if (result.type === 'rejected') return { ...rejections[result.reason], origin };
     if (result.type !== 'result_too_large') return outcome;
-    const counted = spans ? ', counting both branches' : '';
+    const counted = spans ? ' in one of its branches' : '';
     const detail = `The transaction would read more than ${transactionReadBytesMax} bytes of values${counted}. Read fewer keys.`;
     return { ...refusal('value_too_large', detail), origin };
   }
@@ -84,7 +96,7 @@ export class Transactions {
     if (marks.length === 0) return { type: 'empty' };
     const outcome = await this.ranges.validate(marks, { deadlineAt: deadlineOf(this.#ports, context) });
     if (outcome.type !== 'compared') return outcome;
-    return outcome.holds ? { type: 'empty' } : { type: 'empty', hasFailed: true };
+    return outcome.holds ? { type: 'empty' } : withExpiry({ type: 'empty', hasFailed: true }, outcome);
   }
 
   /** An older leader does not know the `collect` read. A transaction that may be too large is left to the usual checks. */
@@ -95,7 +107,7 @@ export class Transactions {
 
   async #read(
     transaction: TransactionCommand,
-    { marks, commit, layout }: { readonly marks: readonly Mark[]; readonly commit: Commit; readonly layout: Layout },
+    { validate, commit, layout }: { readonly validate: Validate; readonly commit: Commit; readonly layout: Layout },
     context: RequestContext,
   ): Promise<KvOutcome | Refusal> {
     const ports = this.#ports;
@@ -103,9 +115,9 @@ export class Transactions {
     const { deadlineAt } = options;
     const outcome = await readWithoutLocks(ports, {
       shares: splitTransaction(transaction, layout),
-      validate: marks.length === 0 ? undefined : () => this.ranges.validate(marks, { deadlineAt }),
+      validate: validate && (() => validate({ deadlineAt })),
       // As under two-phase commit, a transaction with ranges is never redirected.
-      options: marks.length === 0 ? options : forwarded(context, deadlineAt),
+      options: validate === undefined ? options : forwarded(context, deadlineAt),
       failOnStall: context.failOnStall,
     });
     if (outcome?.type === 'done') this.reads.lock_free += 1;
@@ -133,9 +145,9 @@ export class Transactions {
     transaction: TransactionCommand,
     {
       dedup,
-      marks,
+      validate,
       layout,
-    }: { readonly dedup: Dedup | undefined; readonly marks: readonly Mark[]; readonly layout: Layout },
+    }: { readonly dedup: Dedup | undefined; readonly validate: Validate; readonly layout: Layout },
     context: RequestContext,
   ): Promise<KvOutcome> | Refusal {
     const { backend } = this.#ports;
@@ -152,7 +164,7 @@ export class Transactions {
       this.#checkSize(intentBytes(transaction)) ??
       this.coordinator.run({
         shares,
-        validate: marks.length === 0 ? undefined : (validation) => this.ranges.validate(marks, validation),
+        validate,
         dedup,
         deadlineAt: deadlineOf(this.#ports, context),
         failOnStall: context.failOnStall,
@@ -168,6 +180,10 @@ export class Transactions {
       `The encoded transaction has ${bytes} bytes; at most ${commandBytesMax} are allowed.`,
     );
   }
+}
+
+function withExpiry(failed: TransactionOutcome, compared: RangesOutcome | undefined): TransactionOutcome {
+  return compared?.type === 'compared' && compared.markExpired === true ? { ...failed, markExpired: true } : failed;
 }
 
 /** An intent lists its keys beside its share, and must fit into a snapshot chunk. */

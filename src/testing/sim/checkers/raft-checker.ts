@@ -113,6 +113,7 @@ export class RaftChecker {
   readonly #partitions = new Map<PartitionId, PartitionRecord>();
   /** The nodes that were wiped, and have not been admitted again. */
   readonly #wiped = new Set<NodeId>();
+  readonly #abandoned = new Set<PartitionId>();
   readonly #tally = {
     elections: 0,
     committed: 0,
@@ -189,7 +190,7 @@ export class RaftChecker {
     const replica = recordOf(partition, key);
     this.#tally.checks += 1;
     this.#tally.destructions += 1;
-    checkDestroyed(partition, replica);
+    if (!this.#abandoned.has(key.partition)) checkDestroyed(partition, replica);
     replica.leaving = true;
     replica.up = false;
     replica.claims.length = 0;
@@ -216,6 +217,11 @@ export class RaftChecker {
     for (const replica of this.#partition(id).roster.all()) replica.gone = this.#wiped.has(replica.nodeId as NodeId);
   }
 
+  /** A split's child was abandoned. It needs no quorum any more, so its replicas may be destroyed as they are. */
+  abandoned(id: PartitionId): void {
+    this.#abandoned.add(id);
+  }
+
   /** While `isKnown` holds, no group may keep a replica of this wiped node and give up a live one. */
   lossKnown(nodeId: NodeId, isKnown: () => boolean): void {
     for (const { roster } of this.#partitions.values()) {
@@ -225,7 +231,9 @@ export class RaftChecker {
 
   /** Whether every group would keep a quorum without this node's disk, however its pending changes end. */
   toleratesLossOf(nodeId: NodeId): boolean {
-    return [...this.#partitions.values()].every((partition) => toleratesLoss(partition, nodeId));
+    return [...this.#partitions].every(
+      ([id, partition]) => this.#abandoned.has(id) || toleratesLoss(partition, nodeId),
+    );
   }
 
   /** A directory record that lists these voters was applied. The group must have committed them. */

@@ -1,5 +1,7 @@
 /** Injects the faults that the seed selected, often several at once, and in the end heals them all. */
+import type { SplitRecord } from '../../../cluster/map/split-records.ts';
 import type { NodeId, PartitionId } from '../../../core/ports/ids.ts';
+import type { SplitMoment } from '../checkers/split-checker.ts';
 import { Random } from '../random.ts';
 import { sumCounters, type Happened } from '../report.ts';
 import type { DiskFaults } from '../world/disk.ts';
@@ -39,14 +41,10 @@ export class FaultInjector {
 
   /** Call `heal` after `durationMs`. */
   start(durationMs: number): void {
-    const { world, swarm, nodes } = this.#options;
-    const random = this.#random;
+    const { world, swarm } = this.#options;
     this.#endsAt = world.scheduler.now() + durationMs;
     for (const hooks of this.#hooks.values()) hooks.start?.();
-    this.#repeat(random, swarm.faultEveryMs, () => {
-      const hooks = this.#hooks.get(random.pick(swarm.faults));
-      hooks?.inject?.({ node: random.pick(nodes), durationMs: this.#drawDurationMs(random, durationMsMin) });
-    });
+    this.#repeat(this.#random, swarm.faultEveryMs, () => this.#inject());
   }
 
   /** Ends all faults, repairs links and disks, and starts every node that is not quarantined. */
@@ -95,6 +93,13 @@ export class FaultInjector {
     });
   }
 
+  /** Like `shrinking`, it is called while an entry is applied. */
+  splitting(split: SplitRecord, moment: SplitMoment): void {
+    this.#options.world.scheduler.after(0, () => {
+      if (!this.#healed) for (const hooks of this.#hooks.values()) hooks.onSplit?.(split, moment);
+    });
+  }
+
   installing(nodeId: NodeId): void {
     const node = this.#options.nodes.find((candidate) => candidate.nodeId === nodeId);
     if (node !== undefined) for (const hooks of this.#hooks.values()) hooks.onInstalling?.(node);
@@ -123,11 +128,19 @@ export class FaultInjector {
         this.#diskChanges.set(nodeId, change);
         this.#hold(kind, durationMs, () => this.#diskChanges.delete(nodeId));
       },
+      injectAt: (node) => this.#inject(node),
       repeat: (everyMs, attempt) => this.#repeat(random, everyMs, attempt),
       drawDurationMs: (msMin) => this.#drawDurationMs(random, msMin),
       isHealed: () => this.#healed,
       disturbedWithin: (graceMs) => this.disturbedWithin(graceMs),
     };
+  }
+
+  #inject(node?: SimNode): void {
+    const { swarm, nodes } = this.#options;
+    const random = this.#random;
+    const hooks = this.#hooks.get(random.pick(swarm.faults));
+    hooks?.inject?.({ node: node ?? random.pick(nodes), durationMs: this.#drawDurationMs(random, durationMsMin) });
   }
 
   #repeat(random: Random, everyMs: number, attempt: () => void): void {

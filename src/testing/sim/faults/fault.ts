@@ -5,7 +5,9 @@
  * cuts, pauses and network faults; failing and full disks that keep what they acknowledged; and corruption on so few
  * nodes that every partition keeps a healthy majority.
  */
+import type { SplitRecord } from '../../../cluster/map/split-records.ts';
 import type { NodeId, PartitionId } from '../../../core/ports/ids.ts';
+import type { SplitMoment } from '../checkers/split-checker.ts';
 import type { Random } from '../random.ts';
 import type { Happened } from '../report.ts';
 import type { Swarm } from '../swarm.ts';
@@ -35,6 +37,7 @@ export interface FaultHooks {
   onElected?(partition: PartitionId): void;
   /** The controller has decided to shrink a group to these nodes, and has not changed its voters yet. */
   onShrinking?(staying: readonly SimNode[]): void;
+  onSplit?(split: SplitRecord, moment: SplitMoment): void;
   /** The node has begun to install a snapshot or to destroy a replica. */
   onInstalling?(node: SimNode): void;
   /** Whether the fault corrupted this node's disk, so that the node is right to report corruption. */
@@ -60,6 +63,8 @@ export interface FaultContext {
   readonly hold: (durationMs: number, undo: () => void) => void;
   /** Like `hold`, and overrides the behavior of the node's disk meanwhile. `change` is called for each batch. */
   readonly holdDisk: (target: Target, change: () => Partial<DiskFaults>) => void;
+  /** Injects one of the faults that the seed selected, with this node as its target. */
+  readonly injectAt: (node: SimNode) => void;
   /** Runs `attempt` at random intervals of this mean until the faults end. A mean of 0 never runs it. */
   readonly repeat: (everyMs: number, attempt: () => void) => void;
   /** A random duration of at least `msMin`, unless the faults end sooner. */

@@ -2,6 +2,8 @@ import { clusterChanges } from './cluster/cluster-changes.ts';
 import { factorChanges } from './cluster/factor-changes.ts';
 import { memberChanges } from './cluster/member-changes.ts';
 import { partitionSplits } from './cluster/partition-splits.ts';
+import { splitBursts } from './cluster/split-bursts.ts';
+import { splitCancels } from './cluster/split-cancels.ts';
 import { transfer } from './cluster/transfer.ts';
 import { corruption } from './disk/corruption.ts';
 import { diskError } from './disk/disk-error.ts';
@@ -10,6 +12,7 @@ import { fullDisk } from './disk/full-disk.ts';
 import { lowDisks } from './disk/low-disks.ts';
 import { rottenValues } from './disk/rotten-values.ts';
 import { slowDisk } from './disk/slow-disk.ts';
+import { splitDisks } from './disk/split-disks.ts';
 import { wipedNodes } from './disk/wiped-nodes.ts';
 import type { Fault } from './fault.ts';
 import { bridge } from './network/bridge.ts';
@@ -60,6 +63,9 @@ export const faults = {
   rot: rottenValues,
   'low disks': lowDisks,
   'partition splits': partitionSplits,
+  'split bursts': splitBursts,
+  'split cancels': splitCancels,
+  'split disks': splitDisks,
 } satisfies Record<string, Fault>;
 
 export type FaultKind = keyof typeof faults;

@@ -54,6 +54,8 @@ const watched: Filter = (swarm) => swarm.watched;
 const leased: Filter = (swarm) => swarm.leased;
 const backedUp: Filter = (swarm) => swarm.backedUp;
 const transactional: Filter = (swarm) => swarm.transactional && swarm.partitions > 2;
+const slowCopies: Filter = (swarm) => swarm.snapshotBytesPerSecondMax < 8000;
+const cancelling: Filter = (swarm) => swarm.cancelsSplits && !swarm.cannotAbandon;
 
 const filters: Partial<Record<SeededBug, readonly Filter[]>> = {
   'old-term-counted': [often('kill all')],
@@ -135,7 +137,11 @@ const filters: Partial<Record<SeededBug, readonly Filter[]>> = {
   'collect-past-lock': [transactional, fewFaults],
   'checked-before-prefetch': [({ coldReads, keyIndex }) => coldReads && !keyIndex, often('isolate leader')],
   'session-recreated': [({ expiringSessions }) => expiringSessions],
-  'split-misses-attachments': [(swarm) => swarm.leased || swarm.transactional],
+  'split-misses-attachments': [({ leased }) => leased, slowCopies],
+  'split-abandons-narrowed': [cancelling],
+  'split-cancel-undecided': [cancelling],
+  'split-keeps-abandoned': [cancelling],
+  'split-never-slows': [({ heavyWriters, imports }) => heavyWriters > 48 && !imports],
 };
 
 /** Runs with many partitions take longer and find no bug sooner. */

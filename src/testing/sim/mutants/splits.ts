@@ -5,6 +5,11 @@ function bug(description: string, ...edits: readonly Edit[]): Mutant & { readonl
   return { description, storyOnly: true, edits };
 }
 
+/** One that random runs catch too. */
+function simulatedBug(description: string, ...edits: readonly Edit[]): Mutant {
+  return { description, edits };
+}
+
 export const splitMutants = {
   'split-write-unchecked': bug('A parent applies a write to a key that it has given up.', {
     file: 'core/kv/machine',
@@ -76,20 +81,48 @@ export const splitMutants = {
     find: 'this.#changed.add(writes)',
     replace: 'writes',
   }),
-  'split-misses-attachments': {
-    description: 'A copy does not send the attachments that change while it runs, so keys outlive their lease.',
-    edits: [
-      {
-        file: 'cluster/split/rows',
-        find: "return { table: 'attachment', key: write.key, record: write.attachment };",
-        replace: 'return undefined;',
-      },
-    ],
-  },
+  'split-misses-attachments': simulatedBug(
+    'A copy does not send the attachments that change while it runs, so keys outlive their lease.',
+    {
+      file: 'cluster/split/rows',
+      find: "return { table: 'attachment', key: write.key, record: write.attachment };",
+      replace: 'return undefined;',
+    },
+  ),
   'split-narrows-late': bug('A parent narrows although a write has come between the last load and that entry.', {
     file: 'core/kv/commands/split',
     find: '|| !isNextEntry',
     replace: '',
+  }),
+  'split-narrows-abandoned': bug('A parent gives a range to a child that it has abandoned.', {
+    file: 'core/kv/commands/split',
+    find: 'if (hasAbandoned(record, child.partition)) return false;',
+    replace: '',
+  }),
+  'split-abandons-narrowed': simulatedBug('A parent abandons a child that has its range already.', {
+    file: 'core/kv/commands/split',
+    find: 'if (hasChild(record, abandonment.child)) return false;',
+    replace: '',
+  }),
+  'split-cancel-undecided': simulatedBug("A cancel removes the child, whatever the parent's log has decided.", {
+    file: 'cluster/split/split-host',
+    find: 'return this.#statusHere(partition, child);',
+    replace: "return { phase: 'abandoned', progress: 0, blockedBy: null, cause: 'cancelled' };",
+  }),
+  'split-keeps-abandoned': simulatedBug('A node keeps its replica of an abandoned child.', {
+    file: 'server/node/groups/replica-lifecycle',
+    find: 'this.#isStopped ? [] : map.abandoned',
+    replace: '[]',
+  }),
+  'split-ignores-disk': bug('A copy continues while a node runs out of disk space.', {
+    file: 'cluster/split/splitter',
+    find: 'parent.shortNode(id) !== undefined',
+    replace: 'false',
+  }),
+  'split-never-slows': simulatedBug('A copy does not slow the writers that outrun it.', {
+    file: 'cluster/split/copy',
+    find: 'this.meter.holds(write)',
+    replace: 'false',
   }),
   'split-opens-incomplete': bug('A child opens although it lacks a load.', {
     file: 'core/kv/commands/split',
@@ -125,6 +158,11 @@ export const splitMutants = {
     file: 'server/recovery/recovered-splits',
     find: 'this.#held(child).some(({ split }) => split?.isOpen === true)',
     replace: 'false',
+  }),
+  'split-recovery-narrows-abandoned': bug('A forced recovery commits a `narrow` that had lost against a cancel.', {
+    file: 'core/kv/commands/split',
+    find: 'withoutChild(record, abandonment.child)',
+    replace: 'record',
   }),
   'split-recovery-hides-loss': bug(
     'A forced recovery opens a child whose rows no survivor has, without being told to.',

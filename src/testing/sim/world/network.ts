@@ -63,12 +63,15 @@ export class Network {
   readonly #blocked = new Set<string>();
   readonly #frozen = new Set<NodeId>();
   readonly #clogs = new Map<string, number>();
+  /** It applies to the frames that are sent from now on. */
+  quality: LinkQuality;
   /** The largest delay that any clog has added so far. */
   longestClogMs = 0;
   counts = { frames: 0, messages: 0, lost: 0, duplicated: 0 };
 
   constructor(options: NetworkOptions) {
     this.options = options;
+    this.quality = options.quality;
     const { random } = options;
     this.#frames = { main: random('network'), bulk: random('network bulk') };
     this.#dials = random('network dials');
@@ -164,7 +167,7 @@ export class Network {
 
   /** The time until a dialer that has just lost its connection learns the result of reconnecting. */
   roundTripMs(from: NodeId, to: NodeId): number {
-    const { delayMsMin, delayMsMax } = this.options.quality;
+    const { delayMsMin, delayMsMax } = this.quality;
     const oneWay = (link: string): number => this.#dials.between(delayMsMin, delayMsMax) + (this.#clogs.get(link) ?? 0);
     return oneWay(`${from}>${to}`) + oneWay(`${to}>${from}`);
   }
@@ -176,7 +179,8 @@ export class Network {
 
   /** Sends one frame. `arrive` runs after a delay, twice if the frame is duplicated, or never if it is lost. */
   carry({ from, to, lane, reliable }: FrameRoute, arrive: () => void): void {
-    const { quality, scheduler } = this.options;
+    const { quality } = this;
+    const { scheduler } = this.options;
     const random = this.#frames[lane];
     this.counts.frames += 1;
     if (!reliable && random.chance(quality.lossChance)) {

@@ -14,7 +14,7 @@ function checkRecord({ raftChecker, splits }: World, write: StateWrite, index: n
   const decoded = decodeRecord(write.key, write.record.value);
   if (decoded?.type === 'split') splits?.recorded(decoded.record);
   if (decoded?.type === 'split') raftChecker.created(decoded.record.child);
-  if (decoded?.type === 'partitioning') splits?.requested(decoded.record.count, index);
+  if (decoded?.type === 'partitioning') splits?.requested(decoded.record, index);
   if (decoded?.type === 'partition') raftChecker.listed(decoded.record.id, decoded.record.replicas);
   if (decoded?.type === 'move') raftChecker.planned(decoded.record.partition, decoded.record.target, index);
   if (decoded?.type === 'node' && decoded.record.standing === 'removed')
@@ -25,6 +25,7 @@ function checkRecord({ raftChecker, splits }: World, write: StateWrite, index: n
 function checkEntry(world: World, partition: PartitionId, state: MachineState, writes: readonly StateWrite[]): void {
   const { splits, watches, moments = [] } = world;
   const entry = splits === undefined ? { writes, revisionBase: 0 } : splits.applied(partition, state, writes);
+  for (const child of splits?.abandoned.keys() ?? []) world.raftChecker.abandoned(child);
   if (entry === undefined) return;
   watches.applied(partition, state.appliedIndex, entry.writes, entry.revisionBase);
   watches.timePassed(partition, state, entry.writes);
@@ -134,6 +135,7 @@ export function observedStorage(
     },
     keptChanges: (partition, index) => storage.keptChanges(partition, index),
     durableAppliedIndex: (partition) => storage.durableAppliedIndex(partition),
+    reclaimLog: (partition) => storage.reclaimLog(partition),
     openSnapshot: (partition) => storage.openSnapshot(partition),
     openView: (partition) => {
       scheduler.maySettlePromises();

@@ -28,7 +28,7 @@ class Leader {
       rememberedResults: async () => [],
     },
     clock: { monotonicMs: () => 0 },
-    limits: defaults.state,
+    limits: { ...defaults.state, commandBytesMax: 1000 },
     propose: (body, answer) => {
       const { expire } = decodeCommand(body).command as SweepCommand;
       this.#proposal = { keys: expire.map(({ key }) => String(key)), answer };
@@ -59,6 +59,16 @@ class Leader {
     this.#proposal?.answer({ type: 'result', result } as ReplicaOutcome);
   }
 }
+
+test('long keys are spread over several sweeps, each of which fits into a log entry', async () => {
+  const leader = new Leader();
+  for (const [at, letter] of ['n', 'o'].entries()) leader.add(letter.repeat(600), 600 + at);
+  for (const left of [2, 1, 0]) {
+    await leader.begin();
+    leader.finish();
+    expect(leader.expiries.size).toBe(left);
+  }
+});
 
 test.each<[string, (leader: Leader) => void]>([
   ['was added during a sweep', (leader) => [leader.add('a', 400), leader.finish()]],

@@ -47,6 +47,7 @@ export class CheckedPartition {
     this.#checks = new RangeChecks({
       state: { transactions: () => this.partition.transactions, restoreRecord: () => this.partition.restoreRecord },
       changes,
+      limits: { limitFactor: 1 },
       clock: { monotonicMs: () => 0, wallMs: () => 0, after },
       now: () => this.logTime,
       point,

@@ -27,19 +27,27 @@ function remember({ name, at }: RememberedAt, value = Buffer.alloc(0)): StateWri
   };
 }
 
-function leader() {
+function leader(limitFactor = 1) {
   const leases = new Usage();
   const machineState = { ...emptyMachineState };
   const quotas = new OwnerQuotas({
     quotas: new Quotas(() => true),
     state: { remembered: () => undefined, lease: () => undefined, leaseCount: () => leases.total },
-    limits: { idempotencyEntriesMax: 1_000_000 },
+    limits: { idempotencyEntriesMax: 1_000_000, limitFactor, stampedFactor: () => limitFactor },
     machineState: () => machineState,
     lastIndex: () => 7,
     leases: () => leases,
   } as unknown as OwnerQuotasOptions);
   return { leases, machineState, quotas, admit: (body: Buffer) => quotas.admit(body, () => undefined) };
 }
+
+test('the quota of leases grows with their limit', () => {
+  const { leases, admit } = leader(12);
+  const grant = encodeCommand({ type: 'lease', step: 'grant', home: 1, ttlMs: 1000, owner: 'ada' });
+  leases.add('ada', 1_079_999);
+  expect(admit(grant)).toBeTypeOf('function');
+  expect(admit(grant)).toContain('has 1080000 leases');
+});
 
 test('a grant that timed out in the log keeps its reservation until its entry is applied', () => {
   const { leases, machineState, quotas, admit } = leader();

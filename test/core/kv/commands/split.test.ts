@@ -1,7 +1,10 @@
 /** The steps of a split in the state machine. */
 import { describe, expect, test } from 'vitest';
+import { ByteReader } from '../../../../src/core/kv/byte-reader.ts';
+import { ByteWriter } from '../../../../src/core/kv/byte-writer.ts';
 import { decodeCommand, encodeCommand } from '../../../../src/core/kv/command.ts';
 import type { SplitStep } from '../../../../src/core/kv/commands/split.ts';
+import { readRangeRecord, writeRangeRecord } from '../../../../src/core/kv/range-record.ts';
 import { batch, del, get, named, put, transaction } from '../partition.ts';
 import { keyThat, SplitPartition, upper, valueRow, whole } from '../split-partition.ts';
 import { seededRandom } from '../../../seed.ts';
@@ -60,6 +63,42 @@ describe('a parent', () => {
     expect(parent.apply(put(moves, 'x')).result.type).toBe('wrong_epoch');
     expect(parent.rangeRecord?.moved).toMatchObject({ attempt: 0, isReleased: false });
     expect(parent.value(moves)).toBe('b');
+  });
+});
+
+describe('abandoning', () => {
+  const abandon = (child: number): SplitStep => ({ step: 'abandon', range: whole, child, cause: 'disk' });
+
+  test('rules out the child in every later attempt, also before the first, and after another child', () => {
+    const parent = new SplitPartition();
+    expect(parent.step(abandon(2))).toBe(true);
+    expect(parent.step(parent.narrowing(parent.begin()))).toBe(false);
+    expect([parent.step(abandon(3)), parent.step(abandon(2))]).toEqual([true, true]);
+    expect(parent.step(parent.narrowing(parent.begin()))).toBe(false);
+    expect(parent.rangeRecord).toMatchObject({ ...whole, abandoned: { child: 3, cause: 'disk' } });
+    expect(parent.apply(put(moves, 'x')).result.type).toBe('put');
+  });
+
+  test('is refused once the parent has narrowed', () => {
+    const parent = narrowed();
+    expect(parent.step(abandon(2))).toBe(false);
+    expect(parent.rangeRecord?.abandoned).toBeUndefined();
+  });
+
+  test("in a forced recovery undoes a deposed leader's narrowing", () => {
+    const parent = narrowed();
+    parent.step({ step: 'recover', range: whole, opens: true, children: [], abandoned: [{ child: 2, cause: 'disk' }] });
+    expect(parent.rangeRecord).toMatchObject({ ...whole, children: [], moved: undefined, abandoned: { child: 2 } });
+    expect(parent.value(moves)).toBe('b');
+    expect(parent.apply(put(moves, 'x')).result.type).toBe('put');
+  });
+
+  test('only appends to the stored range record', () => {
+    const before = narrowed().rangeRecord!;
+    const after = { ...before, abandoned: { child: 3, cause: 'disk' } } as const;
+    const [released, extended] = [before, after].map((record) => writeRangeRecord(new ByteWriter(), record).finish());
+    expect(extended!.toString('hex')).toBe(`${released!.toString('hex')}0000000301`);
+    expect(readRangeRecord(new ByteReader(extended!))).toEqual(after);
   });
 });
 
@@ -124,6 +163,8 @@ describe('the encoding', () => {
     { step: 'drop', keys: [Buffer.from('k')] },
     { step: 'finish', child: 2 },
     { step: 'recover', range: whole, opens: true, children: [child] },
+    { step: 'recover', range: whole, opens: true, children: [], abandoned: [{ child: 2, cause: 'disk' }] },
+    { step: 'abandon', range: whole, child: 2, cause: 'cancelled' },
   ];
 
   test.each(steps)('of $step is read back, and stays as it is', (step) => {

@@ -26,12 +26,14 @@ class World {
   readonly changes: boolean[] = [];
   readonly failures: unknown[] = [];
   readonly logged: string[] = [];
+  isSplitting = false;
   readonly watch = new DiskWatch({
     nodeId: n1,
     dataDir: '/data/n1',
     disk: { measure: (then) => then(this.free === undefined ? undefined : this.free * MiB) },
     limits,
     clock: this.clock,
+    isSplitting: () => this.isSplitting,
     transport: {
       connected: (peer) => peer !== n4,
       request: (to, kind, payload) => {
@@ -96,6 +98,20 @@ describe('its own disk', () => {
     expect(world.low()).toEqual([]);
     expect(world.changes).toEqual([true, false]);
     expect(world.logged).toHaveLength(2);
+  });
+
+  test('needs no margin if it became low during a split, however late the space returns', async () => {
+    const world = await World.start();
+    world.isSplitting = true;
+    await world.left(99);
+    world.isSplitting = false;
+    await world.clock.advance(61_000);
+    expect(world.low()).toEqual([n1]);
+    await world.left(101);
+    expect(world.low()).toEqual([]);
+    await world.left(99);
+    await world.left(101);
+    expect(world.low()).toEqual([n1]);
   });
 
   test('is low at once if the node starts with little space', async () => {

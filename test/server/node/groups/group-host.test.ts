@@ -6,6 +6,7 @@ import { buildPartitionMap } from '../../../../src/cluster/map/partition-map.ts'
 import { silentLogger } from '../../../../src/base/logger.ts';
 import { Quotas } from '../../../../src/base/quotas.ts';
 import { GroupHost } from '../../../../src/server/node/groups/group-host.ts';
+import { partitionLimits } from '../../../../src/server/node/groups/partition-limits.ts';
 import { WriteAdmission } from '../../../../src/server/node/admission/write-admission.ts';
 import { encodeConfiguration } from '../../../../src/core/raft/configuration.ts';
 import { EntryKind, type LogIndex, type Message, type ReplicaId, type Term } from '../../../../src/core/raft/types.ts';
@@ -62,8 +63,10 @@ class World {
   static async start(storage?: MemoryStorage, founding = bootstrap): Promise<World> {
     const world = new World(founding);
     world.storage = storage ?? (await openMemoryStorage({ automatic: true }));
+    const config = { ...defaults, dataDir: '/none', nodeId: n1, bootstrap: founding } as unknown as Config;
     world.host = new GroupHost({
-      config: { ...defaults, dataDir: '/none', nodeId: n1, bootstrap: founding } as unknown as Config,
+      config,
+      replicaLimits: partitionLimits({ config, isAuto: false, map: world.map, activeLevel: () => 1 }),
       map: world.map,
       nodeId: n1,
       incarnation: 1,

@@ -46,7 +46,8 @@ function start(operations: Operation[], failOnStall: boolean) {
 const idle = () => new Promise((resolve) => setImmediate(resolve));
 const lockedGets = Array.from({ length: 10 }, (_, n) => get(`locked${n}`));
 const operations = [del('a'), del('locked'), del('b'), ...lockedGets, get('locked'), get('a'), del('locked'), del('c')];
-const others = ['delete a', 'delete b', 'get a', 'delete c'];
+/** The first write step is halved twice before `a` is apart from the locked key. */
+const others = ['delete b', 'delete c', 'delete a', 'get a'];
 
 it('runs the other keys first, holds no read slot while it waits, and keeps the order of the locked key', async () => {
   const { ran, readSlots, unlock, results } = start(operations, false);

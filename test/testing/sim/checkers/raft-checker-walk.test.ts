@@ -7,7 +7,7 @@ import { Violation } from '../../../../src/testing/sim/violation.ts';
 const seeds = Array.from({ length: 12 }, (_, i) => i + 1);
 
 // CPU-bound: usually ten seconds, and more than thirty on a slow, shared machine.
-describe('real replicas', { timeout: 180_000 }, () => {
+describe('real replicas', () => {
   it('break no rule', async () => {
     let [elections, committed, crashes] = [0, 0, 0];
     for (const seed of seeds) {

@@ -27,7 +27,7 @@ function attempt(context: FaultContext): void {
   const [partition] = random.shuffle(world.map.partitions.filter((one) => isWideEnough(world.map, one)));
   const admin = contact?.admin();
   if (contact === undefined || admin === undefined || partition === undefined) return;
-  const splits = world.splits?.map.splits.length ?? 0;
+  const splits = (world.splits?.count ?? 0) + (world.splits?.copying.length ?? 0);
   if (splits >= splitsMax) return;
   // The controller then chooses the partitions, and splits several at once.
   const count = context.swarm.partitions + Math.min(splitsMax, splits + random.whole(1, 3));

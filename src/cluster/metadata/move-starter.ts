@@ -1,0 +1,104 @@
+/**
+ * Records the moves that the plan calls for, up to `placement.movesMax`. Required moves, such as repairs and drains,
+ * wait for no split. Moves that only improve the balance give way to splits, but not to stalled ones.
+ */
+import type { Clock } from '../../base/clock.ts';
+import type { Logger } from '../../base/logger.ts';
+import type { Config } from '../../config/config.ts';
+import type { NodeId } from '../../core/ports/ids.ts';
+import type { MoveRecord } from '../map/records.ts';
+import { allPartitions, destinationsOf, mayRedirect, placementOf, type Cluster, type Target } from './placements.ts';
+import type { Plans } from './plans.ts';
+import { SplitSurvey, type SurveyPorts } from './split-survey.ts';
+import type { Splits } from './splits.ts';
+import type { MetadataWriter } from './writer.ts';
+
+export interface MoveStarterPorts extends SurveyPorts {
+  readonly plans: Plans;
+  readonly splits: Pick<Splits, 'advancing'>;
+  readonly writer: MetadataWriter;
+  readonly config: Pick<Config, 'placement' | 'raft' | 'storage'>;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+/** Every split shifts the quotas a little. Meanwhile only a node with less than this part of its quota gets replicas. */
+const underfilledShare = 3 / 4;
+
+export class MoveStarter {
+  readonly #ports: MoveStarterPorts;
+  /** After a move did not fit beside a split, the disks are not measured again before this monotonic time. */
+  #surveyAt = 0;
+
+  constructor(ports: MoveStarterPorts) {
+    this.#ports = ports;
+  }
+
+  /** Also redirects moves in flight. Returns a required move that is waiting or in flight, if there is one. */
+  async startRequired(cluster: Cluster, deadlineAt: number): Promise<Target | undefined> {
+    const { plans, state } = this.#ports;
+    const targets = plans.targets(cluster);
+    const changed = targets.filter((target) => state.moves.has(target.partition) && mayRedirect(cluster, target));
+    const fresh = targets.filter((target) => !state.moves.has(target.partition) && isRequired(target));
+    for (const target of [...changed, ...fresh.slice(0, this.#freeSlots())]) await this.#begin(target, deadlineAt);
+    return fresh[0] ?? [...state.moves.values()].map(({ record }) => record).find(isRequired);
+  }
+
+  async startBalancing(cluster: Cluster, deadlineAt: number): Promise<void> {
+    const { map, state, clock, config } = this.#ports;
+    if (this.#freeSlots() === 0 || clock.monotonicMs() < this.#surveyAt || this.#balancing(cluster).length === 0)
+      return;
+    const survey = map.forming.length > 0 ? await SplitSurvey.take(this.#ports) : undefined;
+    let slots = this.#freeSlots();
+    for (const target of this.#balancing(cluster)) {
+      if (slots === 0) return;
+      if (survey?.crowdsSplit(target) === true) {
+        this.#surveyAt = clock.monotonicMs() + config.placement.idleStepMs;
+      } else if (!state.moves.has(target.partition)) {
+        slots -= 1;
+        await this.#begin(target, deadlineAt);
+      }
+    }
+  }
+
+  /** The balancing moves that need not wait for a split. */
+  #balancing(cluster: Cluster): readonly Target[] {
+    const { plans, splits, state } = this.#ports;
+    const fresh = plans.targets(cluster).filter((target) => !state.moves.has(target.partition) && !isRequired(target));
+    const advancing = splits.advancing();
+    if (fresh.length === 0 || advancing.length === 0) return fresh;
+    // A move could restart the copy, and would carry rows that the parent is about to delete.
+    const busy = advancing.flatMap(({ parent, child, phase }) => (phase === 'copy' ? [parent, child] : [parent]));
+    const underfilled = underfilledNodes(cluster);
+    return fresh.filter((target) => {
+      return !busy.includes(target.partition) && destinationsOf(cluster, target).some((to) => underfilled.includes(to));
+    });
+  }
+
+  #freeSlots(): number {
+    const { config, state } = this.#ports;
+    return Math.max(0, config.placement.movesMax - state.moves.size);
+  }
+
+  async #begin({ partition, target, reason }: Target, deadlineAt: number): Promise<void> {
+    const { state, writer, clock, logger } = this.#ports;
+    const record: MoveRecord = { partition, target, reason, sinceMs: Math.floor(clock.wallMs()) };
+    const revision = state.moves.get(partition)?.revision ?? 0;
+    logger.info({ partition, target, reason }, 'starting a replica move');
+    await writer.write([{ type: 'put', record: { type: 'move', record }, revision }], deadlineAt);
+  }
+}
+
+function isRequired({ reason }: Target): boolean {
+  return reason !== 'balance' && reason !== 'join';
+}
+
+function underfilledNodes(cluster: Cluster): readonly NodeId[] {
+  const holders = allPartitions(cluster).flatMap((id) => placementOf(cluster, id));
+  const nodes = cluster.map.nodes.filter(({ standing }) => standing === 'up');
+  const replicasPerWeight = holders.length / nodes.reduce((sum, { weight }) => sum + weight, 0);
+  return nodes.flatMap(({ nodeId, weight }) => {
+    const load = holders.filter((holder) => holder === nodeId).length;
+    return load < underfilledShare * weight * replicasPerWeight ? [nodeId] : [];
+  });
+}

@@ -1,0 +1,91 @@
+/** How much disk space a split needs, and how much the nodes can spare for it. */
+import type { Clock } from '../../base/clock.ts';
+import type { Config } from '../../config/config.ts';
+import type { NodeId } from '../../core/ports/ids.ts';
+import type { Transport } from '../../core/ports/transport.ts';
+import { tryCall, type Rpc } from '../../network/rpc/rpc.ts';
+import type { RpcRegistry } from '../../network/rpc/server.ts';
+import { statsRpc } from '../admin/node-stats.ts';
+
+export interface SpareSpacePorts {
+  readonly nodeId: NodeId;
+  readonly transport: Pick<Transport, 'request' | 'connected'>;
+  readonly clock: Clock;
+  readonly config: Pick<Config, 'placement' | 'storage'>;
+  /** On this node's disk, if the system reports it. */
+  readonly freeBytes: () => number | undefined;
+  readonly isLow: (nodeId: NodeId) => boolean;
+}
+
+/** What storage adds to a key and its value, with the entries of its indexes. */
+const storedRowBytes = 64;
+
+/** Flushes and compactions can take about this many memtables of space between two checks. */
+const memtablesAtOnce = 4;
+
+/**
+ * The most that one split of a partition of this size adds to each of its nodes. All keys may move, because they may
+ * share a tag. The child's log and the compactions hold a part of them once more.
+ */
+export function spaceToSplit(
+  { keys, bytes }: { readonly keys: number; readonly bytes: number },
+  { raft, storage }: Pick<Config, 'raft' | 'storage'>,
+): number {
+  const copyBytes = bytes + keys * storedRowBytes;
+  const workingBytes = raft.logKeepBytes + storage.logUnusedBytesMax + memtablesAtOnce * storage.writeBufferBytes;
+  return copyBytes + Math.min(copyBytes, workingBytes);
+}
+
+const spareRpc: Rpc<null, number> = {
+  name: 'split.space',
+  decodeRequest: () => null,
+  decodeResponse: (bytes) => (typeof bytes === 'number' ? bytes : undefined),
+};
+
+/** A node's spare bytes are those above its reserve and its margin. They are negative within the margin. */
+export class SpareSpace {
+  readonly #ports: SpareSpacePorts;
+  readonly #bytes = new Map<NodeId, number>();
+  readonly #askedAt = new Map<NodeId, number>();
+
+  constructor(ports: SpareSpacePorts) {
+    this.#ports = ports;
+  }
+
+  register(server: RpcRegistry): void {
+    server.register(spareRpc, () => this.#spareOf(this.#ports.freeBytes()));
+  }
+
+  /** Resolves with Infinity if the node does not know or does not respond. */
+  async measure(nodeId: NodeId): Promise<number> {
+    this.#askedAt.set(nodeId, this.#ports.clock.monotonicMs());
+    const bytes = await this.#ask(nodeId);
+    this.#bytes.set(nodeId, bytes);
+    return bytes;
+  }
+
+  /** One of the nodes that could not spare `bytes` when last measured. Repeated calls keep the measurements current. */
+  shortNode(nodes: readonly NodeId[], bytes: number): NodeId | undefined {
+    const { clock, config, isLow } = this.#ports;
+    const staleAt = clock.monotonicMs() - config.storage.diskCheckMs / 2;
+    for (const nodeId of nodes) if ((this.#askedAt.get(nodeId) ?? -Infinity) <= staleAt) void this.measure(nodeId);
+    return nodes.find((nodeId) => isLow(nodeId) || (this.#bytes.get(nodeId) ?? Infinity) < bytes);
+  }
+
+  async #ask(nodeId: NodeId): Promise<number> {
+    const { transport, config, freeBytes } = this.#ports;
+    const { stepTimeoutMs } = config.placement;
+    if (nodeId === this.#ports.nodeId) return this.#spareOf(freeBytes());
+    if (!transport.connected(nodeId)) return Infinity;
+    const bytes = await tryCall(transport, nodeId, spareRpc, null, stepTimeoutMs / 2);
+    if (bytes !== undefined) return bytes;
+    // Version 0.4 reports only its free space, and is assumed to have this node's settings.
+    const stats = await tryCall(transport, nodeId, statsRpc, null, stepTimeoutMs / 2);
+    return this.#spareOf(stats?.disk?.freeBytes);
+  }
+
+  #spareOf(freeBytes = Infinity): number {
+    const { diskFreeBytesMin, diskFreeBytesMargin, writeBufferBytes } = this.#ports.config.storage;
+    return freeBytes - diskFreeBytesMin - Math.max(diskFreeBytesMargin, memtablesAtOnce * writeBufferBytes);
+  }
+}

@@ -1,0 +1,24 @@
+import { expect, test, vi } from 'vitest';
+import { LogCompactor } from '../../../src/cluster/replica/log-compactor.ts';
+import { defaults } from '../../../src/config/config.ts';
+import { MiB } from '../../../src/config/declaration.ts';
+import type { LogIndex, RaftStatus } from '../../../src/core/raft/types.ts';
+import { p1 } from '../../storage/building.ts';
+
+test.each([
+  ['an open partition retains what its limits allow', true, [], []],
+  ['a child that is being filled retains 16 MiB', false, [], [[84]]],
+  ['a child retains more for a lagging follower', false, [{ matchIndex: 50, recentlyActive: true }], [[50]]],
+])('%s', (_, isOpen, progress, calls) => {
+  const compact = vi.fn<() => void>();
+  new LogCompactor({
+    partition: p1,
+    logBytes: 100 * MiB,
+    raft: { compact, status: () => ({ firstIndex: 1, lastIndex: 100, progress }) as unknown as RaftStatus },
+    storage: { durableAppliedIndex: () => 100 as LogIndex, reclaimLog: () => undefined },
+    pinnedIndex: () => undefined,
+    limits: { ...defaults.raft, logKeepBytes: 192 * MiB, logBytesMax: 256 * MiB },
+    range: () => ({ isOpen }),
+  }).compactIfDue();
+  expect(compact.mock.calls).toEqual(calls);
+});

@@ -1,0 +1,25 @@
+/** Runs the built simulator's worker threads on fixed seeds and seeded bugs. `npm run sim` runs many more seeds. */
+import { expect, test, vi } from 'vitest';
+import { run } from '../../cli/program.ts';
+
+vi.setConfig({ testTimeout: 300_000 });
+
+test('no invariant is violated by the first seeds', async () => {
+  const { code, stdout, stderr } = await run(['sim', '--from', '1', '--seeds', '5', '--no-splits']);
+  expect(code, stdout + stderr).toBe(0);
+  expect(stdout).toMatch(/^[3-5] runs /m);
+  expect(stdout).toContain(' 0 partitions split');
+});
+
+/** The bugs that are caught soonest, each with a seed that catches it. `npm run mutants` covers them all. */
+test.each([
+  ['own-append-counted-early', '2'],
+  ['vote-before-durable', '1'],
+  ['vote-erased-on-step-down', '1'],
+  ['read-past-lock', '22'],
+  ['split-misses-attachments', '2384'],
+])('a seeded bug is caught: %s', async (bug, seed) => {
+  const { code, stdout, stderr } = await run(['mutants', '--only', bug, '--from', seed, '--workers', '1']);
+  expect(stdout + stderr).toContain('1 of 1 caught');
+  expect(code).toBe(0);
+});
