@@ -7,7 +7,14 @@ import type { Clock } from '../../base/clock.ts';
 import type { LiveMap } from '../map/live-map.ts';
 import { minutesText, type PartitioningGoal } from './partitioning-goal.ts';
 import type { Cluster } from './placements.ts';
-import { countFor, countForNodes, nodesServedBy, partitionCount, servingNodes } from './split-plan.ts';
+import {
+  countFor,
+  countForExpectedNodes,
+  countForNodes,
+  nodesServedBy,
+  partitionCount,
+  servingNodes,
+} from './split-plan.ts';
 import type { MetadataState } from './state.ts';
 
 export interface AutoCountPorts {
@@ -37,8 +44,9 @@ export class AutoCount {
     this.#stable = undefined;
   }
 
+  /** The count that the cluster is heading for. It does not fall while a node restarts. */
   wanted(cluster: Cluster): number {
-    return Math.min(this.#adopted(), countForNodes(cluster));
+    return Math.min(this.#adopted(), countForExpectedNodes(cluster));
   }
 
   /** Call it in every pass. Returns the count to record, if it has changed. */
@@ -46,8 +54,7 @@ export class AutoCount {
     const shape = shapeOf(cluster);
     if (this.#stable?.shape !== shape) this.#stable = { shape, sinceMs: this.#ports.clock.monotonicMs() };
     // A count for nodes that have left must not apply to the next replacement.
-    const members = cluster.map.nodes.filter(({ standing }) => standing === 'up' || standing === 'joining');
-    const ceiling = countFor({ nodes: members.length, factor: cluster.replicationFactor });
+    const ceiling = countForExpectedNodes(cluster);
     if (this.#adopted() > Math.max(ceiling, partitionCount(cluster))) return ceiling;
     const count = this.#higherCount(cluster, 0);
     return this.#leftMs(cluster) <= 0 || this.#isGrowing(cluster, 0) ? count : undefined;

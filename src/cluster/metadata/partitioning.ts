@@ -19,7 +19,15 @@ import { AutoSize, type AutoSizePorts } from './auto-size.ts';
 import type { LargeTags } from './large-tags.ts';
 import { notWritten, withSplits } from './outcomes.ts';
 import type { Cluster, Target } from './placements.ts';
-import { countForNodes, partitionCount, planSplits, servingNodes, widestPartitions } from './split-plan.ts';
+import {
+  countForExpectedNodes,
+  countForNodes,
+  expectedNodes,
+  partitionCount,
+  planSplits,
+  servingNodes,
+  widestPartitions,
+} from './split-plan.ts';
 import { SplitSurvey, type SurveyPorts } from './split-survey.ts';
 import type { Splits, SplitsPorts } from './splits.ts';
 
@@ -138,9 +146,8 @@ export class Partitioning {
     if (change.count !== undefined && count < present) {
       return { type: 'refused', detail: `the cluster has ${present} partitions, and partitions cannot be merged` };
     }
-    // The request may follow a join so closely that the node is not admitted yet.
-    const joining = map.nodes.filter(({ standing }) => standing === 'joining').length;
-    const autoCount = change.auto === true ? countForNodes(cluster, joining) : this.#autoCount.wanted(cluster);
+    // The request may follow a join so closely that the node is not admitted yet, or has not reconnected since.
+    const autoCount = change.auto === true ? countForExpectedNodes(cluster) : this.#autoCount.wanted(cluster);
     const planned = planSplits({ map, bytesOf: survey.bytesOf }, Math.max(count, auto ? autoCount : 1));
     const asksToSplit = change.count !== undefined || change.auto === true;
     // Splits that fit only one at a time run one at a time.
@@ -187,8 +194,17 @@ export class Partitioning {
     const { goal, splits, config } = this.#ports;
     const inFlight = splits.unfinished().length;
     if (goal.pause !== undefined || inFlight >= config.placement.movesMax) return undefined;
-    if (partitionCount(cluster) < this.#target(cluster)) return 'count';
+    if (partitionCount(cluster) < this.#target(cluster) && this.#awaitedNode(cluster) === undefined) return 'count';
     return goal.record.auto && inFlight === 0 ? 'size' : undefined;
+  }
+
+  /** A member without which `auto` wants no further split. It may never return, and a split is final. */
+  #awaitedNode(cluster: Cluster): NodeId | undefined {
+    const present = partitionCount(cluster);
+    const justified = Math.max(this.#ports.goal.record.count, countForNodes(cluster));
+    if (present < justified || present >= this.#target(cluster)) return undefined;
+    const serving = servingNodes(cluster);
+    return expectedNodes(cluster).find((nodeId) => !serving.includes(nodeId));
   }
 
   async #growToCount(cluster: Cluster, options: GrowOptions): Promise<Holdup> {
@@ -267,6 +283,8 @@ export class Partitioning {
     const { pause, record } = goal;
     if (pause?.cause === 'disk') return { blockedBy: goal.describe(pause) };
     if (pause !== undefined) return record.auto ? { notice: goal.describe(pause) } : {};
+    const awaited = this.#awaitedNode(cluster);
+    if (awaited !== undefined) return { blockedBy: `${awaited} is not up` };
     return { ...this.#holdup, notice: this.#holdup.notice ?? this.risksOf(cluster)[0] };
   }
 

@@ -29,6 +29,16 @@ export function servingNodes({ map, isUp }: Cluster): readonly NodeId[] {
   return map.nodes.flatMap(({ nodeId, standing }) => (standing === 'up' && isUp(nodeId) ? [nodeId] : []));
 }
 
+/** The members that are serving or soon will be, such as one that is restarting or has just been admitted. */
+export function expectedNodes({ map, isLost }: Cluster): readonly NodeId[] {
+  const staying = map.nodes.filter(({ standing }) => standing === 'up' || standing === 'joining');
+  return staying.map(({ nodeId }) => nodeId).filter((nodeId) => !isLost(nodeId));
+}
+
+export function countForExpectedNodes(cluster: Cluster): number {
+  return countFor({ nodes: expectedNodes(cluster).length, factor: cluster.replicationFactor });
+}
+
 /** The count that suits the serving nodes, and `joining` more. */
 export function countForNodes(cluster: Cluster, joining = 0): number {
   return countFor({ nodes: servingNodes(cluster).length + joining, factor: cluster.replicationFactor });

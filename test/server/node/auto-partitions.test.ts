@@ -79,6 +79,49 @@ describe('the number of nodes', () => {
   });
 });
 
+describe('"auto on" while a member is unreachable', () => {
+  async function switchOnWithoutFourthNode() {
+    const settings = { placement: { replaceDownAfterMs: minuteMs } };
+    const world = await SplitWorld.start({ partitions: 'auto', settings });
+    await addNode(world, 'n4');
+    await untilCount(world, 1);
+    const fourth = world.nodes.all.at(-1)!;
+    fourth.kill();
+    await world.nodes.run(5000);
+    return { world, fourth, outcome: await change(world, { type: 'set_partitions', auto: true }) };
+  }
+
+  // Every node is briefly unreachable after its admission, which is when a script makes this request.
+  test('counts the member, and splits once it is back', async () => {
+    const { world, fourth, outcome } = await switchOnWithoutFourthNode();
+    expect(outcome).toMatchObject({ plan: { splits: { length: 15 } } });
+    await world.nodes.run(10_000);
+    expect(await status(world)).toMatchObject({ count: 1, target: 16, splits: [], blockedBy: 'n4 is not up' });
+    fourth.start();
+    await untilCount(world, 16);
+  });
+
+  test('stops counting the member once it is lost, so that a replacement causes no split', async () => {
+    const { world } = await switchOnWithoutFourthNode();
+    await world.nodes.run(2 * minuteMs);
+    expect(await status(world)).toMatchObject({ count: 1, target: 1, blockedBy: undefined });
+    await addNode(world, 'n5');
+    await world.nodes.run(20_000);
+    expect(await status(world)).toMatchObject({ count: 1, target: 1, splits: [] });
+  });
+});
+
+// "--wait" takes a lower target for a cancel.
+test('the target stays while a member restarts during the splits', async () => {
+  const world = await SplitWorld.start({ partitions: 'auto' });
+  await addNode(world, 'n4');
+  await untilCount(world, 1);
+  await change(world, { type: 'set_partitions', auto: true });
+  world.nodes.all.at(-1)!.kill();
+  await world.nodes.run(5000);
+  expect(await status(world)).toMatchObject({ target: 16 });
+});
+
 describe('the size of a partition', () => {
   test('a low move rate causes no split', async () => {
     const settings = { placement: { moveBytesPerSecondMax: 1000 } };
