@@ -141,7 +141,9 @@ async function pendingChange({ world, nodes, injector, hasFailed, run }: Simulat
 
 /** Adds a last read of each key to the history, so that a lost write breaks linearizability. */
 async function readEveryKey(simulation: Simulation): Promise<void> {
-  const { workload, transactions, hasFailed, run } = simulation;
+  const { workload, transactions, hasFailed } = simulation;
+  // The clients may have stopped only now, and a counter's bounds cover only the increments that have ended.
+  await untilOperationsEnd(simulation, 'operations');
   for (const key of usedKeys(simulation)) {
     const read = (): void =>
       workload.once('last', { op: 'get', key }, ({ outcome, output }) => {
@@ -150,9 +152,14 @@ async function readEveryKey(simulation: Simulation): Promise<void> {
       });
     read();
   }
+  await untilOperationsEnd(simulation, 'reads');
+}
+
+async function untilOperationsEnd(simulation: Simulation, what: 'operations' | 'reads'): Promise<void> {
+  const { workload, hasFailed, run } = simulation;
   for (let waitedMs = 0; workload.waiting() > 0 && !hasFailed(); waitedMs += pollMs) {
     if (waitedMs > 2 * availableWithinMs(simulation)) {
-      throw new Violation('liveness', 'reads do not end after all faults have ended');
+      throw new Violation('liveness', `${what} do not end after all faults have ended`);
     }
     await run(pollMs);
   }

@@ -30,4 +30,5 @@ export const keptSeeds: readonly KeptSeed[] = [
   { title: 'a snapshot transfer ends just before the time for recovery does', seed: 2000729, swarm: plain },
   { title: "moved keys expire after a late vote for the child's leader", seed: 2900252, swarm: plainSplits },
   { title: 'a split outruns writers that saturate the disk', seed: 5, swarm: { splits: true, seconds: 3 } },
+  { title: 'the last read of a counter waits for an increment in flight', seed: 9164, swarm: { splits: true } },
 ];
