@@ -4,9 +4,9 @@ import { fileURLToPath } from 'node:url';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
 import { defineConfig, type Plugin, type TestProjectInlineConfiguration } from 'vitest/config';
 import { nodeFlags } from '../src/testing/node-process.ts';
-import SeedReporter from './seed-reporter.ts';
-import StuckReporter from './stuck-reporter.ts';
-import SummaryReporter from './summary-reporter.ts';
+import SeedReporter from './test/seed-reporter.ts';
+import StuckReporter from './test/stuck-reporter.ts';
+import SummaryReporter from './test/summary-reporter.ts';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
 

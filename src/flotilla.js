@@ -19,7 +19,7 @@ const dist = join(root, 'dist');
 const entry = join(dist, 'main.js');
 /** The same program in a few files, which load faster. */
 const bundle = join(dist, 'flotilla.js');
-const bundler = join(root, 'config', 'bundle.js');
+const bundler = join(root, 'config', 'build', 'bundle.js');
 
 checkNodeVersion();
 if (!isBuilt()) build();

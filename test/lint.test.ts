@@ -12,7 +12,7 @@ afterAll(() => rmSync(scratch, { recursive: true }));
 
 const config = {
   ...(JSON.parse(readFileSync(join(root, '.oxlintrc.json'), 'utf8')) as object),
-  jsPlugins: [join(root, 'config/lint-plugin.js')],
+  jsPlugins: [join(root, 'config/lint/plugin.js')],
 };
 
 function write(directory: string, files: Record<string, string>): void {

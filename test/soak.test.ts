@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { randomTests } from '../config/random-tests.js';
+import { randomTests } from '../config/test/random-tests.js';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
 /** A checkout with the real configuration and two tests. */
@@ -45,7 +45,7 @@ function shell(command: string) {
 }
 
 test('a soak draws other numbers than the default seed, and prints the command that repeats its failure', () => {
-  const soak = shell('node config/soak.js --minutes 1 fails');
+  const soak = shell('node config/test/soak.js --minutes 1 fails');
   expect([soak.status, soak.drawn.length], soak.output).toEqual([1, 3]);
   expect(shell(/^Repeat: (.*)/m.exec(soak.output)![1]!).drawn).toEqual(soak.drawn);
 
@@ -55,14 +55,14 @@ test('a soak draws other numbers than the default seed, and prints the command t
 });
 
 test('a soak without a failure ends after its time', () => {
-  const { status, output } = shell('node config/soak.js --minutes 0.001 passes');
+  const { status, output } = shell('node config/test/soak.js --minutes 0.001 passes');
   expect(output).toContain('No failure. Files covered: 1 of 1.');
   expect(status).toBe(0);
 });
 
 test.each([
-  ['node config/soak.js --minutes soon', 'Expected a positive number'],
-  ['node config/soak.js nothing', 'no random test matches nothing'],
+  ['node config/test/soak.js --minutes soon', 'Expected a positive number'],
+  ['node config/test/soak.js nothing', 'no random test matches nothing'],
   ['TEST_SEED=x npx vitest run --config config/vitest.config.ts', 'TEST_SEED must be a whole number'],
 ])('%s is refused', (command, message) => {
   const { status, output } = shell(command);

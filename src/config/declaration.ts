@@ -1,6 +1,6 @@
 /**
  * The functions that declare settings. A declaration is the only source of a setting's type, default, validation and
- * row in the manual (config/settings-reference.js). The function gives the type and unit.
+ * row in the manual (config/build/settings-reference.js). The function gives the type and unit.
  */
 
 export const KiB = 1024;

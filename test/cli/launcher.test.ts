@@ -86,8 +86,8 @@ describe('the launcher', () => {
   });
 
   it('prefers the bundle, and rebuilds it after the source or the bundler changes', async () => {
-    mkdirSync(join(project, 'config'));
-    const bundler = join(project, 'config', 'bundle.js');
+    mkdirSync(join(project, 'config', 'build'), { recursive: true });
+    const bundler = join(project, 'config', 'build', 'bundle.js');
     const bundles = (prefix: string): string => `
       import { readFileSync, writeFileSync } from 'node:fs';
       const directory = process.argv[2];

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { readPages, renderPages } from '../../config/settings-reference.js';
+import { readPages, renderPages } from '../../config/build/settings-reference.js';
 import { configKeys, configSchema } from '../../src/config/schema.ts';
 import { loadConfiguration } from '../../src/config/configuration.ts';
 import { milliseconds, type Declaration } from '../../src/config/declaration.ts';

@@ -1,4 +1,4 @@
-/** Starts Swagger UI on `/docs`. It runs in the browser; `config/assets.js` bundles it. */
+/** Starts Swagger UI on `/docs`. It runs in the browser; `config/build/assets.js` bundles it. */
 import { canTry, deepLink, forViewer, type ViewedDocument } from './document.ts';
 
 declare const SwaggerUIBundle: (options: object) => unknown;

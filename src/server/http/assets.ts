@@ -1,6 +1,6 @@
 /**
  * The static files of the web pages. The build writes them to `dist/assets/`, compressed with gzip
- * (`config/assets.js`). A node reads a file on its first request, and then caches it.
+ * (`config/build/assets.js`). A node reads a file on its first request, and then caches it.
  */
 import { createHash } from 'node:crypto';
 import { readdirSync, readFileSync } from 'node:fs';

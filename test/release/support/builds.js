@@ -43,7 +43,8 @@ async function buildCommit(commit, directory) {
   const tools = join(workingTree, 'node_modules');
   symlinkSync(tools, join(dirname(directory), 'node_modules'));
   await run(join(tools, '.bin/tsc'), ['--noCheck', '--declaration', 'false'], { cwd: directory });
-  await run(process.execPath, ['config/bundle.js', 'dist'], { cwd: directory });
+  const bundler = ['config/build/bundle.js', 'config/bundle.js'].find((path) => existsSync(join(directory, path)));
+  await run(process.execPath, [bundler, 'dist'], { cwd: directory });
 }
 
 /** The adapters load their peer libraries, which a release locks as development dependencies. */

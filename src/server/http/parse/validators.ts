@@ -1,6 +1,6 @@
 /**
  * The validators of JSON request bodies. Compiling one blocks the Raft groups for tens of milliseconds, so the build
- * replaces this module in the bundle by precompiled code (`config/validators.js`). Unbundled, each compiles on first use.
+ * replaces this module in the bundle by precompiled code (`config/build/validators.js`). Unbundled, each compiles on first use.
  */
 import { Ajv, type Options, type ValidateFunction } from 'ajv';
 import { requestSchemas, type RequestBodies } from '../../../api/schemas.ts';

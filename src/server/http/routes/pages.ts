@@ -9,7 +9,7 @@ import type { Route } from './route.ts';
 const anyQuery = { query: 'ignored' } as const;
 
 const consolePolicy = [
-  // The page narrows this to its own script's hash (`pinScripts` in `config/assets.js`).
+  // The page narrows this to its own script's hash (`pinScripts` in `config/build/assets.js`).
   "script-src 'self'",
   "style-src 'self'",
   "img-src 'self'",

@@ -5,7 +5,7 @@ import { fileURLToPath } from 'node:url';
 import { InvalidArgumentError, program } from 'commander';
 import { randomTests } from './random-tests.js';
 
-const root = fileURLToPath(new URL('..', import.meta.url));
+const root = fileURLToPath(new URL('../..', import.meta.url));
 const vitestWords = ['run', '--config', 'config/vitest.config.ts'];
 /** A round is never interrupted, because its tests must stop their processes. Small rounds keep the overrun short. */
 const filesPerRound = 16;

@@ -25,7 +25,7 @@ export const swaggerUiRoot = dirname(createRequire(import.meta.url).resolve('swa
 export async function docsAssets() {
   const copied = ['swagger-ui-bundle.js', 'swagger-ui-bundle.js.LICENSE.txt', 'swagger-ui.css'];
   const { output } = await build({
-    input: fileURLToPath(new URL('../src/console/api-viewer/main.ts', import.meta.url)),
+    input: fileURLToPath(new URL('../../src/console/api-viewer/main.ts', import.meta.url)),
     output: { format: 'iife' },
     write: false,
   });
@@ -34,7 +34,7 @@ export async function docsAssets() {
     'docs.js': output[0].code,
     'swagger-ui.LICENSE.txt': ['NOTICE', 'LICENSE'].map((name) => readFileSync(`${swaggerUiRoot}/${name}`)).join('\n'),
   };
-  const page = readFileSync(new URL('../src/console/api-viewer/index.html', import.meta.url), 'utf8');
+  const page = readFileSync(new URL('../../src/console/api-viewer/index.html', import.meta.url), 'utf8');
   const html = pinScripts(page, files);
   // Links are relative, so that they work under a proxy's path prefix. `/docs/` is one level deeper than `/docs`.
   return { ...files, 'docs.html': html, 'docs-slash.html': html.replaceAll(/="(?=assets\/|openapi)/g, '="../') };

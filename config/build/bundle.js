@@ -1,5 +1,5 @@
 /**
- * `node config/bundle.js <directory>` bundles the compiled program in that directory into `flotilla.js` and `bundle/`.
+ * `node config/build/bundle.js <directory>` bundles the compiled program in that directory into `flotilla.js` and `bundle/`.
  * Resolving and reading three hundred modules would add a quarter of a second to every start. It also writes the
  * files of the web pages to `assets/`. The node of `flotilla/embedded` is a script of its own, which V8 can cache.
  */
@@ -10,7 +10,7 @@ import { buildConsole } from './console.js';
 import { precompiledValidators } from './validators.js';
 
 const [directory] = process.argv.slice(2);
-if (directory === undefined) throw new Error('usage: node config/bundle.js <directory of the compiled program>');
+if (directory === undefined) throw new Error('usage: node config/build/bundle.js <directory of the compiled program>');
 
 /** These load native code, threads or programs from files next to them, so they cannot move into the bundle. */
 const externalPackages = ['classic-level', '@node-rs/crc32', 'pino'];

@@ -1,5 +1,5 @@
 import type { Reporter, TestModule } from 'vitest/node';
-import { seed } from '../test/seed.ts';
+import { seed } from '../../test/seed.ts';
 
 /** After a failure, prints the seed and the commands that repeat it. */
 export default class SeedReporter implements Reporter {

@@ -229,7 +229,7 @@ export const importsRule = {
     const check = (node, source, typesOnly) => {
       if (source?.type !== 'Literal' || typeof source.value !== 'string') return;
       const problem = importProblem(from, source.value, typesOnly);
-      if (problem !== undefined) context.report({ node, message: `${problem} (config/import-rules.js).` });
+      if (problem !== undefined) context.report({ node, message: `${problem} (config/lint/import-rules.js).` });
     };
     return {
       ImportDeclaration: (node) => check(node, node.source, importsOnlyTypes(node)),

@@ -5,7 +5,7 @@ import { fileURLToPath } from 'node:url';
 import { build } from 'rolldown';
 import { pinScripts } from './assets.js';
 
-const source = (path) => fileURLToPath(new URL(`../src/console/${path}`, import.meta.url));
+const source = (path) => fileURLToPath(new URL(`../../src/console/${path}`, import.meta.url));
 const read = (path) => readFileSync(path, 'utf8');
 
 /** In the order of the cascade. */

@@ -6,8 +6,8 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 
 export const pageFiles = {
-  common: new URL('../docs/reference/configuration.md', import.meta.url),
-  advanced: new URL('../docs/reference/advanced-settings.md', import.meta.url),
+  common: new URL('../../docs/reference/configuration.md', import.meta.url),
+  advanced: new URL('../../docs/reference/advanced-settings.md', import.meta.url),
 };
 const marker = '<!-- The rest of this page is generated from src/config/ by `npm run docs`. -->';
 
@@ -102,7 +102,7 @@ function withUnit(value, unit) {
 }
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
-  const { configSchema, configKeys } = await import(new URL('../dist/config/schema.js', import.meta.url).href);
+  const { configSchema, configKeys } = await import(new URL('../../dist/config/schema.js', import.meta.url).href);
   const rendered = renderPages({ pages: readPages(), configSchema, configKeys });
   for (const [name, file] of Object.entries(pageFiles)) writeFileSync(file, rendered[name]);
 }
