@@ -1,5 +1,6 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
+import { basename, join, sep } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
 import { defineConfig, type Plugin, type TestProjectInlineConfiguration } from 'vitest/config';
@@ -10,103 +11,64 @@ import SummaryReporter from './test/summary-reporter.ts';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
 
-/** Paths below `test/` without `.test.ts`. The patterns below put each of them into exactly one project. */
-const files = readdirSync(`${root}/test`, { recursive: true, encoding: 'utf8' }).flatMap(
-  (path) => /^.*(?=\.test\.ts$)/.exec(path) ?? [],
-);
-
-/** The long suite, `npm run test:faults`. `npm test` runs all other files. */
-const long = [
-  /^process\/(?!(smoke|takeover)$)/,
-  /^release\/(?!(surface|parsed-texts)$)/,
-  /^(lint$|soak$|seeded-)/,
-  /^cli\/(installed|launcher|client|cluster|delete|import-export|lock|queue|tools)$/,
-  /^cli\/(cut-output|exact-input|hang-up|replaced-cluster|splits)$/,
-  /^client\/(adapters\/.*|buffered-writes|collection-(builds|bulk)|failures|locks|node-lost|ranges|stale-pool|watch-leader)$/,
-  /^client\/queue-model$/,
-  /^cluster\/placement\/planner-scale$/,
-  /^embedded\/(?!contract$|port-socket$)/,
-  /^core\/raft\/random-faults$/,
-  /^server\/node\/(auto-partitions|split-control|large-records|lock-contention|move-kills|quotas)$/,
-  /^server\/node\/(ranges|replication-factor|restore|transactions|two-rounds)$/,
-  /^server\/(node\/quarantine\/quarantined-replicas|recovery\/unquarantine)$/,
-  /^storage\/(damage|damage-campaign|install|leveldb-log-damage|power-cut)$/,
-  /^testing\/sim\/(simulation|campaigns|random-runs|idle|faults\/.*|checkers\/(digest-checker|raft-checker-walk)|world\/disk)$/,
-];
-
-/** The part of the long suite that mostly starts commands and applications. `.ci/run` runs it on another Node. */
-const commands = [
-  /^(cli|embedded)\//,
-  /^process\/(docs-.*|client-runtimes|client-tools|deploy)$/,
-  /^release\/(client-package|install)$/,
-  /^(lint|soak)$/,
-];
-
-/** The part of the long suite that runs on virtual time. `.ci/run` runs it beside the others, at a low priority. */
-const simulated = [
-  /^(client\/queue-model|seeded-bugs)$/,
-  /^(cluster|core|server\/node)\//,
-  /^testing\/sim\/(?!campaigns$|random-runs$|world\/)/,
-];
-/** A test at a low priority may get only a few percent of a core. */
-const simulatedTimeouts = { testTimeout: 1_800_000, hookTimeout: 1_800_000 };
-
-/** The part of `npm test` that `npm run test:unit` runs. These need no build. */
-const unit = [
-  /^(api|base|console|core|server\/(metrics|service))\//,
-  /^config\/(?!configuration-input$)/,
-  /^cluster\/(?!auth\/|bootstrap\/formation$|features\/upgrade$|placement\/planner-properties$|scrub\/digests$)/,
-  /^storage\/(directory|format|log|snapshot|state|system-tables|wal)\//,
-];
-
-/** These starve next to another file, so they run last and one at a time. */
-const serial = /^process\/(bank|client-load|crash|bad-input|move-kills|overload|lease-faults|host-loss)$/;
+/** Paths below `test/`, with forward slashes on every system. */
+const files = readdirSync(join(root, 'test'), { recursive: true, encoding: 'utf8' })
+  .filter((path) => path.endsWith('.test.ts'))
+  .map((path) => path.replaceAll(sep, '/'));
 
 /**
- * These leave child processes, environment variables or patched modules behind, so each gets a process of its own. The
- * others share workers, which saves half a second of module loading per file.
+ * The long suite, `npm run test:faults`, by the suffix in `NAME.SUFFIX.test.ts`. `npm test` runs the files without one.
  */
-const isolated =
-  /^([^/]+|(base|cli|config|embedded|process|release)\/[^/]+|testing\/(history\/cli|sim\/(simulation|campaigns|random-runs|short-run))|storage\/install)$/;
+const longProjects = {
+  long: {},
+  // These starve next to another file. Vitest starts a project with one worker after all others.
+  'long-serial': { maxWorkers: 1 },
+  // These run on virtual time. CI gives them a low priority, and so at times only a few percent of a core.
+  'long-simulated': { testTimeout: 1_800_000, hookTimeout: 1_800_000 },
+};
+
+/** The part of `npm test` that `npm run test:unit` runs. These need no build. */
+const unitFolders = [
+  ...['api', 'base', 'cluster', 'config', 'console', 'core', 'server/metrics', 'server/service'],
+  ...['directory', 'format', 'log', 'snapshot', 'state', 'system-tables', 'wal'].map((name) => `storage/${name}`),
+];
+
+/**
+ * Tests in these folders, and directly in `test/`, leave child processes, environment variables or patched modules
+ * behind, so each file gets a process of its own. The others share workers, which saves half a second per file.
+ */
+const isolatedFolders = ['base', 'cli', 'config', 'embedded', 'process', 'release'];
+
+function projectOf(file: string): string {
+  const [, ...suffixes] = basename(file, '.test.ts').split('.');
+  const suffix = suffixes.join('.');
+  if (suffix in longProjects) return suffix;
+  if (suffix !== '') throw new Error(`test/${file}: the suffix must be one of ${Object.keys(longProjects).join(', ')}`);
+  const isIn = (folder: string): boolean => file.startsWith(`${folder}/`);
+  const isIsolated = !file.includes('/') || isolatedFolders.some(isIn) || usesFakeTimers(file);
+  return `${unitFolders.some(isIn) ? 'unit' : 'short'}-${isIsolated ? 'isolated' : 'shared'}`;
+}
 
 /** In a shared worker, a repeating timer that an earlier file left running would move onto the fake clock. */
 function usesFakeTimers(file: string): boolean {
-  return readFileSync(`${root}/test/${file}.test.ts`, 'utf8').includes('useFakeTimers');
+  return readFileSync(join(root, 'test', file), 'utf8').includes('useFakeTimers');
 }
 
-const modes = {
-  isolated: {},
-  shared: { isolate: false },
-  // Vitest starts a project with one worker after all others.
-  serial: { maxWorkers: 1 },
-};
-
-function suiteOf(file: string): string {
-  const matches = (pattern: RegExp): boolean => pattern.test(file);
-  if (!long.some(matches)) return unit.some(matches) ? 'unit' : 'short';
-  if (simulated.some(matches)) return 'faults-simulated';
-  return commands.some(matches) ? 'faults-commands' : 'faults-nodes';
-}
-
-function projectOf(file: string): string {
-  const suite = suiteOf(file);
-  if (serial.test(file)) return `${suite}-serial`;
-  return `${suite}-${isolated.test(file) || usesFakeTimers(file) ? 'isolated' : 'shared'}`;
-}
-
-function projectsOf(suite: string): TestProjectInlineConfiguration[] {
-  const timeouts = suite === 'faults-simulated' ? simulatedTimeouts : {};
-  return Object.entries(modes).flatMap(([mode, options]) => {
-    const name = `${suite}-${mode}`;
-    const include = files.filter((file) => projectOf(file) === name).map((file) => `test/${file}.test.ts`);
-    return include.length === 0 ? [] : { extends: true, test: { name, include, ...options, ...timeouts } };
-  });
-}
+const projects = Object.entries({
+  'unit-isolated': {},
+  'unit-shared': { isolate: false },
+  'short-isolated': {},
+  'short-shared': { isolate: false },
+  ...longProjects,
+}).flatMap(([name, options]): TestProjectInlineConfiguration[] => {
+  const include = files.filter((file) => projectOf(file) === name).map((file) => `test/${file}`);
+  return include.length === 0 ? [] : [{ extends: true, test: { name, include, ...options } }];
+});
 
 /** Files that wait for other processes start first, and the quick ones fill the remaining time. */
 class Sequencer extends BaseSequencer {
   override async sort(specifications: TestSpecification[]): Promise<TestSpecification[]> {
-    const rank = ({ project }: TestSpecification): number => (project.name.endsWith('isolated') ? 0 : 1);
+    const rank = ({ project }: TestSpecification): number => (project.name.endsWith('shared') ? 1 : 0);
     return (await super.sort(specifications)).toSorted((one, other) => rank(one) - rank(other));
   }
 }
@@ -124,7 +86,7 @@ const patchedModules: Plugin = {
 export default defineConfig({
   root,
   plugins: [patchedModules],
-  resolve: { alias: [{ find: /^.*\/real-timers\.ts$/, replacement: `${root}test/client/global-timers.ts` }] },
+  resolve: { alias: [{ find: /^.*\/real-timers\.ts$/, replacement: `${root}test/client/support/global-timers.ts` }] },
   test: {
     // These catch hangs. They do not judge speed, which varies threefold between machines.
     testTimeout: 120_000,
@@ -142,6 +104,6 @@ export default defineConfig({
     maxWorkers: Math.max(2, Math.floor(availableParallelism() / 2)),
     sequence: { sequencer: Sequencer },
     reporters: ['default', new StuckReporter(), new SeedReporter(), new SummaryReporter()],
-    projects: ['unit', 'short', 'faults-commands', 'faults-nodes', 'faults-simulated'].flatMap(projectsOf),
+    projects,
   },
 });

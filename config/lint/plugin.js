@@ -1,4 +1,4 @@
-/** The project's own lint rules. `.oxlintrc.json` says where each applies, and `test/lint.test.ts` tests them. */
+/** The project's own lint rules. `.oxlintrc.json` says where each applies, and `test/lint.long.test.ts` tests them. */
 import { importCyclesRule } from './import-cycles.js';
 import { importsOnlyTypes, importsRule, sourcePath } from './import-rules.js';
 

@@ -15,7 +15,7 @@ import { addressGroups, askToJoin, warnOfBadJoinToken } from '../../src/cli/clus
 import type { Config } from '../../src/config/config.ts';
 import { loadConfiguration } from '../../src/config/configuration.ts';
 import { createCa, issueNodeCertificate } from '../../src/network/pki/certificates.ts';
-import { ok, refusal, startStub, type Script } from '../client/stub-node.ts';
+import { ok, refusal, startStub, type Script } from '../client/support/stub-node.ts';
 import { run } from './program.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'flotilla-credentials-'));

@@ -1,10 +1,10 @@
 /** Which node a command contacts when no server is given. */
 import { afterEach, expect, it } from 'vitest';
 import { chooseServer, otherDevServers } from '../../src/cli/session/default-server.ts';
-import { addressOf } from '../client/reused-address.ts';
-import { useFakeTimersInSteps } from '../client/stepped-clock.ts';
-import { ok, startStub, type StubNode } from '../client/stub-node.ts';
-import { closeAll } from '../client/watch-stub.ts';
+import { addressOf } from '../client/support/reused-address.ts';
+import { useFakeTimersInSteps } from '../client/support/stepped-clock.ts';
+import { ok, startStub, type StubNode } from '../client/support/stub-node.ts';
+import { closeAll } from '../client/watch/watch-stub.ts';
 
 const stubs: StubNode[] = [];
 afterEach(async () => {

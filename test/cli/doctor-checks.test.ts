@@ -1,4 +1,4 @@
-/** What `flotilla doctor` concludes from what it observes. `tools.test.ts` runs it against real nodes. */
+/** What `flotilla doctor` concludes from what it observes. `tools.long.test.ts` runs it against real nodes. */
 import { expect, it } from 'vitest';
 import { diagnose } from '../../src/cli/doctor/run.ts';
 import type { Observation, Probe } from '../../src/cli/doctor/observe.ts';

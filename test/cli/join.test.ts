@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { afterEach, expect, test } from 'vitest';
 import { askToJoin } from '../../src/cli/cluster/join.ts';
 import { defaults } from '../../src/config/config.ts';
-import { ok, refusal, startStub, type Script, type StubNode } from '../client/stub-node.ts';
+import { ok, refusal, startStub, type Script, type StubNode } from '../client/support/stub-node.ts';
 import { expectJson } from '../server/http/expect-response.ts';
 import { send } from '../server/http/http-client.ts';
 import { startFront } from '../server/http/start-front.ts';

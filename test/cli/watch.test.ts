@@ -10,7 +10,7 @@ import {
   watched,
   type StubNode,
   type StubStream,
-} from '../client/stub-node.ts';
+} from '../client/support/stub-node.ts';
 import { run, start } from './program.ts';
 
 const toClose: StubNode[] = [];

@@ -1,4 +1,7 @@
-/** The shipped alert rules and dashboard. `process/deploy.test.ts` checks that their metrics exist on a real node. */
+/**
+ * The shipped alert rules and dashboard. `process/manual/deploy.long.test.ts` checks that their metrics exist on a real
+ * node.
+ */
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

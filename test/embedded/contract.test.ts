@@ -1,12 +1,17 @@
 /** The client's contract tests, on a store from `open`. On their own, the same files use `connect`. */
 import { describe } from 'vitest';
-import { source } from '../client/store-setup.ts';
+import { source } from '../client/support/store-setup.ts';
 
 source.name = 'open';
 
-describe.each(['store', 'calls', 'transaction', 'locks', 'collections', 'queue', 'queue-calls'])(
-  'client/%s.test.ts',
-  async (name) => {
-    await import(`../client/${name}.test.ts`);
-  },
-);
+describe.each([
+  ['calls', 'store'],
+  ['calls', 'calls'],
+  ['transactions', 'transaction'],
+  ['locks', 'locks.long'],
+  ['collections', 'collections'],
+  ['queue', 'queue'],
+  ['queue', 'calls'],
+])('client/%s/%s.test.ts', async (folder, name) => {
+  await import(`../client/${folder}/${name}.test.ts`);
+});

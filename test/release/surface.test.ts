@@ -22,7 +22,7 @@ test.each(Object.entries(surfaces))('nothing released is missing: %s', async (na
   }
 });
 
-/** `client-package.test.ts` checks both packages as they are installed. */
+/** `client-package.long.test.ts` checks both packages as they are installed. */
 test('the types are compatible with those of every release', () => {
   expect(changesSince(releases, 'flotilla', workingTree)).toEqual([]);
 });

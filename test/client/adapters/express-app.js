@@ -1,4 +1,6 @@
-/** An application process for `express.test.ts`. Its argument lists the nodes, and it sends its port to the parent. */
+/**
+ * An application process for `express.long.test.ts`. Its argument lists the nodes, and it sends its port to the parent.
+ */
 import express from 'express';
 import { rateLimit } from 'express-rate-limit';
 import session from 'express-session';

@@ -1,4 +1,7 @@
-/** The files of `flotilla init` and `flotilla cert`. `process/secure-cluster.test.ts` runs a cluster from them. */
+/**
+ * The files of `flotilla init` and `flotilla cert`. `process/security/secure-cluster.long.test.ts` runs a cluster from
+ * them.
+ */
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import {
   existsSync,

@@ -1,6 +1,7 @@
 /**
- * An application for `library-faults.test.ts`. It changes users, adds jobs in the same transactions, and works on them.
- * It prints the id of each job whose transaction was acknowledged, and exits on an error that no fault explains.
+ * An application for `test/process/client/library-faults.long.test.ts`. It changes users, adds jobs in the same
+ * transactions, and works on them. It prints the id of each job whose transaction was acknowledged, and exits on an
+ * error that no fault explains.
  */
 import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';

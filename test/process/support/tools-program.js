@@ -1,4 +1,7 @@
-/** Run by `client-tools.test.ts` in a project that has the tools. Prints the result of one scenario as JSON. */
+/**
+ * Run by `test/process/client/tools.long.test.ts` in a project that has the tools. Prints the result of one scenario as
+ * JSON.
+ */
 import { subscribe } from 'node:diagnostics_channel';
 
 const { dist, tool, scenario, url, unrelated, directory, options = {} } = JSON.parse(process.argv[2]);

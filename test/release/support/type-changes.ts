@@ -4,7 +4,7 @@
  * both directions, ignores removed options, and rejects every class with private fields.
  *
  * New members, optional parameters, overloads and variants of a tagged union, such as error codes, are compatible.
- * Type parameters count as their constraints, so `test/client/typed-results.ts` checks what calls infer.
+ * Type parameters count as their constraints, so `test/client/package/typed-results.ts` checks what calls infer.
  */
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
@@ -18,7 +18,7 @@ type Role = 'input' | 'output';
 
 /**
  * 0.2 made these tuples, which refused the plain arrays of programs for 0.1. No type suits both, so they are arrays with
- * typed positions. `test/client/typed-results.ts` has the uses of each release that must compile.
+ * typed positions. `test/client/package/typed-results.ts` has the uses of each release that must compile.
  */
 const formerTuples = /^996b77d4 [^:]* (BatchResultsOf|BranchResultOf\.results|TxnResultOf): was /;
 

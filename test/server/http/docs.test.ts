@@ -1,4 +1,7 @@
-/** The page at `/docs`, and the requests that it prefills. `process/api-viewer.test.ts` runs it in a browser. */
+/**
+ * The page at `/docs`, and the requests that it prefills. `process/console/api-viewer.long.test.ts` runs it in a
+ * browser.
+ */
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { canTry, forViewer, type ViewedDocument } from '../../../src/console/api-viewer/document.ts';
 import { openApiDocument } from '../../../src/api/openapi/document.ts';

@@ -1,4 +1,7 @@
-/** `keep_lease` on PUT, and `keepLease` in batches and transactions. `client/ranges.test.ts` shows their effect. */
+/**
+ * `keep_lease` on PUT, and `keepLease` in batches and transactions. `client/transactions/ranges.long.test.ts` shows
+ * their effect.
+ */
 import { expect, test } from 'vitest';
 import { expectProblem } from './expect-response.ts';
 import { put, startServer } from './json-requests.ts';

@@ -120,7 +120,10 @@ function stepOf(request: KvRequest): string {
     : request.type;
 }
 
-/** `client` leads partition 1 but takes three rounds, as `other` does. `two-rounds.test.ts` has the other protocol. */
+/**
+ * `client` leads partition 1 but takes three rounds, as `other` does. `two-rounds.long-simulated.test.ts` has the other
+ * protocol.
+ */
 export async function start(
   options: NodesOptions = {},
 ): Promise<{ nodes: Nodes; client: Client; other: Client; keys: [string, string, string] }> {

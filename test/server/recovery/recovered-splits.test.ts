@@ -1,4 +1,6 @@
-/** Forced recovery during and after a split. `test/process/split-recovery.test.ts` runs it on real nodes. */
+/**
+ * Forced recovery during and after a split. `test/process/recovery/split-recovery.long.test.ts` runs it on real nodes.
+ */
 import { expect, test } from 'vitest';
 import { decisionLines } from '../../../src/cli/recover/lines.ts';
 import { decodeCommand, encodeCommand } from '../../../src/core/kv/command.ts';

@@ -1,4 +1,7 @@
-/** The patches in `src/testing/sim/mutants/` still fit the code. `test/seeded-bugs.test.ts` checks what they do. */
+/**
+ * The patches in `src/testing/sim/mutants/` still fit the code. `test/seeded-bugs.long-simulated.test.ts` checks what
+ * they do.
+ */
 import ts from 'typescript';
 import { describe, expect, test } from 'vitest';
 import { mutants, seededBugs } from '../../../src/testing/sim/mutants/mutants.ts';

@@ -1,4 +1,7 @@
-/** A short simulation for the everyday suite. `simulation.test.ts` has the long runs and the regression seeds. */
+/**
+ * A short simulation for the everyday suite. `simulation.long-simulated.test.ts` has the long runs and the regression
+ * seeds.
+ */
 import { expect, test } from 'vitest';
 import { run } from '../../cli/program.ts';
 

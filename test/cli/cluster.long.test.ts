@@ -1,0 +1,359 @@
+/** The cluster management commands, run as a user runs them against a scripted node. */
+import { afterEach, describe, expect, it } from 'vitest';
+import type { ErrorCode } from '../../src/api/errors.ts';
+import { startFront } from '../server/http/start-front.ts';
+import { ok, refusal, startStub, type Script, type StubNode } from '../client/support/stub-node.ts';
+import { run, type Finished } from './program.ts';
+
+const toClose: StubNode[] = [];
+afterEach(async () => {
+  for (const one of toClose.splice(0)) await one.close();
+});
+
+/** Runs the command against a node with this script, and also returns the node's requests. */
+async function flotilla(words: readonly string[], script: Script): Promise<Finished & { readonly asked: string[] }> {
+  const node = await startStub(script);
+  toClose.push(node);
+  const finished = await run([...words, '--server', node.url]);
+  const asked = node.requests.map(({ method, url, body }) => `${method} ${url.pathname}${url.search} ${body}`.trim());
+  return { ...finished, asked };
+}
+
+const done = { code: 0, stderr: '' };
+const plan = {
+  moves: [
+    { partition: 3, from: 'n1', to: 'n4', bytes: 2048 },
+    { partition: 4, from: null, to: 'n4', bytes: 999_950 },
+    { partition: 5, from: 'n2', to: null, bytes: 7 },
+  ],
+  replicas: 2,
+  bytes: 1_001_998,
+  fraction: 0.25,
+  ideal: 0.2,
+  risks: ['zone a has one node'],
+};
+const planText =
+  'partition 3: n1 -> n4, 2.0 kB\n' +
+  'partition 4: add a replica on n4, 1.0 MB\n' +
+  'partition 5: remove the replica on n2\n' +
+  '2 replicas move, 1.0 MB: 25.0% of all replicas; the minimum is 20.0%.\n' +
+  'risk: zone a has one node\n';
+const planned: Script = () => ({ ...ok({ plan }), status: 202 });
+
+const add = ['node', 'add', 'n4', '--http', 'http://h:1', '--peer', 'h:2'];
+
+describe('node add', () => {
+  it('sends the node as described, prints the plan and says how to follow it', async () => {
+    const labelled = [...add, '--label', 'zone=a', '--label', 'note=x=y', '--weight', '0.5'];
+    const ran = await flotilla(labelled, planned);
+    expect(ran).toMatchObject(done);
+    expect(ran.stdout).toBe(`${planText}n4 is joining. Follow progress with: flotilla ops\n`);
+    const labels = '{"zone":"a","note":"x=y"}';
+    expect(ran.asked).toEqual([
+      `POST /v1/cluster/nodes {"nodeId":"n4","http":"http://h:1","peer":"h:2","labels":${labels},"weight":0.5}`,
+    ]);
+  });
+
+  it('only shows the plan in a dry run', async () => {
+    const ran = await flotilla([...add, '--dry-run'], planned);
+    expect(ran).toMatchObject(done);
+    expect(ran.stdout).toBe(`${planText}Dry run: nothing was changed.\n`);
+    expect(ran.asked[0]).toMatch(/^POST \/v1\/cluster\/nodes\?dry_run=true \{"nodeId":"n4",/);
+  });
+
+  it('prints the plan as JSON', async () => {
+    const { stdout, code } = await flotilla([...add, '--json'], planned);
+    expect(code).toBe(0);
+    expect(JSON.parse(stdout)).toEqual(plan);
+  });
+});
+
+describe.each(['drain', 'remove'])('node %s', (name) => {
+  it('prints the plan, and says that the node is drained first', async () => {
+    const ran = await flotilla(['node', name, 'n2'], planned);
+    expect(ran).toMatchObject(done);
+    expect(ran.stdout).toBe(
+      `${planText}n2 is draining and will leave the cluster once it holds no replicas. Follow progress with: flotilla ops\n`,
+    );
+    expect(ran.asked).toEqual(['DELETE /v1/cluster/nodes/n2']);
+    const dry = await flotilla(['node', name, 'n2', '--dry-run'], planned);
+    expect(dry.stdout).toBe(`${planText}Dry run: nothing was changed.\n`);
+    expect(dry.asked).toEqual(['DELETE /v1/cluster/nodes/n2?dry_run=true']);
+  });
+});
+
+describe('rebalance', () => {
+  it('prints the plan, and what follows it', async () => {
+    const ran = await flotilla(['rebalance'], planned);
+    expect(ran).toMatchObject(done);
+    expect(ran.stdout).toBe(
+      `${planText}Leaders are rebalanced after any moves finish. Follow progress with: flotilla ops\n`,
+    );
+    expect(ran.asked).toEqual(['POST /v1/cluster/rebalance']);
+  });
+
+  it('only shows the plan in a dry run', async () => {
+    const ran = await flotilla(['rebalance', '--dry-run'], planned);
+    expect(ran.stdout).toBe(`${planText}Dry run: nothing was changed.\n`);
+    expect(ran.asked).toEqual(['POST /v1/cluster/rebalance?dry_run=true']);
+  });
+});
+
+describe('a plan', () => {
+  it('says so if nothing moves', async () => {
+    const nothing = { moves: [], replicas: 0, bytes: 0, fraction: 0, ideal: 0, risks: [] };
+    const { stdout } = await flotilla(['node', 'drain', 'n2', '--dry-run'], () => ok({ plan: nothing }));
+    expect(stdout).toBe('No replica moves.\nDry run: nothing was changed.\n');
+  });
+
+  it('is truncated if it is long, except as JSON', async () => {
+    const moves = Array.from({ length: 42 }, (_, partition) => ({ partition, from: 'n1', to: 'n2', bytes: 1 }));
+    const long: Script = () => ok({ plan: { ...plan, moves, replicas: 42, bytes: 42 } });
+    const lines = (await flotilla(['node', 'drain', 'n1', '--dry-run'], long)).stdout.split('\n');
+    expect(lines.slice(39, 42)).toEqual([
+      'partition 39: n1 -> n2, 1 B',
+      'and 2 more',
+      '42 replicas move, 42 B: 25.0% of all replicas; the minimum is 20.0%.',
+    ]);
+    const json = JSON.parse((await flotilla(['node', 'drain', 'n1', '--json'], long)).stdout) as typeof plan;
+    expect(json.moves).toHaveLength(42);
+  });
+});
+
+const nodes = [
+  { nodeId: 'n1', http: 'http://h:1', peer: 'h:2', labels: { zone: 'a' }, state: 'up', leads: 2, replicas: 3 },
+  { nodeId: 'node-22', http: 'http://h:3', peer: 'h:4', labels: {}, state: 'draining', leads: 0, replicas: 1 },
+];
+const replicas = [
+  { nodeId: 'n1', role: 'leader', matchIndex: 9, lag: 0, state: 'ok' },
+  { nodeId: 'n2', role: 'follower', matchIndex: 5, lag: 4, state: 'ok' },
+  { nodeId: 'n3', role: 'follower', matchIndex: 0, lag: 9, state: 'in_doubt' },
+  { nodeId: 'n4', role: 'learner', matchIndex: 9, lag: 0, state: 'ok' },
+];
+const partition = { range: [0, 9], epoch: 1, term: 7, commitIndex: 9, appliedIndex: 9, replicas };
+const partitions = [
+  { ...partition, id: 1, leader: 'n1', keys: 12, bytes: 3400 },
+  { ...partition, id: 2, leader: null },
+];
+const cluster: Script = ({ url }) =>
+  ok(url.pathname === '/v1/cluster' ? { clusterId: 'c', name: 'x', partitions: 2, epoch: 1, nodes } : partitions);
+
+describe('the lists', () => {
+  it('show the nodes', async () => {
+    const ran = await flotilla(['node', 'ls'], cluster);
+    expect(ran).toMatchObject(done);
+    expect(ran.stdout).toBe(
+      'node     state     API         peer  leads  replicas  labels\n' +
+        'n1       up        http://h:1  h:2   2      3         zone=a\n' +
+        'node-22  draining  http://h:3  h:4   0      1\n',
+    );
+    expect(JSON.parse((await flotilla(['node', 'ls', '--json'], cluster)).stdout)).toEqual(nodes);
+  });
+
+  it('show the partitions and their lagging replicas', async () => {
+    const ran = await flotilla(['partition', 'ls'], cluster);
+    expect(ran).toMatchObject(done);
+    const members = 'n1, n2 (4 behind), n3 (in doubt), n4 (learner)';
+    expect(ran.stdout).toBe(
+      'partition  leader  term  keys  bytes   replicas\n' +
+        `1          n1      7     12    3.4 kB  ${members}\n` +
+        `2          none    7     ?     ?       ${members}\n`,
+    );
+    expect(JSON.parse((await flotilla(['partition', 'ls', '--json'], cluster)).stdout)).toEqual(partitions);
+  });
+
+  it('show the lag of a replica that has not answered its leader as unknown, not as the whole log', async () => {
+    const silent = { role: 'follower', matchIndex: 0, lag: 9 };
+    const followers = [
+      { ...silent, nodeId: 'n2', state: 'ok' },
+      { ...silent, nodeId: 'n3', state: 'unreachable' },
+    ];
+    const listed = await flotilla(['partition', 'ls'], () => ok([{ ...partitions[0], replicas: followers }]));
+    expect(listed.stdout).toContain('n2 (lag unknown), n3 (unreachable)\n');
+    const move = { partition: 3, reason: 'join', from: ['n1'], to: ['n4'], step: 'catch_up', progress: 0, lag: 9 };
+    const moving = await flotilla(['ops'], () => ok({ operations: [{ ...move, since: '2026-01-02T03:04:05.006Z' }] }));
+    expect(moving.stdout).toMatch(/catch up +0% +unknown /);
+  });
+
+  it('show replica moves and what blocks them', async () => {
+    const since = '2026-01-02T03:04:05.006Z';
+    const move = { partition: 3, reason: 'join', from: ['n1'], to: ['n4'], step: 'catch_up', progress: 0.999, lag: 12 };
+    const held = { ...move, partition: 12, from: [], step: 'waiting', progress: 0, since, blockedBy: 'n4 is down' };
+    const moving: Script = () => ok({ operations: [{ ...move, since }, held] });
+    const ran = await flotilla(['ops'], moving);
+    expect(ran).toMatchObject({ ...done, asked: ['GET /v1/cluster/operations'] });
+    expect(ran.stdout).toBe(
+      'partition  reason  from  to  step      done  lag  since                     blocked by\n' +
+        '3          join    n1    n4  catch up  99%   12   2026-01-02T03:04:05.006Z\n' +
+        '12         join          n4  waiting   0%    12   2026-01-02T03:04:05.006Z  n4 is down\n',
+    );
+    expect(JSON.parse((await flotilla(['ops', '--json'], moving)).stdout)).toEqual([{ ...move, since }, held]);
+    expect((await flotilla(['ops'], () => ok({ operations: [] }))).stdout).toBe('nothing moves\n');
+  });
+});
+
+it('a removed node is listed, but not counted as a member', async () => {
+  const gone = { ...nodes[1], nodeId: 'n3', state: 'removed', replicas: 0 };
+  const status: Script = ({ url }) =>
+    url.pathname === '/v1/cluster/operations'
+      ? ok({ operations: [] })
+      : ok(url.pathname === '/v1/cluster' ? { clusterId: 'c', name: 'x', nodes: [...nodes, gone] } : partitions);
+  const { stdout } = await flotilla(['status'], status);
+  expect(stdout.split('\n')[0]).toBe('cluster x: 1 of 2 nodes up, 2 partitions');
+  expect(stdout).toMatch(/^ {2}n3 +removed /m);
+});
+
+it('all cluster commands work against the real HTTP server', async () => {
+  const front = await startFront();
+  const at = (...words: string[]): Promise<Finished> => run([...words, '--server', front.baseUrl]);
+  const ran = await Promise.all([
+    at(...add, '--label', 'zone=a', '--weight', '2'),
+    at('node', 'remove', 'n2', '--dry-run'),
+    at('node', 'ls'),
+    at('partition', 'ls'),
+    at('partition', 'transfer', '1', 'n2'),
+    at('ops'),
+  ]);
+  const absent = await at('partition', 'transfer', '9', 'n2');
+  const { seenChanges } = front.node;
+  await front.close();
+  expect(ran).toMatchObject(ran.map(() => done));
+  expect(ran[4].stdout).toBe('partition 1 is led by n2 in term 8\n');
+  expect(absent).toMatchObject({ code: 3, stderr: 'flotilla: no such partition\n' });
+  const node = { nodeId: 'n4', http: 'http://h:1', peer: 'h:2', labels: { zone: 'a' }, weight: 2 };
+  expect(seenChanges.toSorted((one, other) => Number(one.dryRun) - Number(other.dryRun))).toMatchObject([
+    { change: { type: 'add_node', node }, dryRun: false },
+    { change: { type: 'remove_node', nodeId: 'n2' }, dryRun: true },
+  ]);
+});
+
+describe('partition transfer', () => {
+  it('prints the new leader', async () => {
+    const moved: Script = () => ok({ id: 3, leader: 'n2', term: 8 });
+    const ran = await flotilla(['partition', 'transfer', '3', 'n2'], moved);
+    expect(ran).toMatchObject({ ...done, stdout: 'partition 3 is led by n2 in term 8\n' });
+    expect(ran.asked).toEqual(['POST /v1/cluster/partitions/3/leader {"nodeId":"n2"}']);
+    const json = await flotilla(['partition', 'transfer', '3', 'n2', '--json'], moved);
+    expect(JSON.parse(json.stdout)).toEqual({ partition: 3, leader: 'n2', term: 8 });
+  });
+});
+
+describe('a refusal', () => {
+  const drain = ['node', 'drain', 'n2'];
+  const cases: readonly [readonly string[], ErrorCode, number][] = [
+    [add, 'change_refused', 4],
+    [drain, 'change_refused', 4],
+    [drain, 'not_found', 3],
+    [add, 'invalid_request', 2],
+    [['partition', 'transfer', '77', 'n2'], 'not_found', 3],
+    [['partition', 'transfer', '1', 'n9'], 'invalid_request', 2],
+    [['ops', '--timeout', '20s'], 'no_leader', 5],
+    [[...drain, '--timeout', '20s'], 'no_leader', 5],
+    [['partition', 'transfer', '1', 'n2', '--timeout', '20s'], 'leader_not_moved', 5],
+  ];
+  it.each(cases)('of %j with %s gives its exit code and reason', async (words, code, exitCode) => {
+    // The wait exceeds the timeout, so the command gives up at once.
+    const ran = await flotilla(words, () => refusal(code, { 'Retry-After': '30' }));
+    expect(ran).toMatchObject({ code: exitCode, stdout: '', stderr: `flotilla: The stub says ${code}.\n` });
+  });
+
+  it('says if the change may have been committed', async () => {
+    for (const script of [() => refusal('outcome_unknown'), () => undefined]) {
+      const ran = await flotilla(drain, script);
+      expect(ran).toMatchObject({ code: 5, stdout: '' });
+      expect(ran.stderr).toMatch(
+        /^flotilla: .* The change may have been committed\. Check the cluster status before .*\n$/,
+      );
+      expect(ran.asked).toHaveLength(1);
+    }
+  });
+});
+
+describe('a usage error', () => {
+  const wrong: readonly [readonly string[], string][] = [
+    [['node', 'add', 'n4', '--peer', 'h:2'], "flotilla: required option '--http <url>' not specified"],
+    [['node', 'add', 'n4', '--http', 'http://h:1'], "flotilla: required option '--peer <host:port>' not specified"],
+    [[...add, '--label', 'zone'], "flotilla: option '--label <name=value>' argument 'zone' is invalid."],
+    [[...add, '--weight', '0'], "flotilla: option '--weight <number>' argument '0' is invalid."],
+    [[...add, '--weight', '1001'], "flotilla: option '--weight <number>' argument '1001' is invalid."],
+    [['node', 'drain'], "flotilla: missing required argument 'nodeId'"],
+    [['partition', 'transfer', 'p1', 'n2'], "flotilla: command-argument value 'p1' is invalid for argument 'id'."],
+    [['partition', 'transfer', '01', 'n2'], "flotilla: command-argument value '01' is invalid for argument 'id'."],
+    [['partition', 'transfer', '1'], "flotilla: missing required argument 'nodeId'"],
+    [['node', 'lss'], "flotilla: unknown command 'lss'"],
+  ];
+  it.each(wrong)('gives exit code 2 and sends no request: %j', async (words, message) => {
+    const ran = await flotilla(words, planned);
+    expect(ran).toMatchObject({ code: 2, stdout: '', asked: [] });
+    expect(ran.stderr.startsWith(message)).toBe(true);
+  });
+});
+
+describe('upgrade', () => {
+  const n1 = { nodeId: 'n1', reachable: true, supportedLevel: 2, promisedLevel: 1, activeLevel: 1 };
+  const pending = {
+    state: 'pending',
+    activeLevel: 1,
+    supportedLevel: 2,
+    features: [{ name: 'touch', level: 2, enabled: false }],
+    nodes: [n1, { nodeId: 'n2', reachable: false, supportedLevel: null, promisedLevel: null, activeLevel: null }],
+    blockers: ['n2 is unreachable'],
+  };
+
+  it('status shows the levels and what blocks finalizing', async () => {
+    expect(await flotilla(['upgrade', 'status'], () => ok(pending))).toMatchObject({
+      ...done,
+      asked: ['GET /v1/cluster/upgrade'],
+      stdout:
+        'Feature level 1 is active. This version supports level 2.\n' +
+        'node  supported  promised  active\n' +
+        'n1    2          1         1\n' +
+        'n2    -          -         -\n' +
+        'not enabled: touch\n' +
+        'blocked: n2 is unreachable\n' +
+        'The upgrade is not finalized.\n',
+    });
+    const ready = await flotilla(['upgrade', 'status'], () => ok({ ...pending, nodes: [n1], blockers: [] }));
+    expect(ready.stdout).toMatch(/Complete it with: flotilla upgrade finalize\n$/);
+  });
+
+  it('finalize prints the new status, also as JSON', async () => {
+    const finalized = { ...pending, state: 'finalized', activeLevel: 2, features: [], blockers: [] };
+    const ran = await flotilla(['upgrade', 'finalize', '--json'], () => ok(finalized));
+    expect(ran).toMatchObject({ ...done, asked: ['POST /v1/cluster/upgrade/finalize'] });
+    expect(JSON.parse(ran.stdout)).toEqual(finalized);
+  });
+
+  it('explains the error of a node that predates feature levels', async () => {
+    const ran = await flotilla(['upgrade', 'status'], () => refusal('route_not_found'));
+    expect(ran.code).not.toBe(0);
+    expect(ran.stderr).toContain('has not been upgraded yet');
+  });
+});
+
+describe('replicas', () => {
+  const statusWith =
+    (replication: object | undefined): Script =>
+    ({ url }) =>
+      ok(url.pathname === '/v1/cluster' ? { clusterId: 'c', name: 'dev', nodes: [], replication } : []);
+
+  it('shows the target and the achieved factor separately', async () => {
+    const ran = await flotilla(['replicas'], statusWith({ target: 3, achieved: 1, pending: 5 }));
+    expect(ran).toMatchObject({ ...done, stdout: 'replication factor: target 3, achieved 1, 5 partitions to go\n' });
+  });
+
+  it('says so if the node is too old to report them', async () => {
+    const ran = await flotilla(['replicas'], statusWith(undefined));
+    expect([ran.code, ran.stderr]).toEqual([1, expect.stringContaining('has not been upgraded')]);
+  });
+
+  it('prints the plan of a dry run', async () => {
+    const ran = await flotilla(['replicas', '5', '--dry-run'], planned);
+    expect(ran).toMatchObject({ ...done, stdout: `${planText}Dry run: nothing was changed.\n` });
+    expect(ran.asked).toEqual(['PUT /v1/cluster/replicas?dry_run=true {"factor":5}']);
+  });
+
+  it.each(['2', '--dry-run'])('rejects "replicas %s" without contacting a node', async (word) => {
+    expect(await flotilla(['replicas', word], planned)).toMatchObject({ code: 2, asked: [] });
+  });
+});

@@ -1,0 +1,177 @@
+/** `flotilla del`, and the messages for a missing key and an invalid transaction. */
+import { spawn } from 'node:child_process';
+import { text } from 'node:stream/consumers';
+import { fileURLToPath } from 'node:url';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { connect, type Store } from '../../src/client/connect.ts';
+import { startCluster, type TestCluster } from '../../src/testing/cluster.ts';
+import { ok, refusal, startStub } from '../client/support/stub-node.ts';
+import { run, type Finished } from './program.ts';
+
+let cluster: TestCluster;
+let store: Store;
+beforeAll(async () => {
+  cluster = await startCluster({ nodes: 1, partitions: 4 });
+  store = connect(cluster.nodes[0]!.url, { timeoutMs: 30_000 });
+});
+afterAll(async () => {
+  await store.close();
+  await cluster.close();
+});
+
+interface Setting {
+  /** The streams that are a terminal. */
+  readonly terminal?: readonly string[];
+  readonly input?: string;
+  readonly server?: string;
+}
+
+function flotilla(words: readonly string[], setting: Setting = {}): Promise<Finished> {
+  const { terminal = [], input = '', server = cluster.nodes[0]!.url } = setting;
+  const NODE_OPTIONS = `--import=data:text/javascript,${terminal.map((name) => `process.${name}.isTTY=true;`).join('')}`;
+  return run([...words, '--timeout', '30s'], {
+    environment: { FLOTILLA_SERVER: server, NODE_OPTIONS },
+    input,
+    detached: true,
+  });
+}
+
+const terminal = ['stdin', 'stdout', 'stderr'];
+const setAll = (...keys: string[]) => Promise.all(keys.map((key) => store.set(key, 'v')));
+
+describe('several keys', () => {
+  it('are all deleted, each once', async () => {
+    const keys = Array.from({ length: 600 }, (_, n) => `many/${n}`);
+    await setAll(...keys, 'many/kept');
+    expect(await flotilla(['del', ...keys, 'many/0'])).toEqual({ code: 0, stdout: 'deleted 600 keys\n', stderr: '' });
+    expect(await store.count('many/')).toBe(1);
+  });
+
+  it('are deleted despite a missing one, which is reported', async () => {
+    await setAll('some/1', 'some/3');
+    const { code, stdout, stderr } = await flotilla(['del', 'some/1', 'some/2', 'some/3', '--json']);
+    expect([code, stderr]).toEqual([3, 'flotilla: nothing is stored under "some/2"\n']);
+    expect(JSON.parse(`[${stdout.trimEnd().replaceAll('\n', ',')}]`)).toMatchObject([
+      { key: 'some/1', deleted: true },
+      { key: 'some/3', deleted: true },
+    ]);
+  });
+
+  it('report what was deleted when one fails', async () => {
+    await setAll('partly');
+    const { code, stdout, stderr } = await flotilla(['del', 'k'.repeat(2000), 'partly']);
+    expect([code, stdout]).toEqual([2, 'deleted 1 key\n']);
+    expect(stderr).toContain('1024');
+  });
+
+  it.each([[['b', '--if-match', '*']], [['b', '--prefix']], [['']], [['--dry-run', '--if-match', '*']]])(
+    'del guarded %j is refused before any delete',
+    async (words) => {
+      await setAll('guarded');
+      expect(await flotilla(['del', 'guarded', ...words])).toMatchObject({ code: 2, stdout: '' });
+      expect(await store.has('guarded')).toBe(true);
+    },
+  );
+});
+
+describe('a prefix delete', () => {
+  const words = ['del', '--prefix', 'c'];
+  const question =
+    'Deleting in 10 s unless you answer.\nDelete 2 keys with the prefix "c" ("c/a" to "config/x")? [y/N] ';
+
+  it.each<[string[], Setting, string]>([
+    [[], { terminal, input: 'Y\n' }, question],
+    [['--yes'], { terminal }, ''],
+    [[], { terminal: ['stdin', 'stderr'] }, ''],
+    [[], { terminal: ['stdout', 'stderr'] }, ''],
+  ])('with %j and %j deletes', async (flags, setting, asked) => {
+    await setAll('c/a', 'config/x');
+    const stdout = `${asked}deleted 2 keys\n`;
+    expect(await flotilla([...words, ...flags], setting)).toEqual({ code: 0, stdout, stderr: '' });
+  });
+
+  // `script` provides a terminal, as `ssh -t` does, and nothing is ever typed on it.
+  it.concurrent.for([
+    ['a script', 'sh -c', '', /Deleting in 10 s[^]*deleted 1 key[^]*code 0/, 0],
+    [
+      'a command typed at a shell',
+      'bash --norc -ic',
+      '',
+      /^(?![^]*Deleting)[^]*\[y\/N\][^]*nothing was deleted[^]*code 1/,
+      1,
+    ],
+    ['a background job', 'bash --norc -ic', '& wait $!', /^[^?]*deleted 1 key[^]*code 0/, 0],
+  ] as const)('never waits forever in %s', async ([name, shell, suffix, output, left], { expect, onTestFinished }) => {
+    const prefix = `unattended/${name.replaceAll(' ', '-')}/`;
+    await setAll(`${prefix}key`);
+    const command = `${process.execPath} dist/flotilla.js del --prefix ${prefix} --timeout 30s ${suffix}; echo code $?`;
+    const terminal = spawn('script', ['-qc', `${shell} '${command}'`, '/dev/null'], {
+      cwd: fileURLToPath(new URL('../..', import.meta.url)),
+      env: { ...process.env, FLOTILLA_SERVER: cluster.nodes[0]!.url, npm_command: '' },
+    });
+    onTestFinished(() => void terminal.kill('SIGKILL'));
+    expect(await text(terminal.stdout)).toMatch(output);
+    expect(await store.count(prefix)).toBe(left);
+  });
+
+  it('does not ask if there is no key', async () => {
+    expect((await flotilla(['del', '--prefix', 'none'], { terminal })).stdout).toBe('deleted 0 keys\n');
+  });
+
+  it.each(['\n', 'yesterday\n', ''])('deletes nothing after the answer %j', async (input) => {
+    await setAll('c/a', 'config/x');
+    const stderr = 'flotilla: nothing was deleted\n';
+    expect(await flotilla(words, { terminal, input })).toEqual({ code: 1, stdout: question, stderr });
+    expect(await store.count('c')).toBe(2);
+  });
+
+  it('only counts with --dry-run, as does a delete of keys', async () => {
+    await setAll('c/a', 'config/x');
+    expect((await flotilla([...words, '--dry-run'], { terminal })).stdout).toBe('would delete 2 keys\n');
+    const { stdout } = await flotilla([...words, '--dry-run', '--json']);
+    expect(JSON.parse(stdout)).toEqual({ prefix: 'c', count: 2, dryRun: true });
+    expect(await flotilla(['del', 'c/a', 'c/b', '--dry-run'])).toMatchObject({
+      code: 3,
+      stdout: 'would delete 1 key\n',
+    });
+    expect(await store.count('c')).toBe(2);
+  });
+
+  it('counts on a node that has no route for it', async () => {
+    const items = ['c1', 'c2', 'c3'].map((key) => ({ key, revision: 1, etag: '"1-1"' }));
+    const stub = await startStub(({ url }) => (url.pathname === '/v1/kv' ? ok({ items }) : refusal('route_not_found')));
+    onTestFinished(() => stub.close());
+    expect((await flotilla([...words, '--dry-run'], { server: stub.url })).stdout).toBe('would delete 3 keys\n');
+  });
+
+  it('asks without a count if the token may not read', async () => {
+    const stub = await startStub(({ method }) => (method === 'DELETE' ? ok({ deleted: 5 }) : refusal('forbidden')));
+    onTestFinished(() => stub.close());
+    const { stdout } = await flotilla(words, { server: stub.url, terminal, input: 'yes\n' });
+    expect(stdout).toMatch(/cannot list the keys.*\[y\/N\] deleted 5 keys\n$/);
+  });
+});
+
+it.each<[string[], Setting, string]>([
+  [['get', 'c/'], {}, 'flotilla scan c/'],
+  [['del', 'user:*'], {}, 'flotilla scan user:'],
+  [['touch', "it's/", '1h'], {}, String.raw`flotilla scan 'it'\''s/'`],
+  [['get', 'conf'], { terminal }, 'flotilla scan conf'],
+])('the message of %j for a missing key points to scan', async (words, setting, command) => {
+  const { code, stderr } = await flotilla(words, setting);
+  const advice = `To list the keys with a prefix, run: ${command}`;
+  expect([code, stderr]).toEqual([3, `flotilla: there is no key ${JSON.stringify(words[1])}. ${advice}\n`]);
+});
+
+it.each<[object, string]>([
+  [{ then: [{ op: 'put', key: 'k', value: { a: 1 } }] }, 'value must be a JSON string'],
+  [{ compare: [{ key: 5, exists: true }] }, 'key must be a JSON string'],
+  [{ then: [{ op: 'increment', key: 'k', by: 'one' }] }, 'by must be an integer'],
+  [{ then: [{ op: 'increment', key: 'k', by: 1.5 }] }, 'by must be an integer'],
+  [{ then: [{ op: 'put', key: 'k', value: '', lease: 5 }] }, 'lease must be the id of a lease'],
+  [{ then: [{ op: 'put', key: 'k', value: '\ud800' }] }, 'valid Unicode'],
+])('txn explains %j in terms of JSON', async (transaction, message) => {
+  const { code, stderr } = await flotilla(['txn', JSON.stringify(transaction)]);
+  expect([code, stderr]).toEqual([2, expect.stringContaining(message)]);
+  expect(stderr).not.toMatch(/Uint8Array|bigint|store\./);
+});

@@ -1,0 +1,111 @@
+/** How the client fetches the pages of a scan: in binary form where a node offers it, and in growing sizes. */
+import { afterEach, describe, expect, it } from 'vitest';
+import { binaryPageType } from '../../../src/api/binary-page.ts';
+import { connect, type ScanOptions, type Store } from '../../../src/client/connect.ts';
+import { send } from '../../server/http/http-client.ts';
+import { startFront } from '../../server/http/start-front.ts';
+import { ok, refusal, startStub, type Script } from '../support/stub-node.ts';
+
+const toClose: { close(): Promise<void> }[] = [];
+afterEach(async () => {
+  for (const one of toClose.splice(0).reverse()) await one.close();
+});
+
+function closing<Open extends { close(): Promise<void> }>(open: Open): Open {
+  toClose.push(open);
+  return open;
+}
+
+async function stubbed(script: Script) {
+  const node = closing(await startStub(script));
+  return { node, store: closing(connect(node.url)) };
+}
+
+async function all(store: Store, options: ScanOptions = {}): Promise<object[]> {
+  const items: object[] = [];
+  for await (const item of store.scan(options)) items.push(item);
+  return items;
+}
+
+describe.each([true, false])('a binary page, with fastPath %s,', (fastPath) => {
+  async function start() {
+    const { baseUrl } = closing(await startFront({ limits: { fastPath } }));
+    const store = closing(connect(baseUrl));
+    await store.set('a', '');
+    await store.set('b/1', 'in a folder');
+    await store.set('\ufeff\ufffd🚢', 'text', { ttl: '1h', contentType: 'text/csv' });
+    await store.set(Buffer.of(0xff), Buffer.of(0xfe, 0));
+    return { baseUrl, store };
+  }
+
+  it('is sent only on request', async () => {
+    const { baseUrl } = await start();
+    const typeFor = async (accept: string) =>
+      (await send(baseUrl, { path: '/v1/kv', headers: { Accept: accept } })).headers['content-type'];
+    expect([await typeFor('*/*'), await typeFor(binaryPageType)]).toEqual(['application/json', binaryPageType]);
+  });
+
+  it.each<object>([{}, { keysOnly: true }, { metadata: true }, { delimiter: '/', reverse: true }, { pageSize: 1 }])(
+    'lists what the JSON of an earlier node does: %j',
+    async (options) => {
+      const { baseUrl, store } = await start();
+      const earlier = await stubbed(({ url }) => (response) => {
+        void send(baseUrl, { path: url.pathname + url.search }).then(({ body }) =>
+          response.writeHead(200, ok({}).headers).end(body),
+        );
+      });
+      const [binary, json] = [await all(store, options), await all(earlier.store, options)];
+      expect(earlier.node.requests[0]?.headers.accept).toContain(binaryPageType);
+      expect(binary).toHaveLength(4);
+      expect(JSON.stringify(binary)).toBe(JSON.stringify(json));
+      const fieldsOf = (item: object) => Object.entries(item).filter(([, field]) => typeof field !== 'function');
+      expect(binary.map(fieldsOf)).toEqual(json.map(fieldsOf));
+    },
+  );
+
+  it('is not kept in memory by one of its entries', async () => {
+    const { store } = await start();
+    await store.set('large', Buffer.alloc(100_000));
+    const { entries } = await store.page();
+    expect(entries.at(-1)?.value.buffer.byteLength).toBeLessThan(100_000);
+  });
+});
+
+it('a malformed binary page is an error', async () => {
+  const { store } = await stubbed(() => ({
+    ...ok({}),
+    headers: { ...ok({}).headers, 'Content-Type': binaryPageType },
+  }));
+  await expect(all(store)).rejects.toMatchObject({ code: 'unexpected_answer', outcome: 'not_applied' });
+});
+
+describe('the pages of a long scan', () => {
+  /** The limits of the first requests to a node with endless keys. */
+  async function limitsOf(options: ScanOptions, { valueBytes = 1, scanKeysMax = 10_000 } = {}): Promise<number[]> {
+    const item = { key: 'k', value: 'v'.repeat(valueBytes), revision: 1, etag: '"1-1"' };
+    const limits: number[] = [];
+    const { store } = await stubbed(({ url }) => {
+      const limit = Number(url.searchParams.get('limit'));
+      limits.push(limit);
+      if (limit > scanKeysMax) return refusal('invalid_request');
+      return ok({ items: Array(limit).fill(item), cursor: limits.length < 6 ? 'more' : undefined });
+    });
+    await all(store, options);
+    return limits;
+  }
+
+  it('double, up to a number of items and of bytes', async () => {
+    expect(await limitsOf({})).toEqual([100, 200, 400, 800, 1000, 1000]);
+    expect(await limitsOf({}, { valueBytes: 1000 })).toEqual([100, 200, 248, 248, 248, 248]);
+    expect(await limitsOf({}, { valueBytes: 4000 })).toEqual(Array(6).fill(100));
+  });
+
+  it('keep a size that the application has set, and its limit', async () => {
+    expect(await limitsOf({ pageSize: 100 })).toEqual(Array(6).fill(100));
+    expect(await limitsOf({ limit: 350 })).toEqual([100, 200, 50]);
+  });
+
+  it('return to the first size if the node refuses a larger one', async () => {
+    expect(await limitsOf({}, { scanKeysMax: 300 })).toEqual([100, 200, 400, 100, 100, 100]);
+  });
+});

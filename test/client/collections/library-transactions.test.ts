@@ -1,0 +1,104 @@
+/** A write of a collection or queue never misses its transaction silently. */
+import { randomUUID } from 'node:crypto';
+import { beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { z } from 'zod';
+import { collection } from '../../../src/client/collections/collection.ts';
+import { connect, type Store, type Tx } from '../../../src/client/connect.ts';
+import { queue } from '../../../src/client/queue/queue.ts';
+import { startCluster } from '../../../src/testing/cluster.ts';
+import { useStore } from '../support/store-setup.ts';
+
+interface Writer {
+  readonly alone: (id: string) => Promise<unknown>;
+  readonly within: (tx: Tx, id: string, value?: unknown) => Promise<unknown>;
+  readonly count: () => Promise<number>;
+}
+
+const schema = z.object({ n: z.number() });
+const writers: Record<string, (store: Store) => Writer> = {
+  queue(store) {
+    const jobs = queue(store, 'own', { schema });
+    return {
+      alone: (id) => jobs.add({ n: 1 }, { id }),
+      within: (tx, id, value = { n: 1 }) => jobs.in(tx).add(value as never, { id }),
+      count: async () => (await jobs.counts()).waiting,
+    };
+  },
+  collection(store) {
+    const records = collection(store, 'own', { schema });
+    return {
+      alone: (id) => records.set(id, { n: 1 }),
+      within: (tx, id, value = { n: 1 }) => records.in(tx).insert(id, value as never),
+      count: () => records.count(),
+    };
+  },
+};
+
+let root: Store;
+const setup = useStore({ partitions: 2, clientPerTest: true }, (own) => (root = own));
+
+describe.each(Object.entries(writers))('a write of a %s', (_, writerOf) => {
+  let prefix: string;
+  let store: Store;
+  let writer: Writer;
+  beforeEach(() => {
+    prefix = `${randomUUID()}/`;
+    store = root.namespace(prefix);
+    writer = writerOf(store);
+  });
+
+  it('warns if it lacks in(tx), and only then', async () => {
+    const warn = vi.spyOn(process, 'emitWarning').mockReturnValue();
+    onTestFinished(() => warn.mockRestore());
+    await Promise.all([store.transaction((tx) => writer.within(tx, 'a')), writer.alone('b')]);
+    expect(warn).not.toHaveBeenCalled();
+    await store.transaction(async (tx) => {
+      await tx.get('k');
+      await writer.alone('c');
+    });
+    const advice = expect.stringMatching(/Use own\.in\(tx\)\.(add|set)\./) as string;
+    expect(warn.mock.calls).toMatchObject([[advice, { code: 'FLOTILLA_STORE_IN_TRANSACTION' }]]);
+  });
+
+  it('is part of the transaction even if it is not awaited', async () => {
+    await store.transaction((tx) => ['a', 'b'].forEach((id) => void writer.within(tx, id)));
+    expect(await writer.count()).toBe(2);
+  });
+
+  it('fails the transaction with an error that nothing awaits, but not with one that is caught', async () => {
+    const ignoring = store.transaction(async (tx) => {
+      void writer.within(tx, 'a', 'invalid');
+      await tx.get('k');
+      tx.set('k', 'ignored');
+    });
+    await expect(ignoring).rejects.toMatchObject({ code: 'invalid_value' });
+    expect(await store.has('k')).toBe(false);
+    await store.transaction((tx) => writer.within(tx, 'a', 'invalid').catch(() => tx.set('k', 'caught')));
+    expect(await store.has('k')).toBe(true);
+  });
+
+  it('refuses a transaction of another namespace', async () => {
+    for (const other of [root, store.namespace('inner/')]) {
+      await expect(other.transaction((tx) => writer.within(tx, 'a'))).rejects.toThrow('another namespace');
+    }
+    await root
+      .namespace(prefix.slice(0, 4))
+      .namespace(prefix.slice(4))
+      .transaction((tx) => writer.within(tx, 'a'));
+    expect(await writer.count()).toBe(1);
+  });
+
+  it('accepts a transaction of another client, but not of another cluster', async () => {
+    await using same = setup.storeToClose();
+    await same.namespace(prefix).transaction((tx) => writer.within(tx, 'a'));
+    expect(await writer.count()).toBe(1);
+
+    const cluster = await startCluster({ nodes: 1, partitions: 1 });
+    onTestFinished(() => cluster.close());
+    await using other = connect(cluster.nodes[0]!.url);
+    await expect(other.namespace(prefix).transaction((tx) => writer.within(tx, 'b'))).rejects.toThrow(
+      'another cluster',
+    );
+    expect(await other.count()).toBe(0);
+  });
+});

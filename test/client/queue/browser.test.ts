@@ -1,0 +1,24 @@
+/** The queue's transitions can run in a browser. */
+import { createHash } from 'node:crypto';
+import { fileURLToPath } from 'node:url';
+import fc from 'fast-check';
+import { build } from 'rolldown';
+import { expect, it } from 'vitest';
+import { firstWordOfSha256 } from '../../../src/client/queue/jobs/sha256.ts';
+
+it('hashes ids as SHA-256 does', () => {
+  const agrees = (text: string) =>
+    firstWordOfSha256(text) === createHash('sha256').update(text).digest().readUInt32BE();
+  for (let length = 0; length < 200; length += 1) expect(agrees('x'.repeat(length)), `${length} bytes`).toBe(true);
+  fc.assert(fc.property(fc.string({ unit: 'binary', maxLength: 400, size: 'max' }), agrees));
+});
+
+it('bundles without any part of Node.js', async () => {
+  const input = ['admin', 'discovery', 'schedules'].map((name) =>
+    fileURLToPath(new URL(`../../../src/client/queue/jobs/${name}.ts`, import.meta.url)),
+  );
+  const { output } = await build({ input, platform: 'browser', external: 'croner', write: false, logLevel: 'silent' });
+  const code = output.map((file) => (file.type === 'chunk' ? file.code : '')).join('\n');
+  expect(code).toContain('QueueAdmin');
+  expect(code.match(/["']node:\w+|\bBuffer\b|\bprocess\.\w+/g)).toBeNull();
+});

@@ -1,0 +1,187 @@
+/** What a worker tells the application about the end of a job. */
+import { randomUUID } from 'node:crypto';
+import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { FlotillaError, type Store, type Transaction } from '../../../src/client/connect.ts';
+import { queue, type FailedJob, type Job, type WorkOptions } from '../../../src/client/queue/queue.ts';
+import { workerLimits } from '../../../src/client/queue/worker/limits.ts';
+import { reporter } from '../../../src/client/queue/worker/reporter.ts';
+import { open } from '../../../src/embedded/open.ts';
+import { all, gate, intercepted, type Interceptors } from '../support/intercepted.ts';
+import { work } from './queue-workers.ts';
+
+const fail = () => Promise.reject(new Error('no'));
+const forever = () => gate().opened;
+const failed = (code: FlotillaError['code']) =>
+  new FlotillaError({ code, detail: code, outcome: 'unknown', retryable: false });
+const through = (interceptors: Interceptors = {}) =>
+  queue<number>(intercepted(store, interceptors), 'q', { attempts: 1, keepFor: '1h' });
+
+let root: Store;
+let store: Store;
+beforeAll(async () => void (root = await open()));
+afterAll(() => root.close());
+beforeEach(async () => {
+  store = root.namespace(`${randomUUID()}/`);
+  await through().add(1, { id: 'x' });
+  const defaults = { ...workerLimits };
+  return () => Object.assign(workerLimits, defaults);
+});
+
+/** Intercepts the first request that ends a claim. */
+function firstEnding(intercept: (send: () => unknown) => unknown): Interceptors {
+  let endings = 0;
+  return {
+    txn: (send, { compare }: Transaction) => (compare!.length === 1 && (endings += 1) === 1 ? intercept(send) : send()),
+  };
+}
+
+function workThrough(interceptors: Interceptors, handler: (job: Job<number>) => unknown, options?: WorkOptions) {
+  const failures: FailedJob[] = [];
+  const onError: WorkOptions['onError'] = (_, job) => job && failures.push(job);
+  return { ...work(through(interceptors), handler, { onError, ...options }), failures };
+}
+
+function spyOnWarnings() {
+  const warn = vi.spyOn(process, 'emitWarning').mockReturnValue();
+  onTestFinished(() => warn.mockRestore());
+  return warn.mock;
+}
+
+describe('a failure', () => {
+  it('is not reported if the timeout passes while a commit that succeeds is in flight', async () => {
+    const refused = gate();
+    const interceptors = {
+      ...firstEnding((send) => Promise.resolve(send()).finally(refused.open)),
+      async transaction(send: () => unknown) {
+        await send();
+        // Reading the signal checks the attempt's clock.
+        const clock = vi.spyOn(performance, 'now').mockReturnValue(performance.now() + 601_000);
+        const { aborted } = runs[0]!.signal;
+        clock.mockRestore();
+        expect(aborted).toBe(true);
+        await refused.opened;
+      },
+    };
+    const options = { timeout: '10m', ttl: '1h' };
+    const { runs, failures, worker } = workThrough(interceptors, ({ commit }) => commit(() => 7), options);
+    await refused.opened;
+    await worker.stop();
+    expect(runs[0]!.signal.reason).toMatchObject({ code: 'deadline_exceeded' });
+    expect([failures, await through().result('x')]).toEqual([[], 7]);
+  });
+
+  it('is not called a dead letter if the commit was applied and its response lost', async () => {
+    const transaction = (send: () => Promise<unknown>) => send().then(() => Promise.reject(failed('outcome_unknown')));
+    const { failures } = workThrough({ transaction }, ({ commit }) => commit(() => 7));
+    await expect.poll(() => failures.length).toBe(1);
+    expect([failures, await through().result('x')]).toMatchObject([[{ dead: false }], 7]);
+  });
+
+  it('is not called a dead letter if the handler throws after its commit', async () => {
+    const { failures } = workThrough({}, ({ commit }) => commit(() => 7).then(fail));
+    await expect.poll(() => failures).toMatchObject([{ dead: false }]);
+    expect(await through().result('x')).toBe(7);
+  });
+
+  it('is not called a dead letter if the job is cancelled first', async () => {
+    const cancelling = firstEnding((send) => through().cancel('x').then(send));
+    const { failures } = workThrough(cancelling, fail);
+    await expect.poll(() => failures.length).toBe(1);
+    expect(failures).toMatchObject([{ dead: false }]);
+  });
+
+  it.each([
+    ['an error', 'request'],
+    ['an error', 'response'],
+    ['a crash', 'request'],
+    ['a crash', 'response'],
+  ])('by %s is reported once, after it is stored, if a %s is lost', async (cause, lost) => {
+    let reportedEarly = 0;
+    const losing = firstEnding(async (send) => {
+      reportedEarly = failures.length;
+      if (lost === 'response') await send();
+      throw failed('outcome_unknown');
+    });
+    const { failures, started, worker } = workThrough(losing, cause === 'a crash' ? forever : fail);
+    await started();
+    if (cause === 'a crash') {
+      const [claim] = await all(store.scan('q/active/'));
+      await store.leases.revoke(claim!.json<{ worker: string }>().worker);
+    }
+    await expect.poll(async () => (await store.count('q/dead/')) === 1 && failures.length > 0).toBe(true);
+    await worker.stop({ timeoutMs: 0 });
+    expect([reportedEarly, failures]).toMatchObject([0, [{ id: 'x', dead: true }]]);
+  });
+
+  it('of a job does not hide the warning that its worker cannot go on', () => {
+    const warnings = spyOnWarnings();
+    const report = reporter('q', undefined);
+    for (const id of ['a', 'b']) report(new Error('no'), { id, attempt: 1 });
+    for (const code of ['unreachable', 'unreachable', 'wrong_cluster'] as const) report(failed(code));
+    expect(warnings.calls.map(([text]) => String(text).split(': ')[1])).toEqual(['no', 'unreachable', 'wrong_cluster']);
+  });
+});
+
+describe('a result that cannot be kept', () => {
+  it('is not reported for a job that did not complete', async () => {
+    const cancelling = firstEnding((send) => through().cancel('x').then(send));
+    const { errors, started, worker } = work(through(cancelling), () => 1n);
+    await started();
+    await worker.stop();
+    expect(errors).toEqual([]);
+  });
+
+  it('is reported once, however often the function of commit runs', async () => {
+    spyOnWarnings();
+    const { errors, started, worker } = work(through(), ({ commit }) =>
+      commit(async (tx) => {
+        if (!(await tx.has('k'))) await store.set('k', '');
+        return 1n;
+      }),
+    );
+    await started();
+    await worker.stop();
+    expect(errors).toMatchObject([{ code: 'invalid_value' }]);
+  });
+
+  it.each([
+    [undefined, 42, 1],
+    [1, 2, 1],
+    [{ sum: 3 }, { sum: 3 }, 0],
+    [42, undefined, 0],
+  ])('because commit returned %j before the handler returned %j causes %i warnings', async (kept, returned, count) => {
+    const warnings = spyOnWarnings();
+    await through().add(2);
+    const { started, worker } = work(through(), ({ commit }) => commit(() => kept).then(() => returned));
+    await started(2);
+    await worker.stop();
+    const warning: unknown[] = [expect.stringContaining('from the function'), { code: 'FLOTILLA_RESULT_NOT_KEPT' }];
+    expect(warnings.calls).toMatchObject(Array.from({ length: count }, () => warning));
+    expect(await through().result('x')).toEqual(kept);
+  });
+});
+
+describe('a handler that hangs', () => {
+  it.each(['cancelled', 'replaced'])('frees its slot when its job is %s', async (how) => {
+    workerLimits.cancelledMsMax = 1;
+    const jobs = through();
+    const { started, worker, errors } = work(jobs, ({ data }) => (data === 1 ? forever() : 'done'));
+    await started();
+    if (how === 'cancelled') await jobs.cancel('x');
+    await jobs.add(2, { id: 'x', replace: true });
+    const result: string = await jobs.result<string>('x', { timeoutMs: 20_000 });
+    await worker.stop();
+    expect([result, errors]).toEqual(['done', []]);
+  });
+});
+
+it.each<[string, (job: Job<number>) => unknown]>([
+  ['result.ids (Set)', () => ({ ids: new Set([1]) })],
+  ['result (NaN)', () => NaN],
+  ['result (Map)', ({ commit }) => commit(() => new Map([[1, 2]]))],
+])('warns that JSON loses %s', async (part, handler) => {
+  const { calls } = spyOnWarnings();
+  workThrough({}, handler);
+  await through().result('x');
+  expect(calls).toMatchObject([[expect.stringContaining(part), { code: 'FLOTILLA_JSON_DATA_LOSS' }]]);
+});

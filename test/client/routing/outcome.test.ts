@@ -1,0 +1,71 @@
+/** An error says `not_applied` only when no attempt of the call can have taken effect. */
+import { afterEach, describe, expect, it } from 'vitest';
+import { problem, type ErrorCode } from '../../../src/api/errors.ts';
+import type { Store } from '../../../src/client/connect.ts';
+import { ok, refusal, startStub, type Script } from '../support/stub-node.ts';
+import { closeAll, storeOf, toClose } from '../watch/watch-stub.ts';
+
+afterEach(closeAll);
+
+async function storeReceiving(...responses: ReturnType<Script>[]): Promise<Store> {
+  const node = await startStub((_, count) => responses[count - 1]);
+  toClose.push(node);
+  return storeOf(node.url);
+}
+
+/** The wait exceeds the deadline, so the client gives up at once. */
+const noLeader = refusal('no_leader', { 'Retry-After': '60' });
+const put = { op: 'put', key: 'k', value: 'v' } as const;
+const batchFailing = (...codes: ErrorCode[]) =>
+  ok({ results: codes.map((code) => ({ error: problem({ code, detail: 'Failed.', requestId: 'r1' }) })) });
+
+describe.each<[string, ReturnType<Script>]>([
+  ['a lost response', undefined],
+  ['a truncated response', 'torn'],
+  ['a timeout in the node', refusal('outcome_unknown')],
+  ['a timeout in a proxy', { status: 504 }],
+])('after %s', (_, first) => {
+  it('the writes of a batch are unknown unless the log decided them', async () => {
+    const second = batchFailing('no_leader', 'overloaded', 'precondition_failed', 'no_leader');
+    const store = await storeReceiving(first, second);
+    expect(await store.batch([put, { op: 'delete', key: 'k' }, put, { op: 'get', key: 'k' }])).toMatchObject([
+      { error: { outcome: 'unknown', retryable: false } },
+      { error: { outcome: 'unknown', retryable: false } },
+      { error: { outcome: 'not_applied' } },
+      { error: { outcome: 'not_applied', retryable: true, idempotencyKey: undefined } },
+    ]);
+  });
+
+  it('a leadership transfer is unknown and safe to repeat', async () => {
+    const store = await storeReceiving(first, noLeader);
+    await expect(store.cluster.moveLeader(1, 'n2')).rejects.toMatchObject({ outcome: 'unknown', retryable: true });
+  });
+});
+
+it('a write with a supplied idempotency key is unknown until the log decides it', async () => {
+  const store = await storeReceiving(noLeader, noLeader, batchFailing('no_leader'), refusal('precondition_failed'));
+  const options = { idempotencyKey: 'used-before' };
+  const error = { outcome: 'unknown', retryable: true, ...options };
+  await expect(store.set('k', 'v', options)).rejects.toMatchObject(error);
+  await expect(store.delete('k', options)).rejects.toMatchObject(error);
+  expect(await store.batch([put], options)).toMatchObject([{ error }]);
+  await expect(store.set('k', 'v', options)).rejects.toMatchObject({ outcome: 'not_applied' });
+  await store.close();
+  await expect(store.set('k', 'v', options)).rejects.toMatchObject({ code: 'closed', outcome: 'unknown' });
+});
+
+it('a call whose attempts were all refused is not applied', async () => {
+  const store = await storeReceiving(refusal('overloaded'), batchFailing('no_leader'), noLeader);
+  const error = { outcome: 'not_applied', retryable: true };
+  expect(await store.batch([put])).toMatchObject([{ error }]);
+  await expect(store.cluster.moveLeader(1, 'n2')).rejects.toMatchObject(error);
+});
+
+it.each(['The disk stalled', 'The disk stalled.'])(
+  'advice follows the detail "%s" as a new sentence',
+  async (detail) => {
+    const body = JSON.stringify(problem({ code: 'internal_error', detail, requestId: 'r1' }));
+    const store = await storeReceiving({ ...refusal('internal_error'), body });
+    await expect(store.set('k', 'v')).rejects.toThrow(/^The disk stalled\. The write may have been applied/);
+  },
+);

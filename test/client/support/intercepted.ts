@@ -1,0 +1,41 @@
+/** Lets a test step between a library and its store, to order a race or to lose a response. */
+import type { Store } from '../../../src/client/connect.ts';
+
+type Method =
+  | 'get'
+  | 'getMany'
+  | 'batch'
+  | 'deletePrefix'
+  | 'page'
+  | 'scan'
+  | 'txn'
+  | 'transaction'
+  | 'watch'
+  | 'lease';
+export type Interceptors = Partial<Record<Method, (send: () => never, ...words: never[]) => unknown>>;
+
+/** An interceptor gets a function that makes the real call, and then the call's arguments. */
+export function intercepted(store: Store, interceptors: Interceptors): Store {
+  return new Proxy(store, {
+    get(_, name) {
+      const member = Reflect.get(store, name) as unknown;
+      if (typeof member !== 'function') return member;
+      return (...words: never[]) => {
+        const send = () => member.apply(store, words) as never;
+        const interceptor = interceptors[name as Method];
+        return interceptor === undefined ? send() : interceptor(send, ...words);
+      };
+    },
+  });
+}
+
+export async function all<Item>(items: AsyncIterable<Item>): Promise<Item[]> {
+  const list: Item[] = [];
+  for await (const item of items) list.push(item);
+  return list;
+}
+
+export function gate(): { readonly opened: Promise<void>; readonly open: () => void } {
+  let open = (): void => undefined;
+  return { opened: new Promise((resolve) => (open = resolve)), open };
+}

@@ -1,0 +1,54 @@
+/** How `update` reacts to failed writes. `calls.test.ts` runs it against real nodes. */
+import { expect, it } from 'vitest';
+import { FlotillaError, type FlotillaErrorDetails } from '../../../src/client/flotilla-error.ts';
+import type { Operations } from '../../../src/client/batching/operations.ts';
+import type { UpdateOptions } from '../../../src/client/options.ts';
+import { Update } from '../../../src/client/transactions/update.ts';
+
+type Failure = Pick<FlotillaErrorDetails, 'code'> & Partial<FlotillaErrorDetails>;
+
+/** The writes fail as listed, and then succeed. */
+function run(failures: readonly Failure[], { expiresAt, ...options }: UpdateOptions & { expiresAt?: Date } = {}) {
+  const writes: { keepTtl?: boolean }[] = [];
+  const operations = {
+    get: () => Promise.resolve({ etag: '"1-1"', expiresAt }),
+    write(operation: object) {
+      const failure = failures[writes.push(operation) - 1];
+      if (failure === undefined) return Promise.resolve({ etag: '"1-2"' });
+      return Promise.reject(new FlotillaError({ detail: '', outcome: 'not_applied', retryable: true, ...failure }));
+    },
+  } as unknown as Operations;
+  let runs = 0;
+  const result = new Update(operations, 'k', options, { timeoutMs: 5000 }).run(() => String((runs += 1)));
+  return { result, writes, runs: () => runs };
+}
+
+const conflict = { code: 'precondition_failed' } as const;
+
+it.each<Failure>([
+  { code: 'deadline_exceeded', outcome: 'unknown' },
+  { code: 'precondition_failed', outcome: 'unknown' },
+  { code: 'feature_not_enabled', outcome: 'unknown' },
+  { code: 'overloaded', outcome: 'not_applied' },
+])('runs again after a conflict, but not after %o', async (failure) => {
+  const { result, runs, writes } = run([conflict, failure]);
+  await expect(result).rejects.toMatchObject(failure);
+  expect([runs(), writes.length]).toEqual([2, 2]);
+});
+
+it('gives up on conflicts at its deadline, with nothing applied', async () => {
+  const { result } = run(Array<Failure>(1000).fill(conflict), { timeoutMs: 30 });
+  await expect(result).rejects.toMatchObject({ code: 'deadline_exceeded', outcome: 'not_applied', retryable: true });
+});
+
+it.each<Failure>([
+  { code: 'feature_not_enabled' },
+  { code: 'invalid_request', detail: 'Unknown query parameter "keep_ttl".' },
+])('works without keepTtl, but never drops a TTL: $code', async (failure) => {
+  const plain = run([failure]);
+  expect((await plain.result)?.text()).toBe('1');
+  expect(plain.writes.map(({ keepTtl }) => keepTtl)).toEqual([true, undefined]);
+  const expiring = run([failure], { expiresAt: new Date() });
+  await expect(expiring.result).rejects.toMatchObject({ code: 'feature_not_enabled', outcome: 'not_applied' });
+  expect(expiring.writes).toHaveLength(1);
+});

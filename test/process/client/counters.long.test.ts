@@ -1,0 +1,54 @@
+/** Increments through the client count exactly once while leaders are killed. */
+import { expect, test } from 'vitest';
+import { connect, FlotillaError, type Store } from '../../../src/client/connect.ts';
+import { startCluster } from '../../../src/testing/cluster.ts';
+
+const [total, callers, kills] = [10_000, 32, 6];
+
+/** Follows the documented advice: after an error, repeat the call with its idempotency key. */
+async function incrementOnce(store: Store, idempotencyKey?: string): Promise<string> {
+  try {
+    return (await store.increment('count', idempotencyKey === undefined ? {} : { idempotencyKey })).value;
+  } catch (error) {
+    if (!(error instanceof FlotillaError) || (error.outcome === 'not_applied' && !error.retryable)) throw error;
+    return incrementOnce(store, error.idempotencyKey);
+  }
+}
+
+test('10,000 increments from 32 callers give exactly 10,000', { timeout: 300_000 }, async () => {
+  const cluster = await startCluster({ partitions: 3 });
+  const store = connect(cluster.nodes.map((node) => node.url));
+  try {
+    const { partition } = (await cluster.request('GET', '/v1/locate/count')).json() as { partition: number };
+    const values: number[] = [];
+    let started = 0;
+    let restarted = Promise.resolve();
+    let killed = 0;
+    /** The other callers keep going, so each kill interrupts increments in flight. */
+    const killLeader = async (): Promise<void> => {
+      const leader = await cluster.leaderOf(partition);
+      await leader!.kill();
+      killed += 1;
+      await leader!.restart();
+      await cluster.waitReady();
+    };
+    const call = async (): Promise<void> => {
+      while (started < total) {
+        started += 1;
+        if (started % 1500 === 0) restarted = restarted.then(killLeader);
+        // Waiting for the last restart keeps the load from finishing before the kills.
+        else if (started % 1500 > 900) await restarted;
+        values.push(Number(await incrementOnce(store)));
+      }
+    };
+    await Promise.all(Array.from({ length: callers }, call));
+    await restarted;
+
+    expect(killed).toBe(kills);
+    expect((await store.get('count'))?.text()).toBe('10000');
+    expect(values.toSorted((a, b) => a - b)).toEqual(Array.from({ length: total }, (_, n) => n + 1));
+  } finally {
+    await store.close();
+    await cluster.close();
+  }
+});

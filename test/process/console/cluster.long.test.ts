@@ -1,0 +1,140 @@
+/** The console's overview and operations, in a real browser against a real cluster. The tests run in order. */
+import { gunzipSync } from 'node:zlib';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { startCluster, type TestCluster } from '../../../src/testing/cluster.ts';
+import { browserMissing } from '../support/browser.ts';
+import { ConsoleTab } from '../support/console-tab.ts';
+
+describe.skipIf(browserMissing() !== undefined)('the console', () => {
+  const tab = new ConsoleTab();
+  const { press, field, panel, row, sees } = tab;
+  let cluster: TestCluster;
+  beforeAll(async () => void (cluster = await startCluster({ partitions: 4 })));
+  afterAll(() => cluster.close());
+
+  const open = (path: string) => tab.page.goto(cluster.nodes[0]!.url + path);
+  const health = (text: string) => tab.page.locator('.health-line', { hasText: text }).waitFor();
+  const node = (id: string, state: string) =>
+    panel('Nodes').locator('tr', { hasText: id }).getByText(state, { exact: true });
+  const put = async (key: string, body: string) =>
+    (await cluster.request('PUT', `/v1/kv/${key}?route=forward`, { body })).status;
+
+  it('shows health, nodes, plots and partitions, and transfers a leadership by keyboard', async () => {
+    await open('/dashboard');
+    await health('3 of 3 nodes up');
+    await row('n2')
+      .getByText(/iB free$/)
+      .first()
+      .waitFor({ state: 'attached' });
+    await expect
+      .poll(
+        async () => {
+          await put('plotted', 'v');
+          return (await tab.page.locator('.plot .figure').allInnerTexts()).join('|');
+        },
+        { timeout: 30_000 },
+      )
+      .toMatch(/^[\d.]+\|[\d.]+ m?s\|[\d.]+ m?s$/);
+
+    const { keyboard } = tab.page;
+    await tab.tabTo(tab.page.getByRole('listbox'));
+    for (const key of ['End', 'ArrowLeft']) await keyboard.press(key);
+    await tab.page.getByRole('option', { name: /^Partition 3: .*leader/, selected: true }).waitFor();
+    await tab.expectAccessible();
+    await tab.tabTo(tab.button('Transfer leadership…'));
+    await keyboard.press('Enter');
+    const target = await field('New leader').inputValue();
+    await tab.tabTo(tab.button('Transfer'));
+    const [response] = await Promise.all([tab.page.waitForResponse(/\/3\/leader$/), keyboard.press('Enter')]);
+    expect(await response.json()).toMatchObject({ id: 3, leader: target });
+    await panel('Recent events')
+      .getByText(`${target} became the leader of partition 3`)
+      .first()
+      .waitFor({ state: 'attached' });
+  });
+
+  it('downloads a backup, and saves nothing of one that is interrupted', async () => {
+    await put('saved', 'v');
+    await open('/#/operations');
+    const { name, bytes } = await tab.download('Download backup');
+    expect(name).toMatch(/^flotilla-.*\.ndjson\.gz$/);
+    expect(gunzipSync(bytes).toString()).toMatch(/saved|c2F2ZWQ=/);
+    await tab.expectAccessible();
+
+    await tab.page.evaluate(`{
+      const real = fetch;
+      const broken = new ReadableStream({ start: (c) => c.enqueue(new Uint8Array(9)), pull: (c) => c.error(new TypeError()) });
+      fetch = async (path, options) => (String(path).includes('v1/backup') ? new Response(broken) : real(path, options));
+    }`);
+    await press('Download backup');
+    await sees('The backup was interrupted, so no file was saved');
+  });
+
+  it('shows a killed node go and return', async () => {
+    tab.allowFailedRequests('503');
+    await open('/');
+    await node('n3', 'up').waitFor();
+    await cluster.nodes[2]!.kill();
+    await node('n3', 'down').waitFor();
+    await health('Degradedn3 is down');
+    await health('One more node failure stops the cluster. Start or replace n3');
+    await sees('4 of 4 available, 4 under-replicated');
+    await tab.page.setViewportSize({ width: 390, height: 664 });
+    await expect.poll(() => tab.isInSight(node('n3', 'down'))).toBe(true);
+    await expect.poll(() => tab.page.title()).toBe('Degraded · Overview · Flotilla');
+    await panel('Recent events').getByText('n3 became unreachable').first().waitFor();
+    expect(await tab.page.getByRole('option', { name: 'n3 down' }).count()).toBe(4);
+    await tab.expectAccessible();
+    await cluster.nodes[2]!.restart();
+    await node('n3', 'up').waitFor();
+    await health('3 of 3 nodes up');
+  });
+
+  it('shows a banner while its own node is gone, and afterwards what happened meanwhile', async () => {
+    tab.allowFailedRequests('net::ERR_|503');
+    await put('away/key', 'before');
+    await open('/#/keys/away/');
+    await tab.isLive();
+    await sees('dev · through n1');
+    await cluster.nodes[0]!.kill();
+    const banner = tab.page.getByRole('alert').filter({ hasText: 'n1, which serves this page, is not responding' });
+    await banner.waitFor();
+    await sees('Reconnecting');
+    expect(await tab.link('Open on n2').getAttribute('href')).toBe(`${cluster.nodes[1]!.url}/#/keys/away/`);
+    await tab.expectAccessible();
+    await expect.poll(() => put('away/key', 'meanwhile'), { timeout: 30_000 }).toBe(200);
+    await cluster.nodes[0]!.restart();
+    await banner.waitFor({ state: 'detached' });
+    await row('meanwhile').waitFor();
+    await tab.isLive();
+  });
+
+  it('shows the plan of a drain or a rebalance before it changes anything', async () => {
+    tab.allowFailedRequests('409|503');
+    await cluster.waitReady();
+    const changes: string[] = [];
+    tab.page.on(
+      'request',
+      (request) => request.method() !== 'GET' && changes.push(request.url().split('/cluster/')[1]!),
+    );
+    await open('/#/operations');
+    await press('Drain n3');
+    await tab.page.locator('dialog').getByRole('alert').waitFor();
+    expect(await tab.button('Drain n3').count()).toBe(0);
+    await press('Cancel');
+
+    await cluster.addNode();
+    await node('n4', 'up').waitFor({ timeout: 60_000 });
+    await press('Rebalance…');
+    await tab.button('Rebalance').waitFor();
+    expect(changes).toEqual(['nodes/n3?dry_run=true', 'rebalance?dry_run=true']);
+    await press('Rebalance');
+    await sees('Rebalancing has started');
+    await press('Drain n3');
+    await sees(/The plan has \d+ moves?/);
+    await tab.expectAccessible();
+    expect(changes.slice(2)).toEqual(['rebalance', 'nodes/n3?dry_run=true']);
+    await press('Drain n3');
+    await node('n3', 'removed').waitFor({ timeout: 60_000 });
+  });
+});

@@ -1,0 +1,126 @@
+/** The console's node pages and partition load, in a real browser against a real cluster. The tests run in order. */
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { startCluster, type TestCluster } from '../../../src/testing/cluster.ts';
+import { browserMissing } from '../support/browser.ts';
+import { ConsoleTab } from '../support/console-tab.ts';
+
+describe.skipIf(browserMissing() !== undefined)('the console', () => {
+  const tab = new ConsoleTab();
+  const { panel, sees } = tab;
+  let cluster: TestCluster;
+  beforeAll(async () => void (cluster = await startCluster({ partitions: 12 })));
+  afterAll(() => cluster.close());
+
+  const open = (hash: string) => tab.page.goto(`${cluster.nodes[0]!.url}/${hash}`);
+  const heading = (name: string) => tab.page.getByRole('heading', { name, exact: true }).waitFor();
+  const fact = (name: string) => panel('Details').locator(`dt:text-is("${name}") + dd`).innerText();
+  const replicaRows = async () =>
+    (await panel('Replicas').locator('tbody tr').allInnerTexts()).map((row) => row.replaceAll(/\s+/g, ' '));
+  const slowly = { timeout: 45_000 };
+
+  it('has a page per node, linked from wherever a node is named', async () => {
+    await open('');
+    await panel('Nodes').getByRole('link', { name: 'n2' }).click();
+    await heading('Node n2');
+    await expect.poll(() => tab.page.title(), slowly).toBe('Node n2 · Flotilla');
+    await expect.poll(() => fact('Version'), slowly).toMatch(/^\d+\.\d+\.\d+/);
+    expect(await fact('State')).toBe('up');
+    expect(await fact('API address')).toBe(cluster.nodes[1]!.url);
+    expect(await fact('Disk')).toMatch(/iB free$/);
+    expect(await fact('Memory')).toMatch(/MiB$/);
+    await expect
+      .poll(replicaRows, slowly)
+      .toEqual(Array(12).fill(expect.stringMatching(/^\d+ (leader ok 0 n2|follower ok \d+ n[13]) /)));
+    await tab.page.locator('.plot').first().waitFor();
+    await tab.expectAccessible();
+
+    await open('#/');
+    await tab.page.getByRole('listbox').locator('a', { hasText: 'n3' }).click();
+    await heading('Node n3');
+    await open('#/');
+    await tab.page.getByRole('option').first().click();
+    await tab.page.getByRole('group', { name: 'Replicas of partition 1' }).getByRole('link', { name: 'n1' }).click();
+    await heading('Node n1');
+  });
+
+  it('shows an unknown node id as text, and offers the nodes that exist', async () => {
+    await open(`#/node/${encodeURIComponent('<img src=x>é')}`);
+    await heading('Node <img src=x>é');
+    await sees('The cluster has no node with this id. Its nodes are n1, n2, n3.');
+    await tab.expectAccessible();
+    await tab.link('n3').click();
+    await heading('Node n3');
+  });
+
+  it('marks the partition of a hot key', async () => {
+    const { partition } = (await cluster.request('GET', '/v1/locate/hot')).json() as { partition: number };
+    const stop = new AbortController();
+    const writers = Array.from({ length: 8 }, async (_, writer) => {
+      for (let n = 0; !stop.signal.aborted; n += 1) {
+        const key = writer === 0 ? `cold/${n}` : 'hot';
+        await cluster.request('PUT', `/v1/kv/${key}?route=forward`, { body: 'v' });
+      }
+    });
+    try {
+      await open('');
+      const hot = tab.page.getByRole('option', { name: /; hot, / });
+      await hot.waitFor(slowly);
+      expect(await hot.getAttribute('aria-label')).toMatch(new RegExp(`^Partition ${partition}: `));
+      const [tallest, next] = await tab.page.evaluate<{ id: string; height: number; text: string }[]>(`
+        [...document.querySelectorAll('.load')].map((bar) => ({
+          id: bar.parentElement.id,
+          height: parseFloat(getComputedStyle(bar, '::after').height),
+          text: getComputedStyle(bar, '::before').content,
+        })).sort((one, other) => other.height - one.height)`);
+      expect(tallest).toMatchObject({ id: `partition-${partition}`, text: expect.stringContaining('▲') as string });
+      expect(tallest!.height).toBeGreaterThan(3 * next!.height);
+      expect(next!.text).not.toContain('▲');
+      await tab.page.getByRole('button', { name: new RegExp(`^Partition ${partition}, \\d+% of load$`) }).click();
+      await heading(`Partition ${partition}`);
+      await sees('Writes/s');
+      await tab.expectAccessible();
+      await open('#/node/n2');
+      await expect.poll(async () => (await replicaRows())[0], slowly).toMatch(new RegExp(`^${partition} .* hot \\d`));
+    } finally {
+      stop.abort();
+      await Promise.all(writers);
+    }
+  });
+
+  it('shows a dead node’s rows beside a partition’s details, and its lag as unknown', async () => {
+    tab.allowFailedRequests('503');
+    await cluster.nodes[2]!.kill();
+    await tab.page.setViewportSize({ width: 1280, height: 800 });
+    await open('');
+    await sees('Degradedn3 is down');
+    const column = tab.page.getByRole('option', { name: /^Partition 5: / });
+    await column.locator('.id').click();
+    const detailRow = tab.page.locator('.partition-detail tr', { hasText: 'n3' });
+    await expect.poll(() => detailRow.innerText()).toMatch(/^n3\s+unknown\s+down\s+unknown$/);
+    for (const part of [column.locator('.down'), detailRow, panel('Nodes').locator('tr', { hasText: 'n3' })]) {
+      await expect.poll(() => tab.isInSight(part)).toBe(true);
+    }
+    await tab.expectAccessible();
+  });
+
+  it('has a page for the dead node too', async () => {
+    tab.allowFailedRequests('503');
+    await open('');
+    await tab.page.locator('.health-line').getByRole('link', { name: 'n3' }).click();
+    await sees('n3 is not responding. Other nodes serve all of its partitions.');
+    expect(await Promise.all(['State', 'API address', 'Memory'].map(fact))).toEqual([
+      'down',
+      cluster.nodes[2]!.url,
+      'unknown',
+    ]);
+    await expect
+      .poll(replicaRows, slowly)
+      .toEqual(Array(12).fill(expect.stringMatching(/^\d+ unknown down unknown n[12] /)));
+    await panel('Recent events').getByText('n3 became unreachable').first().waitFor();
+    expect(await panel('Recent events').textContent()).not.toMatch(/n[12] became the leader/);
+    await tab.expectAccessible();
+
+    await cluster.nodes[1]!.kill();
+    await sees('Without a leader or a quorum: 12 of its 12 partitions.');
+  });
+});

@@ -1,0 +1,90 @@
+/** The console's views of keys while partitions are unavailable, in a real browser against real clusters. */
+import { afterEach, describe, expect, it } from 'vitest';
+import { startCluster, type TestCluster } from '../../../src/testing/cluster.ts';
+import { browserMissing } from '../support/browser.ts';
+import { ConsoleTab } from '../support/console-tab.ts';
+
+describe.skipIf(browserMissing() !== undefined)('the console', () => {
+  let cluster: TestCluster;
+  // Registered before the tab's hooks, so that the nodes outlive the page.
+  afterEach(() => cluster.close());
+  const tab = new ConsoleTab();
+  const { press, field, link, sees } = tab;
+  const open = (hash: string) => tab.page.goto(`${cluster.nodes[0]!.url}/${hash}`);
+
+  it('shows stale values without a quorum, marked so, and current ones when it is back', async () => {
+    tab.allowFailedRequests('404|503|504');
+    cluster = await startCluster({ partitions: 1 });
+    const [first, second, third] = cluster.nodes;
+    const headers = { 'Content-Type': 'application/json' };
+    await cluster.request('PUT', '/v1/kv/app/config?route=forward&ttl=1h', { body: '{"a":"<b>"}', headers });
+    await expect.poll(async () => (await fetch(`${first!.url}/v1/kv/app/config?consistency=stale`)).status).toBe(200);
+    await open('#/keys/app/');
+    await link('config').waitFor();
+    await tab.isLive();
+    await Promise.all([second!.kill(), third!.kill()]);
+    await sees('Stale listing.');
+    await sees(/^Unavailable: 1 of 1 partition .* n2 and n3 are down.*Start n2 and n3/);
+    await link('config').waitFor();
+
+    await field('Filter by prefix').fill('config');
+    await link('Open this key').waitFor();
+    await tab.expectAccessible();
+    await link('Open this key').click();
+    await sees('Stale value. This is the copy of one replica');
+    expect(await field('Value').innerText()).toBe('{"a":"<b>"}');
+    expect(await tab.panel('Stale version').innerText()).toMatch(/in (59|60) min.*application\/json/s);
+    expect([await field('Value').isEditable(), await tab.button('Save').count()]).toEqual([false, 0]);
+    await tab.expectAccessible();
+
+    await open('');
+    await field('Key').fill('absent');
+    await press('Get');
+    await sees('Stale value.');
+    await sees('Key not found');
+
+    await open('#/key/app/config');
+    await tab.panel('Stale version').waitFor();
+    await second!.restart();
+    await tab.panel('Stored version').waitFor();
+    expect(await tab.page.getByText('Stale value.').count()).toBe(0);
+    await field('Value').fill('{"a":2}');
+    await press('Save');
+    await sees(/^Saved$/);
+  });
+
+  it('reports a folder delete and a count that a lost partition interrupts, and finishes later', async () => {
+    tab.allowFailedRequests('503|504');
+    cluster = await startCluster({ nodes: 2, partitions: 2, replicationFactor: 1 });
+    const ops = Array.from({ length: 40 }, (_, n) => ({ op: 'put', key: `logs/${n}`, value: 'v' }));
+    await cluster.request('POST', '/v1/batch', { body: JSON.stringify({ ops }) });
+    await open('#/keys/logs/');
+    await press('Delete folder…');
+    await sees('It has 40 keys');
+    await cluster.nodes[1]!.kill();
+    await press('Delete 40 keys');
+    await sees('The delete failed after at least');
+    const report = await tab.page.locator('dialog').innerText();
+    const deleted = Number(/at least (\d+) keys/.exec(report)?.[1]);
+    expect(deleted).toBeGreaterThan(0);
+    expect(report).not.toContain('0 keys were removed');
+    await tab.expectAccessible();
+
+    const staleStatus = async (key: string) =>
+      (await fetch(`${cluster.nodes[0]!.url}/v1/kv/${key}?consistency=stale`)).status;
+    const statuses = await Promise.all(ops.map(({ key }) => staleStatus(key)));
+    await open(`#/key/${ops[statuses.indexOf(503)]!.key}`);
+    await sees('The value cannot be read.');
+    expect(await tab.page.getByText('Loading…').count()).toBe(0);
+
+    await open('#/keys/logs/');
+    await press('Delete folder…');
+    await sees('Its keys could not be counted');
+    expect(await tab.page.locator('dialog button').allInnerTexts()).toEqual(['Count again', 'Cancel']);
+    await cluster.nodes[1]!.restart();
+    await cluster.waitReady();
+    await press('Count again');
+    await press(`Delete ${40 - deleted} keys`);
+    await sees(`Deleted ${40 - deleted} keys.`);
+  });
+});

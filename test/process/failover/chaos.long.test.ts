@@ -1,0 +1,89 @@
+/** A short `flotilla chaos` run injects faults into real nodes, one at a time, and detects a seeded bug. */
+import { expect, onTestFinished, test } from 'vitest';
+import { faultKinds, type FaultKind } from '../../../src/testing/chaos/faults.ts';
+import { Rig } from '../../../src/testing/chaos/rig.ts';
+import { leadersTogether, run } from '../../../src/testing/chaos/run.ts';
+import { seed } from '../../seed.ts';
+import { answersBeforeFsync, programWith } from '../support/patched-program.ts';
+
+const options = { seed, nodes: 3, partitions: 6, perSecond: 200 } as const;
+const timeout = 180_000;
+
+test(`seed ${seed}: under any fault, acknowledged writes survive and reads are linearizable`, { timeout }, async () => {
+  const said: string[] = [];
+  // A pause can last 30 seconds, which is too long for this run.
+  const kinds = faultKinds.filter((kind) => kind !== 'pause');
+  // On a busy machine the run is extended until it reaches these.
+  const atLeast = { kinds: 5, writes: 1000 };
+  const { totals, broken } = await run({ ...options, seconds: 25, atLeast, kinds, say: (line) => said.push(line) });
+  process.stdout.write(`${said.join('\n')}\n`);
+  expect(broken).toEqual([]);
+  expect(totals.writes).toBeGreaterThanOrEqual(1000);
+  expect(totals.transactions).toBeGreaterThan(0);
+});
+
+test(`seed ${seed}: a log in LevelDB survives power cuts and corrupt files`, { timeout }, async () => {
+  const kinds: FaultKind[] = ['power cut', 'failing fsync', 'damaged file', 'damage while running', 'kill at start'];
+  const settings = { storage: { logStore: 'leveldb' } } as const;
+  const atLeast = { kinds: 3, writes: 1000 };
+  const { broken } = await run({ ...options, settings, seconds: 15, atLeast, kinds, say: () => undefined });
+  expect(broken).toEqual([]);
+});
+
+test(`seed ${seed}: TLS, tokens and leaders together survive faults and a wiped disk`, { timeout }, async () => {
+  const kinds: FaultKind[] = ['kill leader', 'isolate', 'reset', 'flipped bit', 'emptied disk', 'slow senders'];
+  const atLeast = { kinds: kinds.length, writes: 1000 };
+  const asFromInit = { secure: true, settings: leadersTogether };
+  const { broken } = await run({ ...options, ...asFromInit, seconds: 10, atLeast, kinds, say: () => undefined });
+  expect(broken).toEqual([]);
+});
+
+test(
+  `seed ${seed}: splits end or are cancelled and lose nothing, although a fault meets each`,
+  { timeout },
+  async () => {
+    const said: string[] = [];
+    const kinds: FaultKind[] = ['kill leader', 'isolate', 'reset', 'emptied disk', 'kill at start'];
+    const atLeast = { kinds: kinds.length, writes: 1000 };
+    const splitting = { ...options, partitions: 2, splits: true };
+    const { broken } = await run({ ...splitting, seconds: 20, atLeast, kinds, say: (line) => said.push(line) });
+    expect(broken).toEqual([]);
+    expect(Number(/split 2 partitions into (\d+)/.exec(said.join('\n'))?.[1])).toBeGreaterThan(2);
+  },
+);
+
+test('the proxies know which node dials, although TLS hides the handshake', async () => {
+  const rig = await Rig.start({ nodes: 3, partitions: 2, secure: true });
+  onTestFinished(() => rig.close());
+  const [isolated, other] = rig.nodes;
+  const states = async () => {
+    const response = await rig.cluster.request('GET', '/v1/cluster', { node: other! });
+    return (response.json() as { nodes?: { state: string }[] }).nodes?.map(({ state }) => state);
+  };
+  // Only its outgoing bytes are lost, both on connections that it dialed and on those that it accepted.
+  rig.cutOff(isolated!, 'out');
+  await expect.poll(states, { timeout: 60_000 }).toEqual(['down', 'up', 'up']);
+  rig.links.heal();
+  await expect.poll(states, { timeout: 60_000 }).toEqual(['up', 'up', 'up']);
+});
+
+test('a power cut exposes nodes that acknowledge before their fsync completes', { timeout }, async (context) => {
+  const program = await programWith(answersBeforeFsync);
+  const found: string[] = [];
+  try {
+    const kinds: FaultKind[] = ['power cut'];
+    const { startCluster } = program;
+    // The first or second power cut usually exposes the bug and ends the run.
+    const { broken } = await run({ ...options, startCluster, seconds: 60, kinds, say: () => undefined });
+    found.push(...broken);
+  } catch (error) {
+    // The nodes detect the loss themselves.
+    const { message } = error as Error;
+    if (/cannot inject power cut/.test(message)) context.skip(`there is no C compiler: ${message}`);
+    expect(message).toMatch(/\.damaged-.*: quarantined although no corruption was injected/);
+    found.push(message);
+  } finally {
+    program.remove();
+  }
+  expect(found.length).toBeGreaterThan(0);
+});

@@ -1,0 +1,95 @@
+/** The nginx configuration in docs/operations/deployment.md, in front of a secure cluster. */
+import { spawnSync } from 'node:child_process';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
+import { freePorts } from '../../../src/testing/ports.ts';
+import { ManualPage, PageShell, type Background } from '../support/page-shell.ts';
+
+const patience = { timeout: 30_000 };
+const example = /^```nginx\n(.*?)^```/ms.exec(new ManualPage('docs/operations/deployment.md').markdown)![1]!;
+
+describe.skipIf(spawnSync('nginx', ['-v']).error !== undefined)('behind nginx', () => {
+  let shell: PageShell;
+  let url: string;
+  let token: string;
+  let nodes: Background[];
+  const request = (path: string, init: Omit<RequestInit, 'headers'> & { headers?: object } = {}) =>
+    fetch(url + path, { ...init, headers: { Authorization: `Bearer ${token}`, ...init.headers } });
+
+  beforeAll(async () => {
+    shell = await PageShell.open();
+    const [proxy, ...ports] = await freePorts(7);
+    const members = [1, 2, 3].map((n) => `n${n}=127.0.0.1:${ports[n - 1]!}:${ports[n + 2]!}`);
+    await shell.run(`flotilla init --nodes ${members.join()} --alt-names flotilla --out cluster`);
+    token = readFileSync(join(shell.directory, 'cluster/admin.token'), 'utf8').trim();
+    nodes = [1, 2, 3].map((n) =>
+      shell.start(`flotilla start --config cluster/n${n}/config.json --data data${n} --set routing=forward`),
+    );
+    for (const node of nodes) await vi.waitFor(() => expect(node.output()).toContain('ready nodeId='), patience);
+
+    const site = example
+      .replaceAll(/\bn(\d):7001/g, (_, n: string) => `127.0.0.1:${ports[Number(n) - 1]!}`)
+      .replaceAll(
+        /proxy_read_timeout (\w+);/g,
+        '$& add_header Read-Timeout $1 always; add_header Tried $$upstream_addr;',
+      )
+      .replace('/etc/flotilla/ca.pem', join(shell.directory, 'cluster/ca.pem'))
+      .replace(/# Add listen.*/, `listen 127.0.0.1:${proxy!};`);
+    const paths = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map((name) => `${name}_temp_path ${name};`);
+    const main = 'daemon off; master_process off; pid nginx.pid; events {}';
+    writeFileSync(join(shell.directory, 'nginx.conf'), `${main} http { access_log off; ${paths.join(' ')}\n${site}}`);
+    const nginx = shell.start('nginx -p "$PWD" -c nginx.conf -e stderr');
+    url = `http://127.0.0.1:${proxy!}/flotilla`;
+    await vi.waitFor(async () => expect((await request('/readyz')).status, nginx.output()).toBe(200), patience);
+  });
+  afterAll(() => shell.close());
+
+  test('keys are neither decoded nor normalized', async () => {
+    const response = await request('/v1/kv/a//b%2F..%2Fc%3F', { method: 'PUT', body: 'value' });
+    expect(await response.json()).toMatchObject({ key: 'a//b/../c?', created: true });
+  });
+
+  test('a watch is streamed', async () => {
+    await request('/v1/kv/watched', { method: 'PUT', body: 'value' });
+    const { body } = await request('/v1/watch?prefix=watched&initial=true');
+    let text = '';
+    for await (const part of body!.pipeThrough(new TextDecoderStream())) {
+      text += part;
+      if (text.includes('synced')) break;
+    }
+    expect(text).toContain('"key":"watched"');
+  });
+
+  test('the prefix without a slash leads to the console', async () => {
+    const response = await fetch(url, { headers: { Accept: 'text/html' } });
+    expect([response.url, response.status]).toEqual([`${url}/`, 200]);
+  });
+
+  test.each([
+    ['GET', '/v1/kv/watch', '5000', '12s'],
+    ['DELETE', '/v1/kv/k', '5000', '12s'],
+    ['GET', '/v1/kv?prefix=a', '5000', '12s'],
+    ['GET', '/v1/kv/k', '10000', '30m'],
+    ['GET', '/v1/watch?prefix=a', '5000', '30m'],
+    ['GET', '/v1/backup', '5000', '30m'],
+    ['GET', '/v1/count', '5000', '30m'],
+    ['POST', '/v1/restore', '5000', '30m'],
+    ['POST', '/v1/locks/report', '5000', '30m'],
+    ['DELETE', '/v1/kv?prefix=a&confirm=a', '5000', '30m'],
+  ])('%s %s with a timeout of %s ms may be silent for %s', async (method, path, timeoutMs, expected) => {
+    const response = await request(path, { method, headers: { 'Flotilla-Timeout-Ms': timeoutMs } });
+    await response.body?.cancel();
+    expect([response.headers.get('Read-Timeout'), response.headers.has('Flotilla-Node')]).toEqual([expected, true]);
+  });
+
+  test('a frozen node leaves the rotation, even if clients give up before nginx does', async () => {
+    nodes[2]!.child.kill('SIGSTOP');
+    await vi.waitFor(async () => {
+      for (let count = 0; count < 12; count += 1) {
+        const response = await request('/livez', { signal: AbortSignal.timeout(300) });
+        expect([response.status, response.headers.get('Tried')]).toEqual([200, expect.not.stringContaining(',')]);
+      }
+    }, patience);
+  });
+});

@@ -1,0 +1,272 @@
+/**
+ * Follows security.md, tls.md and cluster.md of docs/operations on real nodes. The machine 10.0.0.N of the pages is the
+ * address 127.0.0.N and a directory, to which a stand-in for scp copies.
+ * `test/process/security/tls-migration.long.test.ts` follows "Move a running cluster to TLS".
+ */
+import { spawnSync } from 'node:child_process';
+import { X509Certificate } from 'node:crypto';
+import { once } from 'node:events';
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { connect } from 'node:tls';
+import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
+import { parse } from 'yaml';
+import type { StoreStatus } from '../../../src/client/connect.ts';
+import { freePortBlock } from '../../../src/testing/ports.ts';
+import { ManualPage, PageShell, type Background } from '../support/page-shell.ts';
+
+const security = new ManualPage('docs/operations/security.md');
+const tls = new ManualPage('docs/operations/tls.md');
+const cluster = new ManualPage('docs/operations/cluster.md');
+const hasOpenssl = /^OpenSSL [3-9]/.test(String(spawnSync('openssl', ['version']).stdout));
+const patiently = { timeout: 60_000, interval: 250 };
+const scp = `
+  for target; do :; done
+  directory="machines/\${target%%:*}/\${target#*:}"
+  mkdir -p "$directory"
+  while [ $# -gt 1 ]; do
+    case $1 in -*) ;; *) cp -rp "$1" "$directory" || exit ;; esac
+    shift
+  done`;
+
+/** The machines of one cluster, and its operator's shell. */
+class Site {
+  readonly shell: PageShell;
+  readonly #port: number;
+  readonly #nodes = new Map<string, Background>();
+
+  static async open(): Promise<Site> {
+    return new Site(await PageShell.open(), await freePortBlock([0, 1, 100, 101]));
+  }
+
+  private constructor(shell: PageShell, port: number) {
+    this.shell = shell;
+    this.#port = port;
+    shell.define('scp', scp);
+    shell.replace(/=10\.0\.0\.(\d)/g, `=127.0.0.$1:${port}:${port + 100}`);
+    shell.replace('10.0.0.', '127.0.0.');
+    shell.replace(':7001', `:${port}`);
+    shell.replace(/db\d\.example\.com/g, 'localhost');
+  }
+
+  read(path: string): string {
+    return readFileSync(join(this.shell.directory, path), 'utf8');
+  }
+
+  /** Starts a node as the quick start does, and waits for it. */
+  async start(nodeId: string, cwd = `machines/127.0.0.${nodeId.slice(1)}`): Promise<void> {
+    const command = security.block('Quick start', 2).replace('n1/', `${nodeId}/`);
+    const node = this.shell.start(`FLOTILLA_TLS_RELOAD_INTERVAL_MS=100 ${command}`, cwd);
+    this.#nodes.set(nodeId, node);
+    await vi.waitFor(() => expect(node.output()).toMatch(/^ready /m), patiently);
+  }
+
+  /** Points commands at the cluster, as the quick start does. */
+  async exportVariables(): Promise<void> {
+    await this.shell.run(security.block('Quick start', 3).split('\n')[0]!);
+  }
+
+  async stop(nodeId: string): Promise<void> {
+    const node = this.#nodes.get(nodeId)!;
+    node.child.kill('SIGTERM');
+    expect((await node.finished).code).toBe(0);
+  }
+
+  /** Open connections outlive a change of certificates, so only a restart shows that the files work. */
+  async restart(n: number): Promise<void> {
+    await this.stop(`n${n}`);
+    await this.start(`n${n}`);
+    await this.expectWrites(n);
+  }
+
+  async expectWrites(n: number): Promise<void> {
+    await this.shell.run(`flotilla put probe ${n} --timeout 30s --server https://10.0.0.${n}:7001`);
+  }
+
+  /** The certificate that a node presents to a client with the operator's CA file. */
+  async served(n: number): Promise<X509Certificate> {
+    const socket = connect({ host: `127.0.0.${n}`, port: this.#port, ca: this.read('cluster/ca.pem') });
+    try {
+      await once(socket, 'secureConnect');
+      return socket.getPeerX509Certificate()!;
+    } finally {
+      socket.destroy();
+    }
+  }
+
+  async expectServed(n: number, path: string): Promise<void> {
+    const { serialNumber } = new X509Certificate(this.read(path));
+    await expect.poll(async () => (await this.served(n)).serialNumber, patiently).toBe(serialNumber);
+  }
+
+  /** Waits until doctor says this about the certificates. */
+  async expectDoctor(pattern: RegExp): Promise<void> {
+    const lines = async () => (await this.shell.attempt('flotilla doctor')).stdout.match(/^\w+ +certificates .*/gm);
+    await expect.poll(async () => (await lines())?.join('\n'), patiently).toMatch(pattern);
+  }
+
+  async status(): Promise<StoreStatus> {
+    return JSON.parse(await this.shell.run('flotilla status --json')) as StoreStatus;
+  }
+
+  async expectState(nodeId: string, state: string): Promise<void> {
+    const stateOf = async () => (await this.status()).nodes.find((node) => node.nodeId === nodeId)?.state;
+    await expect.poll(stateOf, patiently).toBe(state);
+  }
+}
+
+describe('a cluster from the quick start', () => {
+  let site: Site;
+  const run = (script: string) => site.shell.run(script);
+  const renewAndCopy = () => run(tls.block('Renew certificates'));
+
+  beforeAll(async () => {
+    site = await Site.open();
+    await run(security.block('Quick start', 0));
+    await run(security.block('Quick start', 1));
+    await Promise.all(['n1', 'n2', 'n3'].map((nodeId) => site.start(nodeId)));
+    await run(security.block('Quick start', 3));
+  });
+  afterAll(() => site.shell.close());
+
+  test("serves an application's token", async () => {
+    await run(security.block('Quick start', 4));
+    expect(await run('flotilla get shop/greeting')).toContain('hello');
+  });
+
+  test('adds a node, removes it, and reuses its address', async () => {
+    await run(cluster.block('Add a node'));
+    await site.start('n4');
+    await site.expectWrites(4);
+    await run('flotilla node drain n4');
+    await site.expectState('n4', 'removed');
+    await site.stop('n4');
+    await run(cluster.block('Remove a node'));
+    expect(await run('flotilla cert issue n5=10.0.0.4 --dir cluster')).toContain('Created n5');
+    await run(cluster.block('Remove a node').replaceAll('n4', 'n5'));
+  });
+
+  // Before any renewal, so that the open connections of n2 use the certificate in its directory.
+  test('revokes a certificate, and takes the node back with a new one', async () => {
+    const [revoke = '', ...rest] = tls.block('Revoke a certificate').split('\n');
+    const { serialNumber } = await site.served(2);
+    // A revocation is refused while a partition depends on the node.
+    await vi.waitFor(() => run(revoke), patiently);
+    await site.expectState('n2', 'down');
+    const revoked = new RegExp(`^n2 +0*${serialNumber.replace(/^0+/, '')} +revoked`, 'im');
+    expect(await run(rest.join('\n'))).toMatch(revoked);
+    await site.expectState('n2', 'up');
+    await site.expectWrites(2);
+  });
+
+  test('renews its certificates', async () => {
+    expect(await renewAndCopy()).toContain('Renewed n1, n2, n3 in');
+    for (const n of [1, 2, 3]) await site.expectServed(n, `cluster/n${n}/cert.pem`);
+  });
+
+  test('replaces its CA, and can restart a node after every step', async () => {
+    const oldCa = new X509Certificate(site.read('cluster/ca.pem'));
+    for (const step of [0, 1, 2]) {
+      await run(tls.block('Rotate the CA', step));
+      await site.expectWrites(1);
+      // The files have not been copied yet.
+      await run('flotilla cert renew --dir cluster');
+      await site.expectDoctor(/^WARN .* n1, n2, n3 versus cluster\/n1, /);
+      expect(await renewAndCopy()).not.toContain('Warning');
+      await site.expectDoctor(/^ok/);
+      await site.restart(step + 1);
+    }
+    for (const n of [1, 2, 3]) {
+      expect((await site.served(n)).verify(oldCa.publicKey)).toBe(false);
+      expect(site.read(`machines/127.0.0.${n}/n${n}/ca.pem`)).not.toContain(oldCa.toString());
+    }
+  });
+
+  test('has a doctor that notices a CA file that does not fit', async () => {
+    await run('flotilla init --nodes unused=localhost --out other; cp other/ca.pem cluster/n2/');
+    await site.expectDoctor(/^WARN .* ca.pem lacks the CA of cert.pem in cluster\/n2$/);
+    await run('scp cluster/n2/ca.pem 10.0.0.2:n2/');
+    await site.expectDoctor(/^FAIL .* n2 cannot load the TLS files on disk/);
+    await renewAndCopy();
+    await site.expectDoctor(/^ok/);
+  });
+});
+
+test('several nodes per host keep the replicas of each partition on different hosts', async ({ onTestFinished }) => {
+  const site = await Site.open();
+  onTestFinished(() => site.shell.close());
+  await site.shell.run(security.block('Several nodes per host'));
+  await Promise.all(['a-1', 'a-2', 'b-1', 'b-2', 'c-1', 'c-2'].map((nodeId) => site.start(nodeId, 'cluster')));
+  await site.exportVariables();
+  const { nodes, partitions } = await site.status();
+  expect(partitions).toHaveLength(24);
+  const hostOf = new Map(nodes.map(({ nodeId, labels }) => [nodeId, labels['host']]));
+  for (const { replicas } of partitions) {
+    expect(replicas.map(({ nodeId }) => hostOf.get(nodeId)).sort()).toEqual(['127.0.0.1', '127.0.0.2', '127.0.0.3']);
+  }
+});
+
+const [opensslCa = '', opensslNode = ''] = tls.block('With OpenSSL').split('\n\n');
+
+test.runIf(hasOpenssl)('certificates from OpenSSL work, and their CA can be rotated', async ({ onTestFinished }) => {
+  const site = await Site.open();
+  const { shell } = site;
+  onTestFinished(() => shell.close());
+  const forNode = (text: string, n: number) => text.replaceAll('n1', `n${n}`).replaceAll('10.0.0.1', `10.0.0.${n}`);
+  const issue = (ca: string, n: number) =>
+    shell.run(`(cd ${ca}; ${forNode(opensslNode, n)})\nscp ${ca}/n${n}.pem ${ca}/n${n}.key 10.0.0.${n}:n${n}/`);
+  const trust = (files: string) =>
+    shell.run(`cat ${files} > cluster/ca.pem; for n in 1 2 3; do scp cluster/ca.pem 10.0.0.$n:n$n/; done`);
+
+  // Only the tokens and the rest of the configuration come from init.
+  await shell.run(`${security.block('Quick start', 0)}rm cluster/n?/*.pem\n${security.block('Quick start', 1)}`);
+  for (const ca of ['old', 'new']) await shell.run(`mkdir ${ca}; cd ${ca}; ${opensslCa}`);
+  await trust('old/ca.pem');
+  for (const n of [1, 2, 3]) {
+    await issue('old', n);
+    const path = `machines/127.0.0.${n}/n${n}/config.json`;
+    const settings = JSON.parse(forNode(/```json\n(.*?)```/s.exec(tls.markdown)![1]!, n)) as object;
+    writeFileSync(join(shell.directory, path), JSON.stringify({ ...JSON.parse(site.read(path)), ...settings }));
+  }
+  await Promise.all(['n1', 'n2', 'n3'].map((nodeId) => site.start(nodeId)));
+  await site.exportVariables();
+
+  // Step 2 without step 1 on the other nodes. Both CAs have the same name.
+  await shell.run('cat old/ca.pem new/ca.pem > cluster/ca.pem; scp cluster/ca.pem 10.0.0.3:n3/');
+  await issue('new', 3);
+  await site.expectDoctor(/^FAIL .* the CA file of n1, n2 lacks the CA of n3$/);
+
+  await trust('old/ca.pem new/ca.pem');
+  await site.expectDoctor(/^WARN .* from different CAs: n1, n2 versus n3$/);
+  await site.restart(3);
+  for (const n of [1, 2]) await issue('new', n);
+  for (const n of [1, 2]) await site.expectServed(n, `new/n${n}.pem`);
+  await trust('new/ca.pem');
+  await site.expectDoctor(/^ok/);
+  await site.restart(2);
+});
+
+test('the cert-manager example fits kubernetes.yaml', async ({ onTestFinished }) => {
+  const shell = await PageShell.open();
+  onTestFinished(() => shell.close());
+  const manifest = readFileSync(new URL('../../../config/deploy/kubernetes.yaml', import.meta.url), 'utf8');
+  await shell.run(/^(# {3}.*\n)*# {3}flotilla init .*/m.exec(manifest)![0].replaceAll(/^#/gm, ''));
+  const [{ spec }, { name, projected }] = Array.from(
+    tls.markdown.matchAll(/```yaml\n(.*?)```/gs),
+    ([, text]) => parse(text!) as unknown,
+  ) as [
+    { spec: { secretName: string; dnsNames: string[] } },
+    { name: string; projected: { sources: { secret: { name: string; items: { path: string }[] } }[] } },
+  ];
+  const directory = join(shell.directory, 'cluster', name);
+  const { subjectAltName } = new X509Certificate(readFileSync(join(directory, 'cert.pem')));
+  expect(spec.dnsNames).toEqual([name, ...subjectAltName!.replaceAll('DNS:', '').split(', ')]);
+  expect(manifest).toContain(`{ name: ${name}, secret: { secretName: ${name},`);
+  const secrets = projected.sources.map(({ secret }) => secret);
+  expect(secrets.map((secret) => secret.name)).toEqual([name, spec.secretName]);
+  expect(secrets.flatMap(({ items }) => items.map(({ path }) => path)).sort()).toEqual(readdirSync(directory).sort());
+});
+
+test('every shell block of the pages has been run', () => {
+  expect([...security.unused(), ...tls.unused(), ...cluster.unused()]).toEqual([]);
+});

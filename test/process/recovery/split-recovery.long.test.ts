@@ -1,0 +1,80 @@
+/** Forced recovery from one node of three, whose directory is from before, during or after a split. */
+import { randomBytes } from 'node:crypto';
+import { expect, onTestFinished, test } from 'vitest';
+import { connect, type Store } from '../../../src/client/connect.ts';
+import { startCluster, type TestNode } from '../../../src/testing/cluster.ts';
+import { run } from '../../cli/program.ts';
+
+const keys = Array.from({ length: 200 }, (_, number) => `key/${String(number).padStart(3, '0')}`);
+/** The copy and the deletion each take about three seconds. */
+const settings = { placement: { moveBytesPerSecondMax: 64 * 1024 }, snapshots: { chunkBytes: 8 * 1024 } };
+const patience = { timeout: 60_000, interval: 20 };
+
+async function untilSplit({ cluster }: Store, step: 'copy' | 'prune' | undefined): Promise<void> {
+  const reached = async () => (await cluster.partitioning()).splits.find(({ progress }) => progress > 0.1)?.step;
+  if (step !== undefined) await expect.poll(reached, patience).toBe(step);
+  else await expect.poll(() => cluster.partitioning(), patience).toMatchObject({ count: 2, splits: [] });
+}
+
+async function recoverFrom(survivor: TestNode): Promise<void> {
+  const consent = ['--unsafe', '--cluster-name-is', 'dev'];
+  const recovery = await run(['recover', '--data', survivor.dataDir, '--lost', 'n2,n3', ...consent]);
+  expect(recovery).toMatchObject({ code: 0, stderr: '' });
+  await survivor.restart();
+}
+
+test.each(['copy', 'prune', undefined] as const)(
+  'a recovery at step %s keeps every key, and ends the split',
+  async (step) => {
+    const cluster = await startCluster({ partitions: 1, settings, timeoutMs: 60_000 });
+    onTestFinished(() => cluster.close());
+    const survivor = cluster.nodes[0]!;
+    await using store = connect(survivor.url, { timeoutMs: 30_000 });
+    const lease = await store.lease({ ttl: '1h' });
+    const written = await Promise.all(
+      keys.map((key, at) => store.set(key, randomBytes(1000), at < 20 ? { lease } : { ttl: '1h' })),
+    );
+    const lags = async () =>
+      (await store.status()).partitions.flatMap(({ replicas }) => replicas.map(({ lag }) => lag));
+    await expect.poll(lags).toEqual([0, 0, 0]);
+    await store.cluster.splitPartition(1);
+    await untilSplit(store, step);
+    await Promise.all(cluster.nodes.map((node) => node.kill()));
+
+    await recoverFrom(survivor);
+    await untilSplit(store, undefined);
+
+    const entries = await store.getMany(keys);
+    expect(entries.map((entry) => entry?.etag)).toEqual(written.map(({ etag }) => etag));
+    const minutesLeft = entries.slice(20).map((entry) => (entry!.expiresAt!.getTime() - Date.now()) / 60_000);
+    expect(minutesLeft.filter((minutes) => minutes < 55 || minutes > 61)).toEqual([]);
+    await lease.revoke();
+    expect(await store.count('key/')).toBe(180);
+    const rewritten = await Promise.all(keys.map((key) => store.set(key, 'new')));
+    expect(rewritten.filter(({ revision }, at) => revision <= written[at]!.revision)).toEqual([]);
+    expect((await store.status()).partitions.reduce((sum, partition) => sum + partition.keys!, 0)).toBe(200);
+  },
+  180_000,
+);
+
+test('a recovery just after a cancel keeps every key in the parent, which can be split again', async () => {
+  const cluster = await startCluster({ partitions: 1, settings, timeoutMs: 60_000 });
+  onTestFinished(() => cluster.close());
+  const survivor = cluster.nodes[0]!;
+  await using store = connect(survivor.url, { timeoutMs: 30_000 });
+  const written = await Promise.all(keys.map((key) => store.set(key, randomBytes(2000))));
+  await store.cluster.splitPartition(1);
+  await untilSplit(store, 'copy');
+  // The cancel then needs the survivor for its quorums.
+  await cluster.nodes[2]!.kill();
+  await expect.poll(() => store.cluster.cancelSplits(), patience).toBeDefined();
+  await Promise.all(cluster.nodes.map((node) => node.kill()));
+
+  await recoverFrom(survivor);
+  await expect.poll(() => store.cluster.partitioning(), patience).toMatchObject({ count: 1, splits: [] });
+  expect((await store.getMany(keys)).map((entry) => entry?.etag)).toEqual(written.map(({ etag }) => etag));
+  await Promise.all(keys.slice(10).map((key) => store.delete(key)));
+  await expect.poll(() => store.cluster.splitPartition(1), patience).toMatchObject({ splits: [{ child: 3 }] });
+  await untilSplit(store, undefined);
+  expect(await store.count('key/')).toBe(10);
+}, 180_000);

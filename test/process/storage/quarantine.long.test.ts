@@ -1,0 +1,246 @@
+/** Automatic repair never replaces a cluster's data with less, and `flotilla unquarantine` brings back what is intact. */
+import fs from 'node:fs';
+import path from 'node:path';
+import { afterEach, expect, test } from 'vitest';
+import { connect } from '../../../src/client/connect.ts';
+import { isOwn } from '../../../src/storage/directory/layout.ts';
+import { quarantinedDirectories } from '../../../src/storage/directory/quarantine-directory.ts';
+import { startCluster, type ClusterOptions, type TestCluster, type TestNode } from '../../../src/testing/cluster.ts';
+import { run } from '../../cli/program.ts';
+
+let cluster: TestCluster;
+afterEach(() => cluster.close());
+
+const patiently = { timeout: 40_000, interval: 50 };
+
+test('nodes that all lost state/CURRENT wait across restarts until they are unquarantined', async () => {
+  const nodes = await startWithKey();
+  await stop(nodes, 'SIGTERM');
+  for (const { dataDir } of nodes) {
+    expect(fs.readdirSync(dataDir).filter((name) => !isOwn(name))).toEqual([]);
+    fs.rmSync(path.join(dataDir, 'state', 'CURRENT'));
+  }
+  launch(nodes);
+  for (const node of nodes) await expect.poll(() => quarantinedDirectories(node.dataDir), patiently).toHaveLength(1);
+  await stop(nodes);
+  launch(nodes);
+  for (const node of nodes) {
+    const command = `flotilla unquarantine --data ${node.dataDir}`;
+    await waitsWith(node, command);
+    expect(node.stderr()).toContain(command);
+  }
+  expect((await cluster.request('GET', '/livez')).status).toBe(200);
+  const refusal = await cluster.request('PUT', '/v1/kv/key', { body: 'other' });
+  expect(refusal.json()).toMatchObject({ status: 503, outcome: 'not_applied', retryable: true });
+  const headers = { Accept: 'text/event-stream', 'Last-Event-ID': 'cursor' };
+  const reconnect = await cluster.request('GET', '/v1/watch', { headers });
+  expect.soft(`${reconnect.status} ${reconnect.text()}`).toMatch(/^200 retry: \d+\nid: cursor\nevent: end\n/);
+  const store = connect(nodes[0].url);
+  await expect(store.set('key', 'other').finally(() => store.close())).rejects.toMatchObject({
+    outcome: 'not_applied',
+    message: expect.stringContaining('waiting to rejoin') as string,
+  });
+  expect((await run(['unquarantine', '--data', nodes[0].dataDir])).stderr).toContain('Stop the node first');
+
+  // A majority is enough: it rebuilds the third node, which keeps waiting meanwhile.
+  const majority = nodes.slice(0, 2);
+  await stop(majority);
+  for (const node of majority) await unquarantine(node);
+  await start(majority);
+  await allHold('first');
+
+  // The third node has rejoined, so its quarantined directory is stale, even if its new one is lost.
+  await nodes[2].kill();
+  fs.rmSync(nodes[2].dataDir, { recursive: true });
+  expect((await run(['unquarantine', '--data', nodes[2].dataDir])).stderr).toContain('may be a stale copy');
+});
+
+test('members that all lost everything but their identity do not start empty', async () => {
+  const nodes = await startWithKey();
+  await stop(nodes);
+  for (const { dataDir } of nodes) {
+    for (const name of ['log', 'state', 'HIGHWATER']) fs.rmSync(path.join(dataDir, name), { recursive: true });
+  }
+  launch(nodes);
+  for (const node of nodes) await waitsWith(node, 'will not bootstrap');
+});
+
+test('a cluster is restored after an empty one was bootstrapped in its place', async () => {
+  const nodes = await startWithKey();
+  const [n1, ...others] = nodes;
+  await stop(nodes);
+  for (const { dataDir } of nodes) fs.renameSync(dataDir, `${dataDir}.hidden`);
+  await start(nodes);
+  await stop(nodes);
+  for (const { dataDir } of nodes) fs.renameSync(`${dataDir}.hidden`, `${dataDir}.damaged-2026-12-01T18-00-00.000Z`);
+  await start(nodes);
+  expect(n1.stderr()).toContain(`flotilla unquarantine --data ${n1.dataDir} --replace`);
+
+  // The empty cluster has seen later starts of its own n1. They say nothing about the restored one.
+  await n1.kill();
+  await unquarantine(n1, '--replace');
+  launch([n1]);
+  await waitsWith(n1, 'leader');
+  await stop(others);
+  for (const node of others) await unquarantine(node, '--replace');
+  await start(others);
+  await allHold('first');
+  expect(n1.stderr()).not.toContain('quarantined the stale');
+});
+
+test('a copy of a running node forms no majority with a lagging node', async () => {
+  const [n1, n2, n3] = await startWithKey();
+  await loseWriteOnN2();
+  launch([n2, n3]);
+  await waitsWith(n2, 'waiting for n1:');
+  await n2.kill();
+  launch([n2]);
+  await waitsWith(n2, 'waiting for n1:');
+  await start([n1]);
+  await allHold('second');
+  expect(quarantinedDirectories(n2.dataDir)).toHaveLength(1);
+});
+
+test('a peer that once moved to another disk does not vouch for a later copy', async () => {
+  const [, n2, n3] = await startWithKey();
+  await n3.kill('SIGTERM');
+  backUp(n3)();
+  await start([n3]);
+  await expect.poll(() => get(n3, '/metrics')).toContain('flotilla_peer_connected{peer="n2"} 1');
+  await loseWriteOnN2();
+  launch([n2, n3]);
+  await waitsWith(n2, 'waiting for n1:');
+});
+
+test('a node whose committed log contradicts the leader is quarantined with its data and rebuilt', async () => {
+  const [n1, n2, n3] = await startWithKey();
+  const lostTerm = await loseWriteOnN2();
+  // Like a block-level snapshot, this copy cannot be told from the original.
+  fs.rmSync(path.join(n2.dataDir, 'anchor'), { force: true });
+  // Elections raise the term above any that n1 has seen.
+  do await start([n2, n3]);
+  while ((await term()) <= lostTerm + 1);
+  for (let count = 0; count < 10; count += 1) await put('filler', 'value');
+  launch([n1]);
+  await allHold('first');
+  expect(n1.stderr()).toContain("differs from the leader's");
+  expect(quarantinedDirectories(n1.dataDir)).toHaveLength(1);
+});
+
+test('a cluster that is moved to another disk opens without a rebuild, however its nodes stopped', async () => {
+  const [n1, n2, n3] = await startWithKey();
+  for (const signal of ['SIGKILL', 'SIGTERM'] as const) {
+    await n3.kill();
+    await stop([n1, n2], signal);
+    for (const node of cluster.nodes) backUp(node)();
+    await start([n1, n2]);
+    await start([n3]);
+    await allHold('first');
+  }
+  expect(cluster.nodes.flatMap(({ dataDir }) => quarantinedDirectories(dataDir))).toEqual([]);
+});
+
+test('failed starts do not make a stale copy look current', async () => {
+  const [, , n3] = await startWithKey();
+  await n3.kill('SIGTERM');
+  const restore = backUp(n3);
+  await start([n3]);
+  await n3.kill();
+  restore();
+  // Opening the directory counts as a start, as it does when a port turns out to be in use.
+  await run(['recover', '--data', n3.dataDir, '--lost', 'n1']);
+  await start([n3]);
+  expect(quarantinedDirectories(n3.dataDir)).toHaveLength(1);
+});
+
+test('a node that is unquarantined after the cluster began to replace it still rejoins', async () => {
+  // Removing its replicas one at a time keeps the node from being admitted before it is stopped.
+  const placement = { idleStepMs: 100, stepMs: 200, movesMax: 1 };
+  const [n1, , n3] = await startWithKey({ partitions: 4, settings: { placement } });
+  await n3.kill();
+  fs.rmSync(path.join(n3.dataDir, 'state', 'CURRENT'));
+  launch([n3]);
+  await expect.poll(() => get(n1, '/v1/cluster'), patiently).toContain('"joining"');
+  await n3.kill();
+  await unquarantine(n3);
+  launch([n3]);
+  await expect.poll(() => n3.stderr(), patiently).toContain('rebuild complete');
+  await allHold('first');
+});
+
+type Three = readonly [TestNode, TestNode, TestNode];
+
+async function startWithKey(options: ClusterOptions = {}): Promise<Three> {
+  cluster = await startCluster({ partitions: 1, settings: { placement: { idleStepMs: 100 } }, ...options });
+  await put('key', 'first');
+  await allHold('first');
+  return cluster.nodes as Three;
+}
+
+/** Leaves all nodes stopped, and an acknowledged write on n1 alone. Returns the term of that write. */
+async function loseWriteOnN2(): Promise<number> {
+  const [n1, n2, n3] = cluster.nodes as Three;
+  n2.pause();
+  const restore = backUp(n2);
+  n2.resume();
+  await n3.kill();
+  await put('key', 'second');
+  await expect.poll(() => get(n1, '/v1/kv/key?consistency=stale'), patiently).toBe('200 second');
+  const lostTerm = await term();
+  await n2.kill();
+  await n1.kill('SIGTERM');
+  restore();
+  return lostTerm;
+}
+
+/** Returns a function that replaces the data directory with the copy. */
+function backUp({ dataDir }: TestNode): () => void {
+  fs.cpSync(dataDir, `${dataDir}.copy`, { recursive: true, preserveTimestamps: true });
+  return () => {
+    fs.rmSync(dataDir, { recursive: true });
+    fs.renameSync(`${dataDir}.copy`, dataDir);
+  };
+}
+
+async function term(): Promise<number> {
+  await cluster.waitReady();
+  return ((await cluster.request('GET', '/v1/cluster/partitions/1')).json() as { term: number }).term;
+}
+
+async function start(nodes: readonly TestNode[]): Promise<void> {
+  await Promise.all(nodes.map((node) => node.restart()));
+}
+
+/** Starts nodes that may never become ready. */
+function launch(nodes: readonly TestNode[]): void {
+  start(nodes).catch(() => undefined);
+}
+
+async function stop(nodes: readonly TestNode[], signal?: 'SIGKILL' | 'SIGTERM'): Promise<void> {
+  await Promise.all(nodes.map((node) => node.kill(signal)));
+}
+
+async function unquarantine({ dataDir }: TestNode, ...flags: string[]): Promise<void> {
+  expect(await run(['unquarantine', '--data', dataDir, ...flags])).toMatchObject({ code: 0, stderr: '' });
+}
+
+function get(node: TestNode, route: string): Promise<string> {
+  return cluster.request('GET', route, { node }).then((response) => `${response.status} ${response.text()}`, String);
+}
+
+async function put(key: string, body: string): Promise<void> {
+  const status = async () => (await cluster.request('PUT', `/v1/kv/${key}?route=forward`, { body })).status;
+  await expect.poll(status, patiently).toBeLessThan(300);
+}
+
+async function waitsWith(node: TestNode, reason: string): Promise<void> {
+  await expect.poll(() => get(node, '/readyz'), patiently).toContain(reason);
+  expect(await get(node, '/readyz')).toMatch(/^503 /);
+}
+
+async function allHold(value: string): Promise<void> {
+  for (const node of cluster.nodes) {
+    await expect.poll(() => get(node, '/readyz'), patiently).toMatch(/^200 /);
+    await expect.poll(() => get(node, '/v1/kv/key?consistency=stale'), patiently).toBe(`200 ${value}`);
+  }
+}

@@ -1,0 +1,122 @@
+/** The libraries continue with what a release has stored (see `support/record-libraries.js`). */
+import Keyv6 from 'keyv-6';
+import { describe, expect, test } from 'vitest';
+import { KeyvFlotilla } from '../../src/client/adapters/keyv.ts';
+import { collection } from '../../src/client/collections/collection.ts';
+import { queue } from '../../src/client/queue/queue.ts';
+import { all } from '../client/support/intercepted.ts';
+import { work } from '../client/queue/queue-workers.ts';
+import { albumRecords, albumsDefinition, deadIds, schedules } from './support/record-libraries.js';
+import { openRecorded } from './support/recorded-store.ts';
+
+const idsOf = (items: readonly { id: string }[]) => items.map(({ id }) => id);
+
+describe.each(['11f499e6'])('%s', (commit) => {
+  test.each(['embedded', 'shared'] as const)(
+    'the TTLs of the %s store count the time since its clock mark',
+    async (name) => {
+      const store = await openRecorded(commit, name);
+      expect(await store.cluster.partitioning()).toMatchObject({ auto: true, count: name === 'embedded' ? 2 : 1 });
+      const deadlines = await all(store.scan('deadline/', { metadata: true }));
+      expect(deadlines).toHaveLength(8);
+      for (const { expiresAt, text } of deadlines)
+        expect(Math.abs(expiresAt!.getTime() - Number(text()))).toBeLessThan(60_000);
+    },
+  );
+
+  test('nested and array indexes work without a build', async () => {
+    const albums = collection(await openRecorded(commit, 'shared'), 'albums', albumsDefinition);
+    for (const [id, value] of Object.entries(albumRecords)) {
+      expect(await albums.by('code').get(value.label.code)).toMatchObject({ id, value });
+    }
+    expect(idsOf(await all(albums.by('tag').list({ equals: 'jazz' })))).toEqual(['double', 'single']);
+    expect(idsOf(await all(albums.by('tagCount').list()))).toEqual(['empty', 'single', 'double']);
+    expect(await albums.by('title').get('Three')).toMatchObject({ id: 'double' });
+    const cover = { ...albumRecords.single, label: { code: 'C-1' } };
+    await expect(albums.insert('cover', cover)).rejects.toMatchObject({ code: 'duplicate' });
+  });
+
+  test('a build makes the index on tracks.length hold the lengths of tracks, and no released entry stays', async () => {
+    const store = await openRecorded(commit, 'shared');
+    const albums = collection(store, 'albums', albumsDefinition);
+    await albums.update('single', { tracks: [{ title: 'One', length: 300 }] });
+    await albums.buildIndexes();
+    const withLength = async (equals: number) => idsOf(await all(albums.by('trackLength').list({ equals })));
+    expect(await Promise.all([1, 2, 200, 300].map(withLength))).toEqual([[], [], ['double'], ['double', 'single']]);
+    for (const id of Object.keys(albumRecords)) await albums.delete(id);
+    expect([await store.count('albums/unique/'), await store.count('albums/index/')]).toEqual([0, 0]);
+  });
+
+  test('the jobs of a key run in order, and wait for a delayed one', async () => {
+    const jobs = queue<string>(await openRecorded(commit, 'shared'), 'keyed');
+    expect(await jobs.counts()).toEqual({ waiting: 4, delayed: 1, active: 0, dead: deadIds.length });
+    await jobs.add('line-5', { id: 'line-5', key: 'line/{%}' });
+    const { runs, started } = work(jobs, () => undefined, { concurrency: 4 });
+    await started(4);
+    expect(await jobs.get('blocked')).toMatchObject({ key: 'later', blocked: true });
+    expect(await jobs.cancel('delayed')).toBe(true);
+    await started(5);
+    expect(idsOf(runs)).toEqual(['line-1', 'line-3', 'line-4', 'line-5', 'blocked']);
+  });
+
+  test('the dead letters of a key keep their errors, and are retried in their original order', async () => {
+    const jobs = queue<string>(await openRecorded(commit, 'shared'), 'keyed');
+    const errorDetails = { message: 'status 503', cause: { name: 'RangeError', message: 'too busy' } };
+    expect(await all(jobs.list({ state: 'dead' }))).toMatchObject(
+      deadIds.map(() => ({ key: 'dead', attempts: 1, errorDetails })),
+    );
+    expect(await jobs.clear({ state: 'waiting' })).toBe(4);
+    expect(await jobs.retryAll()).toBe(deadIds.length);
+    const { runs, started } = work(jobs, () => undefined, { concurrency: 4 });
+    await started(deadIds.length);
+    expect(idsOf(runs)).toEqual(deadIds);
+  });
+
+  test('schedules go on, are unchanged by being declared again, and can be removed', async () => {
+    const store = await openRecorded(commit, 'shared');
+    const jobs = queue<string>(store, 'scheduled');
+    const stored = await jobs.schedules();
+    expect(stored).toMatchObject([schedules.cron, schedules.daily, { everyMs: 1000, data: 'interval' }]);
+    for (const [name, options] of Object.entries(schedules)) await jobs.schedule(name, options);
+    expect(await jobs.schedules()).toEqual(stored);
+
+    const { runs, worker } = work(jobs, () => undefined);
+    for (const name of ['cron', 'interval']) {
+      await expect.poll(() => runs.filter(({ data }) => data === name).length).toBeGreaterThan(1);
+      expect(idsOf(runs)).toContain(stored.find((schedule) => schedule.name === name)!.jobId);
+    }
+    await worker.stop();
+    for (const name of Object.keys(schedules)) expect(await jobs.unschedule(name)).toBe(true);
+    expect(await store.count('scheduled/jobs/')).toBe(0);
+  });
+
+  test('a key and a schedule go on after the jobs that their killed workers were running', async () => {
+    const { runs } = work(queue<string>(await openRecorded(commit, 'shared'), 'chained'), () => undefined);
+    const attempts = (start: RegExp) =>
+      runs.map(({ data, attempt }) => `${data} ${attempt}`).filter((run) => start.test(run));
+    await expect.poll(() => attempts(/^(first|second)/)).toEqual(['first 2', 'second 1']);
+    await expect.poll(() => attempts(/^tick/).slice(0, 2)).toEqual(['tick 2', 'tick 1']);
+  });
+
+  test('a result is kept, and a paused queue can be resumed', async () => {
+    const store = await openRecorded(commit, 'shared');
+    expect(await queue(store, 'results', { keepFor: '1h' }).result('doubled')).toEqual({ answer: 42 });
+    const paused = queue<string>(store, 'paused');
+    const { runs, started } = work(paused, () => undefined);
+    await expect.poll(() => paused.workers()).toHaveLength(1);
+    expect(await paused.status()).toMatchObject({ paused: true, counts: { waiting: 1 } });
+    await paused.resume();
+    await started();
+    expect(idsOf(runs)).toEqual(['held']);
+  });
+
+  test('Keyv 6 lists and clears the keys that are marked as having no namespace', async () => {
+    const store = await openRecorded(commit, 'shared');
+    const bare = new Keyv6(new KeyvFlotilla(store));
+    const listed = (await all(bare.iterator())).map(String);
+    expect(listed.toSorted()).toEqual(['fe80::1,fe80::1', 'fe80::2,fe80::2', 'plain,plain']);
+    await bare.clear();
+    expect(await new Keyv6(new KeyvFlotilla(store), { namespace: 'fe80' }).get('3')).toBe('in a namespace');
+    expect(await store.count('keyv/')).toBe(1);
+  });
+});

@@ -1,0 +1,81 @@
+/** The seed of random tests, and `npm run test:soak`. */
+import { spawnSync } from 'node:child_process';
+import { cpSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { randomTests } from '../config/test/random-tests.js';
+
+const root = fileURLToPath(new URL('..', import.meta.url));
+/** A checkout with the real configuration and two tests. */
+let project: string;
+
+const failingTest = `
+  import fc from "fast-check";
+  import { test } from "vitest";
+  import { seededRandom } from "./seed.ts";
+  test("draws", () => {
+    const drawn = [fc.sample(fc.noBias(fc.nat()), 1), Math["random"](), seededRandom("own").next()];
+    throw new Error("drew " + drawn.join());
+  });`;
+const passingTest = 'import fc from "fast-check"; import { test } from "vitest"; test("passes", () => fc.nat());';
+
+beforeAll(() => {
+  project = mkdtempSync(join(tmpdir(), 'flotilla-soak-'));
+  mkdirSync(join(project, 'test'));
+  // Vitest keeps its cache in `node_modules`, and must not clear that of the running suite.
+  mkdirSync(join(project, 'node_modules'));
+  const packages = ['.bin', 'commander', 'fast-check', 'vitest'].map((name) => `node_modules/${name}`);
+  for (const path of ['src', ...packages]) symlinkSync(join(root, path), join(project, path), 'junction');
+  for (const path of ['config', 'package.json', 'tsconfig.json', 'test/setup.ts', join('test', 'seed.ts')]) {
+    cpSync(join(root, path), join(project, path), { recursive: true });
+  }
+  // With single quotes above, this file would itself count as a random test.
+  writeFileSync(join(project, 'test/fails.test.ts'), failingTest.replaceAll('"', "'"));
+  writeFileSync(join(project, 'test/passes.test.ts'), passingTest.replaceAll('"', "'"));
+});
+afterAll(() => rmSync(project, { recursive: true, force: true }));
+
+function shell(command: string) {
+  const env = { ...process.env, TEST_SEED: '', NO_COLOR: '1' };
+  const { status, stdout, stderr } = spawnSync(command, { cwd: project, env, shell: true, encoding: 'utf8' });
+  const output = stdout + stderr;
+  return { status, output, drawn: /Error: drew (\S+)/.exec(output)?.[1]?.split(',') ?? [] };
+}
+
+test('a soak draws other numbers than the default seed, and prints the command that repeats its failure', () => {
+  const soak = shell('node config/test/soak.js --minutes 1 fails');
+  expect([soak.status, soak.drawn.length], soak.output).toEqual([1, 3]);
+  expect(shell(/^Repeat: (.*)/m.exec(soak.output)![1]!).drawn).toEqual(soak.drawn);
+
+  const usual = shell('npx vitest run --config config/vitest.config.ts');
+  expect(usual.output).toContain('The seed was 1.');
+  expect(usual.drawn.filter((number) => !soak.drawn.includes(number))).toHaveLength(3);
+});
+
+test('a soak without a failure ends after its time', () => {
+  const { status, output } = shell('node config/test/soak.js --minutes 0.001 passes');
+  expect(output).toContain('No failure. Files covered: 1 of 1.');
+  expect(status).toBe(0);
+});
+
+test.each([
+  ['node config/test/soak.js --minutes soon', 'Expected a positive number'],
+  ['node config/test/soak.js nothing', 'no random test matches nothing'],
+  ['TEST_SEED=x npx vitest run --config config/vitest.config.ts', 'TEST_SEED must be a whole number'],
+])('%s is refused', (command, message) => {
+  const { status, output } = shell(command);
+  expect(output).toContain(message);
+  expect(status).toBe(1);
+});
+
+test('the soak covers each kind of random test, also where only a support file draws', () => {
+  const files = randomTests(root);
+  const kinds = ['api/ttl', 'process/fuzz/fuzz.long', 'process/failover/chaos.long', 'process/client/history.long'];
+  const others = ['testing/sim/random-runs.long', 'storage/damage-campaign.long', 'storage/wal/write-ahead-log'];
+  for (const name of [...kinds, ...others]) {
+    expect(files).toContain(`test/${name}.test.ts`);
+  }
+  expect(files).not.toContain('test/docs.test.ts');
+});
