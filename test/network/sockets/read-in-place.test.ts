@@ -7,24 +7,24 @@ import { expect, it, onTestFinished } from 'vitest';
 import { readInPlace } from '../../../src/network/sockets/read-in-place.ts';
 import { hideUserBuffers, socketPair } from './private-fields.ts';
 
-/** Sends two messages one after the other, and ends the connection. */
+/** Sends two messages one after the other, and ends the connection. `kept` is what their bytes hold by then. */
 async function receive(accepted: Socket, client: Socket) {
   const texts: string[] = [];
-  const buffers = new Set<ArrayBufferLike>();
+  const kept: Buffer[] = [];
   const socket = readInPlace(accepted, (bytes) => {
-    buffers.add(bytes.buffer);
+    kept.push(bytes);
     if (texts.push(bytes.toString()) === 1) client.end('two');
   });
   client.resume().write('one');
   await once(socket, 'end');
-  return { texts, replaced: socket !== accepted, buffers: buffers.size };
+  return { texts, replaced: socket !== accepted, kept: kept.map(String) };
 }
 
-const readNormally = { texts: ['one', 'two'], replaced: false, buffers: 2 };
+const readNormally = { texts: ['one', 'two'], replaced: false, kept: ['one', 'two'] };
 
 it('reads into one buffer, and the server still sees the connection close', async () => {
   const { accepted, client, close } = await socketPair();
-  expect(await receive(accepted, client)).toEqual({ texts: ['one', 'two'], replaced: true, buffers: 1 });
+  expect(await receive(accepted, client)).toEqual({ texts: ['one', 'two'], replaced: true, kept: ['two', 'two'] });
   await close();
 });
 
