@@ -11,6 +11,7 @@ import { onStopRequest } from './cli/terminal/stop-signals.ts';
 import { checkStandardStreams } from './cli/terminal/write-failure.ts';
 import { version } from './base/version.ts';
 import { AssertionError } from './base/assert.ts';
+import { limitBufferPool } from './base/buffer-pool.ts';
 import { hostNames } from './base/host-names.ts';
 import { lookUpIsolated } from './base/system-lookup.ts';
 import { findRemovalNotice, NodeRemoved, removalAdvice } from './base/removal-notice.ts';
@@ -34,6 +35,7 @@ prepareForHangUp();
 checkStandardStreams();
 hostNames.use(lookUpIsolated);
 await runCommandLine(process.argv.slice(2), (start) => {
+  limitBufferPool();
   const fitted = fitToDescriptors(start.config);
   const { config, notices } = fitToMemory(fitted.config);
   return runNode({ ...start, config, notices: [...start.notices, ...fitted.notices, ...notices] });

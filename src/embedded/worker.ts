@@ -3,6 +3,7 @@
  * `process.exit` does, and so does an uncaught error, which `NodeThread` reports as a failure.
  */
 import { parentPort, workerData, type MessagePort } from 'node:worker_threads';
+import { limitBufferPool } from '../base/buffer-pool.ts';
 import { errorMessage } from '../base/errors.ts';
 import { NotStandalone } from '../server/node/lifecycle/standalone.ts';
 import { DirectoryQuarantined } from '../server/node/quarantine/quarantined-directory.ts';
@@ -43,6 +44,7 @@ const stopped = new Promise<undefined>((resolve) => {
 
 /** Never returns. */
 export async function runThread({ onReady }: { readonly onReady: () => void }): Promise<void> {
+  limitBufferPool();
   process.on('exit', () => {
     if (hostSocket?.isListening === true) giveStoreToOwner(data.directory);
     hostSocket?.close();

@@ -93,7 +93,7 @@ export class WireReader {
     return viewOf(this.#bytes, at, at + length);
   }
 
-  /** A copy, which outlives the frame. Small copies share Node's 8 KiB pool pages. */
+  /** A copy, which outlives the frame. Small copies share pool pages, which `limitBufferPool` keeps at 8 KiB. */
   copy(length: number): Buffer {
     const bytes = this.view(length);
     const copy = Buffer.allocUnsafe(length);

@@ -1,6 +1,7 @@
 /** The frozen encodings of Raft messages, and the input that the decoder rejects. */
 import fc from 'fast-check';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { limitBufferPool } from '../../../src/base/buffer-pool.ts';
 import type { Entry, EntryKind, LogIndex, Message, ReplicaId, Term } from '../../../src/core/raft/types.ts';
 import type { PartitionId } from '../../../src/core/ports/ids.ts';
 import type { PeerMessage } from '../../../src/core/ports/transport.ts';
@@ -176,6 +177,12 @@ describe('the decoder refuses', () => {
 });
 
 it('a body outlives its frame, and keeps no more than a page in memory besides itself', () => {
+  const { poolSize } = Buffer;
+  onTestFinished(() => void (Buffer.poolSize = poolSize));
+  limitBufferPool();
+  // The limit applies from the next page on.
+  const page = Buffer.allocUnsafe(8).buffer;
+  while (Buffer.allocUnsafe(8).buffer === page);
   const [message] = golden[4] as (typeof golden)[number];
   if (message.type !== 'AppendEntriesRequest') throw new Error('another message');
   const entry = { index: index(41), term: term(9), kind: 1 as EntryKind };
