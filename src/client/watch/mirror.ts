@@ -2,6 +2,7 @@
 import { EventEmitter } from 'node:events';
 import { performance } from 'node:perf_hooks';
 import { inspect } from 'node:util';
+import { unpooledCopy } from '../../base/buffer-pool.ts';
 import { clearTimeout, setImmediate, setTimeout, sleep } from '../../base/real-timers.ts';
 import { abortedRefusal, onAbort } from '../abort.ts';
 import { closedRefusal } from '../calls/responses.ts';
@@ -11,7 +12,7 @@ import type { Key } from '../options.ts';
 import type { RetryWarning } from '../calls/retry-warning.ts';
 import { bytesOf } from '../calls/request-parts.ts';
 import type { MirrorChange, MirrorEntry, MirrorEvents, WatchChange, WatchEvent } from '../options/watch.ts';
-import { withJson } from '../keys/values.ts';
+import { contentOf, withJson } from '../keys/values.ts';
 
 export interface MirrorSource {
   /** Starts a watch with `initial` and `bookmarks`. */
@@ -279,8 +280,10 @@ function apply(entries: Entries, event: WatchChange): MirrorChange | undefined {
     return previous && { type: event.type, key, entry: undefined, previous };
   }
   const { type: _type, cursor: _cursor, partition: _partition, ...entry } = event;
+  // An entry may outlive all its neighbors in a page of Node's Buffer pool, which has up to 64 KiB.
+  Object.assign(entry, contentOf(unpooledCopy(entry.value)), typeof key !== 'string' && { key: unpooledCopy(key) });
   entries.set(name, withJson(entry));
-  return { type: 'put', key, entry, previous };
+  return { type: 'put', key: entry.key, entry, previous };
 }
 
 function nameOf(key: Key): string {

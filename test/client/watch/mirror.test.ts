@@ -85,6 +85,16 @@ describe('a mirror', () => {
     return { node, store, mirror, responses, changes, errors, onError: (error: Error) => errors.push(error) };
   }
 
+  it("retains no page of Node's Buffer pool", async () => {
+    const { mirror, responses, changes } = await open();
+    const data = { keyBase64: '/w==', value: 'xyz', revision: 9, etag: '"1-9"', partition: 1 };
+    send(responses[0], { event: 'put', cursor: 'c2', data });
+    await until(() => changes.length).toBe(1);
+    const { key, value } = mirror.get(Uint8Array.of(0xff))!;
+    const kept = [mirror.get('a')!.value, key as Uint8Array, value];
+    expect(kept.map(({ buffer }) => buffer.byteLength)).toEqual([2, 1, 3]);
+  });
+
   it('reads like a Map, by string or by bytes, and applies changes', async () => {
     const { mirror, responses, changes } = await open();
     expect([...mirror.keys()]).toEqual(['a', 'b', 'c']);
