@@ -86,7 +86,9 @@ const patchedModules: Plugin = {
 export default defineConfig({
   root,
   plugins: [patchedModules],
-  resolve: { alias: [{ find: /^.*\/real-timers\.ts$/, replacement: `${root}test/client/support/global-timers.ts` }] },
+  resolve: {
+    alias: [{ find: /^.*\/real-timers\.ts$/, replacement: join(root, 'test/client/support/global-timers.ts') }],
+  },
   test: {
     // These catch hangs. They do not judge speed, which varies threefold between machines.
     testTimeout: 120_000,

@@ -4,6 +4,7 @@
  * files of the web pages to `assets/`. The node of `flotilla/embedded` is a script of its own, which V8 can cache.
  */
 import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { sep } from 'node:path';
 import { build } from 'rolldown';
 import { docsAssets, swaggerUiRoot, writeAssets } from './assets.js';
 import { buildConsole } from './console.js';
@@ -16,7 +17,7 @@ if (directory === undefined) throw new Error('usage: node config/build/bundle.js
 const externalPackages = ['classic-level', '@node-rs/crc32', 'pino'];
 /** Only the commands that issue certificates load these, and `flotilla/testing` needs the installed copy anyway. */
 const certificatePackages = ['@peculiar/x509', 'reflect-metadata'];
-const externalCommands = /\/cli\/(?:dev\/dev|testing\/(?:sim|check))\.js$/;
+const externalCommands = /[/\\]cli[/\\](?:dev[/\\]dev|testing[/\\](?:sim|check))\.js$/;
 /** Node defines these globals as getters, which cost 20 ns per use. Imports cost nothing. */
 const imported = {
   Buffer: ['node:buffer', 'Buffer'],
@@ -92,7 +93,8 @@ function requiredOnDemand(names) {
 
 /** The bundle redistributes other packages, so it carries their license texts. */
 function licenses(modules) {
-  const packages = new Set(modules.flatMap((id) => /^.*\/node_modules\/(?:@[^/]+\/)?[^/]+/.exec(id) ?? []));
+  const paths = modules.map((id) => id.replaceAll(sep, '/'));
+  const packages = new Set(paths.flatMap((id) => /^.*\/node_modules\/(?:@[^/]+\/)?[^/]+/.exec(id) ?? []));
   const notices = [...packages].map((root) => {
     const { name, version, license } = JSON.parse(readFileSync(`${root}/package.json`, 'utf8'));
     const files = readdirSync(root).filter((file) => /^(licen[cs]e|notice)/i.test(file));

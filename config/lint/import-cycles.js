@@ -12,7 +12,9 @@ import { sourcePath } from './import-rules.js';
 export const importCyclesRule = {
   meta: { type: 'problem', schema: [], messages: { cycle: 'Import cycle: {{cycle}}.' } },
   create(context) {
-    const { filename, cwd } = context;
+    const { cwd } = context;
+    // Paths are compared as text, so this one needs the separators that `resolve` gives the others.
+    const filename = resolve(context.filename);
     const visited = new Set();
     /** @param {any} node */
     const check = (node) => {

@@ -277,7 +277,7 @@ function clientLayerProblem(from, to) {
 
 /** The path below `src/` without the extension. */
 export function sourcePath(filename) {
-  return /.*\/src\/(.+)\.(?:tsx?|js)$/.exec(filename)?.[1];
+  return /.*\/src\/(.+)\.(?:tsx?|js)$/.exec(filename.replaceAll('\\', '/'))?.[1];
 }
 
 function isWithin(path, folder) {
