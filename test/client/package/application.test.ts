@@ -194,7 +194,9 @@ it.each([
   const root = fileURLToPath(new URL('../../..', import.meta.url));
   const options = '--ignoreConfig --noEmit --strict --skipLibCheck --module nodenext --lib es2023 --types node';
   const words = [...options.split(' '), `test/client/package/${file}.ts`];
-  const compiled = promisify(execFile)(`${root}node_modules/.bin/tsc`, words, { cwd: root });
+  const compiled = promisify(execFile)(process.execPath, ['node_modules/@typescript/native/bin/tsc', ...words], {
+    cwd: root,
+  });
   expect(await compiled.catch((error: unknown) => error)).toEqual({ stdout: '', stderr: '' });
 });
 

@@ -3,7 +3,7 @@
  * Descriptions and messages are not part of the surface.
  */
 import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { join, sep } from 'node:path';
 import ts from 'typescript';
 import { load } from './builds.js';
 
@@ -85,9 +85,11 @@ async function packageExports(build) {
   const checker = program.getTypeChecker();
   const facts = Object.keys(manifest.bin).map((name) => `bin ${name}`);
 
+  // The compiler's file names have forward slashes on every system.
+  const dist = join(build, 'dist').replaceAll(sep, '/');
   const describe = (at, type, expand = false) => {
     if (type.isUnionOrIntersection()) return type.types.forEach((part) => describe(at, part, expand));
-    const isOurs = type.symbol?.declarations?.[0]?.getSourceFile().fileName.startsWith(join(build, 'dist'));
+    const isOurs = type.symbol?.declarations?.[0]?.getSourceFile().fileName.startsWith(dist);
     const isAnonymous = type.objectFlags & (ts.ObjectFlags.Anonymous | ts.ObjectFlags.Mapped);
     if (!isOurs || !(expand || isAnonymous)) return facts.push(`${at}: ${checker.typeToString(type)}`);
     for (const signature of type.getCallSignatures()) {

@@ -6,10 +6,10 @@
  * New members, optional parameters, overloads and variants of a tagged union, such as error codes, are compatible.
  * Type parameters count as their constraints, so `test/client/package/typed-results.ts` checks what calls infer.
  */
-import { execFileSync } from 'node:child_process';
-import { mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join, sep } from 'node:path';
+import { gunzipSync } from 'node:zlib';
 import ts from 'typescript';
 import { recordedFile, workingTree } from './builds.js';
 
@@ -26,14 +26,28 @@ const formerTuples = /^996b77d4 [^:]* (BatchResultsOf|BranchResultOf\.results|Tx
 export function changesSince(commits: readonly string[], name: string, directory: string): string[] {
   const root = mkdtempSync(join(tmpdir(), 'flotilla-types-'));
   try {
-    symlinkSync(join(workingTree, 'node_modules'), join(root, 'node_modules'));
-    for (const commit of commits) {
-      execFileSync('tar', ['-xzf', recordedFile(commit, 'types.tar.gz'), `--one-top-level=${commit}`], { cwd: root });
-    }
+    symlinkSync(join(workingTree, 'node_modules'), join(root, 'node_modules'), 'junction');
+    for (const commit of commits) unpack(recordedFile(commit, 'types.tar.gz'), join(root, commit));
     const released = Object.fromEntries(commits.map((commit) => [commit, join(root, commit, name)]));
     return typeChanges(released, directory).filter((change) => !formerTuples.test(change));
   } finally {
     rmSync(root, { recursive: true });
+  }
+}
+
+/** Reads a gzipped tar archive of files and folders with names of up to 100 bytes. */
+function unpack(archive: string, directory: string): void {
+  const blockBytes = 512;
+  const tar = gunzipSync(readFileSync(archive));
+  for (let at = 0; tar.readUInt8(at) !== 0;) {
+    const field = (from: number, length: number) => tar.toString('utf8', at + from, at + from + length).split('\0')[0]!;
+    const [path, bytes, type] = [join(directory, field(0, 100)), parseInt(field(124, 12), 8), field(156, 1)];
+    at += blockBytes;
+    if (type === '0') {
+      mkdirSync(dirname(path), { recursive: true });
+      writeFileSync(path, tar.subarray(at, at + bytes));
+    } else if (type !== '5') throw new Error(`${archive}: ${path} has the unsupported type ${type}`);
+    at += Math.ceil(bytes / blockBytes) * blockBytes;
   }
 }
 
@@ -78,7 +92,8 @@ class Comparison {
 
   constructor(checker: ts.TypeChecker, packages: readonly string[]) {
     this.#checker = checker;
-    this.#packages = packages;
+    // The compiler's file names have forward slashes on every system.
+    this.#packages = packages.map((root) => root.replaceAll(sep, '/'));
   }
 
   modules(at: string, wasFile: ts.SourceFile, isFile: ts.SourceFile): string[] {
