@@ -8,6 +8,7 @@ import { errorTable } from '../src/api/errors.ts';
 import { buildProgram } from '../src/cli/program.ts';
 import { defaults } from '../src/config/config.ts';
 import { Metrics } from '../src/server/metrics/metrics.ts';
+import { withSlashes } from './system.ts';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
 const files = [
@@ -15,7 +16,9 @@ const files = [
   ...['bench', 'config', 'docs', 'src', 'test'].flatMap((directory) =>
     readdirSync(join(root, directory), { recursive: true, encoding: 'utf8' }).map((name) => join(directory, name)),
   ),
-].filter((path) => statSync(join(root, path)).isFile());
+]
+  .map(withSlashes)
+  .filter((path) => statSync(join(root, path)).isFile());
 const pages = files.filter((path) => path.endsWith('.md'));
 const manual = pages.filter((page) => page.startsWith('docs/') && page !== 'docs/README.md');
 

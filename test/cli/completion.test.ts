@@ -8,6 +8,7 @@ import { expect, it, onTestFinished } from 'vitest';
 import { complete } from '../../src/cli/completion.ts';
 import { buildProgram } from '../../src/cli/program.ts';
 import { program as built } from './program.ts';
+import { skipWithout } from '../system.ts';
 
 const program = buildProgram(() => Promise.resolve());
 const candidates = (line: string): string[] => complete(program, line.split(' ')).map((one) => one.split('\t')[0]!);
@@ -45,6 +46,7 @@ it.each([
 });
 
 it('works in bash, and never evaluates the line', async () => {
+  skipWithout('bash');
   const directory = mkdtempSync(join(tmpdir(), 'flotilla-completion-'));
   onTestFinished(() => rmSync(directory, { recursive: true }));
   writeFileSync(join(directory, 'flotilla'), '#!/bin/sh\nexec "$NODE" "$PROGRAM" "$@"\n', { mode: 0o755 });

@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { defaults } from '../../src/config/config.ts';
 import { run } from './program.ts';
+import { skipWithout, withSlashes } from '../system.ts';
 
 let cwd: string;
 beforeEach(() => void (cwd = mkdtempSync(join(tmpdir(), 'flotilla-init-'))));
@@ -31,7 +32,7 @@ test('the flags shape the cluster and its certificates', async () => {
   const flags = '--cluster-name shop --partitions 5 --alt-names LB.example.com,::1 --days 10';
   const { code, stdout } = await flotilla(`init --nodes a=h1,b=h2, --nodes c=h3,d=h4 --out c ${flags}`);
   expect(code).toBe(0);
-  expect(stdout).toMatch(/ start --config c\/d\/config.json$/m);
+  expect(withSlashes(stdout)).toMatch(/ start --config c\/d\/config.json$/m);
   expect(stdout).not.toMatch(/flt_|PRIVATE/);
   expect(JSON.parse(read('c/d/config.json'))).toMatchObject({
     clusterName: 'shop',
@@ -130,6 +131,7 @@ test.each([
 });
 
 test('a directory that cannot be created is reported in one line', async () => {
+  skipWithout('POSIX error codes');
   writeFileSync(join(cwd, 'file'), '');
   const { code, stderr } = await flotilla('init --nodes n1=a --out file/c');
   expect(code).toBe(1);

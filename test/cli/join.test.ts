@@ -7,6 +7,7 @@ import { ok, refusal, startStub, type Script, type StubNode } from '../client/su
 import { expectJson } from '../server/http/expect-response.ts';
 import { send } from '../server/http/http-client.ts';
 import { startFront } from '../server/http/start-front.ts';
+import { skipWithout } from '../system.ts';
 
 let member: StubNode | undefined;
 afterEach(() => member?.close());
@@ -51,6 +52,7 @@ test('a node that is refused permanently does not retry', async () => {
 });
 
 test('a member accepts the printed request', async () => {
+  skipWithout('a POSIX shell');
   const labels = { rack: "the operator's" };
   let printed = '';
   await askToJoin({ config: { ...config, labels }, addresses: [], onWaiting: (reason) => (printed = reason) });

@@ -12,6 +12,7 @@ import {
   type StubStream,
 } from '../client/support/stub-node.ts';
 import { run, start } from './program.ts';
+import { skipWithout } from '../system.ts';
 
 const toClose: StubNode[] = [];
 afterEach(async () => {
@@ -38,6 +39,7 @@ const changes = [
 
 describe('watch', () => {
   it('prints exactly one line for each change, until Ctrl-C', async () => {
+    skipWithout('POSIX signals');
     const responses: ServerResponse[] = [];
     const node = await stub(watched(changes.slice(0, -1), (response) => responses.push(response)));
     const running = start(['watch', 'user/', '--server', node.url]);
@@ -57,6 +59,7 @@ describe('watch', () => {
   });
 
   it("prints the API's JSON with bookmarks, for one key and from a cursor", async () => {
+    skipWithout('POSIX signals');
     const node = await stub(watched(changes));
     const running = start(['watch', '--key', 'a&b', '--from', 'c0', '--json', '--server', node.url]);
     await running.prints(/"c7"\}\n/);

@@ -2,6 +2,7 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { configKeys, environmentName } from '../../src/config/schema.ts';
 import {
@@ -116,7 +117,7 @@ describe('the schema', () => {
   it('accepts the defaults, and the three files in config/', () => {
     expect(load().type).toBe('ok');
     for (const nodeId of ['n1', 'n2', 'n3']) {
-      const file = new URL(`../../config/node-${nodeId.slice(1)}.json`, import.meta.url).pathname;
+      const file = fileURLToPath(new URL(`../../config/node-${nodeId.slice(1)}.json`, import.meta.url));
       const { config } = loaded(load({ file }));
       expect(config.nodeId).toBe(nodeId);
       expect(config.bootstrap?.nodes).toEqual(founders);

@@ -7,6 +7,7 @@ import { buffer } from 'node:stream/consumers';
 import fc from 'fast-check';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { curlCommand } from '../../src/console/keys/curl.ts';
+import { skipWithout } from '../system.ts';
 
 const server = createServer((request, response) => {
   void buffer(request).then((body) => {
@@ -34,6 +35,7 @@ const syntax = ["'", '"', '\\', '$HOME', '$(echo x)', '`echo x`', '!', '@', '-',
 const textOf = (parts: string[]) => fc.array(fc.constantFrom(...parts), { maxLength: 8 }).map((all) => all.join(''));
 
 it.each(['sh', 'bash'])('passes shell syntax in a value or a content type through %s as text', async (shell) => {
+  skipWithout('a POSIX shell', 'bash', 'curl');
   const property = fc.asyncProperty(textOf(syntax), textOf([...syntax, '\n', '\r', '\t', '\0', '\x1b']), (type, text) =>
     expectSent(shell, `a/${type}`, Buffer.from(text)),
   );
@@ -47,6 +49,7 @@ it.each(['sh', 'bash'])('passes shell syntax in a value or a content type throug
 });
 
 it('sends binary values, and values too long for an argument', async () => {
+  skipWithout('a POSIX shell', 'curl');
   await expectSent('sh', 'image/png', Buffer.of(0, 0xff, 10));
   await expectSent('sh', 'text/plain', Buffer.alloc(200_000, 'x'));
 });

@@ -15,6 +15,7 @@ import { flipBits, rotIntoDeletion } from './bit-rot.ts';
 import { present } from './building.ts';
 import { readLiveFiles, temporaryDirectory, writeFiles } from './directories.ts';
 import { openFiles, openManyTables, type ManyTables } from './many-tables.ts';
+import { skipWithout } from '../system.ts';
 
 const corrupt = /table file \d+\.ldb is corrupt/;
 const patiently = { timeout: 10_000 };
@@ -95,7 +96,8 @@ describe('in a process with more than 1,000 tables', () => {
   beforeAll(async () => void (others = await openManyTables()));
   afterAll(() => others.close());
 
-  test.runIf(process.platform === 'linux')('all tables stay open, and a new one is not mapped', async () => {
+  test('all tables stay open, and a new one is not mapped', async () => {
+    skipWithout('Linux');
     const table = await oneTable();
     const maps = fs.readFileSync('/proc/self/maps', 'latin1');
     const descriptors = openFiles();

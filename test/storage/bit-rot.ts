@@ -2,8 +2,10 @@
 import { execFileSync } from 'node:child_process';
 import fs from 'node:fs';
 import { liveTables } from '../../src/storage/leveldb/manifest.ts';
+import { skipWithout } from '../system.ts';
 
 export function flipBits(file: string, at: number, mask: number): void {
+  skipWithout('GNU touch');
   const { mtimeNs } = fs.statSync(file, { bigint: true });
   const handle = fs.openSync(file, 'r+');
   const byte = Buffer.alloc(1);

@@ -9,6 +9,7 @@ import { openFailure } from '../../src/storage/leveldb/level-errors.ts';
 import { openQuarantineStore } from '../../src/storage/directory/quarantine-store.ts';
 import { readQuarantineMarker, rebuildNote } from '../../src/storage/directory/quarantine-directory.ts';
 import { open, temporaryDirectory } from './directories.ts';
+import { skipWithout } from '../system.ts';
 
 let directory: string;
 beforeEach(() => {
@@ -35,6 +36,7 @@ test.each([
 });
 
 test('a file that cannot be looked up is not taken for absent', () => {
+  skipWithout('symbolic links');
   const loop = path.join(directory, 'loop');
   fs.symlinkSync(loop, loop);
   for (const read of [ownerOf, readQuarantineMarker, rebuildNote, openQuarantineStore])
@@ -42,6 +44,7 @@ test('a file that cannot be looked up is not taken for absent', () => {
 });
 
 test('a link to a disk that is not mounted stops the start', () => {
+  skipWithout('symbolic links');
   fs.symlinkSync(path.join(directory, 'unmounted'), path.join(directory, 'state'));
   expect(() => checkAccess(directory)).toThrow(/can't be used: ENOENT/);
 });
@@ -49,6 +52,7 @@ test('a link to a disk that is not mounted stops the start', () => {
 test.each(['state', 'log'])(
   'a read error in a LevelDB log in %s/ is found before LevelDB can drop the file',
   async (name) => {
+    skipWithout('POSIX error codes');
     fs.mkdirSync(path.join(directory, name, '000003.log'), { recursive: true });
     await expect(open(directory, { logStore: 'leveldb' })).rejects.toThrow('EISDIR');
   },

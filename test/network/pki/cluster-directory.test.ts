@@ -23,6 +23,7 @@ import { createCa, dayMs } from '../../../src/network/pki/certificates.ts';
 import { addNodes, createCluster, renewNodes } from '../../../src/network/pki/cluster-directory.ts';
 import { writeFiles } from '../../../src/network/pki/files.ts';
 import { parseNodes } from '../../../src/network/pki/node-list.ts';
+import { skipWithout, systemHas, withSlashes } from '../../system.ts';
 
 let root: string;
 let directory: string;
@@ -36,7 +37,7 @@ const target = (days = 30) => ({ directory, days });
 const read = (path: string) => readFileSync(join(directory, path), 'utf8');
 const write = (path: string, text: string) => writeFileSync(join(directory, path), text);
 const certificate = (nodeId: string) => new X509Certificate(read(`${nodeId}/cert.pem`));
-const paths = () => readdirSync(directory, { recursive: true, encoding: 'utf8' }).sort();
+const paths = () => readdirSync(directory, { recursive: true, encoding: 'utf8' }).map(withSlashes).sort();
 const contents = () =>
   Object.fromEntries(paths().map((path) => [path, statSync(join(directory, path)).isFile() ? read(path) : '']));
 
@@ -52,6 +53,7 @@ function configIn(nodeDirectory: string) {
 }
 
 test('only certificates and scrape targets are readable by others', async () => {
+  skipWithout('POSIX file modes');
   await init('n1=h');
   const modes = ['', ...paths()].map((path) => `${(statSync(join(directory, path)).mode & 0o777).toString(8)} ${path}`);
   expect(modes.filter((line) => !/\b(ca\.pem|cert\.pem|prometheus-targets\.json)$/.test(line))).toEqual([
@@ -116,7 +118,9 @@ test('a write that fails is undone', () => {
   write('old', 'old');
   const file = (path: string) => ({ path: join(directory, path), text: 'new' });
   expect(() => writeFiles({ create: [file('a/b/c'), file('old')] })).toThrow(/EEXIST/);
-  expect(() => writeFiles({ create: [file('a')], replace: [file('old'), file('old/below')] })).toThrow(/ENOTDIR/);
+  expect(() => writeFiles({ create: [file('a')], replace: [file('old'), file('old/below')] })).toThrow(
+    systemHas('POSIX error codes') ? /ENOTDIR/ : /ENOENT/,
+  );
   expect(contents()).toEqual({ old: 'old' });
 });
 
@@ -152,7 +156,7 @@ test('renewal replaces only the certificate and key, and never outlasts the CA',
   await renewNodes(target(90), ['n2']);
   const changed = Object.entries(contents()).filter(([path, text]) => text !== before[path]);
   expect(changed.map(([path]) => path)).toEqual(['n2/cert.pem', 'n2/key.pem']);
-  expect(statSync(join(directory, 'n2/key.pem')).mode & 0o777).toBe(0o600);
+  if (systemHas('POSIX file modes')) expect(statSync(join(directory, 'n2/key.pem')).mode & 0o777).toBe(0o600);
   expect(certificate('n2').subjectAltName).toBe(names);
   expect(certificate('n2').checkPrivateKey(createPrivateKey(read('n2/key.pem')))).toBe(true);
   expect(Math.round((Date.parse(certificate('n2').validTo) - Date.now()) / dayMs)).toBe(90);

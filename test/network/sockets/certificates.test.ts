@@ -14,6 +14,7 @@ import { createCa, dayMs } from '../../../src/network/pki/certificates.ts';
 import type { Clock } from '../../../src/base/clock.ts';
 import { shaped, type Shape } from './certificate-shapes.ts';
 import { issue, openCertificates, pathsIn, temporaryDirectory, warningLog, writePem, type Pem } from './pki.ts';
+import { skipWithout } from '../../system.ts';
 
 const [ca, otherCa] = await Promise.all([createCa(), createCa()]);
 const [good, renewed] = await Promise.all([issue(ca, 'n1'), issue(ca, 'n1')]);
@@ -217,6 +218,7 @@ describe('while a node runs', () => {
   });
 
   it('follows the symbolic links of a Kubernetes secret', async () => {
+    skipWithout('symbolic links');
     const mount = temporaryDirectory();
     const publish = (version: string, pem: Pem): void => {
       mkdirSync(join(mount, version));

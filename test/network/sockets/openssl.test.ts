@@ -4,6 +4,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { openCertificates, temporaryDirectory } from './pki.ts';
+import { skipWithout } from '../../system.ts';
 
 const hasOpenssl = /^OpenSSL [3-9]/.test(String(spawnSync('openssl', ['version']).stdout));
 const manual = readFileSync(new URL('../../../docs/operations/tls.md', import.meta.url), 'utf8');
@@ -33,6 +34,7 @@ describe.runIf(hasOpenssl)('a node loads', () => {
       cp n1.pem n1.key`,
     ],
   ])('%s', async (_, commands) => {
+    skipWithout('a POSIX shell');
     const cwd = temporaryDirectory();
     execSync(`set -e\n${documented}\n${commands}`, { cwd, stdio: 'pipe' });
     const paths = { certFile: join(cwd, 'n1.pem'), keyFile: join(cwd, 'n1.key'), caFile: join(cwd, 'ca.pem') };

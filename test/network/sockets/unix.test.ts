@@ -5,8 +5,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { listenUnix, probeUnix } from '../../../src/network/sockets/unix.ts';
+import { skipWithout } from '../../system.ts';
 
 function listen() {
+  skipWithout('Unix sockets');
   const folder = mkdtempSync(join(tmpdir(), 'flotilla-'));
   const path = join(folder, 'host.sock');
   const server = listenUnix(path, (socket) => socket.destroy())!;

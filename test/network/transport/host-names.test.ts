@@ -10,6 +10,7 @@ import { FakeDns } from '../sockets/fake-dns.ts';
 import { warningLog } from '../sockets/pki.ts';
 import { TestBed } from './test-bed.ts';
 import { addressOf, nodeA, nodeB, quickConfig, until } from './world.ts';
+import { skipWithout } from '../../system.ts';
 
 const bed = TestBed.forEachTest();
 const config = { ...quickConfig, silenceTimeoutMs: 30_000 };
@@ -49,6 +50,7 @@ it('reaches a peer whose name has never resolved at the address that the peer co
 });
 
 it('follows a changed address, past one without a listener and one of another server', async () => {
+  skipWithout('all of 127.0.0.0/8 on loopback');
   const dns = FakeDns.install({ 'b.test': ['127.0.0.3'] });
   const [a, b] = [await bed.start(nodeA, { config }), await bed.start(nodeB, { config })];
   const other = createServer((socket) => socket.destroy()).listen(b.port, '127.0.0.2');

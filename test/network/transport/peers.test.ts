@@ -1,6 +1,6 @@
 /** Dialing peers: addresses, backoff and failure detection. */
 import dns, { type LookupAddress } from 'node:dns';
-import { createServer } from 'node:net';
+import { isIP, createServer } from 'node:net';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { Clock } from '../../../src/base/clock.ts';
 import { freePorts } from '../../../src/testing/ports.ts';
@@ -9,6 +9,7 @@ import { failureOf } from './contract.ts';
 import { welcomes, type RawPeer } from './raw-peer.ts';
 import { TestBed } from './test-bed.ts';
 import { addressOf, clusterId, nodeA, nodeB, quickConfig, systemClock, until, Witness } from './world.ts';
+import { systemHas } from '../../system.ts';
 
 const bed = TestBed.forEachTest();
 
@@ -58,19 +59,20 @@ describe('peers', () => {
   });
 
   it('have their host name resolved again for every connection', async () => {
+    const second = systemHas('all of 127.0.0.0/8 on loopback') ? '127.0.0.2' : '::1';
     let address = '127.0.0.1';
     const lookup = (_name: string, _options: unknown, done: (error: null, found: LookupAddress[]) => void): void =>
-      void setImmediate(() => done(null, [{ address, family: 4 }]));
+      void setImmediate(() => done(null, [{ address, family: isIP(address) }]));
     const b = await bed.start(nodeB);
     const a = await bed.start(nodeA);
-    const moved = await bed.start(nodeB, { listen: { host: '127.0.0.2', port: b.port } });
+    const moved = await bed.start(nodeB, { listen: { host: second, port: b.port } });
     const resolver = vi.spyOn(dns, 'lookup').mockImplementation(lookup as typeof dns.lookup);
     onTestFinished(() => resolver.mockRestore());
     a.setPeers([{ nodeId: nodeB, host: 'b.localhost', port: b.port }]);
     await until('up', () => a.connected(nodeB));
     moved.setPeers([addressOf(nodeA, a)]);
     expect(moved.statistics()[0]?.inbound).toBe(false);
-    address = '127.0.0.2';
+    address = second;
     await b.close();
     await until('up at the new address', () => a.connected(nodeB) && moved.statistics()[0]?.inbound === true);
   });

@@ -4,6 +4,7 @@
 import { existsSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { startCluster, type TestCluster, type TestNode } from '../../../src/testing/cluster.ts';
+import { skipWithout, systemHas } from '../../system.ts';
 
 let cluster: TestCluster;
 beforeAll(async () => {
@@ -50,6 +51,7 @@ describe('a cluster of three processes', () => {
   });
 
   it('serves no read while both other nodes are frozen, and resumes afterwards', async () => {
+    skipWithout('POSIX signals');
     const [one, ...others] = cluster.nodes;
     if (one === undefined) throw new Error('three nodes were asked for');
     for (const node of others) node.pause();
@@ -67,7 +69,7 @@ describe('a cluster of three processes', () => {
 it('a cluster that is closed leaves no process and no file', async () => {
   const brief = await startCluster({ nodes: 1, partitions: 1 });
   const pids = brief.nodes.map((node) => node.pid);
-  brief.nodes[0]?.pause(); // Even a paused node.
+  if (systemHas('POSIX signals')) brief.nodes[0]?.pause(); // Even a paused node.
   await brief.close();
   for (const pid of pids) expect(() => process.kill(pid ?? 0, 0)).toThrow('ESRCH');
   expect(existsSync(brief.dataRoot)).toBe(false);

@@ -25,6 +25,7 @@ import { writeQuarantineMarker } from '../../../src/storage/directory/quarantine
 import { append, entries, hardState, logWrite, put, settled, stateOf } from '../../storage/building.ts';
 import { logStoreIn, temporaryDirectory } from '../../storage/directories.ts';
 import { founded, founding, members, names } from './surveys.ts';
+import { systemHas } from '../../system.ts';
 
 const n1 = 'n1' as NodeId;
 const lost = names.filter((nodeId) => nodeId !== n1);
@@ -149,7 +150,7 @@ test('a directory that is empty, has no member or is in use is refused, the last
     const found = await openSurvivor(where);
     return found.type === 'refused' ? found.problem : 'opened';
   };
-  expect(await refused(path.join(directory, 'none'))).toBe(`${directory}/none contains no Flotilla data`);
+  expect(await refused(path.join(directory, 'none'))).toBe(`${path.join(directory, 'none')} contains no Flotilla data`);
   const fresh = path.join(path.dirname(directory), 'n9');
   await (await openIdentity({ directory: fresh, nodeId: 'n9' as NodeId, clusterName: 'dev' })).close();
   expect(await refused(fresh)).toBe(
@@ -195,7 +196,7 @@ test('partitions are recovered, lost nodes are fenced, and the audit records it'
     lost: lost.map((nodeId) => ({ nodeId, stay: 0 })),
   });
   expect(done).toMatchObject({ event: 'done', decision: decision.name });
-  expect(fs.statSync(auditFile(directory)).mode & 0o777).toBe(0o600);
+  if (systemHas('POSIX file modes')) expect(fs.statSync(auditFile(directory)).mode & 0o777).toBe(0o600);
 
   const { survey } = await open();
   expect(survey.replicas.map(({ partition, replicaId }) => [partition, replicaId])).toEqual(

@@ -1,9 +1,10 @@
 /** Measuring a data directory's free space, and the check at startup. */
-import { existsSync, statfsSync } from 'node:fs';
+import { statfsSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { DiskFullError, diskSpaceOf, checkSpaceToStart } from '../../../src/storage/directory/disk-space.ts';
+import { skipWithout } from '../../system.ts';
 
 const MiB = 1024 * 1024;
 
@@ -19,7 +20,8 @@ test('free space is that of the file system, even before the directory exists', 
   expect(await measured(tmpdir())).toBeLessThanOrEqual(blocks * bsize);
 });
 
-test.skipIf(!existsSync('/proc/self'))('free space is unknown if the file system does not report it', async () => {
+test('free space is unknown if the file system does not report it', async () => {
+  skipWithout('Linux');
   expect(await measured('/proc')).toBeUndefined();
 });
 

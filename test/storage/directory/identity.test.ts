@@ -8,6 +8,7 @@ import { supportedLevel } from '../../../src/base/feature-levels.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
 import { openIdentity, type OpenIdentity } from '../../../src/storage/directory/identity.ts';
 import { readChecked } from '../../../src/storage/directory/checked-file.ts';
+import { skipWithout, systemHas } from '../../system.ts';
 
 const nodeId = 'n1' as NodeId;
 const matching = (pattern: RegExp): unknown => expect.stringMatching(pattern);
@@ -54,7 +55,7 @@ describe('identity', () => {
     expect(rest).toEqual({ nodeId, clusterName: 'dev', formation: { phase: 'unformed' } });
     expect(incarnation).toBe(1);
     expect(nonce).toMatch(/^[0-9a-f]{32}$/);
-    expect(fs.statSync(directory).mode & 0o777).toBe(0o700);
+    if (systemHas('POSIX file modes')) expect(fs.statSync(directory).mode & 0o777).toBe(0o700);
   });
 
   test('each start durably records a higher incarnation and a new nonce before it resolves', async () => {
@@ -207,6 +208,7 @@ function everything(root: string): Record<string, string> {
 }
 
 test('a directory that can never be created is refused without hanging', async () => {
+  skipWithout('Linux');
   const opening = openIdentity({ directory: '/proc/flotilla/n1', nodeId: 'n1' as NodeId, clusterName: 'dev' });
   await expect(opening).rejects.toMatchObject({ name: 'DataDirectoryError', code: 'not_writable' });
 });

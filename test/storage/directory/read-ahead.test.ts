@@ -3,12 +3,14 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { deviceName, readAheadBytes } from '../../../src/storage/directory/read-ahead.ts';
+import { skipWithout } from '../../system.ts';
 
 it.each([
   ['a disk', 'devices/vda', 512 * 1024],
   ['a partition', 'devices/vda/vda1', 512 * 1024],
   ['no device', 'devices/none', undefined],
 ])('reads the read-ahead of %s', (_, device, bytes) => {
+  skipWithout('Linux');
   const sysfs = fs.mkdtempSync(join(tmpdir(), 'flotilla-sysfs-'));
   onTestFinished(() => fs.rmSync(sysfs, { recursive: true }));
   for (const directory of ['dev/block', 'devices/vda/queue', 'devices/vda/vda1']) {
