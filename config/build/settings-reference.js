@@ -15,6 +15,7 @@ const marker = '<!-- The rest of this page is generated from src/config/ by `npm
 const topics = {
   'Node and cluster': [],
   'TLS and tokens': ['tls', 'auth', 'insecure'],
+  Browsers: ['cors'],
   Limits: ['limits', 'watch', 'state', 'metrics'],
   Storage: ['storage', 'backup', 'scrub'],
   Replication: ['raft', 'placement', 'snapshots', 'transport'],

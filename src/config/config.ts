@@ -19,6 +19,7 @@ export interface Config extends Omit<Declared, 'bootstrap' | 'join' | 'peer'> {
   readonly peer: PeerConfig;
   readonly tls: TlsConfig;
   readonly auth: AuthConfig;
+  readonly cors: CorsConfig;
   readonly raft: RaftConfig;
   readonly state: StateConfig;
   readonly snapshots: SnapshotConfig;
@@ -39,6 +40,7 @@ export interface PeerConfig extends Omit<Values<'peer'>, 'addresses'> {
 }
 export interface TlsConfig extends Values<'tls'> {}
 export interface AuthConfig extends Values<'auth'> {}
+export interface CorsConfig extends Values<'cors'> {}
 export interface RaftConfig extends Values<'raft'> {}
 export interface StateConfig extends Values<'state'> {}
 export interface SnapshotConfig extends Values<'snapshots'> {}

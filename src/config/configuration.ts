@@ -13,6 +13,7 @@ import { isSection } from './declaration.ts';
 import { Draft, type Setting } from './draft.ts';
 import { readEnvironment, type Environment } from './environment.ts';
 import { readConfigFile } from './file.ts';
+import { normalizeOrigins } from './origins.ts';
 import { configKeys, configSchema, environmentName } from './schema.ts';
 import { readValue } from './values.ts';
 
@@ -55,6 +56,7 @@ export function loadConfiguration(input: ConfigurationInput): ConfigurationResul
   draft.notices.push(...environment.notices);
   for (const [path, text] of environment.values) addValue(draft, { path, given: text, source: environmentName(path) });
   for (const flag of input.flags) addFlag(draft, flag);
+  normalizeOrigins(draft);
   derive(draft, input.file);
   refuseAccidentalStore(draft, environment.empty);
   const result = draft.toObject();

@@ -13,6 +13,7 @@ import { httpUrl, labels, name } from './formats.ts';
 import { auth } from './sections/auth.ts';
 import { backup } from './sections/backup.ts';
 import { bootstrap } from './sections/bootstrap.ts';
+import { cors } from './sections/cors.ts';
 import { http } from './sections/http.ts';
 import { limits } from './sections/limits.ts';
 import { metrics } from './sections/metrics.ts';
@@ -75,6 +76,7 @@ export const configSchema = section('The settings of a node.', {
   }),
   tls,
   auth,
+  cors,
   insecure: boolean({
     default: false,
     public: true,

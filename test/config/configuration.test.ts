@@ -98,7 +98,7 @@ describe('the layers', () => {
 describe('the schema', () => {
   const leafPaths = (value: object, prefix = ''): string[] =>
     Object.entries(value).flatMap(([name, child]: [string, unknown]) =>
-      typeof child === 'object' && child !== null && name !== 'labels'
+      typeof child === 'object' && child !== null && !Array.isArray(child) && name !== 'labels'
         ? leafPaths(child, `${prefix}${name}.`)
         : [`${prefix}${name}`],
     );

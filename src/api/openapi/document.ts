@@ -64,7 +64,9 @@ export function openApiDocument(): Json {
       summary: 'A strongly consistent, partitioned key-value store.',
       description:
         'Any node accepts any request. Errors are problem details (RFC 9457): `code` is stable, `outcome` says ' +
-        'whether a write may have been applied, and `retryable` says whether the same request can be retried.',
+        'whether a write may have been applied, and `retryable` says whether the same request can be retried. ' +
+        'A web page of another origin can call the routes for keys, watches, leases and locks if the setting ' +
+        '`cors.origins` lists it.',
       version: '1',
       license: { name: 'MIT', identifier: 'MIT' },
     },

@@ -123,7 +123,8 @@ export const parameters = {
   ...putParameters,
   route: inQuery(
     'route',
-    'With `forward`, the node proxies the request to the leader instead of redirecting with 307.',
+    'With `forward`, the node proxies the request to the leader instead of redirecting with 307. It always ' +
+      'forwards a request that has credentials or an origin listed in `cors.origins`.',
     {
       enum: ['redirect', 'forward'],
     },

@@ -45,11 +45,12 @@ const parametersOf: Readonly<Record<KeyMethod, readonly string[]>> = {
 export type KeyMethod = 'GET' | 'HEAD' | 'PUT' | 'DELETE' | 'POST';
 
 export function parseKeyOptions(
-  { request: { headers }, principal }: Exchange,
+  exchange: Exchange,
   method: KeyMethod,
   query: string,
   settings: Settings,
 ): KeyOptions | Failure {
+  const { headers } = exchange.request;
   const parameters = query === '' ? noParameters : parseQuery(query);
   if (parameters.type === 'failure') return parameters;
   const { values } = parameters;
@@ -66,7 +67,7 @@ export function parseKeyOptions(
 
   const consistency = parseConsistency(method, values);
   if ('type' in consistency) return consistency;
-  const route = chooseRoute(headers, values.get('route'), settings.routing);
+  const route = chooseRoute(exchange, values.get('route'), settings.routing);
   if (typeof route !== 'string') return route;
   const timeoutMs = parseClientTimeout(headers, settings.limits);
   if (typeof timeoutMs === 'object') return timeoutMs;
@@ -75,7 +76,7 @@ export function parseKeyOptions(
   const { conditions } = parsed;
   return {
     type: 'options',
-    principal,
+    principal: exchange.principal,
     route,
     timeoutMs,
     hops,
@@ -209,13 +210,14 @@ export function parseIdempotencyKey(headers: IncomingHttpHeaders): string | unde
 }
 
 /**
- * A request with credentials is always forwarded, because clients drop them on a redirect to another port.
+ * A request with credentials is always forwarded, because clients drop them on a redirect to another port. So is a
+ * request from a listed origin, because a browser would follow the redirect with `Origin: null`.
  *
  * Safety: a body without a length comes from a stream, which the client cannot read twice. Python's requests follows a
  * redirect all the same, with an empty body that the leader would store. Such a request is redirected only if it asks.
  */
 function chooseRoute(
-  headers: IncomingHttpHeaders,
+  { request: { headers }, allowedOrigin }: Exchange,
   parameter: string | undefined,
   configured: KeyOptions['route'],
 ): KeyOptions['route'] | Failure {
@@ -223,7 +225,8 @@ function chooseRoute(
   if (wanted !== undefined && wanted !== 'forward' && wanted !== 'redirect') {
     return failure('invalid_request', 'The route must be forward or redirect.');
   }
-  if (headers.authorization !== undefined || headers.cookie !== undefined) return 'forward';
+  if (headers.authorization !== undefined || headers.cookie !== undefined || allowedOrigin !== undefined)
+    return 'forward';
   return wanted ?? (headers['transfer-encoding'] === undefined ? configured : 'forward');
 }
 

@@ -18,8 +18,8 @@ export function isCrossSite({ method, headers }: RequestHead): boolean {
   if (site === 'same-origin' || site === 'none') return false;
   const page = headers.origin ?? headers.referer;
   if (page === undefined) return method === 'GET' && subresourceAccept.test(headers.accept ?? '');
-  // Another origin needs a CORS preflight to send this header, and nodes never grant one. The built-in page sends it,
-  // and so works behind a proxy that rewrites Host.
+  // Another origin needs a CORS preflight to send this header, which nodes grant only for the requests that `cors.ts`
+  // allows. The built-in page sends it, and so works behind a proxy that rewrites Host.
   if (headers['flotilla-route'] !== undefined) return false;
   return !requestedHosts(headers).some((host) => isPageOf(page, host));
 }

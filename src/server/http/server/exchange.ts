@@ -10,6 +10,7 @@ import { checked, type CheckedBody } from '../checked-body.ts';
 import { ResponseStream } from './response-stream.ts';
 import type { DirectCarrier, NodeCarrier, RequestHead } from './carrier.ts';
 import type { Connection } from './connection.ts';
+import { addCorsHeaders, allowedOriginOf } from './cors.ts';
 import type { Failure } from '../failure.ts';
 import { splitTarget } from '../parse/target.ts';
 
@@ -21,6 +22,7 @@ export interface ExchangeHost {
   readonly unreadBytesMax: number;
   /** A stream's connection is closed if the client reads nothing for this long. */
   readonly streamStallTimeoutMs: number;
+  readonly corsOrigins: readonly string[];
   clusterId(): string | undefined;
   draining(): boolean;
   newRequestId(): string;
@@ -41,6 +43,8 @@ export class Exchange {
   readonly body: Buffer | undefined;
   /** The request cannot change any state (RFC 9110, section 9.2.1). */
   readonly safe: boolean;
+  /** Set if the request comes from a page that `cors.origins` allows to call this route. */
+  readonly allowedOrigin: string | undefined;
   /** It was queued on its connection. A request that is shed on arrival never is. */
   entered = false;
   detached = false;
@@ -71,6 +75,7 @@ export class Exchange {
     this.connection = options.connection;
     this.principal = options.connection.principal.of(carrier.request.headers.authorization);
     this.safe = (method === 'GET' && !changesByGet(url)) || method === 'HEAD';
+    this.allowedOrigin = allowedOriginOf(carrier.request, options.host.corsOrigins);
     this.#awaitsContinue = options.awaitsContinue;
     this.#host = options.host;
   }
@@ -169,6 +174,7 @@ export class Exchange {
   #writeHead(status: number, headers: string[], lingers = false): void {
     this.responseStarted = true;
     this.#host.beforeResponse(this, status, headers);
+    if (this.allowedOrigin !== undefined) addCorsHeaders(this.allowedOrigin, headers);
     headers.push('Flotilla-Node', this.#host.nodeId);
     const clusterId = this.#host.clusterId();
     if (clusterId !== undefined) headers.push('Flotilla-Cluster', clusterId);

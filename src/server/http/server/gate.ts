@@ -68,9 +68,10 @@ export function checkRequest(limits: Config['limits'], exchange: Exchange): Fail
   if (!exchange.safe && headers['content-range'] !== undefined) {
     return failure('invalid_request', 'Partial writes are not supported. Send the whole value without Content-Range.');
   }
-  if (!exchange.safe && isCrossSite(request)) {
+  if (!exchange.safe && exchange.allowedOrigin === undefined && isCrossSite(request)) {
     const detail =
-      'A page from another origin may not change data. A proxy must preserve Host or set X-Forwarded-Host.';
+      'A page from another origin may change data only if cors.origins lists it, and may never administer the ' +
+      'cluster. A proxy must preserve Host or set X-Forwarded-Host.';
     return failure('cross_site_refused', detail);
   }
   return undefined;

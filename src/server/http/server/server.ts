@@ -19,6 +19,7 @@ import { closeIdleConnection, refuseBrokenRequest } from './broken-request.ts';
 import type { DirectCarrier, NodeCarrier } from './carrier.ts';
 import { createClientAcceptor } from './client-tls.ts';
 import { Connection } from './connection.ts';
+import { isPreflight, preflightHeaders } from './cors.ts';
 import { DirectConnection } from './direct-connection.ts';
 import { Exchange, type ExchangeHost } from './exchange.ts';
 import { failure } from '../failure.ts';
@@ -119,6 +120,7 @@ class Listener implements ExchangeHost {
   readonly lingerTimeoutMs: number;
   readonly unreadBytesMax: number;
   readonly streamStallTimeoutMs: number;
+  readonly corsOrigins: readonly string[];
   readonly #context: HttpContext;
   /** Loading Express and its routes would slow every start of an embedded store, and many never need it. */
   #application: Application | undefined;
@@ -144,6 +146,7 @@ class Listener implements ExchangeHost {
     this.lingerTimeoutMs = context.config.limits.lingerTimeoutMs;
     this.unreadBytesMax = context.config.limits.unreadBytesMax;
     this.streamStallTimeoutMs = context.config.limits.streamStallTimeoutMs;
+    this.corsOrigins = context.config.cors.origins;
     this.#shedder = context.kv.startLoadShedder();
     this.#observer = new RequestObserver(context.metrics.requests, context.config.limits, context.logger);
     this.server = createHttpServer(serverOptions(context));
@@ -385,6 +388,10 @@ class Listener implements ExchangeHost {
   #accept(carrier: NodeCarrier | DirectCarrier, connection: Connection | undefined, awaitsContinue: boolean): void {
     const exchange = this.#begin(carrier, connection, awaitsContinue);
     if (exchange === undefined) return;
+    // A preflight precedes all checks: a page cannot read its refusal, but can read that of the request that follows.
+    if (exchange.allowedOrigin !== undefined && isPreflight(exchange.request)) {
+      return exchange.respond(204, preflightHeaders(exchange.request), '');
+    }
     const requests = this.#requests;
     const load = { draining: this.#draining, overload: this.#shedder.check(requests), requests };
     const refusal = checkAdmission(this.#context.config.limits, exchange, load);

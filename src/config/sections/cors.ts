@@ -1,0 +1,19 @@
+import { section, setting, type Format } from '../declaration.ts';
+
+/** `origins.ts` checks the items, and converts them to the form that browsers send. */
+const origins: Format = {
+  reads: 'list',
+  rangeText: 'origins',
+  expected: 'a list of origins, like ["https://app.example.com"]',
+  check: { type: 'array', items: { type: 'string' } },
+};
+
+export const cors = section('Requests from web pages. See [Browsers](../guides/browsers.md).', {
+  origins: setting<readonly string[]>(origins, {
+    default: [],
+    public: true,
+    description:
+      'Origins whose [web pages](../guides/browsers.md) may read, write and watch keys, and use leases and locks. ' +
+      'They cannot administer the cluster.',
+  }),
+});
