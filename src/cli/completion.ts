@@ -75,7 +75,10 @@ export function complete(program: Command, words: readonly string[]): string[] {
     return matching(help.visibleCommands(command).map((one) => `${one.name()}\t${one.description()}`));
   }
   const slots = command.registeredArguments;
-  return valuesOf(slots[positionals] ?? slots.find(({ variadic }) => variadic));
+  const rest = slots.find(({ variadic }) => variadic);
+  // A flag can replace an optional argument, as in "watch --key k -- COMMAND".
+  const isSkipped = optionsEnded && rest !== undefined && slots[positionals]?.required === false;
+  return valuesOf(isSkipped ? rest : (slots[positionals] ?? rest));
 }
 
 interface Position {

@@ -22,7 +22,11 @@ export const helpGroups: Readonly<Record<string, Examples>> = {
     ],
     scan: ['flotilla scan user/ --values --limit 10'],
     count: ['flotilla count user/'],
-    watch: ['flotilla watch config/ --initial'],
+    watch: [
+      'flotilla watch config/ --initial',
+      'flotilla watch config/ -- ./reload.sh',
+      `flotilla watch --key config/motd --initial -- sh -c 'cat > motd.txt'`,
+    ],
     cursor: ['flotilla cursor config/'],
   },
   'Coordinate processes': {

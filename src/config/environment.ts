@@ -22,6 +22,13 @@ const clientVariables = new Set([
   'FLOTILLA_LOCK_NAME',
   'FLOTILLA_LOCK_TOKEN',
   'FLOTILLA_LOCK_KEY',
+  'FLOTILLA_EVENT_TYPE',
+  'FLOTILLA_EVENT_KEY',
+  'FLOTILLA_EVENT_KEY_BASE64',
+  'FLOTILLA_EVENT_REVISION',
+  'FLOTILLA_EVENT_ETAG',
+  'FLOTILLA_EVENT_CONTENT_TYPE',
+  'FLOTILLA_EVENT_CURSOR',
 ]);
 const pathsByVariable = new Map([...configKeys.keys()].map((path) => [environmentName(path), path]));
 

@@ -148,14 +148,40 @@ function addCount(program: Command): void {
 
 function addWatch(program: Command): void {
   prefixCommand(program, 'watch')
-    .description('print changes until Ctrl-C, then print the cursor to resume from to stderr')
+    .description('print changes, or run a command for each, until Ctrl-C; then print the cursor to stderr')
+    .usage('[options] [prefix] [-- command...]')
+    .argument('[command...]', 'runs for each change, one at a time and without a shell; needs a prefix or --key')
     .option('--key <key>', 'only this key')
     .option('--initial', 'first print the current entries as puts, then "synced"')
     .option('--from <cursor>', 'start at a cursor from "flotilla cursor" or an earlier watch of the same keys')
-    .action(async (argument: string | undefined, flags: WatchFlags & PrefixOption) => {
+    .addHelpText('after', watchCommandHelp)
+    .action(async (_prefix: unknown, _command: unknown, flags: WatchFlags & PrefixOption, { args }: Command) => {
+      // Unless a flag names the keys, the first argument is the prefix, even after the --, as in "watch -- -prefix".
+      const isCommandOnly = (flags.key !== undefined || typeof flags.prefix === 'string') && followsDashes(args);
+      const prefix = watchedPrefix(program, isCommandOnly ? undefined : args[0], flags);
+      const command = isCommandOnly ? args : args.slice(1);
+      if (command.length > 0 && !followsDashes(command)) {
+        program.error(
+          'flotilla: too many arguments. To run a command, use "flotilla watch PREFIX -- COMMAND ARGUMENTS", ' +
+            'with the prefix "" for all keys.',
+        );
+      }
       const { runWatch } = await import('./watch-run.ts');
-      await runWatch(watchedPrefix(program, argument, flags), flags);
+      await runWatch(prefix, command, flags);
     });
+}
+
+const watchCommandHelp = `
+The command reads the value on standard input, or with --json the whole event.
+Its environment has FLOTILLA_EVENT_TYPE (put, delete or expire) and
+FLOTILLA_EVENT_KEY, _KEY_BASE64, _REVISION, _ETAG, _CONTENT_TYPE and _CURSOR.
+If it fails, the watch ends with its exit code, and the printed cursor repeats
+that change.`;
+
+/** Whether the command line ends with -- and these words. Commander does not say where the -- was. */
+function followsDashes(words: readonly string[]): boolean {
+  const tail = process.argv.slice(-words.length - 1);
+  return ['--', ...words].every((word, at) => word === tail[at]);
 }
 
 function addCursor(program: Command): void {

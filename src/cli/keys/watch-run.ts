@@ -1,13 +1,23 @@
 /** `flotilla watch` and `flotilla cursor`. */
-import { FlotillaError, type WatchChange, type WatchEvent } from '../../client/connect.ts';
-import { bytesInJson, definedOnly, keyInJson } from './run.ts';
+import { FlotillaError, type WatchEvent } from '../../client/connect.ts';
+import { definedOnly } from './run.ts';
 import { line, print, printNotice, withStore, type ClientFlags } from '../session/session.ts';
-import { escapeField } from '../terminal/escape.ts';
+import { runForChange } from './watch-command.ts';
+import { jsonLine, textLine } from './watch-lines.ts';
+import { maybeReportUnstartable } from '../child/start-failure.ts';
+import { Interruption } from '../terminal/interruption.ts';
 
 export interface WatchFlags extends ClientFlags {
   readonly key?: string;
   readonly from?: string;
   readonly initial?: boolean;
+}
+
+interface WatchConsumer {
+  /** Aborted when the user stops the watch. */
+  readonly stop: AbortSignal;
+  /** Resolves to false if the event was not handled. The watch then ends, with the cursor from before the event. */
+  consume(event: WatchEvent): Promise<boolean>;
 }
 
 export async function runCursor(prefix: string | undefined, flags: WatchFlags): Promise<void> {
@@ -17,18 +27,22 @@ export async function runCursor(prefix: string | undefined, flags: WatchFlags): 
   });
 }
 
-/** Ctrl-C is the normal way to stop and gives exit code 0. A second Ctrl-C exits at once. */
-export async function runWatch(prefix: string | undefined, flags: WatchFlags): Promise<void> {
-  const stop = new AbortController();
-  for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => stop.abort());
+/** Prints each change, or runs `command` for it. Ctrl-C is the normal way to stop and gives exit code 0. */
+export async function runWatch(
+  prefix: string | undefined,
+  command: readonly string[],
+  flags: WatchFlags,
+): Promise<void> {
+  const consumer = command.length === 0 ? printer(flags) : commandRunner(command, flags);
+  if (consumer === undefined) return;
   await withStore(flags, async (store) => {
     const { key, from, initial } = flags;
     const options = definedOnly({ prefix: prefix === '' ? undefined : prefix, key, from });
     let cursor = from;
     try {
-      for await (const event of store.watch({ ...options, initial, bookmarks: true, signal: stop.signal })) {
-        const text = flags.json === true ? jsonLine(event) : textLine(event);
-        if (text !== undefined && !(await print(text))) break;
+      for await (const event of store.watch({ ...options, initial, bookmarks: true, signal: consumer.stop })) {
+        // The stream is not read meanwhile, so a slow consumer leaves the backlog on the node.
+        if (!(await consumer.consume(event))) break;
         ({ cursor } = event);
       }
     } catch (error) {
@@ -43,37 +57,30 @@ export async function runWatch(prefix: string | undefined, flags: WatchFlags): P
   });
 }
 
-/** The same format as the HTTP API. */
-function jsonLine(event: WatchEvent): string {
-  if (event.type === 'bookmark' || event.type === 'synced') return line({ event: event.type, cursor: event.cursor });
-  const { type, cursor, key, revision, etag, partition } = event;
-  const stored = type === 'put' ? { ...bytesInJson('value', event.value), contentType: event.contentType } : {};
-  return line({ event: type, cursor, data: { ...keyInJson(key), ...stored, revision, etag, partition } });
+/** A second Ctrl-C exits at once. */
+function printer({ json }: WatchFlags): WatchConsumer {
+  const stop = new AbortController();
+  for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => stop.abort());
+  return {
+    stop: stop.signal,
+    consume: async (event) => {
+      const text = json === true ? jsonLine(event) : textLine(event);
+      return text === undefined || print(text);
+    },
+  };
 }
 
-function textLine(event: WatchEvent): string | undefined {
-  if (event.type === 'bookmark') return undefined;
-  return event.type === 'synced' ? 'synced\n' : shownLine(event);
-}
-
-/** Longer values are truncated. */
-const shownCharactersMax = 100;
-
-function shownLine(event: WatchChange): string {
-  const key = escapeField(event.key);
-  if (event.type !== 'put') return `${event.type} ${key}\n`;
-  const value = Buffer.from(event.value.buffer, event.value.byteOffset, event.value.byteLength);
-  // A character has at most four bytes, so the head always has more characters than are shown.
-  const whole = escapeField(value.length > shownCharactersMax * 8 ? headOf(value) : value);
-  const characters = Array.from(whole);
-  const isCut = value.length > shownCharactersMax * 8 || characters.length > shownCharactersMax;
-  const shown = isCut ? `${characters.slice(0, shownCharactersMax).join('')}… (${value.length} bytes)` : whole;
-  return `put ${key} = ${shown}\n`;
-}
-
-/** Enough to fill the line, up to the end of a character. */
-function headOf(value: Buffer): Buffer {
-  let end = shownCharactersMax * 8;
-  while (end > 0 && ((value[end] ?? 0) & 0xc0) === 0x80) end -= 1;
-  return value.subarray(0, end);
+/** Returns undefined if the command cannot be started. The first change, which would show that, may be days away. */
+function commandRunner(command: readonly string[], { json }: WatchFlags): WatchConsumer | undefined {
+  const exitCode = maybeReportUnstartable(command[0] ?? '');
+  if (exitCode !== undefined) {
+    process.exitCode = exitCode;
+    return undefined;
+  }
+  const { signal: stop } = new Interruption();
+  return {
+    stop,
+    consume: async (event) =>
+      event.type === 'bookmark' || event.type === 'synced' || runForChange(event, { command, json, stop }),
+  };
 }

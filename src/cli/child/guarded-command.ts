@@ -1,54 +1,69 @@
 /**
- * Runs a command that must not outlive a lock. It gets its own process group, so that signals reach its children too.
- * Node.js can create one only with a new session, which leaves the command without a controlling terminal.
+ * Runs a user's command that must not outlive this process. It gets its own process group, so that signals reach its
+ * children too. Node.js can create one only with a new session, which leaves the command without a controlling terminal.
  */
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { constants } from 'node:os';
 import { performance } from 'node:perf_hooks';
 import { setTimeout as delay } from 'node:timers/promises';
-import { printNotice } from '../session/session.ts';
-import { onHangUp } from '../terminal/hang-up.ts';
+import { reportSpawnError } from './start-failure.ts';
 
 export interface GuardedCommand {
   readonly command: readonly string[];
-  readonly environment: Readonly<Record<string, string>>;
+  /** Added to the environment of this process. `undefined` removes an inherited variable. */
+  readonly environment: Readonly<Record<string, string | undefined>>;
+  /** The command's standard input, which it need not read. Default: the standard input of this process. */
+  readonly input?: string | Uint8Array;
   /** Aborting it sends SIGTERM to the group, and SIGKILL after `killAfterMs`. */
   readonly stop: AbortSignal;
   readonly killAfterMs: number;
+  /** Called once the command runs, with a function that signals its group. */
+  readonly onStarted?: (send: (signal: NodeJS.Signals) => void) => void;
 }
 
-const hasGroups = process.platform !== 'win32';
-const forwarded = ['SIGINT', 'SIGTERM', 'SIGQUIT', 'SIGUSR1', 'SIGUSR2', 'SIGWINCH'] as const;
+export const hasGroups: boolean = process.platform !== 'win32';
 const pollMs = 10;
 
 /** Returns the exit code as a shell would: 128 + n after signal n, and 126 or 127 if the command cannot be started. */
-export async function runGuarded({ command, environment, stop, killAfterMs }: GuardedCommand): Promise<number> {
+export async function runGuarded(guarded: GuardedCommand): Promise<number> {
+  const { command, environment, input, stop, killAfterMs, onStarted } = guarded;
   const [file = '', ...args] = command;
   // Started first, so that the command is unguarded for as short a time as possible.
   const watchdog = startWatchdog();
   let child: ChildProcess;
   try {
-    child = spawn(file, args, { stdio: 'inherit', detached: hasGroups, env: { ...process.env, ...environment } });
+    child = spawn(file, args, {
+      stdio: [input === undefined ? 'inherit' : 'pipe', 'inherit', 'inherit'],
+      detached: hasGroups,
+      env: { ...process.env, ...environment },
+    });
     if (child.pid === undefined) await once(child, 'spawn');
   } catch (error) {
     watchdog?.stdin?.end();
-    return cannotRun(file, error as NodeJS.ErrnoException);
+    return reportSpawnError(file, error as NodeJS.ErrnoException);
   }
   watchdog?.stdin?.write(`${child.pid}\n`);
-  for (const signal of forwarded) process.on(signal, () => signalGroup(child, signal));
-  onHangUp({
-    outlivedTerminal: () => printNotice('the terminal has closed, and the command keeps running'),
-    otherwise: () => signalGroup(child, 'SIGHUP'),
-  });
-  // Ctrl-Z would stop the renewals, but not the command.
-  if (hasGroups) process.on('SIGTSTP', () => printNotice('cannot be suspended while it holds a lock'));
+  onStarted?.((signal) => void signalGroup(child, signal));
+  // The write fails if the command closes its input early. Only the exit code says whether the command failed.
+  child.stdin?.on('error', () => undefined).end(input);
   const exited = once(child, 'exit') as Promise<[number | null, NodeJS.Signals]>;
-  if (!stop.aborted) await Promise.race([exited, once(stop, 'abort')]);
+  await settledOrAborted(exited, stop);
   if (stop.aborted) await stopGroup(child, killAfterMs);
   const [code, signal] = await exited;
   watchdog?.stdin?.end('finished\n');
   return code ?? 128 + constants.signals[signal];
+}
+
+/** Leaves no listener on `signal`, which may serve any number of commands. */
+async function settledOrAborted(promise: Promise<unknown>, signal: AbortSignal): Promise<void> {
+  if (signal.aborted) return;
+  const listening = new AbortController();
+  try {
+    await Promise.race([promise, once(signal, 'abort', { signal: listening.signal })]);
+  } finally {
+    listening.abort();
+  }
 }
 
 async function stopGroup(child: ChildProcess, killAfterMs: number): Promise<void> {
@@ -80,11 +95,4 @@ function startWatchdog(): ChildProcess | undefined {
   watchdog.on('error', () => undefined);
   watchdog.stdin.on('error', () => undefined);
   return watchdog;
-}
-
-function cannotRun(file: string, { code, message }: NodeJS.ErrnoException): number {
-  const advice = /\s/.test(file) ? ' It runs without a shell, so pass separate words or use sh -c.' : '';
-  const reason = { ENOENT: 'command not found', EACCES: 'permission denied' }[code ?? ''] ?? message;
-  printNotice(`cannot run ${JSON.stringify(file)}: ${file === '' ? 'the command is empty' : reason}.${advice}`);
-  return code === 'ENOENT' ? 127 : 126;
 }
