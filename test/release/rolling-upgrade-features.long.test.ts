@@ -33,30 +33,34 @@ async function useLevel3(store: Store, leasedKey: string) {
 /** Each round makes a transfer, checks the total, counts under a lock, and lists and revokes a lease's keys. */
 function startUser(store: Store, name: string, level: number) {
   const user = { rounds: 0, stopped: false, errors: [] as unknown[] };
+  const transfer = async () => {
+    const [from, to] = [accounts[user.rounds % 4]!, accounts[(user.rounds + 1) % 4]!];
+    await store.transaction(async (tx) => {
+      tx.set(from, String(numberIn(await tx.get(from)) - user.rounds));
+      tx.set(to, String(numberIn(await tx.get(to)) + user.rounds));
+    });
+    const balances = await store.getMany(accounts, { atomic: true });
+    expect(balances.reduce((total, entry) => total + numberIn(entry), 0)).toBe(0);
+  };
+  const countUnderLock = () =>
+    store.withLock('count', async (lock) => lock.set('count', String(numberIn(await store.get('count')) + 1)), {
+      ttl: '1m',
+    });
+  const useLease = async () => {
+    const lease = await store.lease({ ttl: '1m' });
+    const keys = [0, 1, 2].map((index) => `leased/${name}/${user.rounds}/${index}`);
+    await Promise.all(keys.map((key) => store.set(key, name, { lease })));
+    const listed = [];
+    for await (const { key } of store.scan(`leased/${name}/${user.rounds}/`)) listed.push(key);
+    expect(listed).toEqual(keys);
+    if (name === 'current') expect(await store.count(`leased/${name}/${user.rounds}/`)).toBe(keys.length);
+    if (level >= 3) await useLevel3(store, keys[0]!);
+    await lease.revoke();
+  };
   const run = async () => {
     for (; !user.stopped; user.rounds += 1) {
       await loadResumed();
-      const [from, to] = [accounts[user.rounds % 4]!, accounts[(user.rounds + 1) % 4]!];
-      await store.transaction(async (tx) => {
-        tx.set(from, String(numberIn(await tx.get(from)) - user.rounds));
-        tx.set(to, String(numberIn(await tx.get(to)) + user.rounds));
-      });
-      const balances = await store.getMany(accounts, { atomic: true });
-      expect(balances.reduce((total, entry) => total + numberIn(entry), 0)).toBe(0);
-
-      await store.withLock('count', async (lock) => lock.set('count', String(numberIn(await store.get('count')) + 1)), {
-        ttl: '1m',
-      });
-
-      const lease = await store.lease({ ttl: '1m' });
-      const keys = [0, 1, 2].map((index) => `leased/${name}/${user.rounds}/${index}`);
-      await Promise.all(keys.map((key) => store.set(key, name, { lease })));
-      const listed = [];
-      for await (const { key } of store.scan(`leased/${name}/${user.rounds}/`)) listed.push(key);
-      expect(listed).toEqual(keys);
-      if (name === 'current') expect(await store.count(`leased/${name}/${user.rounds}/`)).toBe(keys.length);
-      if (level >= 3) await useLevel3(store, keys[0]!);
-      await lease.revoke();
+      await Promise.all([transfer(), countUnderLock(), useLease()]);
     }
   };
   return Object.assign(user, { done: run().catch((error: unknown) => user.errors.push(error)) });
@@ -86,11 +90,14 @@ describe.each([
       await store.set(`kept/${name}`, '', { lease: leases[index]! });
 
     const keepWriting = async () => {
+      // A writer's round is far shorter than a user's. At full speed, the writers would be most of the load in this wait.
+      for (const writer of writers) writer.restMs = 100;
       const goals = [...writers, ...users].map((worker) => ({ worker, goal: worker.rounds + 3 }));
       for (const { worker, goal } of goals) {
         await expect.poll(() => worker.rounds >= goal || worker.errors.length > 0, { timeout: 60_000 }).toBe(true);
         expect(worker.errors).toEqual([]);
       }
+      for (const writer of writers) writer.restMs = 0;
     };
     const replace = replacer(cluster, keepWriting);
     const [first, second, third] = cluster.nodes as [TestNode, TestNode, TestNode];

@@ -1,5 +1,6 @@
 /** What the rolling upgrade tests of all releases share. */
 import { readFileSync } from 'node:fs';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { beforeAll, expect, onTestFinished } from 'vitest';
 import { supportedLevel } from '../../../src/base/feature-levels.ts';
 import type { connect, Store } from '../../../src/client/connect.ts';
@@ -14,18 +15,31 @@ export function useRelease(commit: string) {
   return cachedBuild(commit);
 }
 
-/** Every write is conditional, so one that is lost or applied twice fails. A watch collects the counter's values. */
+/**
+ * Every write is conditional, so one that is lost or applied twice fails. A watch collects the counter's values. The
+ * writer rests for `restMs` before each round.
+ */
 export function startWriter(store: Store, name: string) {
-  const writer = { store, name, rounds: 0, watched: [] as number[], stopped: false, errors: [] as unknown[] };
+  const writer = {
+    store,
+    name,
+    rounds: 0,
+    restMs: 0,
+    watched: [] as number[],
+    stopped: false,
+    errors: [] as unknown[],
+  };
   const write = async () => {
     let { etag } = await store.set(name, '0');
     for (; !writer.stopped; writer.rounds += 1) {
+      if (writer.restMs > 0) await sleep(writer.restMs);
       await loadResumed();
       ({ etag } = await store.set(name, String(writer.rounds + 1), { ifMatch: etag }));
       const put = { op: 'put', value: name, ifNoneMatch: '*', ttl: '1h' } as const;
       const results = await store.batch(
         [0, 1, 2].map((index) => ({ ...put, key: `${name}/${writer.rounds}/${index}` })),
       );
+      for (const result of results) if (result.type === 'failed') throw result.error;
       expect(results).toMatchObject(Array(3).fill({ type: 'put', created: true }));
     }
   };
