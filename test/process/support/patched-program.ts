@@ -2,7 +2,7 @@
  * A copy of the built program with a seeded bug, to show that a test detects it. The copy is started by its own
  * `startCluster`, so other tests are unaffected.
  */
-import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
@@ -11,18 +11,15 @@ import type { startCluster } from '../../../src/testing/cluster.ts';
 const root = fileURLToPath(new URL('../../..', import.meta.url));
 
 export interface Fault {
-  /** Within `dist`. */
-  readonly file: string;
-  /** Must occur exactly once in the file. */
+  /** Must occur exactly once in the modules of `dist/bundle`, which start much faster than the unbundled ones. */
   readonly original: string;
   readonly broken: string;
 }
 
 /** Reports a batch as durable as soon as it is passed to LevelDB. */
 export const answersBeforeFsync: Fault = {
-  file: 'storage/commit-queue.js',
-  original: 'void batch.write().then(() => {',
-  broken: 'void batch.write(); void Promise.resolve().then(() => {',
+  original: 'batch.write().then(() => {',
+  broken: 'batch.write(); Promise.resolve().then(() => {',
 };
 
 export interface PatchedProgram {
@@ -35,12 +32,15 @@ export async function programWith(fault: Fault): Promise<PatchedProgram> {
   const directory = mkdtempSync(join(tmpdir(), 'flotilla-fault-'));
   for (const part of ['dist', 'package.json']) cpSync(join(root, part), join(directory, part), { recursive: true });
   symlinkSync(join(root, 'node_modules'), join(directory, 'node_modules'));
-  const file = join(directory, 'dist', fault.file);
-  const parts = readFileSync(file, 'utf8').split(fault.original);
-  if (parts.length !== 2) throw new Error(`"${fault.original}" stands ${parts.length - 1} times in dist/${fault.file}`);
-  writeFileSync(file, parts.join(fault.broken));
-  // The existing bundle has the unpatched code.
-  rmSync(join(directory, 'dist', 'flotilla.js'));
+  const bundle = join(directory, 'dist/bundle');
+  let patches = 0;
+  // The embedded store has a script of its own, which a server does not run.
+  for (const name of readdirSync(bundle).filter((one) => !one.startsWith('embedded-node.'))) {
+    const parts = readFileSync(join(bundle, name), 'utf8').split(fault.original);
+    if (parts.length > 1) writeFileSync(join(bundle, name), parts.join(fault.broken));
+    patches += parts.length - 1;
+  }
+  if (patches !== 1) throw new Error(`"${fault.original}" occurs ${patches} times in dist/bundle`);
   const testing = pathToFileURL(join(directory, 'dist/testing/cluster.js')).href;
   const module = (await import(/* @vite-ignore */ testing)) as { readonly startCluster: typeof startCluster };
   return {
