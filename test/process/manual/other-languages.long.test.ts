@@ -149,30 +149,43 @@ describe.each(programs)('$file', ({ interpreter, file }) => {
     expect(await second.finished).toMatchObject({ code: 1, stderr: 'The lock was lost, so nothing was written.\n' });
     expect(await read(key)).toBe('first');
   });
+});
 
-  test('renews a lock through another node when its own freezes', async () => {
-    const frozen = await startProxy(freezeAfterLock());
-    const healthy = await startProxy(() => 'pass');
-    const holder = run(`${frozen.url},${healthy.url}`, 'lock', `${file}/moved`, `${file}/moved`);
-    await expect.poll(() => healthy.statuses('POST', '/v1/leases/')).not.toEqual([]);
-    expect(healthy.statuses('POST', '/v1/leases/')[0]).toBe(200);
-    frozen.close();
-    holder.stdin.end('é\n');
-    expect(await holder.finished).toMatchObject({ code: 0 });
-    expect(await read(`${file}/moved`)).toBe('é');
-  });
+/** These tests mostly wait for the timers of a lease, so the programs run at the same time. */
+describe('each program', () => {
+  const withEach = (check: (file: string, lock: (servers: string, name: string) => Started) => Promise<void>) =>
+    Promise.all(
+      programs.map(({ interpreter, file }) =>
+        check(file, (servers, name) => start(interpreter, [join(docs, 'examples', file), servers, 'lock', name, name])),
+      ),
+    );
 
-  test.each(['revoked', 'unreachable'])('notices while it waits that its lease is %s', async (fault) => {
-    const name = `${file}/${fault}`;
-    const proxy = await startProxy(fault === 'revoked' ? () => 'pass' : freezeAfterLock());
-    const { printed, finished } = run(proxy.url, 'lock', name, name);
-    await expect.poll(() => printed.stdout).toContain('fencing token');
-    if (fault === 'revoked') {
-      const { holder } = (await cluster.request('GET', `/v1/locks/${name}`)).json() as { holder: { lease: string } };
-      await cluster.request('DELETE', `/v1/leases/${holder.lease}`);
-    }
-    expect(await finished).toMatchObject({ code: 1, stderr: 'The lock was lost, so nothing was written.\n' });
-  });
+  test('renews a lock through another node when its own freezes', () =>
+    withEach(async (file, lock) => {
+      const frozen = await startProxy(freezeAfterLock());
+      const healthy = await startProxy(() => 'pass');
+      const holder = lock(`${frozen.url},${healthy.url}`, `${file}/moved`);
+      await expect.poll(() => healthy.statuses('POST', '/v1/leases/'), { message: file }).not.toEqual([]);
+      expect(healthy.statuses('POST', '/v1/leases/')[0], file).toBe(200);
+      frozen.close();
+      holder.stdin.end('é\n');
+      expect(await holder.finished, file).toMatchObject({ code: 0 });
+      expect(await read(`${file}/moved`), file).toBe('é');
+    }));
+
+  test.each(['revoked', 'unreachable'])('notices while it waits that its lease is %s', (fault) =>
+    withEach(async (file, lock) => {
+      const name = `${file}/${fault}`;
+      const proxy = await startProxy(fault === 'revoked' ? () => 'pass' : freezeAfterLock());
+      const { printed, finished } = lock(proxy.url, name);
+      await expect.poll(() => printed.stdout, { message: file }).toContain('fencing token');
+      if (fault === 'revoked') {
+        const { holder } = (await cluster.request('GET', `/v1/locks/${name}`)).json() as { holder: { lease: string } };
+        await cluster.request('DELETE', `/v1/leases/${holder.lease}`);
+      }
+      expect(await finished, file).toMatchObject({ code: 1, stderr: 'The lock was lost, so nothing was written.\n' });
+    }),
+  );
 });
 
 test('both programs, and curl -L with a token, work on a secure cluster', async () => {
@@ -201,6 +214,8 @@ async function read(key: string): Promise<string> {
 async function write(key: string, body: string): Promise<void> {
   expect((await cluster.request('PUT', `/v1/kv/${key}?route=forward`, { body })).status).toBeLessThan(300);
 }
+
+type Started = ReturnType<typeof start>;
 
 function start(command: string, words: readonly string[], variables: Readonly<Record<string, string>> = {}) {
   // In a process group of its own, so that the test can also end a script's commands.
