@@ -73,7 +73,7 @@ describe.each(['11f499e6'])('%s', { timeout: 300_000 }, (commit) => {
 
   async function runOn(build: string, environment?: ClusterOptions['environment']) {
     await killAll();
-    const scrub = { everyMs: 2000, retryMs: 500 };
+    const scrub = { everyMs: 2000, retryMs: 500, askEveryMs: 100 };
     launched = await Promise.all(
       recorded.configs.map((config) => launch(build, directory, { ...config, scrub }, environment?.(config.nodeId))),
     );

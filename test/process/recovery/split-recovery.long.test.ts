@@ -1,5 +1,6 @@
 /** Forced recovery from one node of three, whose directory is from before, during or after a split. */
 import { randomBytes } from 'node:crypto';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { expect, onTestFinished, test } from 'vitest';
 import { connect, type Store } from '../../../src/client/connect.ts';
 import { startCluster, type TestNode } from '../../../src/testing/cluster.ts';
@@ -20,6 +21,9 @@ async function recoverFrom(survivor: TestNode): Promise<void> {
   const consent = ['--unsafe', '--cluster-name-is', 'dev'];
   const recovery = await run(['recover', '--data', survivor.dataDir, '--lost', 'n2,n3', ...consent]);
   expect(recovery).toMatchObject({ code: 0, stderr: '' });
+  // No later step of the split has to be observed, so it runs at full speed.
+  const configFile = `${survivor.dataDir}.json`;
+  writeFileSync(configFile, JSON.stringify({ ...JSON.parse(readFileSync(configFile, 'utf8')), placement: undefined }));
   await survivor.restart();
 }
 
