@@ -10,8 +10,8 @@ const accounts = Array.from({ length: 96 }, (_, n) => `account/${n}`);
 const callers = 24;
 const patience = { timeout: 60_000, interval: 50 };
 
-async function started(partitions: number) {
-  const cluster = await startCluster({ partitions });
+async function started(partitions: number, nodes = 3) {
+  const cluster = await startCluster({ partitions, nodes });
   const store = connect(
     cluster.nodes.map(({ url }) => url),
     { timeoutMs: 30_000 },
@@ -85,7 +85,7 @@ test('each transfer applies once, and every restored backup has the total', { ti
   expect(await balancesOf(store)).toEqual(expected);
   await cluster.close();
 
-  const { store: target } = await started(5);
+  const { store: target } = await started(5, 1);
   const restored = new Set<string>();
   for (const backup of backups) {
     await target.restore(backup);

@@ -4,7 +4,7 @@
  */
 import { join } from 'node:path';
 import { ClassicLevel } from 'classic-level';
-import { afterEach, beforeEach, expect, test, vi } from 'vitest';
+import { afterEach, expect, test, vi } from 'vitest';
 import { startCluster, type TestCluster, type TestNode } from '../../../src/testing/cluster.ts';
 
 const keys = Array.from({ length: 200 }, (_, index) => `key-${index}`);
@@ -24,15 +24,10 @@ interface Note {
 let cluster: TestCluster;
 let victim: TestNode;
 
-beforeEach(async () => {
-  cluster = await startCluster({ partitions: 1, settings });
-  await putAll('first');
-  const leader = await cluster.leaderOf(1);
-  victim = cluster.nodes.find((node) => node !== leader) as TestNode;
-});
 afterEach(() => cluster.close());
 
 test('identical replicas are compared, and the result is reported', async () => {
+  await start(1);
   const told = await vi.waitUntil(
     () =>
       cluster.nodes
@@ -46,6 +41,7 @@ test('identical replicas are compared, and the result is reported', async () => 
 });
 
 test('only the follower that lost a value is identified, and it is replaced', async () => {
+  await start(1);
   await tamper((state, stored) => state.del(stored));
   const { pid } = victim;
   expect(await accused()).toMatch(/found 199 keys of \d+ bytes, .*, but the machine state records 200 keys/);
@@ -54,9 +50,7 @@ test('only the follower that lost a value is identified, and it is replaced', as
 });
 
 test('two of three nodes diverge in different partitions: both are replaced, and each partition keeps its majority', async () => {
-  await cluster.close();
-  cluster = await startCluster({ partitions: 2, settings });
-  await putAll('first');
+  await start(2);
   const [one, other] = cluster.nodes as [TestNode, TestNode, TestNode];
   await Promise.all(cluster.nodes.map((node) => node.kill('SIGTERM')));
   await tamperStopped(one, 1, (state, stored) => state.del(stored));
@@ -69,6 +63,7 @@ test('two of three nodes diverge in different partitions: both are replaced, and
 });
 
 test('only the follower that reverted to an older value is identified', async () => {
+  await start(1);
   const older: Buffer[] = [];
   await tamper(async (state, stored) => {
     older.push((await state.get(stored)) ?? Buffer.alloc(0));
@@ -82,6 +77,13 @@ test('only the follower that reverted to an older value is identified', async ()
   // The key and byte counters still match, so only a comparison with other replicas reveals it.
   expect(await accused()).toMatch(/differs from that of replicas \d, \d, which agree$/);
 });
+
+async function start(partitions: number): Promise<void> {
+  cluster = await startCluster({ partitions, settings });
+  await putAll('first');
+  const leader = await cluster.leaderOf(1);
+  victim = cluster.nodes.find((node) => node !== leader) as TestNode;
+}
 
 /** Few enough at a time that a node admits them all, however slow its disk is. */
 async function putAll(value: string): Promise<void> {
