@@ -4,6 +4,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { connect, FlotillaError, type ScanEntry, type Store, type Tx } from '../../../src/client/connect.ts';
 import { startCluster } from '../../../src/testing/cluster.ts';
 import { seededRandom } from '../../seed.ts';
+import { loadResumed, pauseLoadUntilListening } from '../support/load-pause.ts';
 
 const random = seededRandom('ranges');
 
@@ -92,6 +93,7 @@ function start(name: string, { prefixes, change, holds }: Workload, stores: read
   };
   const run = async (): Promise<void> => {
     while (!state.stopped && state.problems.length === 0) {
+      await loadResumed();
       const reader = random.pick(spaces);
       const writes = spaces.map((space) => check('write', space.transaction(write, options)));
       const round = { isOver: false };
@@ -145,7 +147,7 @@ test('a cap, a moving key and an index hold through kills and freezes', { timeou
       if (fault === 'kill') await node.kill();
       else node.pause();
       await progress(2);
-      if (fault === 'kill') await node.restart();
+      if (fault === 'kill') await pauseLoadUntilListening(node, node.restart());
       else node.resume();
       await cluster.waitReady();
     }
