@@ -25,6 +25,8 @@ function flotilla(...words: readonly string[]): { readonly status: number | null
   };
 }
 
+const traceHashIn = (output: string): string => /^trace ([0-9a-f]{16})$/m.exec(output)![1]!;
+
 describe('no invariant is violated', () => {
   test('by a seed that selects splits', () => {
     const { status, output } = flotilla('sim', '--seed', '25', '--seconds', '15');
@@ -38,12 +40,11 @@ describe('no invariant is violated', () => {
     expect(output).toMatch(/ [1-9]\d+ multi-key transactions/);
   });
 
-  test('by late and failing prefetches, which a flag switches on', () => {
-    const [usual, cold] = [[], ['--cold-reads']].map((flag) =>
-      flotilla('sim', '--seed', '2', '--seconds', '5', ...flag),
-    );
-    expect(cold!.status, cold!.output).toBe(0);
-    expect(/trace \w+/.exec(cold!.output)![0]).not.toBe(/trace \w+/.exec(usual!.output)![0]);
+  test('by late and failing prefetches, which a flag switches on', async () => {
+    const { status, output } = flotilla('sim', '--seed', '2', '--seconds', '5', '--cold-reads');
+    expect(status, output).toBe(0);
+    const usual = await simulate({ seed: 2, swarm: { seconds: 5 } });
+    expect(traceHashIn(output)).not.toBe(usual.traceHash);
   });
 
   test('by a cluster with 64 partitions', () => {
@@ -52,18 +53,15 @@ describe('no invariant is violated', () => {
   });
 });
 
-test('a seed produces the same run in two processes, with or without tracing', () => {
-  const traces = ['11', '12'].map((seed) =>
-    [[], ['--trace']].map((more) => {
-      const { output } = flotilla('sim', '--seed', seed, '--seconds', '12', ...more);
-      return /^trace [0-9a-f]{16}$/m.exec(output)?.[0];
-    }),
-  );
-  for (const [first, second] of traces) {
-    expect(first).toBeDefined();
-    expect(second).toBe(first);
+test('a seed produces the same run in two processes, with or without tracing', async () => {
+  const hashes = new Set<string>();
+  for (const seed of [11, 12]) {
+    const { traceHash } = await simulate({ seed, swarm: { seconds: 12 } });
+    const { output } = flotilla('sim', '--seed', String(seed), '--seconds', '12', '--trace');
+    expect(traceHashIn(output)).toBe(traceHash);
+    hashes.add(traceHash);
   }
-  expect(new Set(traces.flat()).size).toBe(2);
+  expect(hashes.size).toBe(2);
 });
 
 test('a failure names the rule, the commit and the command that replays it', () => {
@@ -116,7 +114,7 @@ describe('a run counts', () => {
 test('faults happen, and are counted', async () => {
   const { faults, starts, unknown } = await simulate({
     seed: 6,
-    swarm: { seconds: 40, faults: ['kill', 'split'], nodes: 3 },
+    swarm: { seconds: 40, faults: ['kill', 'split'], nodes: 3, partitions: 2, transactional: false },
   });
   expect([...faults.keys()].toSorted()).toEqual(['kill', 'split']);
   expect(starts).toBeGreaterThan(3);
