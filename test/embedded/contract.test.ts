@@ -9,9 +9,6 @@ describe.each([
   ['calls', 'calls'],
   ['transactions', 'transaction'],
   ['locks', 'locks.long'],
-  ['collections', 'collections'],
-  ['queue', 'queue'],
-  ['queue', 'calls'],
 ])('client/%s/%s.test.ts', async (folder, name) => {
   await import(`../client/${folder}/${name}.test.ts`);
 });

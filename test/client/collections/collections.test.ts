@@ -1,4 +1,4 @@
-/** Collections, on a client and, through `embedded/contract.test.ts`, on an embedded store. */
+/** Collections, on an embedded store and, through `client/libraries.long.test.ts`, on a client. */
 import { randomUUID } from 'node:crypto';
 import * as v from 'valibot';
 import { beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
@@ -6,7 +6,7 @@ import { z } from 'zod';
 import { collection, type Item } from '../../../src/client/collections/collection.ts';
 import { FlotillaError, type Store, type Tx } from '../../../src/client/connect.ts';
 import { all, intercepted } from '../support/intercepted.ts';
-import { useStore } from '../support/store-setup.ts';
+import { useLibraryStore } from '../support/store-setup.ts';
 
 const schema = z.object({
   email: z.string().toLowerCase(),
@@ -30,7 +30,7 @@ const range = (length: number) => Array.from({ length }, (_, n) => n);
 let root: Store;
 let store: Store;
 let users: ReturnType<typeof usersOf>;
-useStore({ partitions: 4 }, (own) => (root = own));
+useLibraryStore({ partitions: 4 }, (own) => (root = own));
 beforeEach(() => {
   store = root.namespace(`${randomUUID()}/`);
   users = usersOf(store);

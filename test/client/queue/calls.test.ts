@@ -10,7 +10,7 @@ import { portOf } from '../../../src/client/queue/store-port.ts';
 import { workerLimits } from '../../../src/client/queue/worker/limits.ts';
 import { all, gate, intercepted, type Interceptors } from '../support/intercepted.ts';
 import { work } from './queue-workers.ts';
-import { useStore } from '../support/store-setup.ts';
+import { useLibraryStore } from '../support/store-setup.ts';
 
 const none = { waiting: 0, delayed: 0, active: 0, dead: 0 };
 const range = (length: number) => Array.from({ length }, (_, n) => n);
@@ -26,7 +26,7 @@ const keysLeft = async () =>
 let root: Store;
 let store: Store;
 let jobs: Queue<number>;
-useStore({ partitions: 2 }, (own) => (root = own));
+useLibraryStore({ partitions: 2 }, (own) => (root = own));
 beforeEach(() => {
   store = root.namespace(`${randomUUID()}/`);
   jobs = through({});

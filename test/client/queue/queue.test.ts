@@ -1,4 +1,4 @@
-/** Queues, on a client and, through `embedded/contract.test.ts`, on an embedded store. */
+/** Queues, on an embedded store and, through `client/libraries.long.test.ts`, on a client. */
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import { syncBuiltinESMExports } from 'node:module';
@@ -10,7 +10,7 @@ import { queue, type Job, type Queue, type WorkOptions } from '../../../src/clie
 import { workerLimits } from '../../../src/client/queue/worker/limits.ts';
 import { all, gate, intercepted, type Interceptors } from '../support/intercepted.ts';
 import { work } from './queue-workers.ts';
-import { useStore } from '../support/store-setup.ts';
+import { useLibraryStore } from '../support/store-setup.ts';
 
 const none = { waiting: 0, delayed: 0, active: 0, dead: 0 };
 const range = (length: number) => Array.from({ length }, (_, n) => n);
@@ -23,7 +23,7 @@ const drained = () => expect.poll(() => store.count('q/jobs/')).toBe(0);
 let root: Store;
 let store: Store;
 let jobs: Queue<number>;
-const setup = useStore({ partitions: 4 }, (own) => (root = own));
+const setup = useLibraryStore({ partitions: 4 }, (own) => (root = own));
 beforeEach(() => {
   store = root.namespace(`${randomUUID()}/`);
   jobs = through({});

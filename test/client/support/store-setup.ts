@@ -1,18 +1,19 @@
 /**
- * Gives a file of contract tests its store: a client of three nodes, or an embedded store if the file was loaded by
- * `embedded/contract.test.ts`.
+ * Gives a file of contract tests its store: a client of three nodes, or an embedded store. Each file has a default, and
+ * `embedded/contract.test.ts` and `client/libraries.long.test.ts` load files to repeat them on the other kind.
  */
 import { afterAll, afterEach, beforeAll, beforeEach, describe, it } from 'vitest';
 import { connect, type Store } from '../../../src/client/connect.ts';
 import { open } from '../../../src/embedded/open.ts';
 import { startCluster, type TestCluster } from '../../../src/testing/cluster.ts';
 
-export const source: { name: 'connect' | 'open' } = { name: 'connect' };
+/** Overrides the default of the files that are loaded afterwards. */
+export const source: { name?: 'connect' | 'open' } = {};
 
 /** For tests that need several nodes or clients. */
 export const clusterOnly = {
-  it: (name: string, run: () => Promise<void>) => source.name === 'connect' && it(name, run),
-  describe: (name: string, define: () => void) => source.name === 'connect' && describe(name, define),
+  it: (name: string, run: () => Promise<void>) => source.name !== 'open' && it(name, run),
+  describe: (name: string, define: () => void) => source.name !== 'open' && describe(name, define),
 };
 
 interface Options {
@@ -29,6 +30,11 @@ interface Setup {
 }
 
 export function useStore(options: Options, assign: (store: Store) => void): Setup {
+  return source.name === 'open' ? useEmbedded(assign) : useClient(options, assign);
+}
+
+/** For a library on top of the store's calls. An embedded store runs it with much less work than three nodes. */
+export function useLibraryStore(options: Options, assign: (store: Store) => void): Pick<Setup, 'storeToClose'> {
   return source.name === 'connect' ? useClient(options, assign) : useEmbedded(assign);
 }
 

@@ -1,0 +1,13 @@
+/** The tests of collections and queues, on a client of three nodes. On their own, the same files use `open`. */
+import { describe } from 'vitest';
+import { source } from './support/store-setup.ts';
+
+source.name = 'connect';
+
+describe.each([
+  ['collections', 'collections'],
+  ['queue', 'queue'],
+  ['queue', 'calls'],
+])('client/%s/%s.test.ts', async (folder, name) => {
+  await import(`./${folder}/${name}.test.ts`);
+});
