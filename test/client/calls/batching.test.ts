@@ -5,6 +5,7 @@ import { connect, type ConnectOptions, type FlotillaError } from '../../../src/c
 import { clientLimits } from '../../../src/client/limits.ts';
 import { keyHash } from '../../../src/base/key-hash.ts';
 import { ok, refusal, startStub, written, type Script, type StubRequest } from '../support/stub-node.ts';
+import { useFakeTimersInSteps } from '../support/stepped-clock.ts';
 
 interface SentBatch {
   readonly idempotencyKey?: string;
@@ -214,6 +215,7 @@ describe('a key that a stalled transaction has locked', () => {
   });
 
   it('fails its calls at their deadline, and a batch keeps its other results', async () => {
+    useFakeTimersInSteps();
     const { store } = await withLock({});
     const options = { timeoutMs: 2000 };
     const deletes = [locked, other].map((key) => ({ op: 'delete', key }) as const);
@@ -418,6 +420,7 @@ it('a call with the default timeout expires in the queue of a stalled partition'
 });
 
 it('calls that expire behind a call without a leader report that', async () => {
+  useFakeTimersInSteps();
   const { store, scripts, sent, setAll } = await started();
   const keys = keysIn(1, 20);
   scripts['/v1/batches'] = () => refusal('shutting_down');
