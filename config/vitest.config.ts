@@ -51,7 +51,7 @@ function projectOf(file: string): string {
 
 /** In a shared worker, a repeating timer that an earlier file left running would move onto the fake clock. */
 function usesFakeTimers(file: string): boolean {
-  return readFileSync(join(root, 'test', file), 'utf8').includes('useFakeTimers');
+  return /useFakeTimers|stubGlobal\('setTimeout'/.test(readFileSync(join(root, 'test', file), 'utf8'));
 }
 
 const projects = Object.entries({

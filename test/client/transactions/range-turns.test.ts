@@ -1,5 +1,6 @@
-/** Transactions that contend for a range, against a slow cluster on fake timers. */
+/** Transactions that contend for a range, against a slow cluster on virtual time. */
 import { performance } from 'node:perf_hooks';
+import { setImmediate } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import type { Connection } from '../../../src/client/connection.ts';
 import { KeySpace } from '../../../src/client/keys/key-space.ts';
@@ -7,15 +8,26 @@ import type { TransactionFunction, Tx } from '../../../src/client/options.ts';
 import { NestedCalls } from '../../../src/client/transactions/nested-calls.ts';
 import { runOptimistic, type OptimisticSource } from '../../../src/client/transactions/optimistic.ts';
 import { Random } from '../../../src/testing/sim/random.ts';
+import { Scheduler } from '../../../src/testing/sim/world/scheduler.ts';
+
+/** Vitest's fake clock searches all timers for the next one, which is slow with a thousand of them. */
+let clock: Scheduler;
 
 beforeEach(() => {
-  vi.useFakeTimers({ loopLimit: 1_000_000 });
-  vi.spyOn(performance, 'now').mockImplementation(() => Date.now());
+  clock = new Scheduler();
+  vi.stubGlobal('setTimeout', (run: () => void, ms: number) =>
+    clock.after(Math.trunc(ms), () => {
+      clock.maySettlePromises();
+      run();
+    }),
+  );
+  vi.stubGlobal('clearTimeout', (cancel?: () => void) => cancel?.());
+  vi.spyOn(performance, 'now').mockImplementation(() => clock.now());
   vi.spyOn(Math, 'random').mockImplementation(new Random(1, 'backoff').next);
 });
 afterEach(() => {
   vi.restoreAllMocks();
-  vi.useRealTimers();
+  vi.unstubAllGlobals();
 });
 
 const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
@@ -49,8 +61,8 @@ class Cluster {
   }
 
   #serve(): Promise<void> {
-    this.#freeAtMs = Math.max(this.#freeAtMs, Date.now()) + 10;
-    return sleep(this.#freeAtMs - Date.now() + 50);
+    this.#freeAtMs = Math.max(this.#freeAtMs, clock.now()) + 10;
+    return sleep(this.#freeAtMs - clock.now() + 50);
   }
 }
 
@@ -58,7 +70,8 @@ const scan = (tx: Tx, end: string) => tx.scan('log/', { end })[Symbol.asyncItera
 
 async function errorsOf(calls: readonly Promise<unknown>[]): Promise<unknown[]> {
   const settled = Promise.allSettled(calls);
-  await vi.runAllTimersAsync();
+  await setImmediate();
+  await clock.runUntil(24 * 3_600_000);
   return (await settled).flatMap((result) => (result.status === 'rejected' ? [String(result.reason)] : []));
 }
 
