@@ -34,10 +34,10 @@ const unitFolders = [
 ];
 
 /**
- * Tests in these folders, and directly in `test/`, leave child processes, environment variables or patched modules
- * behind, so each file gets a process of its own. The others share workers, which saves half a second per file.
+ * Tests in these folders leave child processes or changed modules behind, so each file gets a process of its own. The
+ * others share workers, which saves a second per file, and must undo what they change in their process.
  */
-const isolatedFolders = ['base', 'cli', 'config', 'embedded', 'process', 'release'];
+const isolatedFolders = ['embedded', 'process', 'release'];
 
 function projectOf(file: string): string {
   const [, ...suffixes] = basename(file, '.test.ts').split('.');
@@ -45,7 +45,7 @@ function projectOf(file: string): string {
   if (suffix in longProjects) return suffix;
   if (suffix !== '') throw new Error(`test/${file}: the suffix must be one of ${Object.keys(longProjects).join(', ')}`);
   const isIn = (folder: string): boolean => file.startsWith(`${folder}/`);
-  const isIsolated = !file.includes('/') || isolatedFolders.some(isIn) || usesFakeTimers(file);
+  const isIsolated = isolatedFolders.some(isIn) || usesFakeTimers(file);
   return `${unitFolders.some(isIn) ? 'unit' : 'short'}-${isIsolated ? 'isolated' : 'shared'}`;
 }
 
