@@ -6,7 +6,7 @@
  */
 import { readFileSync, statSync } from 'node:fs';
 import { dirname, relative, resolve } from 'node:path';
-import ts from 'typescript';
+import { parseSync } from 'rolldown/utils';
 import { sourcePath } from './import-rules.js';
 
 export const importCyclesRule = {
@@ -18,8 +18,7 @@ export const importCyclesRule = {
     const visited = new Set();
     /** @param {any} node */
     const check = (node) => {
-      const isErased = node.importKind === 'type' || node.exportKind === 'type';
-      if ((isErased && !countsTypes(filename)) || !node.source?.value.startsWith('.')) return;
+      if (!counts(node, filename)) return;
       const path = findPath(resolve(dirname(filename), node.source.value), filename, visited);
       if (path === undefined) return;
       const cycle = [filename, ...path].map((file) => relative(cwd, file)).join(' -> ');
@@ -29,9 +28,11 @@ export const importCyclesRule = {
   },
 };
 
-/** @param {string} file */
-function countsTypes(file) {
-  return sourcePath(file)?.startsWith('client/') === true;
+/** Whether a statement of `file` is an import that can be part of a cycle. @param {any} node @param {string} file */
+function counts(node, file) {
+  if (!node.source?.value.startsWith('.')) return false;
+  const isErased = node.importKind === 'type' || node.exportKind === 'type';
+  return !isErased || sourcePath(file)?.startsWith('client/') === true;
 }
 
 /** @param {string} from @param {string} to @param {Set<string>} visited @returns {string[] | undefined} */
@@ -54,11 +55,10 @@ function importsOf(file) {
   const modifiedAt = statSync(file, { throwIfNoEntry: false })?.mtimeMs;
   if (modifiedAt === undefined) return [];
   if (cache.get(file)?.modifiedAt !== modifiedAt) {
-    const { statements } = ts.createSourceFile(file, readFileSync(file, 'utf8'), ts.ScriptTarget.Latest);
-    const imports = statements
-      .filter((/** @type {any} */ node) => node.moduleSpecifier?.text.startsWith('.'))
-      .filter((/** @type {any} */ node) => countsTypes(file) || (!node.isTypeOnly && !node.importClause?.isTypeOnly))
-      .map((/** @type {any} */ node) => resolve(dirname(file), node.moduleSpecifier.text));
+    const { body } = parseSync(file, readFileSync(file, 'utf8')).program;
+    const imports = body
+      .filter((node) => counts(node, file))
+      .map((/** @type {any} */ node) => resolve(dirname(file), node.source.value));
     cache.set(file, { modifiedAt, imports });
   }
   return cache.get(file).imports;
