@@ -7,7 +7,6 @@ import { schemas, type SchemaName } from '../../../src/api/schemas.ts';
 import type { Answer } from './http-client.ts';
 
 const ajv = new Ajv({ allErrors: true, allowUnionTypes: true, strict: true });
-const validators = new Map(Object.entries(schemas).map(([name, schema]) => [name, ajv.compile(schema)]));
 
 /** Returns the body, after checking that it is one line of JSON that matches the schema. */
 export function expectJson(answer: Answer | undefined, schema: SchemaName, contentType = 'application/json'): unknown {
@@ -16,8 +15,9 @@ export function expectJson(answer: Answer | undefined, schema: SchemaName, conte
   const text = answer.body.toString('utf8');
   expect(text.endsWith('\n'), 'a JSON body ends in a newline').toBe(true);
   const body: unknown = JSON.parse(text);
-  const validate = validators.get(schema);
-  expect(validate?.(body), `${schema}: ${ajv.errorsText(validate?.errors)} in ${text}`).toBe(true);
+  // Ajv compiles each schema once.
+  const validate = ajv.compile(schemas[schema]);
+  expect(validate(body), `${schema}: ${ajv.errorsText(validate.errors)} in ${text}`).toBe(true);
   expect(answer.headers['flotilla-node']).toBeTruthy();
   return body;
 }

@@ -2,7 +2,6 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { defaults } from '../../../src/config/config.ts';
 import { decodeMapChange, givenUpNonce, incarnationOf } from '../../../src/cluster/map/records.ts';
 import { encodeConfiguration } from '../../../src/core/raft/configuration.ts';
 import { EntryKind, type Entry, type LogIndex, type ReplicaId, type Term } from '../../../src/core/raft/types.ts';
@@ -23,6 +22,7 @@ import {
 } from '../../../src/storage/directory/recovery-audit.ts';
 import { writeQuarantineMarker } from '../../../src/storage/directory/quarantine-directory.ts';
 import { append, entries, hardState, logWrite, put, settled, stateOf } from '../../storage/building.ts';
+import { testConfig } from '../../storage/config.ts';
 import { logStoreIn, temporaryDirectory } from '../../storage/directories.ts';
 import { founded, founding, members, names } from './surveys.ts';
 import { systemHas } from '../../system.ts';
@@ -66,7 +66,7 @@ async function foundedNode(logStore: LogStoreName = 'wal'): Promise<void> {
   const identity = await identityOf(logStore);
   identity.saveFormation({ phase: 'formed', clusterId: 'c'.repeat(32), founding });
   identity.savePeer('n2' as NodeId, { incarnation: 3, nonce: 'a' });
-  const storage = await openLevelStorage({ directory, config: defaults.storage, incarnation: 1, onFailure });
+  const storage = await openLevelStorage({ directory, config: testConfig, incarnation: 1, onFailure });
   for (const { id } of held) {
     await append(storage, logWrite(id, { hardState: hardState(3, 2), entries: entries(1, 5, 3) }));
   }
@@ -101,7 +101,7 @@ function decisionOf(survivor: Survivor): Decision {
 }
 
 test('unfinished transactions are in the plan file, and the decision lists them with a warning', async () => {
-  const storage = await openLevelStorage({ directory, config: defaults.storage, incarnation: 1, onFailure });
+  const storage = await openLevelStorage({ directory, config: testConfig, incarnation: 1, onFailure });
   const timed = { id: { home: 1, revision: 7 }, at: 1, timeoutMs: 1, revision: 4, incarnation: 1 };
   const record = { type: 'intent', ...timed, keys: [Buffer.from('k\x1b[2J')], share: Buffer.alloc(0) } as const;
   const writes = [
