@@ -45,13 +45,16 @@ function projectOf(file: string): string {
   if (suffix in longProjects) return suffix;
   if (suffix !== '') throw new Error(`test/${file}: the suffix must be one of ${Object.keys(longProjects).join(', ')}`);
   const isIn = (folder: string): boolean => file.startsWith(`${folder}/`);
-  const isIsolated = isolatedFolders.some(isIn) || usesFakeTimers(file);
+  const isIsolated = isolatedFolders.some(isIn) || needsOwnProcess(file);
   return `${unitFolders.some(isIn) ? 'unit' : 'short'}-${isIsolated ? 'isolated' : 'shared'}`;
 }
 
-/** In a shared worker, a repeating timer that an earlier file left running would move onto the fake clock. */
-function usesFakeTimers(file: string): boolean {
-  return /useFakeTimers|stubGlobal\('setTimeout'/.test(readFileSync(join(root, 'test', file), 'utf8'));
+/**
+ * In a shared worker, a repeating timer that an earlier file left running would move onto a fake clock, and a mock would
+ * miss the modules that an earlier file loaded.
+ */
+function needsOwnProcess(file: string): boolean {
+  return /useFakeTimers|stubGlobal\('setTimeout'|vi\.mock\(/.test(readFileSync(join(root, 'test', file), 'utf8'));
 }
 
 const projects = Object.entries({
