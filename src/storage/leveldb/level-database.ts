@@ -1,5 +1,6 @@
 import fs from 'node:fs';
 import path from 'node:path';
+import { canRemoveOpenFiles } from '../../base/platform.ts';
 import { ClassicLevel } from 'classic-level';
 import type { StorageConfig } from '../../config/config.ts';
 import type { Clock } from '../../base/clock.ts';
@@ -60,7 +61,7 @@ export interface LevelDatabaseOptions {
   /** Default: the limits for the only database of a process. */
   readonly descriptors?: TableDescriptors;
   readonly after: Clock['after'];
-  /** Called once, when a table is found corrupt or cannot be verified. */
+  /** Called when a table is found corrupt or cannot be verified, or its link cannot be synced. */
   readonly onFailure: (error: unknown) => void;
   /** Called once if the file system has no hard links. */
   readonly onLinksUnsupported?: (error: unknown) => void;
@@ -72,13 +73,14 @@ export async function openLevelDatabase(options: LevelDatabaseOptions): Promise<
   // Opening below a path that cannot be created never returns, so that is checked first.
   prepareDirectory(directory);
   giveToOwner(directory);
-  const links = new TableLinks(directory, options.onLinksUnsupported);
+  const links = new TableLinks(directory, options);
   let level: Opened['level'] | undefined;
   try {
     const recovered = await links.recover();
     level = await openLevel(options, descriptors.openMax);
     const files = new LevelFiles(directory);
-    const limits = { checkMs: config.tableCheckMs, heldMax: descriptors.heldMax };
+    // A compacted table is held until its name is gone, which holding it must not prevent.
+    const limits = { checkMs: config.tableCheckMs, heldMax: canRemoveOpenFiles ? descriptors.heldMax : 0 };
     const tables = new LiveTables({ databaseDirectory: directory, links, recovered, ...limits, after, onFailure });
     return databaseOf({ level, tables, links }, files, config);
   } catch (error) {

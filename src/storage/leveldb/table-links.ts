@@ -9,6 +9,7 @@
  */
 import fs from 'node:fs';
 import path from 'node:path';
+import { canSyncDirectories } from '../../base/platform.ts';
 import { StorageCorruption } from '../corruption.ts';
 import { liveTables, tableName, type LiveTable } from './manifest.ts';
 import { checkTableFile } from './table-check.ts';
@@ -17,19 +18,27 @@ import { giveToOwner } from '../directory/ownership.ts';
 /** How file systems refuse hard links. */
 const unsupportedCodes: readonly unknown[] = ['EPERM', 'ENOTSUP', 'ENOSYS', 'EXDEV', 'EMLINK', 'EISDIR', 'EINVAL'];
 
+export interface TableLinksOptions {
+  /** Called if the links cannot be synced. */
+  readonly onFailure: (error: unknown) => void;
+  /** Called once if the file system refuses a link. */
+  readonly onLinksUnsupported?: (error: unknown) => void;
+}
+
 export class TableLinks {
   readonly #databaseDirectory: string;
   readonly #directory: string;
   readonly #linked = new Set<number>();
+  readonly #onFailure: (error: unknown) => void;
   #onUnsupported: ((error: unknown) => void) | undefined;
   #background: Promise<void> = Promise.resolve();
   #isSyncQueued = false;
 
-  /** `onUnsupported` is called once if the file system refuses a link. */
-  constructor(databaseDirectory: string, onUnsupported?: (error: unknown) => void) {
+  constructor(databaseDirectory: string, { onFailure, onLinksUnsupported }: TableLinksOptions) {
     this.#databaseDirectory = databaseDirectory;
     this.#directory = path.join(databaseDirectory, 'links');
-    this.#onUnsupported = onUnsupported;
+    this.#onFailure = onFailure;
+    this.#onUnsupported = onLinksUnsupported;
   }
 
   /**
@@ -103,16 +112,17 @@ export class TableLinks {
   }
 
   #queueSync(): void {
-    if (this.#isSyncQueued) return;
+    if (this.#isSyncQueued || !canSyncDirectories) return;
     this.#isSyncQueued = true;
     this.#inBackground(async () => {
       this.#isSyncQueued = false;
       const handle = await fs.promises.open(this.#directory);
-      await handle.sync().finally(() => handle.close());
+      await handle.sync().catch(this.#onFailure);
+      await handle.close();
     });
   }
 
-  /** Errors are ignored: the next open handles a link that stays, and some platforms cannot sync a directory. */
+  /** Errors are ignored, because the next open handles a link that stays. */
   #inBackground(work: () => Promise<void> | void): void {
     this.#background = this.#background.then(work).catch(() => undefined);
   }
