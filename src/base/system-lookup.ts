@@ -7,6 +7,7 @@
  */
 import type { ChildProcess } from 'node:child_process';
 import dns from 'node:dns';
+import { isWindows } from './platform.ts';
 import { clearTimeout, setImmediate, setTimeout } from './real-timers.ts';
 
 /** Resolves with at least one IP address, or rejects with an error that has a `code`. */
@@ -63,7 +64,7 @@ function lookUpDirectly(host: string): Promise<readonly string[]> {
 }
 
 /** The same hints that `net.connect` uses. */
-const hints = process.platform === 'win32' ? 0 : dns.ADDRCONFIG;
+const hints = isWindows ? 0 : dns.ADDRCONFIG;
 
 /**
  * LevelDB opens its files without close-on-exec, so the child first closes the files that it has inherited. It would

@@ -2,6 +2,7 @@
 import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { basename, delimiter, dirname, join, sep } from 'node:path';
+import { shellQuote } from '../base/platform.ts';
 import { packageRoot } from '../base/version.ts';
 
 /** What to type to run this copy again. Outside its project, `npx flotilla` could download an unrelated package. */
@@ -21,8 +22,4 @@ export function checkoutCommit(): string | undefined {
   if (!existsSync(join(cwd, '.git'))) return undefined;
   const { stdout, status } = spawnSync('git', ['rev-parse', 'HEAD'], { cwd, encoding: 'utf8' });
   return status === 0 ? stdout.trim() : undefined;
-}
-
-export function shellQuote(word: string): string {
-  return /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
 }

@@ -6,6 +6,7 @@
  */
 import fs from 'node:fs';
 import { join } from 'node:path';
+import { fileIdentity } from '../base/platform.ts';
 import { readChecked } from '../storage/directory/checked-file.ts';
 import { FileLost, throwIfMissing } from '../storage/directory/pinned-file.ts';
 
@@ -53,7 +54,7 @@ export class PinnedStore {
   #pin(name: string): string {
     const descriptor = fs.openSync(join(this.#directory, name), 'r');
     this.#descriptors.push(descriptor);
-    return inodeOf(fs.fstatSync(descriptor, { bigint: true }));
+    return fileIdentity(fs.fstatSync(descriptor, { bigint: true }));
   }
 }
 
@@ -62,7 +63,7 @@ export function checkStore(directory: string, { folders, start: seen }: StoreSta
   try {
     for (const [name, inode] of Object.entries(folders)) {
       const found = fs.statSync(join(directory, name), { bigint: true });
-      if (inodeOf(found) !== inode) throw new FileLost(directory, 'replaced');
+      if (fileIdentity(found) !== inode) throw new FileLost(directory, 'replaced');
     }
     const start = readStart(directory);
     if (start.incarnation <= seen.incarnation && start.nonce !== seen.nonce) throw new FileLost(directory, 'replaced');
@@ -78,8 +79,4 @@ function readStart(directory: string): NodeStart {
   const stored = readChecked(file) as NodeStart | undefined;
   if (stored === undefined) throw new Error(`${file} is corrupt`);
   return { incarnation: stored.incarnation, nonce: stored.nonce };
-}
-
-function inodeOf({ dev, ino }: fs.BigIntStats): string {
-  return `${dev}:${ino}`;
 }

@@ -8,6 +8,7 @@
  */
 import fs from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { isWindows } from '../base/platform.ts';
 import { isSameFile } from '../storage/directory/pinned-file.ts';
 
 /** A contender withdraws as soon as it has looked. The bound is for a descriptor that is not a store's. */
@@ -22,8 +23,8 @@ export async function claimInProcess(
   directory: string,
   lockFiles: readonly string[],
 ): Promise<(() => void) | undefined> {
-  // There, a lock belongs to its handle, and so excludes the same process too.
-  if (process.platform === 'win32') return () => undefined;
+  // On Windows, a lock belongs to its handle, and so excludes the same process too.
+  if (isWindows) return () => undefined;
   const own = fs.openSync(directory, 'r');
   const claimed = fs.fstatSync(own, { bigint: true });
   for (let looks = 0; looks < looksMax; looks += 1) {

@@ -14,6 +14,7 @@ import fs from 'node:fs';
 import type { Server, Socket } from 'node:net';
 import { join } from 'node:path';
 import { performance } from 'node:perf_hooks';
+import { retryWhileInUse } from '../base/platform.ts';
 import { listenUnix, probeUnix } from '../network/sockets/unix.ts';
 import { giveToOwner } from '../storage/directory/ownership.ts';
 
@@ -51,7 +52,8 @@ export function sidePath(directory: string, hostSocket: string, purpose: string)
 /** The last host, which may be gone. Throws if it cannot tell, as when the process has no descriptor left. */
 export function readHost(directory: string): Host | undefined {
   try {
-    const host = JSON.parse(fs.readFileSync(runPath(directory, hostName), 'utf8')) as Host | null;
+    const text = retryWhileInUse(() => fs.readFileSync(runPath(directory, hostName), 'utf8'));
+    const host = JSON.parse(text) as Host | null;
     return host !== null && /^host-\w+\.sock$/.test(host.socket) ? host : undefined;
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException;
@@ -88,7 +90,7 @@ export function listenAt(path: string, onConnection: (socket: Socket) => void): 
 export function replaceFile(path: string, text: string): void {
   fs.writeFileSync(`${path}.new`, text, { mode: 0o600 });
   giveToOwner(`${path}.new`);
-  fs.renameSync(`${path}.new`, path);
+  retryWhileInUse(() => fs.renameSync(`${path}.new`, path));
 }
 
 /** A file that cannot be removed is stale, and so does no harm. */

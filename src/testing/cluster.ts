@@ -16,6 +16,7 @@
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { retryWhileInUse } from '../base/platform.ts';
 import type { Config } from '../config/config.ts';
 import { HttpClient, type RequestOptions, type Response } from './http.ts';
 import { NodeProcess, type Exit, type NodeProcessState } from './node-process.ts';
@@ -70,7 +71,7 @@ export interface TestNode {
   exited(): Promise<Exit | undefined>;
   /** Restarts the node, with SIGKILL if it is running. Resolves when it is ready, which requires a quorum. */
   restart(): Promise<void>;
-  /** Freezes the process (SIGSTOP). Its connections stay open, but it does not respond. */
+  /** Freezes the process (SIGSTOP). Its connections stay open, but it does not respond. Throws on Windows. */
   pause(): void;
   resume(): void;
   /** Returns the node's log output, across all restarts. */
@@ -361,7 +362,7 @@ class RunningCluster implements TestCluster {
   #cleanUp(): void {
     for (const node of this.nodes) void node.kill();
     this.#client.close();
-    if (this.#removeData) rmSync(this.dataRoot, { recursive: true, force: true });
+    if (this.#removeData) retryWhileInUse(() => rmSync(this.dataRoot, { recursive: true, force: true }));
   }
 
   #anyRunning(): ClusterNode {

@@ -3,6 +3,7 @@ import { spawn, type ChildProcess } from 'node:child_process';
 import { closeSync, existsSync, openSync, readFileSync } from 'node:fs';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
+import { isWindows } from '../base/platform.ts';
 
 /** The same paths from `src/testing` and `dist/testing`, so tests always run the built program. */
 const [bundle, entry] = ['flotilla.js', 'main.js'].map((file) =>
@@ -110,7 +111,9 @@ export class NodeProcess {
     if (run === undefined || run.state === 'exited') return;
     // A stopped process handles no signal except SIGKILL until it is resumed.
     if (run.state === 'paused' && signal !== 'SIGKILL') this.resume();
-    run.child.kill(signal);
+    // On Windows, every signal ends a process at once.
+    if (isWindows && signal !== 'SIGKILL') this.requestStop();
+    else run.child.kill(signal);
     await run.exited;
   }
 
@@ -142,6 +145,7 @@ export class NodeProcess {
   }
 
   #signal(from: NodeProcessState, signal: NodeJS.Signals, to: NodeProcessState): void {
+    if (isWindows) throw new Error('a node cannot be paused on Windows, which has no SIGSTOP');
     const run = this.#run;
     if (run === undefined || run.state !== from) throw new Error(`${this.nodeId} is ${this.state}, not ${from}`);
     run.child.kill(signal);

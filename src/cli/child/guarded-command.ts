@@ -7,6 +7,7 @@ import { once } from 'node:events';
 import { constants } from 'node:os';
 import { performance } from 'node:perf_hooks';
 import { setTimeout as delay } from 'node:timers/promises';
+import { isWindows } from '../../base/platform.ts';
 import { reportSpawnError } from './start-failure.ts';
 
 export interface GuardedCommand {
@@ -22,7 +23,7 @@ export interface GuardedCommand {
   readonly onStarted?: (send: (signal: NodeJS.Signals) => void) => void;
 }
 
-export const hasGroups: boolean = process.platform !== 'win32';
+export const hasGroups: boolean = !isWindows;
 const pollMs = 10;
 
 /** Returns the exit code as a shell would: 128 + n after signal n, and 126 or 127 if the command cannot be started. */

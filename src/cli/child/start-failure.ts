@@ -1,6 +1,7 @@
 /** Explains why a user's command cannot be started, and chooses the exit code that a shell would. */
 import { accessSync, constants, existsSync, statSync } from 'node:fs';
 import { delimiter, resolve } from 'node:path';
+import { isWindows } from '../../base/platform.ts';
 import { printNotice } from '../session/session.ts';
 
 export type Obstacle = 'not_found' | 'not_executable' | 'batch_file';
@@ -36,12 +37,13 @@ export function reportSpawnError(file: string, { code, message }: NodeJS.ErrnoEx
 }
 
 /** Follows the search of `spawn`. Returns undefined if the program may start. */
-export function findObstacle(file: string, { isWindows, path }: ProgramSearch): Obstacle | undefined {
-  const hasDirectory = (isWindows ? /[/\\:]/ : /\//).test(file);
+export function findObstacle(file: string, search: ProgramSearch): Obstacle | undefined {
+  const { path } = search;
+  const hasDirectory = (search.isWindows ? /[/\\:]/ : /\//).test(file);
   // Without PATH, the directories depend on the system.
   if (!hasDirectory && path === undefined) return undefined;
   const directories = hasDirectory ? ['.'] : (path ?? '').split(delimiter);
-  return isWindows ? findOnWindows(file, directories) : findOnPosix(file, directories);
+  return search.isWindows ? findOnWindows(file, directories) : findOnPosix(file, directories);
 }
 
 function findOnPosix(file: string, directories: readonly string[]): Obstacle | undefined {
@@ -71,7 +73,7 @@ function isExecutable(path: string): boolean {
 }
 
 function ownSearch(): ProgramSearch {
-  return { isWindows: process.platform === 'win32', path: process.env['PATH'] };
+  return { isWindows, path: process.env['PATH'] };
 }
 
 function reportObstacle(file: string, obstacle: Obstacle): number {
@@ -79,7 +81,7 @@ function reportObstacle(file: string, obstacle: Obstacle): number {
 }
 
 function report(file: string, reason: string, exitCode: number): number {
-  const shell = process.platform === 'win32' ? 'cmd /c' : 'sh -c';
+  const shell = isWindows ? 'cmd /c' : 'sh -c';
   const advice = /\s/.test(file) ? ` It runs without a shell, so pass separate words or use ${shell}.` : '';
   printNotice(`cannot run ${JSON.stringify(file)}: ${reason}.${advice}`);
   return exitCode;

@@ -5,6 +5,7 @@ import { dirname, join } from 'node:path';
 import { performance } from 'node:perf_hooks';
 import { setTimeout as delay } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
+import { retryWhileInUse } from '../../base/platform.ts';
 import { errorMessage } from '../../base/errors.ts';
 import type { Config } from '../../config/config.ts';
 import { HttpClient } from '../../testing/http.ts';
@@ -67,7 +68,7 @@ export async function runDev(options: DevOptions): Promise<void> {
   const end = (exitCode: number): never => {
     // Every process has either exited or must be killed at once.
     for (const node of nodes) void node.process.kill();
-    if (options.dataDir === undefined) rmSync(root, { recursive: true, force: true });
+    if (options.dataDir === undefined) retryWhileInUse(() => rmSync(root, { recursive: true, force: true }));
     process.exit(exitCode);
   };
   const stopping = new AbortController();

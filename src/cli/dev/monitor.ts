@@ -2,12 +2,13 @@
 import { shortPath } from '../terminal/report.ts';
 import { performance } from 'node:perf_hooks';
 import { setTimeout as delay } from 'node:timers/promises';
+import { shellQuote } from '../../base/platform.ts';
 import { removalAdvice } from '../../base/removal-notice.ts';
 import type { HttpClient } from '../../testing/http.ts';
 import { keyReads } from '../../testing/readiness.ts';
 import type { DevNode } from './dev.ts';
 import { leadersAt, otherNodes, type Leaders } from './ready-summary.ts';
-import { commandName, shellQuote } from '../installation.ts';
+import { commandName } from '../installation.ts';
 
 export interface WatchOptions {
   readonly nodes: readonly DevNode[];

@@ -1,4 +1,5 @@
 /** The summary that `flotilla dev` prints once its cluster is ready. */
+import { killCommand } from '../../base/platform.ts';
 import { shortPath } from '../terminal/report.ts';
 import { alignColumns } from '../terminal/table.ts';
 import { version } from '../../base/version.ts';
@@ -53,7 +54,7 @@ export async function readySummary({ nodes, client, leaders, tookMs }: ReadySumm
     ...(most === undefined || nodes.length === 1
       ? []
       : [
-          `  kill    kill -9 ${String(most.process.pid)}   (${most.config.nodeId} leads ${count(leads.get(most.config.nodeId) ?? 0, 'partition')})`,
+          `  kill    ${killCommand(most.process.pid)}   (${most.config.nodeId} leads ${count(leads.get(most.config.nodeId) ?? 0, 'partition')})`,
         ]),
     '  stop    Ctrl-C',
     '',

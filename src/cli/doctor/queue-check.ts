@@ -2,7 +2,7 @@
 import { FlotillaError, type Store, type StoreStatus } from '../../client/connect.ts';
 import { quickSearchPages, type FoundQueue } from '../../client/queue/jobs/discovery.ts';
 import { QueueKeys } from '../../client/queue/jobs/layout.ts';
-import { shellQuote } from '../installation.ts';
+import { shellQuote } from '../../base/platform.ts';
 import { findReadableQueues, mapQueues, pathOf, queueOf, storeOf } from '../queue/find.ts';
 import { formatWait, jobCount } from '../queue/lines.ts';
 import { orOk, skip, warn, type Check, type Finding } from './finding.ts';

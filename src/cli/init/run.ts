@@ -1,5 +1,6 @@
 /** Runs `flotilla init` and `flotilla cert`, and prints what to do next. No secret is printed. */
 import { join, resolve } from 'node:path';
+import { shellQuote } from '../../base/platform.ts';
 import { redactTokens } from '../../base/tokens.ts';
 import { nodeDays } from '../../network/pki/certificates.ts';
 import {
@@ -13,7 +14,7 @@ import {
 import { nodeFiles, sharedDiskReserves, urlOf } from '../../network/pki/node-config.ts';
 import { hostLabel, onHostOf, parseHost, parseNodes, repeatPerHost } from '../../network/pki/node-list.ts';
 import { SetupError } from '../../network/pki/setup-error.ts';
-import { commandName, shellQuote } from '../installation.ts';
+import { commandName } from '../installation.ts';
 import { usageExitCode } from '../terminal/report.ts';
 import { escapeField } from '../terminal/escape.ts';
 

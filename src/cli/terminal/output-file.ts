@@ -3,6 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { rmSync } from 'node:fs';
 import { open, realpath, rename, rm, stat, type FileHandle } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
+import { canSyncDirectories } from '../../base/platform.ts';
 import { interruptSignals } from './hang-up.ts';
 
 export type Write = (chunk: Uint8Array) => Promise<void>;
@@ -41,8 +42,7 @@ export async function writeAtomically<Result>(path: string, fill: (write: Write)
       return filled;
     });
     await rename(temporary, target);
-    // Windows cannot sync a directory.
-    if (process.platform !== 'win32') await closing(await open(directory, 'r'), (handle) => handle.sync());
+    if (canSyncDirectories) await closing(await open(directory, 'r'), (handle) => handle.sync());
     return result;
   } catch (error) {
     await rm(temporary, { force: true }).catch(() => undefined);

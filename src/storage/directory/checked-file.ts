@@ -2,12 +2,13 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { crc32 } from 'node:zlib';
+import { retryWhileInUse } from '../../base/platform.ts';
 import { syncDirectory } from './data-directory.ts';
 import { giveToOwner } from './ownership.ts';
 
 /** Undefined when the file is corrupt. Throws when it can't be read. */
 export function readChecked(file: string): unknown {
-  return parse(fs.readFileSync(file, 'utf8'));
+  return parse(retryWhileInUse(() => fs.readFileSync(file, 'utf8')));
 }
 
 /** Durable on return: writes and fsyncs a temporary file, renames it, and fsyncs the directory. Returns the text. */
@@ -21,7 +22,7 @@ export function writeChecked(file: string, content: object): string {
   } finally {
     fs.closeSync(handle);
   }
-  fs.renameSync(`${file}.new`, file);
+  retryWhileInUse(() => fs.renameSync(`${file}.new`, file));
   syncDirectory(path.dirname(file));
   return text;
 }

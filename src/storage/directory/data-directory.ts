@@ -1,5 +1,6 @@
 import fs from 'node:fs';
 import path from 'node:path';
+import { canSyncDirectories } from '../../base/platform.ts';
 import { errorMessage } from '../../base/errors.ts';
 
 export type DataDirectoryProblem =
@@ -61,6 +62,7 @@ function makeDirectory(directory: string): void {
 
 /** Makes the creation, renaming and removal of a directory's entries durable. */
 export function syncDirectory(directory: string): void {
+  if (!canSyncDirectories) return;
   const handle = fs.openSync(directory, 'r');
   try {
     fs.fsyncSync(handle);

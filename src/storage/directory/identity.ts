@@ -2,6 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import fs from 'node:fs';
 import path from 'node:path';
+import { canRemoveOpenFiles } from '../../base/platform.ts';
 import { baseLevel, supportedLevel } from '../../base/feature-levels.ts';
 import type {
   FormationState,
@@ -292,6 +293,8 @@ class StoredIdentity implements OpenIdentity {
   }
 
   async checkFiles(): Promise<void> {
+    // A read in the background would keep a save from replacing the file.
+    if (!canRemoveOpenFiles) return this.checkFilesSync();
     await this.#pinned.check();
     const before = this.#content;
     const text = await unlessMissing(this.#file, fs.promises.readFile(this.#file, 'utf8'));

@@ -3,6 +3,7 @@
  * file that was deleted, moved or unmounted, but a restart looks for it by its path.
  */
 import fs from 'node:fs';
+import { fileIdentity } from '../../base/platform.ts';
 
 /** The node must stop. Its files are not suspect, so nothing is quarantined. */
 export class FileLost extends Error {
@@ -69,5 +70,5 @@ export class PinnedFile {
 }
 
 export function isSameFile(one: fs.BigIntStats, other: fs.BigIntStats): boolean {
-  return one.ino === other.ino && one.dev === other.dev;
+  return fileIdentity(one) === fileIdentity(other);
 }

@@ -1,7 +1,9 @@
 import { readFileSync } from 'node:fs';
+import { isWindows } from '../../base/platform.ts';
 
-/** The soft limit, which Node raises to the hard limit at startup. Infinity where there is none, as on Windows. */
+/** The soft limit, which Node raises to the hard limit at startup. Infinity where there is none. */
 export function descriptorLimit(): number {
+  if (isWindows) return Infinity;
   let soft: unknown;
   try {
     soft = /^Max open files +(\d+)/m.exec(readFileSync('/proc/self/limits', 'latin1'))?.[1];

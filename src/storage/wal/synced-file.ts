@@ -4,13 +4,12 @@
  * to persist its size and block map.
  */
 import fs from 'node:fs';
+import { syncsByFlag } from '../../base/platform.ts';
 import { PinnedFile } from '../directory/pinned-file.ts';
 import { releaseAlignedMemory, acquireAlignedMemory } from './aligned-memory.ts';
 import { blockBytes } from './frames.ts';
 import { giveToOwner } from '../directory/ownership.ts';
 
-/** On other systems, O_DSYNC may leave data in the disk's cache. They use Node's fdatasync, which flushes it. */
-const syncsByFlag = process.platform === 'linux';
 /** Preallocation doubles its step each time. It stops if a step exceeds the time limit: a slow disk gains nothing. */
 const preallocateBytesMin = 16 * 1024;
 const preallocateBytesMax = 1024 * 1024;

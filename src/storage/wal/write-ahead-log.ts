@@ -11,6 +11,7 @@ import { viewOf, writeBytes } from '../../base/bytes.ts';
 import { randomInt } from 'node:crypto';
 import fs from 'node:fs';
 import path from 'node:path';
+import { canSyncDirectories, syncOpenFlags } from '../../base/platform.ts';
 import { assert } from '../../base/assert.ts';
 import type { StorageConfig } from '../../config/config.ts';
 import { readFailure, StorageCorruption } from '../corruption.ts';
@@ -313,7 +314,7 @@ export class WriteAheadLog implements Database {
     const reused = bytes === config.logSegmentBytes ? this.#unused.take() : undefined;
     if (reused !== undefined) await fs.promises.rename(reused.path, segment.path);
     const file = await SyncedFile.open({ path: segment.path, sync: config.sync, preallocateEnd: wholeBlocks(bytes) });
-    await sync(directory);
+    if (canSyncDirectories) await sync(directory);
     return { segment, file };
   }
 
@@ -421,7 +422,7 @@ function releaseMemory(segment: Segment): void {
 }
 
 async function sync(file: string): Promise<void> {
-  const handle = await fs.promises.open(file, 'r');
+  const handle = await fs.promises.open(file, syncOpenFlags);
   try {
     await handle.sync();
   } finally {
