@@ -2,6 +2,7 @@
 import { rm } from 'node:fs/promises';
 import { MessageChannel, Worker } from 'node:worker_threads';
 import { failureOf, type Failure, type FromNode, type ThreadData, type ToNode, type WorkerData } from './messages.ts';
+import { keepLevelLoadedInParent } from './native-addon.ts';
 import { PortSocket } from './port-socket.ts';
 import { sendWhole } from './whole-messages.ts';
 
@@ -26,6 +27,7 @@ export class NodeThread {
   #takesWhole = false;
 
   constructor(data: ThreadData) {
+    keepLevelLoadedInParent();
     const exited = new Int32Array(new SharedArrayBuffer(4));
     const worker = new Worker(program, {
       workerData: { ...data, exited } satisfies WorkerData,

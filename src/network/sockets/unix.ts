@@ -1,5 +1,6 @@
 /**
- * Unix sockets at paths of any length. Their only access control is the mode of their folder.
+ * Unix sockets at paths of any length. Their only access control is the mode of their folder. On Windows,
+ * `named-pipe.ts` stands in for them.
  *
  * Use a name once. A server removes its path when it closes, and a short path may lead to another folder by then.
  */
@@ -7,6 +8,9 @@ import fs from 'node:fs';
 import { connect, createServer, type Server, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
+import { isWindows } from '../../base/platform.ts';
+import { setTimeout } from '../../base/real-timers.ts';
+import { dialPipe, listenPipe } from './named-pipe.ts';
 import { sharedBufferReader, type OnBytes } from './read-in-place.ts';
 
 type Probed = Socket | 'gone' | NodeJS.ErrnoException;
@@ -14,10 +18,14 @@ type Probed = Socket | 'gone' | NodeJS.ErrnoException;
 /** The limit on macOS. Linux allows 107. Node.js cuts a longer path without an error. */
 const pathBytesMax = 103;
 
+/** A pipe connects only when its listener runs. One that is not refused within this time has a listener that is busy. */
+const pipeRefusesWithinMs = 250;
+
 const goneCodes: readonly unknown[] = ['ECONNREFUSED', 'ENOENT', 'ENOTSOCK'];
 
 /** Listens before it returns. Undefined if it cannot, as on a file system without sockets. Connections start paused. */
 export function listenUnix(path: string, onConnection: (socket: Socket) => void): Server | undefined {
+  if (isWindows) return listenPipe(path, onConnection);
   const server = createServer({ allowHalfOpen: true, pauseOnConnect: true }, onConnection);
   // A failed accept, as when no descriptor is left, must not stop the server.
   server.on('error', () => undefined);
@@ -28,6 +36,7 @@ export function listenUnix(path: string, onConnection: (socket: Socket) => void)
 
 /** `onBytes` must copy what it keeps: see read-in-place.ts. */
 export function dialUnix(path: string, onBytes?: OnBytes): Socket {
+  if (isWindows) return onBytes === undefined ? dialPipe(path) : dialPipe(path).on('data', onBytes);
   return withShortPath(path, (short) => connect({ path: short, onread: onBytes && sharedBufferReader(onBytes) }));
 }
 
@@ -46,6 +55,7 @@ function probeOnce(path: string): Promise<Probed> {
   return new Promise((resolve) => {
     const socket = dialUnix(path);
     socket.on('connect', () => resolve(socket));
+    if (isWindows) setTimeout(() => resolve(socket), pipeRefusesWithinMs).unref();
     socket.on('error', (error: NodeJS.ErrnoException) => resolve(goneCodes.includes(error.code) ? 'gone' : error));
   });
 }
