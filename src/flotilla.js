@@ -2,7 +2,7 @@
 // 2>/dev/null; export MALLOC_ARENA_MAX=2 MALLOC_MMAP_THRESHOLD_=33554432 UV_THREADPOOL_SIZE="${UV_THREADPOOL_SIZE:-8}"
 // 2>/dev/null; exec node --heap-growing-percent=100 --max-semi-space-size=32 "$0" "$@"
 /**
- * The launcher for the `flotilla` command and `npm start`. It checks the Node version, rebuilds a checkout whose
+ * The launcher for `command.js`, `npm start` and the image. It checks the Node version, rebuilds a checkout whose
  * sources have changed, and runs the program in `dist/`. It is plain JavaScript because it runs before the first build.
  *
  * The two lines above are comments to Node and commands to the shell. They apply the settings explained in

@@ -2,7 +2,7 @@
  * npm runs this after `npm ci`, before `npm pack`, and when it installs from a git URL. It brings `dist/` up to date.
  */
 import { spawnSync } from 'node:child_process';
-import { existsSync } from 'node:fs';
+import { existsSync, writeFileSync } from 'node:fs';
 
 // `npm pack` in a fresh clone installs nothing first, and a global install from a git URL skips the build tools.
 if (!existsSync('dist') && !existsSync('node_modules/@typescript/native')) {
@@ -10,6 +10,9 @@ if (!existsSync('dist') && !existsSync('node_modules/@typescript/native')) {
 }
 // The launcher builds when needed, and running it checks that the result starts.
 run('src/flotilla.js', '--version');
+// `npm start` begins with `exec`, so that no shell stands between npm and the program to swallow signals. cmd.exe has no
+// such command, and finds this one on the path that npm sets.
+if (existsSync('node_modules/.bin')) writeFileSync('node_modules/.bin/exec.cmd', '@%*\r\n');
 
 /** Standard output stays clean, because scripts read the tarball's name from that of `npm pack`. */
 function run(...words) {

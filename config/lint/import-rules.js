@@ -15,6 +15,7 @@ const layers = [
   ['testing', 'embedded'],
   ['cli'],
   ['main', 'flotilla'],
+  ['command'],
 ];
 
 /** The files and folders of `client/`, by the same rule. `options` is both a file and a folder. */
@@ -220,6 +221,7 @@ const modules = {
   },
   /** The launcher runs before anything is built. */
   flotilla: { values: [], packages: ['node:'] },
+  command: { values: ['flotilla'], packages: ['node:'] },
 };
 
 export const importsRule = {

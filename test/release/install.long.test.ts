@@ -140,6 +140,7 @@ test('the tarball holds the built program and its license, and no sources or tes
     'README.md',
     'dist/bundle/LICENSES.txt',
     'package.json',
+    'src/command.js',
     'src/flotilla.js',
     'src/testing/chaos/disk.c',
   ]);
