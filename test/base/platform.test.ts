@@ -1,13 +1,16 @@
 /** The module as each system loads it. `test/process/windows/` runs the product under Wine. */
-import { afterEach, expect, test, vi } from 'vitest';
+import { expect, test } from 'vitest';
+import type * as Platform from '../../src/base/platform.ts';
 
-const { platform } = process;
-afterEach(() => void Object.defineProperty(process, 'platform', { value: platform }));
-
-function on(system: NodeJS.Platform) {
+/** The query gives each system a copy, and leaves the module of other tests alone. */
+async function on(system: NodeJS.Platform) {
+  const { platform } = process;
   Object.defineProperty(process, 'platform', { value: system });
-  vi.resetModules();
-  return import('../../src/base/platform.ts');
+  try {
+    return (await import(/* @vite-ignore */ `../../src/base/platform.ts?${system}`)) as typeof Platform;
+  } finally {
+    Object.defineProperty(process, 'platform', { value: platform });
+  }
 }
 
 function failingTwice(code: string) {
