@@ -5,6 +5,7 @@ import { afterAll, afterEach, beforeAll, beforeEach, expect, it, onTestFinished,
 import { currentTrace } from '../../../src/client/calls/tracing.ts';
 import { connect, type CallStart, type CallTrace, type Store } from '../../../src/client/connect.ts';
 import { HttpExchanger } from '../../../src/client/http/exchanger.ts';
+import { clientLimits } from '../../../src/client/limits.ts';
 import { startCluster, type TestCluster } from '../../../src/testing/cluster.ts';
 import { RequestsSeen } from '../support/requests-seen.ts';
 import { put, refusal, startStub, watched, written, type Script } from '../support/stub-node.ts';
@@ -76,6 +77,10 @@ it('a failed call reports its outcome and code, and still fails', async () => {
 });
 
 it("calls that share requests each have a message, in their caller's async context", async () => {
+  // On a slow machine, the store would otherwise give up on its session, without which it shares no request.
+  const { sessionTimeoutMs } = clientLimits;
+  Object.assign(clientLimits, { sessionTimeoutMs: 30_000 });
+  onTestFinished(() => void Object.assign(clientLimits, { sessionTimeoutMs }));
   const seen = new RequestsSeen();
   onTestFinished(() => seen.stop());
   const numbers = Array.from({ length: 2000 }, (_, n) => n);
