@@ -33,16 +33,16 @@ interface World {
 /** Each runs while the applications write and work, and the indexes are checked after it. */
 const faults: Record<string, (world: World) => Promise<unknown>> = {
   'kill an application': ({ apps }) => apps.kill(1),
-  'kill the leading node': async ({ apps, cluster, progress }) => {
+  'kill the leading node': async ({ cluster, progress }) => {
     const node = await cluster.mostLeading();
     await node.kill().then(progress);
-    await apps.whileSlow(() => node.restart());
+    await node.restart();
   },
   'freeze an application beyond its lease': async ({ apps, store }) => {
     const [frozen] = apps.running;
     frozen!.kill('SIGSTOP');
     const pids = async () => (await all(store.scan('jobs/workers/'))).map((key) => key.json<{ pid: number }>().pid);
-    await apps.whileSlow(() => expect.poll(pids, patience).not.toContain(frozen!.pid));
+    await expect.poll(pids, patience).not.toContain(frozen!.pid);
     frozen!.kill('SIGCONT');
   },
   'kill all applications': ({ apps }) => apps.kill(Infinity),
@@ -67,7 +67,7 @@ test('indexes agree with their records, and jobs end once, through every fault',
     await apps.whileFrozen(() => checkIndexes(store, name));
   }
   const builds = async () => (await all(store.scan('users/builds/'))).map(({ json }) => json());
-  await apps.whileSlow(() => expect.poll(builds, patience).toEqual([{ built: true }, { built: true }]));
+  await expect.poll(builds, patience).toEqual([{ built: true }, { built: true }]);
   await apps.become('worker');
   await drained(store);
   expect(await checkIndexes(store, 'the end')).toBe(2);
@@ -87,11 +87,9 @@ test('one node with one partition grows to five, with kills, and loses nothing',
   const count = async () => (await store.cluster.partitioning()).count;
   const killLeader = async () => (await cluster.mostLeading()).restart();
   await progress();
-  await apps.whileSlow(async () => {
-    await Promise.all([cluster.addNode(), cluster.addNode()]);
-    await vi.waitFor(() => store.cluster.setReplicas(3), patience);
-    await expect.poll(async () => (await store.status()).replication, patience).toMatchObject({ achieved: 3 });
-  });
+  await Promise.all([cluster.addNode(), cluster.addNode()]);
+  await vi.waitFor(() => store.cluster.setReplicas(3), patience);
+  await expect.poll(async () => (await store.status()).replication, patience).toMatchObject({ achieved: 3 });
   await killLeader().then(progress);
   expect(await count()).toBe(1);
 
@@ -99,21 +97,17 @@ test('one node with one partition grows to five, with kills, and loses nothing',
     [4, 2],
     [5, 17],
   ] as const) {
-    await apps.whileSlow(() => cluster.addNode());
+    await cluster.addNode();
     // By itself, the cluster would wait ten minutes for a single new node.
     await vi.waitFor(() => store.cluster.setPartitions({ auto: true }), patience);
     await expect.poll(count, { ...patience, interval: 20 }).toBeGreaterThanOrEqual(killAt);
     await Promise.all([killLeader(), apps.kill(1)]).then(progress);
-    await apps.whileSlow(() =>
-      expect.poll(() => store.cluster.partitioning(), patience).toMatchObject({ count: 4 * nodes, splits: [] }),
-    );
+    await expect.poll(() => store.cluster.partitioning(), patience).toMatchObject({ count: 4 * nodes, splits: [] });
     await apps.whileFrozen(() => checkIndexes(store, `${nodes} nodes`));
   }
 
   const replicas = async () => (await store.status()).nodes.map((node) => node.replicas);
-  await apps.whileSlow(() =>
-    expect.poll(async () => Math.min(...(await replicas())), patience).toBeGreaterThanOrEqual(11),
-  );
+  await expect.poll(async () => Math.min(...(await replicas())), patience).toBeGreaterThanOrEqual(11);
   await apps.become('worker');
   await drained(store);
   expect(await checkIndexes(store, 'the end')).toBe(2);
@@ -362,15 +356,6 @@ class Applications {
     this.running.forEach((child) => child.kill('SIGSTOP'));
     await look();
     this.running.forEach((child) => child.kill('SIGCONT'));
-  }
-
-  /** At full speed, the writers would take most of the CPU time that the cluster needs to end the wait. */
-  async whileSlow(wait: () => Promise<unknown>): Promise<void> {
-    // A process that has just died cannot be told, and its successor starts at full speed.
-    const rest = (restMs: number) => this.running.forEach((child) => child.send({ restMs }, () => undefined));
-    rest(500);
-    await wait();
-    rest(0);
   }
 
   #start(): void {

@@ -1,7 +1,7 @@
 /**
  * An application for `test/process/client/library-faults.long.test.ts`. It changes users, adds jobs in the same
  * transactions, and works on them. It prints the id of each job whose transaction was acknowledged, and exits on an
- * error that no fault explains. The message `{ restMs }` sets the pause between its transactions.
+ * error that no fault explains.
  */
 import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -20,8 +20,6 @@ const users = collection(store, 'users', {
 });
 const jobs = queue(store, 'jobs', { attempts: 4, backoff: '20ms' });
 process.on('disconnect', () => process.exit());
-let restMs = 0;
-process.on('message', (message) => ({ restMs } = message));
 
 jobs.work(
   async ({ id, data, attempt, commit }) => {
@@ -72,10 +70,7 @@ async function build() {
 }
 
 async function keepWriting() {
-  for (;;) {
-    await write().catch(tolerate);
-    if (restMs > 0) await sleep(restMs);
-  }
+  for (;;) await write().catch(tolerate);
 }
 
 if (role === 'writer') await Promise.all([build(), keepWriting(), keepWriting()]);
