@@ -17,7 +17,7 @@ import { readConfigFile } from '../../config/file.ts';
 import { configKeys } from '../../config/schema.ts';
 import { describeProblem, type Setting } from '../../config/draft.ts';
 import { loadConfiguration, type Flag } from '../../config/configuration.ts';
-import { leadersAt, readySummary } from './ready-summary.ts';
+import { leadersAt, readySummary, requiresToken } from './ready-summary.ts';
 import { isRemoved, watchNodes } from './monitor.ts';
 import { reportProblems, shortPath } from '../terminal/report.ts';
 import { onStopRequest } from '../terminal/stop-signals.ts';
@@ -85,10 +85,14 @@ export async function runDev(options: DevOptions): Promise<void> {
     const members = (await Promise.all(nodes.map((node) => startIfMember(node, client)))).flat();
     const [first] = members;
     if (first === undefined) throw new Error(`all nodes in ${shortPath(root)} were removed from their cluster`);
-    const keys = await everyPartitionReads({ client, url: first.config.http.advertise, timeoutMs: readyTimeoutMs });
+    const url = first.config.http.advertise;
+    const needsToken = await requiresToken(client, url);
+    const keys = needsToken
+      ? new Map<number, string>()
+      : await everyPartitionReads({ client, url, timeoutMs: readyTimeoutMs });
     const tookMs = performance.now() - startedAtMs;
-    const leaders = (await leadersAt(client, first.config.http.advertise)) ?? new Map<number, null>();
-    process.stdout.write(await readySummary({ nodes: members, client, leaders, tookMs }));
+    const leaders = (await leadersAt(client, url)) ?? new Map<number, null>();
+    process.stdout.write(await readySummary({ nodes: members, client, leaders, tookMs, needsToken }));
     watchNodes({
       nodes: members,
       client,

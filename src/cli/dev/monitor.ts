@@ -7,7 +7,7 @@ import { removalAdvice } from '../../base/removal-notice.ts';
 import type { HttpClient } from '../../testing/http.ts';
 import { keyReads } from '../../testing/readiness.ts';
 import type { DevNode } from './dev.ts';
-import { leadersAt, otherNodes, type Leaders } from './ready-summary.ts';
+import { leadersAt, otherNodes, requiresToken, type Leaders } from './ready-summary.ts';
 import { commandName } from '../installation.ts';
 
 export interface WatchOptions {
@@ -64,9 +64,12 @@ async function followLeaders(cluster: Cluster, up: Set<string>): Promise<void> {
   while (!cluster.isStopping()) {
     await delay(leadersPollMs);
     const asked = cluster.nodes.find(({ config }) => up.has(config.nodeId));
-    const leaders = asked && (await leadersAt(cluster.client, asked.config.http.advertise));
+    if (asked === undefined) continue;
+    const leaders = await leadersAt(cluster.client, asked.config.http.advertise);
     if (leaders !== undefined) cluster.recentLeaders = [leaders, cluster.recentLeaders[0]];
-    else if (asked !== undefined && (await isRemoved(cluster.client, asked))) up.delete(asked.config.nodeId);
+    else if (await isRemoved(cluster.client, asked)) up.delete(asked.config.nodeId);
+    // Each further poll would be a line in the audit log.
+    else if (await requiresToken(cluster.client, asked.config.http.advertise)) return;
   }
 }
 
@@ -79,14 +82,18 @@ async function reportLoss(options: Cluster, lost: DevNode, up: ReadonlySet<strin
   const survivor = options.nodes.find((node) => up.has(node.config.nodeId));
   if (survivor === undefined) return;
   const url = survivor.config.http.advertise;
-  const reads = await Promise.all(
-    orphaned.map((key) => keyReads({ client: options.client, url, key, timeoutMs: electionTimeoutMs })),
-  );
+  const reads = (await requiresToken(options.client, url))
+    ? undefined
+    : await Promise.all(
+        orphaned.map((key) => keyReads({ client: options.client, url, key, timeoutMs: electionTimeoutMs })),
+      );
   if (options.isStopping()) return;
-  const waiting = reads.filter((succeeded) => !succeeded).length;
+  const waiting = reads?.filter((succeeded) => !succeeded).length;
   const tookMs = Math.round(performance.now() - lostAtMs);
   const partitions = (count: number): string => `${count} partition${count === 1 ? '' : 's'}`;
-  if (waiting > 0) say(`${nodeId} lost, ${partitions(waiting)} without a leader after ${tookMs} ms: is a majority up?`);
+  if (waiting === undefined) say(`${nodeId} lost`);
+  else if (waiting > 0)
+    say(`${nodeId} lost, ${partitions(waiting)} without a leader after ${tookMs} ms: is a majority up?`);
   else if (orphaned.length === 0) say(`${nodeId} lost, it led no partition`);
   else say(`${nodeId} lost, ${partitions(orphaned.length)} re-elected in ${tookMs} ms`);
   say(`  restart it with: ${commandName()} start --config ${shellQuote(shortPath(lost.configFile))}`);
@@ -120,6 +127,8 @@ async function reportOtherNodes({ nodes, client, isStopping }: WatchOptions, up:
   while (!isStopping()) {
     const asked = nodes.find(({ config }) => up.has(config.nodeId));
     const others = asked && (await otherNodes({ client, nodes, asked }));
+    if (asked !== undefined && others === undefined && (await requiresToken(client, asked.config.http.advertise)))
+      return;
     for (const { nodeId, http, state } of others ?? []) {
       if (known.get(nodeId) === state) continue;
       known.set(nodeId, state);

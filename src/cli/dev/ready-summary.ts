@@ -12,12 +12,15 @@ export interface ReadySummaryOptions {
   readonly leaders: Leaders;
   /** The time from starting the processes until every partition has served a read. */
   readonly tookMs: number;
+  /** The partitions and their leaders are then unknown. */
+  readonly needsToken: boolean;
 }
 
 /** The leader of each partition, or null if it is unknown. */
 export type Leaders = ReadonlyMap<number, string | null>;
 
-export async function readySummary({ nodes, client, leaders, tookMs }: ReadySummaryOptions): Promise<string> {
+export async function readySummary(options: ReadySummaryOptions): Promise<string> {
+  const { nodes, client, leaders, tookMs, needsToken } = options;
   const [first] = nodes;
   const bootstrap = first?.config.bootstrap;
   if (first === undefined || bootstrap === undefined) return '';
@@ -31,14 +34,18 @@ export async function readySummary({ nodes, client, leaders, tookMs }: ReadySumm
     config.http.advertise,
     shortPath(config.dataDir),
     shortPath(logFile),
-    String(leads.get(config.nodeId) ?? 0),
+    needsToken ? '-' : String(leads.get(config.nodeId) ?? 0),
   ]);
   const [most] = nodes.toSorted((a, b) => (leads.get(b.config.nodeId) ?? 0) - (leads.get(a.config.nodeId) ?? 0));
   const count = (number: number, word: string): string => `${number} ${word}${number === 1 ? '' : 's'}`;
   const shape = `${count(nodes.length, 'node')}, ${count(leaders.size || 1, 'partition')}${bootstrap.partitions === 'auto' ? ' (auto)' : ''}, ${count(bootstrap.replicationFactor, 'replica')} each`;
+  const state = needsToken
+    ? `${count(nodes.length, 'node')} ready. The cluster requires a token, so its leaders are not shown.`
+    : `${shape}. All partitions ready in ${(tookMs / 1000).toFixed(1)} s.`;
+  const curl = needsToken ? 'curl -H "Authorization: Bearer $FLOTILLA_TOKEN"' : 'curl -L';
   return [
     '',
-    `Flotilla ${version()}: ${shape}. All partitions ready in ${(tookMs / 1000).toFixed(1)} s.`,
+    `Flotilla ${version()}: ${state}`,
     '',
     ...alignColumns([headings, ...rows], '   ').map((row) => `  ${row}`),
     ...others
@@ -49,9 +56,9 @@ export async function readySummary({ nodes, client, leaders, tookMs }: ReadySumm
     '',
     `  page    ${first.config.http.advertise}/`,
     `  API     ${first.config.http.advertise}/v1/kv/{key}, from any node`,
-    `  write   curl -L -X PUT ${address(nodes[1] ?? first)}/v1/kv/hello -d world`,
-    `  read    curl -L ${address(nodes[2] ?? first)}/v1/kv/hello`,
-    ...(most === undefined || nodes.length === 1
+    `  write   ${curl} -X PUT ${address(nodes[1] ?? first)}/v1/kv/hello -d world`,
+    `  read    ${curl} ${address(nodes[2] ?? first)}/v1/kv/hello`,
+    ...(most === undefined || nodes.length === 1 || needsToken
       ? []
       : [
           `  kill    ${killCommand(most.process.pid)}   (${most.config.nodeId} leads ${count(leads.get(most.config.nodeId) ?? 0, 'partition')})`,
@@ -65,6 +72,12 @@ export async function readySummary({ nodes, client, leaders, tookMs }: ReadySumm
 /** The short form, for a command line. */
 function address(node: DevNode): string {
   return `localhost:${node.config.http.port}`;
+}
+
+/** Whether the user has enabled authentication. `flotilla dev` has no token, and can then see only the processes. */
+export async function requiresToken(client: HttpClient, url: string): Promise<boolean> {
+  const response = await client.request('GET', `${url}/v1/cluster`).catch(() => undefined);
+  return response?.status === 401;
 }
 
 /** The leaders according to the node at `url`. Undefined if it does not respond. */

@@ -106,6 +106,23 @@ describe('flotilla dev', () => {
     expect((await second.finished).code).toBe(0);
   });
 
+  it('starts again after authentication was enabled, and reports no false outage', async () => {
+    const words = ['--partitions', '1', '--data', join(temporary, 'data')];
+    const first = startDev(words);
+    await first.prints(/stop +Ctrl-C\n/);
+    const server = { FLOTILLA_SERVER: `127.0.0.1:${port}` };
+    const created = await run(['token', 'create', 'admin', '--role', 'admin'], { environment: server });
+    const environment = { ...server, FLOTILLA_TOKEN: created.stdout.trim() };
+    expect(await run(['auth', 'enable', '--insecure'], { environment })).toMatchObject({ code: 0 });
+    first.child.kill('SIGINT');
+    await first.finished;
+
+    const second = startDev(words);
+    await second.prints(/3 nodes ready\. The cluster requires a token[^]*stop +Ctrl-C\n/);
+    process.kill(pids(second.stdout())[0]!, 'SIGKILL');
+    await second.prints(/^n1 lost\n +restart it with/m);
+  });
+
   it('leaves no node running when it is killed', async () => {
     const running = startDev(['--data', join(temporary, 'data')]);
     await running.prints(/stop +Ctrl-C\n/);
