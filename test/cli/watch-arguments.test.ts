@@ -36,6 +36,17 @@ it.each([
 });
 
 it.each([
+  ['watch p', false],
+  ['watch -- -p', false],
+  ['watch p -- echo', false],
+  ['watch p --', true],
+  ['watch -- ./reload.sh', true],
+])('whether %s warns that it runs no command: %s', async (line, warns) => {
+  await parsed(line);
+  expect(vi.mocked(process.stderr).write.mock.calls.join('').includes('no command was given')).toBe(warns);
+});
+
+it.each([
   ['watch p', 'p'],
   ['watch ""', ''],
   ['watch p --prefix', 'p'],

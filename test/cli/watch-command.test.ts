@@ -1,7 +1,7 @@
 /** `flotilla watch PREFIX -- COMMAND`, run as a user runs it against a scripted node. */
 import { createHash, randomBytes } from 'node:crypto';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
@@ -16,6 +16,7 @@ import {
   type StubNode,
   type StubStream,
 } from '../client/support/stub-node.ts';
+import { skipWithout } from '../system.ts';
 import { run, start, type Running, type StartOptions } from './program.ts';
 
 const isWindows = process.platform === 'win32';
@@ -139,6 +140,15 @@ describe('the runs', () => {
     const stderr = 'flotilla: cannot run "no-such-program": command not found.\n';
     expect(ran).toEqual({ code: 127, stdout: '', stderr });
     expect(node.requests).toEqual([]);
+  });
+
+  it('name the first line of a script whose interpreter is missing', async () => {
+    skipWithout('a POSIX shell');
+    const directory = mkdtempSync(join(tmpdir(), 'flotilla-watch-'));
+    onTestFinished(() => rmSync(directory, { recursive: true }));
+    writeFileSync(join(directory, 'crlf.sh'), '#!/bin/sh\r\n', { mode: 0o755 });
+    const { code, stderr } = await watch(await stub(watched(twoPuts)), ['', '--', join(directory, 'crlf.sh')]).finished;
+    expect([code, stderr]).toEqual([127, expect.stringContaining('the interpreter in its first line was not found')]);
   });
 });
 

@@ -31,7 +31,16 @@ export function maybeReportUnstartable(file: string): number | undefined {
 export function reportSpawnError(file: string, { code, message }: NodeJS.ErrnoException): number {
   if (file === '') return report(file, 'the command is empty', 126);
   // On Windows, Node.js does not find "npm", and calls "npm.cmd" an invalid argument.
-  if (findObstacle(file, ownSearch()) === 'batch_file') return reportObstacle(file, 'batch_file');
+  const obstacle = findObstacle(file, ownSearch());
+  if (obstacle === 'batch_file') return reportObstacle(file, obstacle);
+  if (code === 'EFTYPE') return report(file, 'it is not a program. Name its interpreter, as in "node script.js"', 126);
+  if (code === 'ENOENT' && obstacle === undefined && existsSync(file)) {
+    return report(
+      file,
+      'the interpreter in its first line was not found. Check that line, and that it ends with LF',
+      127,
+    );
+  }
   if (code === 'ENOENT') return reportObstacle(file, 'not_found');
   return code === 'EACCES' ? reportObstacle(file, 'not_executable') : report(file, message, 126);
 }

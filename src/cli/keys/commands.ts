@@ -166,6 +166,10 @@ function addWatch(program: Command): void {
             'with the prefix "" for all keys.',
         );
       }
+      // A prefix that starts with a dash needs the --.
+      if (command.length === 0 && prefix?.startsWith('-') !== true) {
+        await warnAfterDashes('no command was given, so changes are only printed. Use "watch PREFIX -- COMMAND".');
+      }
       const { runWatch } = await import('./watch-run.ts');
       await runWatch(prefix, command, flags);
     });
@@ -177,6 +181,11 @@ Its environment has FLOTILLA_EVENT_TYPE (put, delete or expire) and
 FLOTILLA_EVENT_KEY, _KEY_BASE64, _REVISION, _ETAG, _CONTENT_TYPE and _CURSOR.
 If it fails, the watch ends with its exit code, and the printed cursor repeats
 that change.`;
+
+/** If an argument is missing in spite of a `--`, a variable of the calling script was probably empty. */
+export async function warnAfterDashes(message: string): Promise<void> {
+  if (process.argv.includes('--')) (await import('../session/session.ts')).printNotice(`warning: ${message}`);
+}
 
 /** Whether the command line ends with -- and these words. Commander does not say where the -- was. */
 function followsDashes(words: readonly string[]): boolean {

@@ -1,7 +1,7 @@
 /** The commands for leases, locks and elections. */
 import { InvalidArgumentError, Option, type Command } from 'commander';
 import { parseTtl } from '../../api/ttl.ts';
-import { clientCommand } from '../keys/commands.ts';
+import { clientCommand, warnAfterDashes } from '../keys/commands.ts';
 import type { ClientFlags } from '../session/session.ts';
 import type { GrantFlags } from './lease-run.ts';
 import type { ElectFlags, LockFlags } from './lock-run.ts';
@@ -113,11 +113,6 @@ function addElect(program: Command): void {
       if (value !== undefined) await runLock(name, [], { ...flags, value });
       else await (flags.observe === true ? runObserve : runLeader)(name, flags);
     });
-}
-
-/** If an argument is missing in spite of a `--`, a variable of the calling script was probably empty. */
-async function warnAfterDashes(message: string): Promise<void> {
-  if (process.argv.includes('--')) (await import('../session/session.ts')).printNotice(`warning: ${message}`);
 }
 
 function contenderCommand(program: Command, name: string): Command {
