@@ -42,7 +42,7 @@ const tool = (name: string) => join(project, 'node_modules/.bin', name);
 let cluster: TestCluster;
 beforeAll(async () => {
   // A copy, which leaves no tarball in the working tree. Without the sources, the existing build is packed.
-  for (const path of ['package.json', 'README.md', 'LICENSE', 'config', 'dist', 'src/flotilla.js']) {
+  for (const path of ['package.json', 'README.md', 'LICENSE', 'config', 'dist', 'src/command.js', 'src/flotilla.js']) {
     cpSync(join(workingTree, path), join(checkout, path), { recursive: true });
   }
   symlinkSync(join(workingTree, 'node_modules'), join(checkout, 'node_modules'));
