@@ -237,7 +237,8 @@ export class Outbound {
       return handlers.onEnded({ type: 'lost', reason, upMs: context.clock.monotonicMs() - this.#upSince });
     }
     if (kind === 'nobody_listens') return handlers.onEnded({ type: 'nobody_listens', reason });
-    const cutShort = phase !== 'connecting' && kind === 'lost';
+    // If the reset arrives before this process has seen the connection established, the connect itself reports it.
+    const cutShort = kind === 'lost' && (phase !== 'connecting' || reason === 'ECONNRESET');
     return handlers.onEnded({ type: cutShort ? 'cut_short' : 'failed', reason });
   }
 

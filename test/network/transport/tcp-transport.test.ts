@@ -1,5 +1,6 @@
 /** The lifecycle of TCP connections: bootstrap, stalls, timeouts and shutdown. See also hostile.test.ts. */
-import { describe, expect, it } from 'vitest';
+import { Socket } from 'node:net';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { ListenError } from '../../../src/network/transport/listener.ts';
 import { FrameType } from '../../../src/network/transport/wire.ts';
 import { failureOf } from './contract.ts';
@@ -20,6 +21,17 @@ import {
 } from './world.ts';
 
 const bed = TestBed.forEachTest();
+
+it('a peer counts as gone also if its dying process resets the first reconnect before that is established', async () => {
+  const [, b] = await bed.startPair();
+  const connect = vi.spyOn(Socket.prototype, 'connect').mockImplementationOnce(function (this: Socket) {
+    return this.destroy(Object.assign(new Error('connect ECONNRESET'), { code: 'ECONNRESET' }));
+  });
+  onTestFinished(() => connect.mockRestore());
+  await b.close();
+  await expect.poll(() => bed.witnessA.refused).toEqual([nodeB]);
+  expect(connect.mock.calls.length).toBeGreaterThan(1);
+});
 
 describe('listening', () => {
   it('on a port in use fails with a code, and names listener and port', async () => {
