@@ -61,9 +61,12 @@ export class EarlyCampaign {
     this.#planned = undefined;
     const now = raft.status();
     const isDue = attempt === 1 ? raft.leaderIsGone && now.term === term : now.leader === noReplica;
-    if (!isDue) return;
-    raft.campaign();
-    if (attempt < attemptsMax) this.#plan({ term, attempt: attempt + 1, retryMs }, retryMs);
+    // A campaign that overlapped this replica's win can still depose it. Until a follower has its first entry, its log
+    // is the longest, so the other campaigns cannot win and it must stay ready for another.
+    const mayBeDeposed =
+      attempt > 1 && now.role === 'leader' && now.progress.every(({ matchIndex }) => matchIndex === 0);
+    if (isDue) raft.campaign();
+    if ((isDue || mayBeDeposed) && attempt < attemptsMax) this.#plan({ term, attempt: attempt + 1, retryMs }, retryMs);
   }
 
   #plan(campaign: Pick<PlannedCampaign, 'term' | 'attempt' | 'retryMs'>, inMs: number): void {

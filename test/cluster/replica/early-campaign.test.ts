@@ -56,6 +56,27 @@ describe('when the process of the leader is gone', () => {
     expect([...asked]).toEqual(['n5', 'n2']);
   });
 
+  test('a winner that is deposed before any follower has its first entry campaigns again', async () => {
+    const world = await World.start();
+    await world.elect('n1');
+    await world.kill('n1');
+    world.isLost = ({ from, message }) =>
+      from === n2 ? message.type === 'PreVoteRequest' : !message.type.endsWith('VoteRequest');
+    tellGone(world, n1);
+    await world.settle();
+    await world.advance(4 * delayMs);
+    const winner = world.node('n3').status();
+    expect(winner).toMatchObject({ role: 'leader', term: 2 });
+    // The other voter has campaigned at the same time. Its log is now the shorter one, so it cannot win.
+    const { replicaId: from, lastIndex: lastLogIndex } = world.node('n2').status();
+    const request = { from, to: winner.replicaId, term: 3 as Term, lastLogIndex, lastLogTerm: 1 as Term };
+    world.node('n3').receive(n2, { type: 'VoteRequest', ...request, transfer: true });
+    await world.settle();
+    expect(world.node('n3').status()).toMatchObject({ role: 'follower', term: 3 });
+    await world.advance(4 * delayMs);
+    expect(world.node('n3').status()).toMatchObject({ role: 'leader', term: 4 });
+  });
+
   test('a quiesced group wakes up', async () => {
     const world = await World.start(undefined, { quiesceTicks: 5 });
     await world.elect('n1');
