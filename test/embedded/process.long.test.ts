@@ -7,24 +7,35 @@ import { KeyvFlotilla } from '../../src/client/adapters/keyv.ts';
 import { FlotillaLevel } from '../../src/client/adapters/level.ts';
 import { open } from '../../src/embedded/open.ts';
 import { seededRandom } from '../seed.ts';
-import { root, runModule, scratchDirectory } from './application.ts';
+import { root, runModule, scratchDirectory, startModule } from './application.ts';
 
 it.runIf(existsSync('/proc/self/task'))('leaks no thread or descriptor when it is opened and closed', async () => {
   const code = `
     import { readdirSync } from 'node:fs';
-    for (let round = 0; round < 4; round += 1) {
+    const hasTable = () => readdirSync(directory + '/state').some((name) => name.endsWith('.ldb'));
+    async function round() {
       const store = await open(directory, { timeoutMs: 30000 });
       await store.lock('held');
-      // More than a memtable, so that LevelDB starts its compaction thread.
-      for (let n = 0; n < 6; n += 1) await store.set('key/' + n, crypto.getRandomValues(Buffer.alloc(65536)).toString('hex').repeat(8));
+      // LevelDB starts a thread for its first table and never ends it, so the first round writes until there is one.
+      for (let n = 0; n < 6 || !hasTable(); n += 1) {
+        await store.set('key/' + n, crypto.getRandomValues(Buffer.alloc(65536)).toString('hex').repeat(8));
+      }
       await store.close();
-      await new Promise((resolve) => setTimeout(resolve, 50));
-      console.log(readdirSync('/proc/self/task').length, readdirSync('/proc/self/fd').length);
-    }`;
-  const { stdout, ...rest } = await runModule(code, scratchDirectory()).exited;
-  expect(rest).toEqual({ code: 0, stderr: '' });
-  const counts = stdout.trim().split('\n').slice(1);
-  expect(counts).toEqual([counts[0], counts[0], counts[0]]);
+      return { threads: threads(), descriptors: readdirSync('/proc/self/fd').length };
+    }
+    const threads = () => readdirSync('/proc/self/task')`;
+  const application = await startModule(code, scratchDirectory());
+  onTestFinished(() => application.kill());
+  const first = (await application.ask('round()')) as { threads: string[]; descriptors: number };
+  const newThreads = async () =>
+    ((await application.ask('threads()')) as string[]).filter((id) => !first.threads.includes(id));
+  for (let round = 0; round < 3; round += 1) {
+    expect(await application.ask('round()')).toMatchObject({ descriptors: first.descriptors });
+    // The kernel may list a thread for a moment after it has been joined.
+    await expect.poll(newThreads).toEqual([]);
+  }
+  application.child.stdin.end();
+  expect(await application.exited).toMatchObject({ code: 0, stderr: '' });
 });
 
 it('exits with code 0 in the middle of writes and listings', async () => {
