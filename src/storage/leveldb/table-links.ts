@@ -9,6 +9,7 @@
  */
 import fs from 'node:fs';
 import path from 'node:path';
+import { sleep, type Clock } from '../../base/clock.ts';
 import { canSyncDirectories } from '../../base/platform.ts';
 import { StorageCorruption } from '../corruption.ts';
 import { liveTables, tableName, type LiveTable } from './manifest.ts';
@@ -17,8 +18,10 @@ import { giveToOwner } from '../directory/ownership.ts';
 
 /** How file systems refuse hard links. */
 const unsupportedCodes: readonly unknown[] = ['EPERM', 'ENOTSUP', 'ENOSYS', 'EXDEV', 'EMLINK', 'EISDIR', 'EINVAL'];
+const descriptorRetryMs = 100;
 
 export interface TableLinksOptions {
+  readonly after: Clock['after'];
   /** Called if the links cannot be synced. */
   readonly onFailure: (error: unknown) => void;
   /** Called once if the file system refuses a link. */
@@ -29,14 +32,17 @@ export class TableLinks {
   readonly #databaseDirectory: string;
   readonly #directory: string;
   readonly #linked = new Set<number>();
+  readonly #after: Clock['after'];
   readonly #onFailure: (error: unknown) => void;
   #onUnsupported: ((error: unknown) => void) | undefined;
   #background: Promise<void> = Promise.resolve();
   #isSyncQueued = false;
+  #isClosing = false;
 
-  constructor(databaseDirectory: string, { onFailure, onLinksUnsupported }: TableLinksOptions) {
+  constructor(databaseDirectory: string, { after, onFailure, onLinksUnsupported }: TableLinksOptions) {
     this.#databaseDirectory = databaseDirectory;
     this.#directory = path.join(databaseDirectory, 'links');
+    this.#after = after;
     this.#onFailure = onFailure;
     this.#onUnsupported = onLinksUnsupported;
   }
@@ -100,6 +106,7 @@ export class TableLinks {
    * node's directory does not hold each table twice.
    */
   async close(): Promise<void> {
+    this.#isClosing = true;
     if (this.#linked.size > 0) {
       this.#inBackground(() => {
         for (const { number, file } of liveTables(this.#databaseDirectory)) {
@@ -116,10 +123,24 @@ export class TableLinks {
     this.#isSyncQueued = true;
     this.#inBackground(async () => {
       this.#isSyncQueued = false;
-      const handle = await fs.promises.open(this.#directory);
-      await handle.sync().catch(this.#onFailure);
-      await handle.close();
+      const handle = await this.#openDirectory().catch(this.#onFailure);
+      await handle?.sync().catch(this.#onFailure);
+      await handle?.close();
     });
+  }
+
+  /** Waits for a free file descriptor, until `close`. Returns undefined if the folder is gone, and the links with it. */
+  async #openDirectory(): Promise<fs.promises.FileHandle | undefined> {
+    for (;;) {
+      try {
+        return await fs.promises.open(this.#directory);
+      } catch (error) {
+        const { code } = error as NodeJS.ErrnoException;
+        if (code === 'ENOENT') return undefined;
+        if ((code !== 'EMFILE' && code !== 'ENFILE') || this.#isClosing) throw error;
+      }
+      await sleep({ after: this.#after }, descriptorRetryMs);
+    }
   }
 
   /** Errors are ignored, because the next open handles a link that stays. */
