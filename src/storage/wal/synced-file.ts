@@ -4,6 +4,7 @@
  * to persist its size and block map.
  */
 import fs from 'node:fs';
+import { constants } from 'node:os';
 import { syncsByFlag } from '../../base/platform.ts';
 import { PinnedFile } from '../directory/pinned-file.ts';
 import { releaseAlignedMemory, acquireAlignedMemory } from './aligned-memory.ts';
@@ -32,6 +33,7 @@ export class SyncedFile {
   #preallocating: Promise<void> | undefined;
   /** The size of the next preallocation step. 0 once preallocation has stopped. */
   #stepBytes = preallocateBytesMin;
+  #preallocationFailure: { readonly error: unknown } | undefined;
 
   private constructor(file: number, options: SyncedFileOptions) {
     this.#file = file;
@@ -74,10 +76,18 @@ export class SyncedFile {
     const written =
       zeroing === undefined ? this.#write(bytes, from, to) : zeroing.then(() => this.#write(bytes, from, to));
     return written.then(() => {
+      if (this.#preallocationFailure !== undefined) throw this.#preallocationFailure.error;
       this.#length = Math.max(this.#length, to);
       const canGrow = this.#length < this.#options.preallocateEnd;
       if (canGrow && this.#length - to < this.#stepBytes / 2) this.#preallocating ??= this.#preallocate();
     });
+  }
+
+  /** Call after the last write. Rejects if a preallocation has failed, or if the file has been removed or replaced. */
+  async finish(): Promise<void> {
+    await this.#preallocating;
+    if (this.#preallocationFailure !== undefined) throw this.#preallocationFailure.error;
+    await this.pinned.check();
   }
 
   async close(): Promise<void> {
@@ -85,15 +95,19 @@ export class SyncedFile {
     fs.closeSync(this.#file);
   }
 
-  /** Never rejects. Preallocation is only an optimization, and the next write reports any disk error. */
+  /**
+   * Never rejects. A lack of space only ends preallocation, since the next write may still fit. Any other error is kept
+   * for that write, because the system need not report it twice.
+   */
   async #preallocate(): Promise<void> {
     const startedAt = performance.now();
     try {
       await this.#lengthen(this.#stepBytes);
       const isQuick = performance.now() - startedAt <= preallocateMsMax;
       this.#stepBytes = isQuick ? Math.min(2 * this.#stepBytes, preallocateBytesMax) : 0;
-    } catch {
+    } catch (error) {
       this.#stepBytes = 0;
+      if (!lacksSpace(error)) this.#preallocationFailure = { error };
     } finally {
       this.#preallocating = undefined;
     }
@@ -130,4 +144,10 @@ export class SyncedFile {
 
 function isRefused(error: unknown): boolean {
   return error instanceof Error && 'code' in error && error.code === 'EINVAL';
+}
+
+/** Node has no code for EDQUOT, only its number. */
+function lacksSpace(error: unknown): boolean {
+  const { code, errno } = error as NodeJS.ErrnoException;
+  return code === 'ENOSPC' || code === 'EFBIG' || errno === -constants.errno.EDQUOT;
 }

@@ -281,7 +281,7 @@ export class WriteAheadLog implements Database {
     const { logSegmentBytes } = this.#options.config;
     const bytes = Math.max(logSegmentBytes, frameBytes);
     // This is the last chance to notice a replaced segment, and no new one may be created in another directory.
-    await this.#active?.file.pinned.check();
+    await this.#active?.file.finish();
     let next = await (this.#next ?? this.#prepare(logSegmentBytes));
     if (bytes > logSegmentBytes) {
       await next.file.close();
