@@ -9,7 +9,7 @@
  */
 import fs from 'node:fs';
 import path from 'node:path';
-import { sleep, type Clock } from '../../base/clock.ts';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { canSyncDirectories } from '../../base/platform.ts';
 import { StorageCorruption } from '../corruption.ts';
 import { liveTables, tableName, type LiveTable } from './manifest.ts';
@@ -21,7 +21,6 @@ const unsupportedCodes: readonly unknown[] = ['EPERM', 'ENOTSUP', 'ENOSYS', 'EXD
 const descriptorRetryMs = 100;
 
 export interface TableLinksOptions {
-  readonly after: Clock['after'];
   /** Called if the links cannot be synced. */
   readonly onFailure: (error: unknown) => void;
   /** Called once if the file system refuses a link. */
@@ -32,17 +31,15 @@ export class TableLinks {
   readonly #databaseDirectory: string;
   readonly #directory: string;
   readonly #linked = new Set<number>();
-  readonly #after: Clock['after'];
   readonly #onFailure: (error: unknown) => void;
   #onUnsupported: ((error: unknown) => void) | undefined;
   #background: Promise<void> = Promise.resolve();
   #isSyncQueued = false;
   #isClosing = false;
 
-  constructor(databaseDirectory: string, { after, onFailure, onLinksUnsupported }: TableLinksOptions) {
+  constructor(databaseDirectory: string, { onFailure, onLinksUnsupported }: TableLinksOptions) {
     this.#databaseDirectory = databaseDirectory;
     this.#directory = path.join(databaseDirectory, 'links');
-    this.#after = after;
     this.#onFailure = onFailure;
     this.#onUnsupported = onLinksUnsupported;
   }
@@ -139,7 +136,8 @@ export class TableLinks {
         if (code === 'ENOENT') return undefined;
         if ((code !== 'EMFILE' && code !== 'ENFILE') || this.#isClosing) throw error;
       }
-      await sleep({ after: this.#after }, descriptorRetryMs);
+      // Unlike the node's clock, this timer keeps the process alive while `recover` or `close` waits for it.
+      await sleep(descriptorRetryMs);
     }
   }
 

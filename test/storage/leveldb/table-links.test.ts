@@ -17,13 +17,7 @@ function linkTable() {
   const open = vi.spyOn(fs.promises, 'open').mockResolvedValue({ sync, close: () => Promise.resolve() } as never);
   onTestFinished(() => open.mockRestore());
   const failures: unknown[] = [];
-  const links = new TableLinks(directory, {
-    after(_delayMs, callback) {
-      const immediate = setImmediate(callback);
-      return () => clearImmediate(immediate);
-    },
-    onFailure: (error) => failures.push(error),
-  });
+  const links = new TableLinks(directory, { onFailure: (error) => failures.push(error) });
   links.add({ number: 5, file } as never);
   return { links, open, sync, failures };
 }
