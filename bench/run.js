@@ -22,6 +22,7 @@ const benches = {
   compare: async () => (await import('./compare.js')).compare(args),
   client: async () => (await import('./client.js')).client(args),
   everyday: async () => (await import('./everyday.js')).everyday(args),
+  fleet: async () => (await import('./fleet.js')).fleet(args),
   curves: async () => (await import('./curves.js')).runCurves(args),
   sustained: async () => (await import('./sustained.js')).sustained(args),
   capacity: async () => (await import('./capacity.js')).capacity(args),

@@ -2,6 +2,7 @@
 import { writeFileSync } from 'node:fs';
 import { cpus, totalmem } from 'node:os';
 import { parseArgs } from 'node:util';
+import { version } from '../../dist/base/version.js';
 import { page } from './page.js';
 
 /**
@@ -112,14 +113,14 @@ function machine() {
 }
 
 /**
- * Writes `report` with the date, machine and flags to the `--out` file, if one was given. Also writes an HTML page next
- * to it, with `title`, `sections` (see page.js) and all printed tables.
+ * Writes `report` with the date, command, version, machine and flags to the `--out` file, if one was given. Also writes
+ * an HTML page next to it, with `title`, `sections` (see page.js) and all printed tables.
  */
 export function writeReport({ out, ...flags }, report, { title = `Bench: ${benchName()}`, sections = [] } = {}) {
   if (out === undefined) return;
-  const about = { date: new Date().toISOString(), machine: machine() };
+  const about = { date: new Date().toISOString(), command: commandLine(), version, machine: machine() };
   writeFileSync(out, `${JSON.stringify({ ...about, flags, ...report }, undefined, 1)}\n`);
-  const whole = { title, ...about, command: commandLine(), sections: [...sections, { tables: printed }] };
+  const whole = { title, ...about, sections: [...sections, { tables: printed }] };
   writeFileSync(`${out.replace(/\.json$/, '')}.html`, page(whole));
 }
 

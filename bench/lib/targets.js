@@ -81,6 +81,10 @@ export function etcdAvailable() {
   return spawnSync('etcd', ['--version']).error === undefined;
 }
 
+export function etcdVersion() {
+  return /Version: (\S+)/.exec(spawnSync('etcd', ['--version'], { encoding: 'utf8' }).stdout)[1];
+}
+
 async function freePorts(count) {
   const servers = await Promise.all(
     Array.from({ length: count }, () => {

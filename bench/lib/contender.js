@@ -1,0 +1,99 @@
+/** One side of a comparison of client libraries. */
+import { startCluster } from '../../dist/testing/cluster.js';
+import { Helper } from './helper.js';
+import { cpuSeconds } from './processes.js';
+import { startEtcd } from './targets.js';
+
+const startSeconds = 3;
+
+/** A cluster and the process of the client that calls it. */
+export class Contender {
+  #name;
+  #library;
+  #keys;
+  #partitions;
+  #program;
+  #running;
+
+  /** `name` is `etcd3` or a layout of Flotilla's leaders. `program` is the application, as for `Helper`. */
+  constructor(name, program, { keys, partitions }) {
+    this.#name = name;
+    this.#program = program;
+    this.#library = name === 'etcd3' ? name : 'flotilla';
+    this.#keys = keys;
+    this.#partitions = partitions;
+  }
+
+  get isFlotilla() {
+    return this.#library === 'flotilla';
+  }
+
+  pids() {
+    return this.#running?.pids ?? [];
+  }
+
+  /** Keeps the running cluster unless the row needs another partition count. etcd has no partitions. */
+  async begin({ operation, partitions = this.#partitions, setup }) {
+    if (this.#running === undefined || (this.isFlotilla && this.#running.partitions !== partitions)) {
+      await this.#start(partitions);
+      await this.#ask({ job: 'preload' });
+    }
+    if (setup !== undefined && !this.#running.setups.has(setup)) {
+      await this.#ask({ job: setup });
+      this.#running.setups.add(setup);
+    }
+    await this.#ask({ job: 'begin', operation });
+  }
+
+  /** Closes the row's watches and extra clients. */
+  async end() {
+    await this.#ask({ job: 'end' });
+  }
+
+  async run({ callers }, runSeconds) {
+    const cpuBefore = cpuSeconds(this.pids());
+    const job = { job: 'run', callers, seconds: runSeconds };
+    const { calls, seconds, cpuMicros, ...latency } = await this.#ask(job);
+    return {
+      target: this.#name,
+      perSecond: calls / seconds,
+      ...latency,
+      clientCpuMicros: cpuMicros / calls,
+      serverCpuMicros: ((cpuSeconds(this.pids()) - cpuBefore) * 1e6) / calls,
+    };
+  }
+
+  /** Measures a new cluster and a new client, from the moment at which the cluster has its leaders. */
+  async runAtStart(row) {
+    await this.#start(this.#partitions);
+    await this.#ask({ job: 'begin', operation: row.operation });
+    const run = await this.run(row, startSeconds);
+    await this.stop();
+    return run;
+  }
+
+  async stop() {
+    await this.#running?.helper.stop();
+    await this.#running?.cluster.close();
+    this.#running = undefined;
+  }
+
+  async #start(partitions) {
+    await this.stop();
+    const isEtcd = this.#library === 'etcd3';
+    const isAuto = this.#name === 'auto';
+    const layout = {
+      partitions: isAuto && partitions === 12 ? 'auto' : partitions,
+      settings: { placement: { leaders: isAuto ? 'together' : this.#name } },
+    };
+    const cluster = isEtcd ? await startEtcd() : await startCluster({ ...layout, timeoutMs: 60_000 });
+    const pids = isEtcd ? cluster.pids() : cluster.nodes.map(({ pid }) => pid);
+    this.#running = { cluster, pids, partitions, helper: new Helper(this.#program), setups: new Set() };
+  }
+
+  async #ask(job) {
+    const { cluster, helper } = this.#running;
+    const urls = this.#library === 'etcd3' ? [await cluster.leaderUrl()] : cluster.nodes.map(({ url }) => url);
+    return helper.ask({ library: this.#library, urls, keys: this.#keys, ...job });
+  }
+}

@@ -1,0 +1,126 @@
+/** The method of `everyday` and `fleet`: for each row, Flotilla's layouts and etcd3 warm up, and then take turns. */
+import { Contender } from './contender.js';
+import { chooseTargets } from './library-runs.js';
+import { waitAtRest } from './processes.js';
+import { median, parseFlags, Table } from './report.js';
+import { etcdVersion } from './targets.js';
+
+const warmUpSecondsMax = 10;
+const allLayouts = ['auto', 'together', 'spread'];
+
+/** The reported figures: column title and decimals. */
+const figures = {
+  perSecond: ['calls/s', 0],
+  p50Ms: ['p50 ms', 2],
+  p99Ms: ['p99 ms', 2],
+  clientCpuMicros: ['client µs/call', 0],
+  serverCpuMicros: ['servers µs/call', 0],
+};
+
+/**
+ * Runs the rows that `args` select, prints the figures, and returns them with the flags. `program` is the application.
+ *
+ * A row has a `title`, and the `operation` that `callers` repeat. It may name a `setup` job, which runs once for each
+ * cluster, and a number of `partitions`. With `atStart`, each turn has a new cluster. `withoutPeer` omits etcd3.
+ */
+export async function compareRows(args, { rows, program }) {
+  const flags = parseFlags(args, {
+    rows: Object.keys(rows).join(','),
+    targets: 'flotilla,etcd3',
+    leaders: allLayouts.join(','),
+    seconds: 3,
+    turns: 3,
+    'warm-up': warmUpSecondsMax,
+    keys: 20_000,
+    partitions: 12,
+  });
+  const names = chooseRows(rows, flags);
+  const targets = chooseTargets(flags.targets, ['flotilla', 'etcd3']);
+  const contenders = targets
+    .flatMap((target) => (target === 'flotilla' ? chooseLayouts(flags.leaders) : target))
+    .map((name) => new Contender(name, program, flags));
+  const table = new Table([['row', 15], ['target', 8], ['turn'], ...columns()], 'Runs');
+  const runs = [];
+  try {
+    for (const name of names) {
+      const inRow = contenders.filter(({ isFlotilla }) => isFlotilla || rows[name].withoutPeer !== true);
+      for await (const run of takeTurns(rows[name], inRow, flags)) {
+        runs.push({ row: name, ...run });
+        table.row([name, run.target, run.turn, ...cells(run)]);
+      }
+    }
+  } finally {
+    for (const contender of contenders) await contender.stop();
+  }
+  const medians = names.map((name) => mediansOf(name, runs));
+  printMedians(rows, medians);
+  return { flags, etcd: targets.includes('etcd3') ? etcdVersion() : undefined, runs, medians };
+}
+
+function chooseRows(rows, { rows: list, seconds, turns, keys, partitions, 'warm-up': warmUpSeconds }) {
+  const [all, chosen] = [Object.keys(rows), list.split(',')];
+  const unknown = chosen.find((name) => !all.includes(name));
+  if (unknown !== undefined) throw new Error(`--rows accepts ${all.join(', ')}, not "${unknown}"`);
+  if (!(seconds > 0 && Number.isInteger(turns) && turns > 0)) throw new Error('--seconds and --turns must be positive');
+  if (!(keys > 0 && keys % 100 === 0)) throw new Error('--keys must be a positive multiple of 100');
+  if (!(Number.isInteger(partitions) && partitions > 0)) throw new Error('--partitions must be a positive integer');
+  if (warmUpSeconds > warmUpSecondsMax) throw new Error(`--warm-up must be at most ${warmUpSecondsMax}`);
+  return all.filter((name) => chosen.includes(name));
+}
+
+function chooseLayouts(list) {
+  const layouts = [...new Set(list.split(','))];
+  const unknown = layouts.find((layout) => !allLayouts.includes(layout));
+  if (unknown !== undefined) throw new Error(`--leaders accepts auto, together and spread, not "${unknown}"`);
+  return layouts;
+}
+
+async function* takeTurns(row, contenders, { seconds, turns, 'warm-up': warmUpSeconds }) {
+  for (const contender of contenders) {
+    if (row.atStart) await contender.stop();
+    else await contender.begin(row);
+  }
+  if (!row.atStart && warmUpSeconds > 0) for (const contender of contenders) await contender.run(row, warmUpSeconds);
+  for (let turn = 1; turn <= turns; turn += 1) {
+    for (const contender of turn % 2 === 1 ? contenders : contenders.toReversed()) {
+      // Compaction that one run leaves behind must not slow the next.
+      await waitAtRest(contenders.flatMap((each) => each.pids()));
+      yield { turn, ...(await (row.atStart ? contender.runAtStart(row) : contender.run(row, seconds))) };
+    }
+  }
+  if (!row.atStart) for (const contender of contenders) await contender.end();
+}
+
+function columns() {
+  return Object.values(figures).map(([title]) => [title, 7]);
+}
+
+function cells(run) {
+  return Object.entries(figures).map(([figure, [, decimals]]) => run[figure].toFixed(decimals));
+}
+
+/** A row's medians by target. A layout's `ratio` is its median throughput divided by etcd3's. */
+function mediansOf(row, runs) {
+  const byTarget = {};
+  const ofRow = runs.filter((run) => run.row === row);
+  for (const target of new Set(ofRow.map((run) => run.target))) {
+    const own = ofRow.filter((run) => run.target === target);
+    const medians = Object.keys(figures).map((figure) => [figure, median(own.map((run) => run[figure]))]);
+    byTarget[target] = Object.fromEntries(medians);
+  }
+  const { etcd3, ...layouts } = byTarget;
+  if (etcd3 !== undefined) for (const own of Object.values(layouts)) own.ratio = own.perSecond / etcd3.perSecond;
+  return { row, byTarget };
+}
+
+function printMedians(rows, medians) {
+  const table = new Table(
+    [['call', 44], ['callers'], ['target', 8], ...columns(), ['ratio']],
+    'Medians over the turns',
+  );
+  for (const { row, byTarget } of medians) {
+    for (const [target, own] of Object.entries(byTarget)) {
+      table.row([rows[row].title, rows[row].callers, target, ...cells(own), own.ratio?.toFixed(2) ?? '']);
+    }
+  }
+}
