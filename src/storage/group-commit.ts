@@ -134,7 +134,9 @@ export class GroupCommit implements OfflineStorage {
       prefetcher: this.prefetcher,
       headers: new HeaderCache(config.headerCacheBytes, options.hashSecret ?? [1, 2]),
       values: new ValueCache(config.valueCacheBytes),
-      keys: new KeyIndexBudget(config.valueCacheBytes / 4),
+      // Together, a quarter of the value cache.
+      keys: new KeyIndexBudget((config.valueCacheBytes * 7) / 32),
+      counts: new KeyIndexBudget(config.valueCacheBytes / 32),
       stateHeaders: new StateHeaders(recovered.stateHeaders),
       onBulkDelete: (partition) => options.onBulkDelete?.('state', partition),
     };

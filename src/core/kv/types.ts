@@ -85,7 +85,7 @@ export interface KeyRange {
   readonly limit: number;
   /** Limits the total size of keys and values. The first record is returned whatever its size. */
   readonly bytesMax: number;
-  /** Returns empty values. */
+  /** Returns empty values, and without `markLeased` also empty content types. */
   readonly keysOnly: boolean;
   /** Only the first key of each folder is needed, without its value. A node of an earlier version returns them all. */
   readonly folding?: Folding | undefined;

@@ -217,6 +217,7 @@ export interface ValueRange extends KeyRange {
   readonly isLate?: () => boolean;
 }
 
+/** For a count, `counted` is the number of keys that precede `values`. It can exceed the limit. */
 export interface ValuePage extends RangePage {
   /** The expired keys among the scanned ones. */
   readonly expired: readonly ExpiringKey[];

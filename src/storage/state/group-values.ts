@@ -10,6 +10,7 @@ import { areaPrefixBytes, expiryPrefix, timedKey, valueKey, valuesEnd, type Area
 import { putRecord } from '../format/sealing.ts';
 import { decodeValue, encodeValue, valueRecordBytes } from '../format/value-record.ts';
 import type { HeaderCache, CachedHeader } from './header-cache.ts';
+import { KeyCounts } from './key-counts.ts';
 import { KeyIndex, type KeyIndexBudget } from './key-index.ts';
 import { keyOfOverlay, overlayKey, type Overlay } from './overlay.ts';
 import type { StatePrefetcher } from './prefetcher.ts';
@@ -25,6 +26,7 @@ export interface ValueCaches {
   readonly headers: HeaderCache;
   readonly values: ValueCache;
   readonly keys: KeyIndexBudget;
+  readonly counts: KeyIndexBudget;
   readonly prefetcher: StatePrefetcher;
 }
 
@@ -51,9 +53,12 @@ export class GroupValues {
   readonly #headers: HeaderCache;
   readonly #values: ValueCache;
   readonly #indexBudget: KeyIndexBudget;
+  readonly #countsBudget: KeyIndexBudget;
   readonly #prefetcher: StatePrefetcher;
   /** Undefined until the first range read. */
   #index: KeyIndex | undefined;
+  /** Undefined until the first count. */
+  #counts: KeyCounts | undefined;
   #area: Area;
   /** Identifies the live state in the caches. */
   #cacheGroup: number;
@@ -69,6 +74,7 @@ export class GroupValues {
     this.#headers = caches.headers;
     this.#values = caches.values;
     this.#indexBudget = caches.keys;
+    this.#countsBudget = caches.counts;
     this.#prefetcher = caches.prefetcher;
     this.#area = area;
     this.#cacheGroup = caches.headers.newGroup(isEmpty);
@@ -112,7 +118,22 @@ export class GroupValues {
     return valueKey(this.#partition, this.#area, key);
   }
 
+  /** Like `cached`, without the value and the content type. */
+  cachedHeader(key: Uint8Array): ValueRecord | undefined {
+    const header = this.#headers.get(this.#cacheGroup, key);
+    if (header === undefined || header === 'absent') return undefined;
+    const { revision, incarnation, expiresAt } = header;
+    return { value: noBytes, contentType: '', revision, incarnation, expiresAt };
+  }
+
   range(range: ValueRange): Promise<ValuePage> {
+    // The counts include the keys that a split has moved, until they are deleted.
+    const isCount = range.countOnly === true && range.hashMax === undefined && !range.reverse && !range.folding;
+    if (!isCount) return this.#page(range);
+    return (this.#counts ??= new KeyCounts(this.#countsBudget)).count(range, (part) => this.#page(part));
+  }
+
+  #page(range: ValueRange): Promise<ValuePage> {
     const [database, partition, area] = [this.#database, this.#partition, this.#area];
     const index = (this.#index ??= new KeyIndex(this.#indexBudget));
     const isCold = (key: Uint8Array): boolean => this.#prefetcher.isCold(partition, { key, needsValue: true });
@@ -162,6 +183,7 @@ export class GroupValues {
   stage(ordinal: number, write: ValueWrite): string {
     const record = write.type === 'put' ? write.record : undefined;
     const name = overlayKey(write.key);
+    if (this.#counts !== undefined) this.#countWrite(this.#counts, name, write.key, record);
     const overlay = (this.#overlay ??= new Map());
     const keysBefore = overlay.size;
     overlay.set(name, { ordinal, record });
@@ -212,7 +234,14 @@ export class GroupValues {
     this.#cacheGroup = this.#headers.newGroup(false);
     this.#index?.close();
     this.#index = undefined;
+    this.#counts?.close();
+    this.#counts = undefined;
     this.#area = area;
+  }
+
+  /** Call before the write is visible. The state machine has just read the key's header, so that is cached. */
+  #countWrite(counts: KeyCounts, name: string, key: Uint8Array, record: ValueRecord | undefined): void {
+    counts.write(name, record, () => this.header(key) !== undefined);
   }
 
   #stored(key: Uint8Array): ValueRecord | undefined {

@@ -156,14 +156,18 @@ export class KeyIndex {
   }
 }
 
-/** The memory that the indexes of all groups share. The span that was loaded first is evicted first. */
+interface Budgeted {
+  bytes: number;
+}
+
+/** The memory that the indexes of all groups share, or their counts. The span that was loaded first is evicted first. */
 export class KeyIndexBudget {
   /** 0 disables the indexes. */
   readonly bytesMax: number;
   /** Where a load ends, so that one span cannot evict most others. */
   readonly spanBytesMax: number;
   /** Each span, and the function that removes it from its index. */
-  readonly #spans = new Map<Span, () => void>();
+  readonly #spans = new Map<Budgeted, () => void>();
   #bytes = 0;
 
   constructor(bytesMax: number) {
@@ -179,11 +183,11 @@ export class KeyIndexBudget {
     return this.#bytes > this.bytesMax - 2 * this.spanBytesMax;
   }
 
-  add(span: Span, remove: () => void): void {
+  add(span: Budgeted, remove: () => void): void {
     this.#spans.set(span, remove);
   }
 
-  resize(span: Span, byBytes: number): void {
+  resize(span: Budgeted, byBytes: number): void {
     span.bytes += byBytes;
     this.#bytes += byBytes;
     if (this.#bytes <= this.bytesMax) return;
@@ -193,7 +197,7 @@ export class KeyIndexBudget {
     }
   }
 
-  evict(span: Span): void {
+  evict(span: Budgeted): void {
     this.#spans.get(span)?.();
     this.#spans.delete(span);
     this.#bytes -= span.bytes;

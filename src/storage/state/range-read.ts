@@ -191,7 +191,7 @@ export class Page {
     if (this.#values.length > 0 && (this.#values.length >= limit || this.#bytes + bytes > bytesMax)) return false;
     if (folder !== undefined && ++this.#folders > pageFoldersMax) return false;
     if (keysOnly) this.charge(record.value.length);
-    this.#values.push({ key, record: keysOnly ? { ...record, value: noBytes } : record });
+    this.#values.push({ key, record: keysOnly ? withoutValue(record, this.#range) : record });
     this.onValue?.(key, record);
     this.#bytes += bytes;
     this.folder = folder;
@@ -206,6 +206,11 @@ export class Page {
   complete(): ValuePage {
     return { values: this.#values, expired: this.#expired, moreAfter: undefined };
   }
+}
+
+function withoutValue(record: ValueRecord, { markLeased }: ValueRange): ValueRecord {
+  const { contentType, revision, incarnation, expiresAt } = record;
+  return { value: noBytes, contentType: markLeased === true ? contentType : '', revision, incarnation, expiresAt };
 }
 
 const noBytes = Buffer.alloc(0);

@@ -14,7 +14,10 @@ export interface LiveValues extends Place {
   readonly database: StateDatabase;
   readonly overlay: Overlay<ValueRecord> | undefined;
   readonly index: KeyIndex;
-  readonly reader: Pick<StateReader, 'get' | 'header'> & { cached(key: Uint8Array): ValueRecord | undefined };
+  readonly reader: Pick<StateReader, 'get' | 'header'> & {
+    cached(key: Uint8Array): ValueRecord | undefined;
+    cachedHeader(key: Uint8Array): ValueRecord | undefined;
+  };
   /** Whether a get of the key would probably wait for the disk. */
   readonly isCold: (key: Uint8Array) => boolean;
   /** Adds a record to the value cache. It may be outdated by then. */
@@ -36,16 +39,22 @@ export async function readValues(live: LiveValues, range: ValueRange): Promise<V
   const { index, reader } = live;
   const page = new Page(range);
   if (range.isBulk === true) return scanRest(live, range, page, undefined);
+  // Only a listing with metadata shows content types.
+  const needsValues = !range.keysOnly || range.markLeased === true;
+  // A long count keeps its own results, and would only evict the keys that listings need.
+  const mayLoad = range.countOnly !== true || range.limit <= loadKeysMax;
   let [gets, bytes] = [0, 0];
   for (let rest = range; !isEmptyRange(rest);) {
     const names = namesOf(rest);
     const first = index.first(names);
     if (first.type === 'none') break;
-    if (first.type === 'unknown') return scanRest(live, rest, page, index.missed() ? first.gap : undefined);
+    if (first.type === 'unknown') return scanRest(live, rest, page, mayLoad && index.missed() ? first.gap : undefined);
     let last: Buffer | undefined;
     for (const name of index.runFrom(first.name, names, range.limit + 1)) {
       const key = keyOfOverlay(name);
-      let record = bytes > getBytesMax ? undefined : reader.cached(key);
+      let record: ValueRecord | undefined;
+      if (!needsValues) record = reader.cachedHeader(key);
+      else if (bytes <= getBytesMax) record = reader.cached(key);
       if (record === undefined) {
         const isCold = live.isCold(key);
         // The scan caches what the gets would have, or a range that is listed often would stay cold.

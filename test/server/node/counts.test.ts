@@ -6,6 +6,7 @@ import { RequestMemory } from '../../../src/server/service/memory-budget.ts';
 import type { CountOutcome } from '../../../src/server/service/scan/count.ts';
 import { clientContext } from '../../../src/testing/sim/workload/context.ts';
 import { put } from '../../core/kv/partition.ts';
+import { numbered as numberedKeys, SplitWorld } from './split-world.ts';
 import { Client, increments } from './transaction-world.ts';
 import { Nodes, type NodesOptions } from './world.ts';
 
@@ -88,4 +89,49 @@ describe('a count', () => {
     await nodes.run(100);
     expect(await count('k/')).toMatchObject({ count: keys.length });
   });
+});
+
+test('repeated counts equal a scan through expiry, locks, a snapshot and a split', async () => {
+  const raft = { logKeepEntries: 4, logKeepBytes: 1024, compactEntriesMin: 4 };
+  const world = await SplitWorld.start({ names: ['n1', 'n2', 'n3'], settings: { raft } });
+  const { nodes, client } = world;
+  const expectKeys = async (count: number): Promise<void> => {
+    const counts = [(await world.count()).count, (await world.count()).count];
+    expect([...counts, (await world.scan()).length]).toEqual([count, count, count]);
+  };
+  const keys = numberedKeys('k/', 700);
+  await world.fill(keys);
+  await expectKeys(700);
+  await world.batch(keys.slice(300, 350).map((key) => put(key, 'v', { ttlMs: 2000 })));
+  await expectKeys(700);
+  await nodes.run(2001);
+  await expectKeys(650);
+
+  // n2 has counted as the leader, and then misses so much that it needs a snapshot.
+  await nodes.lead('n2');
+  await expectKeys(650);
+  await nodes.lead('n1');
+  const { lastIndex } = nodes.replica('n2').status();
+  const cutOff = nodes.node('n2').nodeId;
+  for (const other of nodes.members) if (other !== cutOff) nodes.network.block(other, cutOff, new Set());
+  for (const key of numberedKeys('k/0100/', 40)) await world.fill([key]);
+  await nodes.until(() => nodes.replica('n1').status().firstIndex > lastIndex + 1, 120_000);
+  nodes.network.heal();
+  await nodes.until(() => nodes.replica('n2').status().appliedIndex > lastIndex + 40);
+  await nodes.lead('n2');
+  await expectKeys(690);
+
+  await world.splitWithoutPruning();
+  expect(Math.max(...world.stored(1))).toBe(690);
+  await expectKeys(690);
+  nodes.node('n3').start();
+  await world.untilDone();
+  await world.split(2);
+  await expectKeys(690);
+
+  const release = client.hold('finish 2');
+  await client.done(client.txn({ then: increments(client.keys('new/')) }));
+  await expect(world.count(undefined, 500)).rejects.toThrow('conflict');
+  release();
+  await expectKeys(693);
 });

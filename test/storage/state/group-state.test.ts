@@ -22,6 +22,7 @@ test.each([
     headers: new HeaderCache(0, [1, 2]),
     values: new ValueCache(0),
     keys: new KeyIndexBudget(0),
+    counts: new KeyIndexBudget(0),
     prefetcher: new StatePrefetcher(undefined, () => undefined),
     stateHeaders: new StateHeaders(new Map()),
   };

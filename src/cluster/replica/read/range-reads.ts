@@ -149,7 +149,7 @@ export class RangeReads {
       else if (values.length >= range.limit) page = { values, moreAfter: values.at(-1)?.key };
       else return { type: 'locked', range: through(whole, lockedAt), isStalled: true };
     }
-    if (range.countOnly === true) page = { ...page, values: [], counted: page.values.length };
+    if (range.countOnly === true) page = { ...page, values: [], counted: (found.counted ?? 0) + values.length };
     return { type: 'values', term: term(), page: point === undefined ? page : { ...page, point }, logTime };
   }
 
