@@ -5,17 +5,22 @@
 
 /** A larger JSON body may not arrive in one read, and a lock's waiter would hold it outside the memory budget. */
 const jsonBytesMax = 16 * 1024;
-const jsonPaths = ['/v1/batches', '/v1/txn', '/v1/batch'];
+const jsonPaths = ['/v1/batches', '/v1/txn', '/v1/batch', '/v1/leases', '/v1/leases/keepalive'];
+const leaseTarget = /^\/v1\/leases\/\d+-\d+(?:$|\?)/;
+const renewalTarget = /^\/v1\/leases\/\d+-\d+\/keepalive(?:$|\?)/;
 
 /** `target` is the path and query. A scan qualifies only as a page, which the caller must check. */
 export function suitsFastPath(method: string, target: string, bodyBytes: number): boolean {
   if (method === 'POST') {
-    const isKnown = jsonPaths.some((path) => hasPath(target, path)) || target.startsWith('/v1/locks/');
+    const isKnown =
+      jsonPaths.some((path) => hasPath(target, path)) || target.startsWith('/v1/locks/') || renewalTarget.test(target);
     return isKnown && bodyBytes <= jsonBytesMax;
   }
   if (bodyBytes > 0 && method !== 'PUT') return false;
   if (target.startsWith('/v1/kv/')) return true;
-  return method === 'GET' ? hasPath(target, '/v1/kv') : method === 'DELETE' && target.startsWith('/v1/locks/');
+  if (method === 'GET') return hasPath(target, '/v1/kv') || hasPath(target, '/v1/count');
+  if (method !== 'DELETE') return false;
+  return hasPath(target, '/v1/kv') || target.startsWith('/v1/locks/') || leaseTarget.test(target);
 }
 
 function hasPath(target: string, path: string): boolean {

@@ -45,6 +45,8 @@ export interface Call extends CallPolicy {
   readonly key?: Uint8Array;
   /** Routes a call for many keys to the node that leads most of their partitions. All the keys start with this. */
   readonly prefix?: Uint8Array;
+  /** Routes a call that any node would forward to the leader of this partition. */
+  readonly partition?: number | undefined;
   /** Older nodes lack the route, so `route_not_found` is final only when no other node is left to try. */
   readonly newRoute?: true;
   /** Finds an error inside a successful response, to be retried like an error response. */

@@ -251,6 +251,7 @@ export class Caller {
   #choose({ call, refusedBy }: CallState): Target {
     const { routing } = this;
     if (call.key !== undefined) return routing.choose(routing.leaders.partitionOf(call.key), refusedBy);
+    if (call.partition !== undefined) return routing.forPartition(call.partition, refusedBy);
     return call.prefix === undefined ? routing.anyNode(refusedBy) : routing.forPrefix(call.prefix, refusedBy);
   }
 

@@ -10,7 +10,7 @@ import { RetryWarning } from '../calls/retry-warning.ts';
 import { leaseLimits } from './limits.ts';
 import { ttlText } from '../calls/request-parts.ts';
 import { LeaseState } from './lease-state.ts';
-import { change, hasCode } from './requests.ts';
+import { anyPartition, change, hasCode, homeOf } from './requests.ts';
 
 type KeepAliveResult = ResponseBody<'leaseRenewals'>['results'][number];
 
@@ -54,18 +54,18 @@ export class LeaseKeeper {
     // The route takes only text. `near` is a hint, so other bytes go without it.
     const hint = near !== undefined && isUtf8(near) ? near.toString() : undefined;
     const json = { ttl: ttlText(ttl ?? leaseLimits.leaseTtlDefault), near: hint };
-    return this.#start({ ...change('POST', '/v1/leases', json), ...(near && { key: near }), ...limits });
+    return this.#start({ ...change('POST', '/v1/leases', json), ...(near ? { key: near } : anyPartition), ...limits });
   }
 
   renewOnce(id: string, limits: CallLimits): Promise<LeaseState> {
-    return this.#start({ ...change('POST', `${leasePath(id)}/keepalive`), ...limits });
+    return this.#start({ ...change('POST', `${leasePath(id)}/keepalive`), partition: homeOf(id), ...limits });
   }
 
   /** Returns false if the lease does not exist, possibly because an earlier attempt revoked it. */
   async revoke(id: string, limits: CallLimits): Promise<boolean> {
     this.#revoking.add(id);
     try {
-      await this.#caller.call({ ...change('DELETE', leasePath(id)), ...limits });
+      await this.#caller.call({ ...change('DELETE', leasePath(id)), partition: homeOf(id), ...limits });
       this.observer?.ended(id);
       return true;
     } catch (error) {
@@ -158,7 +158,7 @@ export class LeaseKeeper {
         // A node reports the partitions that succeeded only when the slowest one has timed out.
         timeoutMs: Math.min(ttlMs * leaseLimits.keepAliveTimeoutShare, leaseLimits.keepAliveTimeoutMsMax),
         unqueued: true,
-        avoid: isRetry ? attemptedOn : undefined,
+        ...(isRetry ? { avoid: attemptedOn } : routeOf(leases)),
         onAttempt: (node) => {
           sentAtMs = performance.now();
           for (const lease of leases) lease.attemptedOn = node;
@@ -211,14 +211,20 @@ export class LeaseKeeper {
  * which an id starts with, so that an unavailable one does not cost the leases of the others.
  */
 function groupsOf(leases: readonly LeaseState[]): Iterable<LeaseState[]> {
-  const groups = new Map<string | undefined, LeaseState[]>();
+  const groups = new Map<number | undefined, LeaseState[]>();
   for (const lease of leases) {
-    const name = lease.attemptedAtMs > lease.renewedAtMs ? (/^\d+-/.exec(lease.id)?.[0] ?? '') : undefined;
+    const name = lease.attemptedAtMs > lease.renewedAtMs ? (homeOf(lease.id) ?? -1) : undefined;
     const group = groups.get(name);
     if (group === undefined) groups.set(name, [lease]);
     else group.push(lease);
   }
   return groups.values();
+}
+
+/** Only a first attempt prefers a leader. A retry goes to any other node, because the leader may be frozen. */
+function routeOf(leases: readonly LeaseState[]): Pick<Call, 'partition' | 'prefix'> {
+  const homes = new Set(leases.map(({ id }) => homeOf(id)));
+  return homes.size === 1 ? { partition: [...homes][0] } : anyPartition;
 }
 
 function isNearlyDue({ renewAtMs, renewedAtMs, attemptedAtMs }: LeaseState, nowMs: number): boolean {

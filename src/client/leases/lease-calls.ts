@@ -12,7 +12,7 @@ import { leasePath } from './keeper.ts';
 import type { LeaseState } from './lease-state.ts';
 import { Lease } from './lease.ts';
 import type { GetLeaseOptions, LeaseInfo, LeaseOptions, LeaseTerm } from '../options/leases.ts';
-import { change, hasCode, list, read } from './requests.ts';
+import { anyPartition, change, hasCode, homeOf, list, read } from './requests.ts';
 
 type ListedLease = ResponseBody<'leases'>['leases'][number];
 
@@ -55,7 +55,8 @@ export class LeaseCalls {
     optionCheckers.getLease.check(options);
     const path = leasePath(checkedId(id)) + (options.keys === true ? '?keys=true' : '');
     try {
-      const body = await read<ResponseBody<'lease'>>(this.#connection.caller, path, this.#connection.limits(options));
+      const routed = { partition: homeOf(id), ...this.#connection.limits(options) };
+      const body = await read<ResponseBody<'lease'>>(this.#connection.caller, path, routed);
       const keys = body.keys?.flatMap((key) => this.#keys.nameOf(keyOf(key).key) ?? []);
       return { ...infoOf(body), ...(keys && { keys, moreKeys: body.moreKeys === true }) };
     } catch (error) {
@@ -90,7 +91,7 @@ export class LeaseCalls {
     const timeoutMs = Math.max(limits.timeoutMs, revokeAllTimeoutMsMin);
     const query = new URLSearchParams({ owner });
     for (let revoked = 0; ;) {
-      const call = { ...change('DELETE', `/v1/leases?${query.toString()}`), ...limits, timeoutMs };
+      const call = { ...change('DELETE', `/v1/leases?${query.toString()}`), ...anyPartition, ...limits, timeoutMs };
       const page = jsonOf(await this.#connection.caller.call(call), 'unknown') as ResponseBody<'revokedLeases'>;
       revoked += page.revoked;
       if (page.cursor === undefined) return { revoked };

@@ -30,8 +30,9 @@ export class LockCalls {
   /** Returns the holder, if any, and the number of waiters. */
   async get(name: string, options: CallOptions = {}): Promise<LockInfo> {
     optionCheckers.getLock.check(options);
-    const { path } = lockNameOf(name, this.#keys);
-    return infoOf(name, await read<LockBody>(this.#connection.caller, path, this.#connection.limits(options)));
+    const { path, prefix } = lockNameOf(name, this.#keys);
+    const routed = { prefix, ...this.#connection.limits(options) };
+    return infoOf(name, await read<LockBody>(this.#connection.caller, path, routed));
   }
 
   /** Lists the locks that are held. `timeoutMs` applies to each page. */

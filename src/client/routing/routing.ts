@@ -62,11 +62,12 @@ export class Routing {
    * without asking a peer. If there is none, the nodes share the work.
    */
   forPrefix(prefix: Uint8Array, except: ReadonlySet<string>): Target {
-    const leader = this.leaders.leaderOfPrefix(prefix);
-    const isUsable = leader !== undefined && !except.has(leader) && this.#parts.nodes.isUsable(leader);
-    const target = isUsable ? { node: leader, forward: false } : this.anyNode(except);
-    this.#countUnconfirmed(target.node);
-    return target;
+    return this.#prefer(this.leaders.leaderOfPrefix(prefix), except);
+  }
+
+  /** For a call that any node can serve, and the partition's leader without asking a peer. */
+  forPartition(partition: number, except: ReadonlySet<string>): Target {
+    return this.#prefer(this.leaders.leaderOf(partition), except);
   }
 
   /** The partition's leader, if it is known and usable. */
@@ -134,6 +135,13 @@ export class Routing {
   /** Probes the addresses that are not known to work. */
   probeAll(): void {
     for (const node of this.#parts.nodes.toProbe()) this.#probe(node);
+  }
+
+  #prefer(leader: string | undefined, except: ReadonlySet<string>): Target {
+    const isUsable = leader !== undefined && !except.has(leader) && this.#parts.nodes.isUsable(leader);
+    const target = isUsable ? { node: leader, forward: false } : this.anyNode(except);
+    this.#countUnconfirmed(target.node);
+    return target;
   }
 
   /** Counts a call whose response names no leader. A store that makes no others learns leaders only from the map. */

@@ -252,7 +252,7 @@ export const limits = section(description, {
   fastPath: boolean({
     // Simple requests also bypass Node's HTTP server.
     default: true,
-    description: 'Lets requests for keys, scans, batches, transactions and locks bypass Express.',
+    description: 'Lets requests for keys, scans, counts, batches, transactions, leases and locks bypass Express.',
   }),
   slowRequestMs: milliseconds({
     // Far above normal disk and network latency, and about as long as an election.

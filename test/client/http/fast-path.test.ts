@@ -6,7 +6,7 @@ import { connect } from '../../../src/client/connect.ts';
 import { PlainRequests } from '../../../src/server/http/server/plain-request.ts';
 import { startFront } from '../../server/http/start-front.ts';
 
-it('sends gets, puts, scan pages and small transactions on one connection, in a form that the fast path reads', async () => {
+it('sends its everyday requests on one connection, in a form that the fast path reads', async () => {
   const front = await startFront();
   const connections: (string | undefined)[][] = [];
   const relay = createServer((near) => {
@@ -36,5 +36,12 @@ it('sends gets, puts, scan pages and small transactions on one connection, in a 
   for await (const { key } of store.scan()) keys.push(key);
   expect(keys).toEqual(['a', 'b']);
   await store.get('a');
-  expect(connections).toContainEqual(['PUT /v1/kv/a', 'POST /v1/txn', 'GET /v1/kv', 'GET /v1/kv/a']);
+  expect(await store.count()).toBe(2);
+  const { id } = await store.leases.grant();
+  await store.leases.keepAlive(id);
+  expect(await store.leases.revoke(id)).toEqual({ revoked: true });
+  expect(connections).toContainEqual([
+    ...['PUT /v1/kv/a', 'POST /v1/txn', 'DELETE /v1/kv', 'GET /v1/kv', 'GET /v1/kv/a', 'GET /v1/count'],
+    ...['POST /v1/leases', `POST /v1/leases/${id}/keepalive`, `DELETE /v1/leases/${id}`],
+  ]);
 });

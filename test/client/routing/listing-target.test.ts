@@ -20,7 +20,7 @@ async function start(leaders: number[]) {
       }
       if (index === state.refusing || pathname === '/v1/sessions') return refusal('no_leader');
       served.push(index);
-      return ok({ items: [], count: 0, deleted: 0, results: [{ status: 404 }] });
+      return ok({ items: [], count: 0, deleted: 0, results: [{ status: 404 }], id: '2-7', ttlMs: 1000, leases: [] });
     });
     onTestFinished(() => stub.close());
     stubs.push(stub);
@@ -64,6 +64,22 @@ it('uses another node if the leader refuses, and follows leaders that have moved
   expect(await nodesOf(() => list('a'))).toEqual([0, 2]);
   Object.assign(state, { leaders: [2, 2, 2, 2], refusing: -1 });
   await expect.poll(() => nodesOf(() => list('a'), 200)).toEqual([2]);
+});
+
+it('sends the calls of a lease to the leader of its home, and grants to the leader of most partitions', async () => {
+  const { store, nodesOf } = await start([1, 1, 0, 1]);
+  await expect.poll(() => nodesOf(() => store.leases.grant())).toEqual([1]);
+  expect(await nodesOf(() => store.leases.list())).toEqual([1]);
+  for (const call of ['keepAlive', 'get', 'revoke'] as const) {
+    expect(await nodesOf(() => store.leases[call]('2-7'))).toEqual([0]);
+    expect(await nodesOf(() => store.leases[call]('opaque'))).toEqual([0, 1, 2]);
+  }
+});
+
+it('spreads grants if no node leads most partitions', async () => {
+  const { store, nodesOf } = await start([0, 1, 2, 2]);
+  await expect.poll(() => nodesOf(() => store.leases.revoke('1-7'))).toEqual([1]);
+  expect(await nodesOf(() => store.leases.grant())).toEqual([0, 1, 2]);
 });
 
 it('does not fetch the map for a few listings', async () => {

@@ -52,7 +52,9 @@ const issueSession = endpoint({}, ({ kv }) => {
 
 export const sessionRoute = route('/v1/sessions', 'token', 'session', { POST: issueSession });
 
-export const manyKeysRoutes = [route('/v1/count', 'token', 'count', { GET: count }), sessionRoute];
+export const countRoute = route('/v1/count', 'token', 'count', { GET: count });
+
+export const manyKeysRoutes = [countRoute, sessionRoute];
 
 /** These headers are refused, because the client would rely on them. */
 function checkHeaders(headers: Exchange['request']['headers']): Failure | undefined {
