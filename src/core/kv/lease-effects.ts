@@ -23,6 +23,12 @@ export class LeaseEffects {
     return this.#records.get(name);
   }
 
+  /** Adds a lease that this entry grants. Its id is the entry's revision, so no record has it yet. */
+  grant(record: LeaseRecord): void {
+    this.#records.set(formatLeaseId(record.id), undefined);
+    this.set(record.id, record);
+  }
+
   /** Undefined removes the record. */
   set(id: LeaseId, record: LeaseRecord | undefined): void {
     const previous = this.get(id);

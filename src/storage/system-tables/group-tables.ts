@@ -44,7 +44,7 @@ export class GroupTables {
     if (staged !== undefined) return staged.record;
     if (table.counter !== undefined && this.#counts[table.counter] === 0) return undefined;
     const recent = this.#recent.get(table, name);
-    if (recent !== undefined) return recent;
+    if (recent !== undefined) return recent ?? undefined;
     const key = namedKey(this.#place, table.prefix, name);
     // Every row is read when it expires. A row with the expected time needs no block verification.
     const unverified = expectedTime === undefined ? undefined : this.#database.getUnverified?.(key);

@@ -1,6 +1,6 @@
 /**
  * The latest written rows of one group that their table marks as hot. Reading such a row from LevelDB would verify a
- * whole block for every log entry. Rows are kept as strings, which hold on to no shared buffer.
+ * whole block for every log entry. So would finding that a row has just been deleted. Rows are kept as strings, which hold on to no shared buffer.
  */
 import { ByteReader } from '../../core/kv/byte-reader.ts';
 import { overlayKey } from '../state/overlay.ts';
@@ -9,13 +9,14 @@ import type { SystemTable } from './system-table.ts';
 const bytesMax = 32 * 1024;
 
 export class RecentRows {
-  /** Encoded fields by table and name, oldest first. */
-  readonly #rows = new Map<string, string>();
+  /** Encoded fields by table and name, oldest first. Null for a deleted row. */
+  readonly #rows = new Map<string, string | null>();
   #bytes = 0;
 
-  get<Row>(table: SystemTable<Row>, name: Uint8Array): Row | undefined {
+  /** Null if the row is known to be absent. */
+  get<Row>(table: SystemTable<Row>, name: Uint8Array): Row | null | undefined {
     const fields = table.isHot?.(name) === true ? this.#rows.get(table.name + overlayKey(name)) : undefined;
-    return fields === undefined ? undefined : table.decode(new ByteReader(Buffer.from(fields, 'latin1')));
+    return typeof fields === 'string' ? table.decode(new ByteReader(Buffer.from(fields, 'latin1'))) : fields;
   }
 
   /** Must see every write, so that it never holds an outdated row. `fields` is undefined for a delete. */
@@ -23,9 +24,9 @@ export class RecentRows {
     if (table.isHot?.(name) !== true) return;
     const key = table.name + overlayKey(name);
     this.#remove(key);
-    if (fields === undefined || fields.length > bytesMax / 2) return;
-    this.#rows.set(key, overlayKey(fields));
-    this.#bytes += key.length + fields.length;
+    if (fields !== undefined && fields.length > bytesMax / 2) return;
+    this.#rows.set(key, fields === undefined ? null : overlayKey(fields));
+    this.#bytes += key.length + (fields?.length ?? 0);
     for (const oldest of this.#rows.keys()) {
       if (this.#bytes <= bytesMax) break;
       this.#remove(oldest);
@@ -41,6 +42,6 @@ export class RecentRows {
     const fields = this.#rows.get(key);
     if (fields === undefined) return;
     this.#rows.delete(key);
-    this.#bytes -= key.length + fields.length;
+    this.#bytes -= key.length + (fields?.length ?? 0);
   }
 }

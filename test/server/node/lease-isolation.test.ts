@@ -78,6 +78,19 @@ test('a revocation deletes the keys that follow many locked ones, and reports th
   expect(keyCount()).toBe(999);
 });
 
+test('a revocation does not wait for the locked key of another that shares its cleanup', async () => {
+  const { nodes, client, kv, healthy, leaseWith, stall, keyCount } = await start();
+  const keys = client.keysIn(healthy, 3);
+  const ids = await Promise.all(keys.map((key) => leaseWith([key], 60_000)));
+  await stall([keys[1] as string]);
+  const startedAt = nodes.now();
+  const [first, stuck, last] = ids.map((id) => client.start(kv.leases.revoke(id, context)));
+  expect(await client.done(Promise.all([first, last]))).toEqual([{ type: 'revoked' }, { type: 'revoked' }]);
+  expect(nodes.now() - startedAt).toBeLessThan(500);
+  expect(keyCount()).toBe(1);
+  expect(await client.done(stuck!)).toMatchObject({ code: 'outcome_unknown' });
+});
+
 test('a lease with keys in an unavailable partition is renewed, and loses its other keys when it expires', async () => {
   const { nodes, client, kv, home, healthy, leaseWith, stall, keyCount } = await start();
   const [stuck, other] = client.keysIn(healthy, 2) as [string, string];

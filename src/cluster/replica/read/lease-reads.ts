@@ -17,6 +17,9 @@ export interface LeaseTables {
 /** A page of keys fits into one command. */
 export const pageKeysMax = 1000;
 const pageBytesMax = 256 * 1024;
+/** A shared scan passes the keys of the leases in between, live and deleted. These limits keep it cheaper than two. */
+const sharedScanRevisionsMax = 1024;
+const skippedKeysMax = 64;
 
 export async function readLeases(tables: LeaseTables, query: LeaseQuery, logTime: number): Promise<CommandResult> {
   switch (query.type) {
@@ -55,19 +58,36 @@ async function readKeys(
   const page = new KeyPage();
   let locked = { revision: -1, page: new KeyPage() };
   let count = 0;
-  for (const { revision } of recordsOf(tables, ids)) {
-    for await (const { name } of walk(tables, 'attachments', { from: revision, through: revision })) {
-      if (!includeObsolete && !isOwnAttached(tables.state, name, logTime)) continue;
-      if (page.isFull) return { type: 'keys', keys: page.keys, more: true };
-      count += 1;
-      const intent = includeObsolete ? tables.state.transactions().holderOf(lockName(name)) : undefined;
-      if (intent === undefined) page.add(name);
-      else if (intent.revision > locked.revision) locked = { revision: intent.revision, page: new KeyPage() };
-      if (intent?.revision === locked.revision && !locked.page.isFull) locked.page.add(name);
-    }
+  for await (const name of attachedTo(tables, recordsOf(tables, ids))) {
+    if (!includeObsolete && !isOwnAttached(tables.state, name, logTime)) continue;
+    if (page.isFull) return { type: 'keys', keys: page.keys, more: true };
+    count += 1;
+    const intent = includeObsolete ? tables.state.transactions().holderOf(lockName(name)) : undefined;
+    if (intent === undefined) page.add(name);
+    else if (intent.revision > locked.revision) locked = { revision: intent.revision, page: new KeyPage() };
+    if (intent?.revision === locked.revision && !locked.page.isFull) locked.page.add(name);
   }
   const { keys } = page.keys.length > 0 ? page : locked.page;
   return { type: 'keys', keys, more: keys.length < count };
+}
+
+/** Yields the keys of these leases. Those that were granted at about the same time share a scan of the index. */
+async function* attachedTo(tables: LeaseTables, leases: readonly LeaseRecord[]): AsyncGenerator<Uint8Array> {
+  const wanted = new Set(leases.map(({ revision }) => revision));
+  const revisions = [...wanted].sort((one, other) => one - other);
+  let through = -1;
+  for (const from of revisions) {
+    if (from <= through) continue;
+    through = revisions.findLast((revision) => revision - from <= sharedScanRevisionsMax) as number;
+    let skipped = 0;
+    for await (const { at, name } of walk(tables, 'attachments', { from, through })) {
+      if (wanted.has(at)) yield name;
+      else skipped += 1;
+      if (skipped <= skippedKeysMax) continue;
+      through = at;
+      break;
+    }
+  }
 }
 
 /** Whether the key's current value belongs to a lease. */

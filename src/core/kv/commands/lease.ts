@@ -116,7 +116,8 @@ function create(entry: EntryEffects, record: LeaseRecord): CommandResult {
   if (entry.leases.count() >= leaseRecordsMax * entry.limitFactor) {
     return { type: 'rejected', reason: 'too_many_leases' };
   }
-  entry.leases.set(record.id, record);
+  if (isStub(record)) entry.leases.set(record.id, record);
+  else entry.leases.grant(record);
   return { type: 'leases', records: [record] };
 }
 

@@ -13,10 +13,10 @@ import { deadlineOf, timeoutOf, type RequestContext } from '../context.ts';
 import { hasSplitSince, withDescendants, type Layout } from '../layout.ts';
 import { checkCount, checkKey } from '../limits.ts';
 import { isRefusal, refusal, rejections, type Refusal } from '../refusal.ts';
-import { cleanUp } from './cleanup.ts';
 import { Homes } from './homes.ts';
 import { byPartition, LeasePartitions } from './partitions.ts';
 import { revokeAll, type RevokeAllRequest, type RevokedLeases } from './revoke-all.ts';
+import { SharedCleanups } from './shared-cleanups.ts';
 import { Stubs, type Target } from './stubs.ts';
 
 export { formatLeaseId, parseLeaseId, type LeaseId } from '../../../core/kv/leases.ts';
@@ -65,12 +65,14 @@ export class Leases {
   readonly #access: KeyAccess;
   readonly #stubs: Stubs;
   readonly #homes: Homes;
+  readonly #cleanups: SharedCleanups;
 
   constructor(ports: ServicePorts, access: KeyAccess) {
     this.#ports = ports;
     this.#access = access;
     this.#stubs = new Stubs(ports.clock);
     this.#homes = new Homes(ports);
+    this.#cleanups = new SharedCleanups(ports);
   }
 
   /** With `near`, the lease lives in that key's partition and needs no stub there. */
@@ -147,7 +149,7 @@ export class Leases {
     const [record] = ended.records;
     if (record === undefined) return notFound;
     if (record.state !== 'ended') return this.#checkOwner(record.owner, context) ?? notOwner;
-    const failure = await cleanUp(partitions, id.home, [record]);
+    const failure = await this.#cleanups.cleanUp(partitions, record);
     if (failure === undefined) return { type: 'revoked' };
     const detail =
       'The lease has ended, but some of its keys are still being deleted. Repeat the request to wait for them.';

@@ -92,16 +92,20 @@ export class LeasePartitions {
     return this.#send(() => ({ type: 'leases', partition: partition as PartitionId, query, ...whole }), 'keys');
   }
 
-  /** Resolves when another request's work has ended, or after half of the remaining time, to allow a retry. */
-  async waitFor(work: Promise<unknown>): Promise<void> {
+  /**
+   * Resolves with the result of another request's work. Resolves with undefined if that fails, or after `waitMsMax` or
+   * half of the remaining time, to allow a retry.
+   */
+  async waitFor<Result>(work: Promise<Result>, waitMsMax = Infinity): Promise<Result | undefined> {
     const { clock } = this.#ports;
-    const waitMs = Math.max(1, Math.ceil((this.#deadlineAt - clock.monotonicMs()) / 2));
+    const waitMs = Math.max(1, Math.min(waitMsMax, Math.ceil((this.#deadlineAt - clock.monotonicMs()) / 2)));
     let cancel: (() => void) | undefined;
-    await new Promise((resolve) => {
+    const result = await new Promise<Result | undefined>((resolve) => {
       cancel = clock.after(waitMs, () => resolve(undefined));
-      work.then(resolve, resolve);
+      work.then(resolve, () => resolve(undefined));
     });
     cancel?.();
+    return result;
   }
 
   #execute(request: KvRequest): Promise<KvOutcome> {
