@@ -291,7 +291,10 @@ export interface ScanOptions extends CallOptions {
   readonly reverse?: boolean;
   /** Sets `metadata` on each item. Default false. */
   readonly metadata?: boolean;
-  /** Items per request, at most 10,000. Default 1,000 with `keysOnly`; otherwise 100 at first, and more if small. */
+  /**
+   * Items per request, at most 10,000. Default 1,000 with `keysOnly`; otherwise 100 at first, and more if small. Without
+   * it, a long scan also reads one page ahead of a fast consumer.
+   */
   readonly pageSize?: number;
   /**
    * `snapshot` shows one moment across all partitions, or fails with `txn_conflict` if the range keeps changing. It is a

@@ -1,26 +1,21 @@
-/** Fetches the pages of a scan, each when the consumer has finished the previous one. */
-import { isUtf8 } from 'node:buffer';
-import { binaryPageType, decodeBinaryPage, type BinaryItem } from '../../api/binary-page.ts';
-import { formatETag } from '../../api/etag.ts';
-import type { ResponseBody } from '../../api/schemas.ts';
+/** Fetches the pages of a scan. */
+import { performance } from 'node:perf_hooks';
+import { binaryPageType } from '../../api/binary-page.ts';
 import { prefixEnd } from '../../base/bytes.ts';
 import { abortedRefusal } from '../abort.ts';
 import { explainOldNode } from '../calls/old-nodes.ts';
-import { jsonOf } from '../calls/responses.ts';
 import type { Caller, CallLimits, CallResult } from '../calls/caller.ts';
 import { FlotillaError, invalidArgument } from '../flotilla-error.ts';
 import { clientLimits } from '../limits.ts';
 import type { KeyRange } from './key-range.ts';
-import type { ScanEntry, ScanFolder, ScanKey, ScanOptions } from '../options.ts';
+import type { ScanOptions } from '../options.ts';
 import { bytesOf, jsonBytes } from '../calls/request-parts.ts';
-import { contentOf, keyOf, valueOf, withJson } from './values.ts';
+import { decodePage, unexpectedPage, type ReceivedPage, type ScanItem } from './page-items.ts';
 
-type JsonPage = ResponseBody<'scan'>;
-type JsonItem = JsonPage['items'][number];
+export type { ScanItem };
 
 /** Without `after`, which `withoutAfter` has replaced. */
 export type Listing = ScanOptions & KeyRange & { readonly keysOnly?: boolean };
-export type ScanItem = ScanKey | ScanEntry | ScanFolder;
 
 export interface PageRequest {
   readonly limit: number;
@@ -28,18 +23,20 @@ export interface PageRequest {
   readonly mark?: boolean;
 }
 
-export interface FetchedPage {
+export interface FetchedPage extends Pick<ReceivedPage, 'cursor' | 'mark' | 'bytes'> {
   readonly items: readonly ScanItem[];
-  /** The node's cursor. Undefined after the last page. */
-  readonly cursor: string | undefined;
-  readonly mark: string | undefined;
-  /** The size of the response. */
-  readonly bytes: number;
 }
 
 /** Nodes before version 0.4 respond with JSON. */
 const pageHeaders = { Accept: `${binaryPageType}, application/json` };
 
+/** A consumer that takes longer for a page gains little from reading ahead, and would only get older entries. */
+const fastConsumerMsMax = 100;
+
+/**
+ * Requests each page when the consumer has finished the previous one. Without `pageSize`, a long scan with a fast
+ * consumer reads one page ahead, so that the node and the application work at the same time.
+ */
 export async function* scanPages(
   caller: Caller,
   options: Listing,
@@ -50,37 +47,51 @@ export async function* scanPages(
   let mayGrow = options.pageSize === undefined;
   let left = options.limit ?? Infinity;
   let cursor: string | undefined;
+  let isConsumerFast = false;
+  let ahead: Promise<ReceivedPage> | undefined;
+  const request = (): Promise<ReceivedPage> =>
+    requestPage(caller, options, { limit: Math.min(left, pageSize), cursor }, limits);
   while (left > 0) {
-    let page: FetchedPage;
+    let page: ReceivedPage;
     try {
-      page = await fetchPage(caller, options, { limit: Math.min(left, pageSize), cursor }, limits);
+      // A consumer that has become slow may have blocked the event loop until the request timed out.
+      page = await (ahead === undefined ? request() : isConsumerFast ? ahead : ahead.catch(request));
     } catch (error) {
       // The node's `limits.scanKeysMax` may be below the grown size.
       if (pageSize === firstSize || !(error instanceof FlotillaError) || error.code !== 'invalid_request') throw error;
       pageSize = firstSize;
       mayGrow = false;
       continue;
+    } finally {
+      ahead = undefined;
     }
-    const { items } = page;
     cursor = page.cursor;
     // Safety: a second page would show another moment.
-    if (options.consistency === 'snapshot' && cursor !== undefined && items.length < left) {
-      throw snapshotTooLarge(items.length);
+    if (options.consistency === 'snapshot' && cursor !== undefined && page.length < left) {
+      throw snapshotTooLarge(page.length);
     }
-    for (const item of items.slice(0, left)) {
-      if (limits.signal?.aborted === true) throw new FlotillaError(abortedRefusal(limits.signal));
-      yield item;
-    }
-    left -= items.length;
-    if (cursor === undefined) return;
+    const length = Math.min(page.length, left);
+    left -= length;
     if (mayGrow) pageSize = Math.max(firstSize, grownSize(page));
+    if (mayGrow && isConsumerFast && cursor !== undefined && left > 0) {
+      ahead = request();
+      // The consumer may stop before it needs the page.
+      ahead.catch(() => undefined);
+    }
+    const startedAtMs = performance.now();
+    for (let at = 0; at < length; at += 1) {
+      if (limits.signal?.aborted === true) throw new FlotillaError(abortedRefusal(limits.signal));
+      yield page.itemAt(at);
+    }
+    if (cursor === undefined) return;
+    isConsumerFast = performance.now() - startedAtMs <= fastConsumerMsMax;
   }
 }
 
 /** Most of a small page's cost is its request. Doubling bounds what a consumer that stops early has read in vain. */
-function grownSize({ items, bytes }: FetchedPage): number {
+function grownSize({ length, bytes }: ReceivedPage): number {
   const { grownPageSizeMax, grownPageBytesMax } = clientLimits;
-  return Math.min(2 * items.length, grownPageSizeMax, Math.floor((items.length * grownPageBytesMax) / bytes));
+  return Math.min(2 * length, grownPageSizeMax, Math.floor((length * grownPageBytesMax) / bytes));
 }
 
 /** Sends one request. Keys are stored keys. */
@@ -90,6 +101,16 @@ export async function fetchPage(
   request: PageRequest,
   limits: CallLimits,
 ): Promise<FetchedPage> {
+  const { length, itemAt, cursor, mark, bytes } = await requestPage(caller, options, request, limits);
+  return { items: Array.from({ length }, (_, at) => itemAt(at)), cursor, mark, bytes };
+}
+
+async function requestPage(
+  caller: Caller,
+  options: Listing,
+  request: PageRequest,
+  limits: CallLimits,
+): Promise<ReceivedPage> {
   const query = rangeQuery(options);
   query.set('limit', String(request.limit));
   if (request.cursor !== undefined) query.set('cursor', request.cursor);
@@ -100,28 +121,13 @@ export async function fetchPage(
     response = await caller.call({ method: 'GET', path, headers: pageHeaders, prefix: prefixOf(options), ...limits });
   } catch (error) {
     const shorter = withShorterBound(options, error);
-    return shorter === undefined ? explainOldNode(error) : fetchPage(caller, shorter, request, limits);
+    return shorter === undefined ? explainOldNode(error) : requestPage(caller, shorter, request, limits);
   }
-  const { fields: page, entries } = decodePage(response, options);
+  const page = decodePage(response, options);
   if (request.mark === true && page.mark === undefined) {
     throw unexpectedPage('The scan returned no mark. Check that no proxy drops the query parameter "mark".');
   }
-  const items = withFolders(entries, page.prefixes, options);
-  return { items, cursor: page.cursor, mark: page.mark, bytes: response.body.length };
-}
-
-function decodePage(response: CallResult, options: Listing): { fields: Omit<JsonPage, 'items'>; entries: ScanItem[] } {
-  if (response.headers['content-type']?.startsWith(binaryPageType) !== true) {
-    const page = jsonOf(response, 'not_applied') as JsonPage;
-    return { fields: page, entries: page.items.map((item) => entryOf(item, options)) };
-  }
-  const page = decodeBinaryPage(response.body);
-  if (page === undefined) throw unexpectedPage('The page is malformed. Check whether a proxy is modifying responses.');
-  return { fields: page.fields, entries: page.items.map((item) => entryOfBinary(item, options)) };
-}
-
-function unexpectedPage(detail: string): FlotillaError {
-  return new FlotillaError({ code: 'unexpected_answer', detail, outcome: 'not_applied', retryable: false });
+  return page;
 }
 
 export function snapshotTooLarge(items: number): FlotillaError {
@@ -176,45 +182,4 @@ export function checkedPageSize({ pageSize, limit = 1, keysOnly = false, consist
   }
   if (!Number.isInteger(limit) && limit !== Infinity) throw invalidArgument('limit must be an integer.');
   return size;
-}
-
-/** A page lists its keys and its folders separately. This merges them in key order. */
-function withFolders(
-  entries: ScanItem[],
-  prefixes: JsonPage['prefixes'] = [],
-  { reverse = false }: Listing,
-): ScanItem[] {
-  if (prefixes.length === 0) return entries;
-  const folders = prefixes.map(({ prefix, prefixBase64 = '' }): ScanFolder => {
-    return withJson({ ...keyOf(prefix === undefined ? { keyBase64: prefixBase64 } : { key: prefix }), folder: true });
-  });
-  return [...entries, ...folders]
-    .map((item) => ({ item, bytes: Buffer.from(item.key) }))
-    .sort((one, other) => one.bytes.compare(other.bytes) * (reverse ? -1 : 1))
-    .map(({ item }) => item);
-}
-
-function entryOf(item: JsonItem, { keysOnly = false, metadata = false }: Listing): ScanKey | ScanEntry {
-  const { revision, etag, contentType = 'application/octet-stream', ttlMs, leased = false } = item;
-  const expiresAt = item.expiresAt === undefined ? undefined : new Date(item.expiresAt);
-  // Spreading these parts into new objects took a third of the client's time for a listing.
-  const entry: ScanKey = Object.assign(keyOf(item), { revision, etag, expiresAt });
-  if (metadata) Object.assign(entry, { metadata: { contentType, ttlMs, leased } });
-  return withJson(keysOnly ? entry : Object.assign(entry, valueOf(item)));
-}
-
-/** Keys and values are copied, so that an entry does not keep its whole page in memory. */
-function entryOfBinary(item: BinaryItem, { keysOnly = false, metadata = false }: Listing): ScanKey | ScanEntry {
-  const { revision, contentType, ttlMs, leased } = item;
-  const keyText = item.key.toString();
-  // Decoding replaces every invalid sequence with this character.
-  const key = !keyText.includes('\ufffd') || isUtf8(item.key) ? keyText : Buffer.from(item.key);
-  const etag = formatETag(item.generation, revision);
-  const expiresAt = item.expiresAtMs === 0 ? undefined : new Date(item.expiresAtMs);
-  const entry: ScanKey = { key, keyText, revision, etag, expiresAt };
-  if (metadata) {
-    const shown = { contentType: contentType || 'application/octet-stream', ttlMs: ttlMs || undefined, leased };
-    Object.assign(entry, { metadata: shown });
-  }
-  return withJson(keysOnly ? entry : Object.assign(entry, contentOf(Buffer.from(item.value))));
 }

@@ -75,6 +75,11 @@ function charged(bytes: number): number {
   return Math.max(0, bytes - freeBytesPerRequest);
 }
 
+/** The memory needed to return `value` as it is: its bytes, and their copy in the response. */
+export function bytesToCopy(value: Uint8Array): number {
+  return 2 * value.length;
+}
+
 /** The approximate memory needed to return `value` in JSON: its bytes plus their encoding. */
 export function bytesToEncode(value: Uint8Array): number {
   if (!isUtf8(value)) return value.length + Math.ceil((value.length * 4) / 3);

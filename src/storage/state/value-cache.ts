@@ -14,6 +14,9 @@ import { slotHash } from './slot-hash.ts';
 
 /** The index has one slot for this many bytes of the buffer. */
 const bytesPerSlot = 128;
+/** The offsets of a slot's fields. `position` is 0 in an empty slot, and `offset` is the position within the buffer. */
+const Field = { position: 0, revision: 8, offset: 16, group: 20, keyBytes: 24, typeBytes: 26 } as const;
+const slotBytes = 28;
 
 export class ValueCache {
   /** Each entry is the key, the value and the content type. */
@@ -21,24 +24,17 @@ export class ValueCache {
   readonly #entryBytesMax: number;
   /** The next write position. Positions never wrap, so an overwritten entry is recognized by its distance. */
   #end = 1;
-  /** Each slot's position in the ring, or 0 if it is empty. */
-  readonly #positions: Float64Array;
-  readonly #revisions: Float64Array;
-  readonly #groups: Uint32Array;
-  readonly #keyBytes: Uint16Array;
-  readonly #typeBytes: Uint16Array;
+  readonly #slots: number;
+  /** The fields of each slot, side by side, so that a lookup misses the CPU's cache once. */
+  readonly #fields: DataView;
 
   /** `bytesMax` includes keys; 0 disables the cache. An entry above `entryBytesMax` would evict too many. */
   constructor(bytesMax: number, entryBytesMax = 4096) {
-    const slots = 2 * Math.ceil(bytesMax / bytesPerSlot / 2);
+    this.#slots = 2 * Math.ceil(bytesMax / bytesPerSlot / 2);
     // The kernel commits only the pages that are written.
     this.#bytes = Buffer.allocUnsafeSlow(bytesMax);
     this.#entryBytesMax = Math.min(entryBytesMax, bytesMax);
-    this.#positions = new Float64Array(slots);
-    this.#revisions = new Float64Array(slots);
-    this.#groups = new Uint32Array(slots);
-    this.#keyBytes = new Uint16Array(slots);
-    this.#typeBytes = new Uint16Array(slots);
+    this.#fields = new DataView(new ArrayBuffer(this.#slots * slotBytes));
   }
 
   /** The record with this header, with a copy of its value, if cached. `group` is from `HeaderCache.newGroup`. */
@@ -49,10 +45,10 @@ export class ValueCache {
   ): ValueRecord | undefined {
     const slot = this.#find(group, key, revision);
     if (slot < 0) return undefined;
-    const from = ((this.#positions[slot] as number) % this.#bytes.length) + key.length;
+    const from = this.#fields.getUint32(slot + Field.offset) + key.length;
     const value = Buffer.allocUnsafe(valueBytes);
     writeBytes(value, viewOf(this.#bytes, from, from + valueBytes), 0);
-    const typeBytes = this.#typeBytes[slot] as number;
+    const typeBytes = this.#fields.getUint16(slot + Field.typeBytes);
     const typeAt = from + valueBytes;
     const contentType = typeBytes === 0 ? '' : this.#bytes.toString('utf8', typeAt, typeAt + typeBytes);
     return { value, contentType, revision, incarnation, expiresAt };
@@ -75,36 +71,46 @@ export class ValueCache {
     writeBytes(this.#bytes, key, at);
     writeBytes(this.#bytes, value, at + key.length);
     if (typeBytes > 0) this.#bytes.write(contentType, at + key.length + value.length, typeBytes, 'utf8');
-    this.#positions[slot] = this.#end;
-    this.#revisions[slot] = revision;
-    this.#groups[slot] = group;
-    this.#keyBytes[slot] = key.length;
-    this.#typeBytes[slot] = typeBytes;
+    const fields = this.#fields;
+    fields.setFloat64(slot + Field.position, this.#end);
+    fields.setFloat64(slot + Field.revision, revision);
+    fields.setUint32(slot + Field.offset, at);
+    fields.setUint32(slot + Field.group, group);
+    fields.setUint16(slot + Field.keyBytes, key.length);
+    fields.setUint16(slot + Field.typeBytes, typeBytes);
     this.#end += bytes;
   }
 
-  /** The slot that holds this revision of the key, or -1. */
+  /** The slot that holds this revision of the key, or -1. A slot is named by its offset in `#fields`. */
   #find(group: number, key: Uint8Array, revision: number): number {
-    if (this.#positions.length === 0) return -1;
-    const first = this.#slotOf(group, key);
-    if (this.#revisions[first] === revision && this.#holds(first, group, key)) return first;
-    const second = first ^ 1;
-    return this.#revisions[second] === revision && this.#holds(second, group, key) ? second : -1;
+    if (this.#slots === 0) return -1;
+    const first = this.#pairOf(group, key);
+    for (let slot = first; slot <= first + slotBytes; slot += slotBytes) {
+      if (this.#fields.getFloat64(slot + Field.revision) === revision && this.#holds(slot, group, key)) return slot;
+    }
+    return -1;
   }
 
   /** The slot of the key's pair that holds the key already, or else the older one. */
   #slotFor(group: number, key: Uint8Array): number {
-    const first = this.#slotOf(group, key);
-    const second = first ^ 1;
+    const first = this.#pairOf(group, key);
+    const second = first + slotBytes;
     if (this.#holds(first, group, key)) return first;
     if (this.#holds(second, group, key)) return second;
-    return (this.#positions[first] as number) <= (this.#positions[second] as number) ? first : second;
+    return this.#positionOf(first) <= this.#positionOf(second) ? first : second;
   }
 
   #holds(slot: number, group: number, key: Uint8Array): boolean {
-    const position = this.#positions[slot] as number;
-    if (position === 0 || this.#end - position > this.#bytes.length || this.#groups[slot] !== group) return false;
-    return this.#keyBytes[slot] === key.length && this.#hasKey(position % this.#bytes.length, key);
+    const fields = this.#fields;
+    const position = this.#positionOf(slot);
+    if (position === 0 || this.#end - position > this.#bytes.length) return false;
+    if (fields.getUint32(slot + Field.group) !== group || fields.getUint16(slot + Field.keyBytes) !== key.length)
+      return false;
+    return this.#hasKey(fields.getUint32(slot + Field.offset), key);
+  }
+
+  #positionOf(slot: number): number {
+    return this.#fields.getFloat64(slot + Field.position);
   }
 
   #hasKey(at: number, key: Uint8Array): boolean {
@@ -114,7 +120,8 @@ export class ValueCache {
     return true;
   }
 
-  #slotOf(group: number, key: Uint8Array): number {
-    return slotHash(group, key) % this.#positions.length;
+  /** The first slot of the key's pair. */
+  #pairOf(group: number, key: Uint8Array): number {
+    return Math.floor((slotHash(group, key) * this.#slots) / 2 ** 33) * 2 * slotBytes;
   }
 }

@@ -1,5 +1,6 @@
 /** How the client fetches the pages of a scan: in binary form where a node offers it, and in growing sizes. */
-import { afterEach, describe, expect, it } from 'vitest';
+import { performance } from 'node:perf_hooks';
+import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { binaryPageType } from '../../../src/api/binary-page.ts';
 import { connect, type ScanOptions, type Store } from '../../../src/client/connect.ts';
 import { send } from '../../server/http/http-client.ts';
@@ -107,5 +108,71 @@ describe('the pages of a long scan', () => {
 
   it('return to the first size if the node refuses a larger one', async () => {
     expect(await limitsOf({}, { scanKeysMax: 300 })).toEqual([100, 200, 400, 100, 100, 100]);
+  });
+});
+
+describe('reading ahead', () => {
+  /** Four pages of two keys. The clock stands still until the test moves it. */
+  async function start(options: ScanOptions = {}, failsOnce = '') {
+    const clock = { now: performance.now() };
+    const now = vi.spyOn(performance, 'now').mockImplementation(() => clock.now);
+    onTestFinished(() => now.mockRestore());
+    const asked: string[] = [];
+    const { store } = await stubbed(({ url }) => {
+      if (url.pathname !== '/v1/kv') return ok({ count: 0 });
+      const page = url.searchParams.get('cursor') ?? '1';
+      asked.push(page);
+      if (page === failsOnce && asked.indexOf(page) === asked.length - 1) return refusal('forbidden');
+      const items = ['a', 'b'].map((name) => ({ key: page + name, value: 'v', revision: 1, etag: '"1-1"' }));
+      return ok({ items, cursor: page === '4' ? undefined : String(Number(page) + 1) });
+    });
+    const items = store.scan(options)[Symbol.asyncIterator]();
+    /** Two more round trips follow, so a request for a page has arrived if it was sent. */
+    const take = async (count: number): Promise<string> => {
+      const keys: unknown[] = [];
+      while (keys.length < count) keys.push(((await items.next()).value as { key: string } | undefined)?.key);
+      await store.count().then(() => store.count());
+      return keys.join(' ');
+    };
+    return { clock, asked, items, take };
+  }
+
+  it('starts with the second page, stays one page ahead, and yields each key once', async () => {
+    const { asked, take } = await start();
+    expect([await take(2), asked.join()]).toEqual(['1a 1b', '1']);
+    expect(await take(1)).toBe('2a');
+    await expect.poll(() => asked.join()).toBe('1,2,3');
+    expect([await take(6), asked.join()]).toEqual(['2b 3a 3b 4a 4b ', '1,2,3,4']);
+  });
+
+  it.each([{ pageSize: 2 }, { limit: 4 }])('does not happen with %j', async (options) => {
+    const { asked, take } = await start(options);
+    expect([await take(4), asked.join()]).toEqual(['1a 1b 2a 2b', '1,2']);
+  });
+
+  it('does not happen for a slow consumer', async () => {
+    const { clock, asked, take } = await start();
+    await take(1);
+    clock.now += 101;
+    expect([await take(3), asked.join()]).toEqual(['1b 2a 2b', '1,2']);
+  });
+
+  it('reports a failure only when its page is needed', async () => {
+    const { take } = await start({}, '3');
+    expect(await take(4)).toBe('1a 1b 2a 2b');
+    await expect(take(1)).rejects.toMatchObject({ code: 'forbidden' });
+  });
+
+  it('repeats a request that failed while the consumer was slow', async () => {
+    const { clock, take } = await start({}, '3');
+    await take(3);
+    clock.now += 101;
+    expect(await take(3)).toBe('2b 3a 3b');
+  });
+
+  it('drops the failure of a page that is never needed', async () => {
+    const { items, take } = await start({}, '3');
+    await take(3);
+    expect(await items.return?.()).toMatchObject({ done: true });
   });
 });

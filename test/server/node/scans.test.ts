@@ -1,5 +1,5 @@
 /** Scans on whole nodes that meet expired keys in bulk, a stalled transaction's lock, or many other scans. */
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { prefixEnd } from '../../../src/base/bytes.ts';
 import { encodeCommand } from '../../../src/core/kv/command.ts';
 import type { Operation } from '../../../src/core/kv/commands/table.ts';
@@ -53,6 +53,15 @@ function shown(outcome: PageOutcome): string {
   if (outcome.type !== 'page') return outcome.type === 'failed' ? outcome.outcome.type : outcome.code;
   return outcome.items.map(({ key, folder }) => Buffer.from(folder ?? key).toString()).join(' ');
 }
+
+test('a full page takes no further read to learn that more keys follow', async () => {
+  const { nodes, done, page, write } = await start({ limits: { scanPieceKeysMax: 4 } });
+  await write(Array.from({ length: 8 }, (_, number) => put(`{t}${number}`, 'v')));
+  const reads = vi.spyOn(nodes.node('n1').servicePorts()!.backend, 'readShared');
+  expect(await done(page(queryOf('{t}'), 4))).toMatchObject({ items: { length: 4 }, more: true });
+  expect(reads).toHaveBeenCalledOnce();
+  expect(await done(page(queryOf('{t}'), 8))).toMatchObject({ items: { length: 8 }, more: false });
+});
 
 describe('a scan over many expired keys', () => {
   const folding = { delimiter: Buffer.from('/'), prefixBytes: 2 };

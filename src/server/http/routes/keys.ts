@@ -45,7 +45,8 @@ async function serveScan(request: Request<typeof input>): Promise<Reply> {
     if (scan.type === 'refused') return scan;
     return streamLines(request, exchange, call, scan.events);
   }
-  const page = await kv.scanPage({ ...call, mayBeEmpty: true }, context, memory);
+  const isBinary = headers.accept?.includes(binaryPageType) === true;
+  const page = await kv.scanPage({ ...call, mayBeEmpty: true, isBinary }, context, memory);
   if (page.type === 'refused') return page;
   if (page.type === 'failed') return outcomeFailure(page.outcome, 'read', '');
   const items = page.items.filter(({ folder }) => folder === undefined);
@@ -53,7 +54,7 @@ async function serveScan(request: Request<typeof input>): Promise<Reply> {
   const mark = call.marked ? page.mark && formatMark(page.mark) : undefined;
   const fields = { prefixes, cursor: call.cursorAfterPage(page), mark };
   const sent = [...(call.snapshot ? snapshotHeaders : scanHeaders)];
-  if (headers.accept?.includes(binaryPageType) !== true) {
+  if (!isBinary) {
     return json('scan', { items: items.map((item) => itemInJson(request, call, item)), ...fields }, { headers: sent });
   }
   const listed = items.map((item) => binaryItem(request, call, item));

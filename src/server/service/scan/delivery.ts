@@ -5,7 +5,7 @@ import { isMoved, type KvOutcome } from '../../../cluster/routing/requests.ts';
 import type { ServicePorts } from '../backend.ts';
 import { deadlineOf, type RequestContext } from '../context.ts';
 import { hasSplitSince, type Layout } from '../layout.ts';
-import { bytesToEncode, type RequestMemory } from '../memory-budget.ts';
+import { bytesToCopy, bytesToEncode, type RequestMemory } from '../memory-budget.ts';
 import type { Refusal } from '../refusal.ts';
 import { startAfter } from './cursor.ts';
 import { partitionsOf, type Mark } from './mark.ts';
@@ -28,6 +28,8 @@ export interface ScanRequest {
   readonly limit: number | undefined;
   /** The caller handles `Page.passed`, and so a page without items that is not the last. */
   readonly mayBeEmpty?: boolean;
+  /** The values will be sent as they are, and not in JSON. */
+  readonly isBinary?: boolean;
 }
 
 export interface PageRequest extends ScanRequest {
@@ -90,7 +92,8 @@ export async function readPage(
     try {
       const page = await fillPage(ports, request, marker?.observing(source) ?? source, isLate);
       if (page.type === 'page') {
-        const bytes = page.items.reduce((sum, { key, record }) => sum + key.length + bytesToEncode(record.value), 0);
+        const sizeOf = request.isBinary === true ? bytesToCopy : bytesToEncode;
+        const bytes = page.items.reduce((sum, { key, record }) => sum + key.length + sizeOf(record.value), 0);
         if (!memory.maybeReserve(bytes)) return memory.refusal;
         if (marker === undefined) return page;
         return { ...page, mark: marker.markOf(ports, layout, query, page), isOneRead: marker.reads === 1 };
@@ -131,7 +134,9 @@ async function fillPage(
         items.push(item);
       }
       if (progress.hasEnded === true) break;
-      const endsHere = isOutOfTime() || (items.length === limit && progress.passed !== undefined);
+      // A partition that stopped at its limit has seen another key, so a full page needs no further read to find one.
+      const hasMore = progress.passed !== undefined || (progress.isSlow !== true && query.folding === undefined);
+      const endsHere = isOutOfTime() || (items.length === limit && hasMore);
       const page = endsHere ? shortPage() : undefined;
       if (page !== undefined) return page;
     }

@@ -1,0 +1,95 @@
+/** Turns the response to a scan request into the items that the application sees. */
+import { isUtf8 } from 'node:buffer';
+import { binaryPageType, decodeBinaryPage, type BinaryItem } from '../../api/binary-page.ts';
+import { formatETag } from '../../api/etag.ts';
+import type { ResponseBody } from '../../api/schemas.ts';
+import type { CallResult } from '../calls/caller.ts';
+import { jsonOf } from '../calls/responses.ts';
+import { FlotillaError } from '../flotilla-error.ts';
+import type { ScanEntry, ScanFolder, ScanKey, ScanOptions } from '../options.ts';
+import { contentOf, keyOf, valueOf, withJson } from './values.ts';
+
+type JsonPage = ResponseBody<'scan'>;
+type JsonItem = JsonPage['items'][number];
+type Shape = Pick<ScanOptions, 'reverse' | 'metadata'> & { readonly keysOnly?: boolean };
+
+export type ScanItem = ScanKey | ScanEntry | ScanFolder;
+
+/** Items are built on demand, so a scan can request the next page before it does that work. */
+export interface ReceivedPage {
+  readonly length: number;
+  readonly itemAt: (position: number) => ScanItem;
+  /** The node's cursor. Undefined after the last page. */
+  readonly cursor: string | undefined;
+  readonly mark: string | undefined;
+  /** The size of the response. */
+  readonly bytes: number;
+}
+
+export function decodePage(response: CallResult, shape: Shape): ReceivedPage {
+  const { fields, length, entryAt } = decodeEntries(response, shape);
+  const { cursor, mark, prefixes = [] } = fields;
+  const bytes = response.body.length;
+  if (prefixes.length === 0) return { length, itemAt: entryAt, cursor, mark, bytes };
+  const entries = Array.from({ length }, (_, at) => entryAt(at));
+  const items = withFolders(entries, prefixes, shape);
+  return { length: items.length, itemAt: (at) => items[at] as ScanItem, cursor, mark, bytes };
+}
+
+export function unexpectedPage(detail: string): FlotillaError {
+  return new FlotillaError({ code: 'unexpected_answer', detail, outcome: 'not_applied', retryable: false });
+}
+
+function decodeEntries(
+  response: CallResult,
+  shape: Shape,
+): { fields: Omit<JsonPage, 'items'>; length: number; entryAt: (position: number) => ScanItem } {
+  if (response.headers['content-type']?.startsWith(binaryPageType) !== true) {
+    const { items, ...fields } = jsonOf(response, 'not_applied') as JsonPage;
+    return { fields, length: items.length, entryAt: (at) => entryOf(items[at] as JsonItem, shape) };
+  }
+  const page = decodeBinaryPage(response.body);
+  if (page === undefined) throw unexpectedPage('The page is malformed. Check whether a proxy is modifying responses.');
+  const { fields, items } = page;
+  return { fields, length: items.length, entryAt: (at) => entryOfBinary(items[at] as BinaryItem, shape) };
+}
+
+/** A page lists its keys and its folders separately. This merges them in key order. */
+function withFolders(
+  entries: ScanItem[],
+  prefixes: NonNullable<JsonPage['prefixes']>,
+  { reverse = false }: Shape,
+): ScanItem[] {
+  const folders = prefixes.map(({ prefix, prefixBase64 = '' }): ScanFolder => {
+    return withJson({ ...keyOf(prefix === undefined ? { keyBase64: prefixBase64 } : { key: prefix }), folder: true });
+  });
+  return [...entries, ...folders]
+    .map((item) => ({ item, bytes: Buffer.from(item.key) }))
+    .sort((one, other) => one.bytes.compare(other.bytes) * (reverse ? -1 : 1))
+    .map(({ item }) => item);
+}
+
+function entryOf(item: JsonItem, { keysOnly = false, metadata = false }: Shape): ScanKey | ScanEntry {
+  const { revision, etag, contentType = 'application/octet-stream', ttlMs, leased = false } = item;
+  const expiresAt = item.expiresAt === undefined ? undefined : new Date(item.expiresAt);
+  // Spreading these parts into new objects took a third of the client's time for a listing.
+  const entry: ScanKey = Object.assign(keyOf(item), { revision, etag, expiresAt });
+  if (metadata) Object.assign(entry, { metadata: { contentType, ttlMs, leased } });
+  return withJson(keysOnly ? entry : Object.assign(entry, valueOf(item)));
+}
+
+/** Keys and values are copied, so that an entry does not keep its whole page in memory. */
+function entryOfBinary(item: BinaryItem, { keysOnly = false, metadata = false }: Shape): ScanKey | ScanEntry {
+  const { revision, contentType, ttlMs, leased } = item;
+  const keyText = item.key.toString();
+  // Decoding replaces every invalid sequence with this character.
+  const key = !keyText.includes('\ufffd') || isUtf8(item.key) ? keyText : Buffer.from(item.key);
+  const etag = formatETag(item.generation, revision);
+  const expiresAt = item.expiresAtMs === 0 ? undefined : new Date(item.expiresAtMs);
+  const entry: ScanKey = { key, keyText, revision, etag, expiresAt };
+  if (metadata) {
+    const shown = { contentType: contentType || 'application/octet-stream', ttlMs: ttlMs || undefined, leased };
+    Object.assign(entry, { metadata: shown });
+  }
+  return withJson(keysOnly ? entry : Object.assign(entry, contentOf(Buffer.from(item.value))));
+}
