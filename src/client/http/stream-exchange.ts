@@ -6,9 +6,9 @@ import {
   type IncomingHttpHeaders,
   type IncomingMessage,
 } from 'node:http';
-import { clearTimeout, setTimeout } from '../../base/real-timers.ts';
 import { addressOf, usesTls } from './addresses.ts';
-import { Attempt, reasonOf } from './attempt.ts';
+import { Attempt } from './attempt.ts';
+import { BodyReader } from './body-reader.ts';
 import type { NodeResponse, HttpFailure, HttpRequest } from './exchange.ts';
 import { clientLimits } from '../limits.ts';
 
@@ -51,7 +51,7 @@ export function openLines(
       incoming.on('error', () => undefined);
       if (status === 200) {
         attempt.end();
-        const reader = new LineReader(outgoing, incoming);
+        const reader = new BodyReader(outgoing, incoming);
         return resolve({
           type: 'stream',
           status,
@@ -97,66 +97,4 @@ async function readBody(incoming: IncomingMessage): Promise<Buffer> {
     chunks.push(chunk);
   }
   return Buffer.concat(chunks);
-}
-
-const lineEnd = 0x0a;
-
-class LineReader {
-  readonly #outgoing: ClientRequest;
-  readonly #incoming: IncomingMessage;
-  broken: string | undefined;
-
-  constructor(outgoing: ClientRequest, incoming: IncomingMessage) {
-    this.#outgoing = outgoing;
-    this.#incoming = incoming;
-  }
-
-  async *lines(): AsyncGenerator<string, void, undefined> {
-    const chunks = this.#incoming[Symbol.asyncIterator]() as AsyncIterator<Buffer, undefined>;
-    // The chunks of the current line. Joining them at every chunk would copy a long line repeatedly.
-    let partial: Buffer[] = [];
-    let partialBytes = 0;
-    try {
-      while (partialBytes <= clientLimits.watchLineBytesMax) {
-        const chunk = await this.#next(chunks, clientLimits.watchSilenceMs);
-        if (chunk === undefined) return;
-        let from = 0;
-        for (let end = chunk.indexOf(lineEnd); end !== -1; end = chunk.indexOf(lineEnd, from)) {
-          const line = Buffer.concat([...partial, chunk.subarray(from, end)]);
-          [partial, partialBytes, from] = [[], 0, end + 1];
-          yield line.toString();
-        }
-        partial.push(chunk.subarray(from));
-        partialBytes += chunk.length - from;
-      }
-      this.broken = 'response line too long';
-    } finally {
-      this.#outgoing.destroy();
-    }
-  }
-
-  async *chunks(silenceMs: number): AsyncGenerator<Buffer, void, undefined> {
-    const chunks = this.#incoming[Symbol.asyncIterator]() as AsyncIterator<Buffer, undefined>;
-    try {
-      for (let chunk; (chunk = await this.#next(chunks, silenceMs)) !== undefined;) yield chunk;
-    } finally {
-      this.#outgoing.destroy();
-    }
-  }
-
-  /** Returns undefined at the end. The timer runs only during a read, so a slow consumer causes no timeout. */
-  async #next(chunks: AsyncIterator<Buffer, undefined>, silenceMs: number): Promise<Buffer | undefined> {
-    const timer = setTimeout(
-      () => this.#incoming.destroy(new Error(`no data received for ${silenceMs} ms`)),
-      silenceMs,
-    );
-    try {
-      return (await chunks.next()).value;
-    } catch (error) {
-      this.broken = reasonOf(error as Error);
-      return undefined;
-    } finally {
-      clearTimeout(timer);
-    }
-  }
 }

@@ -232,7 +232,7 @@ export class ResumableStream {
         return undefined;
       }
       // Safety: if `initial` was lost on the way, the listing must not be skipped silently.
-      const skipsListing = this.#isListing() && line.event !== 'synced' && !isListingCursor(line.cursor ?? '');
+      const skipsListing = lists && this.#isListing() && line.event !== 'synced' && !isListingCursor(line.cursor ?? '');
       if (skipsListing && line.cursor !== undefined) throw new FlotillaError(invalidStream(node, 200));
       count += 1;
       if (lists && count === 2) onStarted();

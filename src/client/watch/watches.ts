@@ -133,7 +133,11 @@ function requestOf({ prefix, key, from, initial = false }: Options, limits: Limi
 function eventOf({ event: type, cursor = '', data }: WatchLine): WatchEvent | undefined {
   if (type === 'bookmark' || type === 'synced') return { type, cursor };
   if (type !== 'put' && type !== 'delete' && type !== 'expire') return undefined;
-  const { revision, etag, partition, contentType = 'application/octet-stream', ...change } = data as JsonChange;
-  const fields = { ...keyOf(change), revision, etag, partition, cursor };
-  return withJson(type === 'put' ? { type, ...fields, ...valueOf(change), contentType } : { type, ...fields });
+  const change = data as JsonChange;
+  const { revision, etag, partition, contentType = 'application/octet-stream' } = change;
+  // Field by field, because spreading the parts is several times slower.
+  const { key, keyText } = keyOf(change);
+  if (type !== 'put') return withJson({ type, key, keyText, revision, etag, partition, cursor });
+  const { value, text, json } = valueOf(change);
+  return withJson({ type, key, keyText, revision, etag, partition, cursor, value, text, json, contentType });
 }

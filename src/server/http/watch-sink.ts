@@ -26,12 +26,13 @@ export const asEvents: Format = {
 };
 
 export const asLines: Format = {
-  head: (event, cursor) => `${JSON.stringify({ event, cursor }).slice(0, -1)},"data":`,
+  // Neither an event's name nor a cursor needs escaping.
+  head: (event, cursor) => `{"event":"${event}",${cursor === undefined ? '' : `"cursor":"${cursor}",`}"data":`,
   tail: '}\n',
   withoutData: (event, cursor) => `${JSON.stringify({ event, cursor })}\n`,
 };
 
-/** A value of this size is encoded once for all connections that are sending it. */
+/** A value of this size is held once for all connections that are sending it. */
 const sharedValueBytesMin = 4096;
 
 interface BodyUse {
@@ -44,6 +45,15 @@ export class SharedBodies {
   readonly #bodies = new Map<string, { readonly body: Buffer; users: number }>();
   /** Outlasts a flush for as long as the change is in memory, for watchers that get it one after another. */
   readonly #byChange = new WeakMap<Change, Buffer>();
+
+  readonly #texts = new WeakMap<Change, string>();
+
+  /** A small change, which each connection copies. */
+  text(change: Change, partition: number): string {
+    let text = this.#texts.get(change);
+    if (text === undefined) this.#texts.set(change, (text = changeInJson(change, partition)));
+    return text;
+  }
 
   /** A key's version identifies its value, so live events, catch-up reads and listings all find the same body. */
   use(put: Change, partition: number): BodyUse {
@@ -84,7 +94,7 @@ export function sinkOf({ exchange, stream, format, bodies, problemOf }: SinkOpti
       if (stream.gone) return;
       const head = format.head(change.type, cursor);
       if (change.type !== 'put' || change.value.length < sharedValueBytesMin) {
-        return stream.send(head + changeInJson(change, partition) + format.tail);
+        return stream.send(head + bodies.text(change, partition) + format.tail);
       }
       const use = bodies.use(change, partition);
       unflushed.add(use);
