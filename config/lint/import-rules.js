@@ -67,7 +67,7 @@ const nodeParts = ['storage', 'network/transport', 'cluster', 'cluster/snapshot'
 
 /** @type {Record<string, Module>} */
 const modules = {
-  base: { values: [], packages: ['node:', 'pino'] },
+  base: { values: [], packages: ['node:', 'pino', '@node-rs/crc32'] },
 
   'core/raft': { values: pure },
   'core/kv': { values: ['base/key-hash', ...pure] },

@@ -32,6 +32,9 @@ export interface ConnectionEnd {
 
 export type SendResult = 'queued' | 'queue_full' | 'too_large' | 'closed';
 
+/** For the large frames of all connections, which are needed only until they are decoded or written. */
+const spare = new FrameMemory(2 * 1024 * 1024);
+
 export class Connection {
   readonly socket: Socket;
   readonly #config: TransportConfig;
@@ -47,8 +50,8 @@ export class Connection {
   constructor(open: (onBytes: OnBytes) => Socket, config: TransportConfig, handlers: ConnectionHandlers) {
     this.#config = config;
     this.#handlers = handlers;
-    this.#inbox = new FrameInbox(config.helloBytesMax);
-    this.#outbox = new FrameOutbox(Math.min(config.coalesceBytesMax, config.frameBytesMax));
+    this.#inbox = new FrameInbox(config.helloBytesMax, spare);
+    this.#outbox = new FrameOutbox(Math.min(config.coalesceBytesMax, config.frameBytesMax), spare);
     const socket = open((bytes) => this.#receive(bytes));
     this.socket = socket;
     socket.setNoDelay(true);
@@ -142,11 +145,11 @@ export class Connection {
     if (this.#outbox.bytes === 0 || this.#phase === 'closed') return false;
     const chunks = this.#outbox.take();
     if (chunks.length === 1) {
-      this.socket.write(chunks[0] as Buffer);
+      this.#write(chunks[0] as Buffer);
       return true;
     }
     this.socket.cork();
-    for (const chunk of chunks) this.socket.write(chunk);
+    for (const chunk of chunks) this.#write(chunk);
     this.socket.uncork();
     return true;
   }
@@ -189,6 +192,11 @@ export class Connection {
     this.#fail('closed', reason);
   }
 
+  #write(chunk: Buffer): void {
+    if (spare.owns(chunk)) this.socket.write(chunk, () => spare.giveBack(chunk));
+    else this.socket.write(chunk);
+  }
+
   #fail(kind: ConnectionEnd['kind'], reason: string): void {
     this.#finish({ kind, reason }, () => this.socket.destroy());
   }
@@ -229,6 +237,8 @@ export class Connection {
       this.#handlers.onFrame(next.frame, next.body);
       // Only requests keep references to their body.
       if (next.frame.type !== 'request') this.giveBack(next.body);
+      // Without `lendPayloads`, a decoded frame has copies of its bytes, because the socket reuses its chunks too.
+      spare.giveBack(next.body);
       if (this.#phase !== 'established') return;
     }
   }

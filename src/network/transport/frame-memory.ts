@@ -27,6 +27,10 @@ export class FrameMemory {
     return Buffer.from(memory, 0, length);
   }
 
+  owns({ buffer }: Buffer): boolean {
+    return this.#own.has(buffer);
+  }
+
   /** The caller must not use the buffer afterwards. Ignores one that is not from this pool or was already returned. */
   giveBack({ buffer }: Buffer): void {
     if (!this.#own.has(buffer) || this.#spare.includes(buffer)) return;

@@ -3,7 +3,7 @@
  * frame that spans chunks is copied once, into a new or pooled buffer.
  */
 import { readU32, viewOf, writeBytes } from '../../base/bytes.ts';
-import { crc32 } from 'node:zlib';
+import { crc32 } from '../../base/checksum.ts';
 import { assert } from '../../base/assert.ts';
 import type { FrameMemory } from './frame-memory.ts';
 import { frameHeaderBytes, WireError } from './wire.ts';
@@ -15,6 +15,7 @@ export class FrameInbox {
   bodyBytesMax: number;
   /** If set, every frame is copied into a buffer from this pool, so that it can outlive its chunk. */
   memory: FrameMemory | undefined;
+  readonly #spare: FrameMemory | undefined;
   #chunk: Buffer = nothing;
   #at = 0;
   /** Assembles the header, which may be split across chunks. */
@@ -25,8 +26,10 @@ export class FrameInbox {
   #bodyFilled = 0;
   #crc = 0;
 
-  constructor(bodyBytesMax: number) {
+  /** Without `memory`, a frame that spans chunks is copied into a buffer from `spare`. */
+  constructor(bodyBytesMax: number, spare?: FrameMemory) {
     this.bodyBytesMax = bodyBytesMax;
+    this.#spare = spare;
   }
 
   /** Call it only after `next` has returned undefined. `chunk` is in use until `next` returns undefined again. */
@@ -38,7 +41,7 @@ export class FrameInbox {
 
   /**
    * Returns the next frame's type and payload with a verified checksum, or undefined if more bytes are needed. The
-   * result is a view of the chunk, or a buffer that stays intact until it is returned to `memory`. Throws a WireError,
+   * result is a view of the chunk, or a buffer that stays intact until it is returned to its pool. Throws a WireError,
    * after which the stream is unusable.
    */
   next(): Buffer | undefined {
@@ -54,7 +57,7 @@ export class FrameInbox {
         const body = viewOf(this.#chunk, this.#at, (this.#at += length));
         return this.#verified(body);
       }
-      this.#body = this.memory?.lend(length) ?? Buffer.allocUnsafeSlow(length);
+      this.#body = (this.memory ?? this.#spare)?.lend(length) ?? Buffer.allocUnsafeSlow(length);
       this.#bodyFilled = 0;
     }
     this.#bodyFilled += this.#copyTo(this.#body, this.#bodyFilled);

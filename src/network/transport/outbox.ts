@@ -1,12 +1,13 @@
 /**
  * The encoded frames that wait to be written to one connection. Frames are built in pages. Raft messages share the open
  * frame while they fit, and otherwise start a new page. A body is copied once, into the page that the socket writes
- * from. Pages are never reused, so a write in flight cannot be overwritten. A frame's tail is not copied: the socket
- * writes it from the caller's memory.
+ * from. Ordinary pages are never reused, so a write in flight cannot be overwritten. A larger frame has a page to itself,
+ * which may come from a pool. A frame's tail is not copied: the socket writes it from the caller's memory.
  */
 import { asBuffer, viewOf } from '../../base/bytes.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
 import type { PeerMessage } from '../../core/ports/transport.ts';
+import type { FrameMemory } from './frame-memory.ts';
 import { encodeMessage } from './messages.ts';
 import { frameOverheadBytes, FrameType, sealFrame } from './wire.ts';
 
@@ -14,6 +15,7 @@ const nothing = Buffer.alloc(0);
 
 export class FrameOutbox {
   readonly #pageBytes: number;
+  readonly #spare: FrameMemory | undefined;
   #page: Buffer = nothing;
   /** The start of the page's bytes that have not been taken yet. */
   #from = 0;
@@ -23,8 +25,10 @@ export class FrameOutbox {
   #chunks: Buffer[] = [];
   #bytes = 0;
 
-  constructor(pageBytes: number) {
+  /** The caller gives each chunk back to `spare` once it is written. */
+  constructor(pageBytes: number, spare?: FrameMemory) {
     this.#pageBytes = pageBytes;
+    this.#spare = spare;
   }
 
   get bytes(): number {
@@ -74,7 +78,8 @@ export class FrameOutbox {
     this.#closeFrame();
     if (this.#end + length <= this.#page.length) return;
     this.#cut();
-    this.#page = Buffer.allocUnsafeSlow(Math.max(length, this.#pageBytes));
+    const lent = length > this.#pageBytes ? this.#spare?.lend(length) : undefined;
+    this.#page = lent ?? Buffer.allocUnsafeSlow(Math.max(length, this.#pageBytes));
     this.#from = 0;
     this.#end = 0;
   }

@@ -3,7 +3,7 @@
  *
  *     u32 length | u32 crc32 of the next `length` bytes | u8 type | payload (length - 1 bytes)
  */
-import { crc32 } from 'node:zlib';
+import { crc32 } from '../../base/checksum.ts';
 import { readU16, readU32, readU64, viewOf, writeBytes, writeU32 } from '../../base/bytes.ts';
 
 /** These numbers are sent, so they must never change. */

@@ -6,6 +6,7 @@
  */
 import { hash } from 'node:crypto';
 import { parseSessionKey } from '../../api/session-keys.ts';
+import { viewOf } from '../../base/bytes.ts';
 import { commandHeaderBytes, encodeCommand } from '../../core/kv/command.ts';
 import { dedupDigestBytes } from '../../core/kv/idempotency.ts';
 import { anyOperation, type Operation } from '../../core/kv/commands/table.ts';
@@ -47,9 +48,14 @@ export function withMarks(dedup: Dedup, marks: readonly string[]): Dedup {
   return { name: dedup.name, digest: hash('sha256', content, 'buffer').subarray(0, dedupDigestBytes) };
 }
 
+/** An operation is encoded only to be hashed. New buffers for large ones would cause full garbage collections. */
+const scratch = Buffer.allocUnsafeSlow(256 * 1024);
+
+/** Valid until the next call. */
 function bytesOf(request: Operation | TransactionCommand): Buffer {
   if (request.type === 'transaction') return encodeCommand(request).subarray(commandHeaderBytes);
-  const bytes = Buffer.allocUnsafe(anyOperation.bytes(request));
+  const length = anyOperation.bytes(request);
+  const bytes = length <= scratch.length ? viewOf(scratch, 0, length) : Buffer.allocUnsafe(length);
   anyOperation.write(bytes, 0, request);
   return bytes;
 }

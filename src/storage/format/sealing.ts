@@ -3,7 +3,7 @@
  * The checksum detects a flipped bit, and also a record that appears under another key or group. It comes last so that
  * the bytes it covers are contiguous and take one `crc32` call.
  */
-import { crc32 } from 'node:zlib';
+import { crc32 } from '../../base/checksum.ts';
 import { readU32, readU64, type Scratch, viewOf, writeBytes, writeU32, writeU64 } from '../../base/bytes.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
 import type { TimePosition } from '../../core/ports/storage.ts';

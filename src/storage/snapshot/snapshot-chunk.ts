@@ -13,7 +13,7 @@
  * Keys are relative to their area. Each value keeps its own checksum, computed as if the record were in area 0,
  * whichever areas the two nodes use. Sender and receiver therefore both verify every record.
  */
-import { crc32 } from 'node:zlib';
+import { crc32 } from '../../base/checksum.ts';
 import { assert } from '../../base/assert.ts';
 import type { Scratch } from '../../base/bytes.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';

@@ -12,7 +12,7 @@
  *
  * Each segment has a random salt, so neither a recycled file's old content nor a client's value passes for a frame.
  */
-import { crc32 } from 'node:zlib';
+import { crc32 } from '../../base/checksum.ts';
 import { readU32, readU64, viewOf, writeU32, writeU64 } from '../../base/bytes.ts';
 
 /** The disk's write unit. Direct I/O needs buffer addresses, offsets and lengths that are multiples of it. */

@@ -125,6 +125,18 @@ describe('sending', () => {
     expect(raft).toEqual([500]);
   });
 
+  it('keeps large entries intact, although their frames share buffers and some wait in the socket', async () => {
+    const [a] = await bed.startPair();
+    const bodies = Array.from({ length: 60 }, (_, at) => Buffer.alloc(200_000 + at, at));
+    for (const [at, body] of bodies.entries()) {
+      a.send(nodeB, group, append(1, [body]));
+      a.flush();
+      if (at % 30 === 29) await until('delivery', () => bed.witnessB.messages.length > at);
+    }
+    const received = bed.witnessB.messages.flatMap(({ message }) => ('entries' in message ? message.entries : []));
+    expect(received.map(({ body }, at) => bodies[at]?.equals(body))).toEqual(bodies.map(() => true));
+  });
+
   it('drops and counts a message too large for a frame, and still sends the others', async () => {
     const config = { ...quickConfig, frameBytesMax: 1000 };
     const [a] = await bed.startPair({ config }, { config });

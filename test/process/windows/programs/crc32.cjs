@@ -5,6 +5,8 @@ const table = Int32Array.from({ length: 256 }, (_, byte) => {
   return crc;
 });
 
+exports.crc32 = require('node:zlib').crc32;
+
 exports.crc32c = (bytes, initial = 0) => {
   let crc = ~initial;
   for (let at = 0; at < bytes.length; at += 1) crc = table[(crc ^ bytes[at]) & 0xff] ^ (crc >>> 8);
