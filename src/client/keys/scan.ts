@@ -2,7 +2,7 @@
 import { performance } from 'node:perf_hooks';
 import { binaryPageType } from '../../api/binary-page.ts';
 import { prefixEnd } from '../../base/bytes.ts';
-import { abortedRefusal } from '../abort.ts';
+import { abortedRefusal, onAbort } from '../abort.ts';
 import { explainOldNode } from '../calls/old-nodes.ts';
 import type { Caller, CallLimits, CallResult } from '../calls/caller.ts';
 import { FlotillaError, invalidArgument } from '../flotilla-error.ts';
@@ -48,44 +48,61 @@ export async function* scanPages(
   let left = options.limit ?? Infinity;
   let cursor: string | undefined;
   let isConsumerFast = false;
-  let ahead: Promise<ReceivedPage> | undefined;
-  const request = (): Promise<ReceivedPage> =>
-    requestPage(caller, options, { limit: Math.min(left, pageSize), cursor }, limits);
-  while (left > 0) {
-    let page: ReceivedPage;
-    try {
-      // A consumer that has become slow may have blocked the event loop until the request timed out.
-      page = await (ahead === undefined ? request() : isConsumerFast ? ahead : ahead.catch(request));
-    } catch (error) {
-      // The node's `limits.scanKeysMax` may be below the grown size.
-      if (pageSize === firstSize || !(error instanceof FlotillaError) || error.code !== 'invalid_request') throw error;
-      pageSize = firstSize;
-      mayGrow = false;
-      continue;
-    } finally {
-      ahead = undefined;
+  let ahead: PageAhead | undefined;
+  const request = (within = limits): Promise<ReceivedPage> =>
+    requestPage(caller, options, { limit: Math.min(left, pageSize), cursor }, within);
+  try {
+    while (left > 0) {
+      let page: ReceivedPage;
+      try {
+        // A consumer that has become slow may have blocked the event loop until the request timed out.
+        page = await ((isConsumerFast ? ahead?.page : ahead?.page.catch(() => request())) ?? request());
+      } catch (error) {
+        // The node's `limits.scanKeysMax` may be below the grown size.
+        if (pageSize === firstSize || !(error instanceof FlotillaError) || error.code !== 'invalid_request')
+          throw error;
+        pageSize = firstSize;
+        mayGrow = false;
+        continue;
+      } finally {
+        ahead = undefined;
+      }
+      cursor = page.cursor;
+      // Safety: a second page would show another moment.
+      if (options.consistency === 'snapshot' && cursor !== undefined && page.length < left) {
+        throw snapshotTooLarge(page.length);
+      }
+      const length = Math.min(page.length, left);
+      left -= length;
+      if (mayGrow) pageSize = Math.max(firstSize, grownSize(page));
+      if (mayGrow && isConsumerFast && cursor !== undefined && left > 0) ahead = readAhead(request, limits);
+      const startedAtMs = performance.now();
+      for (let at = 0; at < length; at += 1) {
+        if (limits.signal?.aborted === true) throw new FlotillaError(abortedRefusal(limits.signal));
+        yield page.itemAt(at);
+      }
+      if (cursor === undefined) return;
+      isConsumerFast = performance.now() - startedAtMs <= fastConsumerMsMax;
     }
-    cursor = page.cursor;
-    // Safety: a second page would show another moment.
-    if (options.consistency === 'snapshot' && cursor !== undefined && page.length < left) {
-      throw snapshotTooLarge(page.length);
-    }
-    const length = Math.min(page.length, left);
-    left -= length;
-    if (mayGrow) pageSize = Math.max(firstSize, grownSize(page));
-    if (mayGrow && isConsumerFast && cursor !== undefined && left > 0) {
-      ahead = request();
-      // The consumer may stop before it needs the page.
-      ahead.catch(() => undefined);
-    }
-    const startedAtMs = performance.now();
-    for (let at = 0; at < length; at += 1) {
-      if (limits.signal?.aborted === true) throw new FlotillaError(abortedRefusal(limits.signal));
-      yield page.itemAt(at);
-    }
-    if (cursor === undefined) return;
-    isConsumerFast = performance.now() - startedAtMs <= fastConsumerMsMax;
+  } finally {
+    ahead?.stop.abort();
   }
+}
+
+/** A page that the consumer may never need. Its failure is then ignored, and `stop` ends its retries. */
+interface PageAhead {
+  readonly page: Promise<ReceivedPage>;
+  readonly stop: AbortController;
+}
+
+function readAhead(request: (limits: CallLimits) => Promise<ReceivedPage>, limits: CallLimits): PageAhead {
+  const { signal } = limits;
+  const stop = new AbortController();
+  if (signal?.aborted === true) stop.abort(signal.reason);
+  const stopListening = signal && onAbort(signal, () => stop.abort(signal.reason));
+  const page = request({ ...limits, signal: stop.signal });
+  void page.catch(() => undefined).then(stopListening);
+  return { page, stop };
 }
 
 /** Most of a small page's cost is its request. Doubling bounds what a consumer that stops early has read in vain. */

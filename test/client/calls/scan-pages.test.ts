@@ -2,6 +2,7 @@
 import { performance } from 'node:perf_hooks';
 import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { binaryPageType } from '../../../src/api/binary-page.ts';
+import { Caller } from '../../../src/client/calls/caller.ts';
 import { connect, type ScanOptions, type Store } from '../../../src/client/connect.ts';
 import { send } from '../../server/http/http-client.ts';
 import { startFront } from '../../server/http/start-front.ts';
@@ -168,6 +169,18 @@ describe('reading ahead', () => {
     await take(3);
     clock.now += 101;
     expect(await take(3)).toBe('2b 3a 3b');
+  });
+
+  it.each(['break', 'abort'])('is given up after a %s', async (end) => {
+    const calls = vi.spyOn(Caller.prototype, 'call');
+    onTestFinished(() => calls.mockRestore());
+    const controller = new AbortController();
+    const { items } = await start({ signal: controller.signal });
+    for (let count = 0; count < 3; count += 1) await items.next();
+    const ahead: unknown = calls.mock.results.at(-1)?.value;
+    if (end === 'abort') controller.abort();
+    else await items.return?.();
+    await expect(ahead).rejects.toMatchObject({ code: 'aborted' });
   });
 
   it('drops the failure of a page that is never needed', async () => {
