@@ -95,9 +95,10 @@ it("runs Express only for a request that needs it, even if the package's files a
     process.env = new Proxy(process.env, { get: (env, name) => (name === 'NO_DEPRECATION' && note(), env[name]) });`);
   const application = await startShared(scratchDirectory(), { cwd, env });
   await application.ask(`{ for (let n = 0; n < 50; n += 1) await store.set('key', String(await store.has('key'))); }`);
+  expect(await application.ask(`(await store.leases.grant({ ttl: '1m' })).ttlMs`)).toBe(60_000);
   expect(fs.existsSync(loaded)).toBe(false);
   fs.rmSync(join(cwd, 'dist'), { recursive: true });
-  expect(await application.ask(`(await store.leases.grant({ ttl: '1m' })).ttlMs`)).toBe(60_000);
+  expect(await application.ask(`typeof (await store.watchCursor())`)).toBe('string');
   expect(fs.existsSync(loaded)).toBe(true);
 });
 
