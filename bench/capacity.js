@@ -1,7 +1,7 @@
 /**
  * Measures how one node's speed and memory change as its data grows.
  *
- *   npm run bench -- capacity [--gigabytes 1,3,10] [--value-bytes 4000] [--seconds 30] [--connections 32]
+ *   npm run bench -- capacity [--gigabytes 1,10] [--value-bytes 4000] [--seconds 30] [--connections 32]
  *       [--partitions 12] [--write-buffer-mib 24] [--settings JSON] [--out FILE]
  *       [--cold [--nodes 3] [--data-root DIR]]
  *
@@ -36,7 +36,7 @@ const refusedPauseMs = 20;
 
 export async function capacity(args) {
   const flags = parseFlags(args, {
-    gigabytes: '1,3,10',
+    gigabytes: '1,10',
     'value-bytes': 4000,
     seconds: 30,
     connections: 32,

@@ -1,7 +1,7 @@
 /**
  * Compares the client library on three Flotilla nodes with the npm package etcd3 on three etcd nodes.
  *
- *   npm run bench -- client [--cases set:1,set:256,get:1,get:256,set:16:16384] [--targets flotilla,etcd3,secure]
+ *   npm run bench -- client [--cases set:256,get:256] [--targets auto,flotilla,secure,etcd3]
  *       [--seconds 5] [--turns 3] [--warm-up 25] [--keys 10000] [--settings JSON] [--out FILE]
  *
  * A case is OPERATION:CALLERS[:VALUE_BYTES], with 256-byte values by default. The targets are:
@@ -24,7 +24,7 @@ import { barChart } from './lib/charts.js';
 import { Helper } from './lib/helper.js';
 import { cpuSeconds, peakMemoryMiB, waitAtRest } from './lib/processes.js';
 import { Bars, median, parseFlags, Table, writeReport } from './lib/report.js';
-import { etcdAvailable, startEtcd } from './lib/targets.js';
+import { etcdAvailable, etcdVersion, startEtcd } from './lib/targets.js';
 
 const valueBytesDefault = 256;
 /** The least throughput with TLS and a token, as a ratio to plaintext. */
@@ -68,8 +68,8 @@ const targets = {
 
 export async function client(args) {
   const flags = parseFlags(args, {
-    cases: 'set:1,set:256,get:1,get:256,set:16:16384',
-    targets: 'flotilla,etcd3,secure',
+    cases: 'set:256,get:256',
+    targets: 'auto,flotilla,secure,etcd3',
     seconds: 5,
     turns: 3,
     'warm-up': 25,
@@ -93,7 +93,11 @@ export async function client(args) {
     const medians = mediansOf(runs);
     printMedians(medians);
     const summary = checkGoals(runs, medians);
-    writeReport(flags, { runs, medians, summary: summary.results }, pageOf(medians));
+    writeReport(
+      flags,
+      { etcd: started.has('etcd') ? etcdVersion() : undefined, runs, medians, summary: summary.results },
+      pageOf(medians),
+    );
     if (!summary.kept) process.exitCode = 1;
   } finally {
     for (const contender of contenders) await contender.stop();

@@ -1,7 +1,7 @@
 /**
  * Compares put and linearizable get performance of three Flotilla nodes and three etcd nodes.
  *
- *   npm run bench -- compare [--peer etcd|etcd-grpc|none] [--ways leader,forward,express] [--seconds 60]
+ *   npm run bench -- compare [--peer etcd|etcd-grpc|none] [--ways leader,forward,express] [--seconds 20]
  *       [--connections 64] [--turns 2] [--keys 100000] [--value-bytes 256] [--operations put,get,batch]
  *       [--batch-size 100] [--partitions 12] [--settings JSON] [--generator wrk|autocannon]
  *       [--grpc-benchmark PROGRAM] [--out FILE]
@@ -20,7 +20,7 @@ import { barChart, readable } from './lib/charts.js';
 import { grpcBenchmarkAvailable, runGrpcBenchmark } from './lib/grpc.js';
 import { measure, InvalidRun } from './lib/measure.js';
 import { Bars, median, parseFlags, randomText, Table, writeReport } from './lib/report.js';
-import { etcdAvailable, startEtcd, startFlotilla } from './lib/targets.js';
+import { etcdAvailable, etcdVersion, startEtcd, startFlotilla } from './lib/targets.js';
 import { chooseGenerator } from './lib/wrk.js';
 
 const figures = ['perSecond', 'p50Ms', 'p99Ms', 'cpuMicrosPerOperation', 'peakMemoryMiB'];
@@ -40,7 +40,7 @@ export async function compare(args) {
   const flags = parseFlags(args, {
     peer: 'if there',
     ways: 'leader',
-    seconds: 60,
+    seconds: 20,
     connections: '64',
     turns: 2,
     keys: 100_000,
@@ -95,7 +95,8 @@ export async function compare(args) {
     const summary = new Bars();
     checkRatios(ratios, flags.peer === 'etcd-grpc' ? bars.grpc : bars.http, summary);
     checkBatches(cases, summary);
-    writeReport(flags, { runs, ratios, summary: summary.results }, pageOf(cases));
+    const etcd = wantsEtcd(flags) ? etcdVersion() : undefined;
+    writeReport(flags, { etcd, runs, ratios, summary: summary.results }, pageOf(cases));
     if (!summary.kept) process.exitCode = 1;
   } finally {
     for (const target of started) await target.close();

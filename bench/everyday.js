@@ -4,8 +4,9 @@
  *   npm run bench -- everyday [--rows NAME,NAME] [--targets flotilla,etcd3] [--leaders auto,together,spread]
  *       [--seconds 3] [--turns 3] [--warm-up 10] [--keys 20000] [--partitions 12] [--out FILE]
  *
- * The rows are get, set, mixed, watch, atomic, list-10, list-100, transaction, transaction-32, lock, set-large,
- * list-10-tables, list-100-tables, get-120, list-10-120 and set-at-start.
+ * The rows are get, set, mixed, watch, atomic, list-10, list-100, transaction, transaction-32, lock, set-large and
+ * set-at-start. Four more run only if --rows names them: list-10-tables and list-100-tables, after 64 MiB of other
+ * writes have moved the keys into table files, and get-120 and list-10-120, with 120 partitions.
  *
  * Each target has three nodes, and a client in a process of its own. Flotilla runs once for each value of --leaders,
  * which sets placement.leaders, or with auto bootstrap.partitions; all other settings are the defaults. etcd3 talks to
@@ -37,11 +38,29 @@ export const rows = {
   'transaction-32': { title: 'two-key transaction', operation: 'swap', callers: 32, goal: 1.3 },
   lock: { title: 'lock and release', operation: 'lock', callers: 1, goal: 1 },
   'set-large': { title: 'set of 16 KiB', operation: 'setLarge', callers: 16, goal: 1.3 },
-  'list-10-tables': { title: 'list 10 keys in table files', operation: 'list10', callers: 1, setup: 'fill' },
-  'list-100-tables': { title: 'list 100 keys in table files', operation: 'list100', callers: 8, setup: 'fill' },
-  'get-120': { title: 'get, 120 partitions', operation: 'get', callers: 1, partitions: 120 },
-  'list-10-120': { title: 'list 10 keys, 120 partitions', operation: 'list10', callers: 1, partitions: 120 },
-  'set-at-start': { title: 'set in the first 3 s', operation: 'set', callers: 16, goal: 1, atStart: true },
+  'list-10-tables': {
+    title: 'list 10 keys in table files',
+    operation: 'list10',
+    callers: 1,
+    setup: 'fill',
+    onRequest: true,
+  },
+  'list-100-tables': {
+    title: 'list 100 keys in table files',
+    operation: 'list100',
+    callers: 8,
+    setup: 'fill',
+    onRequest: true,
+  },
+  'get-120': { title: 'get, 120 partitions', operation: 'get', callers: 1, partitions: 120, onRequest: true },
+  'list-10-120': {
+    title: 'list 10 keys, 120 partitions',
+    operation: 'list10',
+    callers: 1,
+    partitions: 120,
+    onRequest: true,
+  },
+  'set-at-start': { title: 'set, first 3 s after a start', operation: 'set', callers: 16, goal: 1, atStart: true },
 };
 
 export async function everyday(args) {

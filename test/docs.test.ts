@@ -75,15 +75,6 @@ test('the benchmarks and flags that the manual names exist', () => {
   expect(unknown).toEqual([]);
 });
 
-test.each(['README.md', 'docs/reference/benchmarks.md'])('each ratio in %s is the quotient of its rates', (page) => {
-  const rows = [...read(page).matchAll(/^\| [^|]+ \| \d+ \| ([\d,]+) [|/] ([\d,]+) \| (\d+\.(\d+)) \|/gm)];
-  expect(rows.length).toBeGreaterThanOrEqual(10);
-  for (const [row, own, other, ratio, decimals] of rows) {
-    const quotient = Number(own!.replaceAll(',', '')) / Number(other!.replaceAll(',', ''));
-    expect(ratio, row).toBe(quotient.toFixed(decimals!.length));
-  }
-});
-
 test('errors.md lists every server code with its status, outcome and retryability', () => {
   const rows = Object.entries(errorTable).map(
     ([code, { status, outcome, retryable }]) =>

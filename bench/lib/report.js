@@ -5,6 +5,8 @@ import { parseArgs } from 'node:util';
 import { version } from '../../dist/base/version.js';
 import { page } from './page.js';
 
+export { median } from './median.js';
+
 /**
  * Parses `--name value` for each name in `defaults`. The default determines the type: number, string, or a switch if it
  * is `false`. `--out FILE` is always accepted. Throws on an invalid number.
@@ -64,12 +66,6 @@ export class Table {
   }
 }
 
-export function median(values) {
-  const sorted = values.toSorted((a, b) => a - b);
-  const middle = sorted.length >> 1;
-  return sorted.length % 2 === 1 ? sorted[middle] : (sorted[middle - 1] + sorted[middle]) / 2;
-}
-
 /** Prints each figure with its target. `kept` is true while all targets are met. */
 export class Bars {
   kept = true;
@@ -118,7 +114,7 @@ function machine() {
  */
 export function writeReport({ out, ...flags }, report, { title = `Bench: ${benchName()}`, sections = [] } = {}) {
   if (out === undefined) return;
-  const about = { date: new Date().toISOString(), command: commandLine(), version, machine: machine() };
+  const about = { date: new Date().toISOString(), command: commandLine(), version: version(), machine: machine() };
   writeFileSync(out, `${JSON.stringify({ ...about, flags, ...report }, undefined, 1)}\n`);
   const whole = { title, ...about, sections: [...sections, { tables: printed }] };
   writeFileSync(`${out.replace(/\.json$/, '')}.html`, page(whole));

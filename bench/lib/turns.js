@@ -21,11 +21,14 @@ const figures = {
  * Runs the rows that `args` select, prints the figures, and returns them with the flags. `program` is the application.
  *
  * A row has a `title`, and the `operation` that `callers` repeat. It may name a `setup` job, which runs once for each
- * cluster, and a number of `partitions`. With `atStart`, each turn has a new cluster. `withoutPeer` omits etcd3.
+ * cluster, and a number of `partitions`. With `atStart`, each turn has a new cluster. `withoutPeer` omits etcd3. A row
+ * that is `onRequest` runs only if `--rows` names it.
  */
 export async function compareRows(args, { rows, program }) {
   const flags = parseFlags(args, {
-    rows: Object.keys(rows).join(','),
+    rows: Object.keys(rows)
+      .filter((name) => rows[name].onRequest !== true)
+      .join(','),
     targets: 'flotilla,etcd3',
     leaders: allLayouts.join(','),
     seconds: 3,
@@ -52,8 +55,11 @@ export async function compareRows(args, { rows, program }) {
   } finally {
     for (const contender of contenders) await contender.stop();
   }
-  const medians = names.map((name) => mediansOf(name, runs));
-  printMedians(rows, medians);
+  const medians = names.map((row) => {
+    const { title, callers } = rows[row];
+    return { row, title, callers, byTarget: mediansOf(row, runs) };
+  });
+  printMedians(medians);
   return { flags, etcd: targets.includes('etcd3') ? etcdVersion() : undefined, runs, medians };
 }
 
@@ -110,17 +116,17 @@ function mediansOf(row, runs) {
   }
   const { etcd3, ...layouts } = byTarget;
   if (etcd3 !== undefined) for (const own of Object.values(layouts)) own.ratio = own.perSecond / etcd3.perSecond;
-  return { row, byTarget };
+  return byTarget;
 }
 
-function printMedians(rows, medians) {
+function printMedians(medians) {
   const table = new Table(
     [['call', 44], ['callers'], ['target', 8], ...columns(), ['ratio']],
     'Medians over the turns',
   );
-  for (const { row, byTarget } of medians) {
+  for (const { title, callers, byTarget } of medians) {
     for (const [target, own] of Object.entries(byTarget)) {
-      table.row([rows[row].title, rows[row].callers, target, ...cells(own), own.ratio?.toFixed(2) ?? '']);
+      table.row([title, callers, target, ...cells(own), own.ratio?.toFixed(2) ?? '']);
     }
   }
 }

@@ -1,0 +1,90 @@
+/** The tables that compare Flotilla with etcd. Each function takes saved results and returns Markdown. */
+import { figure, ratio, table } from './format.js';
+
+const layouts = { auto: 'One partition', together: '12, leaders together', spread: '12, leaders spread' };
+
+/** For `everyday` and `fleet`. */
+export function byLayout({ medians }) {
+  const names = Object.keys(layouts);
+  const rows = medians.map(({ title, callers, byTarget }) => {
+    const { etcd3, auto } = byTarget;
+    const rates = names.map((name) => rateAndRatio(byTarget[name]));
+    const p99 = `${figure(auto.p99Ms)} / ${etcd3 === undefined ? '–' : figure(etcd3.p99Ms)}`;
+    return [capitalized(title), callers, etcd3?.perSecond ?? '–', ...rates, p99];
+  });
+  const compared = medians.filter(({ byTarget }) => byTarget.etcd3 !== undefined);
+  const means = names.map((name) => ratio(geometricMean(compared.map(({ byTarget }) => byTarget[name].ratio))));
+  return table(
+    ['Calls per second', 'Callers', '`etcd3`', ...Object.values(layouts), 'p99 ms'],
+    [...rows, ['Geometric mean of the ratios', '', '', ...means.map((mean) => `**${mean}**`), '']],
+  );
+}
+
+export function manyCallers({ medians }) {
+  const stores = {
+    auto: 'One partition',
+    flotilla: '12 partitions',
+    secure: '12, with TLS and a token',
+    etcd3: '`etcd3`',
+  };
+  const fields = ['perSecond', 'p50Ms', 'p99Ms', 'clientCpuMicros', 'serverCpuMicros', 'nodePeakMiB'];
+  return table(
+    ['Call', 'Store', 'Calls/s', 'p50 ms', 'p99 ms', 'Client CPU µs', 'Server CPU µs', 'Peak MiB'],
+    medians.map((one) => [capitalized(one.case.split(':')[0]), stores[one.target], ...fields.map((name) => one[name])]),
+    2,
+  );
+}
+
+export function plainHttp({ ratios }) {
+  const fields = ['perSecond', 'p50Ms', 'p99Ms', 'cpuMicrosPerOperation', 'peakMemoryMiB'];
+  const rows = ratios.flatMap(({ operation, ours, etcd }) =>
+    Object.entries({ Flotilla: ours, etcd }).map(([store, own]) => [
+      capitalized(operation),
+      store,
+      ...fields.map((name) => own[name]),
+    ]),
+  );
+  return table(['Request', 'Store', 'Requests/s', 'p50 ms', 'p99 ms', 'CPU µs', 'Peak MiB'], rows, 2);
+}
+
+/** The README's table: four common calls, and the worst of all calls in each of its two layouts. */
+export function headline({ everyday, fleet, client }) {
+  const compared = [...everyday.medians, ...fleet.medians].filter(({ byTarget }) => byTarget.etcd3 !== undefined);
+  const worstIn = (layout) =>
+    compared.reduce((worst, one) => (one.byTarget[layout].ratio < worst.byTarget[layout].ratio ? one : worst));
+  const common = compared.filter(({ row }) => ['get', 'set', 'mixed'].includes(row));
+  const rows = [...new Set([concurrentSets(client), ...common, worstIn('auto'), worstIn('spread')])];
+  return table(
+    ['Calls per second', 'Callers', '`etcd3`', layouts.auto, layouts.spread],
+    rows
+      .toSorted((one, other) => other.byTarget.auto.ratio - one.byTarget.auto.ratio)
+      .map(({ title, callers, byTarget: { etcd3, auto, spread } }) => [
+        capitalized(title),
+        callers,
+        etcd3.perSecond,
+        rateAndRatio(auto),
+        rateAndRatio(spread),
+      ]),
+  );
+}
+
+/** A result of `client` as a row of `everyday`. */
+function concurrentSets({ medians }) {
+  const of = (target) => {
+    const { perSecond, ratios } = medians.find((one) => one.case === 'set:256' && one.target === target);
+    return { perSecond, ratio: ratios?.perSecond };
+  };
+  return { title: 'set', callers: 256, byTarget: { auto: of('auto'), spread: of('flotilla'), etcd3: of('etcd3') } };
+}
+
+function rateAndRatio(own) {
+  return own.ratio === undefined ? figure(own.perSecond) : `${figure(own.perSecond)} (${ratio(own.ratio)})`;
+}
+
+function geometricMean(values) {
+  return Math.exp(values.reduce((sum, value) => sum + Math.log(value), 0) / values.length);
+}
+
+function capitalized(text) {
+  return text.charAt(0).toUpperCase() + text.slice(1);
+}

@@ -1,0 +1,128 @@
+/** The figures of a cluster's operations, and of the libraries. Each function takes saved results and returns Markdown. */
+import { median } from '../lib/median.js';
+import { figure, percent, table } from './format.js';
+
+export function split({ phases, control, turns, bars }) {
+  const titles = { before: 'Before', split: 'Copying, and deleting the old copies', after: 'A minute later' };
+  const rates = Object.entries(titles).map(([name, title]) => {
+    const { seconds, perSecond, p99Ms, pauseMs } = phases[name];
+    return [title, Math.round(seconds), perSecond, control[name].perSecond, p99Ms, pauseMs];
+  });
+  const sizesOf = ({ warmUp: _, ...measured }) => [
+    measured.before.diskMiB.total,
+    Math.max(...Object.values(measured).map(({ diskMiB }) => diskMiB.peak)),
+    measured.after.diskMiB.total,
+  ];
+  const checked = (what) => figure(bars.find((bar) => bar.what === what).value);
+  return [
+    `**During the split, the rate was ${percent(phases.split.perSecond / control.split.perSecond)} of the control's.** ` +
+      `When the two clusters took turns afterwards, it was ${turns.map(({ ratio }) => percent(ratio)).join(', ')}.\n` +
+      `Failed calls: ${checked('failed calls')}. A node grew by at most ${checked('extra memory of a node')} MiB.`,
+    table(['Phase', 'Seconds', 'Calls/s', "Control's calls/s", 'p99 ms', 'Longest pause of writes, ms'], rates),
+    table(
+      ['Largest data directory, MiB', 'Before', 'Peak', 'A minute later'],
+      [
+        ['Split', ...sizesOf(phases)],
+        ['Control', ...sizesOf(control)],
+      ],
+    ),
+  ].join('\n\n');
+}
+
+export function capacity({ stages }) {
+  return table(
+    ['Data, GB', 'Keys', 'Disk, GB', 'Anonymous memory, MB', 'Gets/s', 'Get p99 ms', 'Puts/s', 'Put p99 ms'],
+    stages.map(({ gigabytes, keys, diskGB, memoryMB, gets, puts }) => [
+      ...[gigabytes, keys, diskGB, memoryMB],
+      ...[gets.perSecond, gets.p99Ms, puts.perSecond, puts.p99Ms],
+    ]),
+    0,
+  );
+}
+
+export function cliffs({ runs }) {
+  const titles = {
+    key: '`update` of one key',
+    transaction: '`transaction` on two keys of different partitions',
+    increments: '`txn` that increments those keys',
+    lock: '`withLock` of one name',
+    values: '`set` of 1 MB',
+    watches: 'Opening and closing a watch',
+  };
+  const rows = Object.entries(titles).map(([name, title]) => {
+    const at = (factor) => runs.filter((run) => run.workload === name && run.factor === factor);
+    return [title, at(1)[0].callers, ...[1, 10, 100].map((factor) => median(at(factor).map((run) => run.perSecond)))];
+  });
+  const failed = runs.reduce((sum, { notApplied, unknown }) => sum + notApplied + unknown, 0);
+  const memoryMb = Math.max(...runs.map((run) => run.memoryMb));
+  return [
+    table(['Workload', 'Base callers', '1 time', '10 times', '100 times'], rows),
+    `Failed calls: ${figure(failed)}. A node used at most ${figure(memoryMb)} MB of anonymous memory.`,
+  ].join('\n\n');
+}
+
+export function failover({ summary: { medianMs, worstMs }, rounds }) {
+  return table(['Rounds', 'Median, ms', 'Worst, ms'], [[rounds.length, medianMs, worstMs]], 0);
+}
+
+export function backup({ runs }) {
+  const titles = { backup: 'Backup', restore: 'Restore', 'batched puts': 'Loading with batched puts' };
+  const rows = runs.flatMap(({ keys, steps, pauseMs }) =>
+    Object.entries(titles).map(([name, title]) => {
+      const { seconds, nodeMiB } = steps[name];
+      return [title, keys, seconds, nodeMiB, name === 'backup' ? pauseMs : '–'];
+    }),
+  );
+  return table(['Work', 'Keys', 'Seconds', 'Extra memory of a node, MiB', 'Slowest put, ms'], rows);
+}
+
+export function embedded({ runs, takeoversMs, handoversMs }) {
+  const stores = {
+    flotilla: 'Flotilla',
+    shared: 'As a guest',
+    'classic-level': 'classic-level',
+    'better-sqlite3': 'better-sqlite3',
+  };
+  const calls = {
+    get: 'Get',
+    set: 'Set',
+    sets: '100 concurrent sets',
+    list: 'List 10 keys',
+    scan: 'Scan 10,000 keys',
+    transaction: 'Transaction on two keys',
+  };
+  const openings = [
+    ['New directory, ms', 'new', 'readyMs'],
+    ['With 10,000 keys, ms', 'reopened', 'readyMs'],
+    ['Memory once reopened, MB', 'reopened', 'openMB'],
+    ['Memory after all calls, MB', 'new', 'usedMB'],
+  ];
+  const all = Object.keys(stores);
+  const hosts = all.filter((store) => store !== 'shared');
+  const medians = (some, kind, pick) => some.map((store) => median(runs[store][kind].map(pick)));
+  return [
+    table(
+      ['CPU time per call, µs', ...Object.values(stores)],
+      Object.entries(calls).map(([call, title]) => [title, ...medians(all, 'new', (run) => run[call].cpuUs)]),
+    ),
+    table(
+      ['Opening', ...hosts.map((store) => stores[store])],
+      openings.map(([title, kind, field]) => [title, ...medians(hosts, kind, (run) => run[field])]),
+    ),
+    `A guest's slowest write takes ${figure(median(handoversMs))} ms while the host closes and hands over, and ` +
+      `${figure(median(takeoversMs))} ms after the host is killed.`,
+  ].join('\n\n');
+}
+
+export function queue({ worker }) {
+  const stores = { flotilla: 'Three nodes, three synced copies', embedded: 'Embedded', bullmq: 'BullMQ' };
+  const figuresOf = (runs) => ['perSecond', 'cpuMicros'].map((field) => median(runs.map((run) => run[field])));
+  return table(
+    ['Store', '32 slots: jobs/s', 'CPU µs', 'One slot: jobs/s', 'CPU µs'],
+    Object.entries(stores).map(([name, title]) => [
+      title,
+      ...figuresOf(worker[32][name]),
+      ...figuresOf(worker[1][name]),
+    ]),
+  );
+}

@@ -1,0 +1,39 @@
+/**
+ * Regenerates the figures of README.md and docs/reference/benchmarks.md (`npm run docs`) from `bench/results/`. Each
+ * stands between `<!-- bench NAME -->` and `<!-- end -->`. The text around them is edited in the page itself.
+ */
+import { readFileSync, writeFileSync } from 'node:fs';
+import { fileURLToPath } from 'node:url';
+import { byLayout, headline, manyCallers, plainHttp } from './comparisons.js';
+import { source } from './format.js';
+import { backup, capacity, cliffs, embedded, failover, queue, split } from './operations.js';
+
+export const pageFiles = ['README.md', 'docs/reference/benchmarks.md'].map(
+  (path) => new URL(`../../${path}`, import.meta.url),
+);
+
+/** By the name of the benchmark. */
+const sections = {
+  ...{ everyday: byLayout, fleet: byLayout, client: manyCallers, compare: plainHttp },
+  ...{ split, capacity, cliffs, failover, backup, embedded, queue },
+};
+
+export const generatedPart = /<!-- bench (\w+) -->\n[^]*?<!-- end -->/g;
+
+export function readResults() {
+  const read = (name) => JSON.parse(readFileSync(new URL(`../results/${name}.json`, import.meta.url), 'utf8'));
+  return Object.fromEntries(Object.keys(sections).map((name) => [name, read(name)]));
+}
+
+/** Returns the page with the figures of `results`. */
+export function withFigures(page, results) {
+  return page.replaceAll(generatedPart, (_, name) => {
+    const parts =
+      name === 'headline' ? [headline(results)] : [sections[name](results[name]), source(name, results[name])];
+    return [`<!-- bench ${name} -->`, ...parts, '<!-- end -->'].join('\n\n');
+  });
+}
+
+if (process.argv[1] === fileURLToPath(import.meta.url)) {
+  for (const file of pageFiles) writeFileSync(file, withFigures(readFileSync(file, 'utf8'), readResults()));
+}
