@@ -31,8 +31,9 @@ test('every saved result is shown, and no table of figures is written by hand', 
   for (const page of pages) expect(page.replaceAll(generatedPart, '')).not.toContain('--:|');
 });
 
-test.each(['everyday', 'fleet', 'client'])("the README's figures of %s come from its default method", (name) => {
-  expect(results[name]?.command).toBe(`npm run bench -- ${name}`);
+test.each(Object.keys(results))('the figures of %s come from its default method, on Node.js 24', (name) => {
+  // The page shows only this part of the queue's benchmark.
+  expect(results[name]?.command).toBe(`npm run bench -- ${name}${name === 'queue' ? ' --parts worker' : ''}`);
   expect(results[name]?.machine.node).toMatch(/^v24\./);
 });
 
