@@ -12,3 +12,7 @@ test("equals zlib's for views of any size, also when it continues a checksum", (
     }),
   );
 });
+
+test('no bytes leave a checksum unchanged, also those of an empty buffer', () => {
+  expect(crc32(Buffer.alloc(0).subarray(0, 1), 7)).toBe(7);
+});
