@@ -9,7 +9,7 @@ const layers = [
   ['core'],
   ['api'],
   ['client', 'config'],
-  ['storage', 'network', 'console'],
+  ['storage', 'network', 'console', 'archive'],
   ['cluster'],
   ['server'],
   ['testing', 'embedded'],
@@ -116,6 +116,12 @@ const modules = {
     ],
   },
   'console/api-viewer': { values: [] },
+  /** Reaches the cluster only through the store that it is given. */
+  archive: {
+    values: ['api/backup', 'client/library', 'api/limits', ...library],
+    types: ['client'],
+    packages: ['node:', 'classic-level', '@aws-sdk/client-s3'],
+  },
   config: { values: ['base', 'api/member-fields'], packages: ['node:', 'ajv', 'jsonc-parser'] },
 
   storage: {
@@ -140,7 +146,7 @@ const modules = {
   'cluster/scrub': { values: consensus, types: ['cluster'], packages: ['node:'] },
 
   'server/service': {
-    values: ['api/limits', 'api/session-keys', 'api/ttl', 'cluster', ...consensus],
+    values: ['api/limits', 'api/backup/position', 'api/session-keys', 'api/ttl', 'cluster', ...consensus],
     types: ['api/errors', 'api/backup'],
     packages: ['node:'],
   },
@@ -182,7 +188,7 @@ const modules = {
   testing: { values: ['client', 'api', 'testing/history', 'network/pki', ...shared], packages: ['node:'] },
   'testing/history': { values: shared },
   'testing/sim': {
-    values: ['api/session-keys', 'server/node', 'testing/history', ...nodeParts, ...consensus],
+    values: ['api/backup/position', 'api/session-keys', 'server/node', 'testing/history', ...nodeParts, ...consensus],
     types: ['api/backup/format'],
     packages: ['node:'],
   },
@@ -195,7 +201,7 @@ const modules = {
   cli: {
     values: [
       ...['api', 'api/backup', 'client', 'client/import-export', 'config', 'network/sockets/dial', 'network/pki'],
-      ...['client/queue', 'client/library/arguments'],
+      ...['client/queue', 'client/library/arguments', 'archive'],
       ...['embedded/tool', 'server/recovery', 'testing', 'testing/history', 'testing/sim', 'testing/chaos', ...shared],
     ],
     packages: ['node:', 'commander'],

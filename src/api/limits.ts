@@ -13,6 +13,10 @@ export const backupLimits = {
   pauseMsMax: 2000,
   /** Backups that may read from one node at a time. Each reads from every node that leads a partition. */
   concurrentMax: 4,
+  /** How long a backup may ask the nodes to keep their logs for the next increment. */
+  holdMsMax: 2 * 3_600_000,
+  /** The memory for the keys of one increment, on each node. */
+  changedKeyBytesMax: 64 * 1024 * 1024,
 } as const;
 
 export const authLimits = {

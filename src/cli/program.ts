@@ -169,6 +169,7 @@ function addSim(program: Command): void {
     .option('--partitions <count>', 'number of partitions (default: chosen by the seed)', countNumber)
     .option('--faults <kinds>', 'comma-separated kinds of fault to inject')
     .option('--transactions', 'run transactions across partitions in every seed (default: in a third of them)')
+    .option('--increments', 'check increments against full backups in every seed (default: in a quarter of them)')
     .option('--cold-reads', 'make prefetches late or fail in every seed (default: in a quarter of them)')
     .option('--splits', 'split partitions in every seed (default: in a quarter of them)')
     .option('--no-splits', 'split no partition')

@@ -433,6 +433,15 @@ export interface BackupOptions extends CallOptions {
   readonly credentials?: boolean;
   /** The longest time for which one attempt may pause writes, from 10 to 2,000 ms. Default: 200. */
   readonly maxPauseMs?: number;
+  /**
+   * The `position` in the header of an earlier backup or increment. The result is then an increment, with only the keys
+   * that have changed since. Fails with `cursor_expired` if the logs no longer show them all.
+   */
+  readonly since?: string;
+  /** Asks the nodes to keep their logs for the next increment for this long, up to 2 hours. */
+  readonly holdMs?: number;
+  /** Reports for the nodes' metrics that the state at `since` is stored and can be restored. Default: false. */
+  readonly stored?: boolean;
 }
 
 /** The bytes of a backup file: all at once, or a stream such as `createReadStream(path)` or `other.backup()`. */

@@ -467,6 +467,7 @@ export class Store {
   /**
    * Yields the bytes of a backup file with all keys of the cluster, whatever the namespace, as of one instant. It
    * starts on the first iteration, and `timeoutMs` applies until the first byte. If it throws, discard the bytes.
+   * `flotilla/backup` keeps an archive current with increments.
    */
   backup(given: BackupOptions = {}): AsyncIterable<Uint8Array> {
     const options = optionCheckers.backup.copyOf(given);

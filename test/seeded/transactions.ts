@@ -8,7 +8,15 @@ import { Resolver } from '../../src/server/service/transactions/resolver.ts';
 import { prefixQuery } from '../../src/testing/sim/workload/client.ts';
 import { clientContext } from '../../src/testing/sim/workload/context.ts';
 import { Partition, put } from '../core/kv/partition.ts';
-import { keyIn, lettersOf, startBackup, started, twoLeaders } from '../server/node/backup-world.ts';
+import {
+  cutAt,
+  incrementSince,
+  keyIn,
+  lettersOf,
+  startBackup,
+  started,
+  twoLeaders,
+} from '../server/node/backup-world.ts';
 import { Listener } from '../server/node/listener.ts';
 import { Client } from '../server/node/transaction-world.ts';
 import type { Nodes } from '../server/node/world.ts';
@@ -153,6 +161,18 @@ export const stories: readonly Story[] = [
     },
     without: 'xy',
     planted: 'x',
+  },
+  {
+    bug: 'increment-omits-shares',
+    title: 'an increment is cut between the decision and the finish',
+    async run() {
+      const { nodes, decide } = await prepared();
+      const base = await cutAt(nodes, 'n3');
+      await decide();
+      return incrementSince(nodes, base);
+    },
+    without: 'x=new y=new',
+    planted: 'restores y as absent, but it is {"value":"new","contentType":"text/plain","ttlMs":0}',
   },
   {
     bug: 'scan-past-lock',

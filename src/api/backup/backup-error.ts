@@ -18,3 +18,8 @@ export function truncated(): BackupError {
 export function corrupt(finding: string): BackupError {
   return new BackupError('corrupt', `The backup is corrupt or was altered: ${finding}. Use another copy.`);
 }
+
+export function onlyAnIncrement(): BackupError {
+  const advice = 'Name the archive that it belongs to, or a whole backup.';
+  return new BackupError('not_a_backup', `This is an increment, which holds only some changes. ${advice}`);
+}

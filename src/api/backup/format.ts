@@ -6,12 +6,16 @@
  *     {"end":true,"keys":…,"bytes":…,"leasedKeys":…}                   the totals
  *     {"sha256":…}                                                     of all uncompressed bytes before this line
  *
+ * An increment has the same lines, but another format name, so that no release takes it for a whole backup. It holds
+ * only the keys that changed since an earlier backup, among them lines of the form {"keyBase64":…,"deleted":true}.
+ *
  * Readers ignore unknown fields. A change that an older reader must not ignore needs a new version.
  */
 import { asBuffer } from '../../base/bytes.ts';
 import { fieldsOf, isCount, type Fields } from '../../base/shapes.ts';
 
 export const formatName = 'flotilla-backup';
+export const incrementFormatName = 'flotilla-increment';
 export const formatVersion = 1;
 export const backupContentType = 'application/gzip';
 
@@ -35,6 +39,12 @@ export interface BackupHeader {
   readonly bytesMax: number;
   /** Present only if the backup was requested with credentials. */
   readonly credentials?: BackupCredentials;
+  /** The instant of the cut (`position.ts`). Absent if a leader runs a release without increments. */
+  readonly position?: string;
+  /** Present exactly in an increment: the position after which it holds all changes. */
+  readonly since?: string;
+  /** The file's place in an archive, which `archive/link.ts` decodes. */
+  readonly archive?: unknown;
 }
 
 /** The fields of `Policy` in `cluster/auth/policy.ts`, which decodes the optional ones. Omits built-in roles. */
@@ -65,6 +75,8 @@ export interface BackupRecord {
   readonly contentType: string;
   /** The TTL that remained at the cut, or 0 if the key does not expire. */
   readonly ttlMs: number;
+  /** Only in an increment. The other fields are then empty. */
+  readonly deleted?: true;
 }
 
 export interface BackupTotals {
@@ -76,10 +88,12 @@ export interface BackupTotals {
 }
 
 export function encodeHeader(header: BackupHeader): string {
-  return `${JSON.stringify({ format: formatName, version: formatVersion, ...header })}\n`;
+  const format = header.since === undefined ? formatName : incrementFormatName;
+  return `${JSON.stringify({ format, version: formatVersion, ...header })}\n`;
 }
 
-export function encodeRecord({ key, value, contentType, ttlMs }: BackupRecord): string {
+export function encodeRecord({ key, value, contentType, ttlMs, deleted }: BackupRecord): string {
+  if (deleted === true) return `{"keyBase64":"${toBase64(key)}","deleted":true}\n`;
   const type = contentType === '' ? '' : `,"contentType":${JSON.stringify(contentType)}`;
   const ttl = ttlMs === 0 ? '' : `,"ttlMs":${ttlMs}`;
   return `{"keyBase64":"${toBase64(key)}","valueBase64":"${toBase64(value)}"${type}${ttl}}\n`;
@@ -100,7 +114,15 @@ export function decodeHeader(fields: Fields): BackupHeader | undefined {
   if (typeof createdAt !== 'string' || Number.isNaN(Date.parse(createdAt))) return undefined;
   if (!isCount(generation) || generation < 1 || !isListOf(revisions, isCount)) return undefined;
   if (!isCount(keysMax) || !isCount(bytesMax)) return undefined;
-  const header = { id, clusterId, createdAt, generation, revisions, keysMax, bytesMax };
+  const { format, position, since, archive } = fields;
+  const isIncrement = format === incrementFormatName;
+  if (isIncrement && !(isText(position) && isText(since))) return undefined;
+  const header = {
+    ...{ id, clusterId, createdAt, generation, revisions, keysMax, bytesMax },
+    ...(isText(position) && { position }),
+    ...(isIncrement && isText(since) && { since }),
+    ...(archive !== undefined && { archive }),
+  };
   if (credentials === undefined) return header;
   const { roles, tokens, bootstrapped, revoked } = fieldsOf(credentials);
   if (!isListOf(roles, isRole) || !isListOf(tokens, isToken)) return undefined;
@@ -115,6 +137,12 @@ export function decodeRecord(fields: Fields): BackupRecord | undefined {
   const value = fromBase64(fields['valueBase64']);
   if (key === undefined || key.length === 0 || value === undefined) return undefined;
   return typeof contentType === 'string' && isCount(ttlMs) ? { key, value, contentType, ttlMs } : undefined;
+}
+
+export function decodeChange(fields: Fields): BackupRecord | undefined {
+  if (fields['deleted'] !== true) return decodeRecord(fields);
+  const record = decodeRecord({ keyBase64: fields['keyBase64'], valueBase64: '' });
+  return record && { ...record, deleted: true };
 }
 
 export function decodeTotals({ keys, bytes, leasedKeys }: Fields): BackupTotals | undefined {

@@ -1,9 +1,10 @@
 /** Reads and verifies a backup file as a stream. Memory is bounded by the longest line. */
 import { createHash } from 'node:crypto';
 import { fieldsOf, isCount, type Fields } from '../../base/shapes.ts';
-import { BackupError, corrupt, truncated } from './backup-error.ts';
+import { BackupError, corrupt, onlyAnIncrement, truncated } from './backup-error.ts';
 import { decompress, type ByteSource } from './decompress.ts';
 import {
+  decodeChange,
   decodeHeader,
   decodeRecord,
   decodeTotals,
@@ -11,6 +12,7 @@ import {
   formatName,
   formatVersion,
   headerBytesMax,
+  incrementFormatName,
   lineBytesMax,
   type BackupHeader,
   type BackupRecord,
@@ -38,14 +40,47 @@ export interface BackupSummary extends BackupTotals {
  * Safety: the checksum is at the end, so whatever the visitor received is unverified until this resolves.
  */
 export async function readBackup(source: ByteSource, visitor: BackupVisitor = {}): Promise<BackupSummary> {
-  const parser = new Parser();
-  for await (const chunk of decompress(source)) {
-    const hadHeader = parser.header !== undefined;
-    const records = parser.push(chunk);
-    if (!hadHeader && parser.header !== undefined) await visitor.onHeader?.(parser.header);
-    if (records.length > 0) await visitor.onRecords?.(records);
+  const file = await openBackup(source);
+  try {
+    if (file.header.since !== undefined) throw onlyAnIncrement();
+    await visitor.onHeader?.(file.header);
+    for await (const records of file.batches) await visitor.onRecords?.(records);
+    return file.summary();
+  } finally {
+    await file.close();
   }
-  return parser.finish();
+}
+
+/** A whole backup or an increment, of which the header has been read. */
+export interface OpenBackup {
+  readonly header: BackupHeader;
+  /** Can be read once. It ends only if the whole file is intact, and otherwise throws like `readBackup`. */
+  readonly batches: AsyncIterable<BackupRecord[]>;
+  /** Call it after the last batch. */
+  summary(): BackupSummary;
+  /** Releases the source. It is needed only if `batches` is not read. */
+  close(): Promise<void>;
+}
+
+/** Unlike `readBackup`, this accepts an increment. The header is unverified until the batches have ended. */
+export async function openBackup(source: ByteSource): Promise<OpenBackup> {
+  const parser = new Parser();
+  async function* parsed(): AsyncGenerator<BackupRecord[], void> {
+    for await (const chunk of decompress(source)) {
+      const hadHeader = parser.header !== undefined;
+      const records = parser.push(chunk);
+      // The caller resumes at this step, so the records stay for `batches`.
+      if (!hadHeader && parser.header !== undefined) yield [];
+      if (records.length > 0) yield records;
+    }
+    parser.finish();
+  }
+  const batches = parsed();
+  await batches.next();
+  const close = async (): Promise<void> => {
+    await batches.return();
+  };
+  return { header: parser.header as BackupHeader, batches, summary: () => parser.finish(), close };
 }
 
 const newline = 0x0a;
@@ -88,7 +123,8 @@ class Parser {
     if (header === undefined && this.#partialBytes === 0) {
       throw new BackupError('truncated', 'The backup is empty. Copy or take it again.');
     }
-    if (header === undefined && !Buffer.concat(this.#partial).includes(formatName)) throw notABackup();
+    const isNamed = [formatName, incrementFormatName].some((name) => Buffer.concat(this.#partial).includes(name));
+    if (header === undefined && !isNamed) throw notABackup();
     if (header === undefined || this.#totals === undefined || this.#sha256 === undefined) throw truncated();
     return { header, ...this.#totals, sha256: this.#sha256, largest: this.#largest };
   }
@@ -124,7 +160,7 @@ class Parser {
         throw corrupt('its records do not add up to its totals');
       }
     } else {
-      const record = decodeRecord(fields);
+      const record = this.header.since === undefined ? decodeRecord(fields) : decodeChange(fields);
       if (record === undefined) throw corrupt(`line ${this.#lines} is not a valid record`);
       this.#count(record);
       records.push(record);
@@ -153,7 +189,7 @@ class Parser {
 
 function parseHeader(fields: Fields): BackupHeader {
   const { format, version } = fields;
-  if (format !== formatName) throw notABackup();
+  if (format !== formatName && format !== incrementFormatName) throw notABackup();
   if (isCount(version) && version > formatVersion) {
     throw new BackupError(
       'unsupported_version',

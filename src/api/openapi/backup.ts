@@ -13,10 +13,18 @@ export const backupRouteDescription: RouteDescription = {
       description:
         'Streams all keys as they were at one instant, as gzip-compressed NDJSON with a checksum. Writes pause ' +
         'briefly while the cut is taken, and the timeout applies only to that. If the backup fails later, the ' +
-        'connection is closed before the end of the response. Leased keys are omitted.',
-      parameters: ['credentials', 'maxPause', 'timeoutMs', 'requestId'],
+        'connection is closed before the end of the response. Leased keys are omitted. With `since`, the file is ' +
+        'an increment: only the keys that have changed since an earlier backup.',
+      parameters: ['credentials', 'maxPause', 'backupSince', 'backupHold', 'backupStored', 'timeoutMs', 'requestId'],
       responses: [{ status: 200, description: 'The backup file.', content: { type: 'gzip' } }],
-      problems: ['backup_failed', 'no_leader', 'restoring', 'feature_not_enabled', 'cross_site_refused'],
+      problems: [
+        'backup_failed',
+        'cursor_expired',
+        'no_leader',
+        'restoring',
+        'feature_not_enabled',
+        'cross_site_refused',
+      ],
     },
   },
 };

@@ -203,6 +203,15 @@ export const parameters = {
     type: 'boolean',
     default: false,
   }),
+  backupSince: inQuery('since', 'The `position` in the header of an earlier backup or increment.'),
+  backupHold: {
+    ...inQuery('hold', 'How long the nodes should keep their logs for the next increment: up to 2h.'),
+    example: '5m',
+  },
+  backupStored: inQuery('stored', 'Reports for the metrics that the state at `since` is stored and can be restored.', {
+    type: 'boolean',
+    default: false,
+  }),
   maxPause: {
     ...inQuery('max_pause', 'The longest time for which one attempt may pause writes: 10ms to 2s. Default: 200ms.'),
     example: '500ms',

@@ -34,6 +34,7 @@ export interface SimFlags {
   readonly faults?: readonly FaultKind[];
   readonly transactions?: boolean;
   readonly coldReads?: boolean;
+  readonly increments?: boolean;
   readonly splits?: boolean;
   readonly workers?: number;
 }
@@ -189,6 +190,7 @@ function swarmOf(flags: SimFlags): Partial<Swarm> {
     ...(flags.partitions === undefined ? {} : { partitions: flags.partitions }),
     ...(flags.faults === undefined ? {} : { faults: flags.faults }),
     ...(flags.transactions === true ? { transactional: true } : {}),
+    ...(flags.increments === true ? { archived: true } : {}),
     ...(flags.coldReads === true ? { coldReads: true } : {}),
     ...(flags.splits === undefined ? {} : { splits: flags.splits }),
   };
@@ -204,6 +206,7 @@ function commandFor(seed: number, flags: SimFlags): string {
     faults: flags.faults?.map((kind) => `"${kind}"`).join(','),
   }).flatMap(([name, value]) => (value === undefined ? [] : [`--${name} ${value}`]));
   if (flags.transactions === true) options.push('--transactions');
+  if (flags.increments === true) options.push('--increments');
   if (flags.coldReads === true) options.push('--cold-reads');
   if (flags.splits !== undefined) options.push(flags.splits ? '--splits' : '--no-splits');
   return [commandName(), 'sim', `--seed ${seed}`, ...options].join(' ');

@@ -33,7 +33,7 @@ export class Backups {
       const detail = `The backup from ${this.#parts.nodes.nameOf(node)} is incomplete (${reason}). That node's log may say why. Take it again.`;
       throw new FlotillaError({ code: 'backup_failed', detail, outcome: 'not_applied', retryable: true });
     } catch (error) {
-      if (!stop.signal.aborted) throw error;
+      if (!stop.signal.aborted) throw (await this.#replacement(error, options)) ?? error;
       throw new FlotillaError(signal?.aborted === true ? abortedRefusal(signal) : closedRefusal);
     } finally {
       stop.abort();
@@ -45,6 +45,12 @@ export class Backups {
   close(): void {
     this.#closed = true;
     for (const stop of this.#open) stop.abort();
+  }
+
+  /** A continuous backup retries without end, so like a watch it must learn that its cluster is gone. */
+  async #replacement(error: unknown, { holdMs }: BackupOptions): Promise<FlotillaError | undefined> {
+    const mayBeReplaced = holdMs !== undefined && error instanceof FlotillaError && error.code === 'unreachable';
+    return mayBeReplaced ? this.#parts.pin.replacement() : undefined;
   }
 
   async #begin(
@@ -88,7 +94,7 @@ export class Backups {
           return { node, stream: response };
         }
         if (response.type === 'stream') response.close();
-        last = verdict.refusal.code === 'route_not_found' ? tooOld(node) : verdict.refusal;
+        last = explained(verdict.refusal, node);
         if (verdict.type === 'refused' && !verdict.again) throw new FlotillaError(last);
       }
       tried.add(node);
@@ -102,16 +108,22 @@ export class Backups {
   }
 }
 
-function pathOf({ credentials, maxPauseMs }: BackupOptions): string {
+function pathOf({ credentials, maxPauseMs, since, holdMs, stored }: BackupOptions): string {
   const query = new URLSearchParams();
   if (credentials === true) query.set('credentials', 'true');
   if (maxPauseMs !== undefined) query.set('max_pause', `${Math.round(maxPauseMs)}ms`);
+  if (since !== undefined) query.set('since', since);
+  if (holdMs !== undefined) query.set('hold', `${Math.round(holdMs)}ms`);
+  if (stored === true) query.set('stored', 'true');
   return query.size === 0 ? '/v1/backup' : `/v1/backup?${query.toString()}`;
 }
 
-function tooOld(node: string): Refusal {
-  const detail = `${node} runs an older version without backups. Upgrade every node first.`;
-  return { code: 'feature_not_enabled', detail, outcome: 'not_applied', retryable: false, status: 404 };
+function explained(refusal: Refusal, node: string): Refusal {
+  const lacksIncrements = /^Unknown query parameter "(?:since|hold|stored)"/.test(refusal.detail);
+  if (refusal.code !== 'route_not_found' && !lacksIncrements) return refusal;
+  const [feature, status] = lacksIncrements ? ['increments', 400] : ['backups', 404];
+  const detail = `${node} runs an older version without ${feature}. Upgrade every node first.`;
+  return { code: 'feature_not_enabled', detail, outcome: 'not_applied', retryable: false, status };
 }
 
 function noBackup(node: string): Refusal {

@@ -323,6 +323,9 @@ export const optionCheckers = {
   backup: optionsOf<Options.BackupOptions>('backup', {
     credentials: flag('includeCredentials', 'auth'),
     maxPauseMs: hinted(number('maxPause', 'pause'), hints.milliseconds),
+    since: text(),
+    holdMs: hinted(number(), hints.milliseconds),
+    stored: flag(),
     prefix: unsupported(prefix, 'a backup has all keys'),
     ...call,
   }),

@@ -5,6 +5,7 @@
  * Safety: only entries that are applied here are reported, so none can still be truncated. A reader whose position was
  * compacted or replaced by a snapshot gets `too_old`, never the later changes with a silent gap.
  */
+import { crc32 } from '../../base/checksum.ts';
 import { appended, emptyList } from '../../base/lists.ts';
 import { changesOf, type Change } from '../../core/kv/changes.ts';
 import type { RangeRecord } from '../../core/kv/range-record.ts';
@@ -62,6 +63,8 @@ export interface ChangeLogOptions {
   readonly storage: Pick<Storage, 'keptChanges'>;
 }
 
+const fingerprintedBytes = 256;
+
 export class ChangeLog {
   readonly #options: ChangeLogOptions;
   #listeners: (() => void)[] = emptyList();
@@ -89,6 +92,18 @@ export class ChangeLog {
       bytes += body.length + keptBytes;
     });
     return outcome.type === 'changes' ? { entries, bytes } : undefined;
+  }
+
+  /**
+   * Distinguishes an applied entry from one that another history has at its index, which would differ in its term or in
+   * the log time at its start. Undefined if it is compacted or of another generation.
+   */
+  fingerprintAt(point: ChangePoint): number | undefined {
+    const { firstIndex, now, entries } = this.#options;
+    const index = point.index as LogIndex;
+    if (point.incarnation !== now().incarnation || index < firstIndex() || index > now().index) return undefined;
+    const [entry] = entries(index, index, 1);
+    return entry && crc32(entry.body.subarray(0, fingerprintedBytes), entry.term % 2 ** 32);
   }
 
   /** The applied command with this revision. Undefined if it is compacted or of another generation. */

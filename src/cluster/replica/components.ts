@@ -239,9 +239,9 @@ export function createComponents(options: ReplicaOptions, wake: () => void): Com
         .records()
         .filter((record) => record.type === 'commit');
       const finish: HeldState['finish'] = (steps) => {
-        const { writes, state } = tryFinishing({ reader, state: machineState, epoch, point: point() }, steps);
-        view.amend(writes);
-        return state;
+        const finished = tryFinishing({ reader, state: machineState, epoch, point: point() }, steps);
+        view.amend(finished.writes);
+        return finished;
       };
       return { point: point(), range: range(), machineState, logTime: logClock.now(), view, commits, finish };
     },

@@ -168,6 +168,11 @@ export interface StateView {
   values(range: KeyRange): Promise<RangePage>;
   /** Returns those of `values`, which must be in key order, that are attached to a lease. Rejects like `values`. */
   leased(values: readonly KeyValue[]): Promise<ReadonlySet<KeyValue>>;
+  /**
+   * The values of the first `keys`, marked if they are leased, and undefined where a key is absent. Includes expired
+   * ones. Stops before it exceeds `bytesMax` of keys and values, but not before the first. Rejects like `values`.
+   */
+  lookUp(keys: readonly Uint8Array[], bytesMax: number): Promise<readonly (KeyValue | undefined)[]>;
   /** Shows these writes in this view only. Call it before the first read. */
   amend(writes: readonly StateWrite[]): void;
   close(): void;

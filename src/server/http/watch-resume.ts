@@ -22,8 +22,9 @@ export function cursorAllowanceBytes(partitions: number): number {
   return 2 * cursorLengthMax(partitions);
 }
 
-/** The `from` parameter of a watch, or ''. It does not count against `limits.urlBytesMax`. */
+/** The `from` of a watch, the `since` of a backup, or ''. It does not count against `limits.urlBytesMax`. */
 export function cursorInUrl(url: string): string {
+  if (/^\/v1\/backup\/?\?/.test(url)) return /[?&]since=([\w-]+)(?:&|$)/.exec(url)?.[1] ?? '';
   return watchUrl.test(url) ? (/[?&]from=([\w-]+)(?:&|$)/.exec(url)?.[1] ?? '') : '';
 }
 

@@ -9,6 +9,11 @@ export function backupGauges(registry: Registry): (readings: NodeReadings) => vo
     help: 'Gauge, seconds since 1970: when any node last sent a complete backup. 0 if none has since this node started.',
     registers,
   });
+  const storedAt = new Gauge({
+    name: 'flotilla_backup_newest_point_timestamp_seconds',
+    help: 'Gauge, seconds since 1970: the newest point that a continuous backup has stored. 0 if none has since this node started.',
+    registers,
+  });
   const open = new Gauge({
     name: 'flotilla_backups_open',
     help: 'Gauge, backups: for which this node keeps a snapshot of the partitions that it led.',
@@ -16,6 +21,7 @@ export function backupGauges(registry: Registry): (readings: NodeReadings) => vo
   });
   return ({ backups }) => {
     succeededAt.set(backups.succeededAt / 1000);
+    storedAt.set(backups.storedAt / 1000);
     open.set(backups.open);
   };
 }

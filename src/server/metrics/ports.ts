@@ -128,8 +128,8 @@ export interface NodeReadings {
   readonly restoredKeys: number;
   readonly revokedCertificates: number;
   readonly auth: AuthReadings;
-  /** `succeededAt` is wall time in ms, or 0. */
-  readonly backups: { readonly succeededAt: number; readonly open: number };
+  /** The times are wall time in ms, or 0. */
+  readonly backups: { readonly succeededAt: number; readonly storedAt: number; readonly open: number };
   readonly peers: readonly PeerReading[];
 }
 

@@ -145,6 +145,7 @@ export interface ComposedNode {
   readonly admin: Admin;
   readonly servicePorts: ServicePorts;
   readonly reaper: WiredServices['reaper'];
+  readonly backups: Subsystems['backups'];
   /** Every partition hosted here knows its leader, and tokens can be verified if they are required. */
   readonly ready: Promise<void>;
   replica(partition: PartitionId): Replica | undefined;
@@ -199,6 +200,7 @@ export async function composeNode(given: NodeParts): Promise<ComposedNode> {
     admin,
     servicePorts,
     reaper: wired.reaper,
+    backups: subsystems.backups,
     ready: cache.required ? cache.confirmed.then(() => firstReady) : firstReady,
     replica: (partition) => host.replicas.replica(partition),
     readings: () => nodeReadings(subsystems, wired),

@@ -1,8 +1,9 @@
 import { asBuffer } from '../../base/bytes.ts';
-import type { KeyRange, KeyValue, RangePage, StateWrite } from '../../core/kv/types.ts';
+import type { KeyRange, KeyValue, RangePage, StateWrite, ValueRecord } from '../../core/kv/types.ts';
 import type { StateView } from '../../core/ports/storage.ts';
 import { StorageCorruption } from '../corruption.ts';
-import { namedKey, type Place } from '../format/keys.ts';
+import { namedKey, valueKey, type Place } from '../format/keys.ts';
+import { decodeValue } from '../format/value-record.ts';
 import type { SnapshotReaderOptions } from '../snapshot/open-snapshots.ts';
 import { attachmentTable } from '../system-tables/leases.ts';
 import { decodeRow, type SystemTable } from '../system-tables/system-table.ts';
@@ -23,6 +24,7 @@ export interface StagedState {
 export class OverlaidView implements StateView {
   readonly #options: SnapshotReaderOptions;
   #staged: StagedState;
+  #stagedByName: ReadonlyMap<string, ValueRecord | undefined> | undefined;
   readonly #reads = new Set<Promise<unknown>>();
   #closed = false;
 
@@ -53,6 +55,21 @@ export class OverlaidView implements StateView {
     });
   }
 
+  lookUp(keys: readonly Uint8Array[], bytesMax: number): Promise<readonly (KeyValue | undefined)[]> {
+    return this.#read(async () => {
+      const found: (KeyValue | undefined)[] = [];
+      let bytes = 0;
+      for (const key of keys) {
+        const record = this.#valueOf(key);
+        bytes += key.length + (record?.value.length ?? 0);
+        if (bytes > bytesMax && found.length > 0) break;
+        const isLeased = record !== undefined && this.#rowOf(attachmentTable, key)?.revision === record.revision;
+        found.push(record && { key, record, leased: isLeased || undefined });
+      }
+      return found;
+    });
+  }
+
   amend(writes: readonly StateWrite[]): void {
     const { place, values, rows } = this.#staged;
     const byName = new Map(values.map((value) => [overlayKey(value[0]), value]));
@@ -70,6 +87,25 @@ export class OverlaidView implements StateView {
     this.#closed = true;
     const { snapshot, onClose } = this.#options;
     onClose(Promise.allSettled(this.#reads).then(() => snapshot.close()));
+  }
+
+  #valueOf(key: Uint8Array): ValueRecord | undefined {
+    const { place, values } = this.#staged;
+    this.#stagedByName ??= new Map(values.map(([stagedKey, record]) => [overlayKey(stagedKey), record]));
+    const name = overlayKey(key);
+    if (this.#stagedByName.has(name)) return this.#stagedByName.get(name);
+    const storedKey = valueKey(place.partition, place.area, key);
+    const stored = this.#options.snapshot.get(storedKey);
+    return stored && decodeValue(storedKey, stored);
+  }
+
+  #rowOf<Row>(table: SystemTable<Row>, name: Uint8Array): Row | undefined {
+    const { place, rows } = this.#staged;
+    const staged = (rows.get(table) as Overlay<Row> | undefined)?.get(overlayKey(name));
+    if (staged !== undefined) return staged.record;
+    const storedKey = namedKey(place, table.prefix, name);
+    const stored = this.#options.snapshot.get(storedKey);
+    return stored && decodeRow(table, storedKey, stored);
   }
 
   /** Visits a system table's rows with names from `first` through `last`, in no order. `name` is an overlay key. */

@@ -21,6 +21,7 @@ import { Violation } from './violation.ts';
 import { BackupClients } from './workload/backups.ts';
 import { BatonClients } from './workload/baton.ts';
 import { GroupClient } from './workload/groups.ts';
+import { IncrementClient } from './workload/increments.ts';
 import { LeaseClients } from './workload/leases.ts';
 import { LockClients } from './workload/locks.ts';
 import { MetadataClients, metadataRanges } from './workload/metadata.ts';
@@ -54,6 +55,7 @@ export interface Simulation {
   readonly watchers: Watchers;
   readonly leases: LeaseClients;
   readonly backups: BackupClients;
+  readonly increments: IncrementClient;
   readonly transactions: TransactionChecker;
   readonly locks: LockClients;
   readonly transactionClients: TransactionClients;
@@ -150,6 +152,7 @@ export function buildWorld({ seed, swarm: overrides = {}, print }: SimulationOpt
     watchers,
     leases,
     backups,
+    increments: new IncrementClient({ ...clientOptions, random: new Random(seed, 'increments') }),
     transactions,
     locks,
     transactionClients: listsAndBank,

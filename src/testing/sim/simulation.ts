@@ -52,13 +52,14 @@ async function runChecks(simulation: Simulation, checks: Checks): Promise<void> 
 /** Resolves once the cluster has recovered from the faults and the clients have stopped. */
 async function runUnderFaults(simulation: Simulation): Promise<void> {
   const { world, swarm, injector, workload, watchers, leases, locks, backups, run } = simulation;
-  const { transactionClients, rangeClients, groups, baton, metadata, sessions } = simulation;
+  const { transactionClients, rangeClients, groups, baton, metadata, sessions, increments } = simulation;
   const durationMs = swarm.seconds * 1000;
   workload.start();
   injector.start(durationMs);
   if (swarm.watched) watchers.start();
   if (swarm.leased) leases.start();
   if (swarm.backedUp) backups.start();
+  if (swarm.archived) increments.start();
   if (swarm.leased) locks.start();
   if (swarm.transactional) transactionClients.run().catch(world.violated);
   if (swarm.transactional) rangeClients.run().catch(world.violated);
@@ -75,6 +76,7 @@ async function runUnderFaults(simulation: Simulation): Promise<void> {
     transactionClients,
     rangeClients,
     backups,
+    increments,
     leases,
     locks,
     workload,

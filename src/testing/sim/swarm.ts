@@ -87,6 +87,8 @@ export interface Swarm {
   readonly leased: boolean;
   /** Whether a client takes backups while another writes a sequence. */
   readonly backedUp: boolean;
+  /** Whether a client checks increments against full backups. */
+  readonly archived: boolean;
   /** Whether there are clients that run transactions across partitions on lists, bank accounts and groups of keys. */
   readonly transactional: boolean;
   /** Whether a client's sessions expire during the faults. */
@@ -181,6 +183,7 @@ export function drawSwarm(seed: number, overrides: Partial<Swarm> = {}): Swarm {
     coldReads: random.stream('cold disk').chance(0.25),
     leased: random.chance(0.3),
     backedUp: random.chance(0.3),
+    archived: random.stream('increments').chance(0.25),
     transactional: random.chance(1 / 3),
     expiringSessions: random.chance(0.3),
     outlivesSession: random.chance(0.25),
@@ -200,6 +203,8 @@ export function drawSwarm(seed: number, overrides: Partial<Swarm> = {}): Swarm {
     ...swarm,
     // Always with one partition: only a node that leads all partitions could finish a backup cut while isolated.
     backedUp: overrides.backedUp ?? (swarm.backedUp || swarm.partitions === 1),
+    // A rotten value changes without a log entry.
+    archived: swarm.archived && !swarm.rot,
     // A session takes minutes to expire, which only a small and otherwise idle cluster simulates quickly.
     outlivesSession:
       overrides.outlivesSession ??

@@ -153,4 +153,23 @@ export const samples: readonly Sample[] = [
     { cut: 'c', partition, from: key },
     { type: 'page', records: [{ key, value: key, contentType: 'a/b', ttlMs: 0 }], expired: 0, leased: 0, next: key },
   ),
+  samplesOf(
+    backup.confirmRpc,
+    { cut: 'c', shares: [] },
+    {
+      type: 'confirmed',
+      partitions: [{ partition, generation: 1, index: 4, ...totals, mark: { index: 4, fingerprint: 5, logTime: 6 } }],
+    },
+  ),
+  samplesOf(
+    backup.changesRpc,
+    { cut: 'c', since: [{ partition, index: 4, fingerprint: 5, logTime: 6 }] },
+    { type: 'changes', counts: [{ partition, keys: 2 }] },
+    { type: 'unknown', cause: 'compacted', partition },
+  ),
+  samplesOf(
+    backup.pageRpc,
+    { cut: 'c', partition, from: key, changes: true },
+    { type: 'page', records: [backup.deletion(key)], expired: 0, leased: 0, next: null },
+  ),
 ].flat();

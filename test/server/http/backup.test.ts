@@ -4,7 +4,8 @@ import { createConnection } from 'node:net';
 import { buffer } from 'node:stream/consumers';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { encodeRecord, type BackupRecord } from '../../../src/api/backup/format.ts';
-import { readBackup } from '../../../src/api/backup/reader.ts';
+import { decodePosition, encodePosition } from '../../../src/api/backup/position.ts';
+import { openBackup, readBackup } from '../../../src/api/backup/reader.ts';
 import { silentLogger } from '../../../src/base/logger.ts';
 import { newToken, tokenHash } from '../../../src/base/tokens.ts';
 import { connect } from '../../../src/client/connect.ts';
@@ -66,14 +67,21 @@ describe('a backup', () => {
     expect(cuts.requests[0]?.pauseMs).toBe(1500);
   });
 
-  it.each(['prefix=a', 'credentials=maybe', 'max_pause=3s', 'max_pause=1ms', 'max_pause=soon'])(
-    'refuses ?%s',
-    async (query) => {
-      const { front, cuts } = await start();
-      expectProblem(await send(front.baseUrl, { method: 'GET', path: `/v1/backup?${query}` }), 'invalid_request');
-      expect(cuts.requests).toEqual([]);
-    },
-  );
+  it.each([
+    'prefix=a',
+    'credentials=maybe',
+    'max_pause=3s',
+    'max_pause=1ms',
+    'max_pause=soon',
+    'since=',
+    'since=AQID',
+    'hold=3h',
+    'stored=true',
+  ])('refuses ?%s', async (query) => {
+    const { front, cuts } = await start();
+    expectProblem(await send(front.baseUrl, { method: 'GET', path: `/v1/backup?${query}` }), 'invalid_request');
+    expect(cuts.requests).toEqual([]);
+  });
 
   it("cannot be started by another site's page", async () => {
     const { front } = await start();
@@ -89,6 +97,38 @@ describe('a backup', () => {
     await expect.poll(() => cuts.requests.length, { timeout: 30_000 }).toBeGreaterThan(1);
     cuts.refusal = undefined;
     expect((await reading).keys).toBe(3);
+  });
+});
+
+describe('an increment', () => {
+  it('is marked as one, holds the log, is audited once, and does not count as a backup', async () => {
+    const { store, cuts, audit } = await start();
+    const { position: since = '', createdAt } = (await readBackup(store.backup({ holdMs: 60_000 }))).header;
+    cuts.records = [record('a', '', { deleted: true })];
+    for (const stored of [false, false, true]) {
+      expect(cuts.storedAt).toBe(0);
+      const { header, batches } = await openBackup(store.backup({ since, stored }));
+      expect(header.since).toBe(since);
+      for await (const batch of batches) expect(batch).toEqual(cuts.records);
+    }
+    expect([cuts.successes, cuts.storedAt, cuts.holds]).toEqual([1, Date.parse(createdAt), [60_000, 0, 0, 0]]);
+    expect(audit.slice(2)).toMatchObject(['started', 'done'].map((outcome) => ({ increment: true, outcome })));
+  });
+
+  it('is refused for a position of another cluster, however long, and while a leader is of an older release', async () => {
+    const { store, cuts } = await start();
+    const { position: since = '' } = (await readBackup(store.backup())).header;
+    const position = decodePosition(since)!;
+    const marks = Array.from({ length: 1500 }, () => position.marks[0]!);
+    const foreign = encodePosition({ ...position, clusterId: 'd'.repeat(32), marks });
+    await expect(buffer(store.backup({ since: foreign }))).rejects.toMatchObject({
+      code: 'cursor_expired',
+      status: 410,
+    });
+    cuts.isOld = true;
+    await expect(buffer(store.backup({ since }))).rejects.toMatchObject({ code: 'feature_not_enabled' });
+    expect((await readBackup(store.backup())).header).not.toHaveProperty('position');
+    expect(cuts.open.size).toBe(0);
   });
 });
 

@@ -15,6 +15,10 @@ export class FakeBackups implements BackupBackend {
   readonly requests: CutRequest[] = [];
   readonly open = new Set<TakenCut>();
   successes = 0;
+  storedAt = 0;
+  /** Like a leader of a release without increments. */
+  isOld = false;
+  readonly holds: number[] = [];
 
   async takeCut(request: CutRequest): Promise<TakenCut | Refusal> {
     this.requests.push(request);
@@ -23,11 +27,23 @@ export class FakeBackups implements BackupBackend {
     const cut: TakenCut = {
       id: 'b'.repeat(32),
       partitions: [{ partition: 1 as PartitionId, generation: 2, index: 7, keys, bytes: 0 }],
+      marks: this.isOld
+        ? undefined
+        : [{ partition: 1, hashFrom: 0, generation: 2, index: 7, fingerprint: 1, logTime: 1 }],
+      findChanges: async () => [{ partition: 1 as PartitionId, keys }],
       page: async (_, from) => (await this.beforePage(from.length)) ?? this.#page(from.length),
       release: () => void this.open.delete(cut),
     };
     this.open.add(cut);
     return cut;
+  }
+
+  holdLog(_: unknown, forMs: number): void {
+    this.holds.push(forMs);
+  }
+
+  announceStored(at: number): void {
+    this.storedAt = at;
   }
 
   announceSuccess(): void {

@@ -1,10 +1,14 @@
 /** Backups on whole nodes in virtual time, and the two schedules that a careless cut gets wrong. */
 import type { BackupRecord } from '../../../src/api/backup/format.ts';
 import { encodeCommand } from '../../../src/core/kv/command.ts';
+import type { DeleteOperation } from '../../../src/core/kv/commands/delete.ts';
 import type { PutOperation } from '../../../src/core/kv/commands/put.ts';
 import { keyHash } from '../../../src/base/key-hash.ts';
 import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
+import { isRefusal } from '../../../src/server/service/refusal.ts';
+import { findDifference } from '../../../src/testing/sim/checkers/increment-check.ts';
 import { readBackupAt } from '../../../src/testing/sim/workload/backups.ts';
+import { readCut, type CutContents } from '../../../src/testing/sim/workload/increments.ts';
 import { put } from '../../core/kv/partition.ts';
 import { Nodes, type NodesOptions } from './world.ts';
 
@@ -36,7 +40,7 @@ export function keyIn(nodes: Nodes, partition: number, name: string): string {
 }
 
 /** Resolves with the time that the write took. */
-export async function write(nodes: Nodes, at: string, operation: PutOperation): Promise<number> {
+export async function write(nodes: Nodes, at: string, operation: PutOperation | DeleteOperation): Promise<number> {
   const request = { type: 'write', key: operation.key, body: encodeCommand(operation) } as const;
   nodes.world.scheduler.maySettlePromises();
   const writing = nodes.node(at).execute(request, { route: 'forward', hops: 0, deadlineAt: nodes.now() + 5000 });
@@ -56,6 +60,31 @@ export async function lettersOf(nodes: Nodes, backup: Promise<readonly BackupRec
   if (typeof outcome === 'string') return outcome;
   const letters = outcome.map(({ key }) => String.fromCharCode(key[0]!));
   return letters.toSorted().join('');
+}
+
+export async function cutAt(
+  nodes: Nodes,
+  at: string,
+  { since, holdMs = 0 }: { since?: CutContents; holdMs?: number } = {},
+) {
+  const request = { since: since?.position, holdMs, deadlineAt: nodes.now() + 5000 };
+  const { outcome } = await nodes.done(started(nodes, at, readCut(nodes.node(at).backups()!, request)));
+  if (isRefusal(outcome)) throw new Error(outcome.detail);
+  return outcome;
+}
+
+/** The changes by the first letters of their keys, or why there are none. Throws unless they give the full backup. */
+export async function incrementSince(nodes: Nodes, since: CutContents): Promise<string> {
+  const cut = await cutAt(nodes, 'n3', { since });
+  const { changes = [] } = cut;
+  if (isRefusal(changes)) return `${changes.code}: ${changes.detail}`;
+  const difference = findDifference(since, changes, cut);
+  if (difference !== undefined) throw new Error(difference.replaceAll(/\.+(?= as)/g, ''));
+  const described = changes.map(
+    ({ key, value, deleted }) =>
+      String.fromCharCode(key[0]!) + (deleted ? ' deleted' : `=${Buffer.from(value).toString()}`),
+  );
+  return described.toSorted().join(' ');
 }
 
 export async function untilAsked(nodes: Nodes, kind: string): Promise<void> {

@@ -10,6 +10,7 @@ interface KeptSeed {
 export const plain = {
   leaders: 'spread',
   backedUp: false,
+  archived: false,
   transactional: false,
   expiringSessions: false,
   outlivesSession: false,
@@ -19,6 +20,7 @@ export const plain = {
 
 export const plainSplits = {
   splits: true,
+  archived: false,
   heavyWriters: 0,
   cancelsSplits: false,
   fillsSplitDisks: false,
@@ -29,6 +31,14 @@ export const keptSeeds: readonly KeptSeed[] = [
   { title: 'a quorum that needs snapshots is given time for their transfers', seed: 2000513, swarm: plain },
   { title: 'a snapshot transfer ends just before the time for recovery does', seed: 2000729, swarm: plain },
   { title: "moved keys expire after a late vote for the child's leader", seed: 2900252, swarm: plainSplits },
-  { title: 'a split outruns writers that saturate the disk', seed: 5, swarm: { splits: true, seconds: 3 } },
-  { title: 'the last read of a counter waits for an increment in flight', seed: 9164, swarm: { splits: true } },
+  {
+    title: 'a split outruns writers that saturate the disk',
+    seed: 5,
+    swarm: { archived: false, splits: true, seconds: 3 },
+  },
+  {
+    title: 'the last read of a counter waits for an increment in flight',
+    seed: 9164,
+    swarm: { archived: false, splits: true },
+  },
 ];

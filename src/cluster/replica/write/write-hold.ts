@@ -24,10 +24,10 @@ export interface HeldState {
   /** The transactions that this partition has committed as their home, and not yet forgotten. */
   readonly commits: readonly Commit[];
   /**
-   * Makes `view` show these transactions as finished, and returns the machine state that they would leave. The
+   * Makes `view` show these transactions as finished, and returns their writes and the state that they would leave. The
    * replica's own state must not have moved since the capture, and does not change.
    */
-  readonly finish: (steps: readonly Finish[]) => MachineState;
+  readonly finish: (steps: readonly Finish[]) => Pick<Applied, 'writes' | 'state'>;
 }
 
 /** Receives undefined if the replica no longer leads. */

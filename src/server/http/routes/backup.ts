@@ -2,6 +2,7 @@
 import { backupLimits } from '../../../api/limits.ts';
 import { parseTtl } from '../../../api/ttl.ts';
 import { backupContentType, type BackupHeader } from '../../../api/backup/format.ts';
+import { decodePosition, type Position } from '../../../api/backup/position.ts';
 import { writeBackup } from '../../../api/backup/writer.ts';
 import { isTls } from '../../../network/sockets/listen.ts';
 import type { RunningBackup } from '../../service/backup/running-backup.ts';
@@ -13,7 +14,13 @@ import type { Exchange } from '../server/exchange.ts';
 import { endpoint, route, type Reply, type Request } from './endpoint.ts';
 
 const input = {
-  query: { credentials: flag, max_pause: parameter(parsePause) },
+  query: {
+    credentials: flag,
+    max_pause: parameter(parsePause),
+    since: parameter(parseSince),
+    stored: flag,
+    hold: parameter(parseHold),
+  },
   timed: true,
   withoutHead: true,
 } as const;
@@ -24,9 +31,18 @@ async function serveBackup({ backups, exchange, principal, query, deadlineAt }: 
   const { connection, request } = exchange;
   // It is a GET, but it pauses writes, so no other site's page may trigger it.
   if (isCrossSite(request)) return failure('cross_site_refused', 'A page from another origin may not start a backup.');
-  const { credentials, max_pause: pauseMs } = query;
+  const { credentials, max_pause: pauseMs, since, stored: isStored, hold: holdMs } = query;
+  if (isStored && since === undefined) return failure('invalid_request', 'stored refers to since, which is missing.');
   const isWanted = (): boolean => !connection.socket.destroyed;
-  const backup = await backups.start(principal, { credentials, pauseMs, deadlineAt, isWanted });
+  const backup = await backups.start(principal, {
+    credentials,
+    pauseMs,
+    deadlineAt,
+    isWanted,
+    since,
+    isStored,
+    holdMs,
+  });
   if (isRefusal(backup)) return backup;
   const unsubscribe = connection.whenClosed(() => backup.fail('The client disconnected or stopped reading.'));
   send(backup, exchange).catch((error: unknown) => backup.fail(String(error)));
@@ -61,8 +77,22 @@ async function send(backup: RunningBackup, exchange: Exchange): Promise<void> {
   backup.succeed();
 }
 
-function fileName({ createdAt }: BackupHeader): string {
-  return `flotilla-${createdAt.replaceAll(/[-:]|\.\d+/g, '')}.ndjson.gz`;
+function fileName({ createdAt, since }: BackupHeader): string {
+  return `flotilla-${createdAt.replaceAll(/[-:]|\.\d+/g, '')}${since === undefined ? '' : '.increment'}.ndjson.gz`;
+}
+
+function parseSince(sent: string | undefined): Position | undefined | Failure {
+  if (sent === undefined) return undefined;
+  return (
+    decodePosition(sent) ?? failure('invalid_request', 'since must be the "position" in the first line of a backup.')
+  );
+}
+
+function parseHold(sent: string | undefined): number | undefined | Failure {
+  if (sent === undefined) return undefined;
+  const holdMs = parseTtl(sent);
+  if (holdMs !== undefined && holdMs <= backupLimits.holdMsMax) return holdMs;
+  return failure('invalid_request', `hold must be a duration of up to ${backupLimits.holdMsMax / 3_600_000}h.`);
 }
 
 function parsePause(sent: string | undefined): number | Failure {

@@ -205,7 +205,7 @@ export function buildControl(base: Routing) {
 }
 
 export function buildBackups(control: ReturnType<typeof buildControl>) {
-  const { parts, host, ports, router } = control;
+  const { parts, host, ports, router, history } = control;
   const { config, clock, random } = parts;
   const cuts = new CutSource({
     replica: (partition) => host.replicas.replica(partition),
@@ -213,6 +213,13 @@ export function buildBackups(control: ReturnType<typeof buildControl>) {
     config,
     onCorruption: (error) => host.fail(error),
   });
-  const backups = new BackupCoordinator({ ...ports, router, source: cuts, random, drawId: parts.drawClusterId });
+  const backups = new BackupCoordinator({
+    ...ports,
+    router,
+    source: cuts,
+    keepHistory: (indexes) => history.request(indexes),
+    random,
+    drawId: parts.drawClusterId,
+  });
   return { ...control, cuts, backups };
 }

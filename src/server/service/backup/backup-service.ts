@@ -1,5 +1,6 @@
 /** Backups, independent of any protocol: authorizes and audits them, and turns a cut into the content of a file. */
 import type { BackupCredentials, BackupHeader } from '../../../api/backup/format.ts';
+import { encodePosition, type PartitionMark, type Position } from '../../../api/backup/position.ts';
 import type { Config } from '../../../config/config.ts';
 import { revisionOf } from '../../../core/kv/revision.ts';
 import type { Clock } from '../../../base/clock.ts';
@@ -9,8 +10,9 @@ import type { AccessControl } from '../auth/access-control.ts';
 import type { AuditLog } from '../auth/audit-log.ts';
 import type { AuthBackend } from '../auth/auth-service.ts';
 import { isRefusal, refusal, type Refusal } from '../refusal.ts';
-import type { Page, PartitionCut } from './messages.ts';
-import { RunningBackup } from './running-backup.ts';
+import { BackupAudit } from './backup-audit.ts';
+import type { ChangeCount, Page, PartitionCut } from './messages.ts';
+import { RunningBackup, type RunningBackupOptions } from './running-backup.ts';
 
 export interface CutRequest {
   /** The longest time for which one attempt may pause writes. */
@@ -25,13 +27,20 @@ export interface CutRequest {
 export interface TakenCut {
   readonly id: string;
   readonly partitions: readonly PartitionCut[];
-  page(partition: PartitionId, from: Uint8Array): Promise<Page | Refusal>;
+  /** Undefined if a leader runs a release without increments. */
+  readonly marks: readonly PartitionMark[] | undefined;
+  findChanges(since: readonly PartitionMark[]): Promise<readonly ChangeCount[] | Refusal>;
+  /** With `changes`, it reads only the keys that `findChanges` has counted. */
+  page(partition: PartitionId, from: Uint8Array, changes?: boolean): Promise<Page | Refusal>;
   release(): void;
 }
 
 export interface BackupBackend {
   takeCut(request: CutRequest): Promise<TakenCut | Refusal>;
+  /** Keeps the logs from there on for about this long, but at least as a watch does, and within the same size. */
+  holdLog(marks: readonly PartitionMark[], forMs: number): void;
   announceSuccess(): void;
+  announceStored(at: number): void;
 }
 
 export interface BackupServicePorts {
@@ -47,27 +56,41 @@ export interface BackupServicePorts {
 export interface BackupRequest extends CutRequest {
   /** Includes the roles and token hashes. */
   readonly credentials: boolean;
+  /** Asks for an increment. */
+  readonly since?: Position | undefined;
+  /** The caller can restore the state at `since`. */
+  readonly isStored?: boolean;
+  /** The caller will ask for an increment within this time. */
+  readonly holdMs?: number | undefined;
 }
+
+type Prepared = Pick<RunningBackupOptions, 'cut' | 'header' | 'counts'>;
 
 const action = 'backup';
 const shuttingDown = refusal('shutting_down', 'This node is shutting down. Try another node.');
+const tooOld = refusal('feature_not_enabled', 'A leader runs an older version without increments. Upgrade every node.');
 
 export class BackupService {
   readonly #ports: BackupServicePorts;
+  readonly #audit: BackupAudit;
   readonly #running = new Set<RunningBackup>();
   #stopped = false;
 
   constructor(ports: BackupServicePorts) {
     this.#ports = ports;
+    this.#audit = new BackupAudit(ports.audit, ports.clock);
   }
 
   /** Takes the cut. The caller must end the returned backup. */
   async start(principal: Principal, request: BackupRequest): Promise<RunningBackup | Refusal> {
-    const { backend, access, audit, clock, limits } = this.#ports;
+    const { backend, access, clock, limits } = this.#ports;
+    const audit = this.#audit;
     const authorize = (): Refusal | undefined => access.check(principal, 'backup', action);
     const refused = authorize();
     if (refused !== undefined) return refused;
-    const audited = { action, credentials: request.credentials, ...access.actorOf(principal) };
+    const isIncrement = request.since !== undefined;
+    const kind = { credentials: request.credentials, ...(isIncrement && { increment: true }) };
+    const audited = { action, ...kind, ...access.actorOf(principal) };
     const prepared = await this.#prepare(request);
     if (isRefusal(prepared)) {
       audit.change({ ...audited, outcome: prepared.code, detail: prepared.detail });
@@ -81,7 +104,8 @@ export class BackupService {
     void backup.ended.then((failure) => {
       this.#running.delete(backup);
       audit.change({ ...audited, target, outcome: failure === undefined ? 'done' : 'failed', detail: failure });
-      if (failure === undefined) backend.announceSuccess();
+      // An increment is of no use without a base, so it must not silence the alert for a missing backup.
+      if (failure === undefined && !isIncrement) backend.announceSuccess();
     });
     return backup;
   }
@@ -92,26 +116,47 @@ export class BackupService {
     for (const backup of this.#running) backup.fail(shuttingDown.detail);
   }
 
-  async #prepare(request: BackupRequest): Promise<{ readonly cut: TakenCut; readonly header: BackupHeader } | Refusal> {
-    const { backend, clock, clusterId } = this.#ports;
+  async #prepare(request: BackupRequest): Promise<Prepared | Refusal> {
+    const { backend, clusterId } = this.#ports;
+    const { since, isStored, holdMs } = request;
+    if (since !== undefined) {
+      if (since.clusterId !== clusterId()) {
+        return refusal(
+          'cursor_expired',
+          'That position is of another cluster. Take a full backup, and continue from it.',
+        );
+      }
+      // The caller asks from the same position again if it fails to store this increment.
+      backend.holdLog(since.marks, 0);
+      if (isStored === true) backend.announceStored(since.takenAtMs);
+    }
     const credentials = request.credentials ? await this.#readCredentials(request.deadlineAt) : undefined;
     if (isRefusal(credentials)) return credentials;
     const cut = await backend.takeCut({ ...request, isWanted: () => !this.#stopped && request.isWanted() });
-    if (this.#stopped && !isRefusal(cut)) cut.release();
-    if (this.#stopped) return shuttingDown;
-    if (isRefusal(cut)) return cut;
-    const { id, partitions } = cut;
-    const header: BackupHeader = {
+    if (isRefusal(cut)) return this.#stopped ? shuttingDown : cut;
+    const header = { ...this.#headerOf(cut, since), ...(credentials && { credentials }) };
+    const isTooOld = cut.marks === undefined && (since ?? holdMs) !== undefined;
+    if (holdMs !== undefined && cut.marks !== undefined) backend.holdLog(cut.marks, holdMs);
+    const counts = isTooOld ? tooOld : since === undefined ? cut.partitions : await cut.findChanges(since.marks);
+    if (!this.#stopped && !isRefusal(counts)) return { cut, header, counts };
+    cut.release();
+    return !this.#stopped && isRefusal(counts) ? counts : shuttingDown;
+  }
+
+  #headerOf({ id, partitions, marks }: TakenCut, since: Position | undefined): BackupHeader {
+    const clusterId = this.#ports.clusterId() ?? '';
+    const takenAtMs = Math.floor(this.#ports.clock.wallMs());
+    return {
       id,
-      clusterId: clusterId() ?? '',
-      createdAt: new Date(clock.wallMs()).toISOString(),
+      clusterId,
+      createdAt: new Date(takenAtMs).toISOString(),
       generation: Math.max(...partitions.map(({ generation }) => generation)),
       revisions: partitions.map(({ generation, index }) => revisionOf(generation, index)),
       keysMax: partitions.reduce((sum, { keys }) => sum + keys, 0),
       bytesMax: partitions.reduce((sum, { bytes }) => sum + bytes, 0),
-      ...(credentials === undefined ? {} : { credentials }),
+      ...(marks && { position: encodePosition({ clusterId, takenAtMs, marks }) }),
+      ...(since && { since: encodePosition(since) }),
     };
-    return { cut, header };
   }
 
   /** No request changes both keys and credentials, so they need not be part of the cut. */

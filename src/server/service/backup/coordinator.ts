@@ -1,4 +1,5 @@
 /** Takes cuts for the backups that this node serves, with retries, and announces successful backups to the members. */
+import type { PartitionMark } from '../../../api/backup/position.ts';
 import { memberNodes, type PartitionMap } from '../../../cluster/map/partition-map.ts';
 import type { Router } from '../../../cluster/routing/router.ts';
 import { sleep, type Clock } from '../../../base/clock.ts';
@@ -6,9 +7,10 @@ import type { NodeId, PartitionId } from '../../../core/ports/ids.ts';
 import { tryCall, type Caller } from '../../../network/rpc/rpc.ts';
 import { RpcServer, type RpcRegistry } from '../../../network/rpc/server.ts';
 import { isRefusal, refusal, type Refusal } from '../refusal.ts';
+import { historyLeaseMs } from '../watch/history-leases.ts';
 import type { BackupBackend, CutRequest, TakenCut } from './backup-service.ts';
 import { Cut, restoreInProgress } from './cut.ts';
-import { succeededRpc } from './messages.ts';
+import { storedRpc, succeededRpc, type PartitionCut } from './messages.ts';
 import type { CutSource } from './source.ts';
 
 export interface CoordinatorPorts {
@@ -17,6 +19,8 @@ export interface CoordinatorPorts {
   readonly router: Pick<Router, 'execute'>;
   readonly transport: Caller;
   readonly source: CutSource;
+  /** Makes the replicas keep their logs after these indexes for `historyLeaseMs`. */
+  readonly keepHistory: (indexes: ReadonlyMap<PartitionId, number>) => void;
   readonly clock: Clock;
   /** Uniform in [0, 1). */
   readonly random: () => number;
@@ -25,10 +29,15 @@ export interface CoordinatorPorts {
 }
 
 const announceTimeoutMs = 5000;
+/** Further holds of the log are not renewed, which bounds the timers. */
+const renewedHoldsMax = 64;
 
 export class BackupCoordinator implements BackupBackend {
   /** Wall time in ms of the newest successful backup known to this process, or 0. */
   succeededAt = 0;
+  /** Likewise for the newest point that a continuous backup has stored. */
+  storedAt = 0;
+  #renewedHolds = 0;
   readonly #ports: CoordinatorPorts;
   readonly #transport: Caller;
 
@@ -50,6 +59,10 @@ export class BackupCoordinator implements BackupBackend {
       this.succeededAt = Math.max(this.succeededAt, at);
       return null;
     });
+    server.register(storedRpc, ({ at }) => {
+      this.storedAt = Math.max(this.storedAt, at);
+      return null;
+    });
   }
 
   async takeCut({ pauseMs, deadlineAt, isWanted }: CutRequest): Promise<TakenCut | Refusal> {
@@ -61,7 +74,14 @@ export class BackupCoordinator implements BackupBackend {
       const cut = new Cut({ id, leaders, transport: this.#transport, clock });
       const failure = await cut.take(pauseMs);
       if (failure === undefined) {
-        return { id, partitions: cut.partitions, page: cut.page.bind(cut), release: () => cut.release() };
+        return {
+          id,
+          partitions: cut.partitions,
+          marks: this.#marksOf(cut.partitions),
+          findChanges: (since) => cut.findChanges(since),
+          page: cut.page.bind(cut),
+          release: () => cut.release(),
+        };
       }
       cut.release();
       // Leaves writes at least two thirds of the time. The jitter separates backups that keep colliding.
@@ -72,12 +92,41 @@ export class BackupCoordinator implements BackupBackend {
     }
   }
 
+  holdLog(marks: readonly PartitionMark[], forMs: number): void {
+    const { keepHistory, clock } = this.#ports;
+    // The marked entry stays too, for its fingerprint.
+    keepHistory(new Map(marks.map(({ partition, index }) => [partition as PartitionId, Math.max(0, index - 1)])));
+    if (forMs <= historyLeaseMs || this.#renewedHolds >= renewedHoldsMax) return;
+    this.#renewedHolds += 1;
+    clock.after(historyLeaseMs / 2, () => {
+      this.#renewedHolds -= 1;
+      this.holdLog(marks, forMs - historyLeaseMs / 2);
+    });
+  }
+
   announceSuccess(): void {
-    const { map, clock } = this.#ports;
-    const at = Math.floor(clock.wallMs());
-    for (const { nodeId } of memberNodes(map)) {
-      void tryCall(this.#transport, nodeId, succeededRpc, { at }, announceTimeoutMs);
+    this.#announce(succeededRpc, Math.floor(this.#ports.clock.wallMs()));
+  }
+
+  announceStored(at: number): void {
+    // A time in the future would silence the alert until then.
+    this.#announce(storedRpc, Math.min(at, Math.floor(this.#ports.clock.wallMs())));
+  }
+
+  #announce(rpc: typeof succeededRpc, at: number): void {
+    for (const { nodeId } of memberNodes(this.#ports.map)) {
+      void tryCall(this.#transport, nodeId, rpc, { at }, announceTimeoutMs);
     }
+  }
+
+  #marksOf(partitions: readonly PartitionCut[]): readonly PartitionMark[] | undefined {
+    const marks: PartitionMark[] = [];
+    for (const { partition, generation, mark } of partitions) {
+      const hashFrom = this.#ports.map.partition(partition)?.from;
+      if (mark === undefined || hashFrom === undefined) return undefined;
+      marks.push({ ...mark, partition, hashFrom, generation });
+    }
+    return marks;
   }
 
   /** Reads each partition linearizably first, so that no writes are paused while some partition has no leader. */

@@ -13,6 +13,7 @@
  * round collects those commits, and the second adds their unfinished shares to the views. Asking the live home instead
  * would include half of a later transaction.
  */
+import type { PartitionMark } from '../../../api/backup/position.ts';
 import { backupLimits } from '../../../api/limits.ts';
 import { sleep, type Clock } from '../../../base/clock.ts';
 import type { NodeId, PartitionId } from '../../../core/ports/ids.ts';
@@ -20,11 +21,14 @@ import type { RequestFailure } from '../../../core/ports/transport.ts';
 import { call, tryCall, type Caller, type Rpc } from '../../../network/rpc/rpc.ts';
 import { refusal, type Refusal } from '../refusal.ts';
 import {
+  changesRpc,
   confirmRpc,
   holdRpc,
   pageRpc,
   releaseRpc,
   renewRpc,
+  type ChangeCount,
+  type ChangesUnknown,
   type CutId,
   type Page,
   type PartitionCut,
@@ -46,6 +50,7 @@ const renewEveryMs = cutExpiryMs / 5;
 const pageTimeoutMs = 10_000;
 const pageAttemptsMax = 3;
 const pageRetryDelayMs = 500;
+const changesTimeoutMs = 60_000;
 
 export const restoreInProgress = refusal(
   'restoring',
@@ -96,12 +101,43 @@ export class Cut {
     return undefined;
   }
 
+  /** Finds the keys that changed since an earlier cut of this cluster. Omits the partitions that have none. */
+  async findChanges(marks: readonly PartitionMark[]): Promise<readonly ChangeCount[] | Refusal> {
+    const { id: cut, leaders } = this.#options;
+    // Safety: a split, a restore and a forced recovery change keys without entries that name them.
+    if (marks.length !== this.partitions.length) return noIncrement('A partition has been split');
+    for (const [at, { partition, generation }] of this.partitions.entries()) {
+      if (marks[at]?.partition === partition && marks[at].generation === generation) continue;
+      return noIncrement(`Partition ${partition} has been restored or force-recovered`);
+    }
+    const all = marks.map(({ partition, index, fingerprint, logTime }) => ({
+      partition: partition as PartitionId,
+      index,
+      fingerprint,
+      logTime,
+    }));
+    const responses = await Promise.all(
+      [...leaders.keys()].map((node) => {
+        const since = all.filter(({ partition }) => this.#sources.get(partition) === node);
+        return this.#ask(node, changesRpc, { cut, since }, changesTimeoutMs);
+      }),
+    );
+    const counts: ChangeCount[] = [];
+    for (const response of responses) {
+      if (response.type === 'refused') return response;
+      if (response.type === 'unknown') return noIncrement(unknownChanges(response));
+      counts.push(...response.counts);
+    }
+    if (counts.length !== marks.length) return refusal('backup_failed', 'A node omitted a partition.');
+    return counts.filter(({ keys }) => keys > 0);
+  }
+
   /** Only the node that led the partition at the cut has its view, so losing that node loses the cut. */
-  async page(partition: PartitionId, from: Uint8Array): Promise<Page | Refusal> {
+  async page(partition: PartitionId, from: Uint8Array, changes = false): Promise<Page | Refusal> {
     const { id: cut, clock } = this.#options;
     const node = this.#sources.get(partition) as NodeId;
     for (let attempt = 1; ; attempt += 1) {
-      const page = await this.#ask(node, pageRpc, { cut, partition, from }, pageTimeoutMs);
+      const page = await this.#ask(node, pageRpc, { cut, partition, from, ...(changes && { changes }) }, pageTimeoutMs);
       if (page.type === 'page' || attempt === pageAttemptsMax || this.#released) return page;
       await sleep(clock, pageRetryDelayMs);
     }
@@ -143,6 +179,24 @@ export class Cut {
       if (kind !== 'unknown_call') return refusal('backup_failed', `${node} was lost: ${reason}.`);
       return refusal('feature_not_enabled', `${node} runs an older version without backups. Upgrade every node first.`);
     }
+  }
+}
+
+/** `cause` is a sentence without its full stop. */
+export function noIncrement(cause: string): Refusal {
+  return refusal('cursor_expired', `${cause} since that position. Take a full backup, and continue from it.`);
+}
+
+function unknownChanges({ cause, partition }: ChangesUnknown & { readonly partition: PartitionId }): string {
+  switch (cause) {
+    case 'compacted':
+      return `The log of partition ${partition} has been compacted`;
+    case 'diverged':
+      return `Partition ${partition} has continued from an older copy of its data`;
+    case 'time_stepped_back':
+      return `The TTL clock of partition ${partition} has lost time in a restart or election`;
+    case 'too_many':
+      return 'Too many keys have changed';
   }
 }
 

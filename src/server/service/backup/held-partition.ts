@@ -5,14 +5,19 @@ import { isExpired } from '../../../core/kv/types.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
 import type { Replica } from '../../../cluster/replica/replica.ts';
 import type { HeldState } from '../../../cluster/replica/write/write-hold.ts';
-import { failed, type CommittedShare, type Page, type PartitionCut, type SourceFailure } from './messages.ts';
+import {
+  failed,
+  type ChangesUnknown,
+  type CommittedShare,
+  type LogMark,
+  type Page,
+  type PageLimits,
+  type PartitionCut,
+  type SourceFailure,
+} from './messages.ts';
+import { changedKeys, changesPage, type ChangeBudget, type ChangeSources } from './partition-changes.ts';
 
-export type CutReplica = Pick<Replica, 'partition' | 'writeHold' | 'read'>;
-
-export interface PageLimits {
-  readonly limit: number;
-  readonly bytesMax: number;
-}
+export type CutReplica = Pick<Replica, 'partition' | 'writeHold' | 'read' | 'changes' | 'isStopped'>;
 
 export class HeldPartition {
   /** Resolves at the latest when writes resume. */
@@ -21,6 +26,9 @@ export class HeldPartition {
   readonly #resume: (() => void) | undefined;
   #settle: (result: CommittedShare[] | SourceFailure) => void = () => undefined;
   #state: HeldState | undefined;
+  /** Set once the cut is confirmed. */
+  #sources: Omit<ChangeSources, 'isReadable'> | undefined;
+  #changed: readonly string[] | undefined;
 
   /** Pauses the partition's writes. */
   constructor(replica: CutReplica) {
@@ -64,9 +72,20 @@ export class HeldPartition {
         const held = this.#state;
         if (now.incarnation !== held?.point.incarnation || now.index !== held.point.index)
           return resolve(failed('changed'));
-        const { keys, bytes } = held.finish(shares.filter((share) => share.partition === partition));
+        const { writes, state } = held.finish(shares.filter((share) => share.partition === partition));
+        const { keys, bytes, expiring } = state;
+        const log = this.#replica.changes;
+        this.#sources = { held, amendments: writes, hasExpiring: expiring > 0, log };
+        const mark = { index: now.index, fingerprint: log.fingerprintAt(held.point) ?? 0, logTime: held.logTime };
         const children = held.range.children.map((child) => child.partition as PartitionId);
-        const cut = { partition, generation: now.incarnation, index: held.range.revisionBase + now.index, keys, bytes };
+        const cut = {
+          partition,
+          generation: now.incarnation,
+          index: held.range.revisionBase + now.index,
+          keys,
+          bytes,
+          mark,
+        };
         resolve(children.length === 0 ? cut : { ...cut, children });
       });
     });
@@ -96,6 +115,22 @@ export class HeldPartition {
     }
     const next = moreAfter === undefined ? null : Buffer.concat([moreAfter, Buffer.of(0)]);
     return { type: 'page', records, expired: values.length - live.length, leased: leased.size, next };
+  }
+
+  /** Resolves with the number of keys that `changesPage` then returns. Rejects like `page`. */
+  async findChanges(since: LogMark, budget: ChangeBudget): Promise<number | ChangesUnknown | SourceFailure> {
+    const isReadable = (): boolean => this.#state !== undefined && !this.#replica.isStopped;
+    if (this.#sources === undefined || !isReadable()) return failed('gone');
+    const changed = await changedKeys({ ...this.#sources, isReadable }, since, budget);
+    if (!isReadable()) return failed('gone');
+    if ('cause' in changed) return changed;
+    this.#changed = changed;
+    return changed.length;
+  }
+
+  async changesPage(from: Uint8Array, limits: PageLimits): Promise<Page | SourceFailure> {
+    if (this.#state === undefined || this.#changed === undefined) return failed('gone');
+    return changesPage(this.#state, this.#changed, { from, ...limits });
   }
 
   close(): void {

@@ -1,5 +1,6 @@
 /** The peer calls with which a backup's coordinator takes and reads a cut. `cut.ts` explains the protocol. */
 import type { BackupRecord } from '../../../api/backup/format.ts';
+import type { PartitionMark } from '../../../api/backup/position.ts';
 import type { Finish } from '../../../core/kv/commands/two-phase.ts';
 import { branches } from '../../../core/kv/intents.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
@@ -28,7 +29,12 @@ export interface PartitionCut {
   readonly bytes: number;
   /** The partitions that were split from it. Absent if there are none. */
   readonly children?: readonly PartitionId[];
+  /** Absent from a release without increments. */
+  readonly mark?: LogMark;
 }
+
+/** The part of a position that only the partition's leader knows. */
+export type LogMark = Pick<PartitionMark, 'index' | 'fingerprint' | 'logTime'>;
 
 /**
  * - `busy`: the node has too many cuts open.
@@ -62,11 +68,47 @@ export type ConfirmResponse =
   | { readonly type: 'confirmed'; readonly partitions: readonly PartitionCut[] }
   | SourceFailure;
 
+/** Asks for the keys that changed since an earlier cut, which the receiver keeps until the cut is released. */
+export interface ChangesRequest extends CutId {
+  /** Only the receiver's partitions. */
+  readonly since: readonly (LogMark & { readonly partition: PartitionId })[];
+}
+
+export interface ChangeCount {
+  readonly partition: PartitionId;
+  readonly keys: number;
+}
+
+/**
+ * - `compacted`: the log does not reach back far enough.
+ * - `diverged`: the log does not have the entry that the earlier cut showed.
+ * - `time_stepped_back`: log time is earlier than it was at that cut.
+ * - `too_many`: the keys exceed `backupLimits.changedKeyBytesMax`.
+ */
+const unknownCauses = ['compacted', 'diverged', 'time_stepped_back', 'too_many'] as const;
+
+export interface ChangesUnknown {
+  readonly type: 'unknown';
+  readonly cause: (typeof unknownCauses)[number];
+}
+
+export type ChangesResponse =
+  | { readonly type: 'changes'; readonly counts: readonly ChangeCount[] }
+  | (ChangesUnknown & { readonly partition: PartitionId })
+  | SourceFailure;
+
 /** Reading keeps no position, so a request may be repeated. */
 export interface PageRequest extends CutId {
   readonly partition: PartitionId;
-  /** The first key, inclusive. */
+  /** Empty, or the `next` of a page. */
   readonly from: Uint8Array;
+  /** Reads only the keys that a `ChangesRequest` has found. */
+  readonly changes?: true;
+}
+
+export interface PageLimits {
+  readonly limit: number;
+  readonly bytesMax: number;
 }
 
 export interface Page {
@@ -81,6 +123,10 @@ export interface Page {
 
 export function failed(reason: SourceFailure['reason']): SourceFailure {
   return { type: 'failed', reason };
+}
+
+export function deletion(key: Uint8Array): BackupRecord {
+  return { key, value: key.subarray(0, 0), contentType: '', ttlMs: 0, deleted: true };
 }
 
 export const holdRpc: Rpc<HoldRequest, HoldResponse> = {
@@ -110,17 +156,32 @@ export const confirmRpc: Rpc<ConfirmRequest, ConfirmResponse> = {
   shutdownReply: () => failed('gone'),
 };
 
-/** On the wire a record is an array, which saves its field names. */
+export const changesRpc: Rpc<ChangesRequest, ChangesResponse> = {
+  name: 'backup.changes',
+  decodeRequest(payload) {
+    const { cut, since } = fieldsOf(payload);
+    const isSince = (one: unknown): one is ChangesRequest['since'][number] =>
+      isLogMark(one) && isPartitionId(fieldsOf(one)['partition']);
+    return typeof cut === 'string' && isListOf(since, isSince) ? { cut, since } : undefined;
+  },
+  decodeResponse(payload) {
+    const { type, counts, partition, cause: sent } = fieldsOf(payload);
+    const cause = unknownCauses.find((known) => known === sent);
+    if (type === 'unknown' && cause !== undefined && isPartitionId(partition)) return { type, cause, partition };
+    return type === 'changes' && isListOf(counts, isChangeCount) ? { type, counts } : decodeFailure(payload);
+  },
+  shutdownReply: () => failed('gone'),
+};
+
+/** On the wire a record is an array, which saves its field names. That of a deleted key has only the key. */
 export const pageRpc: Rpc<PageRequest, Page | SourceFailure> = {
   name: 'backup.page',
   decodeRequest(payload) {
-    const { cut, partition, from } = fieldsOf(payload);
-    return typeof cut === 'string' && isPartitionId(partition) && isBytes(from) ? { cut, partition, from } : undefined;
+    const { cut, partition, from, changes } = fieldsOf(payload);
+    if (typeof cut !== 'string' || !isPartitionId(partition) || !isBytes(from)) return undefined;
+    return changes === true ? { cut, partition, from, changes } : { cut, partition, from };
   },
-  encodeResponse: (page) =>
-    page.type === 'page'
-      ? { ...page, records: page.records.map(({ key, value, contentType, ttlMs }) => [key, value, contentType, ttlMs]) }
-      : page,
+  encodeResponse: (page) => (page.type === 'page' ? { ...page, records: page.records.map(encodeRecord) } : page),
   decodeResponse(payload) {
     const { type, records: rows, expired, leased, next } = fieldsOf(payload);
     if (type !== 'page') return decodeFailure(payload);
@@ -137,10 +198,15 @@ export const renewRpc = notification('backup.renew', decodeCutId);
 export const releaseRpc = notification('backup.release', decodeCutId);
 
 /** Tells every member when a backup succeeded, for their metrics. `at` is wall time in ms. */
-export const succeededRpc = notification('backup.succeeded', (payload) => {
+export const succeededRpc = notification('backup.succeeded', decodeTime);
+
+/** Likewise for the time of the newest point that a continuous backup has stored. */
+export const storedRpc = notification('backup.stored', decodeTime);
+
+function decodeTime(payload: unknown): { readonly at: number } | undefined {
   const { at } = fieldsOf(payload);
   return isCount(at) ? { at } : undefined;
-});
+}
 
 function decodeCutId(payload: unknown): CutId | undefined {
   const { cut } = fieldsOf(payload);
@@ -163,15 +229,31 @@ function isShare(share: unknown): share is CommittedShare {
 }
 
 function isPartitionCut(value: unknown): value is PartitionCut {
-  const { partition, generation, index, keys, bytes, children = [] } = fieldsOf(value);
+  const { partition, generation, index, keys, bytes, children = [], mark } = fieldsOf(value);
+  if (mark !== undefined && !isLogMark(mark)) return false;
   return (
     isPartitionId(partition) && isListOf(children, isPartitionId) && [generation, index, keys, bytes].every(isCount)
   );
 }
 
+function isLogMark(value: unknown): value is LogMark {
+  const { index, fingerprint, logTime } = fieldsOf(value);
+  return [index, fingerprint, logTime].every(isCount);
+}
+
+function isChangeCount(value: unknown): value is ChangeCount {
+  const { partition, keys } = fieldsOf(value);
+  return isPartitionId(partition) && isCount(keys);
+}
+
+function encodeRecord({ key, value, contentType, ttlMs, deleted }: BackupRecord): readonly unknown[] {
+  return deleted === true ? [key] : [key, value, contentType, ttlMs];
+}
+
 function decodeRecord(row: unknown): BackupRecord | undefined {
   if (!Array.isArray(row)) return undefined;
   const [key, value, contentType, ttlMs] = row as unknown[];
+  if (isBytes(key) && row.length === 1) return deletion(key);
   if (!isBytes(key) || !isBytes(value) || typeof contentType !== 'string' || !isCount(ttlMs)) return undefined;
   return { key, value, contentType, ttlMs };
 }

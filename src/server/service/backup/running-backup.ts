@@ -6,11 +6,13 @@ import type { Config } from '../../../config/config.ts';
 import type { Clock } from '../../../base/clock.ts';
 import type { Refusal } from '../refusal.ts';
 import type { TakenCut } from './backup-service.ts';
-import type { PartitionCut } from './messages.ts';
+import type { ChangeCount } from './messages.ts';
 
 export interface RunningBackupOptions {
   readonly cut: TakenCut;
   readonly header: BackupHeader;
+  /** The keys to read: all of each partition, or for an increment those that have changed. */
+  readonly counts: readonly ChangeCount[];
   /** Repeated for every page, so that a revoked token reads no further. */
   readonly authorize: () => Refusal | undefined;
   readonly clock: Clock;
@@ -65,15 +67,15 @@ export class RunningBackup implements BackupContent {
   }
 
   async *#readAll(): AsyncGenerator<readonly BackupRecord[]> {
-    for (const partition of this.#options.cut.partitions) yield* this.#read(partition);
+    for (const partition of this.#options.counts) yield* this.#read(partition);
   }
 
-  async *#read({ partition, keys }: PartitionCut): AsyncGenerator<readonly BackupRecord[]> {
+  async *#read({ partition, keys }: ChangeCount): AsyncGenerator<readonly BackupRecord[]> {
     const { cut, authorize } = this.#options;
     let seen = 0;
     for (let from: Uint8Array | null = Buffer.alloc(0); from !== null;) {
       if (this.#failure !== undefined) this.#abort(this.#failure);
-      const page = await cut.page(partition, from);
+      const page = await cut.page(partition, from, this.header.since !== undefined);
       if (page.type === 'refused') this.#abort(page.detail);
       const { records, expired, leased } = page;
       const pageKeys = records.length + expired + leased;

@@ -1,27 +1,33 @@
 /** A node's side of a cut: it holds views of the partitions that it leads, until they are released or expire. */
 import { backupLimits } from '../../../api/limits.ts';
 import type { Config } from '../../../config/config.ts';
-import type { Clock } from '../../../base/clock.ts';
+import { sleep, type Clock } from '../../../base/clock.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
 import type { RpcRegistry } from '../../../network/rpc/server.ts';
-import { HeldPartition, type CutReplica, type PageLimits } from './held-partition.ts';
+import { HeldPartition, type CutReplica } from './held-partition.ts';
 import {
+  changesRpc,
   confirmRpc,
   failed,
   holdRpc,
   pageRpc,
   releaseRpc,
   renewRpc,
+  type ChangeCount,
+  type ChangesRequest,
+  type ChangesResponse,
   type CommittedShare,
   type ConfirmRequest,
   type ConfirmResponse,
   type HoldRequest,
   type HoldResponse,
   type Page,
+  type PageLimits,
   type PageRequest,
   type PartitionCut,
   type SourceFailure,
 } from './messages.ts';
+import { sliceBytes, type ChangeBudget } from './partition-changes.ts';
 
 export interface CutSourcePorts {
   readonly replica: (partition: PartitionId) => CutReplica | undefined;
@@ -67,7 +73,8 @@ export class CutSource {
   register(server: RpcRegistry): void {
     server.register(holdRpc, (request) => this.#hold(request));
     server.register(confirmRpc, (request) => this.#confirm(request));
-    server.register(pageRpc, (request) => this.#page(request));
+    server.register(changesRpc, (request) => this.#reading(request.cut, this.#findChanges(request)));
+    server.register(pageRpc, (request) => this.#reading(request.cut, this.#page(request)));
     server.register(renewRpc, ({ cut }) => this.#renew(cut));
     server.register(releaseRpc, ({ cut }) => this.#release(cut));
   }
@@ -112,10 +119,35 @@ export class CutSource {
     return { type: 'confirmed', partitions: results as PartitionCut[] };
   }
 
-  async #page({ cut: id, partition, from }: PageRequest): Promise<Page | SourceFailure> {
+  async #findChanges({ cut: id, since }: ChangesRequest): Promise<ChangesResponse> {
+    let decodedBytes = 0;
+    const budget: ChangeBudget = {
+      keyBytes: backupLimits.changedKeyBytesMax,
+      pause: async (logBytes) => {
+        decodedBytes += logBytes;
+        if (decodedBytes < sliceBytes / 2) return;
+        decodedBytes = 0;
+        await sleep(this.#ports.clock, 0);
+      },
+    };
+    const counts: ChangeCount[] = [];
+    for (const { partition, ...mark } of since) {
+      const keys = (await this.#cuts.get(id)?.partitions.get(partition)?.findChanges(mark, budget)) ?? failed('gone');
+      if (typeof keys !== 'number') return keys.type === 'unknown' ? { ...keys, partition } : keys;
+      counts.push({ partition, keys });
+    }
+    return { type: 'changes', counts };
+  }
+
+  async #page({ cut: id, partition, from, changes }: PageRequest): Promise<Page | SourceFailure> {
     const held = this.#cuts.get(id)?.partitions.get(partition);
+    if (held === undefined) return failed('gone');
+    return changes ? held.changesPage(from, this.#pageLimits) : held.page(from, this.#pageLimits);
+  }
+
+  async #reading<Response>(id: string, response: Promise<Response>): Promise<Response | SourceFailure> {
     try {
-      return (await held?.page(from, this.#pageLimits)) ?? failed('gone');
+      return await response;
     } catch (error) {
       // Any other error means that storage has failed or is closing, which the node knows already.
       if (error instanceof Error && error.name === 'StorageCorruption') this.#ports.onCorruption(error);

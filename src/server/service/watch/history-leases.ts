@@ -1,10 +1,12 @@
 /**
  * Keeps the log that a watcher needs to resume on another node. A client takes 15 s to notice a frozen node, and a busy
  * partition would compact its log sooner. So a node tells all replicas of a watched partition where its watchers are,
- * and the replicas keep the log from there for `leaseMs`, up to `raft.logBytesMax`. Unwatched partitions pay nothing.
+ * and the replicas keep the log from there for a while, up to `raft.logBytesMax`. Unwatched partitions pay nothing.
  *
  * A lease also says whether watchers wait for the node's own replica. The leader then sends that replica commit notices
  * (`core/raft/leader.ts`). All replicas know this, so a new leader continues at once.
+ *
+ * A continuous backup keeps the log for its next increment in the same way.
  *
  * Safety does not depend on a lease: if one is lost, the watcher gets late events or `cursor_expired`, never a gap.
  */
@@ -24,7 +26,7 @@ const historyLeaseRpc = notification('history.lease', (payload) =>
 );
 
 /** Leaves a client 30 s, even if its node is lost just before a renewal. */
-const leaseMs = 40_000;
+export const historyLeaseMs = 40_000;
 const renewMs = 5000;
 
 /** Older nodes neither send nor read `isWatching`. */
@@ -103,7 +105,7 @@ export class HistoryLeases {
   /** Runs for every commit, so it reads the clock only for a node that has watched the partition. */
   isWatching(partition: PartitionId, nodeId: NodeId): boolean {
     const newest = this.#granted.findLast(({ watching }) => watching.get(partition)?.has(nodeId) === true);
-    return newest !== undefined && this.#ports.clock.monotonicMs() < newest.endsAt + leaseMs;
+    return newest !== undefined && this.#ports.clock.monotonicMs() < newest.endsAt + historyLeaseMs;
   }
 
   #current(last: Period | undefined): Period {
@@ -114,7 +116,7 @@ export class HistoryLeases {
 
   #expire(): void {
     const now = this.#ports.clock.monotonicMs();
-    this.#granted = this.#granted.filter(({ endsAt }) => now < endsAt + leaseMs);
+    this.#granted = this.#granted.filter(({ endsAt }) => now < endsAt + historyLeaseMs);
   }
 }
 

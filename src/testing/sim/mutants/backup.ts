@@ -1,4 +1,4 @@
-/** Seeded bugs in the cut of a backup. */
+/** Seeded bugs in the cut of a backup, and in increments. */
 import type { Mutant } from './patch.ts';
 
 export const backupMutants = {
@@ -31,5 +31,13 @@ export const backupMutants = {
           "((hint) => hint && { type: 'point', origin: { ...hint, partition: id } })(this.#ports.replicas.leader(id)) ?? $&",
       },
     ],
+  },
+  'increment-omits-shares': {
+    description: 'An increment has only the keys that the log names, and not those of committed, unfinished shares.',
+    edits: [{ file: 'server/service/backup/held-partition', find: 'amendments: writes', replace: 'amendments: []' }],
+  },
+  'increment-keeps-leased': {
+    description: 'An increment stores a leased key, which would be restored without its lease.',
+    edits: [{ file: 'server/service/backup/partition-changes', find: 'found.leased === true ||', replace: '' }],
   },
 } satisfies Record<string, Mutant>;

@@ -49,10 +49,11 @@ const wipes: Filter = ({ emptyEveryMs }) => emptyEveryMs > 0 && emptyEveryMs < 1
 const quiesces: Filter = (swarm) =>
   swarm.quiesceTicks === 1 &&
   swarm.nodes === 3 &&
-  !(swarm.watched || swarm.transactional || swarm.leased || swarm.expiringSessions);
+  !(swarm.archived || swarm.watched || swarm.transactional || swarm.leased || swarm.expiringSessions);
 const watched: Filter = (swarm) => swarm.watched;
 const leased: Filter = (swarm) => swarm.leased;
 const backedUp: Filter = (swarm) => swarm.backedUp;
+const archived: Filter = (swarm) => swarm.archived && swarm.logBytesMax > 4000;
 const transactional: Filter = (swarm) => swarm.transactional && swarm.partitions > 2;
 const slowCopies: Filter = (swarm) => swarm.snapshotBytesPerSecondMax < 8000;
 const cancelling: Filter = (swarm) => swarm.cancelsSplits && !swarm.cannotAbandon;
@@ -110,6 +111,8 @@ const filters: Partial<Record<SeededBug, readonly Filter[]>> = {
   'listing-page-not-updated': [watched, ({ quality }) => quality.delayMsMax > 4],
   'cut-one-round': [backedUp, severalPartitions, fewFaults],
   'cut-unconfirmed': [onePartition, quiesces, often('isolate silent leader')],
+  'increment-omits-shares': [archived, transactional, fewFaults],
+  'increment-keeps-leased': [archived, leased, fewFaults],
   'expiry-unchecked': [leased, exactClocks, fewFaults, ({ disk }) => disk.fsyncMsMax > 4],
   'revoke-by-key': [leased, fewFaults],
   'joined-contenders': [leased, fewFaults],

@@ -12,6 +12,7 @@ import type { ServicePorts } from '../../../server/service/backend.ts';
 import type { RequestContext } from '../../../server/service/context.ts';
 import { KvService, type WatchRequest } from '../../../server/service/kv-service.ts';
 import type { Refusal } from '../../../server/service/refusal.ts';
+import type { BackupBackend } from '../../../server/service/backup/backup-service.ts';
 import type { Services } from '../../../server/service/services.ts';
 import {
   composeNode,
@@ -127,6 +128,10 @@ export class SimNode {
 
   services(): Services | undefined {
     return this.#state === 'up' ? this.#start.node?.services : undefined;
+  }
+
+  backups(): BackupBackend | undefined {
+    return this.#state === 'up' ? this.#start.node?.backups : undefined;
   }
 
   /** Each start has its own. */
