@@ -28,6 +28,7 @@ const benches = {
   capacity: async () => (await import('./capacity.js')).capacity(args),
   failover: async () => (await import('./failover.js')).failover(args),
   backup: async () => (await import('./backup.js')).backup(args),
+  archive: async () => (await import('./archive.js')).archive(args),
   split: async () => (await import('./split.js')).split(args),
   join: async () => (await import('./join.js')).join(args),
   planner: async () => (await import('./planner.js')).planner(args),

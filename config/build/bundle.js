@@ -17,6 +17,8 @@ if (directory === undefined) throw new Error('usage: node config/build/bundle.js
 const externalPackages = ['classic-level', '@node-rs/crc32', 'pino'];
 /** Only the commands that issue certificates load these, and `flotilla/testing` needs the installed copy anyway. */
 const certificatePackages = ['@peculiar/x509', 'reflect-metadata'];
+/** An optional peer, which is loaded only for an archive in S3. */
+const awsSdk = '@aws-sdk/client-s3';
 const externalCommands = /[/\\]cli[/\\](?:dev[/\\]dev|testing[/\\](?:sim|check))\.js$/;
 /** Node defines these globals as getters, which cost 20 ns per use. Imports cost nothing. */
 const imported = {
@@ -32,7 +34,7 @@ const common = {
   resolve: { alias: { 'jsonc-parser': 'jsonc-parser/lib/esm/main.js' } },
   plugins: [precompiledValidators(directory)],
   transform: { inject: imported },
-  external: (id) => externalPackages.includes(id) || certificatePackages.includes(id) || externalCommands.test(id),
+  external: (id) => [...externalPackages, ...certificatePackages, awsSdk].includes(id) || externalCommands.test(id),
   logLevel: 'warn',
 };
 const { output } = await build({

@@ -4,9 +4,11 @@ FROM node:24-slim AS build
 WORKDIR /source
 COPY . .
 # Unpack the npm package, then install its dependencies at the locked versions. Native modules come prebuilt.
+# The AWS SDK is an optional peer of the package, and a dependency of the image.
 RUN npm ci \
  && tar -xzf "$(npm pack --silent)" \
  && cp package-lock.json package/ \
+ && node config/deploy/add-aws-sdk.js package \
  && npm ci --prefix package --omit=dev --ignore-scripts
 
 FROM node:24-slim

@@ -188,6 +188,15 @@ groups:
           description: Check the backup job, and the audit log for failed backups.
           runbook: docs/operations/backup.md#schedule-backups
 
+      # It applies once a continuous backup has reported a point. A node forgets the time when it restarts, hence the range.
+      - alert: FlotillaArchiveStale
+        expr: time() - (max by (job) (max_over_time(flotilla_backup_newest_point_timestamp_seconds[1d])) > 0) > 600
+        labels: { severity: warning }
+        annotations:
+          summary: 'The continuous backup has stored no point for 10 minutes.'
+          description: Check that the backup process runs, and read its log.
+          runbook: docs/operations/archive.md#monitor-it
+
       - alert: FlotillaTransactionStalled
         expr: flotilla_txn_oldest_unresolved_seconds > 30
         for: 1m

@@ -56,10 +56,19 @@ export const helpGroups: Readonly<Record<string, Examples>> = {
     ],
   },
   'Back up and migrate': {
-    backup: ['flotilla backup nightly.ndjson.gz', 'flotilla backup --verify nightly.ndjson.gz'],
-    restore: ['flotilla restore nightly.ndjson.gz --server new1:7001'],
+    backup: [
+      'flotilla backup nightly.ndjson.gz',
+      'flotilla backup --verify nightly.ndjson.gz',
+      'flotilla backup s3://backups/shop --follow',
+      'flotilla backup s3://backups/shop --list --prefix user/',
+    ],
+    restore: [
+      'flotilla restore nightly.ndjson.gz --server new1:7001',
+      'flotilla restore s3://backups/shop --at "10m ago" --server new1:7001',
+    ],
     export: ['flotilla export user/ --output users.jsonl', 'flotilla export | flotilla import - --server other:7001'],
     import: [
+      'flotilla import s3://backups/shop --at "10m ago" --prefix user/ --prune',
       'flotilla import users.jsonl --dry-run',
       `etcdctl get --prefix '' -w json | flotilla import -`,
       'consul kv export | flotilla import - --if-absent',

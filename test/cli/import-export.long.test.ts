@@ -220,3 +220,54 @@ describe('export', () => {
     );
   });
 });
+
+describe('one prefix', () => {
+  const file = lines(...['part/a', 'part/b', 'party', 'other'].map((key) => ({ key, value: 'old' })));
+
+  it('is taken alone, also into another prefix and by a token that covers only that', async () => {
+    await store.auth.putRole('copies', { write: ['copy/'] });
+    const { token } = await store.auth.createToken({ name: 'copies', roles: ['copies'] });
+    const words = ['import', '-', '--prefix', 'part/', '--into', 'copy/'];
+    expect(await flotilla(words, file, token)).toEqual({
+      code: 0,
+      stdout: 'imported 2 keys: 2 new, 0 replaced\n',
+      stderr: '',
+    });
+    expect([await keysWith('copy/'), await keysWith('part'), await keysWith('other')]).toEqual([
+      ['copy/a', 'copy/b'],
+      [],
+      [],
+    ]);
+    expect((await flotilla([...words, '--prune', '--yes'], file, token)).code).toBe(2);
+    expect((await flotilla(['import', '-', '--prefix', 'party', '--into', ''], file)).stderr).toContain('is empty');
+  });
+
+  it('is pruned only with a whole input that matches it, and after an answer', async () => {
+    const surplus = Array.from({ length: 2500 }, (_, at) => `pruned/${at}`);
+    await Promise.all([...surplus, 'pruned/a', 'pruned'].map((key) => store.set(key, 'new')));
+    const words = ['import', '-', '--prefix', 'part/', '--into', 'pruned/', '--prune'];
+    const refusals = [
+      [words, file, 'Pass --yes'],
+      [[...words, '--yes'], lines({ format: 'flotilla-export', version: 1 }) + file, 'truncated'],
+      [[...words, '--yes'], `${file}{"key":"elsewhere"}\n`, 'no "value"'],
+      [[...words.with(3, 'prat/'), '--yes'], file, 'No key in it has the prefix'],
+      [[...words.with(5, ''), '--yes'], file, 'empty'],
+      [['import', '-', '--prune', '--yes'], file, '--prune needs a --prefix'],
+      [[...words, '--yes', '--allow-partial'], file, 'cannot be used with'],
+    ] as const;
+    for (const [given, input, message] of refusals) {
+      expect(await flotilla(given, input)).toMatchObject({
+        code: 2,
+        stderr: expect.stringContaining(message) as string,
+      });
+    }
+    expect((await flotilla([...words, '--dry-run'], file)).stdout).toContain('would delete 2,500');
+    expect([await store.count('pruned/'), await text('pruned/a')]).toEqual([2501, 'new']);
+    expect(JSON.parse((await flotilla([...words, '--yes', '--json'], file)).stdout)).toMatchObject({
+      created: 1,
+      replaced: 1,
+      deleted: 2500,
+    });
+    expect(await keysWith('pruned')).toEqual(['pruned', 'pruned/a', 'pruned/b']);
+  });
+});

@@ -49,3 +49,22 @@ tests:
               summary: No backup has succeeded in the last 26 hours.
               description: Check the backup job, and the audit log for failed backups.
               runbook: docs/operations/backup.md#schedule-backups
+
+  - name: a continuous backup stops at 1 h, and then the node restarts
+    interval: 5m
+    input_series:
+      - {
+          series: 'flotilla_backup_newest_point_timestamp_seconds{job="flotilla",instance="n1"}',
+          values: 0x3 1200+300x8 0x24,
+        }
+    alert_rule_test:
+      - { alertname: FlotillaArchiveStale, eval_time: 15m, exp_alerts: [] }
+      - { alertname: FlotillaArchiveStale, eval_time: 1h10m, exp_alerts: [] }
+      - alertname: FlotillaArchiveStale
+        eval_time: 1h15m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: flotilla }
+            exp_annotations:
+              summary: The continuous backup has stored no point for 10 minutes.
+              description: Check that the backup process runs, and read its log.
+              runbook: docs/operations/archive.md#monitor-it

@@ -12,7 +12,16 @@ import { workingTree } from './support/builds.js';
 const installTimeoutMs = 600_000;
 const root = mkdtempSync(join(tmpdir(), 'flotilla-install-'));
 const clone = join(root, 'clone');
-const env = { ...process.env, CC: 'false', CXX: 'false', npm_config_prefer_offline: 'true', npm_config_audit: 'false' };
+// If the AWS SDK were installed after all, it must not leave this machine.
+const offline = { AWS_ENDPOINT_URL: 'http://127.0.0.1:1', AWS_EC2_METADATA_DISABLED: 'true' };
+const env = {
+  ...process.env,
+  ...offline,
+  CC: 'false',
+  CXX: 'false',
+  npm_config_prefer_offline: 'true',
+  npm_config_audit: 'false',
+};
 const run = async (cwd: string, command: string, ...words: string[]) =>
   (await promisify(execFile)(command, words, { cwd, env })).stdout.trim();
 
@@ -49,6 +58,7 @@ async function expectDevClusterServes(flotilla: string) {
 
 const example = `
   import { connect } from 'flotilla';
+  import { followBackup } from 'flotilla/backup';
   import { open } from 'flotilla/embedded';
   import { KeyvFlotilla } from 'flotilla/keyv';
   import { FlotillaLevel } from 'flotilla/level';
@@ -64,6 +74,9 @@ const example = `
     await cluster.close();
     const embedded: typeof store = await open();
     console.log((await embedded.increment('count')).value);
+    const backup = followBackup(embedded, 's3://bucket/path', { onError: () => undefined });
+    console.log(await backup.flush().catch((error: Error) => /npm install [^"]+/.exec(error.message)?.[0]));
+    await backup.close();
     await embedded.close();
   });
   // @ts-expect-error An address is not a number.
@@ -101,8 +114,8 @@ describe.each([
       join(workingTree, 'node_modules/@types'),
     ];
     await run(project, join(workingTree, 'node_modules/.bin/tsc'), ...options, ...files);
-    expect(await run(project, 'node', 'example.mjs')).toBe('world 1.0 keyv\n1');
-    expect(await run(project, 'node', 'example.cjs')).toBe('world 1.0 keyv\n1');
+    expect(await run(project, 'node', 'example.mjs')).toBe('world 1.0 keyv\n1\nnpm install @aws-sdk/client-s3');
+    expect(await run(project, 'node', 'example.cjs')).toBe('world 1.0 keyv\n1\nnpm install @aws-sdk/client-s3');
   });
 });
 

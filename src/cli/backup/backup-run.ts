@@ -3,7 +3,8 @@ import { createReadStream } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { getSystemErrorMap } from 'node:util';
 import { BackupError } from '../../api/backup/backup-error.ts';
-import { readBackup, type BackupSummary } from '../../api/backup/reader.ts';
+import { openBackup, readBackup, type BackupSummary } from '../../api/backup/reader.ts';
+import { isAddress } from '../../archive/stores/open-store.ts';
 import { FlotillaError, type Store } from '../../client/connect.ts';
 import { definedOnly } from '../keys/run.ts';
 import { exitCodes, line, print, printNotice, withStore, type ClientFlags } from '../session/session.ts';
@@ -24,7 +25,9 @@ const retryDelayMs = 1000;
 
 export async function runBackup(file: string, flags: BackupFlags): Promise<void> {
   const isStdout = file === '-' || file === '/dev/stdout';
-  if (file === '' || file.endsWith('/')) return misused('Name a file, such as backups/flotilla.ndjson.gz.');
+  if (file === '' || file.endsWith('/') || isAddress(file)) {
+    return misused('Name a file, such as backups/flotilla.ndjson.gz. An archive needs --follow.');
+  }
   if (isStdout && process.stdout.isTTY) return misused('A backup is binary. Redirect it, or name a file.');
   await withStore(flags, async (store) => {
     // Bytes written to a pipe cannot be retracted, so no retry is possible after the first write.
@@ -45,11 +48,11 @@ export async function runBackup(file: string, flags: BackupFlags): Promise<void>
       const text = report(summary, flags, { file, verb: 'backed up' });
       if (isStdout) process.stderr.write(text);
       else await print(text);
-      if (flags.credentials !== true && (await requiresTokens(store))) {
-        printNotice('warning: this backup omits the roles and tokens, which need --credentials');
-      }
+      await warnIfCredentialsOmitted(store, flags);
     } catch (error) {
       fail(error, `write ${file}`, 'The download was damaged on its way');
+      if ((error as NodeJS.ErrnoException).code === 'EISDIR')
+        printNotice('Name a file, or keep an archive with --follow.');
     }
   });
 }
@@ -58,19 +61,30 @@ export async function runVerify(file: string, flags: ClientFlags): Promise<void>
   if (file === '-' && process.stdin.isTTY) return misused('Pipe a backup into this command, or name a file.');
   const name = file === '-' ? 'standard input' : file;
   try {
-    const summary = await readWithProgress(file === '-' ? process.stdin : createReadStream(file), 'Verifying');
+    const summary = await verifyWithProgress(file === '-' ? process.stdin : createReadStream(file));
     await print(report(summary, flags, { file, verb: 'verified' }));
   } catch (error) {
     fail(error, `read ${name}`, name);
   }
 }
 
-/** False on any error, which must not fail a completed backup. */
-function requiresTokens({ auth }: Store): Promise<boolean> {
-  return auth.whoami({ timeoutMs: 2000 }).then(
-    ({ required }) => required,
-    () => false,
-  );
+/** Ignores any error, which must not fail a backup. */
+export async function warnIfCredentialsOmitted({ auth }: Store, { credentials }: BackupFlags): Promise<void> {
+  const principal = credentials === true ? undefined : await auth.whoami({ timeoutMs: 2000 }).catch(() => undefined);
+  if (principal?.required === true)
+    printNotice('warning: this backup omits the roles and tokens, which need --credentials');
+}
+
+/** Unlike `readWithProgress`, this accepts an increment. */
+async function verifyWithProgress(source: AsyncIterable<Uint8Array>): Promise<BackupSummary> {
+  const file = await openBackup(source);
+  const progress = new Progress({ label: 'Verifying', unit: 'keys', total: file.header.keysMax });
+  try {
+    for await (const records of file.batches) progress.add(records.length);
+    return file.summary();
+  } finally {
+    progress.clear();
+  }
 }
 
 function download(store: Store, { credentials, maxPause }: BackupFlags, write: Write): Promise<BackupSummary> {
@@ -116,16 +130,29 @@ async function printChunk(chunk: Uint8Array): Promise<void> {
 
 function report(summary: BackupSummary, { json }: ClientFlags, { file, verb }: { file: string; verb: string }): string {
   const { header, keys, bytes, leasedKeys, sha256 } = summary;
-  const { id, clusterId, createdAt, generation } = header;
+  const { id, clusterId, createdAt, generation, position, since } = header;
   const credentials = header.credentials && {
     roles: header.credentials.roles.length,
     tokens: header.credentials.tokens.length,
   };
   if (json === true) {
-    return line({ file, id, clusterId, createdAt, generation, keys, bytes, leasedKeys, credentials, sha256 });
+    return line({
+      file,
+      id,
+      clusterId,
+      createdAt,
+      generation,
+      keys,
+      bytes,
+      leasedKeys,
+      credentials,
+      sha256,
+      position,
+      since,
+    });
   }
   const lines = [
-    `${verb} ${countOf(keys, 'key')} (${formatBytes(bytes)}) of cluster ${clusterId} as of ${createdAt}`,
+    `${verb} ${since === undefined ? '' : 'an increment with '}${countOf(keys, 'key')} (${formatBytes(bytes)}) of cluster ${clusterId} as of ${createdAt}`,
     ...(leasedKeys === 0 ? [] : [`omitted ${countOf(leasedKeys, 'key')} attached to leases`]),
     ...(credentials
       ? [`includes ${countOf(credentials.roles, 'role')} and ${countOf(credentials.tokens, 'token')}`]

@@ -1,18 +1,19 @@
 import { InvalidArgumentError, Option, type Command } from 'commander';
 import { generationMax } from '../../api/limits.ts';
 import { clientCommand } from '../keys/commands.ts';
+import { addPointOptions } from './archive-options.ts';
 import type { RestoreFlags } from './restore-run.ts';
 
 export function addRestoreCommand(program: Command): void {
   const abort = new Option('--abort', 'instead, delete what an unfinished restore imported and reopen the cluster');
   const only = new Option('--credentials-only', 'restore only those, also into a cluster that holds keys');
-  clientCommand(program, 'restore')
-    .description('restore a backup into an empty cluster of any size')
-    .argument('[file]', 'the backup file, or - for standard input')
-    .option('--credentials', "also restore the backup's roles and tokens, as they were then")
+  addPointOptions(clientCommand(program, 'restore'))
+    .description('restore a backup, or a point of an archive, into an empty cluster')
+    .argument('[file]', 'the backup file, - for standard input, or an archive: a directory or s3://bucket/path')
+    .option('--credentials', "also restore the backup's roles and tokens, or an archive's newest")
     .addOption(only.conflicts('generation'))
     .option('--generation <number>', "lowest generation to continue in (default: the backup's plus one)", generation)
-    .addOption(abort.conflicts(['credentials', 'credentialsOnly', 'generation']))
+    .addOption(abort.conflicts(['credentials', 'credentialsOnly', 'generation', 'at', 'cluster']))
     .action(async (file: string | undefined, flags: RestoreFlags) => {
       const { runRestore } = await import('./restore-run.ts');
       await runRestore(file, flags);

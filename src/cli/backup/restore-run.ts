@@ -2,6 +2,8 @@ import { createReadStream } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import type { Readable } from 'node:stream';
 import type { Restored, Store } from '../../client/connect.ts';
+import { isArchive, withPoint } from './archive-input.ts';
+import type { PointFlags } from './archive-options.ts';
 import { fail, misused, readWithProgress } from './backup-run.ts';
 import { definedOnly } from '../keys/run.ts';
 import { printLines, printNotice, withStore, type ClientFlags } from '../session/session.ts';
@@ -9,7 +11,7 @@ import { formatBytes, Progress } from '../terminal/progress.ts';
 import { countOf } from '../terminal/report.ts';
 import { escapeField } from '../terminal/escape.ts';
 
-export interface RestoreFlags extends ClientFlags {
+export interface RestoreFlags extends ClientFlags, PointFlags {
   readonly credentials?: boolean;
   readonly credentialsOnly?: boolean;
   readonly generation?: number;
@@ -20,21 +22,30 @@ export async function runRestore(file: string | undefined, flags: RestoreFlags):
   if (flags.abort === true) return file === undefined ? runAbort(flags) : misused('--abort takes no file.');
   if (file === undefined || file === '') return misused('Name a backup file, or - for standard input.');
   if (file === '-' && process.stdin.isTTY) return misused('Pipe a backup into this command, or name a file.');
-  const name = file === '-' ? 'standard input' : file;
   await withStore(flags, async (store) => {
-    try {
-      const info = file === '-' ? undefined : await stat(file);
-      const isPipe = info === undefined || info.isFIFO() || info.isCharacterDevice() || info.isSocket();
-      // The node verifies the upload too, but by then it has closed the cluster to clients.
-      if (!isPipe) await readWithProgress(createReadStream(file), 'Verifying');
-      const open = (): Readable => (file === '-' ? process.stdin : createReadStream(file));
-      const restored = await upload(store, open, isPipe ? undefined : info.size, flags);
-      await printLines(flags, restored, reportLines(restored, flags).map(escapeField));
-      for (const warning of restored.warnings ?? []) printNotice(`warning: ${warning}`);
-    } catch (error) {
-      fail(error, `read ${name}`, name);
-    }
+    // First, so that a wrong address or token shows before a long archive is read.
+    if (await isArchive(file)) await store.auth.whoami();
+    const { at, cluster, credentials = flags.credentialsOnly } = flags;
+    await withPoint(file, { ...definedOnly({ at, cluster }), isForRestore: true, credentials }, (point) =>
+      restoreFile(store, point?.path ?? file, { ...flags, isVerified: point !== undefined }),
+    );
   });
+}
+
+async function restoreFile(store: Store, file: string, flags: RestoreFlags & { isVerified: boolean }): Promise<void> {
+  const name = file === '-' ? 'standard input' : file;
+  try {
+    const info = file === '-' ? undefined : await stat(file);
+    const isPipe = info === undefined || info.isFIFO() || info.isCharacterDevice() || info.isSocket();
+    // The node verifies the upload too, but by then it has closed the cluster to clients.
+    if (!isPipe && !flags.isVerified) await readWithProgress(createReadStream(file), 'Verifying');
+    const open = (): Readable => (file === '-' ? process.stdin : createReadStream(file));
+    const restored = await upload(store, open, isPipe ? undefined : info.size, flags);
+    await printLines(flags, restored, reportLines(restored, flags).map(escapeField));
+    for (const warning of restored.warnings ?? []) printNotice(`warning: ${warning}`);
+  } catch (error) {
+    fail(error, `read ${name}`, name);
+  }
 }
 
 async function upload(

@@ -1,5 +1,6 @@
 /** The commands that copy keys out of and into a live cluster. */
 import { Option, type Command } from 'commander';
+import { addPointOptions } from '../backup/archive-options.ts';
 import { argumentOrPrefix, clientCommand, prefixCommand, type PrefixOption } from '../keys/commands.ts';
 import type { ExportFlags } from './export-run.ts';
 import type { ImportFlags } from './import-run.ts';
@@ -14,15 +15,23 @@ export function addImportExportCommands(program: Command): void {
       await runExport(prefix ?? '', flags);
     });
   const formats = ['flotilla', 'etcd', 'consul'];
-  clientCommand(program, 'import')
-    .description('load keys from an export of Flotilla, etcd or Consul')
-    .argument('<file>', 'the file, or - for standard input')
+  const prune = new Option('--prune', 'also delete the keys under the target prefix that the file lacks');
+  addPointOptions(clientCommand(program, 'import'))
+    .description('load keys from a backup, an archive, or an export of Flotilla, etcd or Consul')
+    .argument('<file>', 'the file, - for standard input, or an archive: a directory or s3://bucket/path')
+    .option('--prefix <prefix>', 'take only the keys with this prefix')
+    .option('--into <prefix>', 'put them under this prefix instead')
+    .addOption(prune.conflicts('allowPartial'))
+    .option('-y, --yes', 'prune without asking')
     .option('--dry-run', 'check the file and count the changes, but write nothing')
     .option('--if-absent', 'skip keys that already exist')
     .option('--skip-leased', 'skip keys that had a lease in etcd')
     .option('--allow-partial', 'accept a file that lacks some of the keys it declares')
     .addOption(new Option('--format <name>', 'format of the file (default: detected)').choices(formats))
     .action(async (file: string, flags: ImportFlags) => {
+      if (flags.prune === true && (!flags.prefix || flags.into === '')) {
+        program.error('flotilla: --prune needs a --prefix, and neither that nor --into may be empty');
+      }
       const { runImport } = await import('./import-run.ts');
       await runImport(file, flags);
     });

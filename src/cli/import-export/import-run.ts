@@ -2,6 +2,7 @@ import { FlotillaError, type Store } from '../../client/connect.ts';
 import { ClusterCheck } from '../../client/import-export/cluster-check.ts';
 import {
   checkDump,
+  targetPrefix,
   writeDump,
   type CheckedDump,
   type ImportCounts,
@@ -9,33 +10,65 @@ import {
 } from '../../client/import-export/importer.ts';
 import { InputError } from '../../client/import-export/input-error.ts';
 import { InputFile } from '../../client/import-export/input-file.ts';
+import { deleteSurplus, findSurplus } from '../../client/import-export/prune.ts';
+import { withPoint } from '../backup/archive-input.ts';
+import type { PointFlags } from '../backup/archive-options.ts';
+import { definedOnly } from '../keys/run.ts';
 import { printLines, printNotice, withStore, type ClientFlags } from '../session/session.ts';
 import { formatCount, Progress } from '../terminal/progress.ts';
 import { countOf, usageExitCode } from '../terminal/report.ts';
+import { confirmPrune } from './prune-run.ts';
 
-export type ImportFlags = ClientFlags & ImportOptions;
+export interface ImportFlags extends Omit<ClientFlags, 'dryRun'>, ImportOptions, PointFlags {
+  readonly yes?: boolean;
+}
 
 export async function runImport(path: string, flags: ImportFlags): Promise<void> {
   await withStore(flags, async (store) => {
+    const { at, cluster: clusterId, prefix, ifAbsent, dryRun, prune } = flags;
     // First, so that a wrong address or token shows before a long pipe is read.
-    const cluster = await ClusterCheck.create(store, flags.ifAbsent === true || flags.dryRun === true);
-    let file: InputFile | undefined;
-    try {
-      file = await InputFile.open(path);
-      const dump = await check(file, cluster, flags);
-      if (dump.problems.length > 0) return refuse(path, dump);
-      for (const warning of dump.warnings) printNotice(`Warning: ${warning}`);
-      const counts = await write(file, store, dump, flags);
-      for (const note of notes(dump)) printNotice(note);
-      const summary = { format: dump.format, dryRun: flags.dryRun === true, ...counts, dropped: dump.dropped };
-      await printLines(flags, summary, [summaryLine(counts, flags)]);
-    } catch (error) {
-      if (!(error instanceof InputError)) throw error;
-      printProblem(path, error);
-    } finally {
-      await file?.close();
-    }
+    const cluster = await ClusterCheck.create(store, ifAbsent === true || dryRun === true || prune === true);
+    const wanted = definedOnly({
+      at,
+      cluster: clusterId,
+      prefix: prefix === undefined ? undefined : Buffer.from(prefix),
+    });
+    await withPoint(path, { ...wanted, isForRestore: false }, async (point) => {
+      let file: InputFile | undefined;
+      try {
+        file = await InputFile.open(point?.path ?? path);
+        const dump = await check(file, cluster, flags);
+        if (dump.problems.length > 0) return refuse(path, dump);
+        for (const warning of dump.warnings) printNotice(`Warning: ${warning}`);
+        await apply(file, store, { dump, flags, pointMs: point?.timeMs });
+      } catch (error) {
+        if (!(error instanceof InputError)) throw error;
+        printProblem(path, error);
+      } finally {
+        await file?.close();
+      }
+    });
   });
+}
+
+async function apply(
+  file: InputFile,
+  store: Store,
+  { dump, flags, pointMs }: { dump: CheckedDump; flags: ImportFlags; pointMs: number | undefined },
+): Promise<void> {
+  const { keys, records, format, dropped } = dump;
+  const dryRun = flags.dryRun === true;
+  const prefix = targetPrefix(flags);
+  const surplus = keys && (await findSurplus(store, prefix, keys));
+  if (surplus && !(await confirmPrune({ prefix, records, surplus }, dryRun || flags.yes === true))) return;
+  const counts = await write(file, store, dump, flags);
+  // The deletes come last, so that an interrupted import leaves too many keys rather than too few.
+  const deleted = keys && !dryRun ? await deleteSurplus(store, prefix, keys) : surplus?.keys;
+  for (const note of notes(dump, flags)) printNotice(note);
+  const point = pointMs === undefined ? undefined : new Date(pointMs);
+  const summary = { format, dryRun, ...counts, dropped, deleted, spared: surplus?.leased, point };
+  const pruned = deleted === undefined ? '' : `; ${dryRun ? 'would delete' : 'deleted'} ${formatCount(deleted)}`;
+  await printLines(flags, summary, [summaryLine(counts, flags) + pruned]);
 }
 
 async function check(file: InputFile, cluster: ClusterCheck, flags: ImportFlags): Promise<CheckedDump> {
@@ -80,13 +113,14 @@ function printProblem(path: string, { message, place }: InputError): void {
   process.exitCode = usageExitCode;
 }
 
-function notes({ format, dropped: { lease, flags } }: CheckedDump): string[] {
+function notes({ format, dropped: { lease, flags } }: CheckedDump, options: ImportOptions): string[] {
   return [
     lease > 0 &&
       `Leases are not carried over: ${countOf(lease, 'key')} that had one in etcd will never expire. ` +
         'Use --skip-leased to omit such keys.',
     flags > 0 && `Flags are not carried over: ${countOf(flags, 'key')} had them in Consul.`,
     format === 'backup' &&
+      targetPrefix(options) === '' &&
       'Import takes only the keys of a backup. To replace a cluster and keep fencing tokens rising, use "flotilla restore".',
   ].filter((note) => note !== false);
 }

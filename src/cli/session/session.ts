@@ -21,6 +21,7 @@ export interface ClientFlags extends CredentialFlags {
   /** The name of the command, if it takes `--data`. */
   readonly command?: string;
   readonly dryRun?: boolean | undefined;
+  readonly follow?: boolean;
 }
 
 export const exitCodes = { other: 1, notFound: 3, conflict: 4, unavailable: 5, denied: 6, lost: 75 } as const;
@@ -45,7 +46,8 @@ export async function withStore(
         timeoutMs: timeout,
         mayCreate: command === 'restore' || command === 'import',
         isDryRun: flags.dryRun,
-        needsOneHost: command === 'restore' || command === 'backup',
+        // A continuous backup tries again, so the application need not wait for it.
+        needsOneHost: command === 'restore' || (command === 'backup' && flags.follow !== true),
       });
       store = opened.store;
       await work(store, opened.agent);

@@ -28,25 +28,34 @@ export async function writeAtomically<Result>(path: string, fill: (write: Write)
   const directory = dirname(target);
   // Hidden, so that a pattern for the finished files does not match it.
   const temporary = join(directory, `.${basename(target).slice(0, 50)}.${randomBytes(4).toString('hex')}.partial`);
+  return removedAtSignal(temporary, async () => {
+    try {
+      const result = await closing(await open(temporary, 'wx', 0o600), async (handle) => {
+        const filled = await fill((chunk) => handle.writeFile(chunk));
+        await handle.sync();
+        return filled;
+      });
+      await rename(temporary, target);
+      if (canSyncDirectories) await closing(await open(directory, 'r'), (handle) => handle.sync());
+      return result;
+    } catch (error) {
+      await rm(temporary, { force: true }).catch(() => undefined);
+      throw error;
+    }
+  });
+}
+
+/** If a stop signal ends the process during `work`, the file or directory is deleted first. */
+export async function removedAtSignal<Result>(path: string, work: () => Promise<Result>): Promise<Result> {
   const onSignal = (signal: NodeJS.Signals): void => {
-    rmSync(temporary, { force: true });
+    rmSync(path, { force: true, recursive: true, maxRetries: 3 });
     // The listener has been removed, so this ends the process. Only process 1 in a container survives it.
     process.kill(process.pid, signal);
     process.exit(1);
   };
   for (const signal of interruptSignals) process.once(signal, onSignal);
   try {
-    const result = await closing(await open(temporary, 'wx', 0o600), async (handle) => {
-      const filled = await fill((chunk) => handle.writeFile(chunk));
-      await handle.sync();
-      return filled;
-    });
-    await rename(temporary, target);
-    if (canSyncDirectories) await closing(await open(directory, 'r'), (handle) => handle.sync());
-    return result;
-  } catch (error) {
-    await rm(temporary, { force: true }).catch(() => undefined);
-    throw error;
+    return await work();
   } finally {
     for (const signal of interruptSignals) process.off(signal, onSignal);
   }

@@ -48,10 +48,8 @@ export class ClusterCheck {
 
   /** Returns an error if the token does not cover the record. */
   add({ place, key, value, contentType = '' }: ImportRecord): InputError | undefined {
-    for (const [access, prefixes] of this.#grants) {
-      if (prefixes.some((prefix) => prefix.equals(key.subarray(0, prefix.length)))) continue;
-      return new InputError(`The token may not ${access} the key ${quoted(key)}.`, place);
-    }
+    const access = this.#lackedAccess(key);
+    if (access !== undefined) return new InputError(`The token may not ${access} the key ${quoted(key)}.`, place);
     const shape = { place, key, valueBytes: value.length, contentType };
     for (const { measure, largest } of this.#rankings) {
       const size = measure(shape);
@@ -61,6 +59,18 @@ export class ClusterCheck {
       largest.length = Math.min(largest.length, largestMax);
     }
     return undefined;
+  }
+
+  /** Returns an error unless the token covers every key with the prefix. */
+  uncovered(prefix: string): InputError | undefined {
+    const access = this.#lackedAccess(Buffer.from(prefix));
+    if (access === undefined) return undefined;
+    return new InputError(`The token may not ${access} all keys with the prefix ${quoted(prefix)}.`);
+  }
+
+  #lackedAccess(key: Buffer): string | undefined {
+    const covers = (prefix: Buffer): boolean => prefix.equals(key.subarray(0, prefix.length));
+    return this.#grants.find(([, prefixes]) => !prefixes.some(covers))?.[0];
   }
 
   /** Limits are settings that no route reports, so this tries the largest records until one is accepted. */

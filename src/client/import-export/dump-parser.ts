@@ -1,5 +1,6 @@
 /** Detects the format of a dump from its first object, decodes its records, and checks that none is missing. */
-import { formatName as backupFormatName } from '../../api/backup/format.ts';
+import { onlyAnIncrement } from '../../api/backup/backup-error.ts';
+import { formatName as backupFormatName, incrementFormatName } from '../../api/backup/format.ts';
 import type { Fields } from '../../base/shapes.ts';
 import { checkEtcdShape, isEtcdResponse, nestedField } from './etcd-response.ts';
 import { encodingCheck, exportFormatName, exportFormatVersion } from './export-format.ts';
@@ -99,6 +100,7 @@ export class DumpParser {
     this.#checkNotTruncated();
     this.#allLookEncoded = false;
     this.#awaitsTrailer = true;
+    if (format === incrementFormatName) throw onlyAnIncrement();
     if (format === backupFormatName) this.isBackup = true;
     else if (format !== exportFormatName) throw unknownFormat('the header names another one');
     else if (version !== exportFormatVersion) {

@@ -4,7 +4,8 @@ import { readBackup } from '../../api/backup/reader.ts';
 import { FlotillaError, type Store } from '../connect.ts';
 import type { ClusterCheck } from './cluster-check.ts';
 import { DumpParser, type DumpOptions, type ImportRecord } from './dump-parser.ts';
-import { InputError } from './input-error.ts';
+import { InputError, quoted } from './input-error.ts';
+import { KeySet } from './prune.ts';
 import { readDump, type Rereadable } from './read-dump.ts';
 import type { RecordFormat } from './records.ts';
 
@@ -12,12 +13,20 @@ export interface ImportOptions extends DumpOptions {
   readonly dryRun?: boolean | undefined;
   readonly ifAbsent?: boolean | undefined;
   readonly skipLeased?: boolean | undefined;
+  /** Takes only the records whose keys start with it. */
+  readonly prefix?: string | undefined;
+  /** Replaces `prefix` in their keys. */
+  readonly into?: string | undefined;
+  /** The caller will delete the other keys under the target prefix. */
+  readonly prune?: boolean | undefined;
 }
 
 export interface CheckedDump {
   /** Undefined for an empty array. */
   readonly format: RecordFormat | 'backup' | undefined;
   readonly records: number;
+  /** With `prune`: the keys of the records, as they are written. */
+  readonly keys: KeySet | undefined;
   /** The number of records to import that lose their lease, or their flags. */
   readonly dropped: { readonly lease: number; readonly flags: number };
   /** The first problems, in the order of the input. Nothing may be written unless this is empty. */
@@ -40,6 +49,7 @@ export async function checkDump(read: Rereadable, cluster: ClusterCheck, options
   const parser = new DumpParser(options);
   const problems: InputError[] = [];
   const dropped = { lease: 0, flags: 0 };
+  const keys = options.prune === true ? new KeySet() : undefined;
   let [records, moreProblems] = [0, 0];
   const report = (problem: InputError | undefined): void => {
     if (problem === undefined) return;
@@ -47,8 +57,9 @@ export async function checkDump(read: Rereadable, cluster: ClusterCheck, options
     else moreProblems += 1;
   };
   try {
-    for await (const record of readDump(read, parser)) {
+    for await (const record of selected(read, parser, options)) {
       records += 1;
+      if (!(record instanceof InputError)) keys?.add(record.key);
       if (record instanceof InputError) report(record);
       else if (!isSkipped(record, options)) {
         report(cluster.add(record));
@@ -61,10 +72,25 @@ export async function checkDump(read: Rereadable, cluster: ClusterCheck, options
     problems.push(error instanceof InputError ? error : new InputError(error.message));
   }
   problems.push(...(await cluster.oversized()));
+  const noMatch =
+    records === 0 && options.prefix ? `No key in it has the prefix ${quoted(options.prefix)}.` : undefined;
+  if (keys !== undefined && problems.length === 0) {
+    // Safety: a mistyped prefix, or a point from before the keys existed, would delete them all.
+    report(
+      noMatch === undefined
+        ? cluster.uncovered(targetPrefix(options))
+        : new InputError(`${noMatch} So nothing is pruned.`),
+    );
+  }
   const lineOf = ({ place }: InputError): number => place?.line ?? Number.MAX_SAFE_INTEGER;
   problems.sort((one, other) => lineOf(one) - lineOf(other));
   const format = parser.isBackup ? 'backup' : parser.format;
-  return { format, records, dropped, problems, moreProblems, warnings: [...parser.warnings] };
+  const warnings = noMatch === undefined ? [...parser.warnings] : [noMatch];
+  return { format, records, keys, dropped, problems, moreProblems, warnings };
+}
+
+export function targetPrefix({ prefix = '', into = prefix }: ImportOptions): string {
+  return into;
 }
 
 /**
@@ -86,7 +112,7 @@ export async function writeDump(
     wave.clear();
     waveBytes = 0;
   };
-  for await (const record of readDump(read, new DumpParser(options))) {
+  for await (const record of selected(read, new DumpParser(options), options)) {
     if (record instanceof InputError) throw record;
     const name = record.key.toString('latin1');
     if (wave.has(name) || wave.size >= waveRecordsMax || waveBytes >= waveBytesMax) await flush();
@@ -94,6 +120,24 @@ export async function writeDump(
     waveBytes += record.key.length + record.value.length;
   }
   await flush();
+}
+
+/** The records under the prefix, with the keys that they get. A bad record counts wherever it is. */
+async function* selected(
+  read: Rereadable,
+  parser: DumpParser,
+  options: ImportOptions,
+): AsyncGenerator<ImportRecord | InputError> {
+  const from = Buffer.from(options.prefix ?? '');
+  const to = Buffer.from(targetPrefix(options));
+  for await (const record of readDump(read, parser)) {
+    if (record instanceof InputError) yield record;
+    else if (from.equals(record.key.subarray(0, from.length))) {
+      const key = options.into === undefined ? record.key : Buffer.concat([to, record.key.subarray(from.length)]);
+      if (key.length > 0) yield { ...record, key };
+      else yield new InputError(`Without its prefix, the key ${quoted(record.key)} is empty.`, record.place);
+    }
+  }
 }
 
 async function importRecord(store: Store, record: ImportRecord, options: ImportOptions): Promise<keyof ImportCounts> {

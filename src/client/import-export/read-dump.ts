@@ -25,6 +25,7 @@ export async function* readDump(read: Rereadable, parser: DumpParser): AsyncGene
       }
     }
   } catch (error) {
+    if (error instanceof BackupError && error.problem === 'not_a_backup') throw new InputError(error.message);
     if (error instanceof BackupError) throw new InputError(`The gzip data is ${error.problem}. Copy it again.`);
     throw isEncodingError(error) ? await encodingProblem(read) : error;
   }

@@ -1,0 +1,48 @@
+# Keeps a continuous backup of the cluster of kubernetes.yaml in S3, for 7 days. Set `image` and the bucket, write the AWS
+# variables, such as AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_REGION, to aws.env, and run:
+#   flotilla token create archive --role backup > token
+#   kubectl create secret generic flotilla-archive --from-file cluster/ca.pem --from-file token && rm token
+#   kubectl create secret generic flotilla-archive-aws --from-env-file aws.env
+#   kubectl apply -f config/deploy/kubernetes-archive.yaml
+# Restore with: flotilla restore s3://BUCKET/PATH --at TIME --credentials
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: flotilla-archive
+spec:
+  # A second pod during an update does no harm.
+  replicas: 1
+  selector:
+    matchLabels: { app.kubernetes.io/name: flotilla-archive }
+  template:
+    metadata:
+      # Not the nodes' label, or the services would send requests to this pod.
+      labels: { app.kubernetes.io/name: flotilla-archive }
+    spec:
+      automountServiceAccountToken: false
+      enableServiceLinks: false
+      securityContext:
+        runAsNonRoot: true
+        fsGroup: 1000
+        seccompProfile: { type: RuntimeDefault }
+      containers:
+        - name: archive
+          image: flotilla:0.5.0
+          args: [backup, 's3://backups/flotilla', --follow, --credentials]
+          env:
+            - { name: FLOTILLA_SERVER, value: 'flotilla:7001' }
+            - { name: FLOTILLA_CA, value: /etc/flotilla/ca.pem }
+            - { name: FLOTILLA_TOKEN_FILE, value: /etc/flotilla/token }
+          envFrom:
+            - secretRef: { name: flotilla-archive-aws }
+          resources:
+            requests: { cpu: 100m, memory: 256Mi }
+            limits: { memory: 1Gi }
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: { drop: [ALL] }
+          volumeMounts:
+            - { name: credentials, mountPath: /etc/flotilla, readOnly: true }
+      volumes:
+        - { name: credentials, secret: { secretName: flotilla-archive, defaultMode: 288 } } # 0440

@@ -1,0 +1,176 @@
+/**
+ * Continuous backup, and restoring to a point in time:
+ *
+ *     import { followBackup } from 'flotilla/backup';
+ *
+ *     const backup = followBackup(store, 's3://backups/shop', { every: '5s' });
+ *     // …
+ *     await backup.close();
+ *     await store.close();
+ */
+import { createReadStream } from 'node:fs';
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { isDate, isUint8Array } from 'node:util/types';
+import { BackupError, onlyAnIncrement } from '../api/backup/backup-error.ts';
+import { decodePosition } from '../api/backup/position.ts';
+import { openBackup, type OpenBackup } from '../api/backup/reader.ts';
+import { backupLimits } from '../api/limits.ts';
+import type { BackupSource, Restored, Store } from '../client/connect.ts';
+import { invalidArgument } from '../client/flotilla-error.ts';
+import { durationMs, is, optionsOf } from '../client/library/arguments.ts';
+import { refusal } from '../client/library/errors.ts';
+import { followLimits } from './limits.ts';
+import type { BackupDescription, BackupFollower, FollowOptions, RestoreArchiveOptions } from './options.ts';
+import type { FoldedFile } from './read/fold.ts';
+import { parseTime, timeHelp } from './times.ts';
+import { Follower } from './write/follower.ts';
+
+export { ArchiveError, type ArchiveErrorCode } from './archive-error.ts';
+export type * from './options.ts';
+
+const { everyMsMin, everyMsMax, everyMsDefault, keepMsMin, keepMsDefault } = followLimits;
+const isBetween = (value: unknown, least: number, most: number): boolean =>
+  Number(value) >= least && Number(value) <= most;
+
+const checkFollow = optionsOf('followBackup', {
+  every: is.rule(
+    'a duration from 100ms to 1h',
+    (it) => isBetween(durationMs(it), everyMsMin, everyMsMax),
+    'interval',
+    'everyMs',
+  ),
+  keep: is.rule(
+    'a duration of at least 1s with a unit, such as "30d"',
+    (it) => /[a-z]/i.test(String(it)) && isBetween(durationMs(it), keepMsMin, Infinity),
+    'retention',
+    'keepMs',
+  ),
+  credentials: is.type('boolean'),
+  maxPauseMs: is.rule('a number from 10 to 2000', (it) =>
+    isBetween(it, backupLimits.pauseMsMin, backupLimits.pauseMsMax),
+  ),
+  onStored: is.type('function'),
+  onError: is.type('function'),
+});
+
+const checkRestore = optionsOf('restoreArchive', {
+  at: is.rule('a Date or a string', (it) => isDate(it) || typeof it === 'string', 'time', 'timestamp'),
+  clusterId: is.type('string', 'cluster'),
+  generation: is.whole(2),
+  credentials: is.type('boolean'),
+  credentialsOnly: is.type('boolean'),
+  prefix: is.rule('omitted. Use "flotilla import" to take a part of an archive', () => false),
+});
+
+/**
+ * Keeps `archive`, a directory or `s3://bucket/path`, current with all keys of the store's cluster. It works in the
+ * background, retries after failures, and does not keep the process alive. It throws only for an invalid argument.
+ */
+export function followBackup(store: Store, archive: string | URL, options: FollowOptions = {}): BackupFollower {
+  const location = locationOf('followBackup', store, archive);
+  checkFollow(options);
+  const { every, keep, credentials = false, maxPauseMs, onStored = () => undefined, onError = warn } = options;
+  const times = { everyMs: durationMs(every) ?? everyMsDefault, keepMs: durationMs(keep) ?? keepMsDefault };
+  return new Follower({ store, location, ...times, credentials, maxPauseMs, onStored, onError });
+}
+
+/**
+ * Restores a point of an archive into an empty cluster, like `store.restore`. It first verifies and combines the files
+ * in the system's temporary directory. `createdAt` is the point that it chose. Check `warnings`.
+ */
+export async function restoreArchive(
+  store: Store,
+  archive: string | URL,
+  options: RestoreArchiveOptions = {},
+): Promise<Restored> {
+  const location = locationOf('restoreArchive', store, archive);
+  checkRestore(options);
+  const { at, clusterId, ...restoreOptions } = options;
+  const atMs = typeof at === 'string' ? (parseTime(at, Date.now()) ?? NaN) : at?.getTime();
+  if (Number.isNaN(atMs)) throw invalidArgument(`at is not a valid time. ${timeHelp}`);
+  const { savePoint } = await import('./read/save-point.ts');
+  const directory = await temporaryDirectory();
+  try {
+    const credentials = options.credentials === true || options.credentialsOnly === true;
+    const point = await savePoint(location, { atMs, clusterId, isForRestore: true, credentials, directory });
+    const restored = await store.restore(lazily(point.path), restoreOptions);
+    const warnings = [...point.warnings, ...(restored.warnings ?? [])];
+    return warnings.length === 0 ? restored : { ...restored, warnings };
+  } finally {
+    await rm(directory, { recursive: true, force: true });
+  }
+}
+
+/** Verifies a backup or an increment from `store.backup()`. Rejects with `invalid_backup` if it is not intact. */
+export async function describeBackup(source: BackupSource): Promise<BackupDescription> {
+  try {
+    const file = await openSource(source);
+    for await (const _ of file.batches);
+    const { clusterId, createdAt, position, since } = file.header;
+    const kind = since === undefined ? 'base' : 'increment';
+    return { kind, clusterId, createdAt: new Date(createdAt), position, keys: file.summary().keys };
+  } catch (error) {
+    throw asRefusal(error);
+  }
+}
+
+/**
+ * Yields a whole backup for `store.restore`, from a backup and the increments that follow it, oldest first. Fails with
+ * `invalid_backup` if one is not intact, or does not continue the one before it.
+ */
+export async function* applyIncrements(
+  base: BackupSource,
+  increments: Iterable<BackupSource>,
+): AsyncIterable<Uint8Array> {
+  const { fold } = await import('./read/fold.ts');
+  const open = async (source: BackupSource, number: number): Promise<FoldedFile> => {
+    const file = await openSource(source);
+    const position = decodePosition(file.header.position ?? '');
+    const misfit = (): Error => refusal('invalid_backup', `Increment ${number} does not continue the file before it.`);
+    if (position !== undefined && (number > 0 || file.header.since === undefined)) return { ...file, position, misfit };
+    await file.close();
+    throw position === undefined ? refusal('invalid_backup', 'A backup has no position.') : onlyAnIncrement();
+  };
+  async function* opened(): AsyncGenerator<FoldedFile> {
+    for (const [at, source] of [...increments].entries()) yield open(source, at + 1);
+  }
+  const directory = await temporaryDirectory();
+  try {
+    yield* fold({ base: () => open(base, 0), increments: opened(), directory });
+  } catch (error) {
+    throw asRefusal(error);
+  } finally {
+    await rm(directory, { recursive: true, force: true });
+  }
+}
+
+function locationOf(call: string, store: Store, archive: unknown): string {
+  const location = archive instanceof URL && archive.protocol === 'file:' ? fileURLToPath(archive) : archive;
+  if ('backup' in Object(store) && typeof location === 'string') return location;
+  throw invalidArgument(`Pass a store and an archive, as in ${call}(store, './backups').`);
+}
+
+function openSource(source: BackupSource): Promise<OpenBackup> {
+  if (typeof source === 'object') return openBackup(isUint8Array(source) ? [source] : source);
+  throw invalidArgument('Pass the bytes of a backup or a stream of them, such as createReadStream(path).');
+}
+
+/** Opens the file only if the restore begins. */
+async function* lazily(path: string): AsyncGenerator<Uint8Array> {
+  yield* createReadStream(path);
+}
+
+function temporaryDirectory(): Promise<string> {
+  return mkdtemp(join(tmpdir(), 'flotilla-archive-'));
+}
+
+function asRefusal(error: unknown): unknown {
+  return error instanceof BackupError ? refusal('invalid_backup', error.message) : error;
+}
+
+function warn({ message }: Error): void {
+  process.emitWarning(`Continuous backup: ${message}`, { type: 'FlotillaWarning', code: 'FLOTILLA_BACKUP_FAILED' });
+}

@@ -1,0 +1,7 @@
+export const followLimits = {
+  everyMsDefault: 10_000,
+  everyMsMin: 100,
+  everyMsMax: 3_600_000,
+  keepMsDefault: 7 * 86_400_000,
+  keepMsMin: 1000,
+} as const;

@@ -1,0 +1,104 @@
+/**
+ * Folds a base and its increments into an ordinary backup of the last increment's instant. The increments go into an
+ * `Overlay`. The result is the base without the keys that they name, followed by their own.
+ *
+ * Safety: an increment does not name the keys that have merely expired. A TTL therefore counts on the log clock of its
+ * key's partition, as it does in the store. By wall clocks, a key would expire early after downtime or a clock change.
+ */
+import type { BackupHeader, BackupRecord } from '../../api/backup/format.ts';
+import { decodePosition, fits, logTimesAt, type Position } from '../../api/backup/position.ts';
+import { writeBackup } from '../../api/backup/writer.ts';
+import { asBuffer } from '../../base/bytes.ts';
+import { Overlay, type TimedRecord } from './overlay.ts';
+
+export interface FoldedFile {
+  readonly header: BackupHeader;
+  readonly position: Position;
+  readonly batches: AsyncIterable<readonly BackupRecord[]> | Iterable<readonly BackupRecord[]>;
+  close(): Promise<void>;
+  /** The error to throw if this increment does not continue the file before it. */
+  misfit(): Error;
+}
+
+export interface FoldOptions {
+  /** It is opened after the increments are read, so that its download does not stall. */
+  readonly base: () => Promise<FoldedFile>;
+  readonly increments: AsyncIterable<FoldedFile>;
+  /** For temporary files. It must be empty, and the caller deletes it. */
+  readonly directory: string;
+  /** Omits all other keys. */
+  readonly prefix?: Uint8Array | undefined;
+  /** Replaces fields of the last file's header. */
+  readonly header?: Partial<BackupHeader>;
+}
+
+/** Yields the bytes of the backup. If any file is not intact, it throws, and the output has no trailer. */
+export async function* fold(options: FoldOptions): AsyncGenerator<Buffer, void, undefined> {
+  const overlay = await Overlay.open(options.directory);
+  let base: FoldedFile | undefined;
+  try {
+    let first: FoldedFile | undefined;
+    let last: FoldedFile | undefined;
+    for await (const increment of options.increments) {
+      try {
+        if (last !== undefined) checkFit(last, increment);
+        for await (const records of timed(increment, options.prefix)) await overlay.add(records);
+      } finally {
+        await increment.close();
+      }
+      first ??= increment;
+      last = increment;
+    }
+    await overlay.flush();
+    base = await options.base();
+    if (first !== undefined) checkFit(base, first);
+    const batches = merged(timed(base, options.prefix), overlay, (last ?? base).position);
+    yield* writeBackup({ header: { ...wholeHeader((last ?? base).header, options), ...options.header }, batches });
+  } finally {
+    await base?.close();
+    await overlay.close();
+  }
+}
+
+/** Whether the increment can be applied to the point before it. */
+export function continues(previous: Position, { header, position }: Pick<FoldedFile, 'header' | 'position'>): boolean {
+  const since = decodePosition(header.since ?? '');
+  return since !== undefined && fits(previous, { since, until: position });
+}
+
+export function hasPrefix(key: Uint8Array, prefix: Uint8Array | undefined): boolean {
+  return prefix === undefined || asBuffer(prefix).equals(key.subarray(0, prefix.length));
+}
+
+function checkFit(previous: FoldedFile, increment: FoldedFile): void {
+  if (!continues(previous.position, increment)) throw increment.misfit();
+}
+
+async function* timed(file: FoldedFile, prefix: Uint8Array | undefined): AsyncGenerator<readonly TimedRecord[]> {
+  const logTimeOf = logTimesAt(file.position);
+  for await (const records of file.batches) {
+    yield records
+      .filter(({ key }) => hasPrefix(key, prefix))
+      .map((record) => (record.ttlMs === 0 ? record : { ...record, ttlMs: logTimeOf(record.key) + record.ttlMs }));
+  }
+}
+
+async function* merged(
+  base: AsyncIterable<readonly TimedRecord[]>,
+  overlay: Overlay,
+  end: Position,
+): AsyncGenerator<readonly BackupRecord[]> {
+  const logTimeOf = logTimesAt(end);
+  const live = (records: readonly TimedRecord[]): readonly BackupRecord[] =>
+    records
+      .filter(({ key, ttlMs: expiresAt }) => expiresAt === 0 || expiresAt > logTimeOf(key))
+      .map((record) => (record.ttlMs === 0 ? record : { ...record, ttlMs: record.ttlMs - logTimeOf(record.key) }));
+  for await (const records of base) yield live(await overlay.unnamed(records));
+  for await (const records of overlay.records()) yield live(records);
+}
+
+/** A part of the keys has no position, because no increment may be applied to it. */
+function wholeHeader(last: BackupHeader, { prefix }: FoldOptions): BackupHeader {
+  const { since: _since, archive: _archive, position, ...header } = last;
+  return prefix === undefined && position !== undefined ? { ...header, position } : header;
+}

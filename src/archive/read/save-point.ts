@@ -1,0 +1,156 @@
+/** Turns one point of an archive into an ordinary backup file. Every file is verified before anything is restored. */
+import { mkdtemp, open, rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import type { BackupCredentials, BackupHeader } from '../../api/backup/format.ts';
+import { errorMessage } from '../../base/errors.ts';
+import { ArchiveError, ifCorrupt, isCorrupt } from '../archive-error.ts';
+import type { Folder } from '../folder.ts';
+import { isoTime, type ArchiveFile } from '../names.ts';
+import { choosePoint, pointsUpTo } from './choose.ts';
+import { fold, type FoldedFile } from './fold.ts';
+import { onlyCluster, Survey, withArchive } from './survey.ts';
+import { newestIntact, restorableAdvice } from './verify.ts';
+
+export interface PointRequest {
+  readonly atMs: number | undefined;
+  readonly clusterId: string | undefined;
+  /** Omits all other keys. */
+  readonly prefix?: Uint8Array | undefined;
+  /** The header gets the archive's highest generation. */
+  readonly isForRestore: boolean;
+  /** It also gets the archive's newest roles and tokens, even if the marker has none. */
+  readonly credentials?: boolean | undefined;
+  /** For temporary files, including the result. The caller deletes it. */
+  readonly directory: string;
+  readonly onFile?: (read: number, total: number) => void;
+}
+
+export interface SavedPoint {
+  readonly path: string;
+  readonly clusterId: string;
+  readonly timeMs: number;
+  readonly warnings: readonly string[];
+}
+
+export function savePoint(location: string, request: PointRequest): Promise<SavedPoint> {
+  return withArchive(location, request.clusterId, async (archive) => {
+    const survey = await Survey.of(await onlyCluster(archive));
+    const errors: ArchiveError[] = [];
+    try {
+      const { point, warnings: ofChoice } = await choosePoint(survey, request.atMs);
+      const warnings = [...ofChoice];
+      const searches = request.credentials === true;
+      const credentials =
+        survey.marker?.header.credentials ?? (searches ? await newestCredentials(survey, warnings) : undefined);
+      const generation = request.isForRestore ? await highestGeneration(survey, archive.all) : undefined;
+      const header = { ...(credentials && { credentials }), ...(generation !== undefined && { generation }) };
+      const path = await saveFromAnyBase(survey, { ...request, point, header }, errors);
+      warnings.push(...errors.map(({ message }) => `${message} The same point was restored from an older base.`));
+      return { path, clusterId: survey.folder.clusterId, timeMs: point.timeMs, warnings };
+    } catch (error) {
+      if (!isCorrupt(error)) throw error;
+      if (!errors.includes(error)) errors.push(error);
+      const newest = await newestIntact(survey, pointsUpTo(survey.catalog.files, request.atMs), namesOf(errors));
+      const message = [
+        ...errors.map((one) => one.message),
+        restorableAdvice(newest, request.atMs),
+        ...(newest ? ['Pass that time with --at.'] : []),
+      ].join(' ');
+      throw new ArchiveError('corrupt', message, { file: error.file });
+    }
+  });
+}
+
+type FoldRequest = PointRequest & { readonly point: ArchiveFile; readonly header: Partial<BackupHeader> };
+
+/** Adds the corrupt files to `errors`, and throws the last one if the point has no route without them. */
+async function saveFromAnyBase(survey: Survey, request: FoldRequest, errors: ArchiveError[]): Promise<string> {
+  for (let route = survey.catalog.routeTo(request.point); ;) {
+    try {
+      return await save(survey, route, request);
+    } catch (error) {
+      errors.push(ifCorrupt(error));
+      route = survey.catalog.without(namesOf(errors)).routeTo(request.point);
+      if (route.length === 0) throw error;
+    }
+  }
+}
+
+async function save(survey: Survey, route: readonly ArchiveFile[], request: FoldRequest): Promise<string> {
+  const { folder } = survey;
+  const [root, ...rest] = route as [ArchiveFile, ...ArchiveFile[]];
+  const misfitOf = (name: string) => (): Error => folder.corrupt(name, 'does not continue the file before it');
+  async function* increments(): AsyncGenerator<FoldedFile> {
+    let read = 0;
+    for await (const [{ name }, openFile] of survey.read(rest)) {
+      request.onFile?.(read++, route.length);
+      yield { ...(await openFile()), misfit: misfitOf(name) };
+    }
+  }
+  const base = async (): Promise<FoldedFile> => ({ ...(await folder.open(root.name)), misfit: misfitOf(root.name) });
+  const path = join(request.directory, 'point.ndjson.gz');
+  try {
+    const directory = await mkdtemp(join(request.directory, 'overlay-'));
+    const output = await open(path, 'w', 0o600);
+    try {
+      const { prefix, header } = request;
+      for await (const chunk of fold({ base, increments: increments(), directory, prefix, header })) {
+        await output.writeFile(chunk);
+      }
+    } finally {
+      await output.close();
+      await rm(directory, { recursive: true, force: true });
+    }
+    return path;
+  } catch (cause) {
+    const { errno, code } = cause as NodeJS.ErrnoException;
+    if (errno === undefined && !String(code).startsWith('LEVEL_')) throw cause;
+    const advice = 'Set TMPDIR to a directory with space for the restored data.';
+    throw new ArchiveError(
+      'unavailable',
+      `Cannot write to ${request.directory}: ${errorMessage((cause as Error).cause ?? cause)}. ${advice}`,
+      {
+        cause,
+      },
+    );
+  }
+}
+
+/** Safety: fencing tokens must rise above all that were issued since the point. */
+async function highestGeneration(survey: Survey, all: readonly Folder[]): Promise<number> {
+  let generation = 1;
+  // A cluster that was restored from this archive may have been backed up into it in turn.
+  for (const folder of all) {
+    const other = folder === survey.folder ? survey : await Survey.of(folder);
+    const { files } = other.catalog;
+    for (const file of files.filter((one) => one.kind === 'base' || one === files.at(-1))) {
+      const head = await other.headOf(file).catch(ifCorrupt);
+      if (!(head instanceof ArchiveError)) generation = Math.max(generation, head.header.generation);
+    }
+  }
+  return generation;
+}
+
+/** Safety: a token that was revoked since the point must stay so. Bases have them, and increments in which they changed. */
+async function newestCredentials(survey: Survey, warnings: string[]): Promise<BackupCredentials | undefined> {
+  for await (const [file, openFile] of survey.read(survey.catalog.files.toReversed())) {
+    try {
+      const opened = await openFile();
+      const { credentials } = opened.header;
+      if (credentials === undefined) {
+        await opened.close();
+        continue;
+      }
+      for await (const _ of opened.batches);
+      warnings.push(`The newest roles and tokens in the archive are those of ${isoTime(file.timeMs)}.`);
+      return credentials;
+    } catch (error) {
+      warnings.push(`${ifCorrupt(error).message} It may have revoked tokens.`);
+    }
+  }
+  return undefined;
+}
+
+function namesOf(errors: readonly ArchiveError[]): ReadonlySet<string> {
+  return new Set(errors.map(({ file = '' }) => file));
+}

@@ -1,0 +1,33 @@
+/** The question of `flotilla import --prune`. */
+import { quoteKey } from '../../base/quote-key.ts';
+import type { Key } from '../../client/connect.ts';
+import type { Surplus } from '../../client/import-export/prune.ts';
+import { exitCodes, printNotice } from '../session/session.ts';
+import { isConfirmed, whoIsAsked } from '../terminal/confirmation.ts';
+import { countOf, usageExitCode } from '../terminal/report.ts';
+
+export interface PrunePlan {
+  readonly prefix: string;
+  readonly records: number;
+  readonly surplus: Surplus;
+}
+
+/** Shows the counts, and resolves with whether to go on. Unlike `del --prefix`, it never goes on without an answer. */
+export async function confirmPrune({ prefix, records, surplus }: PrunePlan, isAnswered: boolean): Promise<boolean> {
+  const { keys, leased, first = '', last = '' } = surplus;
+  const quote = (key: Key): string => quoteKey(Buffer.from(key));
+  const range = keys === 0 ? '' : ` (${keys === 1 ? quote(first) : `${quote(first)} to ${quote(last)}`})`;
+  const spared = leased === 0 ? '' : `, and spares ${countOf(leased, 'leased key')}`;
+  const plan = `takes ${countOf(records, 'key')} from the input, deletes ${countOf(keys, 'other key')}${range}${spared}`;
+  printNotice(`Under ${quote(prefix)}, this ${plan}.`);
+  if (isAnswered) return true;
+  if (whoIsAsked() === undefined) {
+    process.exitCode = usageExitCode;
+    printNotice('Nothing was changed. Pass --yes to go on without a terminal.');
+    return false;
+  }
+  if (await isConfirmed('person', { question: 'Go on?', action: 'Pruning' })) return true;
+  process.exitCode = exitCodes.other;
+  printNotice('Nothing was changed.');
+  return false;
+}
