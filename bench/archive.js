@@ -1,7 +1,7 @@
 /**
  * Measures what a continuous backup costs, and how long its archive takes to restore.
  *
- *   npm run bench -- archive [--keys 1000000] [--increments 5000] [--partitions 12] [--pairs 6] [--seconds 5]
+ *   npm run bench -- archive [--keys 1000000] [--increments 5000] [--partitions 12] [--pairs 10] [--seconds 5]
  *       [--warm-up 10] [--out FILE]
  *
  * Values have 100 bytes, and the archives are directories.
@@ -38,7 +38,7 @@ export async function archive(args) {
     keys: 1_000_000,
     increments: 5000,
     partitions: 12,
-    pairs: 6,
+    pairs: 10,
     seconds: 5,
     'warm-up': 10,
   });
@@ -121,14 +121,25 @@ async function measureFollowing(cluster, store, keys, flags) {
     const [header] = gunzipSync(readFileSync(marker)).toString().split('\n');
     ageMs = Math.max(ageMs, Date.now() - Date.parse(JSON.parse(header).createdAt));
   };
+  const turns = {
+    with() {
+      const sampler = setInterval(sample, 100);
+      return rate(flags.seconds).finally(() => clearInterval(sampler));
+    },
+    async without() {
+      follower.kill('SIGSTOP');
+      const perSecond = await rate(flags.seconds);
+      follower.kill('SIGCONT');
+      // The backlog of the pause is no part of the steady cost.
+      await rate(3);
+      return perSecond;
+    },
+  };
   for (let pair = 0; pair < flags.pairs; pair += 1) {
-    const sampler = setInterval(sample, 100);
-    const withBackup = await rate(flags.seconds).finally(() => clearInterval(sampler));
-    follower.kill('SIGSTOP');
-    rates.push({ with: withBackup, without: await rate(flags.seconds) });
-    follower.kill('SIGCONT');
-    // The backlog of the pause is no part of the steady cost.
-    await sleep(2500);
+    const result = {};
+    // The order alternates, because the rate drifts.
+    for (const turn of pair % 2 === 0 ? ['with', 'without'] : ['without', 'with']) result[turn] = await turns[turn]();
+    rates.push(result);
   }
   follower.kill();
   await once(follower, 'exit');

@@ -36,7 +36,7 @@ export interface DatabaseReader {
 
 export type DatabaseRecord = readonly [key: Buffer, value: Buffer];
 
-export interface DatabaseSnapshot extends DatabaseReader {
+export interface DatabaseSnapshot extends DatabaseReader, Pick<StateDatabase, 'getUnverified'> {
   /** Resolves once all its scans have ended. */
   close(): Promise<void>;
 }

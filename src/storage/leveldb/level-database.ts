@@ -268,7 +268,11 @@ function asCorruption(error: unknown): unknown {
 function openSnapshot(opened: Opened, open: Set<Snapshot>): DatabaseSnapshot {
   const snapshot = opened.level.snapshot();
   open.add(snapshot);
-  return { ...readerOf(opened, snapshot), close: () => snapshot.close().finally(() => open.delete(snapshot)) };
+  return {
+    ...readerOf(opened, snapshot),
+    getUnverified: (key) => lookUp(opened, key, { snapshot }),
+    close: () => snapshot.close().finally(() => open.delete(snapshot)),
+  };
 }
 
 /** A scan's read-ahead. Each read costs a round trip to a worker thread. */

@@ -201,6 +201,8 @@ export class GroupState implements StateReader {
       place: { partition: this.partition, area: this.#area },
       values: this.#values.staged(),
       rows: this.#tables.staged(),
+      hasLeases: this.leaseCount() > 0,
+      cachedHeader: (key) => this.#values.cachedHeader(key),
     };
   }
 

@@ -1,5 +1,5 @@
 import { asBuffer } from '../../base/bytes.ts';
-import type { KeyRange, KeyValue, RangePage, StateWrite, ValueRecord } from '../../core/kv/types.ts';
+import type { KeyRange, KeyValue, RangePage, RecordHeader, StateWrite, ValueRecord } from '../../core/kv/types.ts';
 import type { StateView } from '../../core/ports/storage.ts';
 import { StorageCorruption } from '../corruption.ts';
 import { namedKey, valueKey, type Place } from '../format/keys.ts';
@@ -15,6 +15,9 @@ export interface StagedState {
   readonly place: Place;
   readonly values: readonly StagedValue[];
   readonly rows: ReadonlyMap<SystemTable, Overlay<unknown>>;
+  readonly hasLeases: boolean;
+  /** Unlike the rest, this shows the key's version at the time of the call. Undefined if it is not in memory. */
+  readonly cachedHeader: (key: Uint8Array) => Omit<RecordHeader, 'valueBytes'> | undefined;
 }
 
 /**
@@ -63,7 +66,8 @@ export class OverlaidView implements StateView {
         const record = this.#valueOf(key);
         bytes += key.length + (record?.value.length ?? 0);
         if (bytes > bytesMax && found.length > 0) break;
-        const isLeased = record !== undefined && this.#rowOf(attachmentTable, key)?.revision === record.revision;
+        const attachment = record && this.#staged.hasLeases ? this.#rowOf(attachmentTable, key) : undefined;
+        const isLeased = attachment !== undefined && attachment.revision === record?.revision;
         found.push(record && { key, record, leased: isLeased || undefined });
       }
       return found;
@@ -71,7 +75,7 @@ export class OverlaidView implements StateView {
   }
 
   amend(writes: readonly StateWrite[]): void {
-    const { place, values, rows } = this.#staged;
+    const { values, rows } = this.#staged;
     const byName = new Map(values.map((value) => [overlayKey(value[0]), value]));
     const attachments: Overlay<unknown> = new Map(rows.get(attachmentTable));
     for (const write of writes) {
@@ -79,7 +83,11 @@ export class OverlaidView implements StateView {
       if (write.type !== 'put' && write.type !== 'delete') continue;
       byName.set(overlayKey(write.key), [asBuffer(write.key), write.type === 'put' ? write.record : undefined]);
     }
-    this.#staged = { place, values: [...byName.values()], rows: new Map(rows).set(attachmentTable, attachments) };
+    this.#staged = {
+      ...this.#staged,
+      values: [...byName.values()],
+      rows: new Map(rows).set(attachmentTable, attachments),
+    };
   }
 
   close(): void {
@@ -90,12 +98,19 @@ export class OverlaidView implements StateView {
   }
 
   #valueOf(key: Uint8Array): ValueRecord | undefined {
-    const { place, values } = this.#staged;
+    const { snapshot } = this.#options;
+    const { place, values, cachedHeader } = this.#staged;
     this.#stagedByName ??= new Map(values.map(([stagedKey, record]) => [overlayKey(stagedKey), record]));
     const name = overlayKey(key);
     if (this.#stagedByName.has(name)) return this.#stagedByName.get(name);
     const storedKey = valueKey(place.partition, place.area, key);
-    const stored = this.#options.snapshot.get(storedKey);
+    // Safety: a corrupt table can only hide a newer version, and the version that the key still has is its newest.
+    const current = cachedHeader(key);
+    const unverified = current && snapshot.getUnverified?.(storedKey);
+    const record = unverified && decodeValue(storedKey, unverified);
+    if (record !== undefined && record.revision === current?.revision && record.expiresAt === current.expiresAt)
+      return record;
+    const stored = snapshot.get(storedKey);
     return stored && decodeValue(storedKey, stored);
   }
 
