@@ -5,9 +5,11 @@ import { gunzipSync } from 'node:zlib';
 import { describe, expect, test, vi } from 'vitest';
 import { readBackup } from '../../src/api/backup/reader.ts';
 import { ArchiveError } from '../../src/archive/archive-error.ts';
-import { isoTime, markerName, parseName } from '../../src/archive/names.ts';
+import { Catalog } from '../../src/archive/catalog.ts';
+import { isoTime, markerName, nameFile, parseName, type ArchiveFile } from '../../src/archive/names.ts';
 import { listPoints } from '../../src/archive/read/list.ts';
 import { Survey } from '../../src/archive/read/survey.ts';
+import { horizonOf } from '../../src/archive/write/retention.ts';
 import { dayMs, TestArchive } from './fake-cluster.ts';
 
 /** A base with a=0, and increments with a=1 to a=3. */
@@ -194,7 +196,10 @@ describe('the backup process', () => {
   test('adds no file while the store is idle, even if the log moves on', async () => {
     const { archive, names } = await fourPoints();
     let timeMs = 0;
-    for (let round = 0; round < 3; round += 1) timeMs = await archive.pointWith({});
+    for (let round = 0; round < 3; round += 1) {
+      archive.cluster.renew();
+      timeMs = await archive.pointWith({});
+    }
     expect(archive.names()).toEqual(names);
     expect(await archive.restore()).toMatchObject({ timeMs, state: { a: '3' } });
   });
@@ -323,6 +328,29 @@ describe('retention', () => {
     await day('2');
     expect(archive.errors).toEqual([expect.stringContaining(`${second!} is truncated`)]);
     expect((await archive.restore(timeMs)).state).toEqual({ a: '1' });
+  });
+
+  test("keeps the base of another process's branch", () => {
+    const file = (kind: 'base' | 'increment', order: number, previous?: number) => {
+      const idOf = (number: number): string => String(number).repeat(16);
+      return nameFile({
+        kind,
+        order,
+        timeMs: order,
+        id: idOf(order),
+        previous: previous === undefined ? undefined : idOf(previous),
+        base: undefined,
+      });
+    };
+    const horizon = (...files: ArchiveFile[]): number => {
+      const catalog = Catalog.of(
+        files.map(({ name }) => name),
+        undefined,
+      );
+      return horizonOf(catalog, { head: catalog.files.at(-1)!, cutoffMs: 3 });
+    };
+    expect(horizon(file('base', 1), file('base', 2), file('increment', 5, 2))).toBe(2);
+    expect(horizon(file('base', 1), file('base', 2), file('increment', 4, 1), file('increment', 5, 2))).toBe(1);
   });
 
   test('keeps the only chain, however old it is', async () => {

@@ -56,8 +56,13 @@ export class FakeCluster {
     for (const at of [0, 1]) this.logTimes[at]! += ms;
   }
 
+  /** Adds an entry that changes no key, like a lease's renewal. */
+  renew(): void {
+    this.#log.push('');
+  }
+
   compact(): void {
-    this.#log.push('compacted');
+    this.renew();
     this.firstIndex = this.#log.length;
   }
 
@@ -93,7 +98,9 @@ export class FakeCluster {
     };
     const all = [...this.#keys.keys()].map((key) => this.#recordOf(key)).filter(({ deleted }) => !deleted);
     this.states.set(takenAtMs, stateOf(all));
-    const records = from ? [...new Set(this.#log.slice(from.index))].map((key) => this.#recordOf(key)) : all;
+    const records = from
+      ? [...new Set(this.#log.slice(from.index).filter(Boolean))].map((key) => this.#recordOf(key))
+      : all;
     const gate = from ? undefined : this.baseGate;
     // Without its compression, the header is a chunk of its own.
     const file = gunzipSync(await buffer(writeBackup({ header, batches: [records] })));

@@ -1,5 +1,5 @@
 /** Increments on whole nodes, in virtual time. The stories of `seeded/backup.ts` cover leases and transactions. */
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { encodeCommand } from '../../../src/core/kv/command.ts';
 import { backupLimits } from '../../../src/api/limits.ts';
 import { del, put, touch, transaction } from '../../core/kv/partition.ts';
@@ -96,6 +96,15 @@ describe('a position expires', () => {
     await nodes.until(() => nodes.leaders().length === 1);
     expect((await cutAt(nodes, 'n1')).position.marks[0]!.logTime).toBeLessThan(base.position.marks[0]!.logTime);
     expect(await incrementSince(nodes, base)).toBe('');
+  });
+
+  test('if the log cannot name the touches of a transaction, because its prepare is compacted', async () => {
+    const nodes = await Nodes.start();
+    const { changes } = await nodes.lead('n1');
+    const base = await cutAt(nodes, 'n1');
+    await write(nodes, 'n1', put('a', 'v'));
+    vi.spyOn(changes, 'readKeys').mockReturnValue({ entries: [undefined], bytes: 1 });
+    expect(await incrementSince(nodes, base)).toMatch(/^cursor_expired: .*compacted/);
   });
 
   test('if the keys exceed their memory', async () => {
