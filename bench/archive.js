@@ -25,7 +25,7 @@ import { bulkLoad } from './lib/bulk-load.js';
 import { closedLoop } from './lib/closed-loop.js';
 import { LeaderMap } from './lib/partitions.js';
 import { makeDirectory, MemoryWatch, spawnTied, waitAtRest } from './lib/processes.js';
-import { Bars, median, parseFlags, randomText, sleep, writeReport } from './lib/report.js';
+import { Bars, median, parseFlags, randomText, sleep, Table, writeReport } from './lib/report.js';
 import { startFlotilla } from './lib/targets.js';
 
 const limits = { lostPercent: 10, ageSeconds: 3, incrementGrowth: 1.25, restoreRatio: 2, restoreMiB: 300 };
@@ -62,7 +62,10 @@ export async function archive(args) {
   };
 
   const { rates, ageSeconds, incrementMs } = source;
-  console.log({ ...source, restores });
+  const table = new Table([['pair'], ['with, sets/s'], ['without, sets/s']]);
+  for (const [at, pair] of rates.entries()) table.row([at + 1, Math.round(pair.with), Math.round(pair.without)]);
+  console.log(`\nIncrements took ${incrementMs.map(Math.round).join(' and ')} ms.`);
+  console.log(`Restores took ${restores.base.seconds.toFixed(1)} and ${restores.archive.seconds.toFixed(1)} s.\n`);
   const bars = new Bars();
   const lostPercent = 100 * (1 - median(rates.map((pair) => pair.with / pair.without)));
   bars.check('write rate lost to --every 1s', lostPercent, limits.lostPercent, '%');

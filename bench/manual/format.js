@@ -24,9 +24,11 @@ export function table(titles, rows, textColumns = 1) {
 /** The command, the saved results, and what they were measured on. */
 export function source(name, { command, version, machine, etcd, flags }) {
   const software = [`Flotilla ${version}`, `Node.js ${machine.node.slice(1)}`, ...(etcd ? [`etcd ${etcd}`] : [])];
-  // In `queue`, the flag applies to another part.
+  // In these two, the flag applies only to a part.
   const warmUp =
-    flags['warm-up'] === undefined || name === 'queue' ? '' : ` Each row warms up for ${flags['warm-up']} s.`;
+    flags['warm-up'] === undefined || ['queue', 'archive'].includes(name)
+      ? ''
+      : ` Each row warms up for ${flags['warm-up']} s.`;
   return (
     `\`${command}\` ([data](../../bench/results/${name}.json))\n` +
     `with ${software.join(', ')}, on ${machine.cores} cores of an ${machine.model.trim()}.${warmUp}`

@@ -76,6 +76,22 @@ export function backup({ runs }) {
   return table(['Work', 'Keys', 'Seconds', 'Extra memory of a node, MiB', 'Slowest put, ms'], rows);
 }
 
+export function archive({ flags, rates, lostPercent, ageSeconds, incrementMs, restores }) {
+  const shares = rates.map((pair) => pair.with / pair.without);
+  const [few, all] = [flags.keys / 10, flags.keys].map(figure);
+  const rows = [
+    ['Its base alone', restores.base],
+    [`The base and ${figure(flags.increments)} increments`, restores.archive],
+  ].map(([title, { seconds, peakMiB }]) => [title, seconds, peakMiB]);
+  return [
+    `With \`--every 1s\`, 16 callers wrote at ${percent(1 - lostPercent / 100)} of their rate without it. That is the median of ` +
+      `${rates.length} pairs,\nwhich ranged from ${percent(Math.min(...shares))} to ${percent(Math.max(...shares))}. ` +
+      `The newest point was at most ${figure(ageSeconds)} s old. An increment of 1,000 keys took\n` +
+      `${figure(incrementMs[0])} ms in a store of ${few} keys, and ${figure(incrementMs[1])} ms in one of ${all}.`,
+    table([`Restoring an archive of ${all} keys`, 'Seconds', 'Memory of the command, MiB'], rows),
+  ].join('\n\n');
+}
+
 export function embedded({ runs, takeoversMs, handoversMs }) {
   const stores = {
     flotilla: 'Flotilla',

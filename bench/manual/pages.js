@@ -6,7 +6,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { byLayout, headline, manyCallers, plainHttp } from './comparisons.js';
 import { source } from './format.js';
-import { backup, capacity, cliffs, embedded, failover, queue, split } from './operations.js';
+import { archive, backup, capacity, cliffs, embedded, failover, queue, split } from './operations.js';
 
 export const pageFiles = ['README.md', 'docs/reference/benchmarks.md'].map(
   (path) => new URL(`../../${path}`, import.meta.url),
@@ -15,7 +15,7 @@ export const pageFiles = ['README.md', 'docs/reference/benchmarks.md'].map(
 /** By the name of the benchmark. */
 const sections = {
   ...{ everyday: byLayout, fleet: byLayout, client: manyCallers, compare: plainHttp },
-  ...{ split, capacity, cliffs, failover, backup, embedded, queue },
+  ...{ split, capacity, cliffs, failover, backup, archive, embedded, queue },
 };
 
 export const generatedPart = /<!-- bench (\w+) -->\n[^]*?<!-- end -->/g;
