@@ -70,6 +70,11 @@ export class Follower implements BackupFollower {
     this.ended = this.#run();
   }
 
+  /** Whether the cluster has ever responded. */
+  get hasConnected(): boolean {
+    return this.#writer !== undefined;
+  }
+
   flush(): Promise<Date> {
     if (this.#stop.signal.aborted) return Promise.reject(stopped());
     return new Promise((resolve, reject) => {

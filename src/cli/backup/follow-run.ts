@@ -18,14 +18,7 @@ export interface FollowFlags extends BackupFlags {
   readonly keep?: number;
 }
 
-const setupCodes = [
-  'unreachable',
-  'tls_failed',
-  'unauthenticated',
-  'forbidden',
-  'feature_not_enabled',
-  'route_not_found',
-];
+const setupCodes = ['tls_failed', 'unauthenticated', 'forbidden', 'feature_not_enabled', 'route_not_found'];
 
 export async function runFollow(location: string, flags: FollowFlags): Promise<void> {
   const stop = new AbortController();
@@ -63,7 +56,7 @@ async function follow(
     },
     onResumed: (time) => printNotice(`resumed with the point ${time.toISOString()}`),
     onError: (error) => {
-      if (follower.newestPoint === undefined ? isSetupMistake(error) : isLost(error, flags)) ending ??= error;
+      if (isSetupMistake(error, follower) || isLost(error, flags)) ending ??= error;
       if (ending === undefined) printNotice(error.message);
       else follower.abort();
     },
@@ -78,7 +71,7 @@ async function follow(
   const failure = (await follower.ended) ?? ending;
   stop.removeEventListener('abort', close);
   if (failure === undefined) return reportStop(follower, (await closing) === true);
-  if (follower.newestPoint === undefined || !isLost(failure, flags)) throw failure;
+  if (!follower.hasConnected || !isLost(failure, flags)) throw failure;
   printNotice(`opening ${flags.data ?? ''} again: ${failure.message}`);
   return 'lost';
 }
@@ -92,9 +85,11 @@ function reportStop({ newestPoint }: Follower, isCurrent: boolean): 'stopped' {
   return 'stopped';
 }
 
-function isSetupMistake(error: Error): boolean {
+function isSetupMistake(error: Error, { newestPoint, hasConnected }: Follower): boolean {
+  if (newestPoint !== undefined) return false;
   if (error instanceof ArchiveError) return error.code === 'refused';
-  return error instanceof FlotillaError && setupCodes.includes(error.code);
+  if (!(error instanceof FlotillaError)) return false;
+  return error.code === 'unreachable' ? !hasConnected : setupCodes.includes(error.code);
 }
 
 function isLost(error: Error, { data }: FollowFlags): boolean {

@@ -265,6 +265,20 @@ describe('in a directory', () => {
     expect(follower.stderr()).not.toContain('stopped at the point');
   });
 
+  test('the command ends at once for a wrong address, but outlasts a cluster that fails during its first base', async () => {
+    const settings = { backup: { bytesPerSecondMax: 2 ** 20 } };
+    const { cluster, server, store } = await openCluster({ nodes: 1, partitions: 1, settings });
+    for (let count = 0; count < 4; count += 1) await store.set(`large/${count}`, randomBytes(1_000_000));
+    const archive = scratchDirectory();
+    const follower = follow([archive, '--server', server]);
+    await expect.poll(() => readdirSync(archive), patience).toHaveLength(1);
+    await cluster.nodes[0]!.kill();
+    expect((await follow([archive, '--server', server]).finished).code).toBe(5);
+    await expect.poll(() => follower.stderr(), patience).toContain('No node can be reached');
+    await cluster.nodes[0]!.restart();
+    await expect.poll(() => follower.stderr(), patience).toContain('resumed with the point');
+  });
+
   test('the command ends when another cluster has the address', async () => {
     const { cluster, server } = await openCluster({ nodes: 1, partitions: 1 });
     const follower = follow([scratchDirectory(), '--every', '200ms', '--server', server]);
