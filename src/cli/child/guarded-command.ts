@@ -19,8 +19,11 @@ export interface GuardedCommand {
   /** Aborting it sends SIGTERM to the group, and SIGKILL after `killAfterMs`. */
   readonly stop: AbortSignal;
   readonly killAfterMs: number;
-  /** Called once the command runs, with a function that signals its group. */
-  readonly onStarted?: (send: (signal: NodeJS.Signals) => void) => void;
+  /**
+   * Receives a function that signals the command's group. It is called just before the start, because the command may
+   * cause a signal, or the end of the terminal, before this process runs again.
+   */
+  readonly onStarting?: (send: (signal: NodeJS.Signals) => void) => void;
 }
 
 export const hasGroups: boolean = !isWindows;
@@ -28,11 +31,12 @@ const pollMs = 10;
 
 /** Returns the exit code as a shell would: 128 + n after signal n, and 126 or 127 if the command cannot be started. */
 export async function runGuarded(guarded: GuardedCommand): Promise<number> {
-  const { command, environment, input, stop, killAfterMs, onStarted } = guarded;
+  const { command, environment, input, stop, killAfterMs, onStarting } = guarded;
   const [file = '', ...args] = command;
   // Started first, so that the command is unguarded for as short a time as possible.
   const watchdog = startWatchdog();
   let child: ChildProcess;
+  onStarting?.((signal) => void signalGroup(child, signal));
   try {
     child = spawn(file, args, {
       stdio: [input === undefined ? 'inherit' : 'pipe', 'inherit', 'inherit'],
@@ -45,7 +49,6 @@ export async function runGuarded(guarded: GuardedCommand): Promise<number> {
     return reportSpawnError(file, error as NodeJS.ErrnoException);
   }
   watchdog?.stdin?.write(`${child.pid}\n`);
-  onStarted?.((signal) => void signalGroup(child, signal));
   // The write fails if the command closes its input early. Only the exit code says whether the command failed.
   child.stdin?.on('error', () => undefined).end(input);
   const exited = once(child, 'exit') as Promise<[number | null, NodeJS.Signals]>;

@@ -59,7 +59,7 @@ async function runCommand(lock: Lock, command: readonly string[], { ttl, killAft
     stop: lock.signal,
     // Within the margin by which the signal precedes the lease's expiry.
     killAfterMs: killAfter ?? (ttlMs * leaseLimits.leaseMarginShare) / 2,
-    onStarted: forwardSignals,
+    onStarting: forwardSignals,
   });
   if (!lock.signal.aborted) return result;
   printNotice(`${(lock.signal.reason as Error).message} The command was stopped, unless it had just finished.`);
