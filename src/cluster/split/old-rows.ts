@@ -3,6 +3,7 @@
  * out, and cost nothing of that rate. Otherwise an import of ascending keys could stay ahead of the scan for good.
  */
 import { revisionOf } from '../../core/kv/revision.ts';
+import { isSessionName, sessionAheadMsMax } from '../../core/kv/sessions.ts';
 import type { SplitRow } from '../../core/kv/split-rows.ts';
 import type { Parent } from './parent.ts';
 import { bytesOfRow, firstRow, readRows, rowsPerEntryMax, type RowCursor } from './rows.ts';
@@ -73,9 +74,13 @@ export class OldRows {
     void this.#parent.ports.rate.take(bytes).granted.then(() => (this.#isDue = true));
   }
 
-  /** Safety: no row has a revision or a time beyond those of its partition, so a later entry has written this one. */
+  /**
+   * Safety: no row has a revision or a time beyond those of its partition, so a later entry has written this one. Only
+   * the record of a session is dated ahead.
+   */
   #isNew(row: SplitRow): boolean {
     if (row.table === 'horizon' || row.record === undefined) return false;
-    return row.table === 'idempotency' ? row.record.at > this.#logTime : row.record.revision > this.#revision;
+    if (row.table !== 'idempotency') return row.record.revision > this.#revision;
+    return row.record.at > this.#logTime + (isSessionName(row.name) ? sessionAheadMsMax : 0);
   }
 }

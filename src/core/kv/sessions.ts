@@ -28,6 +28,7 @@ const suffixBytes = 4 + 2;
  * most one period.
  */
 export const sessionUseMsMax = 60_000;
+export const sessionAheadMsMax = 2 * sessionUseMsMax;
 
 /** The name of a session's record. `identity` distinguishes sessions that were issued at the same time. */
 export function sessionName(issuedAt: number, identity: Uint8Array): Buffer {
@@ -74,7 +75,7 @@ export function findInSession(
 export function recordInSession(entry: EntryEffects, name: RequestName, recorded: RecordedResult): void {
   const sequence = sequenceOf(name);
   const { results } = entry.writeSession(recordNameOf(name), sequence, (before) => ({
-    at: before && before.at >= entry.logTime + sessionUseMsMax ? before.at : entry.logTime + 2 * sessionUseMsMax,
+    at: before && before.at >= entry.logTime + sessionUseMsMax ? before.at : entry.logTime + sessionAheadMsMax,
     sequence,
     results: new Map(before?.sequence === sequence ? before.results : undefined),
   }));

@@ -1,5 +1,6 @@
 /** Splits on whole nodes. `test/seeded/splits.ts` has a story for each safety rule. */
 import { describe, expect, test } from 'vitest';
+import { sessionId, sessionKey } from '../../../src/api/session-keys.ts';
 import type { LeaseId } from '../../../src/core/kv/leases.ts';
 import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
 import { RequestMemory } from '../../../src/server/service/memory-budget.ts';
@@ -62,6 +63,19 @@ describe('a split', () => {
     expect(await world.client.values([moves])).toEqual([String(count)]);
     expect(slowestMs).toBeLessThan(100);
   });
+
+  test.each([0, 61_000])(
+    "copies the result of a session's request from %i ms earlier, so a retry applies once",
+    async (ms) => {
+      const world = await SplitWorld.start();
+      const request = sessionKey(sessionId(1, Buffer.alloc(10)), 0, 1);
+      await world.increment(moves, request);
+      await world.nodes.run(ms);
+      await world.split();
+      await world.increment(moves, request);
+      expect(await world.client.values([moves])).toEqual(['1']);
+    },
+  );
 
   test('is refused for an unknown partition, during another one, and while a replica is down', async () => {
     const world = await filled();

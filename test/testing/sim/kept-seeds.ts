@@ -41,4 +41,9 @@ export const keptSeeds: readonly KeptSeed[] = [
     seed: 9164,
     swarm: { archived: false, splits: true },
   },
+  {
+    title: 'a session is used just before a split, and retries after it',
+    seed: 159,
+    swarm: { archived: true, splits: true, seconds: 10 },
+  },
 ];
