@@ -240,7 +240,9 @@ describe('a cluster of three nodes', () => {
 
   test("passes on the error of a source, and refuses what exceeds the cluster's limits", async () => {
     const broken = new Error('the disk is gone');
-    await expect(store.restore(gated(() => Promise.reject(broken)))).rejects.toBe(broken);
+    // An abandoned restore that had not begun yet could begin after the next one, and take over from it.
+    const fail = (): Promise<never> => untilImporting().then(() => Promise.reject(broken));
+    await expect(store.restore(gated(fail))).rejects.toBe(broken);
     const unstorable = [
       [{ value: Buffer.alloc(1024 * 1024 + 1) }, 'value_too_large', 'limits.valueBytesMax'],
       [{ key: Buffer.alloc(1025, 'k') }, 'value_too_large', 'limits.keyBytesMax'],
