@@ -5,6 +5,7 @@ import { fileURLToPath } from 'node:url';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
 import { defineConfig, type Plugin, type TestProjectInlineConfiguration } from 'vitest/config';
 import { nodeFlags } from '../src/testing/node-process.ts';
+import LogReporter from './test/log-reporter.ts';
 import SeedReporter from './test/seed-reporter.ts';
 import StuckReporter from './test/stuck-reporter.ts';
 import SummaryReporter from './test/summary-reporter.ts';
@@ -16,15 +17,15 @@ const files = readdirSync(join(root, 'test'), { recursive: true, encoding: 'utf8
   .filter((path) => path.endsWith('.test.ts'))
   .map((path) => path.replaceAll(sep, '/'));
 
-/**
- * The long suite, `npm run test:faults`, by the suffix in `NAME.SUFFIX.test.ts`. `npm test` runs the files without one.
- */
-const longProjects = {
+/** The options of each suffix in `NAME.SUFFIX.test.ts`. `npm test` runs the files without one. */
+const suffixOptions = {
   long: {},
   // These starve next to another file. Vitest starts a project with one worker after all others.
   'long-serial': { maxWorkers: 1 },
-  // These run on virtual time. CI gives them a low priority, and so at times only a few percent of a core.
-  'long-simulated': { testTimeout: 1_800_000, hookTimeout: 1_800_000 },
+  // These do not depend on real time. CI gives them a low priority, and so at times only a few percent of a core.
+  'long-simulated': { testTimeout: 3_600_000, hookTimeout: 3_600_000 },
+  // Only `npm run test:soak` runs these.
+  soak: {},
 };
 
 /** The part of `npm test` that `npm run test:unit` runs. These need no build. */
@@ -35,18 +36,20 @@ const unitFolders = [
 
 /**
  * Tests in these folders leave child processes or changed modules behind, so each file gets a process of its own. The
- * others share workers, which saves a second per file, and must undo what they change in their process.
+ * others share workers, which saves loading and compiling the sources again, and must undo what they change in their
+ * process.
  */
 const isolatedFolders = ['embedded', 'process', 'release'];
 
 function projectOf(file: string): string {
   const [, ...suffixes] = basename(file, '.test.ts').split('.');
   const suffix = suffixes.join('.');
-  if (suffix in longProjects) return suffix;
-  if (suffix !== '') throw new Error(`test/${file}: the suffix must be one of ${Object.keys(longProjects).join(', ')}`);
+  if (suffix !== '' && !(suffix in suffixOptions))
+    throw new Error(`test/${file}: the suffix must be one of ${Object.keys(suffixOptions).join(', ')}`);
   const isIn = (folder: string): boolean => file.startsWith(`${folder}/`);
   const isIsolated = isolatedFolders.some(isIn) || needsOwnProcess(file);
-  return `${unitFolders.some(isIn) ? 'unit' : 'short'}-${isIsolated ? 'isolated' : 'shared'}`;
+  const suite = suffix || (unitFolders.some(isIn) ? 'unit' : 'short');
+  return `${suite}-${isIsolated ? 'isolated' : 'shared'}`;
 }
 
 /**
@@ -54,19 +57,32 @@ function projectOf(file: string): string {
  * miss the modules that an earlier file loaded.
  */
 function needsOwnProcess(file: string): boolean {
-  return /useFakeTimers|stubGlobal\('setTimeout'|vi\.mock\(/.test(readFileSync(join(root, 'test', file), 'utf8'));
+  return /useFakeTimers|stubGlobal\('setTimeout'|spyOn\(globalThis|vi\.(mock|doMock)\(|importWithBug/.test(
+    readFileSync(join(root, 'test', file), 'utf8'),
+  );
 }
 
-const projects = Object.entries({
-  'unit-isolated': {},
-  'unit-shared': { isolate: false },
-  'short-isolated': {},
-  'short-shared': { isolate: false },
-  ...longProjects,
-}).flatMap(([name, options]): TestProjectInlineConfiguration[] => {
+/**
+ * Where Node.js can strip types, the shared workers of the long suite let it load the sources. They then run a fifth
+ * faster than in Vitest's form, in which every use of an import calls a getter.
+ */
+const sources = join(root, 'src/').replaceAll(sep, '/').replaceAll(/\W/g, '\\$&');
+const nativeSources = { server: { deps: { external: [new RegExp(`${sources}(?!console/).*\\.ts$`)] } } };
+const stripsTypes = Boolean(Reflect.get(process.features, 'typescript'));
+
+const projects = Object.entries({ unit: {}, short: {}, ...suffixOptions }).flatMap(([suite, options]) => [
+  ...project(`${suite}-isolated`, options),
+  ...project(`${suite}-shared`, {
+    ...options,
+    isolate: false,
+    ...(stripsTypes && suite in suffixOptions && nativeSources),
+  }),
+]);
+
+function project(name: string, options: TestProjectInlineConfiguration['test']): TestProjectInlineConfiguration[] {
   const include = files.filter((file) => projectOf(file) === name).map((file) => `test/${file}`);
   return include.length === 0 ? [] : [{ extends: true, test: { name, include, ...options } }];
-});
+}
 
 /** Files that wait for other processes start first, and the quick ones fill the remaining time. */
 class Sequencer extends BaseSequencer {
@@ -94,10 +110,12 @@ export default defineConfig({
   },
   test: {
     // These catch hangs. They do not judge speed, which varies threefold between machines.
-    testTimeout: 120_000,
-    hookTimeout: 120_000,
-    expect: { poll: { timeout: 30_000 } },
+    testTimeout: 300_000,
+    hookTimeout: 300_000,
+    expect: { poll: { timeout: 60_000 } },
     setupFiles: ['test/setup.ts'],
+    // A test that runs Vitest itself must not add to the log of this run.
+    env: { TEST_LOG: '' },
     pool: 'forks',
     // Workers run whole nodes too, and collect garbage less often with a node's flags.
     execArgv: nodeFlags,
@@ -108,7 +126,7 @@ export default defineConfig({
     // Many files start a cluster, which keeps a second core busy.
     maxWorkers: Math.max(2, Math.floor(availableParallelism() / 2)),
     sequence: { sequencer: Sequencer },
-    reporters: ['default', new StuckReporter(), new SeedReporter(), new SummaryReporter()],
+    reporters: ['default', new StuckReporter(), new SeedReporter(), new LogReporter(), new SummaryReporter()],
     projects,
   },
 });
