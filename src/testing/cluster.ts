@@ -48,7 +48,7 @@ export interface ClusterOptions {
   readonly dataRoot?: string;
   /** Keeps the directory after `close`. Default: true if `dataRoot` is set, otherwise false. */
   readonly keepData?: boolean;
-  /** The startup timeout. Default 20,000. */
+  /** The startup timeout. Default 20,000. A longer one also applies to `addNode` and `waitReady`. */
   readonly timeoutMs?: number;
   /** Returns extra environment variables for a node's process. */
   readonly environment?: (nodeId: string) => Readonly<Record<string, string>>;
@@ -99,7 +99,10 @@ export interface TestCluster {
   mostLeading(): Promise<TestNode>;
   /** Starts and joins a new node. Resolves once it is a member; replicas move to it in the background. */
   addNode(): Promise<TestNode>;
-  /** Waits until every partition serves a linearizable read through every running node. Default timeout 20,000 ms. */
+  /**
+   * Waits until every partition serves a linearizable read through every running node. The default timeout is
+   * 20,000 ms, or the startup timeout if that is longer.
+   */
   waitReady(timeoutMs?: number): Promise<void>;
   /** Kills all nodes (SIGKILL) and removes the data directory, subject to `keepData`. */
   close(): Promise<void>;
@@ -290,6 +293,7 @@ class RunningCluster implements TestCluster {
   readonly #client: HttpClient;
   readonly #removeData: boolean;
   #idsAssigned: number;
+  #readyTimeoutMs = startTimeoutMs;
   /** Cleans up if the process exits without `close`. It is synchronous, because nothing else runs at exit. */
   readonly #atExit = (): void => this.#cleanUp();
 
@@ -308,6 +312,7 @@ class RunningCluster implements TestCluster {
   }
 
   async start(timeoutMs: number): Promise<void> {
+    this.#readyTimeoutMs = Math.max(startTimeoutMs, timeoutMs);
     await within(timeoutMs, Promise.all(this.nodes.map((node) => node.process.start())), () => this.#lastLogLines());
     await this.waitReady(timeoutMs);
   }
@@ -344,11 +349,11 @@ class RunningCluster implements TestCluster {
       environment: this.#environment(nodeId),
     });
     this.nodes.push(node);
-    await within(startTimeoutMs, node.process.start(), () => this.#lastLogLines());
+    await within(this.#readyTimeoutMs, node.process.start(), () => this.#lastLogLines());
     return node;
   }
 
-  async waitReady(timeoutMs = startTimeoutMs): Promise<void> {
+  async waitReady(timeoutMs = this.#readyTimeoutMs): Promise<void> {
     const running = this.nodes.filter((node) => node.state === 'running');
     await Promise.all(running.map(({ url }) => everyPartitionReads({ client: this.#client, url, timeoutMs })));
   }

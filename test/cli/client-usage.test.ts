@@ -1,7 +1,7 @@
 /** Everyday use of the client commands against a real node. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connect, type Store } from '../../src/client/connect.ts';
-import { startCluster, type TestCluster } from '../../src/testing/cluster.ts';
+import { startCluster, type TestCluster } from '../start-cluster.ts';
 import { expectJson, expectProblem } from '../server/http/expect-response.ts';
 import { send } from '../server/http/http-client.ts';
 import { run, type Finished } from './program.ts';

@@ -2,8 +2,8 @@
 import { spawn } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { startCluster, type TestCluster } from '../../src/testing/cluster.ts';
 import { freePorts } from '../../src/testing/ports.ts';
+import { startCluster, type TestCluster } from '../start-cluster.ts';
 import { ok, startStub, type StubNode } from '../client/support/stub-node.ts';
 
 const program = fileURLToPath(new URL('../../dist/flotilla.js', import.meta.url));

@@ -2,8 +2,8 @@
 import { existsSync, readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, beforeAll, expect, it } from 'vitest';
-import { startCluster } from '../../src/testing/cluster.ts';
 import { freePortBlock } from '../../src/testing/ports.ts';
+import { startCluster } from '../start-cluster.ts';
 import { Shell } from './shell.ts';
 
 describe.runIf(process.platform === 'linux')('a command whose output is cut short', () => {

@@ -4,7 +4,7 @@ import { text } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { connect, type Store } from '../../src/client/connect.ts';
-import { startCluster, type TestCluster } from '../../src/testing/cluster.ts';
+import { startCluster, type TestCluster } from '../start-cluster.ts';
 import { ok, refusal, startStub } from '../client/support/stub-node.ts';
 import { run, type Finished } from './program.ts';
 

@@ -7,7 +7,7 @@ import { gunzipSync } from 'node:zlib';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { writeBackup } from '../../src/api/backup/writer.ts';
 import { connect, type Store } from '../../src/client/connect.ts';
-import { startCluster, type SecureTestCluster } from '../../src/testing/cluster.ts';
+import { startCluster, type SecureTestCluster } from '../start-cluster.ts';
 import { ok, refusal, startStub, type Script } from '../client/support/stub-node.ts';
 import { run, type Finished } from './program.ts';
 
@@ -16,7 +16,7 @@ let store: Store;
 let scratch: string;
 beforeAll(async () => {
   const settings = { limits: { valueBytesMax: 100_000, keyBytesMax: 200 } };
-  cluster = await startCluster({ nodes: 3, partitions: 3, secure: true, settings, timeoutMs: 100_000 });
+  cluster = await startCluster({ nodes: 3, partitions: 3, secure: true, settings });
   store = connect(cluster.nodes[0]!.url, { tls: { ca: cluster.ca }, token: cluster.token, timeoutMs: 60_000 });
   scratch = join(cluster.dataRoot, 'scratch');
   mkdirSync(join(scratch, 'tmp'), { recursive: true });

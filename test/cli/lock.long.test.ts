@@ -1,7 +1,7 @@
 /** `flotilla lease`, `lock`, `locks` and `elect`, as a user runs them. */
 import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest';
 import { connect, type Store } from '../../src/client/connect.ts';
-import { startCluster, type TestCluster } from '../../src/testing/cluster.ts';
+import { startCluster, type TestCluster } from '../start-cluster.ts';
 import { start, type Running } from './program.ts';
 
 const waitLimits = { timeout: 30_000, interval: 20 };

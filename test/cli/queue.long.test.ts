@@ -7,7 +7,7 @@ import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { connect, type Store } from '../../src/client/connect.ts';
 import { queue, type Queue } from '../../src/client/queue/queue.ts';
 import { open } from '../../src/embedded/open.ts';
-import { startCluster, type SecureTestCluster } from '../../src/testing/cluster.ts';
+import { startCluster, type SecureTestCluster } from '../start-cluster.ts';
 import { all, gate } from '../client/support/intercepted.ts';
 import { run, type Finished } from './program.ts';
 

@@ -1,7 +1,7 @@
 /** Commands that follow changes, when their address comes to belong to another cluster, as after a restore. */
 import { rmSync } from 'node:fs';
 import { expect, it, onTestFinished } from 'vitest';
-import { startCluster } from '../../src/testing/cluster.ts';
+import { startCluster } from '../start-cluster.ts';
 import { said, start } from './program.ts';
 
 it('watch and elect --observe exit with the cause, and offer no cursor', async () => {

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll } from 'vitest';
 import { connect, type Store } from '../../src/client/connect.ts';
-import { startCluster, type TestCluster } from '../../src/testing/cluster.ts';
+import { startCluster, type TestCluster } from '../start-cluster.ts';
 import { program, type Finished } from './program.ts';
 
 /** Gives the calling file a node and a working directory. Scripts call the program as `flotilla`. */

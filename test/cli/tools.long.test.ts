@@ -3,13 +3,13 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connect, type Store } from '../../src/client/connect.ts';
-import { startCluster, type SecureTestCluster } from '../../src/testing/cluster.ts';
+import { startCluster, type SecureTestCluster } from '../start-cluster.ts';
 import { run, type Finished } from './program.ts';
 
 let cluster: SecureTestCluster;
 let store: Store;
 beforeAll(async () => {
-  cluster = await startCluster({ nodes: 3, partitions: 3, secure: true, timeoutMs: 100_000 });
+  cluster = await startCluster({ nodes: 3, partitions: 3, secure: true });
   store = connect(cluster.nodes[0]!.url, { tls: { ca: cluster.ca }, token: cluster.token, timeoutMs: 60_000 });
   writeFileSync(join(cluster.dataRoot, 'trusted.pem'), cluster.ca);
 });

@@ -2,14 +2,14 @@
 import { expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../src/client/connect.ts';
 import { open } from '../../src/embedded/open.ts';
-import { startCluster } from '../../src/testing/cluster.ts';
+import { startCluster } from '../start-cluster.ts';
 import { run } from '../cli/program.ts';
 import { addBallast, slowCopies } from '../process/support/slow-splits.ts';
 import { scratchDirectory } from './application.ts';
 
 /** Only a server can be told to copy slowly. */
 async function directoryDuringSplit(): Promise<string> {
-  const cluster = await startCluster({ nodes: 1, partitions: 1, settings: slowCopies, timeoutMs: 60_000 });
+  const cluster = await startCluster({ nodes: 1, partitions: 1, settings: slowCopies });
   onTestFinished(() => cluster.close());
   const node = cluster.nodes[0]!;
   await using store = connect(node.url, { timeoutMs: 30_000 });

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { startCluster, type TestCluster } from '../../src/testing/cluster.ts';
+import { startCluster, type TestCluster } from '../start-cluster.ts';
 import { releases, workingTree } from './support/builds.js';
 import { changesSince } from './support/type-changes.ts';
 

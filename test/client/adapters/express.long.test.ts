@@ -7,7 +7,7 @@ import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { FlotillaRateLimitStore } from '../../../src/client/adapters/express-rate-limit.ts';
 import { FlotillaSessionStore } from '../../../src/client/adapters/express-session.ts';
 import { connect, type Store } from '../../../src/client/connect.ts';
-import { startCluster, type TestCluster } from '../../../src/testing/cluster.ts';
+import { startCluster, type TestCluster } from '../../start-cluster.ts';
 
 let cluster: TestCluster;
 let store: Store;

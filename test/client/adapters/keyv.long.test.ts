@@ -4,7 +4,7 @@ import Keyv, { type KeyvStoreAdapter } from 'keyv';
 import * as vitest from 'vitest';
 import { KeyvFlotilla, type KeyvFlotillaOptions } from '../../../src/client/adapters/keyv.ts';
 import { connect, FlotillaError, type Store } from '../../../src/client/connect.ts';
-import { startCluster, type TestCluster } from '../../../src/testing/cluster.ts';
+import { startCluster, type TestCluster } from '../../start-cluster.ts';
 import { loadKeyv, packageNames } from './versions.ts';
 
 const { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } = vitest;

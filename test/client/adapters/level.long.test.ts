@@ -10,7 +10,7 @@ import { Level } from 'level';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { FlotillaLevel, type FlotillaLevelOptions } from '../../../src/client/adapters/level.ts';
 import { connect, FlotillaError } from '../../../src/client/connect.ts';
-import { startCluster, type TestCluster } from '../../../src/testing/cluster.ts';
+import { startCluster, type TestCluster } from '../../start-cluster.ts';
 
 const MiB = 2 ** 20;
 

@@ -7,7 +7,7 @@ import { FlotillaRateLimitStore } from '../../../src/client/adapters/express-rat
 import { FlotillaSessionStore } from '../../../src/client/adapters/express-session.ts';
 import { FlotillaLevel } from '../../../src/client/adapters/level.ts';
 import { connect, type Store } from '../../../src/client/connect.ts';
-import { startCluster, type TestCluster } from '../../../src/testing/cluster.ts';
+import { startCluster, type TestCluster } from '../../start-cluster.ts';
 import { loadRateLimit, loadSession, packageNames } from './versions.ts';
 
 let cluster: TestCluster;

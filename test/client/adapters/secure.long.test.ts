@@ -3,7 +3,7 @@ import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { KeyvFlotilla } from '../../../src/client/adapters/keyv.ts';
 import { FlotillaLevel } from '../../../src/client/adapters/level.ts';
 import { connect, type ConnectOptions } from '../../../src/client/connect.ts';
-import { startCluster, type SecureTestCluster } from '../../../src/testing/cluster.ts';
+import { startCluster, type SecureTestCluster } from '../../start-cluster.ts';
 import { loadKeyv } from './versions.ts';
 
 let cluster: SecureTestCluster;

@@ -5,7 +5,7 @@ import { z } from 'zod';
 import { collection } from '../../../src/client/collections/collection.ts';
 import { connect, type Store, type Tx } from '../../../src/client/connect.ts';
 import { queue } from '../../../src/client/queue/queue.ts';
-import { startCluster } from '../../../src/testing/cluster.ts';
+import { startCluster } from '../../start-cluster.ts';
 import { useStore } from '../support/store-setup.ts';
 
 interface Writer {

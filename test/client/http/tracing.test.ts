@@ -6,7 +6,7 @@ import { currentTrace } from '../../../src/client/calls/tracing.ts';
 import { connect, type CallStart, type CallTrace, type Store } from '../../../src/client/connect.ts';
 import { HttpExchanger } from '../../../src/client/http/exchanger.ts';
 import { clientLimits } from '../../../src/client/limits.ts';
-import { startCluster, type TestCluster } from '../../../src/testing/cluster.ts';
+import { startCluster, type TestCluster } from '../../start-cluster.ts';
 import { RequestsSeen } from '../support/requests-seen.ts';
 import { put, refusal, startStub, watched, written, type Script } from '../support/stub-node.ts';
 

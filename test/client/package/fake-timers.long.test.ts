@@ -3,7 +3,7 @@ import { on } from 'node:events';
 import { mock } from 'node:test';
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest';
 import type { MirrorChange } from '../../../src/client/connect.ts';
-import { startCluster, type TestCluster } from '../../../src/testing/cluster.ts';
+import { startCluster, type TestCluster } from '../../start-cluster.ts';
 
 /** Only the built client has the real timers. */
 const built = (await import(

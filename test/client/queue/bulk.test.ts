@@ -7,7 +7,7 @@ import { sortedDeadLettersMax } from '../../../src/client/queue/jobs/dead-letter
 import { put, QueueKeys } from '../../../src/client/queue/jobs/layout.ts';
 import { queue, type JobPage, type Queue } from '../../../src/client/queue/queue.ts';
 import { portOf } from '../../../src/client/queue/store-port.ts';
-import { startCluster } from '../../../src/testing/cluster.ts';
+import { startCluster } from '../../start-cluster.ts';
 import { all, gate, intercepted } from '../support/intercepted.ts';
 import { work } from './queue-workers.ts';
 

@@ -3,7 +3,7 @@ import { randomUUID } from 'node:crypto';
 import { beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { connect, type Store, type Tx } from '../../../src/client/connect.ts';
 import { queue, type Job, type Queue } from '../../../src/client/queue/queue.ts';
-import { startCluster } from '../../../src/testing/cluster.ts';
+import { startCluster } from '../../start-cluster.ts';
 import { gate, intercepted } from '../support/intercepted.ts';
 import { work } from './queue-workers.ts';
 

@@ -5,7 +5,7 @@ import { Caller } from '../../../src/client/calls/caller.ts';
 import { connect, type Store } from '../../../src/client/connect.ts';
 import { Leaders } from '../../../src/client/routing/leaders.ts';
 import { MapLoader } from '../../../src/client/routing/map-loader.ts';
-import { startCluster } from '../../../src/testing/cluster.ts';
+import { startCluster } from '../../start-cluster.ts';
 import { ok, startStub } from '../support/stub-node.ts';
 
 const keys = Array.from({ length: 32 }, (_, number) => `key/${number}`);

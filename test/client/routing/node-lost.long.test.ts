@@ -1,7 +1,7 @@
 /** A node is killed during a series of writes. Each is applied once, and the callers see no error. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connect, FlotillaError, type Store } from '../../../src/client/connect.ts';
-import { startCluster, type TestCluster } from '../../../src/testing/cluster.ts';
+import { startCluster, type TestCluster } from '../../start-cluster.ts';
 
 let cluster: TestCluster;
 let store: Store;

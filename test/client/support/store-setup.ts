@@ -5,7 +5,7 @@
 import { afterAll, afterEach, beforeAll, beforeEach, describe, it } from 'vitest';
 import { connect, type Store } from '../../../src/client/connect.ts';
 import { open } from '../../../src/embedded/open.ts';
-import { startCluster, type TestCluster } from '../../../src/testing/cluster.ts';
+import { startCluster, type TestCluster } from '../../start-cluster.ts';
 
 /** Overrides the default of the files that are loaded afterwards. */
 export const source: { name?: 'connect' | 'open' } = {};

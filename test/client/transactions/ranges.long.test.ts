@@ -2,8 +2,8 @@
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { connect, type Key, type Store, type Tx } from '../../../src/client/connect.ts';
 import { formatCursor } from '../../../src/client/keys/page.ts';
-import { startCluster, type TestCluster } from '../../../src/testing/cluster.ts';
 import type { Random } from '../../../src/testing/sim/random.ts';
+import { startCluster, type TestCluster } from '../../start-cluster.ts';
 import { seededRandom } from '../../seed.ts';
 
 let cluster: TestCluster;

@@ -2,12 +2,12 @@
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest';
 import { connect, type Store, type WatchOptions } from '../../../src/client/connect.ts';
 import { Leaders } from '../../../src/client/routing/leaders.ts';
-import { startCluster, type TestCluster } from '../../../src/testing/cluster.ts';
+import { startCluster, type TestCluster } from '../../start-cluster.ts';
 
 let cluster: TestCluster;
 beforeAll(async () => {
   const settings = { watch: { bookmarkMs: 200 } };
-  cluster = await startCluster({ nodes: 3, partitions: 1, settings, timeoutMs: 60_000 });
+  cluster = await startCluster({ nodes: 3, partitions: 1, settings });
 });
 afterAll(() => cluster.close());
 

@@ -1,7 +1,7 @@
 /** What the one survivor of a secure cluster still serves, before and after it restarts. */
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { newToken } from '../../../src/base/tokens.ts';
-import { startCluster, type SecureTestCluster } from '../../../src/testing/cluster.ts';
+import { startCluster, type SecureTestCluster } from '../../start-cluster.ts';
 import { run } from '../../cli/program.ts';
 
 let cluster: SecureTestCluster;
@@ -21,7 +21,7 @@ async function statusOf(token: keyof typeof tokens, target: string, method = 'GE
 
 beforeAll(async () => {
   const settings = { auth: { policyMaxAgeMs: 5000 } };
-  cluster = await startCluster({ secure: true, partitions: 3, timeoutMs: 90_000, settings });
+  cluster = await startCluster({ secure: true, partitions: 3, settings });
   tokens.admin = cluster.token;
   ({ token: tokens.monitor, id: expiringId } = await createToken('monitor', '1d'));
   tokens.join = (await createToken('join')).token;

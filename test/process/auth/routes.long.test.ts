@@ -4,7 +4,7 @@ import { routeDescriptions } from '../../../src/api/openapi/document.ts';
 import { newToken } from '../../../src/base/tokens.ts';
 import { routes } from '../../../src/server/http/application.ts';
 import { base64KeyPrefix, keyMethods, keyPrefix } from '../../../src/server/http/routes/handlers.ts';
-import { startCluster, type Response, type SecureTestCluster, type TestNode } from '../../../src/testing/cluster.ts';
+import { startCluster, type Response, type SecureTestCluster, type TestNode } from '../../start-cluster.ts';
 
 type Rule = 'public' | 'token' | 'monitor' | 'join' | 'backup' | 'admin';
 /** `read` and `write` are the rule `token` plus that grant on the key. `contend` is both grants on a lock. */

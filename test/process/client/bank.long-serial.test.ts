@@ -2,7 +2,7 @@
 import { buffer } from 'node:stream/consumers';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { connect, type Store } from '../../../src/client/connect.ts';
-import { startCluster } from '../../../src/testing/cluster.ts';
+import { startCluster } from '../../start-cluster.ts';
 import { run } from '../../cli/program.ts';
 import { sharedRequests } from '../support/shared-requests.ts';
 

@@ -1,7 +1,7 @@
 /** Increments through the client count exactly once while leaders are killed. */
 import { expect, test } from 'vitest';
 import { connect, FlotillaError, type Store } from '../../../src/client/connect.ts';
-import { startCluster } from '../../../src/testing/cluster.ts';
+import { startCluster } from '../../start-cluster.ts';
 
 const [total, callers, kills] = [10_000, 32, 6];
 

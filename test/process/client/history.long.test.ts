@@ -1,7 +1,7 @@
 /** The outcomes that the client reports stay correct while leaders are killed and frozen. */
 import { expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../../src/client/connect.ts';
-import { startCluster, type TestCluster, type TestNode } from '../../../src/testing/cluster.ts';
+import { startCluster, type TestCluster, type TestNode } from '../../start-cluster.ts';
 import { ClientWorkload } from '../support/client-workload.ts';
 import { pauseLoadUntilListening } from '../support/load-pause.ts';
 import { sharedRequests } from '../support/shared-requests.ts';

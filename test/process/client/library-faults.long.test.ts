@@ -13,7 +13,7 @@ import { indexKeys } from '../../../src/client/collections/layout.ts';
 import { connect, type Store } from '../../../src/client/connect.ts';
 import { shardOfId } from '../../../src/client/queue/jobs/layout.ts';
 import { queue } from '../../../src/client/queue/queue.ts';
-import { startCluster, type ClusterOptions, type TestCluster } from '../../../src/testing/cluster.ts';
+import { startCluster, type ClusterOptions, type TestCluster } from '../../start-cluster.ts';
 import { all, gate, intercepted } from '../../client/support/intercepted.ts';
 import { seededRandom } from '../../seed.ts';
 
@@ -264,7 +264,7 @@ test.runIf(bavail * bsize < reserveBytesMax)(
 );
 
 async function start(options: ClusterOptions) {
-  const cluster = await startCluster({ ...options, timeoutMs: 60_000 });
+  const cluster = await startCluster(options);
   onTestFinished(() => cluster.close());
   const security = options.secure === true ? { token: cluster.token!, tls: { ca: cluster.ca! } } : {};
   const store = connect(

@@ -2,11 +2,11 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { connect, type PartitionStatus, type Store } from '../../../src/client/connect.ts';
 import { keyHash } from '../../../src/base/key-hash.ts';
-import { startCluster, type ClusterOptions, type TestCluster } from '../../../src/testing/cluster.ts';
+import { startCluster, type ClusterOptions, type TestCluster } from '../../start-cluster.ts';
 import { sharedRequests } from '../support/shared-requests.ts';
 
 async function start(options: ClusterOptions): Promise<{ cluster: TestCluster; store: Store }> {
-  const cluster = await startCluster({ ...options, timeoutMs: 60_000 });
+  const cluster = await startCluster(options);
   onTestFinished(() => cluster.close());
   const store = connect(cluster.nodes.map(({ url }) => url));
   onTestFinished(() => store.close());

@@ -5,8 +5,8 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { connect, type Store } from '../../../src/client/connect.ts';
 import { createCa, issueNodeCertificate } from '../../../src/network/pki/certificates.ts';
-import { startCluster, type TestCluster } from '../../../src/testing/cluster.ts';
 import { freePorts } from '../../../src/testing/ports.ts';
+import { startCluster, type TestCluster } from '../../start-cluster.ts';
 import { PageShell, type Background } from '../support/page-shell.ts';
 
 const ca = await createCa();

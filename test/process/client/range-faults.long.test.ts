@@ -2,7 +2,7 @@
 import { randomUUID } from 'node:crypto';
 import { expect, onTestFinished, test } from 'vitest';
 import { connect, FlotillaError, type ScanEntry, type Store, type Tx } from '../../../src/client/connect.ts';
-import { startCluster } from '../../../src/testing/cluster.ts';
+import { startCluster } from '../../start-cluster.ts';
 import { seededRandom } from '../../seed.ts';
 import { loadResumed, pauseLoadUntilListening } from '../support/load-pause.ts';
 

@@ -4,7 +4,7 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { createCa, issueNodeCertificate } from '../../../src/network/pki/certificates.ts';
-import { startCluster, type SecureTestCluster, type TestCluster } from '../../../src/testing/cluster.ts';
+import { startCluster, type SecureTestCluster, type TestCluster } from '../../start-cluster.ts';
 import { startStub, written } from '../../client/support/stub-node.ts';
 
 const program = fileURLToPath(new URL('../support/runtime-program.js', import.meta.url));

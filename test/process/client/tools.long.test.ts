@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { createCa, issueNodeCertificate } from '../../../src/network/pki/certificates.ts';
-import { startCluster, type SecureTestCluster, type TestCluster } from '../../../src/testing/cluster.ts';
+import { startCluster, type SecureTestCluster, type TestCluster } from '../../start-cluster.ts';
 import { startStub, written } from '../../client/support/stub-node.ts';
 
 /** They are no dependencies of the project, because some ask for a newer Node.js than it does. */

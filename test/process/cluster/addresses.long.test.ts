@@ -3,10 +3,10 @@ import { cpSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { connect, type Store } from '../../../src/client/connect.ts';
-import { startCluster, type TestCluster, type TestNode } from '../../../src/testing/cluster.ts';
 import { HttpClient } from '../../../src/testing/http.ts';
 import { NodeProcess } from '../../../src/testing/node-process.ts';
 import { freePorts } from '../../../src/testing/ports.ts';
+import { startCluster, type TestCluster, type TestNode } from '../../start-cluster.ts';
 
 const patiently = { timeout: 60_000, interval: 100 };
 const keys = Array.from({ length: 20 }, (_, index) => `key-${index}`);
@@ -54,7 +54,7 @@ describe.each([false, true])('with TLS and tokens: %s', { timeout: 120_000 }, (s
   }
 
   beforeAll(async () => {
-    cluster = await startCluster({ partitions: 3, secure, timeoutMs: 60_000 });
+    cluster = await startCluster({ partitions: 3, secure });
     client = new HttpClient({ ca: cluster.ca, token: cluster.token });
     for (const { nodeId, url, peer } of cluster.nodes) at.set(nodeId, { http: url, peer });
     store = open(nodes()[0]);

@@ -2,7 +2,7 @@
 import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test, vi } from 'vitest';
-import { startCluster, type TestCluster, type TestNode } from '../../../src/testing/cluster.ts';
+import { startCluster, type TestCluster, type TestNode } from '../../start-cluster.ts';
 
 const settings = { placement: { replaceDownAfterMs: 2000, idleStepMs: 100 } };
 const partitions = 6;

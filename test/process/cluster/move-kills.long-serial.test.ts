@@ -10,7 +10,7 @@ import type { LogStoreName } from '../../../src/storage/database.ts';
 import { RecordKind } from '../../../src/storage/format/keys.ts';
 import { openLevelDatabase } from '../../../src/storage/leveldb/level-database.ts';
 import { openWriteAheadLog } from '../../../src/storage/wal/write-ahead-log.ts';
-import { startCluster, type TestCluster, type TestNode } from '../../../src/testing/cluster.ts';
+import { startCluster, type TestCluster, type TestNode } from '../../start-cluster.ts';
 import { logStores } from '../../storage/directories.ts';
 
 const KiB = 1024;

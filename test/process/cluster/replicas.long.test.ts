@@ -2,7 +2,7 @@
 import { rmSync } from 'node:fs';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { connect } from '../../../src/client/connect.ts';
-import { startCluster, type TestNode } from '../../../src/testing/cluster.ts';
+import { startCluster, type TestNode } from '../../start-cluster.ts';
 import { run } from '../../cli/program.ts';
 
 const patiently = { timeout: 60_000, interval: 50 };

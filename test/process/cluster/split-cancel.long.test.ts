@@ -3,7 +3,7 @@ import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { connect, type Store } from '../../../src/client/connect.ts';
-import { startCluster, type TestCluster } from '../../../src/testing/cluster.ts';
+import { startCluster, type TestCluster } from '../../start-cluster.ts';
 import { start, type Finished } from '../../cli/program.ts';
 import { addBallast, slowCopies } from '../support/slow-splits.ts';
 
@@ -18,7 +18,7 @@ let cancelled: Finished;
 let cursorDuringCopy: string;
 
 beforeAll(async () => {
-  cluster = await startCluster({ partitions: 1, settings: slowCopies, timeoutMs: 60_000 });
+  cluster = await startCluster({ partitions: 1, settings: slowCopies });
   store = connect(cluster.nodes[0]!.url, { timeoutMs: 30_000 });
   await addBallast(store);
   const waiting = command('partition count 4 --wait');
@@ -115,7 +115,7 @@ describe('with the partitions 1, 3 and 4', () => {
 
   test('a backup restores into a cluster that has a gap too', async () => {
     const backup = await buffer(store.backup());
-    const other = await startCluster({ nodes: 1, partitions: 1, settings: slowCopies, timeoutMs: 60_000 });
+    const other = await startCluster({ nodes: 1, partitions: 1, settings: slowCopies });
     onTestFinished(() => other.close());
     await using restored = connect(other.nodes[0]!.url, { timeoutMs: 30_000 });
     await addBallast(restored);

@@ -2,7 +2,7 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { connect, type Store } from '../../../src/client/connect.ts';
 import { defaults } from '../../../src/config/config.ts';
-import { startCluster } from '../../../src/testing/cluster.ts';
+import { startCluster } from '../../start-cluster.ts';
 import { fill, MiB, smallDisks, smallFiles } from '../support/small-disks.ts';
 
 const { diskFreeBytesMin: reserve, diskFreeBytesMargin: margin } = defaults.storage;
@@ -26,7 +26,7 @@ test('splits are refused without space, and abandoned if a disk fills up', { tim
   const disks = smallDisks(context);
   // The copies would take at least 24 s. With slower ticks, a busy machine causes no election that would restart them.
   const settings = { storage: smallFiles, raft: { tickMs: 200 }, placement: { moveBytesPerSecondMax: MiB } };
-  const cluster = await startCluster({ partitions: 2, settings, environment: disks.environment, timeoutMs: 60_000 });
+  const cluster = await startCluster({ partitions: 2, settings, environment: disks.environment });
   onTestFinished(() => cluster.close());
   const store = connect(
     cluster.nodes.map(({ url }) => url),

@@ -2,13 +2,13 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../../src/client/connect.ts';
-import { startCluster, type ClusterOptions } from '../../../src/testing/cluster.ts';
+import { startCluster, type ClusterOptions } from '../../start-cluster.ts';
 import { run } from '../../cli/program.ts';
 
 const keys = Array.from({ length: 300 }, (_, number) => `key/${String(number).padStart(3, '0')}`);
 
 async function start(options: ClusterOptions) {
-  const cluster = await startCluster({ ...options, timeoutMs: 60_000 });
+  const cluster = await startCluster(options);
   onTestFinished(() => cluster.close());
   const urls = cluster.nodes.map(({ url }) => url);
   const security = options.secure === true ? { token: cluster.token!, tls: { ca: cluster.ca! } } : {};

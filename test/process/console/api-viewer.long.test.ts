@@ -1,7 +1,7 @@
 /** The API reference at `/docs` in a real browser, on a cluster with TLS and tokens. */
 import type { Browser, Locator, Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, beforeEach, expect, it } from 'vitest';
-import { startCluster, type SecureTestCluster } from '../../../src/testing/cluster.ts';
+import { startCluster, type SecureTestCluster } from '../../start-cluster.ts';
 import { browserMissing, openBrowser } from '../support/browser.ts';
 
 let cluster: SecureTestCluster;

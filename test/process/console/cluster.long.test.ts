@@ -1,7 +1,7 @@
 /** The console's overview and operations, in a real browser against a real cluster. The tests run in order. */
 import { gunzipSync } from 'node:zlib';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { startCluster, type TestCluster } from '../../../src/testing/cluster.ts';
+import { startCluster, type TestCluster } from '../../start-cluster.ts';
 import { browserMissing } from '../support/browser.ts';
 import { ConsoleTab } from '../support/console-tab.ts';
 

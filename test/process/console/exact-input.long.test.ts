@@ -1,7 +1,7 @@
 /** The console's forms store what was typed, or say that they do not. */
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { connect, type Store } from '../../../src/client/connect.ts';
-import { startCluster, type SecureTestCluster } from '../../../src/testing/cluster.ts';
+import { startCluster, type SecureTestCluster } from '../../start-cluster.ts';
 import { browserMissing } from '../support/browser.ts';
 import { ConsoleTab } from '../support/console-tab.ts';
 

@@ -1,7 +1,7 @@
 /** A console that is opened after an incident, in a real browser against a real cluster. The tests run in order. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connect, type Store } from '../../../src/client/connect.ts';
-import { startCluster, type TestCluster } from '../../../src/testing/cluster.ts';
+import { startCluster, type TestCluster } from '../../start-cluster.ts';
 import { browserMissing } from '../support/browser.ts';
 import { ConsoleTab } from '../support/console-tab.ts';
 
@@ -11,7 +11,7 @@ describe.skipIf(browserMissing() !== undefined)('a console that is opened afterw
   let cluster: TestCluster;
   let store: Store;
   beforeAll(async () => {
-    cluster = await startCluster({ partitions: 4, timeoutMs: 90_000 });
+    cluster = await startCluster({ partitions: 4 });
     store = connect(cluster.nodes[0]!.url, { timeoutMs: 30_000 });
   });
   afterAll(async () => {

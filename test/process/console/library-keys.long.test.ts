@@ -4,7 +4,7 @@ import { z } from 'zod';
 import { collection } from '../../../src/client/collections/collection.ts';
 import { connect, type Store } from '../../../src/client/connect.ts';
 import { queue } from '../../../src/client/queue/queue.ts';
-import { startCluster, type TestCluster } from '../../../src/testing/cluster.ts';
+import { startCluster, type TestCluster } from '../../start-cluster.ts';
 import { all } from '../../client/support/intercepted.ts';
 import { browserMissing } from '../support/browser.ts';
 import { ConsoleTab } from '../support/console-tab.ts';

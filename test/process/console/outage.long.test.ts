@@ -1,6 +1,6 @@
 /** The console's views of keys while partitions are unavailable, in a real browser against real clusters. */
 import { afterEach, describe, expect, it } from 'vitest';
-import { startCluster, type TestCluster } from '../../../src/testing/cluster.ts';
+import { startCluster, type TestCluster } from '../../start-cluster.ts';
 import { browserMissing } from '../support/browser.ts';
 import { ConsoleTab } from '../support/console-tab.ts';
 

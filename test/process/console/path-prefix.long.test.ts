@@ -1,6 +1,6 @@
 /** The console and the API reference in a real browser, behind a proxy that serves them under a path prefix. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { startCluster, type TestCluster } from '../../../src/testing/cluster.ts';
+import { startCluster, type TestCluster } from '../../start-cluster.ts';
 import { startPrefixProxy } from '../../client/support/prefix-proxy.ts';
 import { browserMissing } from '../support/browser.ts';
 import { ConsoleTab } from '../support/console-tab.ts';

@@ -7,7 +7,7 @@ import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished }
 import { connect, type Store } from '../../../src/client/connect.ts';
 import { queue, type Queue } from '../../../src/client/queue/queue.ts';
 import { open as openEmbedded } from '../../../src/embedded/open.ts';
-import { startCluster, type SecureTestCluster } from '../../../src/testing/cluster.ts';
+import { startCluster, type SecureTestCluster } from '../../start-cluster.ts';
 import { start } from '../../cli/program.ts';
 import { browserMissing } from '../support/browser.ts';
 import { ConsoleTab } from '../support/console-tab.ts';

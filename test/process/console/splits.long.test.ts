@@ -1,7 +1,7 @@
 /** The console's panel of splits, in a real browser. */
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../../src/client/connect.ts';
-import { startCluster } from '../../../src/testing/cluster.ts';
+import { startCluster } from '../../start-cluster.ts';
 import { browserMissing } from '../support/browser.ts';
 import { ConsoleTab } from '../support/console-tab.ts';
 import { addBallast, slowCopies } from '../support/slow-splits.ts';

@@ -5,8 +5,8 @@
 import { performance } from 'node:perf_hooks';
 import { setTimeout } from 'node:timers/promises';
 import { expect, test, vi } from 'vitest';
-import { startCluster, type TestCluster, type TestNode } from '../../../src/testing/cluster.ts';
 import type { WriteOutcome } from '../../../src/testing/chaos/versions.ts';
+import { startCluster, type TestCluster, type TestNode } from '../../start-cluster.ts';
 import { violations } from '../../testing/chaos/violations.ts';
 import { startLoad, type Load } from '../../../src/testing/chaos/load.ts';
 import { logStores } from '../../storage/directories.ts';

@@ -3,7 +3,7 @@
  * definite outcome, and nothing is lost.
  */
 import { expect, test, vi } from 'vitest';
-import { startCluster, type TestCluster, type TestNode } from '../../../src/testing/cluster.ts';
+import { startCluster, type TestCluster, type TestNode } from '../../start-cluster.ts';
 import { violations } from '../../testing/chaos/violations.ts';
 import { startLoad, type Load } from '../../../src/testing/chaos/load.ts';
 

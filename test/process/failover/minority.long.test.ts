@@ -1,7 +1,7 @@
 /** A node without a majority serves no read and acknowledges no write. A deposed leader serves no stale data. */
 import { afterAll, afterEach, beforeAll, expect, test, vi } from 'vitest';
-import { startCluster, type TestCluster, type TestNode } from '../../../src/testing/cluster.ts';
 import type { Response } from '../../../src/testing/http.ts';
+import { startCluster, type TestCluster, type TestNode } from '../../start-cluster.ts';
 
 const partitions = 3;
 /** Longer than the longest election. */

@@ -1,6 +1,6 @@
 /** When a leader's process is killed, its peers notice at once instead of waiting for an election timeout. */
 import { expect, test } from 'vitest';
-import { startCluster } from '../../../src/testing/cluster.ts';
+import { startCluster } from '../../start-cluster.ts';
 
 const partitions = 3;
 /** The election timeout is at least five minutes, so it cannot expire during this test. */

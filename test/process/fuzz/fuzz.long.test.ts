@@ -5,7 +5,7 @@
  * `FUZZ_REQUESTS=20000` is the full run.
  */
 import { expect, test } from 'vitest';
-import { startCluster } from '../../../src/testing/cluster.ts';
+import { startCluster } from '../../start-cluster.ts';
 import { seed } from '../../seed.ts';
 import { everyRefusal } from './refused.ts';
 import { askEach, fuzz } from './run.ts';

@@ -1,5 +1,5 @@
 /** The whole HTTP contract against real nodes, through router, Raft and LevelDB, with and without the fast path. */
-import { startCluster } from '../../../src/testing/cluster.ts';
+import { startCluster } from '../../start-cluster.ts';
 import { conformanceSuite } from '../../conformance/suite.ts';
 
 for (const fastPath of [true, false]) {

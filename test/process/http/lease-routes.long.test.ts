@@ -3,7 +3,7 @@ import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest';
 import { Ajv } from 'ajv';
 import { schemas, type SchemaName } from '../../../src/api/schemas.ts';
 import { connect } from '../../../src/client/connect.ts';
-import { startCluster, type SecureTestCluster, type TestNode } from '../../../src/testing/cluster.ts';
+import { startCluster, type SecureTestCluster, type TestNode } from '../../start-cluster.ts';
 
 let cluster: SecureTestCluster;
 const tokens = { ada: '', bob: '', admin: '' };

@@ -3,7 +3,7 @@ import https from 'node:https';
 import { Ajv } from 'ajv';
 import { afterAll, beforeAll, expect, it, vi } from 'vitest';
 import { schemas, type SchemaName } from '../../../src/api/schemas.ts';
-import { startCluster, type SecureTestCluster, type TestNode } from '../../../src/testing/cluster.ts';
+import { startCluster, type SecureTestCluster, type TestNode } from '../../start-cluster.ts';
 import { RawConnection } from '../../server/http/http-client.ts';
 
 let cluster: SecureTestCluster;

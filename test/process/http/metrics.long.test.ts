@@ -1,7 +1,7 @@
 /** `/metrics` of real nodes covers the layers below the HTTP server, and works without a quorum. */
 import { get } from 'node:http';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { startCluster, type TestCluster, type TestNode } from '../../../src/testing/cluster.ts';
+import { startCluster, type TestCluster, type TestNode } from '../../start-cluster.ts';
 import { parseExposition, valueOf, type Family } from '../../server/metrics/exposition.ts';
 
 let cluster: TestCluster;

@@ -5,7 +5,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { schemas } from '../../../src/api/schemas.ts';
 import { connect, type NodeStats, type Store } from '../../../src/client/connect.ts';
 import { readAheadBytes } from '../../../src/storage/directory/read-ahead.ts';
-import { startCluster, type SecureTestCluster } from '../../../src/testing/cluster.ts';
+import { startCluster, type SecureTestCluster } from '../../start-cluster.ts';
 import { run } from '../../cli/program.ts';
 
 let cluster: SecureTestCluster;
@@ -14,7 +14,6 @@ beforeAll(async () => {
   cluster = await startCluster({
     secure: true,
     partitions: 3,
-    timeoutMs: 90_000,
     settings: { limits: { statusTimeoutMs: 10_000 } },
   });
   store = connect(cluster.nodes[0]!.url, { tls: { ca: cluster.ca }, token: cluster.token, timeoutMs: 30_000 });

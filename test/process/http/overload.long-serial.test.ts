@@ -9,7 +9,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import type { Problem } from '../../../src/api/errors.ts';
 import { FaultyDisks } from '../../../src/testing/chaos/disk.ts';
-import { startCluster, type Response, type TestCluster, type TestNode } from '../../../src/testing/cluster.ts';
+import { startCluster, type Response, type TestCluster, type TestNode } from '../../start-cluster.ts';
 import { RawConnection } from '../../server/http/http-client.ts';
 import { parseExposition, valueOf } from '../../server/metrics/exposition.ts';
 

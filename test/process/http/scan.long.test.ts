@@ -1,6 +1,6 @@
 /** Scans a partition that exceeds the size of one peer response, through its leader and through another node. */
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { startCluster, type TestCluster } from '../../../src/testing/cluster.ts';
+import { startCluster, type TestCluster } from '../../start-cluster.ts';
 
 const valueBytes = 10 * 1024;
 const keys = Array.from({ length: 1000 }, (_, n) => `scan/${String(n).padStart(4, '0')}`);

@@ -5,7 +5,7 @@ import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { parse } from 'yaml';
 import { connect, type Store } from '../../../src/client/connect.ts';
-import { startCluster, type SecureTestCluster } from '../../../src/testing/cluster.ts';
+import { startCluster, type SecureTestCluster } from '../../start-cluster.ts';
 import { ManualTerminal } from '../support/manual-terminal.ts';
 import { ManualPage, PageShell } from '../support/page-shell.ts';
 

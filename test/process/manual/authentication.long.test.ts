@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { idOfSecret } from '../../../src/base/tokens.ts';
 import { connect } from '../../../src/client/connect.ts';
-import { startCluster, type SecureTestCluster } from '../../../src/testing/cluster.ts';
+import { startCluster, type SecureTestCluster } from '../../start-cluster.ts';
 import { ManualPage, PageShell } from '../support/page-shell.ts';
 
 const page = new ManualPage('docs/operations/authentication.md');
@@ -19,7 +19,7 @@ const read = async (token: string | null): Promise<number> =>
   (await cluster.request('GET', '/v1/kv/shop/absent?route=forward', { token })).status;
 
 beforeAll(async () => {
-  cluster = await startCluster({ secure: true, partitions: 2, timeoutMs: 60_000, environment: () => settings });
+  cluster = await startCluster({ secure: true, partitions: 2, environment: () => settings });
   const servers = cluster.nodes.map(({ url }) => url).join(',');
   shell = await PageShell.open({ FLOTILLA_SERVER: servers, FLOTILLA_CA: join(cluster.dataRoot, 'ca.pem') });
 });

@@ -6,7 +6,7 @@ import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { parseAllDocuments } from 'yaml';
 import { newToken, tokenHash } from '../../../src/base/tokens.ts';
-import { startCluster, type SecureTestCluster, type TestCluster } from '../../../src/testing/cluster.ts';
+import { startCluster, type SecureTestCluster, type TestCluster } from '../../start-cluster.ts';
 import { ManualPage, PageShell } from '../support/page-shell.ts';
 
 interface Job {

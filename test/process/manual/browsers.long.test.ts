@@ -7,7 +7,7 @@ import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { CreatedTokenBody } from '../../../src/api/auth-schemas.ts';
 import { problem } from '../../../src/api/errors.ts';
-import { startCluster, type TestCluster } from '../../../src/testing/cluster.ts';
+import { startCluster, type TestCluster } from '../../start-cluster.ts';
 import { browserMissing, openBrowser } from '../support/browser.ts';
 
 const guide = readFileSync(new URL('../../../docs/guides/browsers.md', import.meta.url), 'utf8');

@@ -9,9 +9,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { parse, parseAllDocuments } from 'yaml';
-import { startCluster } from '../../../src/testing/cluster.ts';
 import { HttpClient } from '../../../src/testing/http.ts';
 import { freePorts } from '../../../src/testing/ports.ts';
+import { startCluster } from '../../start-cluster.ts';
 import { program, start } from '../../cli/program.ts';
 
 const file = (name: string) => readFileSync(new URL(`../../../config/deploy/${name}`, import.meta.url), 'utf8');

@@ -10,8 +10,8 @@ import { buffer } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
-import { startCluster, type TestCluster } from '../../../src/testing/cluster.ts';
 import { freePorts } from '../../../src/testing/ports.ts';
+import { startCluster, type TestCluster } from '../../start-cluster.ts';
 import { ManualTerminal } from '../support/manual-terminal.ts';
 
 const docs = fileURLToPath(new URL('../../../docs', import.meta.url));

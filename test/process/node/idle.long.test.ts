@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect, test } from 'vitest';
-import { startCluster, type TestNode } from '../../../src/testing/cluster.ts';
+import { startCluster, type TestNode } from '../../start-cluster.ts';
 
 const coreShareMax = 0.05;
 const residentBytesMax = 150 * 1024 * 1024;

@@ -22,7 +22,7 @@ import { savePoint } from '../../../src/archive/read/save-point.ts';
 import { collection } from '../../../src/client/collections/collection.ts';
 import { connect, FlotillaError, type Store } from '../../../src/client/connect.ts';
 import { queue } from '../../../src/client/queue/queue.ts';
-import { startCluster, type ClusterOptions } from '../../../src/testing/cluster.ts';
+import { startCluster, type ClusterOptions } from '../../start-cluster.ts';
 import { scratchDirectory, stateOf, type State } from '../../archive/fake-cluster.ts';
 import { run, start, type Running, type StartOptions } from '../../cli/program.ts';
 import { bucket, hasS3Server, S3Server } from '../support/s3-server.ts';
@@ -34,7 +34,7 @@ const patience = { timeout: 90_000, interval: 50 };
 const accounts = 8;
 
 async function openCluster(options: ClusterOptions) {
-  const cluster = await startCluster({ timeoutMs: 60_000, ...options });
+  const cluster = await startCluster(options);
   const server = cluster.nodes.map(({ url }) => url).join();
   const store = connect(server, { timeoutMs: 30_000 });
   onTestFinished(() => store.close().then(() => cluster.close()));

@@ -10,7 +10,7 @@ import type { ByteSource } from '../../../src/api/backup/decompress.ts';
 import type { BackupRecord } from '../../../src/api/backup/format.ts';
 import { readBackup } from '../../../src/api/backup/reader.ts';
 import { connect, FlotillaError, type Store } from '../../../src/client/connect.ts';
-import { startCluster, type TestCluster, type TestNode } from '../../../src/testing/cluster.ts';
+import { startCluster, type TestCluster, type TestNode } from '../../start-cluster.ts';
 import { program, run, start } from '../../cli/program.ts';
 
 const MiB = 1024 * 1024;

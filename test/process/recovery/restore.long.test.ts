@@ -16,7 +16,7 @@ import { writeBackup } from '../../../src/api/backup/writer.ts';
 import { newToken, tokenHash } from '../../../src/base/tokens.ts';
 import { connect, type Store } from '../../../src/client/connect.ts';
 import { revisionOf } from '../../../src/core/kv/revision.ts';
-import { startCluster, type TestCluster, type TestNode } from '../../../src/testing/cluster.ts';
+import { startCluster, type TestCluster, type TestNode } from '../../start-cluster.ts';
 import { program, run, type Finished } from '../../cli/program.ts';
 
 const patience = { timeout: 60_000, interval: 50 };

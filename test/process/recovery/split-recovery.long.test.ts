@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { expect, onTestFinished, test } from 'vitest';
 import { connect, type Store } from '../../../src/client/connect.ts';
-import { startCluster, type TestNode } from '../../../src/testing/cluster.ts';
+import { startCluster, type TestNode } from '../../start-cluster.ts';
 import { run } from '../../cli/program.ts';
 
 const keys = Array.from({ length: 200 }, (_, number) => `key/${String(number).padStart(3, '0')}`);
@@ -30,7 +30,7 @@ async function recoverFrom(survivor: TestNode): Promise<void> {
 test.each(['copy', 'prune', undefined] as const)(
   'a recovery at step %s keeps every key, and ends the split',
   async (step) => {
-    const cluster = await startCluster({ partitions: 1, settings, timeoutMs: 60_000 });
+    const cluster = await startCluster({ partitions: 1, settings });
     onTestFinished(() => cluster.close());
     const survivor = cluster.nodes[0]!;
     await using store = connect(survivor.url, { timeoutMs: 30_000 });
@@ -62,7 +62,7 @@ test.each(['copy', 'prune', undefined] as const)(
 );
 
 test('a recovery just after a cancel keeps every key in the parent, which can be split again', async () => {
-  const cluster = await startCluster({ partitions: 1, settings, timeoutMs: 60_000 });
+  const cluster = await startCluster({ partitions: 1, settings });
   onTestFinished(() => cluster.close());
   const survivor = cluster.nodes[0]!;
   await using store = connect(survivor.url, { timeoutMs: 30_000 });

@@ -3,7 +3,7 @@ import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connect, type Store } from '../../../src/client/connect.ts';
-import { startCluster, type SecureTestCluster } from '../../../src/testing/cluster.ts';
+import { startCluster, type SecureTestCluster } from '../../start-cluster.ts';
 import { run, type Finished } from '../../cli/program.ts';
 import { RequestsSeen } from '../../client/support/requests-seen.ts';
 
@@ -27,7 +27,7 @@ function flotilla(...words: string[]): Promise<Finished> {
 }
 
 beforeAll(async () => {
-  cluster = await startCluster({ secure: true, partitions: 6, timeoutMs: 60_000 });
+  cluster = await startCluster({ secure: true, partitions: 6 });
   admin = storeWith(cluster.token);
 }, 90_000);
 afterAll(async () => {

@@ -7,7 +7,7 @@ import { connect, createServer, type SecureContextOptions } from 'node:tls';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { createCa, type Credentials } from '../../../src/network/pki/certificates.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
-import { startCluster, type SecureTestCluster, type TestNode } from '../../../src/testing/cluster.ts';
+import { startCluster, type SecureTestCluster, type TestNode } from '../../start-cluster.ts';
 import { run, said } from '../../cli/program.ts';
 import { issue, temporaryDirectory, writePem } from '../../network/sockets/pki.ts';
 import { RawPeer } from '../../network/transport/raw-peer.ts';

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { connect } from '../../../src/client/connect.ts';
 import { liveTables } from '../../../src/storage/leveldb/manifest.ts';
-import { startCluster, type TestCluster, type TestNode } from '../../../src/testing/cluster.ts';
+import { startCluster, type TestCluster, type TestNode } from '../../start-cluster.ts';
 import { rotIntoDeletion } from '../../storage/bit-rot.ts';
 
 const patiently = { timeout: 30_000, interval: 50 };

@@ -22,7 +22,7 @@ import { afterAll, afterEach, beforeAll, expect, test, vi } from 'vitest';
 import { defaults } from '../../../src/config/config.ts';
 import { blockBytes, endOfFrames } from '../../../src/storage/wal/frames.ts';
 import { parseSegmentName } from '../../../src/storage/wal/segment.ts';
-import { startCluster, type TestCluster, type TestNode } from '../../../src/testing/cluster.ts';
+import { startCluster, type TestCluster, type TestNode } from '../../start-cluster.ts';
 
 const keys = Array.from({ length: 300 }, (_, index) => `key-${index}`);
 const valueOf = (key: string): string => `${key} `.repeat(20);

@@ -5,7 +5,7 @@
 import { join } from 'node:path';
 import { ClassicLevel } from 'classic-level';
 import { afterEach, expect, test, vi } from 'vitest';
-import { startCluster, type TestCluster, type TestNode } from '../../../src/testing/cluster.ts';
+import { startCluster, type TestCluster, type TestNode } from '../../start-cluster.ts';
 
 const keys = Array.from({ length: 200 }, (_, index) => `key-${index}`);
 const settings = { scrub: { everyMs: 500, retryMs: 100, askEveryMs: 50 } };

@@ -9,7 +9,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
 import { FaultyDisks } from '../../../src/testing/chaos/disk.ts';
 import type { Problem } from '../../../src/api/errors.ts';
-import { startCluster, type ClusterOptions, type Response, type TestCluster } from '../../../src/testing/cluster.ts';
+import { startCluster, type ClusterOptions, type Response, type TestCluster } from '../../start-cluster.ts';
 
 const MiB = 1024 * 1024;
 /** Below a node's reserve, but above the level at which it stops. */

@@ -5,7 +5,7 @@
  */
 import { join } from 'node:path';
 import { beforeEach, describe, expect, test } from 'vitest';
-import { startCluster, type TestCluster } from '../../../src/testing/cluster.ts';
+import { startCluster, type TestCluster } from '../../start-cluster.ts';
 import { logStores } from '../../storage/directories.ts';
 import { openConnection } from '../support/one-connection.ts';
 import { answersBeforeFsync, programWith } from '../support/patched-program.ts';

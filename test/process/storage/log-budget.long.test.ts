@@ -2,7 +2,7 @@
 import fs from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { startCluster, type TestNode } from '../../../src/testing/cluster.ts';
+import { startCluster, type TestNode } from '../../start-cluster.ts';
 
 const [KiB, MiB] = [1024, 1024 * 1024];
 

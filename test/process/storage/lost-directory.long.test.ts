@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { FaultyDisks } from '../../../src/testing/chaos/disk.ts';
-import { startCluster, type ClusterOptions, type TestCluster, type TestNode } from '../../../src/testing/cluster.ts';
+import { startCluster, type ClusterOptions, type TestCluster, type TestNode } from '../../start-cluster.ts';
 import { runNode } from '../../embedded/application.ts';
 
 async function started(options: ClusterOptions): Promise<TestCluster> {

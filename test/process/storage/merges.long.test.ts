@@ -1,7 +1,7 @@
 /** LevelDB's compactions have a lower priority than requests, and are staggered across nodes. */
 import fs from 'node:fs';
 import { expect, test, vi } from 'vitest';
-import { startCluster, type TestNode } from '../../../src/testing/cluster.ts';
+import { startCluster, type TestNode } from '../../start-cluster.ts';
 
 /** The niceness of each thread of the node's process (proc(5), field 19). */
 function nicenesses({ pid }: TestNode): number[] {

@@ -5,7 +5,7 @@ import { afterEach, expect, test } from 'vitest';
 import { connect } from '../../../src/client/connect.ts';
 import { isOwn } from '../../../src/storage/directory/layout.ts';
 import { quarantinedDirectories } from '../../../src/storage/directory/quarantine-directory.ts';
-import { startCluster, type ClusterOptions, type TestCluster, type TestNode } from '../../../src/testing/cluster.ts';
+import { startCluster, type ClusterOptions, type TestCluster, type TestNode } from '../../start-cluster.ts';
 import { run } from '../../cli/program.ts';
 
 let cluster: TestCluster;

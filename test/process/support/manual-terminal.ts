@@ -12,8 +12,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect, vi } from 'vitest';
-import { startCluster, type TestCluster } from '../../../src/testing/cluster.ts';
 import { freePorts } from '../../../src/testing/ports.ts';
+import { startCluster, type TestCluster } from '../../start-cluster.ts';
 
 const root = fileURLToPath(new URL('../../..', import.meta.url));
 const patience = { timeout: 30_000 };
