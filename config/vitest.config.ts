@@ -54,10 +54,10 @@ function projectOf(file: string): string {
 
 /**
  * In a shared worker, a repeating timer that an earlier file left running would move onto a fake clock, and a mock would
- * miss the modules that an earlier file loaded.
+ * miss the modules that an earlier file loaded. A file that imports other test files would find them loaded already.
  */
 function needsOwnProcess(file: string): boolean {
-  return /useFakeTimers|stubGlobal\('setTimeout'|spyOn\(globalThis|vi\.(mock|doMock)\(|importWithBug/.test(
+  return /useFakeTimers|stubGlobal\('setTimeout'|spyOn\(globalThis|vi\.(mock|doMock)\(|importWithBug|import\(.*\.test\.ts/.test(
     readFileSync(join(root, 'test', file), 'utf8'),
   );
 }

@@ -73,7 +73,7 @@ test.each([
 test('the soak covers each kind of random test, also where only a support file draws', () => {
   const files = randomTests(root);
   const kinds = ['api/ttl', 'process/fuzz/fuzz.long', 'process/failover/chaos.long', 'process/client/history.long'];
-  const others = ['testing/sim/random-runs.long', 'storage/damage-campaign.long', 'storage/wal/write-ahead-log'];
+  const others = ['testing/sim/random-runs.long', 'storage/damage-campaign.long', 'storage/wal/write-ahead-log.long'];
   for (const name of [...kinds, ...others]) {
     expect(files).toContain(`test/${name}.test.ts`);
   }

@@ -5,9 +5,9 @@ import { source } from './support/store-setup.ts';
 source.name = 'connect';
 
 describe.each([
-  ['collections', 'collections'],
-  ['queue', 'queue'],
-  ['queue', 'calls'],
+  ['collections', 'collections.long'],
+  ['queue', 'queue.long'],
+  ['queue', 'calls.long'],
 ])('client/%s/%s.test.ts', async (folder, name) => {
   await import(`./${folder}/${name}.test.ts`);
 });

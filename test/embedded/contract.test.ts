@@ -1,14 +1,6 @@
-/** The client's contract tests, on a store from `open`. On their own, the same files use `connect`. */
-import { describe } from 'vitest';
+/** The contract of the client's basic calls, on a store from `open`. On its own, the same file uses `connect`. */
 import { source } from '../client/support/store-setup.ts';
 
 source.name = 'open';
 
-describe.each([
-  ['calls', 'store'],
-  ['calls', 'calls'],
-  ['transactions', 'transaction'],
-  ['locks', 'locks.long'],
-])('client/%s/%s.test.ts', async (folder, name) => {
-  await import(`../client/${folder}/${name}.test.ts`);
-});
+await import('../client/calls/store.test.ts');

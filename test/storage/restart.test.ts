@@ -19,7 +19,7 @@ let directory: string;
 let storage: LevelStorage;
 
 beforeEach(async () => {
-  // The reclaiming that follows every start would race with that of a low disk. `bulk-deletes.test.ts` tests it.
+  // The reclaiming that follows every start would race with that of a low disk. `bulk-deletes.long.test.ts` tests it.
   vi.spyOn(ReclaimSchedule.prototype, 'request').mockReturnValue();
   directory = temporaryDirectory();
   storage = await open(directory, small);

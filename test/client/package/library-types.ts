@@ -1,4 +1,4 @@
-/** `application.test.ts` compiles this file against the built package. It is never run. */
+/** `application.long.test.ts` compiles this file against the built package. It is never run. */
 import type { Store } from 'flotilla';
 import { collection, type Item } from 'flotilla/collections';
 import { queue, type Job } from 'flotilla/queue';

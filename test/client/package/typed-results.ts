@@ -1,4 +1,4 @@
-/** `application.test.ts` compiles this file against the built package. It is never run. */
+/** `application.long.test.ts` compiles this file against the built package. It is never run. */
 import type {
   BatchOperation,
   BatchResult,

@@ -1,4 +1,4 @@
-/** How `update` reacts to failed writes. `calls.test.ts` runs it against real nodes. */
+/** How `update` reacts to failed writes. `calls.long.test.ts` runs it against real nodes. */
 import { expect, it } from 'vitest';
 import { FlotillaError, type FlotillaErrorDetails } from '../../../src/client/flotilla-error.ts';
 import type { Operations } from '../../../src/client/batching/operations.ts';

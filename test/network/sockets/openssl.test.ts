@@ -1,4 +1,4 @@
-/** Files as the openssl command writes them. certificates.test.ts covers the same formats without that program. */
+/** Files as the openssl command writes them. certificates.long.test.ts covers the same formats without that program. */
 import { execSync, spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
