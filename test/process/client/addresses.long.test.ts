@@ -11,6 +11,7 @@ import { HttpClient } from '../../../src/testing/http.ts';
 import { freePorts } from '../../../src/testing/ports.ts';
 import { everyPartitionReads } from '../../../src/testing/readiness.ts';
 import { launch, workingTree } from '../../release/support/builds.js';
+import { steadyLeaders } from '../support/steady-leaders.ts';
 
 /** Accepts connections and never responds. Returns its port. */
 async function silentListener(): Promise<number> {
@@ -59,6 +60,8 @@ async function startNodes(advertised: readonly number[]): Promise<string> {
         nodeId,
         http: { host: '127.0.0.1', port: ports[i] },
         peer: { host: '127.0.0.1', port: ports[i + 3] },
+        // After an election, a retry would wait for the stopped clock.
+        raft: steadyLeaders,
         bootstrap: { partitions: 6, replicationFactor: 3, nodes },
       }),
     ),
@@ -70,11 +73,8 @@ async function startNodes(advertised: readonly number[]): Promise<string> {
   return url;
 }
 
-test.each([
-  ['never respond', silentListener],
-  ['drop connection attempts', droppingListener],
-])('no call waits for advertised addresses that %s', async (_how, listener) => {
-  const url = await startNodes([await listener(), await listener(), await listener()]);
+test('no call waits for advertised addresses that never respond, or that drop connection attempts', async () => {
+  const url = await startNodes([await silentListener(), await droppingListener(), await silentListener()]);
 
   // The client's clock is stopped while calls run. A call that waits for a dead address therefore never times out,
   // and the test hangs. Between rounds the clock jumps, so that the client's probes fail and are scheduled again.

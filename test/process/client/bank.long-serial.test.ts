@@ -4,17 +4,18 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import { connect, type Store } from '../../../src/client/connect.ts';
 import { startCluster } from '../../start-cluster.ts';
 import { run } from '../../cli/program.ts';
+import { loadResumed, pauseLoadUntilListening } from '../support/load-pause.ts';
 import { sharedRequests } from '../support/shared-requests.ts';
 
 const accounts = Array.from({ length: 96 }, (_, n) => `account/${n}`);
 const callers = 24;
-const patience = { timeout: 60_000, interval: 50 };
+const patience = { timeout: 120_000, interval: 100 };
 
 async function started(partitions: number, nodes = 3) {
   const cluster = await startCluster({ partitions, nodes });
   const store = connect(
     cluster.nodes.map(({ url }) => url),
-    { timeoutMs: 30_000 },
+    { timeoutMs: 60_000 },
   );
   onTestFinished(async () => {
     await store.close();
@@ -29,7 +30,7 @@ async function balancesOf(store: Store, atomic = true): Promise<number[]> {
 
 const sum = (numbers: number[]) => numbers.reduce((total, number) => total + number, 0);
 
-test('each transfer applies once, and every restored backup has the total', { timeout: 300_000 }, async () => {
+test('each transfer applies once, and every restored backup has the total', async () => {
   const { cluster, store } = await started(6);
   const expected = accounts.map(() => 0);
   const progress = { transfers: 0, stopped: false };
@@ -57,12 +58,15 @@ test('each transfer applies once, and every restored backup has the total', { ti
   };
   const load = Promise.allSettled(
     Array.from({ length: callers }, async (_, caller) => {
-      for (let n = 0; !progress.stopped; n += 1) await transfer(caller, n);
+      for (let n = 0; !progress.stopped; n += 1) {
+        await transfer(caller, n);
+        await loadResumed();
+      }
     }),
   );
   const moreTransfers = async (): Promise<void> => {
     const before = progress.transfers;
-    await vi.waitUntil(() => progress.transfers >= before + 100, patience);
+    await vi.waitUntil(() => progress.transfers >= before + 2 * callers, patience);
   };
 
   const backups: Buffer[] = [];
@@ -72,7 +76,7 @@ test('each transfer applies once, and every restored backup has the total', { ti
       await moreTransfers();
       await node.kill();
       expect(sum(await balancesOf(store))).toBe(0);
-      await node.restart();
+      await pauseLoadUntilListening(node, node.restart());
       await cluster.waitReady();
       await moreTransfers();
       // A backup fails if leadership moves during its cut.
@@ -114,7 +118,7 @@ test('a forced recovery lists the unfinished transfers, and no account stays loc
       }
     }),
   );
-  await vi.waitUntil(() => transfers >= 300, patience);
+  await vi.waitUntil(() => transfers >= 4 * callers, patience);
   await Promise.all(cluster.nodes.map((node) => node.kill()));
   controller.abort();
   await load;

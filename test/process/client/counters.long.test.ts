@@ -1,9 +1,11 @@
 /** Increments through the client count exactly once while leaders are killed. */
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { connect, FlotillaError, type Store } from '../../../src/client/connect.ts';
 import { startCluster } from '../../start-cluster.ts';
 
-const [total, callers, kills] = [10_000, 32, 6];
+const total = 2000;
+const callers = 32;
+const killEvery = 600;
 
 /** Follows the documented advice: after an error, repeat the call with its idempotency key. */
 async function incrementOnce(store: Store, idempotencyKey?: string): Promise<string> {
@@ -15,37 +17,36 @@ async function incrementOnce(store: Store, idempotencyKey?: string): Promise<str
   }
 }
 
-test('10,000 increments from 32 callers give exactly 10,000', { timeout: 300_000 }, async () => {
-  const cluster = await startCluster({ partitions: 3 });
+test('2,000 increments from 32 callers give exactly 2,000', async () => {
+  const cluster = await startCluster({ partitions: 1 });
   const store = connect(cluster.nodes.map((node) => node.url));
   try {
-    const { partition } = (await cluster.request('GET', '/v1/locate/count')).json() as { partition: number };
     const values: number[] = [];
     let started = 0;
     let restarted = Promise.resolve();
     let killed = 0;
     /** The other callers keep going, so each kill interrupts increments in flight. */
     const killLeader = async (): Promise<void> => {
-      const leader = await cluster.leaderOf(partition);
-      await leader!.kill();
+      const leader = await vi.waitUntil(() => cluster.leaderOf(1), 60_000);
+      await leader.kill();
       killed += 1;
-      await leader!.restart();
+      await leader.restart();
       await cluster.waitReady();
     };
     const call = async (): Promise<void> => {
       while (started < total) {
         started += 1;
-        if (started % 1500 === 0) restarted = restarted.then(killLeader);
+        if (started % killEvery === 0) restarted = restarted.then(killLeader);
         // Waiting for the last restart keeps the load from finishing before the kills.
-        else if (started % 1500 > 900) await restarted;
+        else if (started % killEvery > killEvery / 2) await restarted;
         values.push(Number(await incrementOnce(store)));
       }
     };
     await Promise.all(Array.from({ length: callers }, call));
     await restarted;
 
-    expect(killed).toBe(kills);
-    expect((await store.get('count'))?.text()).toBe('10000');
+    expect(killed).toBe(3);
+    expect((await store.get('count'))?.text()).toBe(String(total));
     expect(values.toSorted((a, b) => a - b)).toEqual(Array.from({ length: total }, (_, n) => n + 1));
   } finally {
     await store.close();

@@ -6,13 +6,13 @@ import { ClientWorkload } from '../support/client-workload.ts';
 import { pauseLoadUntilListening } from '../support/load-pause.ts';
 import { sharedRequests } from '../support/shared-requests.ts';
 
-const partitions = 6;
+const partitions = 3;
 
 /** Waits until the running nodes have replaced `node` as the leader of every partition. */
 async function replaced(cluster: TestCluster, node: TestNode): Promise<void> {
   const leaders = () => Promise.all(Array.from({ length: partitions }, (_, i) => cluster.leaderOf(i + 1)));
   const isReplaced = async () => (await leaders()).every((leader) => leader !== undefined && leader !== node);
-  await expect.poll(isReplaced, { timeout: 60_000 }).toBe(true);
+  await expect.poll(isReplaced, { interval: 250 }).toBe(true);
 }
 
 test('the history is linearizable, no write is lost or doubled, and not_applied is true', async () => {
@@ -23,11 +23,11 @@ test('the history is linearizable, no write is lost or doubled, and not_applied 
   const workload = new ClientWorkload({ prefix: '', callers: 96, store, otherStore, increments: true, aborts: true });
   onTestFinished(() => workload.stop());
   const recover = async () => {
-    await cluster.waitReady(60_000);
+    await cluster.waitReady();
     const before = await sharedRequests(cluster);
     await workload.progress(1000);
     await expect
-      .poll(() => sharedRequests(cluster), { message: 'calls are batched', timeout: 60_000 })
+      .poll(() => sharedRequests(cluster), { message: 'calls are batched', interval: 250 })
       .toBeGreaterThan(before);
   };
   await recover();

@@ -85,7 +85,7 @@ test('renewed 5 s leases and a lock survive kills, a freeze, transfers, a rollin
   // Whatever a fault has broken shows within one TTL.
   await delay(ttlMs);
   await expectAlive('moving replicas');
-}, 300_000);
+});
 
 /** Attaches enough keys to reach every partition. */
 async function attachKeys(lease: string): Promise<string[]> {

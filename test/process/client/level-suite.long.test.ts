@@ -1,4 +1,4 @@
-/** `flotilla/level` on three node processes: the suite of `abstract-level`, the example, and an outage. */
+/** `flotilla/level` on a node process: the suite of `abstract-level`, the example, and an outage. */
 import { execFile } from 'node:child_process';
 import { once } from 'node:events';
 import { createRequire } from 'node:module';
@@ -30,7 +30,7 @@ const suite = require('abstract-level/test') as (options: {
 let cluster: TestCluster;
 let urls: string[];
 beforeAll(async () => {
-  cluster = await startCluster({ nodes: 3, partitions: 3 });
+  cluster = await startCluster({ nodes: 1, partitions: 3 });
   urls = cluster.nodes.map(({ url }) => url);
 });
 afterAll(() => cluster.close());

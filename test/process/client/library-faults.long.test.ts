@@ -5,7 +5,7 @@ import { readFileSync, statfsSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
-import { expect, onTestFinished, test, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { z } from 'zod';
 import type { BuildState } from '../../../src/client/collections/build-state.ts';
 import { collection } from '../../../src/client/collections/collection.ts';
@@ -13,13 +13,13 @@ import { indexKeys } from '../../../src/client/collections/layout.ts';
 import { connect, type Store } from '../../../src/client/connect.ts';
 import { shardOfId } from '../../../src/client/queue/jobs/layout.ts';
 import { queue } from '../../../src/client/queue/queue.ts';
-import { startCluster, type ClusterOptions, type TestCluster } from '../../start-cluster.ts';
+import { startCluster, type ClusterOptions, type SecureTestCluster, type TestCluster } from '../../start-cluster.ts';
 import { all, gate, intercepted } from '../../client/support/intercepted.ts';
 import { seededRandom } from '../../seed.ts';
 
 const random = seededRandom('applications');
 
-const patience = { timeout: 90_000, interval: 100 };
+const patience = { timeout: 180_000, interval: 250 };
 const range = (length: number) => Array.from({ length }, (_, n) => n);
 
 interface World {
@@ -33,16 +33,16 @@ interface World {
 /** Each runs while the applications write and work, and the indexes are checked after it. */
 const faults: Record<string, (world: World) => Promise<unknown>> = {
   'kill an application': ({ apps }) => apps.kill(1),
-  'kill the leading node': async ({ cluster, progress }) => {
+  'kill the leading node': async ({ cluster, apps, progress }) => {
     const node = await cluster.mostLeading();
     await node.kill().then(progress);
-    await node.restart();
+    await apps.whileSlow(() => node.restart());
   },
   'freeze an application beyond its lease': async ({ apps, store }) => {
     const [frozen] = apps.running;
     frozen!.kill('SIGSTOP');
     const pids = async () => (await all(store.scan('jobs/workers/'))).map((key) => key.json<{ pid: number }>().pid);
-    await expect.poll(pids, patience).not.toContain(frozen!.pid);
+    await apps.whileSlow(() => expect.poll(pids, patience).not.toContain(frozen!.pid));
     frozen!.kill('SIGCONT');
   },
   'kill all applications': ({ apps }) => apps.kill(Infinity),
@@ -67,7 +67,7 @@ test('indexes agree with their records, and jobs end once, through every fault',
     await apps.whileFrozen(() => checkIndexes(store, name));
   }
   const builds = async () => (await all(store.scan('users/builds/'))).map(({ json }) => json());
-  await expect.poll(builds, patience).toEqual([{ built: true }, { built: true }]);
+  await apps.whileSlow(() => expect.poll(builds, patience).toEqual([{ built: true }, { built: true }]));
   await apps.become('worker');
   await drained(store);
   expect(await checkIndexes(store, 'the end')).toBe(2);
@@ -85,11 +85,18 @@ test('one node with one partition grows to five, with kills, and loses nothing',
     await expect.poll(() => store.count('done/'), patience).toBeGreaterThan(done + 5);
   }
   const count = async () => (await store.cluster.partitioning()).count;
-  const killLeader = async () => (await cluster.mostLeading()).restart();
+  async function killLeader(): Promise<void> {
+    const node = await cluster.mostLeading();
+    await node.kill();
+    await apps.whileSlow(() => node.restart());
+  }
   await progress();
-  await Promise.all([cluster.addNode(), cluster.addNode()]);
-  await vi.waitFor(() => store.cluster.setReplicas(3), patience);
-  await expect.poll(async () => (await store.status()).replication, patience).toMatchObject({ achieved: 3 });
+  await apps.whileSlow(async () => {
+    await Promise.all([cluster.addNode(), cluster.addNode()]);
+    await vi.waitFor(() => store.cluster.setReplicas(3), patience);
+    await expect.poll(async () => (await store.status()).replication, patience).toMatchObject({ achieved: 3 });
+  });
+  await progress();
   await killLeader().then(progress);
   expect(await count()).toBe(1);
 
@@ -97,17 +104,21 @@ test('one node with one partition grows to five, with kills, and loses nothing',
     [4, 2],
     [5, 17],
   ] as const) {
-    await cluster.addNode();
+    await apps.whileSlow(() => cluster.addNode());
     // By itself, the cluster would wait ten minutes for a single new node.
     await vi.waitFor(() => store.cluster.setPartitions({ auto: true }), patience);
-    await expect.poll(count, { ...patience, interval: 20 }).toBeGreaterThanOrEqual(killAt);
+    await expect.poll(count, { ...patience, interval: 50 }).toBeGreaterThanOrEqual(killAt);
     await Promise.all([killLeader(), apps.kill(1)]).then(progress);
-    await expect.poll(() => store.cluster.partitioning(), patience).toMatchObject({ count: 4 * nodes, splits: [] });
+    await apps.whileSlow(() =>
+      expect.poll(() => store.cluster.partitioning(), patience).toMatchObject({ count: 4 * nodes, splits: [] }),
+    );
     await apps.whileFrozen(() => checkIndexes(store, `${nodes} nodes`));
   }
 
   const replicas = async () => (await store.status()).nodes.map((node) => node.replicas);
-  await expect.poll(async () => Math.min(...(await replicas())), patience).toBeGreaterThanOrEqual(11);
+  await apps.whileSlow(() =>
+    expect.poll(async () => Math.min(...(await replicas())), patience).toBeGreaterThanOrEqual(11),
+  );
   await apps.become('worker');
   await drained(store);
   expect(await checkIndexes(store, 'the end')).toBe(2);
@@ -164,68 +175,78 @@ test('while some partitions are stuck, old and new workers run the jobs of the o
   expect(ran.size).toBe(ids.length + 2);
 });
 
-test('a worker polls once its watch is silent, as it is after a partition has been stuck for long', async () => {
-  const { store } = await start({ nodes: 1, partitions: 1 });
-  async function* watch(_: unknown, __: string, { signal }: { signal: AbortSignal }) {
-    yield { type: 'bookmark' };
-    await once(signal, 'abort');
-  }
-  let scans = 0;
-  const page = (send: () => Promise<unknown>) => send().finally(() => (scans += 1));
-  const jobs = queue<null>(intercepted(store, { watch, page }), 'jobs');
-  await using _worker = jobs.work(() => undefined);
-  await expect.poll(() => scans).toBeGreaterThanOrEqual(2);
-  await jobs.add(null);
-  await expect.poll(() => store.count('jobs/jobs/')).toBe(0);
-});
-
-test('a token for the prefix of a namespace is enough, and a worker reports a missing grant', async () => {
-  const { cluster, store: admin } = await start({ nodes: 1, partitions: 4, secure: true });
-  await admin.auth.putRole('shop', { read: ['shop/users/', 'shop/mail/'], write: ['shop/users/', 'shop/mail/'] });
-  const { token } = await admin.auth.createToken({ name: 'shop', roles: ['shop'] });
-  await using root = connect(cluster.nodes[0]!.url, { token, tls: { ca: cluster.ca! } });
-  const store = root.namespace('shop/');
-  const email = { fields: ['email'], unique: true } as const;
-  const users = collection(store, 'users', { schema: z.object({ email: z.string() }), indexes: { email } });
-  await users.buildIndexes();
-  await users.insert('ada', { email: 'new' }, { ttl: '1h' });
-  const mail = queue<string>(store, 'mail');
-  await mail.add('ada');
-  const errors: unknown[] = [];
-  const onError = (error: unknown) => errors.push(error);
-  await using _worker = mail.work((job) => job.commit((tx) => users.in(tx).update(job.data, { email: 'sent' })), {
-    onError,
+describe('on one node with tokens', () => {
+  let cluster: SecureTestCluster;
+  let admin: Store;
+  beforeAll(async () => {
+    cluster = await startCluster({ nodes: 1, partitions: 4, secure: true });
+    admin = connect(cluster.nodes[0]!.url, { token: cluster.token, tls: { ca: cluster.ca }, timeoutMs: 30_000 });
   });
-  await expect.poll(() => users.by('email').get('sent')).toMatchObject({ id: 'ada' });
-  expect([await mail.counts(), await all(mail.deadLetters()), errors]).toMatchObject([{ active: 0 }, [], []]);
-  await users.dropIndex(email);
-  await using _other = queue(store, 'other').work(() => undefined, { onError });
-  await expect.poll(() => errors[0]).toMatchObject({ code: 'forbidden' });
-});
+  afterAll(async () => {
+    await admin.close();
+    await cluster.close();
+  });
 
-test('a token for one queue is enough to operate it', async () => {
-  const { cluster, store: admin } = await start({ nodes: 1, partitions: 2, secure: true });
-  const clientWith = async (name: string, write: string[]) => {
-    await admin.auth.putRole(name, { read: ['mail/'], write });
-    const { token } = await admin.auth.createToken({ name, roles: [name] });
-    return connect(cluster.nodes[0]!.url, { token, tls: { ca: cluster.ca! } });
-  };
-  await using operator = await clientWith('operator', ['mail/']);
-  const mail = queue(operator, 'mail');
-  for (const id of ['a', 'b', 'c']) await mail.add(id, { id, key: 'k' });
-  await mail.schedule('nightly', { cron: '@daily' });
-  await mail.pause();
-  expect([await mail.cancel('b'), await mail.cancel('a'), await mail.retryAll()]).toEqual([true, true, 0]);
+  test('a worker polls once its watch is silent, as it is after a partition has been stuck for long', async () => {
+    async function* watch(_: unknown, __: string, { signal }: { signal: AbortSignal }) {
+      yield { type: 'bookmark' };
+      await once(signal, 'abort');
+    }
+    let scans = 0;
+    const page = (send: () => Promise<unknown>) => send().finally(() => (scans += 1));
+    const jobs = queue<null>(intercepted(admin, { watch, page }), 'jobs');
+    await using _worker = jobs.work(() => undefined);
+    await expect.poll(() => scans).toBeGreaterThanOrEqual(2);
+    await jobs.add(null);
+    await expect.poll(() => admin.count('jobs/jobs/')).toBe(0);
+  });
 
-  await using viewer = await clientWith('viewer', []);
-  const seen = queue(viewer, 'mail');
-  expect(await Promise.all([seen.get('c'), seen.status(), seen.workers(), seen.schedules()])).toMatchObject([
-    { state: 'waiting' },
-    { paused: true },
-    [],
-    [{ name: 'nightly' }],
-  ]);
-  expect([await mail.clear({ state: 'waiting' }), await mail.unschedule('nightly')]).toEqual([1, true]);
+  test('a token for the prefix of a namespace is enough, and a worker reports a missing grant', async () => {
+    await admin.auth.putRole('shop', { read: ['shop/users/', 'shop/mail/'], write: ['shop/users/', 'shop/mail/'] });
+    const { token } = await admin.auth.createToken({ name: 'shop', roles: ['shop'] });
+    await using root = connect(cluster.nodes[0]!.url, { token, tls: { ca: cluster.ca } });
+    const store = root.namespace('shop/');
+    const email = { fields: ['email'], unique: true } as const;
+    const users = collection(store, 'users', { schema: z.object({ email: z.string() }), indexes: { email } });
+    await users.buildIndexes();
+    await users.insert('ada', { email: 'new' }, { ttl: '1h' });
+    const mail = queue<string>(store, 'mail');
+    await mail.add('ada');
+    const errors: unknown[] = [];
+    const onError = (error: unknown) => errors.push(error);
+    await using _worker = mail.work((job) => job.commit((tx) => users.in(tx).update(job.data, { email: 'sent' })), {
+      onError,
+    });
+    await expect.poll(() => users.by('email').get('sent')).toMatchObject({ id: 'ada' });
+    expect([await mail.counts(), await all(mail.deadLetters()), errors]).toMatchObject([{ active: 0 }, [], []]);
+    await users.dropIndex(email);
+    await using _other = queue(store, 'other').work(() => undefined, { onError });
+    await expect.poll(() => errors[0]).toMatchObject({ code: 'forbidden' });
+  });
+
+  test('a token for one queue is enough to operate it', async () => {
+    const clientWith = async (name: string, write: string[]) => {
+      await admin.auth.putRole(name, { read: ['mail/'], write });
+      const { token } = await admin.auth.createToken({ name, roles: [name] });
+      return connect(cluster.nodes[0]!.url, { token, tls: { ca: cluster.ca } });
+    };
+    await using operator = await clientWith('operator', ['mail/']);
+    const mail = queue(operator, 'mail');
+    for (const id of ['a', 'b', 'c']) await mail.add(id, { id, key: 'k' });
+    await mail.schedule('nightly', { cron: '@daily' });
+    await mail.pause();
+    expect([await mail.cancel('b'), await mail.cancel('a'), await mail.retryAll()]).toEqual([true, true, 0]);
+
+    await using viewer = await clientWith('viewer', []);
+    const seen = queue(viewer, 'mail');
+    expect(await Promise.all([seen.get('c'), seen.status(), seen.workers(), seen.schedules()])).toMatchObject([
+      { state: 'waiting' },
+      { paused: true },
+      [],
+      [{ name: 'nightly' }],
+    ]);
+    expect([await mail.clear({ state: 'waiting' }), await mail.unschedule('nightly')]).toEqual([1, true]);
+  });
 });
 
 const { bavail, bsize } = statfsSync(tmpdir());
@@ -266,10 +287,9 @@ test.runIf(bavail * bsize < reserveBytesMax)(
 async function start(options: ClusterOptions) {
   const cluster = await startCluster(options);
   onTestFinished(() => cluster.close());
-  const security = options.secure === true ? { token: cluster.token!, tls: { ca: cluster.ca! } } : {};
   const store = connect(
     cluster.nodes.map(({ url }) => url),
-    { ...security, ...(options.replicationFactor !== 1 && { timeoutMs: 30_000 }) },
+    options.replicationFactor === 1 ? {} : { timeoutMs: 30_000 },
   );
   onTestFinished(() => store.close());
   return { cluster, store };
@@ -334,6 +354,7 @@ class Applications {
   readonly failures: number[] = [];
   readonly #servers: string;
   #role: string | undefined;
+  #pauseMs = 0;
 
   constructor(cluster: TestCluster, role: 'writer' | 'worker', count: number) {
     this.#servers = cluster.nodes.map(({ url }) => url).join(',');
@@ -358,6 +379,19 @@ class Applications {
     this.running.forEach((child) => child.kill('SIGCONT'));
   }
 
+  /** At full speed, the writers would starve the nodes that the test waits for, and pile up jobs. */
+  async whileSlow(wait: () => Promise<unknown>): Promise<void> {
+    this.#pace(1000);
+    await wait();
+    this.#pace(0);
+  }
+
+  #pace(pauseMs: number): void {
+    this.#pauseMs = pauseMs;
+    // Sending fails if the process was just killed.
+    for (const child of this.running) child.send(pauseMs, () => undefined);
+  }
+
   #start(): void {
     if (this.#role === undefined) return;
     const program = fileURLToPath(new URL('../support/library-app.js', import.meta.url));
@@ -366,6 +400,7 @@ class Applications {
       stdio: ['ignore', 'pipe', 'inherit', 'ipc'],
     });
     this.running.add(child);
+    this.#pace(this.#pauseMs);
     createInterface(child.stdout!).on('line', (id) => this.acknowledged.push(id));
     child.on('close', (code) => {
       this.running.delete(child);

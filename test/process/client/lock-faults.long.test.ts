@@ -6,7 +6,7 @@ import { fileURLToPath } from 'node:url';
 import { afterAll, afterEach, beforeAll, expect, test, vi } from 'vitest';
 import { Rig } from '../../../src/testing/chaos/rig.ts';
 import { connect, type Store } from '../../../src/client/connect.ts';
-import type { TestNode } from '../../../src/testing/cluster.ts';
+import { startCluster, type TestNode } from '../../start-cluster.ts';
 
 const script = fileURLToPath(new URL('../support/lock-worker.js', import.meta.url));
 const patience = { timeout: 60_000, interval: 50 };
@@ -22,7 +22,7 @@ let rig: Rig;
 let store: Store;
 const workers: ReturnType<typeof startWorker>[] = [];
 beforeAll(async () => {
-  rig = await Rig.start({ nodes: 3, partitions: 3 });
+  rig = await Rig.start({ nodes: 3, partitions: 3, startCluster });
   store = connect(urls(), { timeoutMs: 30_000 });
 });
 afterEach(async () => {
@@ -89,7 +89,7 @@ test('a fenced counter loses no update, tokens rise, and no key outlives its lea
   expect(reports('written').filter(({ token }) => !stored.has(token))).toEqual([]);
   expect(reports('fenced').filter(({ token }) => stored.has(token))).toEqual([]);
   expect(new Set(reports('written').map(({ token }) => token)).size).toBe(reports('written').length);
-}, 300_000);
+});
 
 test('a waiter whose lease has expired is never granted the lock', async () => {
   const waiters = (count: number) =>

@@ -79,7 +79,7 @@ describe.skipIf(spawnSync('nginx', ['-v']).error !== undefined)('the client behi
       expect(log).toContain(`200 /${prefix}/v1/kv/${keys[0]!} ${framing}`);
       expect(log).toContain(`307 /${prefix}/v1/kv/`);
       expect(log).toContain(`200 /${prefix}/v1/batches`);
-    });
+    }, 60_000);
   });
 
   it('reports a body that nginx refuses, and carries on', async () => {

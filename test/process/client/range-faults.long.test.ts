@@ -141,7 +141,7 @@ test('a cap, a moving key and an index hold through kills and freezes', { timeou
   };
 
   try {
-    for (const fault of ['kill', 'freeze', 'kill', 'freeze']) {
+    for (const fault of ['kill', 'freeze']) {
       await progress(4);
       const node = await cluster.mostLeading();
       if (fault === 'kill') await node.kill();

@@ -1,7 +1,7 @@
 /**
  * An application for `test/process/client/library-faults.long.test.ts`. It changes users, adds jobs in the same
  * transactions, and works on them. It prints the id of each job whose transaction was acknowledged, and exits on an
- * error that no fault explains.
+ * error that no fault explains. A message from its parent sets the pause between writes, in milliseconds.
  */
 import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -20,6 +20,8 @@ const users = collection(store, 'users', {
 });
 const jobs = queue(store, 'jobs', { attempts: 4, backoff: '20ms' });
 process.on('disconnect', () => process.exit());
+let pauseMs = 0;
+process.on('message', (ms) => (pauseMs = ms));
 
 jobs.work(
   async ({ id, data, attempt, commit }) => {
@@ -70,7 +72,10 @@ async function build() {
 }
 
 async function keepWriting() {
-  for (;;) await write().catch(tolerate);
+  for (;;) {
+    await write().catch(tolerate);
+    if (pauseMs > 0) await sleep(pauseMs);
+  }
 }
 
 if (role === 'writer') await Promise.all([build(), keepWriting(), keepWriting()]);

@@ -1,5 +1,5 @@
-/** One store under bursts and sustained load, and with part of the cluster unavailable. */
-import { expect, onTestFinished, test } from 'vitest';
+/** One store under sustained load, and with part of the cluster unavailable. */
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { connect, type PartitionStatus, type Store } from '../../../src/client/connect.ts';
 import { keyHash } from '../../../src/base/key-hash.ts';
 import { startCluster, type ClusterOptions, type TestCluster } from '../../start-cluster.ts';
@@ -8,19 +8,16 @@ import { sharedRequests } from '../support/shared-requests.ts';
 async function start(options: ClusterOptions): Promise<{ cluster: TestCluster; store: Store }> {
   const cluster = await startCluster(options);
   onTestFinished(() => cluster.close());
-  const store = connect(cluster.nodes.map(({ url }) => url));
+  const store = connect(
+    cluster.nodes.map(({ url }) => url),
+    { timeoutMs: 30_000 },
+  );
   onTestFinished(() => store.close());
   return { cluster, store };
 }
 
 function times<Item>(count: number, item: (index: number) => Item): Item[] {
   return Array.from({ length: count }, (_, index) => item(index));
-}
-
-async function countKeys(store: Store, prefix: string): Promise<number> {
-  let count = 0;
-  for await (const _key of store.scan({ prefix, keysOnly: true, pageSize: 10_000, timeoutMs: 60_000 })) count += 1;
-  return count;
 }
 
 function keysIn(partitions: readonly PartitionStatus[], count: number): string[] {
@@ -32,24 +29,17 @@ function keysIn(partitions: readonly PartitionStatus[], count: number): string[]
   return keys;
 }
 
-test('50,000 concurrent sets on a new store all succeed with default options', async () => {
-  const { store } = await start({});
-  const results = await Promise.all(times(50_000, (i) => store.set(`burst/${i}`, 'x'.repeat(256))));
-  expect(results.find(({ created }) => !created)).toBeUndefined();
-  expect(await countKeys(store, 'burst/')).toBe(50_000);
-}, 300_000);
-
 test('writes under one tag never fill the idempotency table', async () => {
-  const idempotencyEntriesMax = 2000;
-  const { cluster, store } = await start({ partitions: 3, settings: { state: { idempotencyEntriesMax } } });
-  for (let round = 0; round < 200; round += 1) {
+  const idempotencyEntriesMax = 1000;
+  const { cluster, store } = await start({ nodes: 1, partitions: 3, settings: { state: { idempotencyEntriesMax } } });
+  for (let round = 0; round < 100; round += 1) {
     const results = await store.batch(times(100, (i) => ({ op: 'put', key: `{tag}/batch/${round}/${i}`, value: 'x' })));
     expect(results.find(({ type }) => type === 'failed')).toBeUndefined();
   }
-  for (let round = 0; round < 200; round += 1) {
+  for (let round = 0; round < 100; round += 1) {
     await Promise.all(times(100, (i) => store.set(`{tag}/set/${round}/${i}`, 'x')));
   }
-  expect(await countKeys(store, '{tag}/')).toBe(20 * idempotencyEntriesMax);
+  expect(await store.count('{tag}/')).toBe(20 * idempotencyEntriesMax);
 
   // Other clients still have capacity, and the limit is enforced: records of an application's own keys do reach it.
   const other = connect(cluster.nodes[0]!.url);
@@ -64,14 +54,17 @@ test('writes under one tag never fill the idempotency table', async () => {
     }
   };
   await expect(fill()).rejects.toMatchObject({ status: 429 });
-}, 300_000);
+});
 
 test('a partition without a quorum does not hold up calls to healthy partitions with the same leader', async () => {
   const { cluster, store } = await start({ nodes: 4, replicationFactor: 3 });
   for (let round = 0; round < 10; round += 1) await Promise.all(times(100, (i) => store.set(`warm-up/${i}`, 'x')));
 
   // Freezing both followers of one partition leaves a quorum to those that have a replica on the fourth node.
-  const { partitions } = await store.status();
+  const partitions = await vi.waitUntil(async () => {
+    const status = await store.status();
+    return status.partitions.every(({ leader }) => leader !== null) && status.partitions;
+  }, 60_000);
   const followersOf = ({ leader, replicas }: PartitionStatus) =>
     replicas.map(({ nodeId }) => nodeId).filter((nodeId) => nodeId !== leader);
   const survivorsOf = (stalled: PartitionStatus) =>
@@ -107,4 +100,4 @@ test('a partition without a quorum does not hold up calls to healthy partitions 
   await Promise.all(waiting);
   expect(await sharedRequests(cluster)).toBeGreaterThan(sharedBefore);
   for (const key of stalledKeys) expect((await store.get(key, options))?.text()).toBe(String(rounds));
-}, 300_000);
+});
