@@ -11,7 +11,7 @@ import { startCluster, type TestCluster, type TestNode } from '../../start-clust
 const patiently = { timeout: 60_000, interval: 100 };
 const keys = Array.from({ length: 20 }, (_, index) => `key-${index}`);
 
-describe.each([false, true])('with TLS and tokens: %s', { timeout: 120_000 }, (secure) => {
+describe.each([false, true])('with TLS and tokens: %s', (secure) => {
   // These cases do not depend on TLS, so they run once.
   const plaintextTest = (name: string, run: () => Promise<void>): void => (secure ? undefined : test(name, run));
   let cluster: TestCluster;
@@ -59,7 +59,7 @@ describe.each([false, true])('with TLS and tokens: %s', { timeout: 120_000 }, (s
     for (const { nodeId, url, peer } of cluster.nodes) at.set(nodeId, { http: url, peer });
     store = open(nodes()[0]);
     await Promise.all(keys.map((key) => store.set(key, key)));
-  }, 120_000);
+  });
 
   afterAll(async () => {
     await store.close();

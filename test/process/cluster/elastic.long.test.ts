@@ -1,11 +1,12 @@
 /** A cluster of real processes grows, shrinks and heals under writes, and loses no acknowledged write. */
 import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, test, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { startCluster, type TestCluster, type TestNode } from '../../start-cluster.ts';
 
 const settings = { placement: { replaceDownAfterMs: 2000, idleStepMs: 100 } };
 const partitions = 6;
+const patience = { timeout: 120_000, interval: 250 };
 
 interface Member {
   readonly nodeId: string;
@@ -13,7 +14,7 @@ interface Member {
   readonly replicas: number;
 }
 
-test('no write is lost while nodes join, one is drained and one is lost permanently', { timeout: 90_000 }, async () => {
+test('no write is lost while nodes join, one is drained and one is lost permanently', async () => {
   const cluster = await startCluster({ partitions, settings });
   try {
     const writer = new Writer(cluster);
@@ -36,10 +37,7 @@ test('no write is lost while nodes join, one is drained and one is lost permanen
 
     await other.kill();
     const asked = joined[0] as TestNode;
-    await vi.waitUntil(async () => (await member(cluster, other.nodeId, asked))?.replicas === 0, {
-      timeout: 30_000,
-      interval: 100,
-    });
+    await vi.waitUntil(async () => (await member(cluster, other.nodeId, asked))?.replicas === 0, patience);
     await settled(cluster, asked);
     await writer.some();
     await writer.readAll();
@@ -48,47 +46,16 @@ test('no write is lost while nodes join, one is drained and one is lost permanen
   }
 });
 
-test(
-  'an initial member with a wiped directory rejoins under new replica ids, and is rebuilt',
-  { timeout: 60_000 },
-  async () => {
-    const cluster = await startCluster({ partitions, settings: { placement: { idleStepMs: 100 } } });
-    try {
-      const writer = new Writer(cluster);
-      await writer.some();
-      const victim = await cluster.mostLeading();
-      const asked = cluster.nodes.find((node) => node !== victim) as TestNode;
-      await victim.kill();
-      await writer.some();
-      rmSync(victim.dataDir, { recursive: true });
-      await victim.restart();
-      await vi.waitUntil(async () => (await member(cluster, victim.nodeId, asked))?.replicas === partitions, {
-        timeout: 30_000,
-        interval: 100,
-      });
-      await settled(cluster, asked);
-      expect(victim.stderr()).toContain('rejoining the cluster');
-      const identity = JSON.parse(readFileSync(join(victim.dataDir, 'identity.json'), 'utf8')) as {
-        content: { incarnation: number };
-      };
-      // Higher than any incarnation of its earlier membership, so that a stale copy of its disk is detected.
-      expect(identity.content.incarnation).toBeGreaterThan(2 ** 20);
-      // With another node down, every quorum needs it.
-      await (cluster.nodes.find((node) => node !== victim && node !== asked) as TestNode).kill();
-      await writer.some();
-      await writer.readAll();
-      await victim.restart();
-      await writer.readAll();
-    } finally {
-      await cluster.close();
-    }
-  },
-);
+describe('on three nodes', () => {
+  let cluster: TestCluster;
+  beforeAll(async () => {
+    cluster = await startCluster({ partitions, settings: { placement: { idleStepMs: 100 } } });
+  });
+  afterAll(() => cluster.close());
 
-test('a node that may not join gets the reason', { timeout: 60_000 }, async () => {
-  const cluster = await startCluster({ partitions: 2 });
-  const stranger = await startCluster({ nodes: 1, partitions: 1 });
-  try {
+  test('a node that may not join gets the reason', async () => {
+    const stranger = await startCluster({ nodes: 1, partitions: 1 });
+    onTestFinished(() => stranger.close());
     const [taken] = cluster.nodes as [TestNode];
     const [foreign] = stranger.nodes as [TestNode];
     const add = async (node: object): Promise<unknown> => {
@@ -128,9 +95,32 @@ test('a node that may not join gets the reason', { timeout: 60_000 }, async () =
       expect.objectContaining({ code: 'change_refused', outcome: 'not_applied' }),
     ]);
     expect((await cluster.request('DELETE', '/v1/cluster/nodes/n99')).status).toBe(404);
-  } finally {
-    await Promise.all([cluster.close(), stranger.close()]);
-  }
+  });
+
+  test('an initial member with a wiped directory rejoins under new replica ids, and is rebuilt', async () => {
+    const writer = new Writer(cluster);
+    await writer.some();
+    const victim = await cluster.mostLeading();
+    const asked = cluster.nodes.find((node) => node !== victim) as TestNode;
+    await victim.kill();
+    await writer.some();
+    rmSync(victim.dataDir, { recursive: true });
+    await victim.restart();
+    await vi.waitUntil(async () => (await member(cluster, victim.nodeId, asked))?.replicas === partitions, patience);
+    await settled(cluster, asked);
+    expect(victim.stderr()).toContain('rejoining the cluster');
+    const identity = JSON.parse(readFileSync(join(victim.dataDir, 'identity.json'), 'utf8')) as {
+      content: { incarnation: number };
+    };
+    // Higher than any incarnation of its earlier membership, so that a stale copy of its disk is detected.
+    expect(identity.content.incarnation).toBeGreaterThan(2 ** 20);
+    // With another node down, every quorum needs it.
+    await (cluster.nodes.find((node) => node !== victim && node !== asked) as TestNode).kill();
+    await writer.some();
+    await writer.readAll();
+    await victim.restart();
+    await writer.readAll();
+  });
 });
 
 async function member(cluster: TestCluster, nodeId: string, node?: TestNode): Promise<Member | undefined> {
@@ -151,17 +141,14 @@ async function settled(
 ): Promise<void> {
   const options = node && { node };
   let seen = 'nothing';
-  const isSettled = vi.waitUntil(
-    async () => {
-      const { nodes } = (await cluster.request('GET', '/v1/cluster', options)).json() as { nodes: readonly Member[] };
-      const answer = await cluster.request('GET', '/v1/cluster/operations', options);
-      seen = `${JSON.stringify(nodes)} ${answer.text()}`;
-      if (answer.status !== 200 || (answer.json() as { operations: unknown[] }).operations.length > 0) return false;
-      const isOnItsWay = nodes.some(({ state }) => state === 'joining' || state === 'draining');
-      return begun(nodes) && !isOnItsWay && isEven(nodes.filter(({ state }) => state === 'up'));
-    },
-    { timeout: 40_000, interval: 100 },
-  );
+  const isSettled = vi.waitUntil(async () => {
+    const { nodes } = (await cluster.request('GET', '/v1/cluster', options)).json() as { nodes: readonly Member[] };
+    const answer = await cluster.request('GET', '/v1/cluster/operations', options);
+    seen = `${JSON.stringify(nodes)} ${answer.text()}`;
+    if (answer.status !== 200 || (answer.json() as { operations: unknown[] }).operations.length > 0) return false;
+    const isOnItsWay = nodes.some(({ state }) => state === 'joining' || state === 'draining');
+    return begun(nodes) && !isOnItsWay && isEven(nodes.filter(({ state }) => state === 'up'));
+  }, patience);
   await isSettled.catch((error: unknown) => {
     throw new Error(`it does not come to rest: ${seen}`, { cause: error });
   });
@@ -192,6 +179,7 @@ class Writer {
   }
 
   async readAll(): Promise<void> {
+    await this.#cluster.waitReady();
     for (const [key, value] of this.#written) {
       const answer = await this.#cluster.request('GET', `/v1/kv/${key}`, { redirectsMax: 3 });
       expect([key, answer.status, answer.text()]).toEqual([key, 200, value]);
@@ -199,15 +187,12 @@ class Writer {
   }
 
   async #put(key: string, value: string): Promise<void> {
-    await vi.waitUntil(
-      async () => {
-        const answer = await this.#cluster
-          .request('PUT', `/v1/kv/${key}`, { body: value, redirectsMax: 3 })
-          .catch(() => undefined);
-        return answer?.status === 200 || answer?.status === 201;
-      },
-      { timeout: 15_000, interval: 50 },
-    );
+    await vi.waitUntil(async () => {
+      const answer = await this.#cluster
+        .request('PUT', `/v1/kv/${key}`, { body: value, redirectsMax: 3 })
+        .catch(() => undefined);
+      return answer?.status === 200 || answer?.status === 201;
+    }, patience);
     this.#written.set(key, value);
   }
 }

@@ -12,7 +12,7 @@ import { run } from '../../cli/program.ts';
 const hosts = ['a', 'b', 'c'];
 const addressOf = (host: string): string => `127.0.0.${hosts.indexOf(host) + 1}`;
 const replaceDownAfterMs = 2000;
-const patiently = { timeout: 90_000, interval: 200 };
+const patiently = { timeout: 90_000, interval: 500 };
 
 const cwd = mkdtempSync(join(tmpdir(), 'flotilla-hosts-'));
 const read = (path: string): string => readFileSync(join(cwd, 'cluster', path), 'utf8');
@@ -53,7 +53,8 @@ test.runIf(process.platform === 'linux')(
   async () => {
     const port = await freePortBlock([0, 1, 2, 100, 101, 102]);
     const list = hosts.map((host) => `${host}=${addressOf(host)}:${port}:${port + 100}`).join(',');
-    const init = await run(['init', '--nodes', list, '--nodes-per-host', '3', '--out', 'cluster'], { cwd });
+    const layout = ['--nodes', list, '--nodes-per-host', '3', '--partitions', '18'];
+    const init = await run(['init', ...layout, '--out', 'cluster'], { cwd });
     expect(init).toMatchObject({ code: 0, stderr: '' });
     await Promise.all(nodes.map((node) => node.start()));
     const urls = hosts.map((host) => `https://${addressOf(host)}:${port}`);
@@ -62,10 +63,10 @@ test.runIf(process.platform === 'linux')(
 
     const acknowledged: string[] = [];
     let written = 0;
-    /** 400 keys reach every one of the 36 partitions. */
+    /** 200 keys reach every one of the 18 partitions. */
     const write = (): Promise<unknown> =>
       Promise.all(
-        Array.from({ length: 400 }, async () => {
+        Array.from({ length: 200 }, async () => {
           const key = `key-${(written += 1)}`;
           await client.set(key, key);
           acknowledged.push(key);

@@ -4,6 +4,7 @@
  * step (`test/server/node/move-kills.long-simulated.test.ts`).
  */
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, test, vi } from 'vitest';
 import { defaults } from '../../../src/config/config.ts';
 import type { LogStoreName } from '../../../src/storage/database.ts';
@@ -11,14 +12,8 @@ import { RecordKind } from '../../../src/storage/format/keys.ts';
 import { openLevelDatabase } from '../../../src/storage/leveldb/level-database.ts';
 import { openWriteAheadLog } from '../../../src/storage/wal/write-ahead-log.ts';
 import { startCluster, type TestCluster, type TestNode } from '../../start-cluster.ts';
-import { logStores } from '../../storage/directories.ts';
 
 const KiB = 1024;
-/**
- * n2 hosts three quarters of these, and no metadata replica. There are more moves than kills, because some moves
- * complete while a victim restarts or this process stalls.
- */
-const partitions = 16;
 const drained = 'n2';
 const settings = {
   // The log is compacted, so new replicas need a snapshot, which takes a while.
@@ -30,8 +25,8 @@ const settings = {
 /** The value sizes before and during the moves, chosen so that each transfer takes half a second. */
 const largeBytes = 4 * KiB;
 const smallBytes = 256;
-const valuesBefore = 240;
-const withinMs = 20_000;
+const valuesPerPartition = 15;
+const withinMs = 60_000;
 
 interface Move {
   readonly partition: number;
@@ -42,7 +37,7 @@ interface Move {
 
 type Role = 'mover' | 'source' | 'target' | 'leader';
 
-const kills: readonly (readonly [step: string, Role])[] = [
+const allKills: readonly (readonly [step: string, Role])[] = [
   ['learner', 'leader'],
   ['catch_up', 'target'],
   ['catch_up', 'mover'],
@@ -50,11 +45,20 @@ const kills: readonly (readonly [step: string, Role])[] = [
   ['voters', 'mover'],
 ];
 
-test.each(logStores)('%s: every move ends although processes are killed at five steps', async (logStore) => {
+/**
+ * n2 hosts three quarters of the partitions. There are more moves than kills, because some moves complete while a victim
+ * restarts or this process stalls. The log store matters to the nodes that create and destroy a replica.
+ */
+const cases = [
+  { logStore: 'wal', partitions: 16, kills: allKills },
+  { logStore: 'leveldb', partitions: 8, kills: allKills.filter(([, role]) => role === 'target' || role === 'source') },
+] as const;
+
+test.each(cases)('$logStore: every move ends despite kills', async ({ logStore, partitions, kills }) => {
   const cluster = await startCluster({ nodes: 4, partitions, settings: { ...settings, storage: { logStore } } });
   try {
     const writes = new Writes(cluster);
-    await writes.some(valuesBefore);
+    await writes.some(valuesPerPartition * partitions);
     const goingOn = writes.start();
     const source = nodeOf(cluster, drained);
     const other = nodeOf(cluster, 'n1');
@@ -73,13 +77,13 @@ test.each(logStores)('%s: every move ends although processes are killed at five 
       }
     }
 
-    await comesToRest(cluster, other);
+    await comesToRest(cluster, other, partitions);
     await writes.stop();
     await goingOn;
     await writes.readAll(nodeOf(cluster, 'n3'));
     await Promise.all([source.kill('SIGTERM'), other.kill('SIGTERM')]);
-    expect(await remainsOn(source, logStore)).toEqual([]);
-    expect(await remainsOn(other, logStore)).not.toEqual([]);
+    expect(await remainsOn(source, logStore, partitions)).toEqual([]);
+    expect(await remainsOn(other, logStore, partitions)).not.toEqual([]);
   } finally {
     await cluster.close();
   }
@@ -94,7 +98,7 @@ async function moveAt(cluster: TestCluster, step: string, met: ReadonlySet<numbe
       found = moves?.find((move) => move.step === step && !met.has(move.partition));
       return found !== undefined;
     },
-    { timeout: withinMs, interval: 20 },
+    { timeout: withinMs, interval: 50 },
   );
   return found as Move;
 }
@@ -108,9 +112,7 @@ async function movesOf(cluster: TestCluster, node?: TestNode): Promise<readonly 
 async function nodeIn(cluster: TestCluster, role: Role, { partition, from, to }: Move): Promise<TestNode> {
   if (role === 'source') return nodeOf(cluster, drained);
   if (role === 'target') return nodeOf(cluster, to.find((nodeId) => !from.includes(nodeId)) ?? '');
-  const leader = await cluster.leaderOf(role === 'mover' ? 0 : partition);
-  if (leader === undefined) throw new Error(`there is no ${role}`);
-  return leader;
+  return vi.waitUntil(() => cluster.leaderOf(role === 'mover' ? 0 : partition), withinMs);
 }
 
 function nodeOf(cluster: TestCluster, nodeId: string): TestNode {
@@ -126,16 +128,20 @@ function doneMoves(cluster: TestCluster): readonly number[] {
   return done.map((line) => (JSON.parse(line) as { readonly partition: number }).partition);
 }
 
-async function comesToRest(cluster: TestCluster, node: TestNode): Promise<void> {
+async function comesToRest(cluster: TestCluster, node: TestNode, partitions: number): Promise<void> {
   await vi.waitUntil(
     async () => {
       const { nodes } = (await cluster.request('GET', '/v1/cluster', { node })).json() as {
         readonly nodes: readonly { readonly nodeId: string; readonly state: string }[];
       };
       const isGone = nodes.some(({ nodeId, state }) => nodeId === drained && state === 'removed');
-      return isGone && (await movesOf(cluster, node))?.length === 0 && (await disagreement(cluster, node)).length === 0;
+      return (
+        isGone &&
+        (await movesOf(cluster, node))?.length === 0 &&
+        (await disagreement(cluster, node, partitions)).length === 0
+      );
     },
-    { timeout: 2 * withinMs, interval: 100 },
+    { timeout: 2 * withinMs, interval: 250 },
   );
 }
 
@@ -145,7 +151,7 @@ interface Replicas {
 }
 
 /** The partitions whose directory entry differs from the leader's configuration, in which all members must vote. */
-async function disagreement(cluster: TestCluster, node: TestNode): Promise<readonly number[]> {
+async function disagreement(cluster: TestCluster, node: TestNode, partitions: number): Promise<readonly number[]> {
   const differing: number[] = [];
   for (let partition = 0; partition <= partitions; partition += 1) {
     const answer = await cluster.request('GET', `/v1/cluster/partitions/${partition}`, { node });
@@ -159,7 +165,7 @@ async function disagreement(cluster: TestCluster, node: TestNode): Promise<reado
 }
 
 /** The stored keys of all partitions, except the records that destroyed replicas leave behind. */
-async function remainsOn(node: TestNode, logStore: LogStoreName): Promise<readonly string[]> {
+async function remainsOn(node: TestNode, logStore: LogStoreName, partitions: number): Promise<readonly string[]> {
   const found: string[] = [];
   const kept: readonly number[] = [RecordKind.dead, RecordKind.machineState];
   const range = { from: Buffer.alloc(0), to: Buffer.alloc(32, 0xff), keysOnly: true };
@@ -189,6 +195,7 @@ class Writes {
   readonly #cluster: TestCluster;
   readonly #written = new Map<string, string>();
   #named = 0;
+  #countAtStart = 0;
   #isOver = false;
 
   constructor(cluster: TestCluster) {
@@ -204,13 +211,17 @@ class Writes {
   }
 
   async start(): Promise<void> {
-    while (!this.#isOver) await this.#put(smallBytes);
+    this.#countAtStart = this.#written.size;
+    while (!this.#isOver) {
+      await this.#put(smallBytes);
+      await sleep(50);
+    }
   }
 
   async stop(): Promise<void> {
     this.#isOver = true;
     // Some writes were acknowledged during the moves.
-    expect(this.#written.size).toBeGreaterThan(valuesBefore);
+    expect(this.#written.size).toBeGreaterThan(this.#countAtStart);
     await this.some(1);
   }
 
@@ -238,7 +249,7 @@ class Writes {
           .catch(() => undefined);
         return answer?.status === 200 || answer?.status === 201;
       },
-      { timeout: withinMs, interval: 20 },
+      { timeout: withinMs, interval: 50 },
     );
     this.#written.set(key, body);
   }

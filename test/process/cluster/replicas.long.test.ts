@@ -1,5 +1,6 @@
 /** A single-node store grows to three copies under load, and then loses its first node. */
 import { rmSync } from 'node:fs';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { connect } from '../../../src/client/connect.ts';
 import { startCluster, type TestNode } from '../../start-cluster.ts';
@@ -7,7 +8,7 @@ import { run } from '../../cli/program.ts';
 
 const patiently = { timeout: 60_000, interval: 50 };
 
-test('nothing acknowledged is lost, and the other nodes restart without the first', { timeout: 180_000 }, async () => {
+test('nothing acknowledged is lost, and the other nodes restart without the first', async () => {
   const cluster = await startCluster({ nodes: 1, partitions: 4 });
   onTestFinished(() => cluster.close());
   const first = cluster.nodes[0] as TestNode;
@@ -16,17 +17,19 @@ test('nothing acknowledged is lost, and the other nodes restart without the firs
   onTestFinished(() => store.close());
 
   const acknowledged: string[] = [];
-  const load = { running: true };
+  const load = { running: true, wanted: 0 };
   const writers = Array.from({ length: 4 }, async (_, writer) => {
     for (let count = 0; load.running; count += 1) {
       const key = `key-${writer}-${count}`;
       await store.set(key, `value of ${key}`);
       acknowledged.push(key);
+      // Full speed would starve the nodes and commands that the test waits for.
+      if (acknowledged.length >= load.wanted) await sleep(200);
     }
   });
   const moreWrites = async (): Promise<void> => {
-    const wanted = acknowledged.length + 200;
-    await vi.waitUntil(() => acknowledged.length >= wanted, patiently);
+    load.wanted = acknowledged.length + 200;
+    await vi.waitUntil(() => acknowledged.length >= load.wanted, patiently);
   };
   await moreWrites();
   expect(await flotilla('replicas', '3')).toMatchObject({

@@ -22,7 +22,7 @@ function keepWriting(store: Store) {
   };
 }
 
-test('splits are refused without space, and abandoned if a disk fills up', { timeout: 300_000 }, async (context) => {
+test('splits are refused without space, and abandoned if a disk fills up', async (context) => {
   const disks = smallDisks(context);
   // The copies would take at least 24 s. With slower ticks, a busy machine causes no election that would restart them.
   const settings = { storage: smallFiles, raft: { tickMs: 200 }, placement: { moveBytesPerSecondMax: MiB } };

@@ -1,5 +1,6 @@
 /** Splits on real nodes, through the routes, the client and the commands. */
 import { readFileSync, writeFileSync } from 'node:fs';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../../src/client/connect.ts';
 import { startCluster, type ClusterOptions } from '../../start-cluster.ts';
@@ -31,7 +32,10 @@ test('the commands split a cluster under writes, and its watch misses no event',
   const load = { isOver: false, rounds: 0 };
   const counters = ['a', 'b', 'c', 'd', 'e', 'f', 'g', 'h'].map((name) => `counter/${name}`);
   const writing = (async () => {
-    for (; !load.isOver; load.rounds += 1) await Promise.all(counters.map((key) => store.increment(key)));
+    for (; !load.isOver; load.rounds += 1) {
+      await Promise.all(counters.map((key) => store.increment(key)));
+      await sleep(100);
+    }
   })();
 
   expect((await command('partition', 'count')).stdout).toBe('partitions: 1, auto on\n');
@@ -56,8 +60,8 @@ test('the commands split a cluster under writes, and its watch misses no event',
   await watching;
   const entries = await store.getMany(keys);
   expect(entries.map((entry) => [entry?.text(), entry?.etag])).toEqual(keys.map((key, at) => [key, written[at]!.etag]));
-  const { partitions } = await store.status();
-  expect(partitions.reduce((sum, partition) => sum + partition.keys!, 0)).toBe(keys.length + counters.length);
+  const counted = async () => (await store.status()).partitions.reduce((sum, partition) => sum + partition.keys!, 0);
+  await expect.poll(counted).toBe(keys.length + counters.length);
   const details = async () => (await store.cluster.events()).map(({ detail }) => detail);
   await expect.poll(details).toContain('partition 1 has split off partition 2');
   await expect
