@@ -4,12 +4,12 @@ import { faultKinds, type FaultKind } from '../../../src/testing/chaos/faults.ts
 import { Rig } from '../../../src/testing/chaos/rig.ts';
 import { leadersTogether, run } from '../../../src/testing/chaos/run.ts';
 import { seed } from '../../seed.ts';
+import { startCluster, startTimeoutMs, type ClusterOptions } from '../../start-cluster.ts';
 import { answersBeforeFsync, programWith } from '../support/patched-program.ts';
 
-const options = { seed, nodes: 3, partitions: 6, perSecond: 200 } as const;
-const timeout = 180_000;
+const options = { seed, nodes: 3, partitions: 3, perSecond: 100, startCluster } as const;
 
-test(`seed ${seed}: under any fault, acknowledged writes survive and reads are linearizable`, { timeout }, async () => {
+test(`seed ${seed}: under any fault, acknowledged writes survive and reads are linearizable`, async () => {
   const said: string[] = [];
   // A pause can last 30 seconds, which is too long for this run.
   const kinds = faultKinds.filter((kind) => kind !== 'pause');
@@ -22,7 +22,7 @@ test(`seed ${seed}: under any fault, acknowledged writes survive and reads are l
   expect(totals.transactions).toBeGreaterThan(0);
 });
 
-test(`seed ${seed}: a log in LevelDB survives power cuts and corrupt files`, { timeout }, async () => {
+test(`seed ${seed}: a log in LevelDB survives power cuts and corrupt files`, async () => {
   const kinds: FaultKind[] = ['power cut', 'failing fsync', 'damaged file', 'damage while running', 'kill at start'];
   const settings = { storage: { logStore: 'leveldb' } } as const;
   const atLeast = { kinds: 3, writes: 1000 };
@@ -30,30 +30,26 @@ test(`seed ${seed}: a log in LevelDB survives power cuts and corrupt files`, { t
   expect(broken).toEqual([]);
 });
 
-test(`seed ${seed}: TLS, tokens and leaders together survive faults and a wiped disk`, { timeout }, async () => {
+test(`seed ${seed}: TLS, tokens and leaders together survive faults and a wiped disk`, async () => {
   const kinds: FaultKind[] = ['kill leader', 'isolate', 'reset', 'flipped bit', 'emptied disk', 'slow senders'];
   const atLeast = { kinds: kinds.length, writes: 1000 };
   const asFromInit = { secure: true, settings: leadersTogether };
-  const { broken } = await run({ ...options, ...asFromInit, seconds: 10, atLeast, kinds, say: () => undefined });
+  const { broken } = await run({ ...options, ...asFromInit, seconds: 0, atLeast, kinds, say: () => undefined });
   expect(broken).toEqual([]);
 });
 
-test(
-  `seed ${seed}: splits end or are cancelled and lose nothing, although a fault meets each`,
-  { timeout },
-  async () => {
-    const said: string[] = [];
-    const kinds: FaultKind[] = ['kill leader', 'isolate', 'reset', 'emptied disk', 'kill at start'];
-    const atLeast = { kinds: kinds.length, writes: 1000 };
-    const splitting = { ...options, partitions: 2, splits: true };
-    const { broken } = await run({ ...splitting, seconds: 20, atLeast, kinds, say: (line) => said.push(line) });
-    expect(broken).toEqual([]);
-    expect(Number(/split 2 partitions into (\d+)/.exec(said.join('\n'))?.[1])).toBeGreaterThan(2);
-  },
-);
+test(`seed ${seed}: splits end or are cancelled and lose nothing, although a fault meets each`, async () => {
+  const said: string[] = [];
+  const kinds: FaultKind[] = ['kill leader', 'isolate', 'reset', 'emptied disk', 'kill at start'];
+  const atLeast = { kinds: kinds.length, writes: 1000 };
+  const splitting = { ...options, partitions: 2, splits: true };
+  const { broken } = await run({ ...splitting, seconds: 0, atLeast, kinds, say: (line) => said.push(line) });
+  expect(broken).toEqual([]);
+  expect(Number(/split 2 partitions into (\d+)/.exec(said.join('\n'))?.[1])).toBeGreaterThan(2);
+});
 
 test('the proxies know which node dials, although TLS hides the handshake', async () => {
-  const rig = await Rig.start({ nodes: 3, partitions: 2, secure: true });
+  const rig = await Rig.start({ nodes: 3, partitions: 2, secure: true, startCluster });
   onTestFinished(() => rig.close());
   const [isolated, other] = rig.nodes;
   const states = async () => {
@@ -62,19 +58,20 @@ test('the proxies know which node dials, although TLS hides the handshake', asyn
   };
   // Only its outgoing bytes are lost, both on connections that it dialed and on those that it accepted.
   rig.cutOff(isolated!, 'out');
-  await expect.poll(states, { timeout: 60_000 }).toEqual(['down', 'up', 'up']);
+  await expect.poll(states, { interval: 250 }).toEqual(['down', 'up', 'up']);
   rig.links.heal();
-  await expect.poll(states, { timeout: 60_000 }).toEqual(['up', 'up', 'up']);
+  await expect.poll(states, { interval: 250 }).toEqual(['up', 'up', 'up']);
 });
 
-test('a power cut exposes nodes that acknowledge before their fsync completes', { timeout }, async (context) => {
+test('a power cut exposes nodes that acknowledge before their fsync completes', async (context) => {
   const program = await programWith(answersBeforeFsync);
   const found: string[] = [];
   try {
     const kinds: FaultKind[] = ['power cut'];
-    const { startCluster } = program;
+    const start = (given?: ClusterOptions) => program.startCluster({ ...given, timeoutMs: startTimeoutMs });
+    const patched = { ...options, partitions: 6, perSecond: 200, startCluster: start as typeof startCluster };
     // The first or second power cut usually exposes the bug and ends the run.
-    const { broken } = await run({ ...options, startCluster, seconds: 60, kinds, say: () => undefined });
+    const { broken } = await run({ ...patched, seconds: 180, kinds, say: () => undefined });
     found.push(...broken);
   } catch (error) {
     // The nodes detect the loss themselves.

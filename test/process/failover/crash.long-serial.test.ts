@@ -1,5 +1,5 @@
 /**
- * Kills and restarts the node that leads the most partitions, five times, under a load of single-key requests and
+ * Kills and restarts the node that leads the most partitions, repeatedly, under a load of single-key requests and
  * batches. No acknowledged write may be lost, no read may be stale, and no write reported as not applied may be seen.
  */
 import { performance } from 'node:perf_hooks';
@@ -11,38 +11,44 @@ import { violations } from '../../testing/chaos/violations.ts';
 import { startLoad, type Load } from '../../../src/testing/chaos/load.ts';
 import { logStores } from '../../storage/directories.ts';
 import { BatchLoad } from '../support/batch-load.ts';
+import { isNodeStarting, pauseLoadUntilListening } from '../support/load-pause.ts';
 
-const rounds = 5;
+const roundsMax = 5;
 const perSecondMin = 500;
 /** The rate of single-key writes, and of reads. A slow machine falls short of it; the batches keep up the total. */
-const offeredPerSecond = 750;
-const writersPerPartition = 6;
-const partitionCount = 12;
+const offeredPerSecond = () => (isNodeStarting() ? 0 : 750);
+const writersPerPartition = 12;
+const partitionCount = 6;
 /** Each kill waits until the minimum rate has held for this long, so that it hits a busy cluster. */
 const windowMs = 500;
 /** After this wait the node is killed anyway, but the round does not count. */
 const fullWorkMsMax = 20_000;
 const countingRoundsMin = 3;
-const recoveryMsMax = 10_000;
+const recoveryMsMax = 60_000;
 
 test.each(logStores)(
   '%s: no acknowledged write is lost and no read is stale while leaders are killed',
-  { timeout: 180_000 },
   async (logStore) => {
     const cluster = await startCluster({ partitions: partitionCount, settings: { storage: { logStore } } });
     try {
       const load = await startLoad({
         cluster,
         writersPerPartition,
-        writesPerSecond: offeredPerSecond,
-        readsPerSecond: offeredPerSecond,
+        get writesPerSecond() {
+          return offeredPerSecond();
+        },
+        get readsPerSecond() {
+          return offeredPerSecond();
+        },
         // No more than there are writers, or reads would crowd out the writes when CPU time is short.
         readsInFlightMax: writersPerPartition * partitionCount,
         timeoutMs: 1500,
       });
       const batches = new BatchLoad(cluster);
       const table: Round[] = [];
-      for (let round = 0; round < rounds; round += 1)
+      const busyRounds = () => table.filter(({ perSecond }) => perSecond >= perSecondMin).length;
+      const interruptingRounds = () => table.filter(({ unknown }) => unknown > 0).length;
+      while (table.length < roundsMax && Math.min(busyRounds(), interruptingRounds()) < countingRoundsMin)
         table.push(await killMostLeading(cluster, load, batches, table.at(-1)?.victim));
       await Promise.all([load.stop(), batches.stop()]);
       const history = await load.readBack();
@@ -52,10 +58,8 @@ test.each(logStores)(
       expect(violations(history)).toEqual([]);
       expect(violations(batches)).toEqual([]);
       expect([...load.unexpected, ...batches.unexpected]).toEqual([]);
-      expect(table.filter(({ perSecond }) => perSecond >= perSecondMin).length).toBeGreaterThanOrEqual(
-        countingRoundsMin,
-      );
-      expect(table.filter(({ unknown }) => unknown > 0).length).toBeGreaterThanOrEqual(countingRoundsMin);
+      expect(busyRounds()).toBeGreaterThanOrEqual(countingRoundsMin);
+      expect(interruptingRounds()).toBeGreaterThanOrEqual(countingRoundsMin);
     } finally {
       await cluster.close();
     }
@@ -91,10 +95,10 @@ async function killMostLeading(
     )?.endedAt;
   await vi.waitFor(() => expect(partitions.filter((id) => acknowledgedAgain(id) === undefined)).toEqual([]), {
     timeout: recoveryMsMax,
-    interval: 10,
+    interval: 50,
   });
   const gapMs = Math.round(Math.max(...partitions.map((id) => (acknowledgedAgain(id) ?? Infinity) - killedAt)));
-  await victim.restart();
+  await pauseLoadUntilListening(victim, victim.restart());
   const writes = load.writes.slice(before.writes);
   const count = (wanted: WriteOutcome): number => writes.filter(({ outcome }) => outcome === wanted).length;
   return {

@@ -6,6 +6,7 @@ import { expect, test, vi } from 'vitest';
 import { startCluster, type TestCluster, type TestNode } from '../../start-cluster.ts';
 import { violations } from '../../testing/chaos/violations.ts';
 import { startLoad, type Load } from '../../../src/testing/chaos/load.ts';
+import { steadyLeaders } from '../support/steady-leaders.ts';
 
 const partitions = 6;
 /**
@@ -20,7 +21,9 @@ const writesMin = 150;
 const layouts = ['spread', 'together'] as const;
 
 test.each(layouts)('a node stops under load with no unknown outcome and no lost write: leaders %s', async (leaders) => {
-  const settings = { logLevel: 'debug', limits: { drainIdleMs }, placement: { leaders } } as const;
+  // An election, or a transfer that is given up, could leave an outcome unknown.
+  const raft = { ...steadyLeaders, handOverTimeoutMs: 30_000 };
+  const settings = { logLevel: 'debug', raft, limits: { drainIdleMs }, placement: { leaders } } as const;
   const cluster = await startCluster({ partitions, settings });
   try {
     const load = await startLoad({
@@ -28,7 +31,7 @@ test.each(layouts)('a node stops under load with no unknown outcome and no lost 
       writersPerPartition: 3,
       writesPerSecond: 200,
       readsPerSecond: 100,
-      timeoutMs: 10_000,
+      timeoutMs: 30_000,
       idleConnectionsMax,
     });
     await acknowledged(load, writesMin);

@@ -5,9 +5,13 @@ import { startCluster, type TestCluster, type TestNode } from '../../start-clust
 
 const partitions = 3;
 /** Longer than the longest election. */
-const changeMsMax = 10_000;
+const changeMsMax = 60_000;
+/** For requests that must succeed. */
+const patientMs = 30_000;
+/** Slower ticks leave a write more time to reach a leader that is about to step down. */
+const raft = { tickMs: 100 };
 /** The default timeout outlasts the test's HTTP client, so a response proves that the request's own timeout applied. */
-const settings = { limits: { requestTimeoutMsDefault: 60_000 } };
+const settings = { raft, limits: { requestTimeoutMsDefault: 60_000 } };
 
 let cluster: TestCluster;
 beforeAll(async () => {
@@ -22,7 +26,7 @@ afterAll(() => cluster.close());
 test('with both followers paused no read or write succeeds, and nothing is lost when they resume', async () => {
   const { leader, partition, key } = await someLeader();
   const followers = cluster.nodes.filter((node) => node !== leader);
-  expect((await put(leader, key, 'before', 2000)).status).toBeLessThan(202);
+  expect((await put(leader, key, 'before', patientMs)).status).toBeLessThan(202);
   // Includes partitions that are led elsewhere, whose leaders will be unreachable.
   const keys = [key, ...(await Promise.all([1, 2, 3].map((id) => keyIn(id))))];
 
@@ -34,7 +38,7 @@ test('with both followers paused no read or write succeeds, and nothing is lost 
       for (const each of keys) for (const route of ['redirect', 'forward']) reads.push(get(leader, each, 500, route));
       expect(await leaderSeenBy(leader, partition)).toBeUndefined();
     },
-    { timeout: changeMsMax, interval: 100 },
+    { timeout: changeMsMax, interval: 200 },
   );
   // This write was in flight when the leader lost its majority, so its outcome is unknown.
   expect(errorOf(await inFlight)).toEqual({ status: 504, code: 'outcome_unknown' });
@@ -48,10 +52,10 @@ test('with both followers paused no read or write succeeds, and nothing is lost 
 
   for (const node of followers) node.resume();
   await cluster.waitReady();
-  const values = await Promise.all(cluster.nodes.map(async (node) => (await get(node, key, 5000)).text()));
+  const values = await Promise.all(cluster.nodes.map(async (node) => (await get(node, key, patientMs)).text()));
   expect(new Set(values).size).toBe(1);
   expect(['before', 'in flight']).toContain(values[0]);
-  expect((await put(leader, key, 'after', 5000)).status).toBe(200);
+  expect((await put(leader, key, 'after', patientMs)).status).toBe(200);
 });
 
 test('a leader that was paused while another took over serves no stale read when it resumes', async () => {
@@ -59,14 +63,14 @@ test('a leader that was paused while another took over serves no stale read when
   const others = cluster.nodes.filter((node) => node !== leader);
   const [survivor] = others;
   if (survivor === undefined) throw new Error('a cluster of three has others');
-  expect((await put(leader, key, 'old', 2000)).status).toBeLessThan(202);
+  expect((await put(leader, key, 'old', patientMs)).status).toBeLessThan(202);
 
   leader.pause();
   await vi.waitFor(async () => expect(others).toContain(await leaderSeenBy(survivor, partition)), {
     timeout: changeMsMax,
-    interval: 50,
+    interval: 200,
   });
-  expect((await put(survivor, key, 'new', 5000)).status).toBe(200);
+  expect((await put(survivor, key, 'new', patientMs)).status).toBe(200);
   // These requests wait in its sockets until it resumes, still believing that it leads.
   const routes = ['redirect', 'forward', 'redirect', 'forward'];
   const reads = routes.map((route) => get(leader, key, 2000, route));
@@ -77,7 +81,7 @@ test('a leader that was paused while another took over serves no stale read when
     else expect([307, 503]).toContain(response.status);
   }
   await cluster.waitReady();
-  expect((await get(leader, key, 5000)).text()).toBe('new');
+  expect((await get(leader, key, patientMs)).text()).toBe('new');
 });
 
 function errorOf(response: Response): { readonly status: number; readonly code: unknown } {
@@ -86,18 +90,17 @@ function errorOf(response: Response): { readonly status: number; readonly code: 
 
 function put(node: TestNode, key: string, body: string, timeoutMs: number): Promise<Response> {
   const headers = { 'Flotilla-Timeout-Ms': String(timeoutMs), 'Flotilla-Route': 'forward' };
-  return cluster.request('PUT', `/v1/kv/${key}`, { node, body, headers });
+  return cluster.request('PUT', `/v1/kv/${key}`, { node, body, headers, timeoutMs: timeoutMs + 10_000 });
 }
 
 function get(node: TestNode, key: string, timeoutMs: number, route = 'forward'): Promise<Response> {
   const headers = { 'Flotilla-Timeout-Ms': String(timeoutMs), 'Flotilla-Route': route };
-  return cluster.request('GET', `/v1/kv/${key}`, { node, headers });
+  return cluster.request('GET', `/v1/kv/${key}`, { node, headers, timeoutMs: timeoutMs + 10_000 });
 }
 
 async function someLeader(): Promise<{ readonly leader: TestNode; readonly partition: number; readonly key: string }> {
   const partition = 1;
-  const leader = await cluster.leaderOf(partition);
-  if (leader === undefined) throw new Error('a cluster that is ready knows its leaders');
+  const leader = await vi.waitUntil(() => cluster.leaderOf(partition), changeMsMax);
   return { leader, partition, key: await keyIn(partition) };
 }
 

@@ -5,6 +5,7 @@
 import { performance } from 'node:perf_hooks';
 import type { Read, Write, WriteOutcome } from '../../../src/testing/chaos/versions.ts';
 import type { TestCluster } from '../../../src/testing/cluster.ts';
+import { isNodeStarting } from './load-pause.ts';
 
 const intervalMs = 100;
 const keysPerWriter = 100;
@@ -59,6 +60,7 @@ export class BatchLoad {
   }
 
   #sendNext(): void {
+    if (isNodeStarting()) return;
     const writer = this.#idle.shift();
     if (writer === undefined) return;
     const request = this.#exchange(writer, anyOf(this.#keySets)).then(() => {

@@ -8,6 +8,10 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { TestNode } from '../../../src/testing/cluster.ts';
 
 let pause: Promise<void> | undefined;
+let startingNodes = 0;
+
+/** For a workload that a timer drives: whether `pauseLoadUntilListening` is waiting for a node. */
+export const isNodeStarting = () => startingNodes > 0;
 
 /** A workload awaits this before each of its rounds. */
 export const loadResumed = () => pause;
@@ -19,7 +23,9 @@ export const pauseLoad = (ms: number) => (pause = sleep(ms));
 export async function pauseLoadUntilListening({ peer }: TestNode, ready: Promise<void>) {
   const start = { hasEnded: false };
   const listening = async () => {
+    startingNodes += 1;
     while (!start.hasEnded && !(await accepts(peer))) await sleep(20);
+    startingNodes -= 1;
   };
   pause = listening();
   await ready.finally(() => (start.hasEnded = true));
