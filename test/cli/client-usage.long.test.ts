@@ -4,6 +4,7 @@ import { connect, type Store } from '../../src/client/connect.ts';
 import { startCluster, type TestCluster } from '../start-cluster.ts';
 import { expectJson, expectProblem } from '../server/http/expect-response.ts';
 import { send } from '../server/http/http-client.ts';
+import { runInProcess } from './in-process.ts';
 import { run, type Finished } from './program.ts';
 
 let cluster: TestCluster;
@@ -19,7 +20,8 @@ afterAll(async () => {
   await cluster.close();
 });
 
-const flotilla = (...words: string[]): Promise<Finished> => run(words, { environment: { FLOTILLA_SERVER: url } });
+const flotilla = (...words: string[]): Promise<Finished> =>
+  runInProcess(words, { environment: { FLOTILLA_SERVER: url } });
 
 describe('take a cursor, read, watch from the cursor', () => {
   const overHttp = async (prefix: string): Promise<string> => {
@@ -69,8 +71,11 @@ describe('familiar spellings', () => {
   it('connection options before the command', async () => {
     await store.set('-k', 'v');
     const environment = { FLOTILLA_SERVER: 'not an address' };
-    expect(await run(['--server', url, 'get', '--', '-k'], { environment })).toMatchObject({ code: 0, stdout: 'v' });
-    const { stdout } = await run([`--server=${url}`, 'node', '--json', 'ls'], { environment });
+    expect(await runInProcess(['--server', url, 'get', '--', '-k'], { environment })).toMatchObject({
+      code: 0,
+      stdout: 'v',
+    });
+    const { stdout } = await runInProcess([`--server=${url}`, 'node', '--json', 'ls'], { environment });
     expect(JSON.parse(stdout)).toHaveLength(1);
   });
 

@@ -1,12 +1,12 @@
-/** The client commands, run as a user runs them. */
+/** The client commands against three nodes. */
 import { spawn } from 'node:child_process';
-import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { freePorts } from '../../src/testing/ports.ts';
 import { startCluster, type TestCluster } from '../start-cluster.ts';
 import { ok, startStub, type StubNode } from '../client/support/stub-node.ts';
+import { runInProcess } from './in-process.ts';
+import { program, type Finished } from './program.ts';
 
-const program = fileURLToPath(new URL('../../dist/flotilla.js', import.meta.url));
 let cluster: TestCluster;
 let server: string;
 beforeAll(async () => {
@@ -15,10 +15,7 @@ beforeAll(async () => {
 });
 afterAll(() => cluster.close());
 
-interface Ran {
-  readonly code: number | null;
-  readonly stdout: string;
-  readonly stderr: string;
+interface Ran extends Finished {
   readonly bytes: Buffer;
 }
 
@@ -29,7 +26,12 @@ interface RunOptions {
   readonly likeHead?: boolean;
 }
 
-function flotilla(words: readonly string[], options: RunOptions = {}): Promise<Ran> {
+function flotilla(words: readonly string[], options: Pick<RunOptions, 'server'> = {}): Promise<Finished> {
+  return runInProcess(words, { environment: { FLOTILLA_SERVER: options.server ?? server } });
+}
+
+/** Runs the built program, with real pipes. */
+function spawned(words: readonly string[], options: RunOptions = {}): Promise<Ran> {
   const env = { ...process.env, FLOTILLA_SERVER: options.server ?? server };
   const child = spawn(process.execPath, [program, ...words], { env, stdio: ['pipe', 'pipe', 'pipe'] });
   const out: Buffer[] = [];
@@ -72,10 +74,10 @@ describe('put, get and del', () => {
 
   it('round-trip any bytes from standard input', async () => {
     const bytes = Uint8Array.from({ length: 100_000 }, (_, i) => (i * 7) & 0xff);
-    expect(await flotilla(['put', 'binary/👍', '-', '--content-type', 'image/png'], { input: bytes })).toMatchObject(
+    expect(await spawned(['put', 'binary/👍', '-', '--content-type', 'image/png'], { input: bytes })).toMatchObject(
       done,
     );
-    const read = await flotilla(['get', 'binary/👍']);
+    const read = await spawned(['get', 'binary/👍']);
     expect(read).toMatchObject(done);
     expect(read.bytes.equals(bytes)).toBe(true);
     const json = await flotilla(['get', 'binary/👍', '--json']);
@@ -176,7 +178,7 @@ describe('a usage error', () => {
 describe('an unreachable cluster', () => {
   it('gives exit code 5 at once, with advice', async () => {
     const [port] = await freePorts(1);
-    const ran = await flotilla(['get', 'k'], { server: `localhost:${port}` });
+    const ran = await spawned(['get', 'k'], { server: `localhost:${port}` });
     expect(ran).toMatchObject({ code: 5, stdout: '' });
     expect(ran.stderr).toBe(
       `flotilla: No node can be reached (localhost:${port}: connection refused). Check the addresses and that the ` +
@@ -186,7 +188,7 @@ describe('an unreachable cluster', () => {
 
   it('gives exit code 5 after a timeout, and says that a write may be applied', async () => {
     const frozen = await startStub(() => 'never');
-    const ran = await flotilla(['put', 'k', 'v', '--timeout', '3s'], { server: frozen.url });
+    const ran = await spawned(['put', 'k', 'v', '--timeout', '3s'], { server: frozen.url });
     await frozen.close();
     expect(ran.code).toBe(5);
     expect(ran.stderr).toMatch(
@@ -207,7 +209,7 @@ describe('scan', () => {
     );
   });
   afterAll(() => stub.close());
-  const scan = (...words: string[]): Promise<Ran> => flotilla(['scan', ...words], { server: stub.url });
+  const scan = (...words: string[]): Promise<Ran> => spawned(['scan', ...words], { server: stub.url });
 
   it('prints one key per line, with values, or as JSON', async () => {
     const [keys, values, json] = await Promise.all([scan(), scan('v', '--values'), scan('--json', '--limit', '2')]);
@@ -227,7 +229,7 @@ describe('scan', () => {
   });
 
   it('ends quietly when the reader closes the pipe', async () => {
-    const ran = await flotilla(['scan', 'endless'], { server: stub.url, likeHead: true });
+    const ran = await spawned(['scan', 'endless'], { server: stub.url, likeHead: true });
     expect(ran).toMatchObject(done);
   });
 });

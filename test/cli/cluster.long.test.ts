@@ -1,8 +1,9 @@
-/** The cluster management commands, run as a user runs them against a scripted node. */
+/** The cluster management commands, mostly against a scripted node. */
 import { afterEach, describe, expect, it } from 'vitest';
 import type { ErrorCode } from '../../src/api/errors.ts';
 import { startFront } from '../server/http/start-front.ts';
 import { ok, refusal, startStub, type Script, type StubNode } from '../client/support/stub-node.ts';
+import { runInProcess } from './in-process.ts';
 import { run, type Finished } from './program.ts';
 
 const toClose: StubNode[] = [];
@@ -14,7 +15,7 @@ afterEach(async () => {
 async function flotilla(words: readonly string[], script: Script): Promise<Finished & { readonly asked: string[] }> {
   const node = await startStub(script);
   toClose.push(node);
-  const finished = await run([...words, '--server', node.url]);
+  const finished = await runInProcess([...words, '--server', node.url]);
   const asked = node.requests.map(({ method, url, body }) => `${method} ${url.pathname}${url.search} ${body}`.trim());
   return { ...finished, asked };
 }

@@ -16,6 +16,7 @@ import type { Config } from '../../src/config/config.ts';
 import { loadConfiguration } from '../../src/config/configuration.ts';
 import { createCa, issueNodeCertificate } from '../../src/network/pki/certificates.ts';
 import { ok, refusal, startStub, type Script } from '../client/support/stub-node.ts';
+import { runInProcess } from './in-process.ts';
 import { run } from './program.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'flotilla-credentials-'));
@@ -104,7 +105,7 @@ describe('client commands', () => {
     ['--token', [`--token=${token}`], 2, '--token-file or FLOTILLA_TOKEN'],
     ['a token in the wrong place', ['--timeout', token], 2, 'flt_[redacted]'],
   ])('say what to do about %s', async (_, flags, code, advice) => {
-    const finished = await run(['get', 'k', '--server', secure.url, ...flags]);
+    const finished = await runInProcess(['get', 'k', '--server', secure.url, ...flags]);
     expect(finished).toMatchObject({ code, stderr: expect.stringContaining(advice) as string });
     expect(finished.stderr).not.toContain(token);
   });

@@ -6,6 +6,7 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vites
 import { connect, type Store } from '../../src/client/connect.ts';
 import { startCluster, type TestCluster } from '../start-cluster.ts';
 import { ok, refusal, startStub } from '../client/support/stub-node.ts';
+import { runInProcess } from './in-process.ts';
 import { run, type Finished } from './program.ts';
 
 let cluster: TestCluster;
@@ -29,11 +30,8 @@ interface Setting {
 function flotilla(words: readonly string[], setting: Setting = {}): Promise<Finished> {
   const { terminal = [], input = '', server = cluster.nodes[0]!.url } = setting;
   const NODE_OPTIONS = `--import=data:text/javascript,${terminal.map((name) => `process.${name}.isTTY=true;`).join('')}`;
-  return run([...words, '--timeout', '30s'], {
-    environment: { FLOTILLA_SERVER: server, NODE_OPTIONS },
-    input,
-    detached: true,
-  });
+  const options = { environment: { FLOTILLA_SERVER: server, NODE_OPTIONS }, input, detached: true };
+  return (terminal.length > 0 ? run : runInProcess)([...words, '--timeout', '30s'], options);
 }
 
 const terminal = ['stdin', 'stdout', 'stderr'];
@@ -90,6 +88,12 @@ describe('a prefix delete', () => {
     expect(await flotilla([...words, ...flags], setting)).toEqual({ code: 0, stdout, stderr: '' });
   });
 
+  /** The question waits 10 s for a script, and 20 s for a person. */
+  const shortenWaits = `
+    const { timeout } = AbortSignal;
+    AbortSignal.timeout = (ms) => timeout(ms === 10_000 || ms === 20_000 ? ms / 20 : ms);`;
+  const NODE_OPTIONS = `--import=data:text/javascript,${encodeURIComponent(shortenWaits)}`;
+
   // `script` provides a terminal, as `ssh -t` does, and nothing is ever typed on it.
   it.concurrent.for([
     ['a script', 'sh -c', '', /Deleting in 10 s[^]*deleted 1 key[^]*code 0/, 0],
@@ -107,7 +111,7 @@ describe('a prefix delete', () => {
     const command = `${process.execPath} dist/flotilla.js del --prefix ${prefix} --timeout 30s ${suffix}; echo code $?`;
     const terminal = spawn('script', ['-qc', `${shell} '${command}'`, '/dev/null'], {
       cwd: fileURLToPath(new URL('../..', import.meta.url)),
-      env: { ...process.env, FLOTILLA_SERVER: cluster.nodes[0]!.url, npm_command: '' },
+      env: { ...process.env, FLOTILLA_SERVER: cluster.nodes[0]!.url, npm_command: '', NODE_OPTIONS },
     });
     onTestFinished(() => void terminal.kill('SIGKILL'));
     expect(await text(terminal.stdout)).toMatch(output);

@@ -3,16 +3,21 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { queue } from '../../src/client/queue/queue.ts';
-import { start } from './program.ts';
+import { runInProcess } from './in-process.ts';
+import { start, type Finished } from './program.ts';
 import { Shell } from './shell.ts';
 
 const shell = new Shell();
 const latin1 = String.raw`"$(printf 'caf\351')"`;
 const stored = async (key: string) => (await shell.store.get(key))?.value.toString();
 
-async function expectRefusal(script: string, message: string): Promise<void> {
+/** For arguments that need no shell. */
+const flotilla = (line: string) =>
+  runInProcess(line.split(' '), { environment: { FLOTILLA_SERVER: shell.environment['FLOTILLA_SERVER']! } });
+
+async function expectRefusal(command: () => Promise<Finished>, message: string): Promise<void> {
   const before = await shell.store.count();
-  const { code, stderr } = await shell.run(script);
+  const { code, stderr } = await command();
   expect([code, stderr]).toEqual([2, expect.stringContaining(message)]);
   expect(await shell.store.count()).toBe(before);
 }
@@ -27,7 +32,7 @@ describe.runIf(process.platform === 'linux')('bytes that are not UTF-8', () => {
     `printf '"%s"' ${latin1} | flotilla queue add q -`,
     `printf '{"then":[{"op":"put","key":"t","value":"%s"}]}' ${latin1} | flotilla txn`,
     `printf '{"key":"i","value":"%s"}' ${latin1} | flotilla import -`,
-  ])('are refused: %s', (script) => expectRefusal(script, 'UTF-8'));
+  ])('are refused: %s', (script) => expectRefusal(() => shell.run(script), 'UTF-8'));
 
   it('are stored from standard input', async () => {
     await shell.run(`printf %s ${latin1} | flotilla put bytes -`);
@@ -58,7 +63,7 @@ describe.runIf(process.platform === 'linux')('bytes that are not UTF-8', () => {
 });
 
 it('stores no empty value for a directory on standard input', () =>
-  expectRefusal('flotilla put dir - <.', 'directory'));
+  expectRefusal(() => shell.run('flotilla put dir - <.'), 'directory'));
 
 it("reads a job's data in UTF-16", async () => {
   writeFileSync(join(shell.directory, 'job'), '\ufeff"café"', 'utf16le');
@@ -73,23 +78,23 @@ it("warns of a number in a job's data that is rounded", async () => {
 });
 
 it.each(['-Xmx1g', '-verbose:gc', '-v', '--color=never'])('says how to pass the value %s', async (value) => {
-  await expectRefusal(`flotilla put flags ${value}`, 'put -- before it');
-  await shell.run(`flotilla put flags -- ${value}`);
+  await expectRefusal(() => flotilla(`put flags ${value}`), 'put -- before it');
+  await flotilla(`put flags -- ${value}`);
   expect(await stored('flags')).toBe(value);
 });
 
 it.each(['lock l df -h', 'lock l pg_dump -h db', 'lock l df --help', 'lock l node --version'])(
   'does not report success for %s, which runs nothing',
-  (words) => expectRefusal(`flotilla ${words}`, 'put -- before'),
+  (words) => expectRefusal(() => flotilla(words), 'put -- before'),
 );
 
 it.each(['lock -h', 'lock l --ttl 5s --help', 'help lock'])('prints the help for %s', async (words) => {
-  const { code, stdout } = await shell.run(`flotilla ${words}`);
+  const { code, stdout } = await flotilla(words);
   expect([code, stdout]).toEqual([0, expect.stringContaining('Usage: flotilla lock')]);
 });
 
 it.each(['-v', 'start -v', 'queue list --version'])('prints the version for %s', async (words) => {
-  expect((await shell.run(`flotilla ${words}`)).stdout).toMatch(/^\d+\.\d+\.\d+/);
+  expect((await flotilla(words)).stdout).toMatch(/^\d+\.\d+\.\d+/);
 });
 
 it.each(['empty --', '-- unnamed'])('says that "lock %s" has no command', async (words) => {

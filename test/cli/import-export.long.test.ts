@@ -9,6 +9,7 @@ import { writeBackup } from '../../src/api/backup/writer.ts';
 import { connect, type Store } from '../../src/client/connect.ts';
 import { startCluster, type SecureTestCluster } from '../start-cluster.ts';
 import { ok, refusal, startStub, type Script } from '../client/support/stub-node.ts';
+import { runInProcess } from './in-process.ts';
 import { run, type Finished } from './program.ts';
 
 let cluster: SecureTestCluster;
@@ -34,7 +35,7 @@ function flotilla(words: readonly string[], input: string | Uint8Array = '', tok
     FLOTILLA_TOKEN: token,
     TMPDIR: join(scratch, 'tmp'),
   };
-  return run([...words, '--timeout', '60s'], { environment, input, cwd: scratch });
+  return runInProcess([...words, '--timeout', '60s'], { environment, input, cwd: scratch });
 }
 
 const fixture = (name: string): string =>

@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { defaults } from '../../src/config/config.ts';
+import { runInProcess } from './in-process.ts';
 import { run } from './program.ts';
 import { skipWithout, withSlashes } from '../system.ts';
 
@@ -12,7 +13,7 @@ let cwd: string;
 beforeEach(() => void (cwd = mkdtempSync(join(tmpdir(), 'flotilla-init-'))));
 afterEach(() => rmSync(cwd, { recursive: true }));
 
-const flotilla = (line: string) => run(line.split(' '), { cwd });
+const flotilla = (line: string) => runInProcess(line.split(' '), { cwd });
 const read = (path: string) => readFileSync(join(cwd, path), 'utf8');
 
 interface NodeConfig {

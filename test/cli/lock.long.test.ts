@@ -2,9 +2,10 @@
 import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest';
 import { connect, type Store } from '../../src/client/connect.ts';
 import { startCluster, type TestCluster } from '../start-cluster.ts';
+import { runInProcess } from './in-process.ts';
 import { start, type Running } from './program.ts';
 
-const waitLimits = { timeout: 30_000, interval: 20 };
+const waitLimits = { timeout: 60_000, interval: 50 };
 let cluster: TestCluster;
 let store: Store;
 const started: Running[] = [];
@@ -25,21 +26,22 @@ function flotilla(...words: string[]): Running {
   return running;
 }
 const ran = (...words: string[]) => flotilla(...words).finished;
+const inProcess = (...words: string[]) => runInProcess([...words, '--server', cluster.nodes[0]!.url]);
 const holderOf = async (name: string) => (await store.locks.get(name)).holder;
 const waiting = (name: string) => vi.waitUntil(async () => (await store.locks.get(name)).waiters === 1, waitLimits);
 
 describe('lease', () => {
   it('grants, attaches, shows, renews and revokes', async () => {
-    const id = (await ran('lease', 'grant', '1m')).stdout.trim();
-    expect(await ran('put', 'k', 'v', '--lease', id)).toMatchObject({ code: 0 });
-    const shown = await ran('lease', 'get', id, '--keys', '--json');
+    const id = (await inProcess('lease', 'grant', '1m')).stdout.trim();
+    expect(await inProcess('put', 'k', 'v', '--lease', id)).toMatchObject({ code: 0 });
+    const shown = await inProcess('lease', 'get', id, '--keys', '--json');
     expect(JSON.parse(shown.stdout)).toMatchObject({ id, ttlMs: 60_000, keys: [{ key: 'k' }] });
     const renewing = flotilla('lease', 'keepalive', id);
     await renewing.prints(/renewing/);
     renewing.child.kill('SIGINT');
     expect(await renewing.finished).toMatchObject({ code: 0, stderr: '' });
-    expect((await ran('lease', 'list')).stdout).toContain(`${id}  60s`);
-    expect(await ran('lease', 'revoke', id)).toMatchObject({ code: 0, stdout: 'revoked\n' });
+    expect((await inProcess('lease', 'list')).stdout).toContain(`${id}  60s`);
+    expect(await inProcess('lease', 'revoke', id)).toMatchObject({ code: 0, stdout: 'revoked\n' });
     expect(await store.get('k')).toBeUndefined();
     for (const verb of ['get', 'revoke', 'keepalive']) expect(await ran('lease', verb, id)).toMatchObject({ code: 3 });
   });

@@ -9,6 +9,7 @@ import { queue, type Queue } from '../../src/client/queue/queue.ts';
 import { open } from '../../src/embedded/open.ts';
 import { startCluster, type SecureTestCluster } from '../start-cluster.ts';
 import { all, gate } from '../client/support/intercepted.ts';
+import { runInProcess } from './in-process.ts';
 import { run, type Finished } from './program.ts';
 
 let cluster: SecureTestCluster;
@@ -36,7 +37,8 @@ function flotilla(
     FLOTILLA_TOKEN: token,
     ...(isTerminal && { NODE_OPTIONS: '--import=data:text/javascript,process.stdin.isTTY=process.stdout.isTTY=true' }),
   };
-  return run([...words, '--timeout', '30s'], { environment, input, detached: true });
+  const options = { environment, input, detached: true };
+  return (isTerminal === true ? run : runInProcess)([...words, '--timeout', '30s'], options);
 }
 
 async function json(words: readonly string[], setting?: Setting): Promise<unknown[]> {

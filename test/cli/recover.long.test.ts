@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { PassThrough } from 'node:stream';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { confirm, type Terminal } from '../../src/cli/recover/recover-run.ts';
+import { runInProcess } from './in-process.ts';
 import { run } from './program.ts';
 
 let directory: string;
@@ -54,7 +55,7 @@ describe('on the command line', () => {
     [['--data', 'x'], "required option '--lost <nodeIds>' not specified"],
     [['--data', 'x', '--lost', 'n2,,n3'], 'Expected names like n2,n3.'],
   ])('%j is a usage error', async (words, problem) => {
-    const ran = await run(['recover', ...words]);
+    const ran = await runInProcess(['recover', ...words]);
     expect(ran).toMatchObject({ code: 2, stdout: '', stderr: expect.stringContaining(problem) as string });
   });
 

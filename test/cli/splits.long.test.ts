@@ -1,7 +1,7 @@
 /** What the commands say about splits that are cancelled, abandoned, postponed or slow, against a scripted node. */
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { ok, refusal, startStub, type Script } from '../client/support/stub-node.ts';
-import { run } from './program.ts';
+import { runInProcess } from './in-process.ts';
 
 const at = '2020-01-01T00:00:00.000Z';
 const plan = { moves: [], risks: [], splits: [{ partition: 1, child: 3, bytes: 0 }] };
@@ -13,7 +13,7 @@ const ended = (child: number, cause: string) => ({ abandoned: [{ partition: 1, c
 async function flotilla(line: string, script: Script) {
   const node = await startStub(script);
   onTestFinished(() => node.close());
-  const finished = await run([...line.split(' '), '--server', node.url]);
+  const finished = await runInProcess([...line.split(' '), '--server', node.url]);
   return { ...finished, asked: node.requests.map(({ url }) => url.pathname + url.search) };
 }
 

@@ -4,7 +4,8 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connect, type Store } from '../../src/client/connect.ts';
 import { startCluster, type SecureTestCluster } from '../start-cluster.ts';
-import { run, type Finished } from './program.ts';
+import { runInProcess } from './in-process.ts';
+import type { Finished } from './program.ts';
 
 let cluster: SecureTestCluster;
 let store: Store;
@@ -20,7 +21,7 @@ afterAll(async () => {
 
 function flotilla(words: readonly string[], input: string | Uint8Array = '', token = cluster.token): Promise<Finished> {
   const environment = { FLOTILLA_SERVER: cluster.nodes[0]!.url, FLOTILLA_CA: 'trusted.pem', FLOTILLA_TOKEN: token };
-  return run([...words, '--timeout', '60s'], { environment, input, cwd: cluster.dataRoot });
+  return runInProcess([...words, '--timeout', '60s'], { environment, input, cwd: cluster.dataRoot });
 }
 
 describe('txn', () => {
@@ -111,7 +112,7 @@ describe('doctor', () => {
     const { findings } = JSON.parse(stdout) as { findings: { check: string; level: string }[] };
     return { code, ...Object.fromEntries(findings.map(({ check, level }) => [check, level])) };
   }
-  const patiently = { timeout: 90_000 };
+  const patiently = { timeout: 90_000, interval: 250 };
 
   it('passes a healthy cluster', async () => {
     const measured = expect.stringMatching(/^(ok|warn)$/) as string;
