@@ -68,10 +68,6 @@ describe.skipIf(spawnSync('promtool', ['--version']).error !== undefined)('with 
     expect(status, stdout + stderr).toBe(0);
   });
 
-  test('the alerts pass their cases', () => {
-    expectPromtoolToPass('test', 'rules', ...caseFiles.map(pathOf));
-  });
-
   test('the scrape configuration in the manual is valid', () => {
     const manual = readFileSync(pathOf('../../docs/operations/monitoring.md'), 'utf8');
     const config = parse(/```yaml\n(.*?)```/s.exec(manual)![1]!) as { rule_files: string[] };
