@@ -1,46 +1,40 @@
-/** An idle cluster with 12 partitions uses under 5 % of one core and 150 MB on each node. */
+/** An idle node does little work and stays small. `testing/sim/idle.long-simulated.test.ts` counts its messages. */
 import { readFileSync } from 'node:fs';
-import { setTimeout as delay } from 'node:timers/promises';
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test } from 'vitest';
 import { startCluster, type TestNode } from '../../start-cluster.ts';
 
-const coreShareMax = 0.05;
+/** Timers cause the turns of an idle event loop, so a slow or busy machine can only lower their number. */
+const turnsPerSecondMax = 300;
 const residentBytesMax = 150 * 1024 * 1024;
-/** Startup leaves background work: JIT compilation and closing connections. */
-const settleMs = 1000;
-/** /proc counts in ticks of 10 ms, so 5% of this time is 20 ticks. */
-const measuredMs = 4000;
 
-test('an idle node uses under 5 % of a core and 150 MB', async () => {
-  const cluster = await startCluster({ nodes: 3, partitions: 12 });
-  try {
-    await delay(settleMs);
-    const startedAt = performance.now();
-    const before = cluster.nodes.map(cpuMs);
-    await delay(measuredMs);
-    // Divides by the measured elapsed time. Other load on the machine does not add to a process's CPU time.
-    const elapsedMs = performance.now() - startedAt;
-    const shares = cluster.nodes.map((node, index) => (cpuMs(node) - (before[index] ?? 0)) / elapsedMs);
-    const residents = cluster.nodes.map(residentBytes);
-    process.stdout.write(
-      `idle: ${shares.map((share) => `${(100 * share).toFixed(1)} %`).join(', ')} of a core; ` +
-        `${residents.map((bytes) => `${Math.round(bytes / 1024 / 1024)} MB`).join(', ')}\n`,
-    );
-    for (const share of shares) expect(share).toBeLessThan(coreShareMax);
-    for (const bytes of residents) expect(bytes).toBeLessThan(residentBytesMax);
-    // The cluster must still serve requests.
-    expect((await cluster.request('PUT', '/v1/kv/still-here', { body: 'yes', redirectsMax: 1 })).status).toBe(201);
-  } finally {
-    await cluster.close();
-  }
+/** Runs in each node, and logs the turns of its event loop once a second. */
+const reporter = `
+  let before = 0;
+  setInterval(() => {
+    const { loopCount } = performance.nodeTiming.uvMetricsInfo;
+    console.error('event loop turns: ' + (loopCount - before));
+    before = loopCount;
+  }, 1000).unref();`;
+
+test('the event loop of an idle node sleeps, and the node uses under 150 MB', async () => {
+  const NODE_OPTIONS = `--import=data:text/javascript,${encodeURIComponent(reporter)}`;
+  const cluster = await startCluster({ nodes: 3, partitions: 12, environment: () => ({ NODE_OPTIONS }) });
+  onTestFinished(() => cluster.close());
+  await Promise.all(cluster.nodes.map(expectToSettle));
+  for (const node of cluster.nodes) expect(residentBytes(node)).toBeLessThan(residentBytesMax);
+  expect((await cluster.request('PUT', '/v1/kv/still-here?route=forward', { body: 'yes' })).status).toBe(201);
 });
 
-/** User and system time of all its threads (proc(5): fields 14 and 15 of stat, after the name in parentheses). */
-function cpuMs({ pid }: TestNode): number {
-  const stat = readFileSync(`/proc/${String(pid)}/stat`, 'utf8');
-  const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
-  const tickMs = 10; // USER_HZ is 100 on Linux.
-  return (Number(fields[11]) + Number(fields[12])) * tickMs;
+/** Waits for four quiet seconds in a row. */
+async function expectToSettle(node: TestNode): Promise<void> {
+  const seconds = 4;
+  const reportsAtStart = turnsOf(node).length;
+  await expect.poll(() => turnsOf(node).length).toBeGreaterThan(reportsAtStart + seconds);
+  await expect.poll(() => Math.max(...turnsOf(node).slice(-seconds))).toBeLessThan(turnsPerSecondMax);
+}
+
+function turnsOf(node: TestNode): number[] {
+  return Array.from(node.stderr().matchAll(/event loop turns: (\d+)/g), ([, turns]) => Number(turns));
 }
 
 function residentBytes({ pid }: TestNode): number {
