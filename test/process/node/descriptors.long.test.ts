@@ -11,7 +11,7 @@ import { freePorts } from '../../../src/testing/ports.ts';
 import { RawConnection } from '../../server/http/http-client.ts';
 
 const descriptors = 256;
-const program = fileURLToPath(new URL('../../../dist/main.js', import.meta.url));
+const program = fileURLToPath(new URL('../../../dist/flotilla.js', import.meta.url));
 
 async function startLimitedNode(): Promise<{ url: string; peerUrl: string }> {
   const directory = mkdtempSync(join(tmpdir(), 'flotilla-descriptors-'));
@@ -38,30 +38,26 @@ async function startLimitedNode(): Promise<{ url: string; peerUrl: string }> {
   return { url: member.http, peerUrl: `http://${member.peer}` };
 }
 
-it.skipIf(process.platform === 'win32')(
-  'survives more connections than it has descriptors',
-  async () => {
-    const { url, peerUrl } = await startLimitedNode();
-    const store = connect(url, { timeoutMs: 10_000 });
-    const connections: RawConnection[] = [];
-    onTestFinished(() => {
-      for (const connection of connections) connection.destroy();
-      return store.close();
-    });
-    await store.set('k', 'v');
-    let watching = 0;
-    for (let n = 0; n < descriptors; n += 1) {
-      const watcher = await RawConnection.open(url);
-      connections.push(watcher);
-      watcher.write('GET /v1/watch?key=quiet HTTP/1.1\r\nHost: x\r\n\r\n');
-      if ((await watcher.answer())?.status === 200) watching += 1;
-    }
-    for (let n = 0; n < descriptors; n += 1) {
-      connections.push(await RawConnection.open(url), await RawConnection.open(peerUrl));
-    }
-    // Enough to need several new log segments.
-    for (let n = 0; n < 40; n += 1) await store.set(`k${n}`, Buffer.alloc(1_000_000, n));
-    expect(watching).toBe(48);
-  },
-  60_000,
-);
+it.skipIf(process.platform === 'win32')('survives more connections than it has descriptors', async () => {
+  const { url, peerUrl } = await startLimitedNode();
+  const store = connect(url, { timeoutMs: 60_000 });
+  const connections: RawConnection[] = [];
+  onTestFinished(() => {
+    for (const connection of connections) connection.destroy();
+    return store.close();
+  });
+  await store.set('k', 'v');
+  let watching = 0;
+  for (let n = 0; n < descriptors; n += 1) {
+    const watcher = await RawConnection.open(url);
+    connections.push(watcher);
+    watcher.write('GET /v1/watch?key=quiet HTTP/1.1\r\nHost: x\r\n\r\n');
+    if ((await watcher.answer())?.status === 200) watching += 1;
+  }
+  for (let n = 0; n < descriptors; n += 1) {
+    connections.push(await RawConnection.open(url), await RawConnection.open(peerUrl));
+  }
+  // Enough to need several new log segments.
+  for (let n = 0; n < 40; n += 1) await store.set(`k${n}`, Buffer.alloc(1_000_000, n));
+  expect(watching).toBe(48);
+});

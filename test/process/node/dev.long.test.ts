@@ -87,7 +87,7 @@ describe('flotilla dev', () => {
   });
 
   it('reports a node that joins, and shows it at its next start', async () => {
-    const words = ['--data', join(temporary, 'data')];
+    const words = ['--nodes', '1', '--partitions', '4', '--data', join(temporary, 'data')];
     const first = startDev(words);
     await first.prints(/stop +Ctrl-C\n/);
     const [http = 0, peer = 0] = await freePorts(2);
@@ -123,15 +123,6 @@ describe('flotilla dev', () => {
     await second.prints(/^n1 lost\n +restart it with/m);
   });
 
-  it('leaves no node running when it is killed', async () => {
-    const running = startDev(['--data', join(temporary, 'data')]);
-    await running.prints(/stop +Ctrl-C\n/);
-    const nodes = pids(running.stdout());
-    expect(nodes).toHaveLength(3);
-    running.child.kill('SIGKILL');
-    await untilGone(nodes);
-  });
-
   it('keeps its data, and refuses to bootstrap another cluster over it', async () => {
     const words = ['--nodes', '1', '--data', join(temporary, 'data')];
     const first = startDev(words);
@@ -156,18 +147,21 @@ describe('flotilla dev', () => {
     expect(other.code).toBe(1);
   });
 
-  it('bootstraps the cluster that the environment specifies, and recognizes it later', async () => {
-    for (const time of ['first', 'second']) {
+  it("bootstraps the environment's cluster, recognizes it later, and leaves no node when it is killed", async () => {
+    for (const signal of ['SIGINT', 'SIGKILL'] as const) {
       const running = startDev(['--data', join(temporary, 'data')], { FLOTILLA_BOOTSTRAP_REPLICATION_FACTOR: '1' });
       await running.prints(/stop +Ctrl-C\n/);
-      expect(running.stdout(), time).toContain('3 nodes, 12 partitions, 1 replica each.');
-      running.child.kill('SIGINT');
-      expect((await running.finished).code).toBe(0);
+      expect(running.stdout(), signal).toContain('3 nodes, 12 partitions, 1 replica each.');
+      const nodes = pids(running.stdout());
+      expect(nodes).toHaveLength(3);
+      running.child.kill(signal);
+      expect((await running.finished).code).toBe(signal === 'SIGINT' ? 0 : null);
+      await untilGone(nodes);
     }
   });
 
   it('says which port is taken, and leaves no node behind', async () => {
-    const first = startDev(['--nodes', '1', '--ephemeral']);
+    const first = startDev(['--nodes', '1', '--partitions', '1', '--ephemeral']);
     await first.prints(/stop +Ctrl-C\n/);
     const second = await run(['dev', '--ephemeral', '--port', String(port)], { environment: { TMPDIR: temporary } });
     expect(said(second.stderr)).toEqual([

@@ -53,7 +53,7 @@ it('is replaced when it dies', async () => {
   expect(await startChild()).not.toBe(pid);
 });
 
-it('is killed and replaced when it hangs', { timeout: 20_000 }, async () => {
+it('is killed and replaced when it hangs', async () => {
   const pid = await startChild();
   process.kill(pid, 'SIGSTOP');
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });

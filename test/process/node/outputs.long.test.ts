@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, describe, expect, it, onTestFinished } from 'vitest';
-import { freePorts } from '../../../src/testing/ports.ts';
+import { freePortBlock } from '../../../src/testing/ports.ts';
 import { Fifo } from '../../base/fifo.ts';
 import { program } from '../../cli/program.ts';
 import { parseExposition, valueOf } from '../../server/metrics/exposition.ts';
@@ -15,8 +15,6 @@ import { parseExposition, valueOf } from '../../server/metrics/exposition.ts';
 const repository = fileURLToPath(new URL('../../..', import.meta.url));
 const root = mkdtempSync(join(tmpdir(), 'flotilla-outputs-'));
 afterAll(() => rmSync(root, { recursive: true }));
-
-const patience = { timeout: 20_000 };
 
 /** Node's arguments that run `code` in the node's process whenever it gets SIGUSR2. */
 const onSignal = (code: string): string[] => [
@@ -26,19 +24,21 @@ const onSignal = (code: string): string[] => [
 const flood = onSignal(`for (let n = 0; n < 3000; n += 1) process.emitWarning('x'.repeat(1000));`);
 
 async function plan(script = program) {
-  const [http, peer] = (await freePorts(2)) as [number, number];
+  // `dev` chooses this peer port too.
+  const http = await freePortBlock([0, 100]);
+  const peer = http + 100;
   const directory = mkdtempSync(join(root, 'node-'));
   const ports = ['--set', `http.port=${http}`, '--set', `peer.port=${peer}`];
   const words = [script, 'start', '--data', join(directory, 'data'), ...ports];
   const request = (path: string, init: RequestInit = {}): Promise<Response> =>
-    fetch(`http://127.0.0.1:${http}${path}`, { ...init, signal: AbortSignal.timeout(5000) });
+    fetch(`http://127.0.0.1:${http}${path}`, { ...init, signal: AbortSignal.timeout(60_000) });
   const put = async (): Promise<boolean> => (await request('/v1/kv/k', { method: 'PUT', body: 'v' })).ok;
   return {
     http,
     directory,
     words,
     request,
-    serves: () => expect.poll(put, patience).toBe(true),
+    serves: () => expect.poll(put).toBe(true),
     dropped: async () =>
       valueOf(parseExposition(await (await request('/metrics')).text()), 'flotilla_log_lines_dropped_total'),
   };
@@ -50,7 +50,7 @@ function run(words: readonly string[], stdio: StdioOptions, command = process.ex
   return child;
 }
 
-const exits = (child: ChildProcess, code: number) => expect.poll(() => child.exitCode, patience).toBe(code);
+const exits = (child: ChildProcess, code: number) => expect.poll(() => child.exitCode).toBe(code);
 
 async function stops(child: ChildProcess): Promise<void> {
   child.kill('SIGTERM');
@@ -80,7 +80,7 @@ describe('a node starts, serves and stops with its output on', () => {
     const child = run([...flood, ...node.words], ['ignore', fd, fd]);
     await node.serves();
     child.kill('SIGUSR2');
-    await expect.poll(node.dropped, patience).toBeGreaterThan(1000);
+    await expect.poll(node.dropped).toBeGreaterThan(1000);
     await node.serves();
     await stops(child);
   });
@@ -120,11 +120,11 @@ it('a node reports the lines that it dropped once its socket is read again', asy
   const child = run([...flood, ...node.words, '--set', 'logLevel=error'], ['ignore', 'ignore', 'pipe']);
   await node.serves();
   child.kill('SIGUSR2');
-  await expect.poll(node.dropped, patience).toBeGreaterThan(1000);
+  await expect.poll(node.dropped).toBeGreaterThan(1000);
   const dropped = await node.dropped();
   let log = '';
   child.stderr!.on('data', (chunk: Buffer) => (log += chunk.toString()));
-  await expect.poll(() => log.slice(-200), patience).toContain('has recovered');
+  await expect.poll(() => log.slice(-200)).toContain('has recovered');
   expect(JSON.parse(log.trimEnd().split('\n').at(-1)!)).toMatchObject({ level: 40, dropped });
 });
 
@@ -175,7 +175,7 @@ it('a node serves while it cannot measure its memory, as when it is out of descr
   await node.serves();
   child.kill('SIGUSR2');
   // The history's timer reads it first.
-  await expect.poll(() => printed, patience).toContain('read\n');
+  await expect.poll(() => printed).toContain('read\n');
   for (const path of ['/metrics', '/v1/cluster/stats']) expect((await node.request(path)).status).toBe(200);
   await stops(child);
 });
@@ -185,7 +185,7 @@ it('a node serves when a metrics collector throws', async () => {
   const child = run([...onSignal(`process.cpuUsage = () => { throw new Error('broken'); };`), ...node.words], 'ignore');
   await node.serves();
   child.kill('SIGUSR2');
-  await expect.poll(async () => (await node.request('/metrics')).status, patience).toBe(500);
+  await expect.poll(async () => (await node.request('/metrics')).status).toBe(500);
   await node.serves();
   await stops(child);
 });

@@ -3,7 +3,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { freePortBlock } from '../../../src/testing/ports.ts';
 import { hasWine, startWine, type Wine } from './wine.ts';
 
-describe.skipIf(!hasWine)('on Windows', { timeout: 300_000 }, () => {
+describe.skipIf(!hasWine)('on Windows', () => {
   let wine: Wine;
   beforeAll(async () => void (wine = await startWine()));
   afterAll(() => wine.stop());

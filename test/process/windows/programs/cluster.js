@@ -4,7 +4,7 @@ import { connect } from 'flotilla';
 import { startCluster } from 'flotilla/testing';
 import { timeoutMs } from './support.js';
 
-const cluster = await startCluster({ nodes: 3, partitions: 2 });
+const cluster = await startCluster({ nodes: 3, partitions: 2, timeoutMs: 2 * timeoutMs });
 const store = connect(
   cluster.nodes.map(({ url }) => url),
   { timeoutMs },

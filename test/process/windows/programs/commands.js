@@ -21,7 +21,9 @@ flotilla('backup commands.ndjson.gz --data commands');
 // `npm ci` creates the folder, and then runs this script.
 mkdirSync(`${installed}/node_modules/.bin`);
 execFileSync(process.execPath, ['config/build/prepare.js'], { cwd: installed });
-const started = spawn(process.execPath, [...npm, 'start', '--', '--port', port], { cwd: installed });
+const started = spawn(process.execPath, [...npm, 'start', '--', '--port', port, '--partitions', '3'], {
+  cwd: installed,
+});
 let printed = '';
 for (const stream of [started.stdout, started.stderr]) stream.on('data', (chunk) => (printed += chunk));
 await until(() => {
