@@ -1,6 +1,7 @@
 /** A cluster on which tokens were enabled at run time, without auth settings, still requires them after disk loss. */
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { startCluster, type TestNode } from '../../start-cluster.ts';
 import { run } from '../../cli/program.ts';
@@ -30,7 +31,7 @@ test('a wiped node and a forced recovery keep tokens required, and the recovery 
   const restart = { isDone: false };
   const restarting = wiped.restart().finally(() => (restart.isDone = true));
   const statuses = new Set<number>();
-  while (!restart.isDone) statuses.add(await read(wiped, null).catch(() => 0));
+  for (; !restart.isDone; await delay(10)) statuses.add(await read(wiped, null).catch(() => 0));
   await restarting;
   expect(statuses).not.toContain(200);
   await vi.waitFor(

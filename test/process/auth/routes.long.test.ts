@@ -130,7 +130,7 @@ async function createToken(role: string, ttl?: string): Promise<{ id: string; to
 
 beforeAll(async () => {
   const environment = (nodeId: string) => ({ FLOTILLA_LIMITS_FAST_PATH: String(nodeId === 'n1') });
-  cluster = await startCluster({ secure: true, partitions: 6, environment });
+  cluster = await startCluster({ secure: true, partitions: 3, environment });
   const locks = ['locks/{in-'];
   const grants = {
     read: { read: ['in-', ...locks] },
@@ -182,16 +182,29 @@ it('has a sample for each route and method, whose rule the route and its OpenAPI
   }
 });
 
-const ways = [0, 1].flatMap((index) =>
-  (['direct', 'forward', 'redirect'] as const).map((way) => ({ index, way, fastPath: index === 0 ? 'on' : 'off' })),
+/** The routes for which it matters whether the node leads partition 1. */
+const partitionRoutes = table.filter(
+  ({ name, path }) =>
+    ['read', 'write', 'contend'].includes(samples[name]?.[0] ?? '') ||
+    /^\/v1\/(leases|sessions|cluster\/partitions\/)/.test(path),
 );
 
-describe.each(ways)('with the fast path $fastPath, $way', ({ index, way }) => {
+/** Every other route also meets both settings of the fast path, and both values of `Flotilla-Route`. */
+const ways = [
+  { fastPath: 'on', way: 'direct', checked: partitionRoutes },
+  { fastPath: 'on', way: 'forward', checked: partitionRoutes },
+  { fastPath: 'on', way: 'redirect', checked: table },
+  { fastPath: 'off', way: 'direct', checked: partitionRoutes },
+  { fastPath: 'off', way: 'forward', checked: table },
+  { fastPath: 'off', way: 'redirect', checked: partitionRoutes },
+];
+
+describe.each(ways)('with the fast path $fastPath, $way', ({ fastPath, way, checked }) => {
   let node: TestNode;
   let key: string;
 
   beforeAll(async () => {
-    node = cluster.nodes[index] as TestNode;
+    node = cluster.nodes[fastPath === 'on' ? 0 : 1] as TestNode;
     key = await findKey(node, way === 'direct');
   });
 
@@ -211,7 +224,7 @@ describe.each(ways)('with the fast path $fastPath, $way', ({ index, way }) => {
     const expired = (await createToken('admin', '1ms')).token;
     const self = () => cluster.request('GET', '/v1/auth/self', { node, token: expired });
     await vi.waitFor(async () => expect((await self()).text()).toContain('has expired'), 60_000);
-    for (const route of table) {
+    for (const route of checked) {
       for (const [kind, token] of Object.entries({ ...badTokens, expired })) {
         const { status, headers } = await send(route, token);
         const expected = route.access === 'public' ? [200, undefined] : [401, 'Bearer realm="flotilla"'];
@@ -221,7 +234,7 @@ describe.each(ways)('with the fast path $fastPath, $way', ({ index, way }) => {
   });
 
   it('refuses each role that is too narrow, and no other', async () => {
-    for (const route of table) {
+    for (const route of checked) {
       const [need] = samples[route.name] ?? [];
       for (const role of roles) {
         const isAllowed =

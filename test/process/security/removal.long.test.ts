@@ -21,8 +21,8 @@ const nodes = [1, 2, 3, 4].map((n) => {
 const [n1, n2] = nodes as [NodeProcess, NodeProcess];
 let client: HttpClient;
 
-const flotilla = (line: string) =>
-  run([...line.split(' '), '--server', url(1), '--ca', 'c/ca.pem', '--token-file', 'c/admin.token'], { cwd });
+const access = ['--server', url(1), '--ca', 'c/ca.pem', '--token-file', 'c/admin.token', '--timeout', '60s'];
+const flotilla = (line: string) => run([...line.split(' '), ...access], { cwd });
 const printed = async (line: string) => (await flotilla(line)).stdout;
 const get = (n: number, path: string) =>
   client.request('GET', url(n) + path).then(
@@ -46,7 +46,7 @@ beforeAll(async () => {
   );
   client = new HttpClient({ ca, token: token!.trim() });
   await Promise.all(nodes.map((node) => node.start()));
-}, 120_000);
+});
 
 afterAll(async () => {
   await Promise.all(nodes.map((node) => node.kill()));
@@ -54,34 +54,30 @@ afterAll(async () => {
   rmSync(cwd, { recursive: true });
 });
 
-test(
-  'a revoked certificate is cut off, unless that costs a majority, and a new one works',
-  { timeout: 180_000 },
-  async () => {
-    await expect.poll(() => get(1, '/v1/cluster/certificates'), patiently).not.toContain('"reachable":false');
-    copyFileSync(join(cwd, 'c/n2/cert.pem'), join(cwd, 'leaked.pem'));
-    expect(await printed('cert revoke leaked.pem')).toContain('n2 cannot connect to peers');
-    await expect.poll(stateOfN2, patiently).toBe('down');
-    await expect.poll(() => n2.stderr(), patiently).toContain('was revoked');
-    expect(n1.stderr()).toMatch(/"action":"certificate.revoke".*"outcome":"done"/);
+test('a revoked certificate is cut off, unless that costs a majority, and a new one works', async () => {
+  await expect.poll(() => get(1, '/v1/cluster/certificates'), patiently).not.toContain('"reachable":false');
+  copyFileSync(join(cwd, 'c/n2/cert.pem'), join(cwd, 'leaked.pem'));
+  expect(await printed('cert revoke leaked.pem')).toContain('n2 cannot connect to peers');
+  await expect.poll(stateOfN2, patiently).toBe('down');
+  await expect.poll(() => n2.stderr(), patiently).toContain('was revoked');
+  expect(n1.stderr()).toMatch(/"action":"certificate.revoke".*"outcome":"done"/);
 
-    const refused = await flotilla('cert revoke c/n3/cert.pem');
-    expect(refused.stderr).toContain('have no majority');
-    expect(await printed('cert revoke c/n3/cert.pem --force --dry-run')).toContain('have no majority');
-    expect((await flotilla('cert revoke c/ca.pem')).stderr).toContain('is a CA certificate');
+  const refused = await flotilla('cert revoke c/n3/cert.pem');
+  expect(refused.stderr).toContain('have no majority');
+  expect(await printed('cert revoke c/n3/cert.pem --force --dry-run')).toContain('have no majority');
+  expect((await flotilla('cert revoke c/ca.pem')).stderr).toContain('is a CA certificate');
 
-    await n1.kill('SIGKILL');
-    n1.start().catch(() => undefined);
-    await expect.poll(() => get(1, '/v1/cluster/certificates'), patiently).toMatch(/"revoked":\[\{[^}]*"n2"[^}]*\}\]/);
-    expect(await stateOfN2()).toBe('down');
+  await n1.kill('SIGKILL');
+  n1.start().catch(() => undefined);
+  await expect.poll(() => get(1, '/v1/cluster/certificates'), patiently).toMatch(/"revoked":\[\{[^}]*"n2"[^}]*\}\]/);
+  expect(await stateOfN2()).toBe('down');
 
-    await run(['cert', 'renew', 'n2', '--dir', 'c'], { cwd });
-    await expect.poll(stateOfN2, patiently).toBe('up');
-    expect(await printed('cert ls')).toMatch(/^n2 +\w+ +in use$[^]*^n2 +\w+ +revoked /m);
-  },
-);
+  await run(['cert', 'renew', 'n2', '--dir', 'c'], { cwd });
+  await expect.poll(stateOfN2, patiently).toBe('up');
+  expect(await printed('cert ls')).toMatch(/^n2 +\w+ +in use$[^]*^n2 +\w+ +revoked /m);
+});
 
-test('a removed node serves nothing and says why, until it is readmitted', { timeout: 240_000 }, async () => {
+test('a removed node serves nothing and says why, until it is readmitted', async () => {
   const removed = /^503 .*n2 was removed from the cluster.*flotilla node readmit n2/;
   await expect.poll(() => printed('node drain n2'), patiently).toContain('n2 is draining');
   await expect.poll(() => get(2, '/readyz'), patiently).toMatch(removed);

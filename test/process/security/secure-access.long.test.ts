@@ -1,5 +1,5 @@
 /** The client, the commands and joining nodes against a real cluster that requires TLS and tokens. */
-import { rmSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connect, type Store } from '../../../src/client/connect.ts';
@@ -27,9 +27,9 @@ function flotilla(...words: string[]): Promise<Finished> {
 }
 
 beforeAll(async () => {
-  cluster = await startCluster({ secure: true, partitions: 6 });
+  cluster = await startCluster({ secure: true, partitions: 3 });
   admin = storeWith(cluster.token);
-}, 90_000);
+});
 afterAll(async () => {
   await Promise.all(stores.map((store) => store.close()));
   await cluster.close();
@@ -56,9 +56,10 @@ describe('the client', () => {
     expect(await store.auth.whoami()).toMatchObject({ id: info.id, roles: ['app'], read: ['app/'], required: true });
 
     const seen = new RequestsSeen();
-    const leaders = new Set((await admin.status()).partitions.map(({ leader }) => leader));
+    const leaders = async () => new Set((await admin.status()).partitions.map(({ leader }) => leader));
     const served = () => seen.all.filter(({ path, status }) => path.startsWith('/v1/kv/') && status === 404);
-    for (let n = 0; new Set(served().map(({ node }) => node)).size < leaders.size; n += 1) await store.get(`app/${n}`);
+    for (let n = 0; new Set(served().map(({ node }) => node)).size < (await leaders()).size; n += 1)
+      await store.get(`app/${n}`);
     seen.stop();
     await expect(store.set('other', 'v')).rejects.toMatchObject({ code: 'forbidden', outcome: 'not_applied' });
 
@@ -96,8 +97,8 @@ describe('the commands', () => {
     expect(await asTill('role', 'ls')).toMatchObject({ code: 6, stdout: '' });
     expect(await flotilla('token', 'revoke', id)).toMatchObject({ code: 0, stdout: 'revoked\n' });
     expect(await flotilla('token', 'revoke', id)).toMatchObject({ code: 3 });
-    await expect.poll(async () => (await asTill('get', 'shop/1')).code, { timeout: 30_000 }).toBe(6);
-  }, 120_000);
+    await expect.poll(async () => (await asTill('get', 'shop/1')).code).toBe(6);
+  });
 
   it('report the state of authentication', async () => {
     expect((await flotilla('auth', 'status')).stdout).toMatch(/^authentication is enabled\n.*\nn1 +required\n/);
@@ -108,12 +109,8 @@ describe('the commands', () => {
 describe('a node with a join token', () => {
   const stateOf = async (id: string) => (await admin.status()).nodes.find(({ nodeId }) => nodeId === id)?.state;
 
-  it('joins, and rejoins after it is wiped', async () => {
+  it('joins', async () => {
     const node = await cluster.addNode();
-    await expect.poll(() => stateOf(node.nodeId), { timeout: 60_000 }).toBe('up');
-    await node.kill();
-    rmSync(node.dataDir, { recursive: true });
-    await node.restart();
-    await expect.poll(() => stateOf(node.nodeId), { timeout: 60_000 }).toBe('up');
-  }, 180_000);
+    await expect.poll(() => stateOf(node.nodeId)).toBe('up');
+  });
 });

@@ -16,7 +16,7 @@ import { run } from '../../cli/program.ts';
 const cwd = mkdtempSync(join(tmpdir(), 'flotilla-secure-'));
 const directory = "Ada's $HOME cluster";
 const ports = await freePorts(8);
-const patiently = { timeout: 60_000 };
+const paced = { interval: 100 };
 const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('FLOTILLA_')));
 
 const read = (path: string) => readFileSync(join(cwd, directory, path), 'utf8');
@@ -40,7 +40,10 @@ async function flotilla(...words: string[]): Promise<void> {
 
 function start(n: number): void {
   const command = commands.find((line) => line.includes(`/n${n}/config.json`))!;
-  const child = spawn('sh', ['-c', `exec ${command}`], { cwd, env });
+  const child = spawn('sh', ['-c', `exec ${command}`], {
+    cwd,
+    env: { ...env, FLOTILLA_TLS_RELOAD_INTERVAL_MS: '500' },
+  });
   for (const stream of [child.stdout, child.stderr]) stream.on('data', (chunk) => (output += String(chunk)));
   running.set(n, { child, closed: once(child, 'close') });
 }
@@ -56,12 +59,12 @@ const status = (n: number, path: string, token?: string | null) =>
     (response) => response.status,
     () => 0,
   );
-const ready = (n: number) => expect.poll(() => status(n, '/readyz', null), patiently).toBe(200);
+const ready = (n: number) => expect.poll(() => status(n, '/readyz', null), paced).toBe(200);
 const hello = async (n: number, query = 'route=forward') =>
   (await client.request('GET', `${url(n)}/v1/kv/hello?${query}`)).text();
 
 beforeAll(async () => {
-  await flotilla('init', '--nodes', [1, 2, 3].map(entry).join(','), '--out', directory);
+  await flotilla('init', '--nodes', [1, 2, 3].map(entry).join(','), '--partitions', '4', '--out', directory);
   client = new HttpClient({ ca: read('ca.pem'), token: read('admin.token').trim() });
 });
 
@@ -74,13 +77,17 @@ afterAll(async () => {
 test('no request is served without TLS and a token, from before the cluster has formed', async () => {
   const seen = new Set<number>();
   let isForming = true;
-  const probe = async (n: number, path: string) => {
-    for (; isForming; await delay(20)) seen.add(await status(n, path, null));
+  const paths = ['/v1/kv/hello', '/v1/cluster', '/metrics'];
+  const probe = async (n: number) => {
+    for (let turn = 0; isForming; turn += 1) {
+      seen.add(await status(n, paths[turn % paths.length]!, null));
+      await delay(20);
+    }
   };
-  const probes = [1, 2, 3].flatMap((n) => [probe(n, '/v1/kv/hello'), probe(n, '/v1/cluster'), probe(n, '/metrics')]);
+  const probes = [1, 2, 3].map(probe);
   try {
     start(1);
-    await expect.poll(() => status(1, '/livez', null), patiently).toBe(200);
+    await expect.poll(() => status(1, '/livez', null), paced).toBe(200);
     [2, 3].forEach(start);
     await Promise.all([1, 2, 3].map(ready));
   } finally {
@@ -109,22 +116,26 @@ test('a wiped node is rebuilt', async () => {
   rmSync(join(cwd, directory, 'n1/data'), { recursive: true });
   start(1);
   await ready(1);
-  await expect.poll(() => hello(1, 'consistency=stale'), patiently).toBe('world');
+  await expect.poll(() => hello(1, 'consistency=stale'), paced).toBe('world');
   expect(await status(1, '/v1/kv/hello', null)).toBe(401);
 });
 
 test('a later node joins, and is rebuilt when it is wiped', async () => {
   await flotilla('cert', 'issue', entry(4), '--dir', directory);
+  const members = async () =>
+    ((await client.request('GET', `${url(2)}/v1/cluster`)).json() as { nodes: { http: string; state: string }[] })
+      .nodes;
   for (const isWiped of [false, true]) {
     await kill(4);
     expect(existsSync(join(cwd, directory, 'n4/data'))).toBe(isWiped);
     rmSync(join(cwd, directory, 'n4/data'), { recursive: true, force: true });
     start(4);
     await ready(4);
-    await expect.poll(() => hello(4), patiently).toBe('world');
+    await expect.poll(async () => (await members()).find(({ http }) => http === url(4))?.state, paced).toBe('up');
+    await expect.poll(() => hello(4), paced).toBe('world');
     expect(await status(4, '/v1/kv/hello', null)).toBe(401);
   }
-  const { nodes } = (await client.request('GET', `${url(2)}/v1/cluster`)).json() as { nodes: { http: string }[] };
+  const nodes = await members();
   expect(nodes.map(({ http }) => http).sort()).toEqual([1, 2, 3, 4].map(url).sort());
 });
 
@@ -138,7 +149,7 @@ test('running nodes serve their renewed certificates', async () => {
       socket.destroy();
       return serialNumber;
     };
-    await expect.poll(served, patiently).toBe(new X509Certificate(read(`n${n}/cert.pem`)).serialNumber);
+    await expect.poll(served, paced).toBe(new X509Certificate(read(`n${n}/cert.pem`)).serialNumber);
   }
 });
 

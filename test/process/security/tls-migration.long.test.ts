@@ -1,6 +1,7 @@
 /** Follows the migrations in docs/operations/tls.md and docs/operations/authentication.md, under load. */
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
 import { expect, it, onTestFinished } from 'vitest';
 import { connect, type ConnectOptions } from '../../../src/client/connect.ts';
 import { createCa } from '../../../src/network/pki/certificates.ts';
@@ -11,6 +12,8 @@ import { loadResumed, pauseLoadUntilListening } from '../support/load-pause.ts';
 import { ManualPage } from '../support/page-shell.ts';
 
 const writers = 4;
+/** Writers pause between writes, except while a node stops, which must happen with writes in flight. */
+const pace = { pauseMs: 50, isNodeStopping: false };
 /** The rows of the page's table of passes. */
 const passes = Array.from(
   new ManualPage('docs/operations/tls.md').markdown.matchAll(/^\| \d \| `(\w+)` \| `(\w+)` \|/gm),
@@ -23,6 +26,7 @@ function startLoad(name: string, urls: readonly string[], options: ConnectOption
   const state = { written: 0, stopped: false, problems: [] as string[] };
   const write = async (key: string): Promise<void> => {
     for (let count = 1; !state.stopped; count += 1) {
+      if (!pace.isNodeStopping) await delay(pace.pauseMs);
       await loadResumed();
       const { value } = await store.increment(key);
       if (Number(value) !== count) throw new Error(`${key} is ${value} after ${count} increments`);
@@ -41,7 +45,7 @@ function startLoad(name: string, urls: readonly string[], options: ConnectOption
   return {
     async expectProgress(): Promise<void> {
       const goal = state.written + 20;
-      await expect.poll(() => state.written >= goal || state.problems.length > 0, { timeout: 40_000 }).toBe(true);
+      await expect.poll(() => state.written >= goal || state.problems.length > 0).toBe(true);
       expect(state.problems).toEqual([]);
     },
     async finish(): Promise<void> {
@@ -51,7 +55,14 @@ function startLoad(name: string, urls: readonly string[], options: ConnectOption
   };
 }
 
-it('moves a plaintext cluster to TLS and tokens without a failed write', { timeout: 300_000 }, async () => {
+async function stopUnderLoad(node: TestNode): Promise<void> {
+  pace.isNodeStopping = true;
+  await delay(pace.pauseMs);
+  await node.kill('SIGTERM');
+  pace.isNodeStopping = false;
+}
+
+it('moves a plaintext cluster to TLS and tokens without a failed write', async () => {
   expect(passes).toHaveLength(3);
   const cluster = await startCluster({ partitions: 4 });
   onTestFinished(() => cluster.close());
@@ -68,7 +79,7 @@ it('moves a plaintext cluster to TLS and tokens without a failed write', { timeo
   const roll = async (tls: object, loads: readonly ReturnType<typeof startLoad>[]): Promise<void> => {
     for (const node of cluster.nodes) {
       configure(node, 'tls', tls);
-      await node.kill('SIGTERM');
+      await stopUnderLoad(node);
       expect(await node.exited()).toEqual({ code: 0, signal: null });
       for (const load of loads) await load.expectProgress();
       await pauseLoadUntilListening(node, node.restart());
@@ -120,7 +131,7 @@ it('moves a plaintext cluster to TLS and tokens without a failed write', { timeo
   // A wiped node rejoins, whether its bootstrap list still has http:// or was changed.
   for (const [index, scheme] of ['http:', 'https:'].entries()) {
     const node = cluster.nodes[index] as TestNode;
-    await node.kill('SIGTERM');
+    await stopUnderLoad(node);
     rmSync(node.dataDir, { recursive: true });
     writeFileSync(configFile(node), readFileSync(configFile(node), 'utf8').replaceAll('http://', `${scheme}//`));
     await pauseLoadUntilListening(node, node.restart());
@@ -130,7 +141,7 @@ it('moves a plaintext cluster to TLS and tokens without a failed write', { timeo
       return { ...(await read('/v1/cluster')), ...(await read('/v1/cluster/operations')) };
     };
     const rebuilt = { nodes: tlsUrls.map((url) => ({ http: url, state: 'up', replicas: 4 })), operations: [] };
-    await expect.poll(progress, { timeout: 60_000 }).toMatchObject(rebuilt);
+    await expect.poll(progress, { interval: 250 }).toMatchObject(rebuilt);
     await app.expectProgress();
   }
   await app.finish();

@@ -92,7 +92,7 @@ it("records no start of a node that does not hold that node's certificate", asyn
     const server = createServer(credentials, (socket) => new RawPeer(socket).sendHello(hello));
     await once(server.listen(portOf(n3.peer), '127.0.0.1'), 'listening');
     const reason = ['SELF_SIGNED_CERT_IN_CHAIN', 'the certificate is not for node n3'][index];
-    await expect.poll(() => n1.stderr().slice(logged), { timeout: 30_000 }).toContain(reason);
+    await expect.poll(() => n1.stderr().slice(logged)).toContain(reason);
     await new Promise((resolve) => server.close(resolve));
   }
 
