@@ -11,7 +11,8 @@ import { freePorts } from '../../../src/testing/ports.ts';
 export const hasS3Server = spawnSync('weed', ['version']).error === undefined;
 export const bucket = 'backups';
 const credentials = { accessKeyId: 'test-key', secretAccessKey: 'test-secret' };
-const listeners = ['master', 'volume', 'filer', 's3'].flatMap((name) => [`${name}.port`, `${name}.port.grpc`]);
+const services = ['master', 'volume', 'filer', 's3'];
+const listeners = services.flatMap((name) => [`${name}.port`, `${name}.port.grpc`]);
 
 export class S3Server {
   /** For a process that uses the server. */
@@ -53,6 +54,7 @@ export class S3Server {
   /** Resolves once it stores objects. */
   async start(): Promise<void> {
     const words = [
+      '-logdir=.',
       ...['server', '-ip=127.0.0.1', '-ip.bind=127.0.0.1', '-dir=.', '-s3', '-s3.config=s3.json', '-volume.max=20'],
       ...[
         '-master.volumeSizeLimitMB=256',
@@ -75,6 +77,11 @@ export class S3Server {
   async kill(): Promise<void> {
     const child = this.#child;
     if (child?.kill('SIGKILL') === true) await once(child, 'exit');
+    // No option moves these sockets.
+    for (const name of services) {
+      const port = this.#ports[listeners.indexOf(`${name}.port.grpc`)]!;
+      rmSync(`/tmp/seaweedfs-${name}-grpc-${port}.sock`, { force: true });
+    }
   }
 
   async close(): Promise<void> {
