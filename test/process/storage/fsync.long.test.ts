@@ -4,8 +4,8 @@
  * must fail for nodes that do not fsync, and for nodes that respond without waiting for it.
  */
 import { join } from 'node:path';
-import { beforeEach, describe, expect, test } from 'vitest';
-import { startCluster, type TestCluster } from '../../start-cluster.ts';
+import { beforeEach, expect, test } from 'vitest';
+import { startCluster, type ClusterOptions, type ClusterSettings, type TestCluster } from '../../start-cluster.ts';
 import { logStores } from '../../storage/directories.ts';
 import { openConnection } from '../support/one-connection.ts';
 import { answersBeforeFsync, programWith } from '../support/patched-program.ts';
@@ -15,23 +15,26 @@ import { wallClock } from '../support/wall-clock.ts';
 
 const puts = 40;
 const majority = 2;
-const commonSettings = {
-  // Applied state is flushed with the next write, so every observed fsync is one that a write waited for.
-  storage: { stateFlushDelayMs: 10_000 },
-  // A traced process is slow, which must not cause an election.
-  raft: { electionTicksMin: 60, electionTicksMax: 120 },
-};
+
+const optionsWith = (storage: ClusterSettings['storage']): ClusterOptions => ({
+  partitions: 1,
+  settings: {
+    // Applied state is flushed with the next write, so every observed fsync is one that a write waited for.
+    storage: { stateFlushDelayMs: 10_000, ...storage },
+    // A traced process is slow, which must not cause an election.
+    raft: { electionTicksMin: 60, electionTicksMax: 120 },
+  },
+});
 
 beforeEach((context) => {
   const missing = straceMissing();
   if (missing !== undefined) context.skip(missing);
 });
 
-describe.each(logStores)('with the log in %s', (logStore) => {
-  const settings = { ...commonSettings, storage: { ...commonSettings.storage, logStore } };
-
-  test('at least two of three nodes have fsynced each write before it is acknowledged', async () => {
-    const cluster = await startCluster({ partitions: 1, settings });
+test.each(logStores)(
+  'two of three nodes fsync each write before it is acknowledged, with the log in %s',
+  async (logStore) => {
+    const cluster = await startCluster(optionsWith({ logStore }));
     try {
       expect(await putsAnsweredTooEarly(cluster)).toEqual([]);
       // Writes to the log files were counted as syncs, which requires O_DSYNC.
@@ -39,28 +42,28 @@ describe.each(logStores)('with the log in %s', (logStore) => {
     } finally {
       await cluster.close();
     }
-  });
+  },
+);
 
-  test('the check fails for nodes that do not fsync', async () => {
-    const storage = { ...settings.storage, sync: false };
-    const cluster = await startCluster({ partitions: 1, settings: { ...settings, storage } });
-    try {
-      expect(await putsAnsweredTooEarly(cluster)).toHaveLength(puts);
-    } finally {
-      await cluster.close();
-    }
-  });
+// Each log store gets one of the two faults. `power-cut.long.test.ts` pairs them the other way round.
+test('the check fails for nodes that do not fsync', async () => {
+  const cluster = await startCluster(optionsWith({ logStore: 'wal', sync: false }));
+  try {
+    expect(await putsAnsweredTooEarly(cluster)).toHaveLength(puts);
+  } finally {
+    await cluster.close();
+  }
+});
 
-  test('the check fails for nodes that respond without waiting for their fsync', async () => {
-    const program = await programWith(answersBeforeFsync);
-    const cluster = await program.startCluster({ partitions: 1, settings });
-    try {
-      expect((await putsAnsweredTooEarly(cluster)).length).toBeGreaterThan(puts / 2);
-    } finally {
-      await cluster.close();
-      program.remove();
-    }
-  });
+test('the check fails for nodes that respond without waiting for their fsync', async () => {
+  const program = await programWith(answersBeforeFsync);
+  const cluster = await program.startCluster(optionsWith({ logStore: 'leveldb' }));
+  try {
+    expect((await putsAnsweredTooEarly(cluster)).length).toBeGreaterThan(puts / 2);
+  } finally {
+    await cluster.close();
+    program.remove();
+  }
 });
 
 /** Sends sequential writes to the leader of the only partition, with strace on all three nodes. */

@@ -6,7 +6,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { afterAll, beforeAll, beforeEach, describe, expect, test, vi } from 'vitest';
+import { afterAll, beforeAll, beforeEach, expect, test, vi } from 'vitest';
 import { FaultyDisks } from '../../../src/testing/chaos/disk.ts';
 import type { History } from '../../../src/testing/chaos/versions.ts';
 import { startCluster, type TestCluster } from '../../start-cluster.ts';
@@ -21,7 +21,7 @@ const acknowledgedMin = 600;
 /** A slow disk, so that writes are always waiting for a sync. */
 const syncDelayMs = 40;
 
-const partitions = 6;
+const partitions = 3;
 
 let directory: string;
 beforeAll(() => {
@@ -43,10 +43,10 @@ beforeEach((context) => {
   return undefined;
 });
 
-describe.each(logStores)('with the log in %s', (logStore) => {
-  const settings = { storage: { logStore } };
-
-  test('every acknowledged write survives a power cut of all nodes', async () => {
+test.each(logStores)(
+  'every acknowledged write survives a power cut of all nodes, with the log in %s',
+  async (logStore) => {
+    const settings = { storage: { logStore } };
     const cluster = await startCluster({ partitions, environment, settings });
     try {
       const { history, kept } = await writeAndCutPower(cluster);
@@ -56,20 +56,25 @@ describe.each(logStores)('with the log in %s', (logStore) => {
     } finally {
       await cluster.close();
     }
-  });
+  },
+);
 
-  test('the test finds the loss when nodes do not fsync', async () => {
-    await expectLoss(await startCluster({ partitions, environment, settings: { storage: { logStore, sync: false } } }));
-  });
+// Each log store gets one of the two faults. `fsync.long.test.ts` pairs them the other way round.
+test('the test finds the loss when nodes do not fsync', async () => {
+  await expectLoss(
+    await startCluster({ partitions, environment, settings: { storage: { logStore: 'leveldb', sync: false } } }),
+  );
+});
 
-  test('the test finds the loss when nodes respond before their fsync completes', async () => {
-    const program = await programWith(answersBeforeFsync);
-    try {
-      await expectLoss(await program.startCluster({ partitions, environment, settings }));
-    } finally {
-      program.remove();
-    }
-  });
+test('the test finds the loss when nodes respond before their fsync completes', async () => {
+  const program = await programWith(answersBeforeFsync);
+  try {
+    await expectLoss(
+      await program.startCluster({ partitions, environment, settings: { storage: { logStore: 'wal' } } }),
+    );
+  } finally {
+    program.remove();
+  }
 });
 
 async function expectLoss(cluster: TestCluster): Promise<void> {
@@ -110,7 +115,7 @@ async function nextWrite(load: Load): Promise<void> {
 async function writeAndCutPower(cluster: TestCluster): Promise<PowerCut> {
   const load = await startLoad({
     cluster,
-    writersPerPartition: 8,
+    writersPerPartition: 16,
     writesPerSecond: 100_000,
     readsPerSecond: 0,
     timeoutMs: 5000,
