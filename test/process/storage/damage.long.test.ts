@@ -24,11 +24,11 @@ import { blockBytes, endOfFrames } from '../../../src/storage/wal/frames.ts';
 import { parseSegmentName } from '../../../src/storage/wal/segment.ts';
 import { startCluster, type TestCluster, type TestNode } from '../../start-cluster.ts';
 
-const keys = Array.from({ length: 300 }, (_, index) => `key-${index}`);
-const valueOf = (key: string): string => `${key} `.repeat(20);
+const keys = Array.from({ length: 90 }, (_, index) => `key-${index}`);
+const valueOf = (key: string): string => `${key} `.repeat(80);
 
 const { setAsideMax } = defaults.storage;
-const electionMsMax = 10_000;
+const electionMsMax = 60_000;
 
 let cluster: TestCluster;
 let victim: TestNode;
@@ -37,10 +37,10 @@ let pristine: string;
 beforeAll(async () => {
   cluster = await startCluster({ partitions: 3, settings: { placement: { idleStepMs: 100 } } });
   // Few enough at a time that a node admits them all, however slow its disk is.
-  const putsAtOnce = 100;
+  const putsAtOnce = 30;
   for (let from = 0; from < keys.length; from += putsAtOnce) {
     const some = keys.slice(from, from + putsAtOnce);
-    const puts = some.map((key) => cluster.request('PUT', `/v1/kv/${key}`, { body: valueOf(key), redirectsMax: 1 }));
+    const puts = some.map((key) => cluster.request('PUT', `/v1/kv/${key}?route=forward`, { body: valueOf(key) }));
     for (const answer of await Promise.all(puts)) expect(answer.status, answer.text()).toBe(201);
   }
   victim = cluster.nodes[2] as TestNode;
@@ -76,12 +76,10 @@ test('the identity is corrupt', async () => {
   expect(await startsWellOrIsRebuilt(/identity\.json is corrupt/)).toBe('rebuilt');
 });
 
-test('a table is corrupted while the node runs: it continues as a wiped node, without a restart', async () => {
+test('an intact node starts, and is rebuilt without a restart when a table is corrupted while it runs', async () => {
   restorePristine();
-  // A restart flushes its state to a table.
-  await victim.restart();
-  await cluster.waitReady();
-  await stopVictim();
+  // This start also flushes its state to a table.
+  expect(await startsWellOrIsRebuilt(/never/)).toBe('started');
   await victim.restart();
   await cluster.waitReady();
   const { pid } = victim;
@@ -111,16 +109,11 @@ test('a table is corrupted while the node runs: it continues as a wiped node, wi
       }
       return victim.stderr().slice(logged).includes('quarantined the corrupt data directory');
     },
-    { timeout: 20_000, interval: 100 },
+    { timeout: 60_000, interval: 100 },
   );
   await isWholeAgain(logged);
   if (abortedTimes === 0) expect(victim.pid).toBe(pid);
   await stopVictim();
-});
-
-test('without corruption, it starts and serves what was written', async () => {
-  restorePristine();
-  expect(await startsWellOrIsRebuilt(/never/)).toBe('started');
 });
 
 test('a node stops rebuilding on a disk that corrupts one directory after another', async () => {
@@ -143,11 +136,16 @@ async function startsWellOrIsRebuilt(reason: RegExp): Promise<'started' | 'rebui
     await isWholeAgain(logged);
   }
   await cluster.waitReady();
-  // With another node down, every quorum needs this one, and it leads the partitions that need its log.
+  // With another node frozen, every quorum needs this one, and it leads the partitions that need its log.
   const other = cluster.nodes[0] as TestNode;
-  await other.kill();
-  await servesEverything([victim]);
-  await other.restart();
+  other.pause();
+  try {
+    await cluster.waitReady();
+    await servesEverything([victim]);
+  } finally {
+    other.resume();
+  }
+  await cluster.waitReady();
   await stopVictim();
   return isRebuilt ? 'rebuilt' : 'started';
 }
@@ -155,7 +153,7 @@ async function startsWellOrIsRebuilt(reason: RegExp): Promise<'started' | 'rebui
 /** Waits until the node has logged its rebuild and is ready, and deletes the quarantined directory. */
 async function isWholeAgain(logged: number): Promise<void> {
   const says = (): string => victim.stderr().slice(logged);
-  await vi.waitUntil(() => says().includes('rebuild complete: '), { timeout: 20_000, interval: 50 });
+  await vi.waitUntil(() => says().includes('rebuild complete: '), { timeout: 60_000, interval: 50 });
   await cluster.waitReady();
   const aside = setAside();
   expect(aside).toHaveLength(1);

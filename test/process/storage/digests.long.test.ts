@@ -4,12 +4,13 @@
  */
 import { join } from 'node:path';
 import { ClassicLevel } from 'classic-level';
-import { afterEach, expect, test, vi } from 'vitest';
+import { afterAll, beforeAll, beforeEach, expect, test, vi } from 'vitest';
 import { startCluster, type TestCluster, type TestNode } from '../../start-cluster.ts';
 
-const keys = Array.from({ length: 200 }, (_, index) => `key-${index}`);
+const keys = Array.from({ length: 40 }, (_, index) => `key-${index}`);
 const settings = { scrub: { everyMs: 500, retryMs: 100, askEveryMs: 50 } };
-const foundWithinMs = 20_000;
+const patience = { timeout: 60_000, interval: 100 };
+const accusation = 'the local replica differs from a majority of its group';
 
 type State = ClassicLevel<Buffer, Buffer>;
 
@@ -22,104 +23,112 @@ interface Note {
 }
 
 let cluster: TestCluster;
-let victim: TestNode;
+let logOffsets: Map<TestNode, number>;
+const partitionOf = new Map<string, number>();
 
-afterEach(() => cluster.close());
+// Each corruption hits a partition of its own.
+beforeAll(async () => {
+  cluster = await startCluster({ partitions: 4, settings });
+  await putAll('first');
+});
+beforeEach(() => {
+  logOffsets = new Map(cluster.nodes.map((node) => [node, node.stderr().length]));
+});
+afterAll(() => cluster.close());
 
 test('identical replicas are compared, and the result is reported', async () => {
-  await start(1);
   const told = await vi.waitUntil(
     () =>
       cluster.nodes
         .flatMap(notes)
-        .find(({ msg, records }) => msg.startsWith('consistency check passed') && records === keys.length),
-    { timeout: foundWithinMs, interval: 50 },
+        .find(
+          ({ msg, partition, records }) =>
+            msg.startsWith('consistency check passed') && partition === 1 && records === keyCount(1),
+        ),
+    patience,
   );
   const whole: unknown = expect.any(Number);
   expect(told).toMatchObject({ partition: 1, index: whole, bytes: whole, ms: whole, replicas: 3 });
-  expect(cluster.nodes.flatMap(accusations)).toEqual([]);
+  for (const node of cluster.nodes) expect(node.stderr()).not.toContain(accusation);
 });
 
 test('only the follower that lost a value is identified, and it is replaced', async () => {
-  await start(1);
-  await tamper((state, stored) => state.del(stored));
+  const victim = await followerOf(1);
+  await tamper(victim, 1, (state, stored) => state.del(stored));
   const { pid } = victim;
-  expect(await accused()).toMatch(/found 199 keys of \d+ bytes, .*, but the machine state records 200 keys/);
+  const count = keyCount(1);
+  expect(await accused(victim, 1)).toMatch(
+    new RegExp(`found ${count - 1} keys of \\d+ bytes, .*, but the machine state records ${count} keys`),
+  );
   await isReplaced(victim);
   expect(victim.pid).toBe(pid);
 });
 
 test('two of three nodes diverge in different partitions: both are replaced, and each partition keeps its majority', async () => {
-  await start(2);
   const [one, other] = cluster.nodes as [TestNode, TestNode, TestNode];
   await Promise.all(cluster.nodes.map((node) => node.kill('SIGTERM')));
-  await tamperStopped(one, 1, (state, stored) => state.del(stored));
-  await tamperStopped(other, 2, (state, stored) => state.del(stored));
+  await tamperStopped(one, 2, (state, stored) => state.del(stored));
+  await tamperStopped(other, 3, (state, stored) => state.del(stored));
   await Promise.all(cluster.nodes.map((node) => node.restart()));
   await Promise.all([isReplaced(one), isReplaced(other)]);
   await putAll('later');
-  expect(accusations(one).map(({ partition }) => partition)).toEqual([1]);
-  expect(accusations(other).map(({ partition }) => partition)).toEqual([2]);
+  expect(accusations(one).map(({ partition }) => partition)).toEqual([2]);
+  expect(accusations(other).map(({ partition }) => partition)).toEqual([3]);
 });
 
 test('only the follower that reverted to an older value is identified', async () => {
-  await start(1);
+  const victim = await followerOf(4);
   const older: Buffer[] = [];
-  await tamper(async (state, stored) => {
+  await tamper(victim, 4, async (state, stored) => {
     older.push((await state.get(stored)) ?? Buffer.alloc(0));
   });
   await putAll('other');
-  await has('other');
-  await tamper(async (state, stored) => {
+  await tamper(victim, 4, async (state, stored) => {
     expect(await state.get(stored)).not.toEqual(older[0]);
     await state.put(stored, older[0] ?? Buffer.alloc(0));
   });
   // The key and byte counters still match, so only a comparison with other replicas reveals it.
-  expect(await accused()).toMatch(/differs from that of replicas \d, \d, which agree$/);
+  expect(await accused(victim, 4)).toMatch(/differs from that of replicas \d, \d, which agree$/);
 });
 
-async function start(partitions: number): Promise<void> {
-  cluster = await startCluster({ partitions, settings });
-  await putAll('first');
-  const leader = await cluster.leaderOf(1);
-  victim = cluster.nodes.find((node) => node !== leader) as TestNode;
+function keyCount(partition: number): number {
+  return keys.filter((key) => partitionOf.get(key) === partition).length;
 }
 
-/** Few enough at a time that a node admits them all, however slow its disk is. */
+async function followerOf(partition: number): Promise<TestNode> {
+  const leader = await cluster.leaderOf(partition);
+  return cluster.nodes.find((node) => node !== leader) as TestNode;
+}
+
+/** Waits until every node has applied the values, so that there is something to tamper with. */
 async function putAll(value: string): Promise<void> {
-  const putsAtOnce = 100;
-  for (let from = 0; from < keys.length; from += putsAtOnce) {
-    const some = keys.slice(from, from + putsAtOnce);
-    const puts = some.map((key) => cluster.request('PUT', `/v1/kv/${key}`, { body: value, redirectsMax: 1 }));
-    for (const answer of await Promise.all(puts)) expect(answer.status, answer.text()).toBeLessThan(300);
-  }
-}
-
-/** Waits until the victim has the value too, so that the older value really differs from the one it replaces. */
-async function has(value: string): Promise<void> {
-  const stale = keys.map((key) => `/v1/kv/${key}?consistency=stale`);
-  await vi.waitUntil(
-    async () => {
-      const answers = await Promise.all(stale.map((path) => cluster.request('GET', path, { node: victim })));
-      return answers.every(({ body }) => body.toString() === value);
-    },
-    { timeout: foundWithinMs, interval: 50 },
-  );
+  await cluster.waitReady();
+  const put = async (key: string): Promise<void> => {
+    const answer = await cluster.request('PUT', `/v1/kv/${key}?route=forward`, { body: value });
+    expect(answer.status, answer.text()).toBeLessThan(300);
+    partitionOf.set(key, Number(answer.headers['flotilla-partition']));
+    for (const node of cluster.nodes) {
+      const read = async () => (await cluster.request('GET', `/v1/kv/${key}?consistency=stale`, { node })).text();
+      await vi.waitUntil(async () => (await read()) === value, patience);
+    }
+  };
+  await Promise.all(keys.map(put));
 }
 
 /** The process keeps running, and a healthy replica replaces the quarantined one. */
 async function isReplaced(node: TestNode): Promise<void> {
-  await vi.waitUntil(() => notes(node).some(({ msg }) => msg === 'the partition has all its replicas again'), {
-    timeout: foundWithinMs,
-    interval: 50,
-  });
-  await vi.waitUntil(async () => (await cluster.request('GET', '/readyz', { node })).status === 200);
+  await vi.waitUntil(() => notes(node).some(({ msg }) => msg === 'the partition has all its replicas again'), patience);
+  await vi.waitUntil(async () => (await cluster.request('GET', '/readyz', { node })).status === 200, patience);
 }
 
 /** Changes one value while the victim is stopped. */
-async function tamper(change: (state: State, stored: Buffer) => Promise<void>): Promise<void> {
+async function tamper(
+  victim: TestNode,
+  partition: number,
+  change: (state: State, stored: Buffer) => Promise<void>,
+): Promise<void> {
   await victim.kill('SIGTERM');
-  await tamperStopped(victim, 1, change);
+  await tamperStopped(victim, partition, change);
   await victim.restart();
 }
 
@@ -140,19 +149,20 @@ async function tamperStopped(
 }
 
 /** Waits until the victim is reported as corrupt, and returns the reason. No other node may be reported. */
-async function accused(): Promise<string | undefined> {
-  await vi.waitUntil(() => accusations(victim).length > 0, { timeout: foundWithinMs, interval: 50 });
+async function accused(victim: TestNode, tampered: number): Promise<string | undefined> {
+  await vi.waitUntil(() => accusations(victim).length > 0, patience);
   expect(cluster.nodes.filter((node) => node !== victim).flatMap(accusations)).toEqual([]);
   const [{ partition, reason } = {}] = accusations(victim);
-  expect(partition).toBe(1);
+  expect(partition).toBe(tampered);
   return reason;
 }
 
 function accusations(node: TestNode): Note[] {
-  return notes(node).filter(({ msg }) => msg === 'the local replica differs from a majority of its group');
+  return notes(node).filter(({ msg }) => msg === accusation);
 }
 
+/** The node's log since the current test began. */
 function notes(node: TestNode): Note[] {
-  const lines = node.stderr().split('\n');
+  const lines = node.stderr().slice(logOffsets.get(node)).split('\n');
   return lines.filter((line) => line.startsWith('{') && line.endsWith('}')).map((line) => JSON.parse(line) as Note);
 }

@@ -2,16 +2,10 @@
 import fs from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { expect, it, onTestFinished } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { FaultyDisks } from '../../../src/testing/chaos/disk.ts';
-import { startCluster, type ClusterOptions, type TestCluster, type TestNode } from '../../start-cluster.ts';
+import { startCluster, type TestCluster, type TestNode } from '../../start-cluster.ts';
 import { runNode } from '../../embedded/application.ts';
-
-async function started(options: ClusterOptions): Promise<TestCluster> {
-  const cluster = await startCluster({ partitions: 3, ...options });
-  onTestFinished(() => cluster.close());
-  return cluster;
-}
 
 async function expectExit(node: TestNode, cause: string): Promise<void> {
   await expect.poll(() => node.stderr()).toContain(cause);
@@ -19,49 +13,66 @@ async function expectExit(node: TestNode, cause: string): Promise<void> {
 }
 
 it.each(['wal', 'leveldb'] as const)('a node with the %s log store exits when its log is deleted', async (logStore) => {
-  const cluster = await started({ nodes: 1, settings: { storage: { logStore } } });
+  const cluster = await startCluster({ nodes: 1, partitions: 3, settings: { storage: { logStore } } });
+  onTestFinished(() => cluster.close());
   const [node] = cluster.nodes as [TestNode];
   const log = join(node.dataDir, 'log');
   for (const name of fs.readdirSync(log)) if (/\.(wal|log)$/.test(name)) fs.rmSync(join(log, name));
   await expectExit(node, 'was deleted, moved or unmounted');
 });
 
-it('a member whose directory is moved away exits, writes nothing in its place, and returns with it', async () => {
-  const cluster = await started({ nodes: 3 });
-  const node = await cluster.mostLeading();
-  fs.renameSync(node.dataDir, `${node.dataDir}.moved`);
-  fs.mkdirSync(node.dataDir);
-  await expectExit(node, `${node.dataDir} was `);
-  expect(fs.readdirSync(node.dataDir)).toEqual([]);
-  fs.renameSync(`${node.dataDir}.moved`, node.dataDir);
-  await node.restart();
-  await cluster.waitReady();
-  expect(node.stderr()).not.toContain('quarantined');
-});
+describe('among three nodes', () => {
+  let directory: string;
+  let disks: FaultyDisks | string;
+  let cluster: TestCluster;
 
-it('/readyz and doctor name a disk that hangs, until it responds again', async ({ skip }) => {
-  // LD_PRELOAD cannot name a path with a space.
-  const directory = fs.mkdtempSync(join(tmpdir(), 'flotilla-disks-'));
-  onTestFinished(() => fs.rmSync(directory, { recursive: true }));
-  const disks = FaultyDisks.prepare(directory);
-  if (typeof disks === 'string') return skip(disks);
-  const cluster = await started({ nodes: 3, environment: (nodeId) => disks.environment(nodeId) });
-  const [healthy, node] = cluster.nodes as [TestNode, TestNode];
-  const statusOf = async (path: string, asked: TestNode): Promise<number> =>
-    (await cluster.request('GET', path, { node: asked })).status;
-  disks.set(node.nodeId, { stalled: true });
-  await cluster.request('PUT', '/v1/kv/key', { node: healthy, body: 'value' });
-  await expect
-    .poll(async () => (await fetch(`${node.url}/readyz`)).json())
-    .toMatchObject({
-      status: 'not_ready',
-      reasons: expect.arrayContaining([expect.stringContaining(`the disk of ${node.dataDir}`)]) as unknown,
-      diskStalledMs: expect.any(Number) as unknown,
+  beforeAll(async () => {
+    // LD_PRELOAD cannot name a path with a space.
+    directory = fs.mkdtempSync(join(tmpdir(), 'flotilla-disks-'));
+    disks = FaultyDisks.prepare(directory);
+    cluster = await startCluster({
+      partitions: 3,
+      environment: (nodeId) => (typeof disks === 'string' ? {} : disks.environment(nodeId)),
     });
-  expect([await statusOf('/readyz', node), await statusOf('/livez', node)]).toEqual([503, 200]);
-  await expect.poll(() => statusOf('/readyz', healthy)).toBe(200);
-  const doctor = await runNode(['dist/flotilla.js', 'doctor', '--server', healthy.url]).exited;
-  expect(doctor.stdout).toMatch(new RegExp(`^FAIL +disk +${node.nodeId}: the disk has not responded for \\d+ s`, 'm'));
-  disks.set(node.nodeId, {});
-  await expect.poll(() => statusOf('/readyz', node)).toBe(200);
+  });
+  afterAll(async () => {
+    await cluster.close();
+    fs.rmSync(directory, { recursive: true });
+  });
+
+  it('a member whose directory is moved away exits, writes nothing in its place, and returns with it', async () => {
+    const node = await cluster.mostLeading();
+    fs.renameSync(node.dataDir, `${node.dataDir}.moved`);
+    fs.mkdirSync(node.dataDir);
+    await expectExit(node, `${node.dataDir} was `);
+    expect(fs.readdirSync(node.dataDir)).toEqual([]);
+    fs.renameSync(`${node.dataDir}.moved`, node.dataDir);
+    await node.restart();
+    await cluster.waitReady();
+    expect(node.stderr()).not.toContain('quarantined');
+  });
+
+  it('/readyz and doctor name a disk that hangs, until it responds again', async ({ skip }) => {
+    if (typeof disks === 'string') return skip(disks);
+    const [healthy, node] = cluster.nodes as [TestNode, TestNode];
+    const statusOf = async (path: string, asked: TestNode): Promise<number> =>
+      (await cluster.request('GET', path, { node: asked })).status;
+    disks.set(node.nodeId, { stalled: true });
+    await cluster.request('PUT', '/v1/kv/key', { node: healthy, body: 'value' });
+    await expect
+      .poll(async () => (await fetch(`${node.url}/readyz`)).json())
+      .toMatchObject({
+        status: 'not_ready',
+        reasons: expect.arrayContaining([expect.stringContaining(`the disk of ${node.dataDir}`)]) as unknown,
+        diskStalledMs: expect.any(Number) as unknown,
+      });
+    expect([await statusOf('/readyz', node), await statusOf('/livez', node)]).toEqual([503, 200]);
+    await expect.poll(() => statusOf('/readyz', healthy)).toBe(200);
+    const doctor = await runNode(['dist/flotilla.js', 'doctor', '--server', healthy.url]).exited;
+    expect(doctor.stdout).toMatch(
+      new RegExp(`^FAIL +disk +${node.nodeId}: the disk has not responded for \\d+ s`, 'm'),
+    );
+    disks.set(node.nodeId, {});
+    await expect.poll(() => statusOf('/readyz', node)).toBe(200);
+  });
 });
