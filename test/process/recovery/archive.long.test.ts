@@ -22,7 +22,7 @@ import { savePoint } from '../../../src/archive/read/save-point.ts';
 import { collection } from '../../../src/client/collections/collection.ts';
 import { connect, FlotillaError, type Store } from '../../../src/client/connect.ts';
 import { queue } from '../../../src/client/queue/queue.ts';
-import { startCluster, type ClusterOptions } from '../../start-cluster.ts';
+import { startCluster, type ClusterOptions, type TestCluster } from '../../start-cluster.ts';
 import { scratchDirectory, stateOf, type State } from '../../archive/fake-cluster.ts';
 import { run, start, type Running, type StartOptions } from '../../cli/program.ts';
 import { bucket, hasS3Server, S3Server } from '../support/s3-server.ts';
@@ -73,6 +73,7 @@ function startShop(store: Store) {
   });
   const jobs = queue(store, 'ship');
   let isStopped = false;
+  let pause: Promise<void> | undefined;
   const sell = async (id: string, from: number): Promise<void> => {
     await store.transaction(async (tx) => {
       tx.increment(`bank/${from}`, { by: -1 });
@@ -85,6 +86,7 @@ function startShop(store: Store) {
     Promise.all(
       ['a', 'b', 'c'].map(async (name) => {
         for (let count = 0; !isStopped; count += 1) {
+          await pause;
           await sell(`${name}${count}`, count % accounts).catch((error: unknown) =>
             expect(error).toBeInstanceOf(FlotillaError),
           );
@@ -92,9 +94,12 @@ function startShop(store: Store) {
       }),
     ),
   );
-  return () => {
-    isStopped = true;
-    return sellers;
+  return {
+    pauseDuring: (task: Promise<void>) => (pause = task),
+    stop: () => {
+      isStopped = true;
+      return sellers;
+    },
   };
 }
 
@@ -126,27 +131,28 @@ describe.skipIf(!hasS3Server)('in S3', () => {
       const { cluster, server, store } = await openCluster({ partitions: 4 });
       const archive = `s3://${bucket}/shop/eu`;
       const restart = (): Running => follow([archive, '--every', '200ms', '--server', server]);
-      const stopShop = startShop(store);
+      const shop = startShop(store);
       let follower = restart();
       await untilStored(follower, 3);
       for (const node of [await cluster.mostLeading(), cluster.nodes[1]!]) {
         await node.kill();
         await untilStored(follower, 3);
         follower.child.kill('SIGKILL');
-        await node.restart();
+        // No point is taken while the command is down.
+        await shop.pauseDuring(node.restart());
         follower = restart();
         await untilStored(follower, 3);
       }
       await s3.kill();
       await expect.poll(() => follower.stderr(), patience).toContain(`s3://${bucket}/shop/eu/`);
       await store.set('during-outage', 'written');
-      await s3.start();
+      await shop.pauseDuring(s3.start());
       await untilStored(follower, 3);
       const basing = untilStored(follower, 1, 'base');
       await store.cluster.splitPartition(1);
       await basing;
       await untilStored(follower, 3);
-      await stopShop();
+      await shop.stop();
       follower.child.kill('SIGTERM');
       expect(await follower.finished).toMatchObject({
         code: 0,
@@ -249,9 +255,18 @@ describe('in a directory', () => {
     await followBackup(store, join(archive, readdirSync(archive)[0]!)).close();
     expect(await stateAt(archive)).toMatchObject({ k: 'w' });
   });
+});
+
+describe('from one node to a directory', () => {
+  let cluster: TestCluster;
+  let server: string;
+  beforeAll(async () => {
+    cluster = await startCluster({ nodes: 1, partitions: 1, settings: { backup: { bytesPerSecondMax: 2 ** 20 } } });
+    server = cluster.nodes[0]!.url;
+  });
+  afterAll(() => cluster.close());
 
   test('the command fails if it cannot store its last point', async () => {
-    const { server } = await openCluster({ nodes: 1, partitions: 1 });
     const archive = join(scratchDirectory(), 'backups');
     const follower = follow([archive, '--every', '200ms', '--server', server]);
     await untilStored(follower, 1, 'base');
@@ -265,22 +280,7 @@ describe('in a directory', () => {
     expect(follower.stderr()).not.toContain('stopped at the point');
   });
 
-  test('the command ends at once for a wrong address, but outlasts a cluster that fails during its first base', async () => {
-    const settings = { backup: { bytesPerSecondMax: 2 ** 20 } };
-    const { cluster, server, store } = await openCluster({ nodes: 1, partitions: 1, settings });
-    for (let count = 0; count < 4; count += 1) await store.set(`large/${count}`, randomBytes(1_000_000));
-    const archive = scratchDirectory();
-    const follower = follow([archive, '--server', server]);
-    await expect.poll(() => readdirSync(archive), patience).toHaveLength(1);
-    await cluster.nodes[0]!.kill();
-    expect((await follow([archive, '--server', server]).finished).code).toBe(5);
-    await expect.poll(() => follower.stderr(), patience).toContain('No node can be reached');
-    await cluster.nodes[0]!.restart();
-    await expect.poll(() => follower.stderr(), patience).toContain('resumed with the point');
-  });
-
   test('the command ends when another cluster has the address', async () => {
-    const { cluster, server } = await openCluster({ nodes: 1, partitions: 1 });
     const follower = follow([scratchDirectory(), '--every', '200ms', '--server', server]);
     await untilStored(follower, 1, 'base');
     const [node] = cluster.nodes;
@@ -293,5 +293,18 @@ describe('in a directory', () => {
       code: 1,
       stderr: expect.stringContaining('Another cluster has taken over') as string,
     });
+  });
+
+  test('the command ends at once for a wrong address, but outlasts a cluster that fails during its first base', async () => {
+    await using store = connect(server, { timeoutMs: 30_000 });
+    for (let count = 0; count < 4; count += 1) await store.set(`large/${count}`, randomBytes(1_000_000));
+    const archive = scratchDirectory();
+    const follower = follow([archive, '--server', server]);
+    await expect.poll(() => readdirSync(archive), patience).toHaveLength(1);
+    await cluster.nodes[0]!.kill();
+    expect((await follow([archive, '--server', server]).finished).code).toBe(5);
+    await expect.poll(() => follower.stderr(), patience).toContain('No node can be reached');
+    await cluster.nodes[0]!.restart();
+    await expect.poll(() => follower.stderr(), patience).toContain('resumed with the point');
   });
 });

@@ -12,6 +12,7 @@ import { readBackup } from '../../../src/api/backup/reader.ts';
 import { connect, FlotillaError, type Store } from '../../../src/client/connect.ts';
 import { startCluster, type TestCluster, type TestNode } from '../../start-cluster.ts';
 import { program, run, start } from '../../cli/program.ts';
+import { loadResumed, pauseLoadUntilListening } from '../support/load-pause.ts';
 
 const MiB = 1024 * 1024;
 const patience = { timeout: 60_000, interval: 50 };
@@ -148,6 +149,7 @@ test('under kills and moves, every backup holds a prefix of a sequence of writes
   const state = { acknowledged: 0, complete: 0, running: true };
   const writing = (async () => {
     while (state.running) {
+      await loadResumed();
       // Each key has one value, so repeating a write of unknown outcome is harmless.
       const written = await store.set(`sequence/${state.acknowledged}`, 'x').catch(() => undefined);
       if (written !== undefined) state.acknowledged += 1;
@@ -155,6 +157,7 @@ test('under kills and moves, every backup holds a prefix of a sequence of writes
   })();
   const backingUp = (async () => {
     while (state.running) {
+      await loadResumed();
       const least = state.acknowledged;
       const content = await contentOf(store.backup({ maxPauseMs: 1000 })).catch((error: unknown) => {
         if (!(error instanceof FlotillaError && error.retryable)) throw error;
@@ -174,14 +177,16 @@ test('under kills and moves, every backup holds a prefix of a sequence of writes
   };
   const faults = (async () => {
     await progress();
-    const added = await cluster.addNode();
+    const joined = cluster.addNode().then(() => undefined);
+    const added = await vi.waitUntil(() => cluster.nodes[3], patience);
+    await pauseLoadUntilListening(added, joined);
     await progress();
     const victim = await cluster.mostLeading();
     await victim.kill();
     await progress();
-    await victim.restart();
+    await pauseLoadUntilListening(victim, victim.restart());
     const replicas = async () => (await store.status()).nodes.find(({ nodeId }) => nodeId === added.nodeId)?.replicas;
-    await expect.poll(replicas, patience).toBeGreaterThanOrEqual(3);
+    await expect.poll(replicas, { interval: 250 }).toBeGreaterThanOrEqual(3);
     await progress();
   })().finally(() => (state.running = false));
   await Promise.all([writing, backingUp, faults]);

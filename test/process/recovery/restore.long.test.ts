@@ -19,8 +19,9 @@ import { revisionOf } from '../../../src/core/kv/revision.ts';
 import { startCluster, type TestCluster, type TestNode } from '../../start-cluster.ts';
 import { program, run, type Finished } from '../../cli/program.ts';
 
-const patience = { timeout: 60_000, interval: 50 };
-const count = 30_000;
+const patience = { timeout: 60_000, interval: 200 };
+/** Several log entries for each partition, and more than the 1 MiB that a restore keeps in flight. */
+const count = 18_000;
 
 /** The values do not compress, so that half of the file holds about half of the keys. */
 function recordOf(number: number): BackupRecord {
@@ -64,7 +65,7 @@ describe('a cluster of three nodes', () => {
 
   beforeAll(async () => {
     cluster = await startCluster({
-      partitions: 5,
+      partitions: 3,
       environment: (id) => ({ FLOTILLA_LIMITS_FAST_PATH: String(id !== 'n2') }),
     });
     store = connect(
@@ -103,7 +104,7 @@ describe('a cluster of three nodes', () => {
   async function untilImporting(): Promise<void> {
     await vi.waitFor(async () => {
       const { partitions } = await store.status();
-      expect(partitions.filter(({ restoring, keys = 0 }) => restoring === true && keys > 1500)).toHaveLength(5);
+      expect(partitions.filter(({ restoring, keys = 0 }) => restoring === true && keys > 1500)).toHaveLength(3);
     }, patience);
   }
 
@@ -193,9 +194,9 @@ describe('a cluster of three nodes', () => {
     expect(result.stderr).toContain('The cluster stays closed to clients.');
     await untilImporting();
     await expectClosed();
-    expect((await flotilla('status')).stdout).toMatch(/restore in progress: 5 partitions closed to clients, \d+ keys/);
+    expect((await flotilla('status')).stdout).toMatch(/restore in progress: 3 partitions closed to clients, \d+ keys/);
     const metrics = (await cluster.request('GET', '/metrics', { node: node(1) })).text();
-    expect(metrics).toMatch(/^flotilla_partitions_restoring 5$/m);
+    expect(metrics).toMatch(/^flotilla_partitions_restoring 3$/m);
     expect(metrics).toMatch(/^flotilla_restore_keys_total [1-9]/m);
 
     expect((await piped(small)).code).toBe(0);

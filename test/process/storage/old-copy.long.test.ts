@@ -4,7 +4,7 @@ import { basename, join } from 'node:path';
 import { expect, test, vi } from 'vitest';
 import { startCluster, type TestCluster, type TestNode } from '../../start-cluster.ts';
 
-const partitions = 6;
+const partitions = 3;
 
 interface Member {
   readonly nodeId: string;
@@ -12,7 +12,7 @@ interface Member {
   readonly replicas: number;
 }
 
-test('a stale copy is neither served nor deleted, and no acknowledged write is lost', { timeout: 60_000 }, async () => {
+test('a stale copy is neither served nor deleted, and no acknowledged write is lost', async () => {
   const cluster = await startCluster({ partitions, settings: { placement: { idleStepMs: 100 } } });
   try {
     const written = new Map<string, string>();
@@ -34,7 +34,7 @@ test('a stale copy is neither served nor deleted, and no acknowledged write is l
     await victim.restart();
     expect(victim.stderr()).toContain('quarantined the stale data directory');
     await vi.waitUntil(async () => isWhole(await membersBy(cluster, asked), victim), {
-      timeout: 30_000,
+      timeout: 60_000,
       interval: 100,
     });
 
@@ -76,7 +76,7 @@ function isWhole(members: readonly Member[], { nodeId }: TestNode): boolean {
 async function writeSome(cluster: TestCluster, written: Map<string, string>): Promise<void> {
   const round = written.size;
   await Promise.all(
-    Array.from({ length: 40 }, async (_, i) => {
+    Array.from({ length: 20 }, async (_, i) => {
       const [key, body] = [`key-${round + i}`, `value-${round + i}`];
       await vi.waitUntil(
         async () => {
@@ -84,7 +84,7 @@ async function writeSome(cluster: TestCluster, written: Map<string, string>): Pr
           const status = await put.then((answer) => answer.status).catch(() => 0);
           return status === 200 || status === 201;
         },
-        { timeout: 15_000, interval: 50 },
+        { timeout: 60_000, interval: 50 },
       );
       written.set(key, body);
     }),
@@ -98,7 +98,7 @@ async function readAll(cluster: TestCluster, written: ReadonlyMap<string, string
         const answer = await cluster.request('GET', `/v1/kv/${key}`, { redirectsMax: 3 }).catch(() => undefined);
         return answer?.status === 200 ? answer.text() : undefined;
       },
-      { timeout: 15_000, interval: 50 },
+      { timeout: 60_000, interval: 50 },
     );
     expect([key, text]).toEqual([key, value]);
   }

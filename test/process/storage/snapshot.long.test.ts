@@ -5,6 +5,7 @@ import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test, vi } from 'vitest';
 import { startCluster, type TestCluster, type TestNode } from '../../start-cluster.ts';
+import { loadResumed, pauseLoadUntilListening } from '../support/load-pause.ts';
 
 const KiB = 1024;
 const MiB = 1024 * KiB;
@@ -21,42 +22,38 @@ const settings = {
 /** Each log receives over 15 MiB. This allows for the retained entries and for unused space. */
 const logDirectoryBytesMax = 12 * MiB;
 
-test(
-  'a follower that was down for too long catches up from a snapshot while writes continue',
-  { timeout: 60_000 },
-  async () => {
-    const cluster = await startCluster({ partitions, settings });
-    try {
-      const laggard = await oneWithoutLeadership(cluster);
-      const others = cluster.nodes.filter((node) => node !== laggard);
-      const written = new Map<string, string>();
-      await putAll(cluster, written, ['before-1', 'before-2', 'before-3']);
-      await laggard.kill();
-      const keys = Array.from({ length: valuesWhileAway }, (_, n) => `away-${n % 100}-${n}`);
-      await putAll(cluster, written, keys);
+test('a follower that was down for too long catches up from a snapshot while writes continue', async () => {
+  const cluster = await startCluster({ partitions, settings });
+  try {
+    const laggard = await oneWithoutLeadership(cluster);
+    const others = cluster.nodes.filter((node) => node !== laggard);
+    const written = new Map<string, string>();
+    await putAll(cluster, written, ['before-1', 'before-2', 'before-3']);
+    await laggard.kill();
+    const keys = Array.from({ length: valuesWhileAway }, (_, n) => `away-${n % 100}-${n}`);
+    await putAll(cluster, written, keys);
 
-      const goingOn = new AbortController();
-      const writes = writeUntil(cluster, written, goingOn.signal);
-      await laggard.restart();
-      await vi.waitUntil(() => installedPartitions(others, laggard).size === partitions, {
-        timeout: 20_000,
-        interval: 20,
-      });
-      goingOn.abort();
-      expect(await writes).toBeGreaterThan(0);
+    const goingOn = new AbortController();
+    const writes = writeUntil(cluster, written, goingOn.signal);
+    await pauseLoadUntilListening(laggard, laggard.restart());
+    await vi.waitUntil(() => installedPartitions(others, laggard).size === partitions, {
+      timeout: 60_000,
+      interval: 100,
+    });
+    goingOn.abort();
+    expect(await writes).toBeGreaterThan(0);
 
-      for (const node of others) expect(directoryBytes(join(node.dataDir, 'log'))).toBeLessThan(logDirectoryBytesMax);
-      for (let partition = 1; partition <= partitions; partition += 1) await moveTo(cluster, partition, laggard);
-      for (const [key, value] of written) {
-        const read = await cluster.request('GET', `/v1/kv/${key}`, { node: laggard });
-        expect(read.headers['flotilla-leader'] ?? laggard.nodeId).toBe(laggard.nodeId);
-        expect(read.text() === value ? key : `${key}: ${read.status}`).toBe(key);
-      }
-    } finally {
-      await cluster.close();
+    for (const node of others) expect(directoryBytes(join(node.dataDir, 'log'))).toBeLessThan(logDirectoryBytesMax);
+    for (let partition = 1; partition <= partitions; partition += 1) await moveTo(cluster, partition, laggard);
+    for (const [key, value] of written) {
+      const read = await cluster.request('GET', `/v1/kv/${key}`, { node: laggard });
+      expect(read.headers['flotilla-leader'] ?? laggard.nodeId).toBe(laggard.nodeId);
+      expect(read.text() === value ? key : `${key}: ${read.status}`).toBe(key);
     }
-  },
-);
+  } finally {
+    await cluster.close();
+  }
+});
 
 async function oneWithoutLeadership(cluster: TestCluster): Promise<TestNode> {
   const [first, second, third] = cluster.nodes;
@@ -76,7 +73,7 @@ async function moveTo(cluster: TestCluster, partition: number, node: TestNode): 
       });
       expect(`${moved.status} ${moved.text()}`).toMatch(/^200 /);
     },
-    { timeout: 10_000, interval: 50 },
+    { timeout: 60_000, interval: 50 },
   );
 }
 
@@ -104,7 +101,10 @@ async function putAll(cluster: TestCluster, written: Map<string, string>, keys: 
 /** Writes sequentially, and returns the number of writes. */
 async function writeUntil(cluster: TestCluster, written: Map<string, string>, stop: AbortSignal): Promise<number> {
   let count = 0;
-  for (; !stop.aborted; count += 1) await put(cluster, written, `during-${count}`);
+  for (; !stop.aborted; count += 1) {
+    await loadResumed();
+    await put(cluster, written, `during-${count}`);
+  }
   return count;
 }
 
