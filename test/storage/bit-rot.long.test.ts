@@ -18,7 +18,6 @@ import { openFiles, openManyTables, type ManyTables } from './many-tables.ts';
 import { skipWithout } from '../system.ts';
 
 const corrupt = /table file \d+\.ldb is corrupt/;
-const patiently = { timeout: 10_000 };
 const keyOf = (number: number): Buffer => Buffer.from(`key ${String(number).padStart(4, '0')} <${number}>`);
 const [first, last] = [Buffer.from('a'), Buffer.from('z')];
 const numbers = [...Array(400).keys()];
@@ -121,7 +120,7 @@ function corruptionTests({ isMapped }: { readonly isMapped: boolean }): void {
       expect(database.get(keyOf(7))).toBeDefined();
       expect(await scan({ limit: 20 })).toHaveLength(20);
       expect(() => database.get(keyOf(200))).toThrow(corrupt);
-      await expect.poll(() => failures, patiently).toHaveLength(1);
+      await expect.poll(() => failures).toHaveLength(1);
     });
 
     test.each<[string, Partial<ScanRange>]>([
@@ -220,7 +219,7 @@ function corruptionTests({ isMapped }: { readonly isMapped: boolean }): void {
 
     test('is reported without any read, and again at every open', async () => {
       await compactAway(await corruptTable());
-      await expect.poll(() => String(failures), patiently).toMatch(corrupt);
+      await expect.poll(() => String(failures)).toMatch(corrupt);
       await expect(reopen()).rejects.toThrow(corrupt);
       await expect(open()).rejects.toThrow(corrupt);
     });
@@ -254,8 +253,8 @@ function corruptionTests({ isMapped }: { readonly isMapped: boolean }): void {
       rotIntoDeletion(directory, '<200>');
       // The fourth level-0 table triggers the compaction.
       await open();
-      await expect.poll(() => String(failures), patiently).toMatch(corrupt);
-      await expect.poll(() => fs.existsSync(table), patiently).toBe(false);
+      await expect.poll(() => String(failures)).toMatch(corrupt);
+      await expect.poll(() => fs.existsSync(table)).toBe(false);
       await expect(reopen()).rejects.toThrow(corrupt);
     });
 
@@ -264,7 +263,7 @@ function corruptionTests({ isMapped }: { readonly isMapped: boolean }): void {
       await database.compactRange(first, last);
       await write([1]);
       await compactAway(rotIntoDeletion(directory, '<200>'));
-      await expect.poll(() => String(failures), patiently).toMatch(corrupt);
+      await expect.poll(() => String(failures)).toMatch(corrupt);
     });
 
     test('is reported on a file system without hard links', async () => {
@@ -272,7 +271,7 @@ function corruptionTests({ isMapped }: { readonly isMapped: boolean }): void {
         throw Object.assign(new Error('operation not permitted'), { code: 'EPERM' });
       });
       await compactAway(await corruptTable());
-      await expect.poll(() => String(failures), patiently).toMatch(corrupt);
+      await expect.poll(() => String(failures)).toMatch(corrupt);
     });
   });
 
@@ -297,7 +296,7 @@ function corruptionTests({ isMapped }: { readonly isMapped: boolean }): void {
     const compaction = compactAway(table);
     const files = readLiveFiles(directory);
     await compaction;
-    await expect.poll(links, patiently).toEqual(live());
+    await expect.poll(links).toEqual(live());
     await database.close();
     expect(fs.readdirSync(directory)).not.toContain('links');
 

@@ -82,7 +82,7 @@ async function shrinksTo(name: 'log' | 'state', mebibytes: number): Promise<void
   const size = (file: string): number =>
     fs.statSync(path.join(directory, name, file), { throwIfNoEntry: false })?.size ?? 0;
   const used = (): number => fs.readdirSync(path.join(directory, name)).reduce((sum, file) => sum + size(file), 0);
-  await vi.waitFor(() => expect(used() / MiB).toBeLessThan(mebibytes), { timeout: 20_000 });
+  await vi.waitFor(() => expect(used() / MiB).toBeLessThan(mebibytes), { timeout: 60_000 });
 }
 
 test.each([

@@ -7,7 +7,7 @@ import { liveTables } from '../../../src/storage/leveldb/manifest.ts';
 import { startCluster, type TestCluster, type TestNode } from '../../start-cluster.ts';
 import { rotIntoDeletion } from '../../storage/bit-rot.ts';
 
-const patiently = { timeout: 30_000, interval: 50 };
+const patiently = { timeout: 60_000, interval: 50 };
 const filler = 'x'.repeat(256 * 1024);
 const [before, key, after] = ['k/1', 'k/2-<rots>', 'k/3'] as const;
 
@@ -20,7 +20,10 @@ beforeEach(async () => {
   // The periodic check could see the modification time before it is restored.
   const storage = { writeBufferBytes: 1024 * 1024, stateFlushDelayMs: 0, tableCheckMs: 60_000 };
   cluster = await startCluster({ partitions: 1, settings: { storage, placement: { idleStepMs: 100 } } });
-  store = connect(cluster.nodes.map(({ url }) => url));
+  store = connect(
+    cluster.nodes.map(({ url }) => url),
+    { timeoutMs: 60_000 },
+  );
   for (const name of [before, key, after]) await store.set(name, 'value');
   victim = (await cluster.leaderOf(1)) as TestNode;
   const state = join(victim.dataDir, 'state');

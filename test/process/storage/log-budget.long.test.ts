@@ -27,7 +27,7 @@ test('256 partitions retain no more log than 64 may', async () => {
     return fs.readdirSync(log).reduce((sum, name) => sum + sizeOf(name), 0);
   };
   // Of the 16 MiB written, 4 are retained. The files may hold as much garbage again, and a few spare segments.
-  await expect.poll(logBytes, { timeout: 30_000 }).toBeLessThan(11 * MiB);
+  await expect.poll(logBytes).toBeLessThan(11 * MiB);
   await node.restart();
   expect((await cluster.request('GET', '/v1/kv/0-0')).text()).toBe(body);
 });

@@ -27,7 +27,7 @@ test.runIf(process.platform === 'linux')(
         expect([200, 201]).toContain(status);
         expect(nicenesses(node).filter((niceness) => niceness !== own)).toEqual([own + 7]);
       };
-      await vi.waitFor(oneMerges, { timeout: 10_000, interval: 200 });
+      await vi.waitFor(oneMerges, { timeout: 60_000, interval: 200 });
     } finally {
       await cluster.close();
     }

@@ -6,7 +6,7 @@ import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, wr
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
-import type { startCluster } from '../../../src/testing/cluster.ts';
+import { startTimeoutMs, type ClusterOptions, type startCluster } from '../../start-cluster.ts';
 
 const root = fileURLToPath(new URL('../../..', import.meta.url));
 
@@ -44,7 +44,8 @@ export async function programWith(fault: Fault): Promise<PatchedProgram> {
   const testing = pathToFileURL(join(directory, 'dist/testing/cluster.js')).href;
   const module = (await import(/* @vite-ignore */ testing)) as { readonly startCluster: typeof startCluster };
   return {
-    startCluster: module.startCluster,
+    startCluster: ((options?: ClusterOptions) =>
+      module.startCluster({ timeoutMs: startTimeoutMs, ...options })) as typeof startCluster,
     remove: () => rmSync(directory, { recursive: true, force: true }),
   };
 }

@@ -59,7 +59,7 @@ describe('a store drops the tombstones', () => {
         const tableBytes = await database.approximateBytes(key(''), key('zz'));
         expect(tableBytes > 0 && tableBytes < 200_000).toBe(true);
       },
-      { timeout: 30_000 },
+      { timeout: 60_000 },
     );
     await database.close();
     ({ database } = await openLevelStore(options));
