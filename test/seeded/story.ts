@@ -1,5 +1,6 @@
+import { sep } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { vi } from 'vitest';
+import { vi, type WorkerGlobalState } from 'vitest';
 import { mutants, type SeededBug } from '../../src/testing/sim/mutants/mutants.ts';
 import { isCrash, moduleUrl, patchModules } from '../../src/testing/sim/mutants/patch.ts';
 import type { Violation } from '../../src/testing/sim/violation.ts';
@@ -15,22 +16,49 @@ export interface Story {
   readonly planted: unknown;
 }
 
-/** Loads a module and all its imports again, this time with the bug's patch applied. */
+/** Loads a module again, this time with the bug's patch applied. */
 export async function importWithBug<Module>(bug: SeededBug, load: () => Promise<Module>): Promise<Module> {
+  await load();
   const patched = [...patchModules(mutants[bug])].map(([file, text]) => ({
     path: fileURLToPath(moduleUrl(file)),
     text,
   }));
+  const restore = unloadWithImporters(patched.map(({ path }) => path));
   for (const { path, text } of patched) {
     // The plugin in config/vitest.config.ts serves the text in place of the file.
     vi.doMock(path, () => import(`${path}?patched=${Buffer.from(text).toString('base64url')}`));
   }
-  vi.resetModules();
   try {
     return await load();
   } finally {
     for (const { path } of patched) vi.doUnmock(path);
+    restore();
   }
+}
+
+/**
+ * Like `vi.resetModules`, but only for these files and their direct and indirect importers. The hundreds of other
+ * modules keep their compiled code. Returns a function that puts the original modules back.
+ */
+function unloadWithImporters(paths: readonly string[]): () => void {
+  const { evaluatedModules } = Reflect.get(globalThis, '__vitest_worker__') as WorkerGlobalState;
+  const files = new Set(paths.map((path) => path.replaceAll(sep, '/')));
+  const modules = new Set([...evaluatedModules.idToModuleMap.values()].filter(({ file }) => files.has(file)));
+  // The loop also visits the modules that it adds.
+  for (const { importers } of modules) {
+    for (const id of importers) {
+      const importer = evaluatedModules.getModuleById(id);
+      if (importer !== undefined) modules.add(importer);
+    }
+  }
+  const originals = [...modules].map((module) => {
+    const { promise, exports, evaluated, meta } = module;
+    return { module, state: { promise, exports, evaluated, meta } };
+  });
+  for (const module of modules) Object.assign(module, { promise: undefined, exports: undefined, evaluated: false });
+  return () => {
+    for (const { module, state } of originals) Object.assign(module, state);
+  };
 }
 
 /** The result of `run`, or the message of its error. An error that only shows a broken patch is thrown. */
