@@ -1,5 +1,5 @@
 /** Session records stay bounded, records of any size reach a new replica, and a failing transfer is reported. */
-import { describe, expect, test, vi } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { positionKey, sessionId, sessionKey } from '../../../src/api/session-keys.ts';
 import type { KvOutcome } from '../../../src/cluster/routing/requests.ts';
 import { encodeCommand } from '../../../src/core/kv/command.ts';
@@ -92,6 +92,7 @@ describe('a new replica', () => {
   test('whose transfer keeps failing shows the cause in the operations', async () => {
     const { nodes, node, done, rebuild } = await start();
     const staging = vi.spyOn(StagingArea.prototype, 'begin').mockRejectedValue(new Error('bad sector'));
+    onTestFinished(() => staging.mockRestore());
     await rebuild();
     await nodes.run(15_000);
     const admin = node.admin()!;

@@ -8,7 +8,6 @@ import type { Replica } from '../../../src/cluster/replica/replica.ts';
 import { DigestChecker } from '../../../src/testing/sim/checkers/digest-checker.ts';
 import { SimDisk } from '../../../src/testing/sim/world/disk.ts';
 import { Network } from '../../../src/testing/sim/world/network.ts';
-import { smallCacheConfig } from '../../../src/testing/sim/memory-storage.ts';
 import { Random } from '../../../src/testing/sim/random.ts';
 import { RaftChecker } from '../../../src/testing/sim/checkers/raft-checker.ts';
 import { Scheduler } from '../../../src/testing/sim/world/scheduler.ts';
@@ -24,6 +23,9 @@ export const p1 = 1 as PartitionId;
 
 const seed = 1;
 const connectedWithinMs = 500;
+/** Enough for thousands of keys. With megabytes per node, every other start causes a full garbage collection. */
+const caches = { headerCacheBytes: 256 * 1024, valueCacheBytes: 256 * 1024 };
+
 export interface NodesOptions {
   readonly nodes?: number;
   /** Instead of n1, n2, …: by their names the ring gives them what they hold. */
@@ -96,7 +98,7 @@ export class Nodes {
       http: listener,
       peer: listener,
       bootstrap,
-      storage: smallCacheConfig,
+      storage: { ...defaults.storage, ...caches },
       raft: { ...defaults.raft, ...settings.raft },
       limits: { ...defaults.limits, ...settings.limits },
       transport: { ...defaults.transport, ...settings.transport },

@@ -1,4 +1,5 @@
 /** Real replicas on memory storage, driven at random and observed by the Raft checker. */
+import { defaults } from '../../../../src/config/config.ts';
 import type { NodeId } from '../../../../src/core/ports/ids.ts';
 import { RaftChecker, type ReplicaKey } from '../../../../src/testing/sim/checkers/raft-checker.ts';
 import { type MemoryStorage, openMemoryStorage } from '../../../../src/testing/sim/memory-storage.ts';
@@ -10,6 +11,8 @@ export type DiskFault = 'none' | 'announces_early' | 'forgets';
 
 /** A log travels in many small messages, and is mostly read from the disk. */
 const tightLimits = { appendBytesMax: 60, inflightMessagesMax: 4, applyBytesMax: 100, logCacheBytesMax: 500 };
+/** A walk opens dozens of storages, and writes only seven keys. */
+const config = { ...defaults.storage, headerCacheBytes: 16 * 1024, valueCacheBytes: 8 * 1024 };
 
 export interface WalkOptions {
   readonly seed: number;
@@ -42,7 +45,7 @@ export class CheckedReplicas {
   static async walk(options: WalkOptions): Promise<CheckedReplicas> {
     const replicas = new CheckedReplicas(options);
     for (const { nodeId } of replicas.#world.members) {
-      replicas.#host(nodeId, await openMemoryStorage({ automatic: false, after: replicas.#after }));
+      replicas.#host(nodeId, await openMemoryStorage({ automatic: false, config, after: replicas.#after }));
     }
     for (let step = 0; step < options.steps; step += 1) await replicas.#step();
     return replicas;

@@ -1,6 +1,5 @@
 /** The simulated disk reproduces LevelDB's measured behavior, and real storage on it never loses data silently. */
 import { describe, expect, test } from 'vitest';
-import { defaults } from '../../../../src/config/config.ts';
 import type { NodeId } from '../../../../src/core/ports/ids.ts';
 import type { Storage } from '../../../../src/core/ports/storage.ts';
 import {
@@ -9,6 +8,7 @@ import {
   type CorruptionKind,
   type DiskHandles,
 } from '../../../../src/testing/sim/world/disk.ts';
+import { smallCacheConfig } from '../../../../src/testing/sim/memory-storage.ts';
 import { Random } from '../../../../src/testing/sim/random.ts';
 import type { DatabaseBatch, StateDatabase } from '../../../../src/storage/database.ts';
 import { openGroupCommit } from '../../../../src/storage/group-commit.ts';
@@ -26,7 +26,7 @@ storageContract('simulated disk', () => {
     storage = await openGroupCommit({
       databases,
       highWater,
-      config: { ...defaults.storage, ...config },
+      config: { ...smallCacheConfig, ...config },
       incarnation: identity.identity().incarnation,
       after: afterRealTime,
       onFailure: (error) => {
