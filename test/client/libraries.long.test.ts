@@ -1,4 +1,4 @@
-/** The tests of collections and queues, on a client of three nodes. On their own, the same files use `open`. */
+/** The tests of collections and queues, on a client of a server. On their own, the same files use `open`. */
 import { describe } from 'vitest';
 import { source } from './support/store-setup.ts';
 

@@ -1,4 +1,4 @@
-/** `flotilla/keyv` on three node processes: Keyv's own suite, and the cases that it omits. */
+/** `flotilla/keyv` on a node process: Keyv's own suite, and the cases that it omits. */
 import keyvTestSuite, { keyvIteratorTests } from '@keyv/test-suite';
 import Keyv, { type KeyvStoreAdapter } from 'keyv';
 import * as vitest from 'vitest';
@@ -30,7 +30,7 @@ async function entriesOf(keyv: Keyv): Promise<unknown[]> {
 }
 
 beforeAll(async () => {
-  cluster = await startCluster({ nodes: 3, partitions: 3 });
+  cluster = await startCluster({ nodes: 1, partitions: 3 });
   client = connect(cluster.nodes[0]!.url, { timeoutMs: 30_000 });
 });
 // The suite does not await all its writes. Disconnecting does, so none reaches the next test.
@@ -182,7 +182,7 @@ it('lets the cluster expire a key, and accepts every TTL that Keyv does', async 
     }
     return found;
   };
-  await expect.poll(expiries, { timeout: 30_000 }).toEqual({ hour: true, zero: false, forever: false, century: false });
+  await expect.poll(expiries).toEqual({ hour: true, zero: false, forever: false, century: false });
   expect(await keyv.get(Object.keys(ttls))).toEqual(['hour', 'zero', 'forever', 'century', undefined, undefined]);
 });
 

@@ -1,5 +1,5 @@
 /**
- * `flotilla/level` on three node processes. `process/client/level-suite.long.test.ts` runs the suite of
+ * `flotilla/level` on a node process. `process/client/level-suite.long.test.ts` runs the suite of
  * `abstract-level`.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -16,7 +16,7 @@ const MiB = 2 ** 20;
 
 let cluster: TestCluster;
 beforeAll(async () => {
-  cluster = await startCluster({ nodes: 3, partitions: 3 });
+  cluster = await startCluster({ nodes: 1, partitions: 3 });
 });
 afterAll(() => cluster.close());
 

@@ -1,10 +1,10 @@
-/** Transactions, updates, namespaces, JSON values and signals, against three real nodes or an embedded store. */
+/** Transactions, updates, namespaces, JSON values and signals, against a real node or an embedded store. */
 import { describe, expect, it } from 'vitest';
 import type { Entry, Store, WatchChange } from '../../../src/client/connect.ts';
 import { useStore } from '../support/store-setup.ts';
 
 let store: Store;
-const setup = useStore({ partitions: 4 }, (current) => (store = current));
+const setup = useStore({ nodes: 1, partitions: 4 }, (current) => (store = current));
 
 const textOf = async (key: string) => (await store.get(key))?.text();
 const failed = { code: 'precondition_failed', outcome: 'not_applied' };
@@ -72,7 +72,7 @@ describe('update', () => {
     const entries = await Promise.all(Array.from({ length: 32 }, () => store.update('contended', addOne)));
     expect(new Set(entries.map((entry) => entry.text())).size).toBe(32);
     expect(await textOf('contended')).toBe('32');
-  }, 70_000);
+  });
 
   it('keeps the TTL and content type unless told otherwise', async () => {
     const { expiresAt } = await store.setJson('kept', 1, { ttl: '1d' });

@@ -5,7 +5,7 @@ import { z } from 'zod';
 import { collection } from '../../../src/client/collections/collection.ts';
 import type { Store, Transaction, TransactionFunction } from '../../../src/client/connect.ts';
 import { all, gate, intercepted } from '../support/intercepted.ts';
-import { useStore } from '../support/store-setup.ts';
+import { libraryCluster, useStore } from '../support/store-setup.ts';
 
 const schema = z.looseObject({ email: z.string(), team: z.string().optional() });
 const indexes = { email: { fields: ['email'], unique: true }, team: { fields: ['team'] } } as const;
@@ -18,7 +18,7 @@ let store: Store;
 let users: ReturnType<typeof usersOf>;
 /** A writer that does not declare the indexes. */
 let plain: ReturnType<typeof collection<z.input<typeof schema>, z.output<typeof schema>>>;
-useStore({ partitions: 4 }, (own) => (root = own));
+useStore(libraryCluster, (own) => (root = own));
 beforeEach(() => {
   store = root.namespace(`${randomUUID()}/`);
   users = usersOf(store);

@@ -5,7 +5,7 @@ import { z } from 'zod';
 import { collection, type Item } from '../../../src/client/collections/collection.ts';
 import { FlotillaError, type Store, type TransactionFunction } from '../../../src/client/connect.ts';
 import { all, intercepted } from '../support/intercepted.ts';
-import { useStore } from '../support/store-setup.ts';
+import { libraryCluster, useStore } from '../support/store-setup.ts';
 
 const schema = z.object({
   profile: z.object({ email: z.string().toLowerCase(), note: z.string().optional() }).optional(),
@@ -30,7 +30,7 @@ const entries = async () => {
 let root: Store;
 let store: Store;
 let posts: ReturnType<typeof postsOf>;
-useStore({ partitions: 4 }, (own) => (root = own));
+useStore(libraryCluster, (own) => (root = own));
 beforeEach(async () => {
   store = root.namespace(`${randomUUID()}/`);
   posts = postsOf(store);
@@ -188,15 +188,12 @@ describe('bulk writes', () => {
   it('pass a record that changes during every transaction of several', async () => {
     await posts.insertMany(range(20).map(itemOf));
     const transaction = (_: unknown, run: TransactionFunction<unknown[] | undefined>) =>
-      store.transaction(
-        async (tx) => {
-          const results = await run(tx);
-          if (results !== undefined && results.length > 1)
-            await store.txn({ then: [{ op: 'put', key: 'posts/records/p7', value: '{}' }] });
-          return results;
-        },
-        { timeoutMs: 20_000 },
-      );
+      store.transaction(async (tx) => {
+        const results = await run(tx);
+        if (results !== undefined && results.length > 1)
+          await store.txn({ then: [{ op: 'put', key: 'posts/records/p7', value: '{}' }] });
+        return results;
+      });
     expect(await postsOf(intercepted(store, { transaction })).deleteMany(range(10).map((n) => `p${n}`))).toBe(10);
   });
 

@@ -6,7 +6,7 @@ import { z } from 'zod';
 import { collection, type Item } from '../../../src/client/collections/collection.ts';
 import { FlotillaError, type Store, type Tx } from '../../../src/client/connect.ts';
 import { all, intercepted } from '../support/intercepted.ts';
-import { useLibraryStore } from '../support/store-setup.ts';
+import { embeddedOnly, useLibraryStore } from '../support/store-setup.ts';
 
 const schema = z.object({
   email: z.string().toLowerCase(),
@@ -30,7 +30,7 @@ const range = (length: number) => Array.from({ length }, (_, n) => n);
 let root: Store;
 let store: Store;
 let users: ReturnType<typeof usersOf>;
-useLibraryStore({ partitions: 4 }, (own) => (root = own));
+useLibraryStore((own) => (root = own));
 beforeEach(() => {
   store = root.namespace(`${randomUUID()}/`);
   users = usersOf(store);
@@ -232,7 +232,7 @@ describe('many records with TTLs', () => {
       Promise.all(numbers.map((n) => users.in(tx).insert(`u${n}`, member(n), { ttl: ttlOf(n) }))),
     );
 
-  it('do not hide the next record from a lookup when they have just expired', async () => {
+  embeddedOnly.it('do not hide the next record from a lookup when they have just expired', async () => {
     await users.buildIndexes();
     for (const part of range(4)) await insertAll(range(1200).slice(part * 300, part * 300 + 300), () => '1ms');
     await users.insert('v', member(-1));

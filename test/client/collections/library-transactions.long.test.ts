@@ -1,11 +1,11 @@
 /** A write of a collection or queue never misses its transaction silently. */
 import { randomUUID } from 'node:crypto';
-import { beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { z } from 'zod';
 import { collection } from '../../../src/client/collections/collection.ts';
 import { connect, type Store, type Tx } from '../../../src/client/connect.ts';
 import { queue } from '../../../src/client/queue/queue.ts';
-import { startCluster } from '../../start-cluster.ts';
+import { startCluster, type TestCluster } from '../../start-cluster.ts';
 import { useStore } from '../support/store-setup.ts';
 
 interface Writer {
@@ -35,7 +35,13 @@ const writers: Record<string, (store: Store) => Writer> = {
 };
 
 let root: Store;
-const setup = useStore({ partitions: 2, clientPerTest: true }, (own) => (root = own));
+const setup = useStore({ nodes: 1, partitions: 2, clientPerTest: true }, (own) => (root = own));
+
+let otherCluster: TestCluster;
+beforeAll(async () => {
+  otherCluster = await startCluster({ nodes: 1, partitions: 1 });
+  return () => otherCluster.close();
+});
 
 describe.each(Object.entries(writers))('a write of a %s', (_, writerOf) => {
   let prefix: string;
@@ -93,9 +99,7 @@ describe.each(Object.entries(writers))('a write of a %s', (_, writerOf) => {
     await same.namespace(prefix).transaction((tx) => writer.within(tx, 'a'));
     expect(await writer.count()).toBe(1);
 
-    const cluster = await startCluster({ nodes: 1, partitions: 1 });
-    onTestFinished(() => cluster.close());
-    await using other = connect(cluster.nodes[0]!.url);
+    await using other = connect(otherCluster.nodes[0]!.url);
     await expect(other.namespace(prefix).transaction((tx) => writer.within(tx, 'b'))).rejects.toThrow(
       'another cluster',
     );

@@ -22,7 +22,7 @@ let store: Store;
 let jobs: Queue<number>;
 beforeAll(async () => {
   const cluster = await startCluster({ nodes: 1, partitions: 2 });
-  root = connect(cluster.nodes[0]!.url);
+  root = connect(cluster.nodes[0]!.url, { timeoutMs: 60_000 });
   return () => root.close().finally(() => cluster.close());
 });
 beforeEach(() => {

@@ -26,7 +26,7 @@ const keysLeft = async () =>
 let root: Store;
 let store: Store;
 let jobs: Queue<number>;
-useLibraryStore({ partitions: 2 }, (own) => (root = own));
+useLibraryStore((own) => (root = own));
 beforeEach(() => {
   store = root.namespace(`${randomUUID()}/`);
   jobs = through({});

@@ -10,7 +10,7 @@ import { queue, type Job, type Queue, type WorkOptions } from '../../../src/clie
 import { workerLimits } from '../../../src/client/queue/worker/limits.ts';
 import { all, gate, intercepted, type Interceptors } from '../support/intercepted.ts';
 import { work } from './queue-workers.ts';
-import { useLibraryStore } from '../support/store-setup.ts';
+import { embeddedOnly, useLibraryStore } from '../support/store-setup.ts';
 
 const none = { waiting: 0, delayed: 0, active: 0, dead: 0 };
 const range = (length: number) => Array.from({ length }, (_, n) => n);
@@ -23,7 +23,7 @@ const drained = () => expect.poll(() => store.count('q/jobs/')).toBe(0);
 let root: Store;
 let store: Store;
 let jobs: Queue<number>;
-const setup = useLibraryStore({ partitions: 4 }, (own) => (root = own));
+const setup = useLibraryStore((own) => (root = own));
 beforeEach(() => {
   store = root.namespace(`${randomUUID()}/`);
   jobs = through({});
@@ -172,7 +172,7 @@ describe('a job that fails', () => {
     const error = new TypeError('fetch failed', { cause: new AggregateError([refused('::1'), refused('127.0.0.1')]) });
     await jobs.add(1);
     work(through({}, 1), () => Promise.reject(error));
-    const member = { code: 'ECONNREFUSED', stack: matching(/queue\.test/) };
+    const member = { code: 'ECONNREFUSED', stack: matching(/queue\.long\.test/) };
     await expect.poll(async () => (await jobs.counts()).dead).toBe(1);
     expect(await all(jobs.deadLetters())).toMatchObject([
       {
@@ -197,7 +197,7 @@ describe('a job that fails', () => {
       // oxlint-disable-next-line typescript/only-throw-error -- a handler may throw anything
       throw thrown[data];
     });
-    await expect.poll(async () => (await jobs.counts()).dead, { timeout: 20_000 }).toBe(thrown.length);
+    await expect.poll(async () => (await jobs.counts()).dead).toBe(thrown.length);
     for (const { value } of await all(store.scan('q/dead/'))) expect(value.length).toBeLessThan(25_000);
   });
 
@@ -210,7 +210,7 @@ describe('a job that fails', () => {
     await revokeHolder();
     await expect.poll(async () => (await jobs.counts()).dead).toBe(1);
     await expect
-      .poll(() => failures, { timeout: 10_000 })
+      .poll(() => failures)
       .toEqual([
         ['no', { id: 'x', data: 7, attempt: 1, dead: false }],
         [matching(/crashed/), { id: 'x', data: 7, attempt: 2, dead: true }],
@@ -331,7 +331,7 @@ describe('a claim', () => {
     await expect.poll(() => store.has(claim!.key)).toBe(false);
     await other.worker.stop();
     late.open();
-    await expect.poll(() => store.count('q/jobs/'), { timeout: 20_000 }).toBe(0);
+    await expect.poll(() => store.count('q/jobs/')).toBe(0);
     expect(runs).toMatchObject([{ attempt: 1 }]);
   });
 
@@ -464,7 +464,7 @@ describe('a worker', () => {
     expect(errors).toEqual([]);
   });
 
-  it('reads each waiting key of a long queue about once', async () => {
+  embeddedOnly.it('reads each waiting key of a long queue about once', async () => {
     // Ids of one shard, more than a worker keeps in view.
     const keys = range(700).map((n) => [`q/jobs/{q.0}/${n}`, `q/waiting/{q.0}/${String(n).padStart(16, '0')}/${n}`]);
     const put = (some: string[][]) => store.batch(some.flat().map((key) => ({ op: 'put', key, value: '0' })));

@@ -1,5 +1,5 @@
 /**
- * Gives a file of contract tests its store: a client of three nodes, or an embedded store. Each file has a default, and
+ * Gives a file of contract tests its store: a client of a cluster, or an embedded store. Each file has a default, and
  * `embedded/contract.long.test.ts` and `client/libraries.long.test.ts` load files to repeat them on the other kind.
  */
 import { afterAll, afterEach, beforeAll, beforeEach, describe, it } from 'vitest';
@@ -16,8 +16,19 @@ export const clusterOnly = {
   describe: (name: string, define: () => void) => source.name !== 'open' && describe(name, define),
 };
 
+/** For costly tests of a library's own logic, which a second kind of store would only repeat. */
+export const embeddedOnly = {
+  it: (name: string, run: () => Promise<void>) => source.name !== 'connect' && it(name, run),
+};
+
+/** For tests of a library, in which replication plays no part. Their large commits are slow on a busy machine. */
+export const libraryCluster = { nodes: 1, partitions: 4, client: { timeoutMs: 60_000 } } as const;
+
 interface Options {
+  /** Default 3. */
+  readonly nodes?: number;
   readonly partitions: number;
+  readonly client?: { readonly timeoutMs: number };
   /** Each test gets a new client, which knows only the first node. */
   readonly clientPerTest?: true;
 }
@@ -30,25 +41,25 @@ interface Setup {
 }
 
 export function useStore(options: Options, assign: (store: Store) => void): Setup {
-  return source.name === 'open' ? useEmbedded(assign) : useClient(options, assign);
+  return source.name === 'open' ? useEmbedded(options, assign) : useClient(options, assign);
 }
 
-/** For a library on top of the store's calls. An embedded store runs it with much less work than three nodes. */
-export function useLibraryStore(options: Options, assign: (store: Store) => void): Pick<Setup, 'storeToClose'> {
-  return source.name === 'connect' ? useClient(options, assign) : useEmbedded(assign);
+/** For a library on top of the store's calls. An embedded store runs it with much less work than a cluster. */
+export function useLibraryStore(assign: (store: Store) => void): Pick<Setup, 'storeToClose'> {
+  return source.name === 'connect' ? useClient(libraryCluster, assign) : useEmbedded(libraryCluster, assign);
 }
 
-function useClient({ partitions, clientPerTest }: Options, assign: (store: Store) => void): Setup {
+function useClient({ nodes = 3, partitions, client, clientPerTest }: Options, assign: (store: Store) => void): Setup {
   let cluster: TestCluster;
   let store: Store;
   beforeAll(async () => {
-    cluster = await startCluster({ nodes: 3, partitions });
+    cluster = await startCluster({ nodes, partitions });
   });
   afterAll(() => cluster.close());
   const [before, after] = clientPerTest ? [beforeEach, afterEach] : [beforeAll, afterAll];
   before(() => {
     const urls = cluster.nodes.map(({ url }) => url);
-    store = connect(clientPerTest ? urls[0]! : urls);
+    store = connect(clientPerTest ? urls[0]! : urls, client);
     assign(store);
   });
   after(() => store.close());
@@ -61,11 +72,11 @@ function useClient({ partitions, clientPerTest }: Options, assign: (store: Store
 }
 
 /** The tests share a store until one of them closes it. */
-function useEmbedded(assign: (store: Store) => void): Setup {
+function useEmbedded({ client }: Options, assign: (store: Store) => void): Setup {
   let store: Store | undefined;
   beforeEach(async () => {
     const isOpen = await store?.status().catch(() => undefined);
-    if (isOpen === undefined) store = await open();
+    if (isOpen === undefined) store = await open(undefined, { temporary: true, ...client });
     assign(store!);
   });
   afterAll(() => store?.close());
