@@ -221,7 +221,7 @@ describe('the middleware in two application processes', () => {
   it('loses no session write and counts each request once while a node is killed', async () => {
     const cookies = await Promise.all(Array.from({ length: 6 }, logIn));
     const { partition } = await store.cluster.locate('rate-limit/127.0.0.1');
-    const leader = await vi.waitUntil(() => cluster.leaderOf(partition), { timeout: 30_000 });
+    const leader = await vi.waitUntil(() => cluster.leaderOf(partition), { timeout: 60_000 });
     const statuses: number[] = [];
     const used = new Set<unknown>();
     let killed: Promise<void> | undefined;

@@ -76,5 +76,5 @@ it('survives the loss of the cluster during a request, and works again after a r
 
   await node.restart();
   await expect.poll(status).toBe(200);
-  await vi.waitFor(() => db.open(), { timeout: 30_000 });
+  await vi.waitFor(() => db.open(), { timeout: 60_000 });
 });

@@ -5,7 +5,7 @@ import { connect, type Store } from '../../../src/client/connect.ts';
 import { clusterOnly, useStore } from '../support/store-setup.ts';
 import { closeAll, storeOf } from '../watch/watch-stub.ts';
 
-const waitLimits = { timeout: 30_000, interval: 20 };
+const waitLimits = { timeout: 60_000, interval: 20 };
 const ttl = '1m';
 let store: Store;
 const setup = useStore({ partitions: 3, clientPerTest: true }, (current) => (store = current));

@@ -202,6 +202,7 @@ describe('a node that refuses', () => {
 
 describe('a cluster without a quorum', () => {
   it('is reported with the error of the surviving node, whichever node was tried last', async () => {
+    useFakeTimersInSteps();
     const dead = (await freePorts(2)).map((port) => `127.0.0.1:${port}`);
     const left = await stub((_, count) => (count === 1 ? refusal('no_leader') : 'never'));
     const error = await errorOf(storeOf([left.url, ...dead], { timeoutMs: 2000 }).get('k'));
@@ -218,6 +219,7 @@ describe('a cluster without a quorum', () => {
   });
 
   it('is not hidden by a node that is shutting down', async () => {
+    useFakeTimersInSteps();
     const left = await stub(() => refusal('no_leader'));
     const leaving = await stub(() => refusal('shutting_down', { 'Retry-After': '120' }));
     const error = await errorOf(storeOf([left.url, leaving.url], { timeoutMs: 2000 }).get('k'));

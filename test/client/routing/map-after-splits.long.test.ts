@@ -54,7 +54,7 @@ describe('after 1 partition has become 4', () => {
     expect(leaders.partitionCount).toBe(1);
     using load = vi.spyOn(MapLoader.prototype, 'maybeLoad');
     await calls[name]!(store);
-    await vi.waitFor(() => expect(load).toHaveBeenCalled(), 10_000);
+    await expect.poll(() => load.mock.calls.length).toBeGreaterThan(0);
     await expect.poll(() => calls[name]!(store).then(() => leaders.partitionCount)).toBe(4);
   });
 

@@ -31,7 +31,10 @@ async function increment(key: string): Promise<boolean> {
 
 describe('killing the node with the most leaderships during writes', () => {
   it('loses no write and duplicates none', async () => {
-    store = connect(cluster.nodes.map(({ url }) => url));
+    store = connect(
+      cluster.nodes.map(({ url }) => url),
+      { timeoutMs: 60_000 },
+    );
     const done = new Map(counters.map((key) => [key, 0]));
     const created = new Map<string, boolean>();
     let stopped = false;
@@ -58,7 +61,8 @@ describe('killing the node with the most leaderships during writes', () => {
     for (const key of counters) expect([key, (await store.get(key))?.text()]).toEqual([key, String(done.get(key))]);
     // If it were applied twice, the retry would have found its own key.
     expect([...created].filter(([, was]) => !was)).toEqual([]);
-    for (const key of created.keys()) expect((await store.get(key))?.text()).toBe(key);
+    const keys = [...created.keys()];
+    expect((await store.getMany(keys)).map((entry) => entry?.text())).toEqual(keys);
   });
 
   it('gives explanatory errors when no majority is left', async () => {

@@ -1,8 +1,12 @@
 /** Watches go to the leader of their keys, follow it, and spread when they are many. */
+import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest';
 import { connect, type Store, type WatchOptions } from '../../../src/client/connect.ts';
 import { Leaders } from '../../../src/client/routing/leaders.ts';
 import { startCluster, type TestCluster } from '../../start-cluster.ts';
+
+/** Leaves CPU time for the moves, and is short enough that writes overlap them. */
+const writePauseMs = 10;
 
 let cluster: TestCluster;
 beforeAll(async () => {
@@ -36,7 +40,7 @@ async function start(store: Store, options: WatchOptions): Promise<void> {
     .next();
 }
 
-const leader = () => cluster.leaderOf(1);
+const leader = () => vi.waitUntil(() => cluster.leaderOf(1), 60_000);
 
 /** A store that has fetched the partition map. It does so in the background, after a watch has started. */
 async function warmStore(): Promise<Store> {
@@ -86,19 +90,20 @@ it('a watch follows a transfer and a failover, and misses and repeats no event',
       const keys = [0, 1, 2].map((n) => `n/${written.length + n}`);
       await writer.txn({ then: keys.map((key) => ({ op: 'put', key, value: '' })) });
       written.push(...keys);
+      await sleep(writePauseMs);
     }
   })();
   const isAtLeader = async () => JSON.stringify(await watchers()) === JSON.stringify({ [(await leader()).nodeId]: 1 });
 
-  await expect.poll(isAtLeader, { timeout: 60_000 }).toBe(true);
+  await expect.poll(isAtLeader, { interval: 250 }).toBe(true);
   await writer.cluster.moveLeader(1, followers[1]!.nodeId);
-  await expect.poll(isAtLeader, { timeout: 60_000 }).toBe(true);
+  await expect.poll(isAtLeader, { interval: 250 }).toBe(true);
   await (await leader()).kill('SIGKILL');
-  await expect.poll(isAtLeader, { timeout: 60_000 }).toBe(true);
+  await expect.poll(isAtLeader, { interval: 250 }).toBe(true);
   state.isWriting = false;
   await writing;
   await expect.poll(() => seen.at(-1)).toBe(written.at(-1));
   stop.abort();
   await reading;
   expect(seen).toEqual(written);
-}, 300_000);
+});
