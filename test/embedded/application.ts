@@ -94,7 +94,8 @@ export function installCopy(): string {
   const copy = scratchDirectory();
   mkdirSync(join(copy, 'node_modules'));
   const copied = ['package.json', 'dist', 'node_modules/classic-level'];
-  for (const path of copied) cpSync(join(root, path), join(copy, path), { recursive: true });
+  const filter = (path: string): boolean => !path.endsWith('.d.ts');
+  for (const path of copied) cpSync(join(root, path), join(copy, path), { recursive: true, filter });
   for (const path of readdirSync(join(root, 'node_modules')).map((name) => `node_modules/${name}`)) {
     if (!copied.includes(path)) symlinkSync(join(root, path), join(copy, path));
   }

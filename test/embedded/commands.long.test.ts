@@ -1,6 +1,6 @@
 /** `flotilla … --data`, with and without a running application. */
 import { execFileSync } from 'node:child_process';
-import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
@@ -42,11 +42,10 @@ it.each(['running', 'stopped'])('reads, writes, copies and checks the store of a
   await output('backup', backup, ...data);
   await output('export', '--output', exported, ...data);
   for (const [command, file] of Object.entries({ restore: backup, import: exported })) {
-    const copy = state === 'running' ? scratchDirectory() : join(files, command);
+    const copy = scratchDirectory();
     if (state === 'running') await opened(copy);
-    else mkdirSync(copy);
     await output(command, file, '--data', copy, '--timeout', '30s');
-    expect(await output('get', 'from/command', '--data', copy)).toBe('two');
+    expect(await output('get', 'from/command', '--data', copy, '--timeout', '30s')).toBe('two');
   }
 });
 
@@ -90,7 +89,7 @@ it('restores into a directory in which an interrupted restore has left its locks
   const unlock = await lockDirectory(directory);
   await unlock();
   await output('restore', file, '--data', directory, '--timeout', '30s');
-  expect(await output('get', 'key', '--data', directory)).toBe('value');
+  expect(await output('get', 'key', '--data', directory, '--timeout', '30s')).toBe('value');
 });
 
 it('shows no address in the status, because none is open', async () => {
@@ -116,7 +115,7 @@ it('makes way for an application that starts, and goes on watching', async () =>
   const first = await opened(directory);
   await first.set('key/before', '');
   await first.close();
-  const watch = flotilla('watch', 'key/', '--initial', '--data', directory);
+  const watch = flotilla('watch', 'key/', '--initial', '--data', directory, '--timeout', '30s');
   await expect.poll(() => watch.printed.stdout).toContain('key/before');
   expect(hostPid(directory)).toBe(watch.child.pid);
   await (await opened(directory)).set('key/after', '');

@@ -9,12 +9,15 @@ import { open } from '../../src/embedded/open.ts';
 import { readChecked, writeChecked } from '../../src/storage/directory/checked-file.ts';
 import { freePorts } from '../../src/testing/ports.ts';
 import { ManualTerminal } from '../process/support/manual-terminal.ts';
+import { startTimeoutMs } from '../start-cluster.ts';
 import { root, runModule, runNode, scratchDirectory, type Application } from './application.ts';
 
 async function start(...flags: string[]): Promise<Application & { url: string }> {
   const [port, peerPort] = await freePorts(2);
   const node = runNode(['dist/flotilla.js', 'start', '--port', `${port}`, '--peer-port', `${peerPort}`, ...flags]);
-  await expect.poll(() => node.printed, { timeout: 60_000 }).toHaveProperty('stdout', expect.stringMatching(/^ready/));
+  await expect
+    .poll(() => node.printed, { timeout: startTimeoutMs })
+    .toHaveProperty('stdout', expect.stringMatching(/^ready/));
   return { ...node, url: `http://127.0.0.1:${port}` };
 }
 

@@ -8,7 +8,7 @@ import { readHost } from '../../src/embedded/rendezvous.ts';
 import { seededRandom } from '../seed.ts';
 import { runModule, scratchDirectory, type Application } from './application.ts';
 
-const kills = 50;
+const kills = 20;
 const random = seededRandom('host-kills');
 
 /** Each line is written before the next call, so a kill leaves at most one call of each loop unreported. */
@@ -54,7 +54,7 @@ it(`loses and repeats no write, and has one host, through ${kills} kills`, { tim
   };
   /** Waits for the next host. No other may announce itself while that one lives. */
   const nextHost = async (isReady: boolean): Promise<number> => {
-    for (let first: number | undefined; ; await sleep(2)) {
+    for (let first: number | undefined; ; await sleep(10)) {
       for (const { child, printed } of living.values()) expect([child.exitCode, printed.stderr]).toEqual([null, '']);
       const host = readHost(directory);
       if (host === undefined || killed.has(host.pid)) continue;

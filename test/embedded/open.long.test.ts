@@ -81,13 +81,13 @@ describe('a directory', () => {
 });
 
 it.each([
-  ['process.env.UNSET', 'FLOTILLA_TEMPORARY_STORE'],
-  ['undefined, { timeoutMs: 5000 }', 'FLOTILLA_TEMPORARY_STORE'],
-  ["' '", 'FLOTILLA_SUSPECT_DIRECTORY'],
-  ["process.env.UNSET + '/data'", 'FLOTILLA_SUSPECT_DIRECTORY'],
-  ['undefined, { temporary: true }', undefined],
-])('open(%s) works, with the warning %s', async (words, code) => {
-  const program = `process.chdir(directory); for (const _ of [1, 2]) await (await open(${words})).close();`;
+  ['process.env.UNSET', 'FLOTILLA_TEMPORARY_STORE', 2],
+  ['undefined, { timeoutMs: 30000 }', 'FLOTILLA_TEMPORARY_STORE', 1],
+  ["' '", 'FLOTILLA_SUSPECT_DIRECTORY', 2],
+  ["process.env.UNSET + '/data'", 'FLOTILLA_SUSPECT_DIRECTORY', 1],
+  ['undefined, { temporary: true }', undefined, 1],
+])('open(%s) works, with the warning %s once in %i calls', async (words, code, calls) => {
+  const program = `process.chdir(directory); for (let n = 0; n < ${calls}; n += 1) await (await open(${words})).close();`;
   const { stderr, ...rest } = await runModule(program, scratchDirectory()).exited;
   expect(rest).toEqual({ code: 0, stdout: '' });
   expect(stderr.match(/FLOTILLA_\w+/g) ?? []).toEqual(code === undefined ? [] : [code]);

@@ -29,7 +29,7 @@ async function usesCache(cwd: string, preload = ''): Promise<boolean> {
   return stdout === 'false ';
 }
 
-it('uses the code cache of an earlier run, unless the cache is corrupt or the script has changed', async () => {
+it('uses the code cache of an earlier run, unless the cache is corrupt or cut short, or the script has changed', async () => {
   const { cwd, bundle } = freshInstall();
   expect([await usesCache(cwd), await usesCache(cwd)]).toEqual([false, true]);
 
@@ -37,6 +37,12 @@ it('uses the code cache of an earlier run, unless the cache is corrupt or the sc
   const bytes = fs.readFileSync(cache);
   fs.writeFileSync(cache, bytes.fill(0xff, 100_000, 100_100));
   expect([await usesCache(cwd), await usesCache(cwd)]).toEqual([false, true]);
+
+  for (const length of [0, 4, 100_000]) {
+    fs.truncateSync(cache, length);
+    expect(await usesCache(cwd)).toBe(false);
+    expect(fs.statSync(cache).size).toBeGreaterThan(length);
+  }
 
   // V8 compares only the length of the source.
   const script = join(bundle, 'embedded-node.js');
@@ -65,17 +71,6 @@ it('uses no cache of another Node.js binary, although V8 would accept it', async
   const foreign = cachesIn(bundle).find((name) => name !== own) ?? '';
   fs.renameSync(join(bundle, foreign), join(bundle, own));
   expect(await usesCache(cwd)).toBe(false);
-});
-
-it('uses no cache that was cut short', async () => {
-  const { cwd, bundle } = freshInstall();
-  await usesCache(cwd);
-  const cache = join(bundle, cachesIn(bundle).join());
-  for (const bytes of [0, 4, 100_000]) {
-    fs.truncateSync(cache, bytes);
-    expect(await usesCache(cwd)).toBe(false);
-    expect(fs.statSync(cache).size).toBeGreaterThan(bytes);
-  }
 });
 
 it('works if the cache cannot be written', async () => {

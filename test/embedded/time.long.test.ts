@@ -1,13 +1,16 @@
 /** What the end of an application does to TTLs and leases. */
 import { mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { describe, expect, it } from 'vitest';
+import { beforeEach, describe, expect, it } from 'vitest';
 import { openIdentity } from '../../src/storage/directory/identity.ts';
 import type { NodeId } from '../../src/core/ports/ids.ts';
 import { runPath } from '../../src/embedded/rendezvous.ts';
 import { hostPid, preloading, root, scratchDirectory, startModule, startShared, type Driven } from './application.ts';
 
 const hourMs = 3_600_000;
+
+const opening = (options: string): string =>
+  `const store = await open(directory, { timeoutMs: 30000, ${options} }); let held`;
 
 /** A machine whose wall clock the test sets, in every thread of its applications. */
 function machine() {
@@ -18,8 +21,7 @@ function machine() {
   const setClock = (hours: number): void => writeFileSync(offset, String(hours * hourMs).padEnd(20), { flag: 'r+' });
   writeFileSync(offset, '0');
   const env = { NODE_OPTIONS: `--require ${JSON.stringify(preload)}` };
-  const start = (options = ''): Promise<Driven> =>
-    startModule(`const store = await open(directory, { timeoutMs: 30000, ${options} }); let held`, directory, { env });
+  const start = (options = ''): Promise<Driven> => startModule(opening(options), directory, { env });
   return { directory, setClock, start };
 }
 
@@ -130,6 +132,10 @@ describe('the time that a store was closed', () => {
 });
 
 describe('the leases of a process that is gone', () => {
+  let directory: string;
+  beforeEach(() => void (directory = scratchDirectory()));
+  const start = (options = ''): Promise<Driven> => startModule(opening(options), directory);
+
   const take = `{
     const set = (key, lease) => store.set(key, '', { lease });
     const lease = () => store.lease({ ttl: '1h' });
@@ -149,7 +155,6 @@ describe('the leases of a process that is gone', () => {
   }`.replaceAll('\n', ' ');
 
   it('have ended when the directory is open again, if it renewed them automatically', async () => {
-    const { start } = machine();
     const first = await start();
     await first.ask(take);
     await first.kill('SIGINT');
@@ -157,7 +162,6 @@ describe('the leases of a process that is gone', () => {
   });
 
   it('end while the host runs, unless a living process has resumed them', async () => {
-    const { start } = machine();
     const [host, guest] = [await start(), await start('shared: true')];
     const id = await guest.ask(take);
     await host.ask(`(await store.leases.resume('${String(id)}'), 0)`);
@@ -166,7 +170,6 @@ describe('the leases of a process that is gone', () => {
   });
 
   it('include those that it could not revoke when it closed, because the host was frozen', async () => {
-    const { start } = machine();
     const [host, guest] = [await start(), await start('shared: true')];
     await guest.ask(`store.set('leased', '', { lease: await store.lease({ ttl: '1h' }) })`);
     // The host's connections are lost, so that it cannot serve the revocation late.
@@ -177,7 +180,6 @@ describe('the leases of a process that is gone', () => {
   });
 
   it('are left to the next host by a store that closes without one', async () => {
-    const { directory, start } = machine();
     const [host, guest] = [await start(), await start('shared: true')];
     await guest.ask(`store.set('leased', '', { lease: await store.lease({ ttl: '1h' }) })`);
     await guest.ask(`(process.kill(${host.child.pid}, 'SIGKILL'), store.close())`);
@@ -187,7 +189,6 @@ describe('the leases of a process that is gone', () => {
   });
 
   it('end although another journal cannot be read', async () => {
-    const { directory, start } = machine();
     const [host, guest] = [await start(), await start('shared: true')];
     mkdirSync(runPath(directory, 'unreadable.leases'));
     await guest.ask(`store.set('leased', '', { lease: await store.lease({ ttl: '1h' }) })`);
@@ -196,7 +197,6 @@ describe('the leases of a process that is gone', () => {
   });
 
   it('end although its journal could not be written at first', async () => {
-    const { directory, start } = machine();
     const [host, guest] = [await start(), await start('shared: true')];
     await guest.ask(
       `(held = (await import('node:fs')).default, held.rename = held.renameSync, held.renameSync = null)`,
@@ -209,7 +209,6 @@ describe('the leases of a process that is gone', () => {
   });
 
   it('do not include those of a frozen process', async () => {
-    const { start } = machine();
     const [host, guest] = [await start(), await start('shared: true')];
     for (const [key, holder] of Object.entries({ host, guest })) {
       await holder.ask(`store.set('${key}', '', { lease: await store.lease({ ttl: '1h' }) })`);
