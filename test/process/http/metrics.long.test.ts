@@ -3,12 +3,13 @@ import { get } from 'node:http';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { startCluster, type TestCluster, type TestNode } from '../../start-cluster.ts';
 import { parseExposition, valueOf, type Family } from '../../server/metrics/exposition.ts';
+import { steadySettings } from '../support/steady-settings.ts';
 
 let cluster: TestCluster;
 beforeAll(async () => {
   // These timeouts outlast the test's HTTP client, so a scrape that waited for a quorum or a peer would fail.
   const limits = { requestTimeoutMsDefault: 60_000, statusTimeoutMs: 60_000 };
-  cluster = await startCluster({ nodes: 3, partitions: 4, settings: { limits } });
+  cluster = await startCluster({ nodes: 3, partitions: 4, settings: { ...steadySettings, limits } });
 });
 afterAll(async () => {
   await cluster.close();
@@ -46,7 +47,10 @@ describe('a cluster of three processes', () => {
     expect(puts).toEqual([10, 0, 0]);
     for (const [at, one] of after.entries()) {
       const was = valueOf(before[at] as ReadonlyMap<string, Family>, batches, { database: 'log' }) ?? NaN;
-      expect(valueOf(one, batches, { database: 'log' })).toBeGreaterThan(was);
+      // A put waits only for a majority of the disks.
+      await expect
+        .poll(async () => valueOf(await scrape(cluster.nodes[at]!), batches, { database: 'log' }))
+        .toBeGreaterThan(was);
       expect(valueOf(one, 'flotilla_ready')).toBe(1);
       expect(one.get('flotilla_peer_connected')?.samples.map(({ value }) => value)).toEqual([1, 1]);
     }
@@ -93,6 +97,6 @@ describe('a cluster of three processes', () => {
     for (const node of others) await node.kill();
     const families = await scrape(last);
     expect(valueOf(families, 'flotilla_partitions_hosted')).toBe(5);
-    await expect.poll(() => sum([last], 'flotilla_ready')).toBe(0);
+    await expect.poll(() => sum([last], 'flotilla_ready'), { interval: 250 }).toBe(0);
   });
 });

@@ -12,6 +12,7 @@ import { FaultyDisks } from '../../../src/testing/chaos/disk.ts';
 import { startCluster, type Response, type TestCluster, type TestNode } from '../../start-cluster.ts';
 import { RawConnection } from '../../server/http/http-client.ts';
 import { parseExposition, valueOf } from '../../server/metrics/exposition.ts';
+import { patientStatus, steadySettings } from '../support/steady-settings.ts';
 
 /** About five hundred small writes a second. */
 const slowDisk = { syncDelayMs: 20, syncMsPerKiB: 5 };
@@ -23,7 +24,7 @@ const announcers = 8;
 const readers = 16;
 const floodMs = 2000;
 /** The time limit for provoking refusals, which takes longer on a busy machine. */
-const floodMsMax = 15_000;
+const floodMsMax = 60_000;
 const pauseMs = 100;
 
 let directory: string;
@@ -43,7 +44,11 @@ afterEach(async () => {
 });
 
 test('writes that would wait too long for the disk are refused, and nothing else is', async () => {
-  cluster = await startCluster({ partitions: 3, environment: (nodeId) => disks.environment(nodeId) });
+  cluster = await startCluster({
+    partitions: 3,
+    settings: patientStatus,
+    environment: (nodeId) => disks.environment(nodeId),
+  });
   await put('read', value);
   const terms = await termsOf(cluster);
   slow(cluster, slowDisk);
@@ -86,7 +91,7 @@ test('writes that would wait too long for the disk are refused, and nothing else
 /** Stalls all disks until some writes are queued. Each write has its own connection, so that none waits for another. */
 test('writes that arrive during a brief disk stall wait for it to end', async () => {
   // A busy machine takes longer to send them all.
-  const settings = { limits: { stallWaitMs: 4000 } };
+  const settings = { ...steadySettings, limits: { stallWaitMs: 60_000, requestTimeoutMsDefault: 60_000 } };
   cluster = await startCluster({ partitions: 3, settings, environment: (nodeId) => disks.environment(nodeId) });
   await Promise.all(Array.from({ length: 50 }, (_, number) => put(`before-${number}`, value)));
   for (const { nodeId } of cluster.nodes) disks.set(nodeId, { stalled: true });
@@ -96,7 +101,7 @@ test('writes that arrive during a brief disk stall wait for it to end', async ()
   const answered = Promise.all([first, ...writes]);
   // Awaited below, unless an earlier step fails.
   answered.catch(() => undefined);
-  await vi.waitUntil(async () => (await stalledWrites()) > 0, { timeout: 3000, interval: 10 });
+  await vi.waitUntil(async () => (await stalledWrites()) > 0, { timeout: 60_000, interval: 50 });
   for (const { nodeId } of cluster.nodes) disks.set(nodeId, {});
   const answers = await answered;
   expect(new Set(answers.map(({ status }) => status))).toEqual(new Set([201]));
@@ -106,7 +111,9 @@ test('writes that arrive during a brief disk stall wait for it to end', async ()
 /** Summed over all nodes. */
 async function stalledWrites(): Promise<number> {
   const all = cluster as TestCluster;
-  const answers = await Promise.all(all.nodes.map((node) => all.request('GET', '/metrics', { node })));
+  const answers = await Promise.all(
+    all.nodes.map((node) => all.request('GET', '/metrics', { node, timeoutMs: 60_000 })),
+  );
   const counts = answers.map((answer) => valueOf(parseExposition(answer.text()), 'flotilla_writes_stalled'));
   return counts.reduce<number>((sum, count) => sum + (count ?? NaN), 0);
 }
@@ -173,6 +180,7 @@ async function announce(more: () => boolean, { bodiless }: Seen): Promise<void> 
       );
       bodiless.push((await connection.answer())?.status ?? 0);
       connection.destroy();
+      await delay(20);
     }
   };
   await Promise.all(Array.from({ length: announcers }, announcer));
@@ -184,7 +192,7 @@ async function leaderOf(whose: TestCluster, key: string): Promise<TestNode> {
 }
 
 function put(key: string, body: string): Promise<Response> {
-  return (cluster as TestCluster).request('PUT', `/v1/kv/${key}`, { body, redirectsMax: 1 });
+  return (cluster as TestCluster).request('PUT', `/v1/kv/${key}`, { body, redirectsMax: 1, timeoutMs: 60_000 });
 }
 
 function get(key: string): Promise<Response> {

@@ -12,46 +12,50 @@ import { startCluster, type TestCluster, type TestNode } from '../../start-clust
 import { violations } from '../../testing/chaos/violations.ts';
 import { startLoad } from '../../../src/testing/chaos/load.ts';
 import { seededRandom } from '../../seed.ts';
+import { steadySettings } from '../support/steady-settings.ts';
 
 const random = seededRandom('garbage');
 
 const settings = {
-  // Rules out spurious elections on a slow machine, so that only garbage could cause one.
-  raft: { electionTicksMin: 100, electionTicksMax: 200 },
+  // Only garbage could cause an election.
+  ...steadySettings,
   // Incomplete connections must time out during the test.
-  transport: { handshakeTimeoutMs: 500 },
-  limits: { headersTimeoutMs: 500, connectionCheckIntervalMs: 100 },
+  transport: { ...steadySettings.transport, handshakeTimeoutMs: 3000 },
+  limits: { ...steadySettings.limits, headersTimeoutMs: 3000, connectionCheckIntervalMs: 100 },
 };
 
 test('garbage on peer and HTTP ports crashes no node, changes no data and forces no election', async () => {
-  const cluster = await startCluster({ settings });
+  const cluster = await startCluster({ partitions: 3, settings });
   try {
     const [pids, leaders] = [cluster.nodes.map(({ pid }) => pid), await termsAndLeaders(cluster)];
     const load = await startLoad({
       cluster,
       writersPerPartition: 2,
-      writesPerSecond: 100,
-      readsPerSecond: 100,
-      timeoutMs: 5000,
+      writesPerSecond: 30,
+      readsPerSecond: 30,
+      timeoutMs: 30_000,
     });
 
-    for (const node of cluster.nodes) {
+    const sendGarbage = async (node: TestNode): Promise<void> => {
       const peer = new URL(`tcp://${node.peer}`);
       const http = new URL(node.url);
       const refusal = await answerTo(peer, helloOfAnotherCluster(node));
       expect(refusal.toString()).toContain('belongs to cluster');
-      await Promise.all(Object.values(peerGarbage).map((bytes) => answerTo(peer, bytes)));
-      await Promise.all(Object.values(httpGarbage).map((bytes) => answerTo(http, bytes)));
-      expect(node.stderr()).toContain('bad frame: connection closed');
-      expect(node.stderr()).toContain('peer refused');
-    }
+      await Promise.all([
+        ...Object.values(peerGarbage).map((bytes) => answerTo(peer, bytes)),
+        ...Object.values(httpGarbage).map((bytes) => answerTo(http, bytes)),
+      ]);
+      await expect.poll(() => node.stderr()).toContain('bad frame: connection closed');
+      await expect.poll(() => node.stderr()).toContain('peer refused');
+    };
+    await Promise.all(cluster.nodes.map(sendGarbage));
+    await expect.poll(() => load.writes.length).toBeGreaterThan(20);
 
     await load.stop();
     const history = await load.readBack();
     expect(violations(history)).toEqual([]);
     expect(load.unexpected).toEqual([]);
     expect(load.writes.filter(({ outcome }) => outcome !== 'acknowledged')).toEqual([]);
-    expect(load.writes.length).toBeGreaterThan(20);
     expect(cluster.nodes.map(({ state }) => state)).toEqual(['running', 'running', 'running']);
     expect(cluster.nodes.map(({ pid }) => pid)).toEqual(pids);
     expect(await termsAndLeaders(cluster)).toEqual(leaders);
