@@ -2,7 +2,7 @@
 import type { Browser, Locator, Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, beforeEach, expect, it } from 'vitest';
 import { startCluster, type SecureTestCluster } from '../../start-cluster.ts';
-import { browserMissing, openBrowser } from '../support/browser.ts';
+import { browserMissing, openBrowser, pageTimeoutMs } from '../support/browser.ts';
 
 let cluster: SecureTestCluster;
 let browser: Browser;
@@ -13,7 +13,7 @@ let problems: string[];
 
 beforeAll(async () => {
   if (browserMissing() !== undefined) return;
-  const shape = { nodes: 2, partitions: 1, replicationFactor: 1, timeoutMs: 60_000 };
+  const shape = { nodes: 2, partitions: 1, replicationFactor: 1 };
   [cluster, browser] = await Promise.all([startCluster({ secure: true, ...shape }), openBrowser()]);
   const leader = await cluster.leaderOf(1);
   origin = cluster.nodes.find((node) => node !== leader)!.url;
@@ -27,7 +27,7 @@ beforeEach(async (context) => {
   problems = [];
   // The browser does not know the cluster's CA.
   page = await browser.newPage({ ignoreHTTPSErrors: true });
-  page.setDefaultTimeout(90_000);
+  page.setDefaultTimeout(pageTimeoutMs);
   page.on('pageerror', (error) => problems.push(String(error)));
   page.on('console', (message) => ['error', 'warning'].includes(message.type()) && problems.push(message.text()));
   page.on('request', (request) => request.url().startsWith(`${origin}/`) || problems.push(request.url()));
@@ -71,7 +71,7 @@ it('opens a link of the previous viewer, takes a token, and puts and gets a key 
 
   expect(await page.evaluate('localStorage.length + sessionStorage.length + document.cookie.length')).toBe(0);
   expect(problems).toEqual([]);
-}, 240_000);
+});
 
 it('runs no other script, even one from its own node', async () => {
   await page.goto(`${origin}/docs/`);

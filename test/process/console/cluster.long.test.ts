@@ -4,12 +4,13 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { startCluster, type TestCluster } from '../../start-cluster.ts';
 import { browserMissing } from '../support/browser.ts';
 import { ConsoleTab } from '../support/console-tab.ts';
+import { patientStatus } from '../support/steady-settings.ts';
 
 describe.skipIf(browserMissing() !== undefined)('the console', () => {
   const tab = new ConsoleTab();
   const { press, field, panel, row, sees } = tab;
   let cluster: TestCluster;
-  beforeAll(async () => void (cluster = await startCluster({ partitions: 4 })));
+  beforeAll(async () => void (cluster = await startCluster({ partitions: 4, settings: patientStatus })));
   afterAll(() => cluster.close());
 
   const open = (path: string) => tab.page.goto(cluster.nodes[0]!.url + path);
@@ -32,7 +33,7 @@ describe.skipIf(browserMissing() !== undefined)('the console', () => {
           await put('plotted', 'v');
           return (await tab.page.locator('.plot .figure').allInnerTexts()).join('|');
         },
-        { timeout: 30_000 },
+        { interval: 500 },
       )
       .toMatch(/^[\d.]+\|[\d.]+ m?s\|[\d.]+ m?s$/);
 
@@ -102,7 +103,7 @@ describe.skipIf(browserMissing() !== undefined)('the console', () => {
     await sees('Reconnecting');
     expect(await tab.link('Open on n2').getAttribute('href')).toBe(`${cluster.nodes[1]!.url}/#/keys/away/`);
     await tab.expectAccessible();
-    await expect.poll(() => put('away/key', 'meanwhile'), { timeout: 30_000 }).toBe(200);
+    await expect.poll(() => put('away/key', 'meanwhile')).toBe(200);
     await cluster.nodes[0]!.restart();
     await banner.waitFor({ state: 'detached' });
     await row('meanwhile').waitFor();
@@ -124,7 +125,7 @@ describe.skipIf(browserMissing() !== undefined)('the console', () => {
     await press('Cancel');
 
     await cluster.addNode();
-    await node('n4', 'up').waitFor({ timeout: 60_000 });
+    await node('n4', 'up').waitFor();
     await press('Rebalance…');
     await tab.button('Rebalance').waitFor();
     expect(changes).toEqual(['nodes/n3?dry_run=true', 'rebalance?dry_run=true']);
@@ -135,6 +136,6 @@ describe.skipIf(browserMissing() !== undefined)('the console', () => {
     await tab.expectAccessible();
     expect(changes.slice(2)).toEqual(['rebalance', 'nodes/n3?dry_run=true']);
     await press('Drain n3');
-    await node('n3', 'removed').waitFor({ timeout: 60_000 });
+    await node('n3', 'removed').waitFor();
   });
 });

@@ -4,14 +4,15 @@ import { connect, type Store } from '../../../src/client/connect.ts';
 import { startCluster, type TestCluster } from '../../start-cluster.ts';
 import { browserMissing } from '../support/browser.ts';
 import { ConsoleTab } from '../support/console-tab.ts';
+import { patientStatus } from '../support/steady-settings.ts';
 
 describe.skipIf(browserMissing() !== undefined)('a console that is opened afterwards', () => {
   const tab = new ConsoleTab();
-  const patience = { timeout: 60_000, interval: 250 };
+  const paced = { interval: 500 };
   let cluster: TestCluster;
   let store: Store;
   beforeAll(async () => {
-    cluster = await startCluster({ partitions: 4 });
+    cluster = await startCluster({ partitions: 4, settings: patientStatus });
     store = connect(cluster.nodes[0]!.url, { timeoutMs: 30_000 });
   });
   afterAll(async () => {
@@ -35,36 +36,38 @@ describe.skipIf(browserMissing() !== undefined)('a console that is opened afterw
       await Promise.all(['a', 'b', 'c', 'd', 'e', 'f'].map((key) => store.set(key, 'v')));
       return (await latest())?.nodes.some(({ id, operationsPerSecond }) => id !== 'n3' && operationsPerSecond > 0);
     };
-    await expect.poll(busy, patience).toBe(true);
+    await expect.poll(busy, paced).toBe(true);
     await cluster.nodes[2]!.kill();
-    await expect.poll(latest, patience).toMatchObject({ unreachable: ['n3'], total: { operationsPerSecond: 0 } });
+    await expect.poll(latest, paced).toMatchObject({ unreachable: ['n3'], total: { operationsPerSecond: 0 } });
 
     await tab.page.goto(cluster.nodes[0]!.url);
     await tab.sees(/^n3 unreachable since \d\d:\d\d:\d\d$/);
     await event('n3 became unreachable');
-    await expect.poll(shadedPixels, patience).toBeGreaterThan(200);
+    await expect.poll(shadedPixels, paced).toBeGreaterThan(200);
     // The cluster has been idle since before the page was opened, so any load in the plot is from the nodes' history.
     const plot = tab.panel('Operations per second');
     const area = plot.locator('.u-over');
+    const { width } = (await area.boundingBox())!;
     let x = 0;
+    // From the right, where the newest samples are.
     const figureUnderPointer = async () => {
-      x = (x + 5) % (await area.boundingBox())!.width;
-      await area.hover({ position: { x, y: 20 } });
+      x = (x + 5) % (width - 1);
+      await area.hover({ position: { x: width - 1 - x, y: 20 } });
       return Number(await plot.locator('.figure').innerText());
     };
-    await expect.poll(figureUnderPointer, { ...patience, interval: 1 }).toBeGreaterThan(0);
+    await expect.poll(figureUnderPointer, { interval: 1 }).toBeGreaterThan(0);
     await tab.expectAccessible();
   });
 
   it('shows the failure on the node itself, which has restarted and remembers nothing', async () => {
     await cluster.nodes[2]!.restart();
-    await expect.poll(latest, patience).toMatchObject({ unreachable: [], nodes: [{}, {}, { id: 'n3' }] });
+    await expect.poll(latest, paced).toMatchObject({ unreachable: [], nodes: [{}, {}, { id: 'n3' }] });
 
     await tab.page.goto(cluster.nodes[2]!.url);
     await tab.sees(/^n3 unreachable from \d\d:\d\d:\d\d to \d\d:\d\d:\d\d$/);
     await event('n3 became unreachable');
     await event('n3 is reachable again');
-    await expect.poll(shadedPixels, patience).toBeGreaterThan(200);
+    await expect.poll(shadedPixels, paced).toBeGreaterThan(200);
     await tab.expectAccessible();
   });
 
@@ -76,7 +79,7 @@ describe.skipIf(browserMissing() !== undefined)('a console that is opened afterw
       await cluster.request('PUT', '/v1/kv/a?route=forward', options);
       return (await latest())?.total.errorsPerSecond;
     };
-    await expect.poll(failing, patience).toBeGreaterThan(0);
+    await expect.poll(failing, paced).toBeGreaterThan(0);
 
     await tab.page.goto(cluster.nodes[0]!.url);
     await tab.sees(/^n2 unreachable since/);

@@ -1,14 +1,16 @@
 /** The console's node pages and partition load, in a real browser against a real cluster. The tests run in order. */
+import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { startCluster, type TestCluster } from '../../start-cluster.ts';
 import { browserMissing } from '../support/browser.ts';
 import { ConsoleTab } from '../support/console-tab.ts';
+import { patientStatus } from '../support/steady-settings.ts';
 
 describe.skipIf(browserMissing() !== undefined)('the console', () => {
   const tab = new ConsoleTab();
   const { panel, sees } = tab;
   let cluster: TestCluster;
-  beforeAll(async () => void (cluster = await startCluster({ partitions: 12 })));
+  beforeAll(async () => void (cluster = await startCluster({ partitions: 12, settings: patientStatus })));
   afterAll(() => cluster.close());
 
   const open = (hash: string) => tab.page.goto(`${cluster.nodes[0]!.url}/${hash}`);
@@ -16,7 +18,7 @@ describe.skipIf(browserMissing() !== undefined)('the console', () => {
   const fact = (name: string) => panel('Details').locator(`dt:text-is("${name}") + dd`).innerText();
   const replicaRows = async () =>
     (await panel('Replicas').locator('tbody tr').allInnerTexts()).map((row) => row.replaceAll(/\s+/g, ' '));
-  const slowly = { timeout: 45_000 };
+  const slowly = { interval: 250 };
 
   it('has a page per node, linked from wherever a node is named', async () => {
     await open('');
@@ -52,19 +54,23 @@ describe.skipIf(browserMissing() !== undefined)('the console', () => {
     await heading('Node n3');
   });
 
-  it('marks the partition of a hot key', async () => {
-    const { partition } = (await cluster.request('GET', '/v1/locate/hot')).json() as { partition: number };
+  it('marks the partition of hot keys', async () => {
+    const { partition } = (await cluster.request('GET', '/v1/locate/%7Bhot%7D')).json() as { partition: number };
     const stop = new AbortController();
-    const writers = Array.from({ length: 8 }, async (_, writer) => {
+    // Batches reach the rate of a hot partition with few requests, however slow the machine is.
+    const write = async () => {
       for (let n = 0; !stop.signal.aborted; n += 1) {
-        const key = writer === 0 ? `cold/${n}` : 'hot';
-        await cluster.request('PUT', `/v1/kv/${key}?route=forward`, { body: 'v' });
+        const keys = [`cold/${n}`, ...Array.from({ length: 100 }, (_, part) => `{hot}${part}`)];
+        const ops = keys.map((key) => ({ op: 'put', key, value: 'v' }));
+        await cluster.request('POST', '/v1/batch', { body: JSON.stringify({ ops }) });
+        await sleep(500);
       }
-    });
+    };
+    const writing = write();
     try {
       await open('');
       const hot = tab.page.getByRole('option', { name: /; hot, / });
-      await hot.waitFor(slowly);
+      await hot.waitFor();
       expect(await hot.getAttribute('aria-label')).toMatch(new RegExp(`^Partition ${partition}: `));
       const [tallest, next] = await tab.page.evaluate<{ id: string; height: number; text: string }[]>(`
         [...document.querySelectorAll('.load')].map((bar) => ({
@@ -83,7 +89,7 @@ describe.skipIf(browserMissing() !== undefined)('the console', () => {
       await expect.poll(async () => (await replicaRows())[0], slowly).toMatch(new RegExp(`^${partition} .* hot \\d`));
     } finally {
       stop.abort();
-      await Promise.all(writers);
+      await writing;
     }
   });
 

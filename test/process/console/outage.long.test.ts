@@ -1,61 +1,82 @@
-/** The console's views of keys while partitions are unavailable, in a real browser against real clusters. */
-import { afterEach, describe, expect, it } from 'vitest';
+/** The console's views of keys and splits while nodes are down, in a real browser against real clusters. */
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { connect } from '../../../src/client/connect.ts';
 import { startCluster, type TestCluster } from '../../start-cluster.ts';
 import { browserMissing } from '../support/browser.ts';
 import { ConsoleTab } from '../support/console-tab.ts';
+import { patientStatus } from '../support/steady-settings.ts';
 
 describe.skipIf(browserMissing() !== undefined)('the console', () => {
   let cluster: TestCluster;
-  // Registered before the tab's hooks, so that the nodes outlive the page.
-  afterEach(() => cluster.close());
   const tab = new ConsoleTab();
   const { press, field, link, sees } = tab;
   const open = (hash: string) => tab.page.goto(`${cluster.nodes[0]!.url}/${hash}`);
 
-  it('shows stale values without a quorum, marked so, and current ones when it is back', async () => {
-    tab.allowFailedRequests('404|503|504');
-    cluster = await startCluster({ partitions: 1 });
-    const [first, second, third] = cluster.nodes;
-    const headers = { 'Content-Type': 'application/json' };
-    await cluster.request('PUT', '/v1/kv/app/config?route=forward&ttl=1h', { body: '{"a":"<b>"}', headers });
-    await expect.poll(async () => (await fetch(`${first!.url}/v1/kv/app/config?consistency=stale`)).status).toBe(200);
-    await open('#/keys/app/');
-    await link('config').waitFor();
-    await tab.isLive();
-    await Promise.all([second!.kill(), third!.kill()]);
-    await sees('Stale listing.');
-    await sees(/^Unavailable: 1 of 1 partition .* n2 and n3 are down.*Start n2 and n3/);
-    await link('config').waitFor();
+  describe('on three nodes', () => {
+    beforeAll(async () => void (cluster = await startCluster({ partitions: 1, settings: patientStatus })));
+    afterAll(() => cluster.close());
 
-    await field('Filter by prefix').fill('config');
-    await link('Open this key').waitFor();
-    await tab.expectAccessible();
-    await link('Open this key').click();
-    await sees('Stale value. This is the copy of one replica');
-    expect(await field('Value').innerText()).toBe('{"a":"<b>"}');
-    expect(await tab.panel('Stale version').innerText()).toMatch(/in (59|60) min.*application\/json/s);
-    expect([await field('Value').isEditable(), await tab.button('Save').count()]).toEqual([false, 0]);
-    await tab.expectAccessible();
+    it('shows stale values without a quorum, marked so, and current ones when it is back', async () => {
+      tab.allowFailedRequests('404|503|504');
+      const [first, second, third] = cluster.nodes;
+      const headers = { 'Content-Type': 'application/json' };
+      await cluster.request('PUT', '/v1/kv/app/config?route=forward&ttl=1h', { body: '{"a":"<b>"}', headers });
+      await expect.poll(async () => (await fetch(`${first!.url}/v1/kv/app/config?consistency=stale`)).status).toBe(200);
+      await open('#/keys/app/');
+      await link('config').waitFor();
+      await tab.isLive();
+      await Promise.all([second!.kill(), third!.kill()]);
+      await sees('Stale listing.');
+      await sees(/^Unavailable: 1 of 1 partition .* n2 and n3 are down.*Start n2 and n3/);
+      await link('config').waitFor();
 
-    await open('');
-    await field('Key').fill('absent');
-    await press('Get');
-    await sees('Stale value.');
-    await sees('Key not found');
+      await field('Filter by prefix').fill('config');
+      await link('Open this key').waitFor();
+      await tab.expectAccessible();
+      await link('Open this key').click();
+      await sees('Stale value. This is the copy of one replica');
+      expect(await field('Value').innerText()).toBe('{"a":"<b>"}');
+      expect(await tab.panel('Stale version').innerText()).toMatch(/in (59|60) min.*application\/json/s);
+      expect([await field('Value').isEditable(), await tab.button('Save').count()]).toEqual([false, 0]);
+      await tab.expectAccessible();
 
-    await open('#/key/app/config');
-    await tab.panel('Stale version').waitFor();
-    await second!.restart();
-    await tab.panel('Stored version').waitFor();
-    expect(await tab.page.getByText('Stale value.').count()).toBe(0);
-    await field('Value').fill('{"a":2}');
-    await press('Save');
-    await sees(/^Saved$/);
+      await open('');
+      await field('Key').fill('absent');
+      await press('Get');
+      await sees('Stale value.');
+      await sees('Key not found');
+
+      await open('#/key/app/config');
+      await tab.panel('Stale version').waitFor();
+      await second!.restart();
+      await tab.panel('Stored version').waitFor();
+      expect(await tab.page.getByText('Stale value.').count()).toBe(0);
+      await field('Value').fill('{"a":2}');
+      await press('Save');
+      await sees(/^Saved$/);
+    });
+
+    it('shows why a split waits, and the count after it', async () => {
+      const { url } = cluster.nodes[0]!;
+      await using store = connect(url, { timeoutMs: 30_000 });
+      await cluster.nodes[2]!.kill();
+      const plan = () => store.cluster.splitPartition(1, { dryRun: true }).catch((error: unknown) => error);
+      await expect.poll(plan).toMatchObject({ code: 'change_refused' });
+      await store.cluster.setPartitions({ count: 2 });
+
+      await tab.page.goto(`${url}/#/operations`);
+      await tab.sees('1 partition, growing to 2');
+      await tab.sees('The next split waits: n3 holds partition 1, and is not up.');
+      await cluster.nodes[2]!.restart();
+      await tab.panel('Splits').getByText('2 partitions').waitFor();
+      await tab.sees('No partition is being split.');
+    });
   });
 
   it('reports a folder delete and a count that a lost partition interrupts, and finishes later', async () => {
     tab.allowFailedRequests('503|504');
-    cluster = await startCluster({ nodes: 2, partitions: 2, replicationFactor: 1 });
+    cluster = await startCluster({ nodes: 2, partitions: 2, replicationFactor: 1, settings: patientStatus });
+    onTestFinished(() => cluster.close());
     const ops = Array.from({ length: 40 }, (_, n) => ({ op: 'put', key: `logs/${n}`, value: 'v' }));
     await cluster.request('POST', '/v1/batch', { body: JSON.stringify({ ops }) });
     await open('#/keys/logs/');

@@ -9,24 +9,6 @@ import { addBallast, slowCopies } from '../support/slow-splits.ts';
 describe.skipIf(browserMissing() !== undefined)('the console', () => {
   const tab = new ConsoleTab();
 
-  it('shows why a split waits, and the count after it', async () => {
-    const cluster = await startCluster({ partitions: 1 });
-    onTestFinished(() => cluster.close());
-    const { url } = cluster.nodes[0]!;
-    await using store = connect(url, { timeoutMs: 30_000 });
-    await cluster.nodes[2]!.kill();
-    const plan = () => store.cluster.splitPartition(1, { dryRun: true }).catch((error: unknown) => error);
-    await expect.poll(plan).toMatchObject({ code: 'change_refused' });
-    await store.cluster.setPartitions({ count: 2 });
-
-    await tab.page.goto(`${url}/#/operations`);
-    await tab.sees('1 partition, growing to 2');
-    await tab.sees('The next split waits: n3 holds partition 1, and is not up.');
-    await cluster.nodes[2]!.restart();
-    await tab.panel('Splits').getByText('2 partitions').waitFor();
-    await tab.sees('No partition is being split.');
-  });
-
   it('cancels a split once that is confirmed', async () => {
     const cluster = await startCluster({ nodes: 1, partitions: 'auto', settings: slowCopies });
     onTestFinished(() => cluster.close());

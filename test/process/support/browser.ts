@@ -11,6 +11,9 @@ const places = [
 ];
 const executable = process.env['CHROMIUM'] ?? places.find((path) => existsSync(path));
 
+/** Catches a hang. Playwright's default of 30 s is too short for a busy machine. */
+export const pageTimeoutMs = 90_000;
+
 /** Why no browser is available, or undefined if one is. */
 export function browserMissing(): string | undefined {
   return executable === undefined

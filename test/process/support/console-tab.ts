@@ -4,7 +4,7 @@ import { createRequire } from 'node:module';
 import type { AxeResults } from 'axe-core';
 import type { Browser, Locator, Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, beforeEach, expect } from 'vitest';
-import { openBrowser } from './browser.ts';
+import { openBrowser, pageTimeoutMs } from './browser.ts';
 
 const axeSource = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8');
 
@@ -25,6 +25,7 @@ export class ConsoleTab {
       [this.#errors, this.#allowed] = [[], []];
       // The browser does not know a test cluster's CA.
       const context = await browser.newContext({ ignoreHTTPSErrors: true, reducedMotion: 'reduce' });
+      context.setDefaultTimeout(pageTimeoutMs);
       context.on('weberror', (error) => this.#errors.push(String(error.error())));
       context.on('console', (message) => {
         if (message.type() === 'error') this.#errors.push(`${message.text()} ${message.location().url}`);

@@ -1,20 +1,16 @@
 /** The console's JSON editor, delimiters and folder delete, in a real browser against a real node. */
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { connect, type Store } from '../../../src/client/connect.ts';
-import { startCluster, type TestCluster } from '../../start-cluster.ts';
-import { browserMissing } from '../support/browser.ts';
-import { ConsoleTab } from '../support/console-tab.ts';
+import { beforeAll, expect, it } from 'vitest';
+import type { Store } from '../../../src/client/connect.ts';
+import type { TestCluster } from '../../start-cluster.ts';
+import type { ConsoleTab } from '../support/console-tab.ts';
 
-describe.skipIf(browserMissing() !== undefined)('the console', () => {
-  const tab = new ConsoleTab();
+export function editorCases(tab: ConsoleTab, shared: () => { cluster: TestCluster; store: Store }): void {
   const { press, field, link, sees } = tab;
   let cluster: TestCluster;
   let store: Store;
-  beforeAll(async () => {
-    cluster = await startCluster({ nodes: 1, partitions: 4 });
-    store = connect(cluster.nodes[0]!.url, { timeoutMs: 30_000 });
+  beforeAll(() => {
+    ({ cluster, store } = shared());
   });
-  afterAll(() => Promise.all([store.close(), cluster.close()]));
 
   const open = (hash: string) => tab.page.goto(`${cluster.nodes[0]!.url}/${hash}`);
   const hash = () => new URL(tab.page.url()).hash;
@@ -213,4 +209,4 @@ describe.skipIf(browserMissing() !== undefined)('the console', () => {
     finish();
     await tab.button('Delete 5,002 keys').waitFor();
   });
-});
+}

@@ -1,16 +1,15 @@
 /** The console and the API reference in a real browser, behind a proxy that serves them under a path prefix. */
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { startCluster, type TestCluster } from '../../start-cluster.ts';
+import { beforeAll, expect, it } from 'vitest';
+import type { TestCluster } from '../../start-cluster.ts';
 import { startPrefixProxy } from '../../client/support/prefix-proxy.ts';
-import { browserMissing } from '../support/browser.ts';
-import { ConsoleTab } from '../support/console-tab.ts';
+import type { ConsoleTab } from '../support/console-tab.ts';
 
-describe.skipIf(browserMissing() !== undefined)('under a path prefix', () => {
-  const tab = new ConsoleTab();
+export function pathPrefixCases(tab: ConsoleTab, shared: () => { cluster: TestCluster }): void {
   const { press, field, link, sees } = tab;
   let cluster: TestCluster;
-  beforeAll(async () => void (cluster = await startCluster({ nodes: 1, partitions: 1 })));
-  afterAll(() => cluster.close());
+  beforeAll(() => {
+    ({ cluster } = shared());
+  });
 
   it("the console reads, follows changes, and reports the proxy's limit", async () => {
     const proxy = await startPrefixProxy(cluster.nodes[0]!.url);
@@ -34,7 +33,7 @@ describe.skipIf(browserMissing() !== undefined)('under a path prefix', () => {
   it.each(['/docs', '/docs/'])('the API reference at %s aims at the prefix', async (path) => {
     const proxy = await startPrefixProxy(cluster.nodes[0]!.url);
     await tab.page.goto(`${proxy.url}${path}`);
-    expect(await tab.page.locator('.servers select').inputValue({ timeout: 90_000 })).toBe(proxy.url);
+    expect(await tab.page.locator('.servers select').inputValue()).toBe(proxy.url);
     expect(proxy.strays).toEqual([]);
   });
-});
+}

@@ -1,25 +1,20 @@
-/** Signing in to the console, in a real browser against a node that requires TLS and tokens. No test allows a 403. */
+/** Signing in to the console, in a real browser against a node that requires TLS and tokens. */
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { beforeAll, expect, it } from 'vitest';
 import { newToken } from '../../../src/base/tokens.ts';
-import { connect, type Store } from '../../../src/client/connect.ts';
-import { startCluster, type SecureTestCluster } from '../../start-cluster.ts';
-import { browserMissing } from '../support/browser.ts';
-import { ConsoleTab } from '../support/console-tab.ts';
+import type { Store } from '../../../src/client/connect.ts';
+import type { SecureTestCluster } from '../../start-cluster.ts';
+import type { ConsoleTab } from '../support/console-tab.ts';
 
-describe.skipIf(browserMissing() !== undefined)('the console', () => {
-  const tab = new ConsoleTab();
+export function accessCases(tab: ConsoleTab, shared: () => { cluster: SecureTestCluster; store: Store }): void {
   const { press, field, link, row, sees } = tab;
   let cluster: SecureTestCluster;
   let admin: Store;
-  beforeAll(async () => {
-    cluster = await startCluster({ secure: true, nodes: 1, partitions: 4 });
-    admin = connect(cluster.nodes[0]!.url, { token: cluster.token, tls: { ca: cluster.ca }, timeoutMs: 30_000 });
+  beforeAll(() => {
+    ({ cluster, store: admin } = shared());
   });
-  afterAll(() => Promise.all([admin.close(), cluster.close()]));
-  beforeEach(() => tab.allowFailedRequests('401'));
 
   const open = (hash: string) => tab.page.goto(`${cluster.nodes[0]!.url}/${hash}`);
   const storage = () => tab.page.evaluate('JSON.stringify([{ ...sessionStorage }, { ...localStorage }])');
@@ -168,4 +163,4 @@ describe.skipIf(browserMissing() !== undefined)('the console', () => {
     await sees('No replicas are moving');
     expect(await tab.page.locator('main button').count()).toBe(0);
   });
-});
+}

@@ -3,14 +3,13 @@ import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
-import { connect, type Store } from '../../../src/client/connect.ts';
+import { beforeAll, expect, it, onTestFinished } from 'vitest';
+import type { Store } from '../../../src/client/connect.ts';
 import { queue, type Queue } from '../../../src/client/queue/queue.ts';
 import { open as openEmbedded } from '../../../src/embedded/open.ts';
-import { startCluster, type SecureTestCluster } from '../../start-cluster.ts';
+import type { SecureTestCluster } from '../../start-cluster.ts';
 import { start } from '../../cli/program.ts';
-import { browserMissing } from '../support/browser.ts';
-import { ConsoleTab } from '../support/console-tab.ts';
+import type { ConsoleTab } from '../support/console-tab.ts';
 
 const markup = '<img src=x onerror=alert(1)><b>';
 const range = (length: number) => Array.from({ length }, (_, n) => n);
@@ -24,18 +23,13 @@ async function addDeadLetters(store: Store, name: string, ids: string[], data: u
   return jobs;
 }
 
-describe.skipIf(browserMissing() !== undefined)('the console', () => {
-  const tab = new ConsoleTab();
+export function queueCases(tab: ConsoleTab, shared: () => { cluster: SecureTestCluster; store: Store }): void {
   const { press, field, link, row, sees } = tab;
   let cluster: SecureTestCluster;
   let store: Store;
-  beforeAll(async () => {
-    cluster = await startCluster({ secure: true, nodes: 1, partitions: 4 });
-    store = connect(cluster.nodes[0]!.url, { token: cluster.token, tls: { ca: cluster.ca }, timeoutMs: 30_000 });
+  beforeAll(() => {
+    ({ cluster, store } = shared());
   });
-  afterAll(() => Promise.all([store.close(), cluster.close()]));
-  // No test allows a 403.
-  beforeEach(() => tab.allowFailedRequests('401'));
 
   const cells = (text: string) => row(text).locator('th, td').allInnerTexts();
   const injected = () => tab.page.locator('main img, main b').count();
@@ -254,4 +248,4 @@ describe.skipIf(browserMissing() !== undefined)('the console', () => {
       await server.finished;
     }
   });
-});
+}

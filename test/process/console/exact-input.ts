@@ -1,21 +1,16 @@
 /** The console's forms store what was typed, or say that they do not. */
-import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import { connect, type Store } from '../../../src/client/connect.ts';
-import { startCluster, type SecureTestCluster } from '../../start-cluster.ts';
-import { browserMissing } from '../support/browser.ts';
-import { ConsoleTab } from '../support/console-tab.ts';
+import { beforeAll, expect, it } from 'vitest';
+import type { Store } from '../../../src/client/connect.ts';
+import type { SecureTestCluster } from '../../start-cluster.ts';
+import type { ConsoleTab } from '../support/console-tab.ts';
 
-describe.skipIf(browserMissing() !== undefined)('the console', () => {
-  const tab = new ConsoleTab();
+export function exactInputCases(tab: ConsoleTab, shared: () => { cluster: SecureTestCluster; store: Store }): void {
   const { press, field, sees } = tab;
   let cluster: SecureTestCluster;
   let store: Store;
-  beforeAll(async () => {
-    cluster = await startCluster({ secure: true, nodes: 1, partitions: 1 });
-    store = connect(cluster.nodes[0]!.url, { token: cluster.token, tls: { ca: cluster.ca }, timeoutMs: 30_000 });
+  beforeAll(() => {
+    ({ cluster, store } = shared());
   });
-  afterAll(() => Promise.all([store.close(), cluster.close()]));
-  beforeEach(() => tab.allowFailedRequests('401'));
 
   async function open(hash: string): Promise<void> {
     await tab.page.goto(`${cluster.nodes[0]!.url}/${hash}`);
@@ -71,4 +66,4 @@ describe.skipIf(browserMissing() !== undefined)('the console', () => {
     await press('Save');
     await sees('A prefix contains half of a character');
   });
-});
+}

@@ -1,24 +1,20 @@
 /** The console and the keys of collections and queues, in a real browser against a real node. */
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { beforeAll, expect, it } from 'vitest';
 import { z } from 'zod';
 import { collection } from '../../../src/client/collections/collection.ts';
-import { connect, type Store } from '../../../src/client/connect.ts';
+import type { Store } from '../../../src/client/connect.ts';
 import { queue } from '../../../src/client/queue/queue.ts';
-import { startCluster, type TestCluster } from '../../start-cluster.ts';
+import type { TestCluster } from '../../start-cluster.ts';
 import { all } from '../../client/support/intercepted.ts';
-import { browserMissing } from '../support/browser.ts';
-import { ConsoleTab } from '../support/console-tab.ts';
+import type { ConsoleTab } from '../support/console-tab.ts';
 
-describe.skipIf(browserMissing() !== undefined)('the console', () => {
-  const tab = new ConsoleTab();
+export function libraryKeyCases(tab: ConsoleTab, shared: () => { cluster: TestCluster; store: Store }): void {
   const { press, field, sees } = tab;
   let cluster: TestCluster;
   let store: Store;
-  beforeAll(async () => {
-    cluster = await startCluster({ nodes: 1, partitions: 4 });
-    store = connect(cluster.nodes[0]!.url, { timeoutMs: 30_000 });
+  beforeAll(() => {
+    ({ cluster, store } = shared());
   });
-  afterAll(() => Promise.all([store.close(), cluster.close()]));
 
   const open = (hash: string) => tab.page.goto(`${cluster.nodes[0]!.url}/${hash}`);
   const warns = (text: string) => tab.page.getByRole('dialog').getByText(text).waitFor();
@@ -75,4 +71,4 @@ describe.skipIf(browserMissing() !== undefined)('the console', () => {
     await press('Save');
     await sees(/^Saved$/);
   });
-});
+}

@@ -1,24 +1,20 @@
 /** The console's key browser and editor, in a real browser against a real node. */
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { connect, type Store } from '../../../src/client/connect.ts';
+import { beforeAll, expect, it } from 'vitest';
+import type { Store } from '../../../src/client/connect.ts';
 import { binaryOf, type Key } from '../../../src/console/keys/key.ts';
 import { keyHref } from '../../../src/console/route.ts';
-import { startCluster, type TestCluster } from '../../start-cluster.ts';
-import { browserMissing } from '../support/browser.ts';
-import { ConsoleTab } from '../support/console-tab.ts';
+import type { TestCluster } from '../../start-cluster.ts';
+import type { ConsoleTab } from '../support/console-tab.ts';
 
-describe.skipIf(browserMissing() !== undefined)('the console', () => {
-  const tab = new ConsoleTab();
+export function keyCases(tab: ConsoleTab, shared: () => { cluster: TestCluster; store: Store }): void {
   const { press, field, link, row, sees, isLive } = tab;
   let cluster: TestCluster;
   let store: Store;
-  beforeAll(async () => {
-    cluster = await startCluster({ nodes: 1, partitions: 4 });
-    store = connect(cluster.nodes[0]!.url, { timeoutMs: 30_000 });
+  beforeAll(() => {
+    ({ cluster, store } = shared());
   });
-  afterAll(() => Promise.all([store.close(), cluster.close()]));
 
   const open = (hash: string) => tab.page.goto(`${cluster.nodes[0]!.url}/${hash}`);
   const openKey = (key: string | Buffer) => open(keyHref(binaryOf(Buffer.from(key)) as Key));
@@ -316,4 +312,4 @@ describe.skipIf(browserMissing() !== undefined)('the console', () => {
     await save();
     for (const other of others) await expect.poll(() => other.getByLabel('Value').innerText()).toBe('two');
   });
-});
+}
