@@ -12,8 +12,7 @@ import { ManualPage, PageShell } from '../support/page-shell.ts';
 const page = new ManualPage('docs/operations/archive.md');
 const guide = new ManualPage('docs/guides/undo.md');
 const config = fileURLToPath(new URL('../../../config', import.meta.url));
-const small = { nodes: 1, partitions: 2, timeoutMs: 60_000 } as const;
-const patience = { timeout: 60_000 };
+const small = { nodes: 1, partitions: 2 } as const;
 
 let source: SecureTestCluster;
 let store: Store;
@@ -45,7 +44,7 @@ async function storePoint(command: string, variables: Record<string, string>): P
     pair.join('='),
   );
   const follower = shell.start(`${assignments.join(' ')} ${command.trim()}`);
-  await expect.poll(() => follower.output(), patience).toMatch(/^stored a base/m);
+  await expect.poll(() => follower.output()).toMatch(/^stored a base/m);
   follower.child.kill('SIGTERM');
   const { code, stderr } = await follower.finished;
   expect(code).toBe(0);
@@ -64,7 +63,7 @@ test('a mistake is found and undone, and a point is restored with the newest tok
   const leaked = await store.auth.createToken({ name: 'leaked', roles: ['admin'] });
   const variables = `FLOTILLA_SERVER=${source.nodes[0]!.url} FLOTILLA_CA=cluster/ca.pem FLOTILLA_TOKEN=${source.token}`;
   const follower = shell.start(`${variables} ${page.block('Keep an archive').trim()} --every 1h`);
-  await expect.poll(() => follower.output(), patience).toMatch(/^stored a base of 3 keys/);
+  await expect.poll(() => follower.output()).toMatch(/^stored a base of 3 keys/);
   await store.deletePrefix('user/');
   for (const key of ['user/1', 'user/9', 'order/1']) await store.set(key, 'new');
   await store.set('user/online', 'yes', { lease: await store.lease({ ttl: '5m' }) });

@@ -9,7 +9,7 @@ import { ManualPage, PageShell } from '../support/page-shell.ts';
 
 const page = new ManualPage('docs/operations/authentication.md');
 const quotas = new ManualPage('docs/operations/quotas.md');
-const patience = { timeout: 60_000, interval: 50 };
+const patience = { timeout: 60_000, interval: 250 };
 const settings: Record<string, string> = { FLOTILLA_AUTH_REQUIRED: 'false' };
 let cluster: SecureTestCluster;
 let shell: PageShell;

@@ -54,7 +54,7 @@ function kubernetesJob(): Job {
   };
 }
 
-const small = { nodes: 1, partitions: 2, timeoutMs: 60_000 } as const;
+const small = { nodes: 1, partitions: 2 } as const;
 const tokens = { admin: '', shop: '', revoked: '' };
 let source: SecureTestCluster;
 let shell: PageShell;

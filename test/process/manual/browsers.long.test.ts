@@ -8,12 +8,11 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { CreatedTokenBody } from '../../../src/api/auth-schemas.ts';
 import { problem } from '../../../src/api/errors.ts';
 import { startCluster, type TestCluster } from '../../start-cluster.ts';
-import { browserMissing, openBrowser } from '../support/browser.ts';
+import { browserMissing, openBrowser, pageTimeoutMs } from '../support/browser.ts';
 
 const guide = readFileSync(new URL('../../../docs/guides/browsers.md', import.meta.url), 'utf8');
 const examples = [...guide.matchAll(/^```js\n(.*?)^```/gms)].map((match) => match[1]!);
 const [readAndWrite = '', watch = '', eventSource = ''] = examples;
-const patience = { timeout: 30_000 };
 
 describe.skipIf(browserMissing() !== undefined)('a page of another origin', () => {
   const site = createServer((_request, response) => {
@@ -62,6 +61,7 @@ describe.skipIf(browserMissing() !== undefined)('a page of another origin', () =
 
   async function open(origin: string): Promise<{ page: Page; logged: string[] }> {
     const page = await browser.newPage();
+    page.setDefaultTimeout(pageTimeoutMs);
     const logged: string[] = [];
     page.on('console', (message) => message.type() === 'log' && logged.push(message.text()));
     await page.goto(origin);
@@ -83,7 +83,7 @@ describe.skipIf(browserMissing() !== undefined)('a page of another origin', () =
     const { page, logged } = await open(listed);
     await run(page, eventSource);
     expect(await statusOf(page, '/v1/kv/flags/dark', { method: 'PUT', body: 'on' })).toBe(201);
-    await expect.poll(() => logged, patience).toEqual(['flags/dark']);
+    await expect.poll(() => logged).toEqual(['flags/dark']);
     // This request needs no preflight, so the node itself must refuse it.
     await statusOf(page, '/v1/auth/tokens', { method: 'POST', body: '{"name":"page","roles":["admin"]}' });
     expect((await call('GET', '/v1/auth/tokens')).text()).not.toContain('"page"');
@@ -107,9 +107,9 @@ describe.skipIf(browserMissing() !== undefined)('a page of another origin', () =
     web = await createToken('web');
     expect((await call('POST', '/v1/auth/enable', { insecure: true })).status).toBe(200);
     const { page, logged } = await open(listed);
-    await expect.poll(() => statusOf(page, '/v1/kv/flags/dark'), patience).toBe(401);
+    await expect.poll(() => statusOf(page, '/v1/kv/flags/dark')).toBe(401);
     await run(page, readAndWrite);
-    await expect.poll(() => logged, patience).toEqual([expect.stringMatching(/^Dear Ada "1-\d+"$/)]);
+    await expect.poll(() => logged).toEqual([expect.stringMatching(/^Dear Ada "1-\d+"$/)]);
     await expect(run(page, readAndWrite)).rejects.toThrow('Precondition failed');
 
     const headers = { Authorization: `Bearer ${admin.token}`, 'Flotilla-Route': 'forward' };
@@ -129,7 +129,7 @@ describe.skipIf(browserMissing() !== undefined)('a page of another origin', () =
     const body = events.map((event) => `${JSON.stringify(event)}\n`).join('');
     await page.route(/\/v1\/watch/, (route) => route.fulfill({ body }), { times: 1 });
     const closed = run(page, watch).catch(() => undefined);
-    await expect.poll(() => page.locator('#flags').textContent(), patience).toBe('{"flags/dark":"on"}');
+    await expect.poll(() => page.locator('#flags').textContent()).toBe('{"flags/dark":"on"}');
     await page.close();
     await closed;
   });
@@ -137,15 +137,14 @@ describe.skipIf(browserMissing() !== undefined)('a page of another origin', () =
   it('watches with a token, resumes on another node, and stops when the token is revoked', async () => {
     const { page } = await open(listed);
     const ended = run(page, `try {\n${watch}\n} catch (error) { return error.cause.code; }`).catch(String);
-    const shown = () => expect.poll(() => page.locator('#flags').textContent(), patience);
+    const shown = () => expect.poll(() => page.locator('#flags').textContent());
     await shown().toBe('{"flags/dark":"on"}');
     await call('PUT', '/v1/kv/flags/beta', 'größer');
     await shown().toBe('{"flags/dark":"on","flags/beta":"größer"}');
 
     await cluster.nodes.find(({ url }) => url === servers[0])!.kill();
     // The killed node may have led a partition.
-    const remove = (path: string) =>
-      expect.poll(async () => (await call('DELETE', path)).status, patience).toBeLessThan(500);
+    const remove = (path: string) => expect.poll(async () => (await call('DELETE', path)).status).toBeLessThan(500);
     // A watch that started again, instead of resuming, would not report this delete.
     await remove('/v1/kv/flags/dark');
     await shown().toBe('{"flags/beta":"größer"}');

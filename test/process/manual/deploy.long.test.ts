@@ -180,7 +180,7 @@ test.each(platforms)('%s: the configuration and certificate fit the real address
 });
 
 test('alerts and dashboard use only metrics that a monitor token can scrape', async () => {
-  const cluster = await startCluster({ nodes: 1, secure: true });
+  const cluster = await startCluster({ nodes: 1, partitions: 1, secure: true });
   onTestFinished(() => cluster.close());
   const created = await cluster.request('POST', '/v1/auth/tokens', {
     headers: { 'Content-Type': 'application/json' },

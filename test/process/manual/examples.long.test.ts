@@ -1,11 +1,15 @@
 /** The curl, command-line and client examples of the manual print what it shows. The pages share one cluster. */
 import { readFileSync } from 'node:fs';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { ManualTerminal } from '../support/manual-terminal.ts';
+import { steadySettings } from '../support/steady-settings.ts';
+import { recipeCases } from './recipes.ts';
+
+const read = (page: string) => readFileSync(new URL(`../../../${page}`, import.meta.url), 'utf8');
 
 let terminal: ManualTerminal;
 beforeAll(async () => {
-  terminal = await ManualTerminal.open();
+  terminal = await ManualTerminal.open(steadySettings);
 });
 afterAll(() => terminal.close());
 
@@ -22,14 +26,29 @@ test.each([
   ['docs/guides/queue.md', 8],
   ['docs/reference/client.md', 4],
   ['docs/operations/backup.md', 5],
+  ['docs/guides/designing-keys.md', 4],
 ])('the examples in %s work', async (page, examplesMin) => {
-  const markdown = readFileSync(new URL(`../../../${page}`, import.meta.url), 'utf8');
-  expect(await terminal.runExamples(markdown)).toBeGreaterThanOrEqual(examplesMin);
+  expect(await terminal.runExamples(read(page))).toBeGreaterThanOrEqual(examplesMin);
 });
 
+// Before the recipes as printed, which leave a bad configuration behind.
+describe('the recipes do what their text claims', () => recipeCases(() => terminal));
+
 test('each recipe is a complete program', async () => {
-  const recipes = readFileSync(new URL('../../../docs/guides/recipes.md', import.meta.url), 'utf8').split(/^## /m);
+  const recipes = read('docs/guides/recipes.md').split(/^## /m);
   let examples = 0;
   for (const recipe of recipes) examples += await terminal.runExamples(recipe);
   expect(examples).toBeGreaterThanOrEqual(6);
+});
+
+// Last, because it destroys the cluster.
+test('forced recovery serves the data of the only survivor', async () => {
+  const { cluster } = terminal;
+  await cluster.request('PUT', '/v1/kv/hello?route=forward', { body: 'world' });
+  const readSurvivor = async () => (await cluster.request('GET', '/v1/kv/hello?consistency=stale')).text();
+  await expect.poll(readSurvivor).toBe('world');
+  const [survivor, ...lost] = cluster.nodes;
+  await survivor!.kill('SIGTERM');
+  await Promise.all(lost.map((node) => node.kill()));
+  expect(await terminal.runExamples(read('docs/operations/recovery.md'))).toBeGreaterThanOrEqual(4);
 });

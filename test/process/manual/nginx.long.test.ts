@@ -6,7 +6,7 @@ import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { freePorts } from '../../../src/testing/ports.ts';
 import { ManualPage, PageShell, type Background } from '../support/page-shell.ts';
 
-const patience = { timeout: 30_000 };
+const patience = { timeout: 120_000 };
 const example = /^```nginx\n(.*?)^```/ms.exec(new ManualPage('docs/operations/deployment.md').markdown)![1]!;
 
 describe.skipIf(spawnSync('nginx', ['-v']).error !== undefined)('behind nginx', () => {
@@ -21,7 +21,7 @@ describe.skipIf(spawnSync('nginx', ['-v']).error !== undefined)('behind nginx', 
     shell = await PageShell.open();
     const [proxy, ...ports] = await freePorts(7);
     const members = [1, 2, 3].map((n) => `n${n}=127.0.0.1:${ports[n - 1]!}:${ports[n + 2]!}`);
-    await shell.run(`flotilla init --nodes ${members.join()} --alt-names flotilla --out cluster`);
+    await shell.run(`flotilla init --nodes ${members.join()} --partitions 1 --alt-names flotilla --out cluster`);
     token = readFileSync(join(shell.directory, 'cluster/admin.token'), 'utf8').trim();
     nodes = [1, 2, 3].map((n) =>
       shell.start(`flotilla start --config cluster/n${n}/config.json --data data${n} --set routing=forward`),

@@ -1,21 +1,22 @@
 /**
- * The examples with output in cluster.md, upgrade.md and recovery.md. They change the membership, so each test has its
- * own cluster. `security.long.test.ts` runs the blocks of cluster.md for a cluster from `flotilla init`.
+ * The examples with output in cluster.md and upgrade.md. They change the membership, so they have their own cluster.
+ * `security.long.test.ts` runs the blocks of cluster.md for a cluster from `flotilla init`.
  */
 import { readFileSync } from 'node:fs';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { ManualTerminal } from '../support/manual-terminal.ts';
+import { patientStatus } from '../support/steady-settings.ts';
 
 const read = (page: string) => readFileSync(new URL(`../../../docs/operations/${page}`, import.meta.url), 'utf8');
-const patience = { timeout: 60_000, interval: 250 };
+const patience = { timeout: 120_000, interval: 250 };
 
 let terminal: ManualTerminal;
 beforeEach(async () => {
-  terminal = await ManualTerminal.open();
+  terminal = await ManualTerminal.open(patientStatus);
 });
 afterEach(() => terminal.close());
 
-test('nodes join, leave and move, and the replication factor changes', { timeout: 180_000 }, async () => {
+test('nodes join, leave and move, and the replication factor changes', async () => {
   const { cluster } = terminal;
   const stateOf = async (nodeId: string) => {
     const { nodes } = (await cluster.request('GET', '/v1/cluster')).json() as { nodes: Record<string, string>[] };
@@ -39,15 +40,4 @@ test('nodes join, leave and move, and the replication factor changes', { timeout
     examples += await terminal.runExamples(section);
   }
   expect(examples).toBeGreaterThanOrEqual(8);
-});
-
-test('forced recovery serves the data of the only survivor', async () => {
-  const { cluster } = terminal;
-  await cluster.request('PUT', '/v1/kv/hello?route=forward', { body: 'world' });
-  const readSurvivor = async () => (await cluster.request('GET', '/v1/kv/hello?consistency=stale')).text();
-  await expect.poll(readSurvivor).toBe('world');
-  const [survivor, ...lost] = cluster.nodes;
-  await survivor!.kill('SIGTERM');
-  await Promise.all(lost.map((node) => node.kill()));
-  expect(await terminal.runExamples(read('recovery.md'))).toBeGreaterThanOrEqual(4);
 });

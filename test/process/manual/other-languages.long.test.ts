@@ -13,6 +13,7 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vit
 import { freePorts } from '../../../src/testing/ports.ts';
 import { startCluster, type TestCluster } from '../../start-cluster.ts';
 import { ManualTerminal } from '../support/manual-terminal.ts';
+import { steadySettings } from '../support/steady-settings.ts';
 
 const docs = fileURLToPath(new URL('../../../docs', import.meta.url));
 const page = readFileSync(join(docs, 'guides/other-languages.md'), 'utf8');
@@ -23,7 +24,7 @@ const programs = [
 
 let cluster: TestCluster;
 beforeAll(async () => {
-  cluster = await startCluster({ partitions: 1 });
+  cluster = await startCluster({ partitions: 1, settings: steadySettings });
 });
 afterAll(() => cluster.close());
 
@@ -48,7 +49,7 @@ test('urllib refuses a redirect on PUT', async () => {
   expect((await finished).stderr).toContain('HTTP Error 307');
 });
 
-test('the generator makes types from the OpenAPI document', { timeout: 180_000 }, async () => {
+test('the generator makes types from the OpenAPI document', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'flotilla-openapi-'));
   onTestFinished(() => rmSync(directory, { recursive: true }));
   writeFileSync(join(directory, 'openapi.json'), (await cluster.request('GET', '/openapi.json')).text());
@@ -189,7 +190,7 @@ describe('each program', () => {
 });
 
 test('both programs, and curl -L with a token, work on a secure cluster', async () => {
-  const secure = await startCluster({ partitions: 1, secure: true });
+  const secure = await startCluster({ nodes: 2, partitions: 1, secure: true });
   onTestFinished(() => secure.close());
   const [url, ca] = [await followerOf(secure), join(secure.dataRoot, 'ca.pem')];
   const variables = { FLOTILLA_TOKEN: secure.token, SSL_CERT_FILE: ca, CURL_CA_BUNDLE: ca };
@@ -202,7 +203,6 @@ test('both programs, and curl -L with a token, work on a secure cluster', async 
 });
 
 async function followerOf(members: TestCluster): Promise<string> {
-  await members.waitReady();
   const leader = await members.leaderOf(1);
   return members.nodes.find((node) => node !== leader)!.url;
 }

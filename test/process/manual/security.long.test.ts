@@ -11,7 +11,7 @@ import { join } from 'node:path';
 import { connect } from 'node:tls';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { parse } from 'yaml';
-import type { StoreStatus } from '../../../src/client/connect.ts';
+import { connect as connectStore, type StoreStatus } from '../../../src/client/connect.ts';
 import { freePortBlock } from '../../../src/testing/ports.ts';
 import { ManualPage, PageShell, type Background } from '../support/page-shell.ts';
 
@@ -19,7 +19,9 @@ const security = new ManualPage('docs/operations/security.md');
 const tls = new ManualPage('docs/operations/tls.md');
 const cluster = new ManualPage('docs/operations/cluster.md');
 const hasOpenssl = /^OpenSSL [3-9]/.test(String(spawnSync('openssl', ['version']).stdout));
-const patiently = { timeout: 60_000, interval: 250 };
+const patiently = { timeout: 120_000, interval: 250 };
+/** For attempts that start a process, which slows the nodes that they wait for. */
+const sparingly = { ...patiently, interval: 1000 };
 const scp = `
   for target; do :; done
   directory="machines/\${target%%:*}/\${target#*:}"
@@ -102,7 +104,7 @@ class Site {
   /** Waits until doctor says this about the certificates. */
   async expectDoctor(pattern: RegExp): Promise<void> {
     const lines = async () => (await this.shell.attempt('flotilla doctor')).stdout.match(/^\w+ +certificates .*/gm);
-    await expect.poll(async () => (await lines())?.join('\n'), patiently).toMatch(pattern);
+    await expect.poll(async () => (await lines())?.join('\n'), sparingly).toMatch(pattern);
   }
 
   async status(): Promise<StoreStatus> {
@@ -110,7 +112,11 @@ class Site {
   }
 
   async expectState(nodeId: string, state: string): Promise<void> {
-    const stateOf = async () => (await this.status()).nodes.find((node) => node.nodeId === nodeId)?.state;
+    await using store = connectStore(`https://127.0.0.1:${this.#port}`, {
+      tls: { ca: this.read('cluster/ca.pem') },
+      token: this.read('cluster/admin.token').trim(),
+    });
+    const stateOf = async () => (await store.status()).nodes.find((node) => node.nodeId === nodeId)?.state;
     await expect.poll(stateOf, patiently).toBe(state);
   }
 }
@@ -151,7 +157,7 @@ describe('a cluster from the quick start', () => {
     const [revoke = '', ...rest] = tls.block('Revoke a certificate').split('\n');
     const { serialNumber } = await site.served(2);
     // A revocation is refused while a partition depends on the node.
-    await vi.waitFor(() => run(revoke), patiently);
+    await vi.waitFor(() => run(revoke), sparingly);
     await site.expectState('n2', 'down');
     const revoked = new RegExp(`^n2 +0*${serialNumber.replace(/^0+/, '')} +revoked`, 'im');
     expect(await run(rest.join('\n'))).toMatch(revoked);

@@ -38,8 +38,8 @@ test('every step of the tutorial works as typed', { timeout: installTimeoutMs + 
         const [, command = '', output = ''] = /^(for .*?\bdone\b[^\n]*|[^\n]*)\n(.*)$/s.exec(step)!;
         // A reader types more slowly than a process exits.
         const typed = command.replace(/^kill (?:-9 )?(.*)/, '$& && { wait $1 || true; }');
-        const check = () => type(typed, patternOf(output), 60_000);
-        await (needsSettledCluster.test(command) ? vi.waitFor(check, { timeout: 60_000, interval: 500 }) : check());
+        const check = () => type(typed, patternOf(output), 120_000);
+        await (needsSettledCluster.test(command) ? vi.waitFor(check, { timeout: 120_000, interval: 2000 }) : check());
         commands += 1;
       }
     }

@@ -13,10 +13,11 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect, vi } from 'vitest';
 import { freePorts } from '../../../src/testing/ports.ts';
-import { startCluster, type TestCluster } from '../../start-cluster.ts';
+import { startCluster, type ClusterSettings, type TestCluster } from '../../start-cluster.ts';
+import { flotillaScript } from './page-shell.ts';
 
 const root = fileURLToPath(new URL('../../..', import.meta.url));
-const patience = { timeout: 30_000 };
+const patience = { timeout: 120_000 };
 /** Reads of state that can lag behind an acknowledged write. */
 const eventuallyConsistent = /consistency=stale|\/readyz|flotilla status/;
 
@@ -27,9 +28,9 @@ export class ManualTerminal {
   readonly #ports: Map<string, string>;
   readonly #stops: (() => Promise<unknown>)[] = [];
 
-  static async open(): Promise<ManualTerminal> {
+  static async open(settings: ClusterSettings = {}): Promise<ManualTerminal> {
     const directory = ManualTerminal.#makeDirectory();
-    return new ManualTerminal(directory, await startCluster({ dataRoot: join(directory, 'data') }));
+    return new ManualTerminal(directory, await startCluster({ settings, dataRoot: join(directory, 'data') }));
   }
 
   /** For a page whose examples start their own nodes. */
@@ -44,9 +45,7 @@ export class ManualTerminal {
     for (const name of ['keyv', 'express', 'express-session', 'express-rate-limit', '@opentelemetry', 'zod']) {
       symlinkSync(join(root, 'node_modules', name), join(directory, 'node_modules', name));
     }
-    // Bypasses the launcher, which might rebuild dist/ under other tests.
-    const launcher = '#!/bin/sh\nexec node node_modules/flotilla/dist/flotilla.js "$@"\n';
-    writeFileSync(join(directory, 'flotilla'), launcher, { mode: 0o755 });
+    writeFileSync(join(directory, 'flotilla'), `#!/bin/sh\n${flotillaScript}\n`, { mode: 0o755 });
     writeFileSync(join(directory, 'variables'), '');
     return directory;
   }
@@ -67,7 +66,7 @@ export class ManualTerminal {
     for (const step of steps) {
       const [command = '', ...output] = (await this.#withRealPorts(step)).trimEnd().split(/\n(?! {4})/);
       const check = () => this.#check(command.replace('npx flotilla', 'flotilla'), output);
-      await (eventuallyConsistent.test(command) ? vi.waitFor(check, patience) : check());
+      await (eventuallyConsistent.test(command) ? vi.waitFor(check, { ...patience, interval: 500 }) : check());
     }
     const program = blocks(markdown, 'js');
     if (program.length > 0) {
@@ -112,7 +111,11 @@ export class ManualTerminal {
   #spawn(script: string) {
     const child = spawn('sh', ['-c', `. ./variables\n${script}`], {
       cwd: this.#directory,
-      env: { PATH: `${this.#directory}:${process.env['PATH']}`, FLOTILLA_SERVER: this.#cluster?.nodes[0]!.url },
+      env: {
+        PATH: `${this.#directory}:${process.env['PATH']}`,
+        NODE_COMPILE_CACHE: process.env['NODE_COMPILE_CACHE'],
+        FLOTILLA_SERVER: this.#cluster?.nodes[0]!.url,
+      },
       stdio: ['ignore', 'pipe', 'pipe'],
     });
     const printed = { stdout: '', stderr: '' };

@@ -7,6 +7,7 @@ import { once } from 'node:events';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { nodeFlags } from '../../../src/testing/node-process.ts';
 import { freePorts } from '../../../src/testing/ports.ts';
 import { program, type Finished } from '../../cli/program.ts';
 
@@ -59,6 +60,17 @@ export interface Background {
   output(): string;
 }
 
+const compileCache = process.env['NODE_COMPILE_CACHE'];
+
+/**
+ * The `flotilla` command, with the launcher's flags and the compile cache of the tests. It bypasses the launcher, which
+ * might rebuild dist/ under other tests.
+ */
+export const flotillaScript = [
+  ...(compileCache === undefined ? [] : [`export NODE_COMPILE_CACHE=${quote(compileCache)}`]),
+  `exec ${[process.execPath, ...nodeFlags, program].map(quote).join(' ')} "$@"`,
+].join('\n');
+
 /** An address of the manual that was not replaced. A test must not contact it. */
 const exampleAddress = /\b10\.0\.0\.\d+|[\w-]+\.example\.com|:7[01]0\d\b/;
 
@@ -79,8 +91,7 @@ export class PageShell {
     for (const name of ['home', 'bin']) mkdirSync(join(this.#root, name));
     const exports = Object.entries(variables).map(([name, value]) => `export ${name}=${quote(value)}\n`);
     writeFileSync(join(this.#root, 'variables'), exports.join(''));
-    // Bypasses the launcher, which might rebuild dist/ under other tests.
-    this.define('flotilla', `exec ${quote(process.execPath)} ${quote(program)} "$@"`);
+    this.define('flotilla', flotillaScript);
     for (const name of ['ssh', 'scp', 'sudo', 'systemctl', 'kubectl', 'docker']) {
       this.define(name, `echo 'the test must define a stand-in for ${name}' >&2; exit 127`);
     }

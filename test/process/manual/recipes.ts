@@ -1,0 +1,60 @@
+/**
+ * The recipes do what their text claims. Each test runs a recipe's own code, up to its line `// Example`, followed by a
+ * harder example. `examples.long.test.ts` runs the recipes as printed.
+ */
+import { execFileSync } from 'node:child_process';
+import { readFileSync } from 'node:fs';
+import { expect, test } from 'vitest';
+import type { ManualTerminal } from '../support/manual-terminal.ts';
+
+const recipes = readFileSync(new URL('../../../docs/guides/recipes.md', import.meta.url), 'utf8');
+
+export function recipeCases(terminal: () => ManualTerminal): void {
+  /** Runs `example` after the code of the recipe, and expects these lines of output. */
+  async function expectOutput(heading: string, example: string, lines: readonly string[]): Promise<void> {
+    const section = recipes.split(/^## /m).find((text) => text.startsWith(`${heading}\n`));
+    const code = /^```js\n(.*?)^\/\/ Example$/ms.exec(section!)![1]!;
+    const markdown = ['```js', code, example, '```', '```text', ...lines, '```'].join('\n');
+    expect(await terminal().runExamples(markdown)).toBe(1);
+  }
+
+  test('a session is renewed by use, is not revived after a logout, and belongs to one user', () =>
+    expectOutput(
+      'Sessions',
+      `const [ada, other] = [await logIn('ada'), await logIn('ada}/x')];
+    await store.touch(keyOf(ada), '1m');
+    await isLoggedIn(ada);
+    console.log('renewed', new Date((await store.get(keyOf(ada))).expiresAt) - Date.now() > 600_000);
+    console.log('as another user', await isLoggedIn({ ...ada, user: other.user }));
+    await Promise.all([isLoggedIn(ada), logOutEverywhere('ada'), isLoggedIn(ada)]);
+    console.log(await isLoggedIn(ada), await isLoggedIn(other));
+    await store.close();`,
+      ['renewed true', 'as another user false', 'false true'],
+    ));
+
+  test('the configuration keeps its last good value through bad ones, and follows the next good one', () =>
+    expectOutput(
+      'Live configuration',
+      `for (const text of ['{"uploadMb":7}', '{"a":10,', '', 'null', '{"uploadMb":"9"}', '{"uploadMb":8}', undefined]) {
+      await Promise.all([once(config, 'change'), store.update('config/limits', () => text ?? null)]);
+      console.log(limits.uploadMb);
+    }
+    await store.close();`,
+      [
+        '7',
+        ...['ignored: invalid_json', '7', 'ignored: invalid_json', '7'],
+        ...['ignored: uploadMb must be a number', '7', 'ignored: uploadMb must be a number', '7'],
+        '8',
+        '1',
+      ],
+    ));
+
+  test('the SQL statement accepts the current and later holders, and refuses an earlier one', () => {
+    const statement = /^```sql\n(.*?)^```/ms.exec(recipes)![1]!;
+    const script = `import sqlite3, sys
+db = sqlite3.connect(":memory:")
+db.execute("CREATE TABLE invoices AS SELECT 1 AS id, 0 AS last, 0 AS token")
+print([db.execute(sys.argv[1], {"1": 17, "2": token}).rowcount for token in (5, 5, 8, 5)])`;
+    expect(execFileSync('python3', ['-c', script, statement], { encoding: 'utf8' })).toBe('[1, 1, 1, 0]\n');
+  });
+}
