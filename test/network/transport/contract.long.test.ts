@@ -6,12 +6,14 @@ import type { PeerTls } from '../../../src/network/transport/peer-tls.ts';
 import type { TcpTransport } from '../../../src/network/transport/tcp-transport.ts';
 import { issue, openCertificates, writePem } from '../sockets/pki.ts';
 import { transportContract, type ContractNetwork } from './contract.ts';
-import { addressOf, startNode, systemClock, type Witness } from './world.ts';
+import { addressOf, quickConfig, startNode, systemClock, type Witness } from './world.ts';
 
 transportContract('memory', memoryNetwork);
 transportContract('TCP', () => tcpNetwork(() => Promise.resolve(undefined)));
 transportContract('TLS', () => tcpNetwork(requiredTls));
 
+/** A busy machine must not look like a lost peer. */
+const config = { ...quickConfig, silenceTimeoutMs: 30_000, handshakeTimeoutMs: 30_000 };
 const ca = await createCa();
 
 async function requiredTls(nodeId: NodeId): Promise<PeerTls> {
@@ -43,7 +45,7 @@ function tcpNetwork(tlsOf: (nodeId: NodeId) => Promise<PeerTls | undefined>): Co
   return {
     async start(nodes): Promise<ReadonlyMap<NodeId, Transport>> {
       for (const [nodeId, witness] of nodes) {
-        const transport = await startNode(nodeId, witness, { tls: await tlsOf(nodeId) });
+        const transport = await startNode(nodeId, witness, { config, tls: await tlsOf(nodeId) });
         running.set(nodeId, transport);
         ports.set(nodeId, transport.port);
       }
@@ -56,6 +58,7 @@ function tcpNetwork(tlsOf: (nodeId: NodeId) => Promise<PeerTls | undefined>): Co
     async restart(nodeId, witness) {
       const listen = { host: '127.0.0.1', port: ports.get(nodeId) ?? 0 };
       const transport = await startNode(nodeId, witness, {
+        config,
         listen,
         tls: await tlsOf(nodeId),
         self: { incarnation: 2 },

@@ -4,6 +4,9 @@ import type { NodeId } from '../../../src/core/ports/ids.ts';
 import type { RequestFailure, Transport } from '../../../src/core/ports/transport.ts';
 import { append, group, heartbeat, nodeA, nodeB, nodeC, until, Witness } from './world.ts';
 
+/** The timeout of requests that are not meant to time out. */
+const patienceMs = 60_000;
+
 export interface ContractNetwork {
   /** Nodes that know each other, in the order of the handlers. */
   start(nodes: ReadonlyMap<NodeId, Witness>): Promise<ReadonlyMap<NodeId, Transport>>;
@@ -78,21 +81,21 @@ export function transportContract(name: string, makeNetwork: () => ContractNetwo
     it("gives each of many concurrent requests its handler's result", async () => {
       witnessB.answer = (kind, payload) => Promise.resolve({ kind, payload });
       const payloads = [1, 'text', [1, [2]], { a: { b: null } }, true, 2 ** 40];
-      const answers = await Promise.all(payloads.map((payload) => a.request(nodeB, 'echo', payload, 1000)));
+      const answers = await Promise.all(payloads.map((payload) => a.request(nodeB, 'echo', payload, patienceMs)));
       expect(answers).toEqual(payloads.map((payload) => ({ kind: 'echo', payload })));
       expect(witnessB.requests.map(({ from }) => from)).toEqual(payloads.map(() => nodeA));
     });
 
     it('carries byte strings in requests and omits undefined properties', async () => {
-      const answer = await a.request(nodeB, 'echo', { key: Buffer.from([0, 255]), absent: undefined }, 1000);
+      const answer = await a.request(nodeB, 'echo', { key: Buffer.from([0, 255]), absent: undefined }, patienceMs);
       expect(answer).toEqual({ key: Buffer.from([0, 255]) });
     });
 
     it('matches out-of-order responses to their requests', async () => {
       const release = new Map<unknown, () => void>();
       witnessB.answer = (_, payload) => new Promise((resolve) => release.set(payload, () => resolve(payload)));
-      const first = a.request(nodeB, 'slow', 'first', 1000);
-      const second = a.request(nodeB, 'slow', 'second', 1000);
+      const first = a.request(nodeB, 'slow', 'first', patienceMs);
+      const second = a.request(nodeB, 'slow', 'second', patienceMs);
       await until('both arrived', () => release.size === 2);
       release.get('second')?.();
       expect(await second).toBe('second');
@@ -102,20 +105,20 @@ export function transportContract(name: string, makeNetwork: () => ContractNetwo
 
     it('fails a request whose handler fails, with the reason, as possibly executed', async () => {
       witnessB.answer = () => Promise.reject(new Error('no such thing'));
-      expect(await failureOf(a.request(nodeB, 'x', 1, 1000))).toEqual({ sent: true, reason: 'no such thing' });
+      expect(await failureOf(a.request(nodeB, 'x', 1, patienceMs))).toEqual({ sent: true, reason: 'no such thing' });
       witnessB.answer = () => {
         throw new Error('thrown at once');
       };
-      expect(await failureOf(a.request(nodeB, 'x', 1, 1000))).toEqual({ sent: true, reason: 'thrown at once' });
+      expect(await failureOf(a.request(nodeB, 'x', 1, patienceMs))).toEqual({ sent: true, reason: 'thrown at once' });
     });
 
     it('fails a request whose response cannot be encoded', async () => {
       witnessB.answer = () => Promise.resolve(() => 'a function');
-      expect(await failureOf(a.request(nodeB, 'x', 1, 1000))).toMatchObject({ sent: true });
+      expect(await failureOf(a.request(nodeB, 'x', 1, patienceMs))).toMatchObject({ sent: true });
     });
 
     it('refuses a payload that cannot be encoded: nothing is sent', async () => {
-      expect(await failureOf(a.request(nodeB, 'x', () => 1, 1000))).toMatchObject({ sent: false });
+      expect(await failureOf(a.request(nodeB, 'x', () => 1, patienceMs))).toMatchObject({ sent: false });
       expect(witnessB.requests).toEqual([]);
     });
 
@@ -124,25 +127,26 @@ export function transportContract(name: string, makeNetwork: () => ContractNetwo
       witnessB.answer = () => new Promise((resolve) => (answerLate = resolve));
       const failure = await failureOf(a.request(nodeB, 'slow', 1, 30));
       expect(failure).toEqual({ sent: true, reason: 'no response within 30 ms' });
+      await until('it arrived', () => witnessB.requests.length === 1);
       answerLate('too late');
       witnessB.answer = () => Promise.resolve('in time');
-      expect(await a.request(nodeB, 'quick', 1, 1000)).toBe('in time');
+      expect(await a.request(nodeB, 'quick', 1, patienceMs)).toBe('in time');
     });
 
     it('fails requests to an unknown or lost peer at once as never sent', async () => {
-      expect(await failureOf(a.request('nobody' as NodeId, 'x', 1, 1000))).toMatchObject({ sent: false });
+      expect(await failureOf(a.request('nobody' as NodeId, 'x', 1, patienceMs))).toMatchObject({ sent: false });
       await network.kill(nodeB);
       await until('loss noticed', () => !a.connected(nodeB));
-      expect(await failureOf(a.request(nodeB, 'x', 1, 1000))).toMatchObject({ sent: false });
+      expect(await failureOf(a.request(nodeB, 'x', 1, patienceMs))).toMatchObject({ sent: false });
     });
 
     it('carries requests on the bulk lane like any other, and no message waits for them', async () => {
       const mebibyte = Buffer.alloc(1 << 20, 7);
       // Compared directly, because `toEqual` takes seconds for 1 MiB.
-      expect(mebibyte.equals((await a.request(nodeB, 'chunk', mebibyte, 5000, 'bulk')) as Uint8Array)).toBe(true);
+      expect(mebibyte.equals((await a.request(nodeB, 'chunk', mebibyte, patienceMs, 'bulk')) as Uint8Array)).toBe(true);
       network.slowBulk({ from: nodeA, to: nodeB });
       witnessB.answer = (_, payload) => Promise.resolve((payload as Uint8Array).length);
-      const chunks = Array.from({ length: 24 }, () => a.request(nodeB, 'chunk', mebibyte, 5000, 'bulk'));
+      const chunks = Array.from({ length: 24 }, () => a.request(nodeB, 'chunk', mebibyte, patienceMs, 'bulk'));
       await new Promise((resolve) => setImmediate(resolve));
       a.send(nodeB, group, heartbeat(1));
       a.flush();
@@ -154,7 +158,7 @@ export function transportContract(name: string, makeNetwork: () => ContractNetwo
 
     it('lends bulk payloads for the duration of the handler, and copies payloads on the main lane', async () => {
       const ask = (kind: string, fill: number, lane: 'main' | 'bulk') =>
-        a.request(nodeB, kind, { bytes: Buffer.alloc(300_000, fill) }, 5000, lane);
+        a.request(nodeB, kind, { bytes: Buffer.alloc(300_000, fill) }, patienceMs, lane);
       let answer: (value: unknown) => void = () => undefined;
       witnessB.answer = (kind) =>
         kind === 'slow' ? new Promise((resolve) => (answer = resolve)) : Promise.resolve(null);
@@ -172,25 +176,25 @@ export function transportContract(name: string, makeNetwork: () => ContractNetwo
       const arrived: (number | undefined)[] = [];
       witnessB.answer = (_, payload) => Promise.resolve(arrived.push(onlyByteOf(payload as Uint8Array)));
       const memory = Buffer.alloc(1 << 20);
-      for (let fill = 1; fill <= 10; fill++) await a.request(nodeB, 'x', memory.fill(fill), 5000, 'bulk');
+      for (let fill = 1; fill <= 10; fill++) await a.request(nodeB, 'x', memory.fill(fill), patienceMs, 'bulk');
       expect(arrived).toEqual([1, 2, 3, 4, 5, 6, 7, 8, 9, 10]);
     });
 
     it('fails bulk requests as it does others', async () => {
       const failure = (to: NodeId, payload: unknown, timeoutMs: number) =>
         failureOf(a.request(to, 'x', payload, timeoutMs, 'bulk'));
-      expect(await failure('nobody' as NodeId, 1, 1000)).toMatchObject({ sent: false });
-      expect(await failure(nodeB, () => 1, 1000)).toMatchObject({ sent: false });
+      expect(await failure('nobody' as NodeId, 1, patienceMs)).toMatchObject({ sent: false });
+      expect(await failure(nodeB, () => 1, patienceMs)).toMatchObject({ sent: false });
       witnessB.answer = () => Promise.reject(new Error('no such thing'));
-      expect(await failure(nodeB, 1, 1000)).toEqual({ sent: true, reason: 'no such thing' });
+      expect(await failure(nodeB, 1, patienceMs)).toEqual({ sent: true, reason: 'no such thing' });
       witnessB.answer = () => new Promise(() => undefined);
       expect(await failure(nodeB, 1, 30)).toEqual({ sent: true, reason: 'no response within 30 ms' });
-      const waiting = failure(nodeB, 'the last', 60_000);
+      const waiting = failure(nodeB, 'the last', patienceMs);
       await until('it arrived', () => witnessB.requests.at(-1)?.payload === 'the last');
       await network.kill(nodeB);
       expect(await waiting).toMatchObject({ sent: true });
       await until('loss noticed', () => !a.connected(nodeB));
-      expect(await failure(nodeB, 1, 1000)).toMatchObject({ sent: false });
+      expect(await failure(nodeB, 1, patienceMs)).toMatchObject({ sent: false });
     });
 
     it('reports a dead peer as down, and then once as refused', async () => {
@@ -209,7 +213,7 @@ export function transportContract(name: string, makeNetwork: () => ContractNetwo
 
     it('fails pending requests as possibly executed when the peer dies, and reports it as down', async () => {
       witnessB.answer = () => new Promise(() => undefined);
-      const waiting = failureOf(a.request(nodeB, 'x', 1, 60_000));
+      const waiting = failureOf(a.request(nodeB, 'x', 1, patienceMs));
       await until('it arrived', () => witnessB.requests.length === 1);
       await network.kill(nodeB);
       expect(await waiting).toMatchObject({ sent: true });
@@ -258,5 +262,5 @@ function allConnected(transports: ReadonlyMap<NodeId, Transport>): boolean {
 /** The value that all bytes have. Undefined if they differ. */
 function onlyByteOf(bytes: Uint8Array = new Uint8Array()): number | undefined {
   const [first] = bytes;
-  return bytes.every((byte) => byte === first) ? first : undefined;
+  return Buffer.alloc(bytes.length, first).equals(bytes) ? first : undefined;
 }

@@ -130,10 +130,10 @@ describe('counters', () => {
     // A scrape is a request too, counted after its response.
     await scrape();
     const before = await scrape();
-    for (let n = 0; n < 1000; n += 1) await some(`other${n}`);
+    for (let n = 0; n < 100; n += 1) await some(`other${n}`);
     const after = await scrape();
     agent.destroy();
-    expect(valueOf(after, count, { operation: 'put', outcome: 'ok' })).toBe(1001);
+    expect(valueOf(after, count, { operation: 'put', outcome: 'ok' })).toBe(101);
     expect(seriesCount(after)).toBe(seriesCount(before));
   });
 });

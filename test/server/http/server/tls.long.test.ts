@@ -21,7 +21,7 @@ import { frontConfig, startFront } from '../start-front.ts';
 
 const ca = await createCa();
 const pem = await issue(ca, 'n1');
-const patiently = { timeout: 20_000, interval: 5 };
+const patiently = { timeout: 60_000, interval: 5 };
 
 async function start(changes: Partial<TlsConfig>, limits: Partial<LimitsConfig> = {}) {
   const paths = writePem(pem);
