@@ -83,7 +83,7 @@ spec:
             matchLabels: { app.kubernetes.io/name: flotilla }
       containers:
         - name: flotilla
-          image: flotilla:0.5.0
+          image: flotilla:0.6.0
           args: [start, --config, /etc/flotilla/$(POD)/config.json]
           env:
             - { name: POD, valueFrom: { fieldRef: { fieldPath: metadata.name } } }

@@ -1,4 +1,7 @@
-/** Finds the test files whose runs depend on the seed, so that no list of them can become outdated. */
+/**
+ * Finds the test files of a soak, so that no list of them can become outdated: those whose runs depend on the seed, and
+ * those that no other suite runs.
+ */
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join, sep } from 'node:path';
 
@@ -13,7 +16,8 @@ const relativeImport = /(?<=from ')\.[^']+/g;
 export function randomTests(root) {
   const folder = join(root, 'test');
   return readdirSync(folder, { recursive: true, encoding: 'utf8' })
-    .filter((path) => path.endsWith('.test.ts') && isRandom(join(folder, path), folder))
+    .filter((path) => path.endsWith('.test.ts'))
+    .filter((path) => path.endsWith('.soak.test.ts') || isRandom(join(folder, path), folder))
     .map((path) => `test/${path.replaceAll(sep, '/')}`)
     .toSorted();
 }

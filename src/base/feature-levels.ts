@@ -16,7 +16,7 @@ export const unknownLevel = 0;
 export const supportedLevel = 6;
 
 /**
- * The level that enables each feature. An operation is listed under its `type`. Levels up to 5 are released and closed:
+ * The level that enables each feature. An operation is listed under its `type`. Levels up to 6 are released and closed:
  * their entries never change, and a new feature needs a higher level.
  */
 export const featureLevels = {

@@ -31,6 +31,7 @@ const closedLevels = {
   ],
   4: ['incrementKeepLease'],
   5: ['splits'],
+  6: ['limitFactor', 'splitCancel'],
 };
 
 test.each(Object.entries(closedLevels))(

@@ -2,10 +2,10 @@
 import { cpSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, expect, it } from 'vitest';
-import { buildOnce, cachedBuild } from '../release/support/builds.js';
+import { buildOnce, cachedBuild, releasesFrom } from '../release/support/builds.js';
 import { hostPid, installCopy, root, scratchDirectory, startModule, startShared, type Driven } from './application.ts';
 
-const releases = ['1d702b92', '11f499e6'];
+const releases = releasesFrom('1d702b92');
 const pairs = releases.flatMap((release): [string, string][] => [
   [release, 'current'],
   ['current', release],

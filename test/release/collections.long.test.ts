@@ -3,9 +3,9 @@ import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import { z } from 'zod';
 import { collection } from '../../src/client/collections/collection.ts';
 import { connect, type Store } from '../../src/client/connect.ts';
-import { startCluster, type TestCluster } from '../../src/testing/cluster.ts';
+import { startCluster, type TestCluster } from '../start-cluster.ts';
 import { all, intercepted } from '../client/support/intercepted.ts';
-import { buildOnce, cachedBuild, load } from './support/builds.js';
+import { buildOnce, cachedBuild, load, releasesFrom } from './support/builds.js';
 import { albumRecords, albumsDefinition } from './support/record-libraries.js';
 
 const schema = z.looseObject({
@@ -57,7 +57,7 @@ async function expectAgreement(): Promise<void> {
   expect(entries.map(({ keyText }) => keyText)).toEqual(expected.toSorted());
 }
 
-describe.each(['1d702b92', '11f499e6'])('%s', (commit) => {
+describe.each(releasesFrom('1d702b92'))('%s', (commit) => {
   useOld(commit);
 
   test('both build, write and look up at once, and a unique value has one owner', async () => {

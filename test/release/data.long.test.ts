@@ -13,10 +13,10 @@ import { idOfSecret } from '../../src/base/tokens.ts';
 import { collection } from '../../src/client/collections/collection.ts';
 import { connect, type Store } from '../../src/client/connect.ts';
 import { queue } from '../../src/client/queue/queue.ts';
-import { startCluster } from '../../src/testing/cluster.ts';
+import { startCluster } from '../start-cluster.ts';
 import { all } from '../client/support/intercepted.ts';
 import { checkThroughAdapters } from './support/adapters.js';
-import { recordedFile, workingTree } from './support/builds.js';
+import { recordedFile, releasesFrom, workingTree } from './support/builds.js';
 import { sendInSession } from './support/record-level-2.js';
 import { describeItem } from './support/record-level-3.js';
 import { eventCount, eventsDefinition, userRecords, usersDefinition } from './support/record-level-4.js';
@@ -103,7 +103,7 @@ function testLevel3(store: Store, urls: string[], level3: Level3) {
     checkThroughAdapters(workingTree, urls[0], tokens.admin));
 }
 
-describe.each(['ead60f5', '996b77d4', '1d702b92', '11f499e6'])('%s, where n4 keeps its log in LevelDB', (commit) => {
+describe.each(releasesFrom('ead60f5'))('%s, where n4 keeps its log in LevelDB', (commit) => {
   const recording = readRecording(commit) as Level2;
   const { tokens, lease, lock, session, expiredSession, transactions } = recording;
   const { store, urls, restartAlone, logs } = useRecordedCluster(commit);
@@ -192,7 +192,7 @@ describe.each(['ead60f5', '996b77d4', '1d702b92', '11f499e6'])('%s, where n4 kee
   }
 });
 
-test.each(['996b77d4', '1d702b92', '11f499e6'])(
+test.each(releasesFrom('996b77d4'))(
   'an embedded store of %s opens with every key, and takes writes',
   async (commit) => {
     const store = await openRecorded(commit, 'embedded');
@@ -203,7 +203,7 @@ test.each(['996b77d4', '1d702b92', '11f499e6'])(
   },
 );
 
-describe.each(['1d702b92', '11f499e6'])('the shared directory of %s, whose host and guest were killed', (commit) => {
+describe.each(releasesFrom('1d702b92'))('the shared directory of %s, whose host and guest were killed', (commit) => {
   test('its collections keep their records and indexes, and an interrupted build finishes', async () => {
     const store = await openRecorded(commit, 'shared');
     const users = collection(store, 'users', usersDefinition);
@@ -243,16 +243,12 @@ describe.each(['1d702b92', '11f499e6'])('the shared directory of %s, whose host 
   });
 });
 
-test.each([
-  ['restore', 'backup.ndjson.gz', 'ead60f5', ['admin', 'app']],
-  ['restore', 'backup.ndjson.gz', '996b77d4', ['admin', 'app', 'backup', 'rotated']],
-  ['restore', 'backup.ndjson.gz', '1d702b92', ['admin', 'app', 'backup', 'rotated']],
-  ['restore', 'backup.ndjson.gz', '11f499e6', ['admin', 'app', 'backup', 'rotated']],
-  ['import', 'export.ndjson', 'ead60f5', []],
-  ['import', 'export.ndjson', '996b77d4', []],
-  ['import', 'export.ndjson', '1d702b92', []],
-  ['import', 'export.ndjson', '11f499e6', []],
-])('%s reads every key without a lease from the %s of %s', async (command, file, commit, tokenNames) => {
+const files = releasesFrom('ead60f5').flatMap((commit): [string, string, string, string[]][] => [
+  ['restore', 'backup.ndjson.gz', commit, ['admin', 'app', ...(commit === 'ead60f5' ? [] : ['backup', 'rotated'])]],
+  ['import', 'export.ndjson', commit, []],
+]);
+
+test.each(files)('%s reads every key without a lease from the %s of %s', async (command, file, commit, tokenNames) => {
   const recording = readRecording(commit) as Level2;
   const flags = command === 'restore' ? ['--credentials'] : [];
   const cluster = await startCluster({ nodes: 1, partitions: 2 });

@@ -3,21 +3,26 @@ import Keyv6 from 'keyv-6';
 import { describe, expect, test } from 'vitest';
 import { KeyvFlotilla } from '../../src/client/adapters/keyv.ts';
 import { collection } from '../../src/client/collections/collection.ts';
+import type { Store } from '../../src/client/connect.ts';
 import { queue } from '../../src/client/queue/queue.ts';
 import { all } from '../client/support/intercepted.ts';
 import { work } from '../client/queue/queue-workers.ts';
+import { releasesFrom } from './support/builds.js';
 import { albumRecords, albumsDefinition, deadIds, schedules } from './support/record-libraries.js';
-import { openRecorded } from './support/recorded-store.ts';
+import { openRecorded, useRecordedStore } from './support/recorded-store.ts';
 
 const idsOf = (items: readonly { id: string }[]) => items.map(({ id }) => id);
 
-describe.each(['11f499e6'])('%s', (commit) => {
+describe.each(releasesFrom('11f499e6'))('%s', (commit) => {
+  let store: Store;
+  useRecordedStore(commit, (opened) => (store = opened));
+
   test.each(['embedded', 'shared'] as const)(
     'the TTLs of the %s store count the time since its clock mark',
     async (name) => {
-      const store = await openRecorded(commit, name);
-      expect(await store.cluster.partitioning()).toMatchObject({ auto: true, count: name === 'embedded' ? 2 : 1 });
-      const deadlines = await all(store.scan('deadline/', { metadata: true }));
+      const opened = name === 'shared' ? store : await openRecorded(commit, name);
+      expect(await opened.cluster.partitioning()).toMatchObject({ auto: true, count: name === 'embedded' ? 2 : 1 });
+      const deadlines = await all(opened.scan('deadline/', { metadata: true }));
       expect(deadlines).toHaveLength(8);
       for (const { expiresAt, text } of deadlines)
         expect(Math.abs(expiresAt!.getTime() - Number(text()))).toBeLessThan(60_000);
@@ -25,7 +30,7 @@ describe.each(['11f499e6'])('%s', (commit) => {
   );
 
   test('nested and array indexes work without a build', async () => {
-    const albums = collection(await openRecorded(commit, 'shared'), 'albums', albumsDefinition);
+    const albums = collection(store, 'albums', albumsDefinition);
     for (const [id, value] of Object.entries(albumRecords)) {
       expect(await albums.by('code').get(value.label.code)).toMatchObject({ id, value });
     }
@@ -37,7 +42,6 @@ describe.each(['11f499e6'])('%s', (commit) => {
   });
 
   test('a build makes the index on tracks.length hold the lengths of tracks, and no released entry stays', async () => {
-    const store = await openRecorded(commit, 'shared');
     const albums = collection(store, 'albums', albumsDefinition);
     await albums.update('single', { tracks: [{ title: 'One', length: 300 }] });
     await albums.buildIndexes();
@@ -48,7 +52,7 @@ describe.each(['11f499e6'])('%s', (commit) => {
   });
 
   test('the jobs of a key run in order, and wait for a delayed one', async () => {
-    const jobs = queue<string>(await openRecorded(commit, 'shared'), 'keyed');
+    const jobs = queue<string>(store, 'keyed');
     expect(await jobs.counts()).toEqual({ waiting: 4, delayed: 1, active: 0, dead: deadIds.length });
     await jobs.add('line-5', { id: 'line-5', key: 'line/{%}' });
     const { runs, started } = work(jobs, () => undefined, { concurrency: 4 });
@@ -73,7 +77,6 @@ describe.each(['11f499e6'])('%s', (commit) => {
   });
 
   test('schedules go on, are unchanged by being declared again, and can be removed', async () => {
-    const store = await openRecorded(commit, 'shared');
     const jobs = queue<string>(store, 'scheduled');
     const stored = await jobs.schedules();
     expect(stored).toMatchObject([schedules.cron, schedules.daily, { everyMs: 1000, data: 'interval' }]);
@@ -91,7 +94,7 @@ describe.each(['11f499e6'])('%s', (commit) => {
   });
 
   test('a key and a schedule go on after the jobs that their killed workers were running', async () => {
-    const { runs } = work(queue<string>(await openRecorded(commit, 'shared'), 'chained'), () => undefined);
+    const { runs } = work(queue<string>(store, 'chained'), () => undefined);
     const attempts = (start: RegExp) =>
       runs.map(({ data, attempt }) => `${data} ${attempt}`).filter((run) => start.test(run));
     await expect.poll(() => attempts(/^(first|second)/)).toEqual(['first 2', 'second 1']);
@@ -99,7 +102,6 @@ describe.each(['11f499e6'])('%s', (commit) => {
   });
 
   test('a result is kept, and a paused queue can be resumed', async () => {
-    const store = await openRecorded(commit, 'shared');
     expect(await queue(store, 'results', { keepFor: '1h' }).result('doubled')).toEqual({ answer: 42 });
     const paused = queue<string>(store, 'paused');
     const { runs, started } = work(paused, () => undefined);
@@ -111,12 +113,27 @@ describe.each(['11f499e6'])('%s', (commit) => {
   });
 
   test('Keyv 6 lists and clears the keys that are marked as having no namespace', async () => {
-    const store = await openRecorded(commit, 'shared');
     const bare = new Keyv6(new KeyvFlotilla(store));
     const listed = (await all(bare.iterator())).map(String);
     expect(listed.toSorted()).toEqual(['fe80::1,fe80::1', 'fe80::2,fe80::2', 'plain,plain']);
     await bare.clear();
     expect(await new Keyv6(new KeyvFlotilla(store), { namespace: 'fe80' }).get('3')).toBe('in a namespace');
     expect(await store.count('keyv/')).toBe(1);
+  });
+});
+
+describe.each(releasesFrom('2c9f3268'))('%s', (commit) => {
+  let store: Store;
+  useRecordedStore(commit, (opened) => (store = opened));
+
+  test('the index on tracks.length works without a build', async () => {
+    const albums = collection(store, 'albums', albumsDefinition);
+    expect(idsOf(await all(albums.by('trackLength').list({ equals: 200 })))).toEqual(['double', 'single']);
+  });
+
+  test('a job that was running when it was unscheduled is not retried under the new schedule', async () => {
+    const { runs, started } = work(queue<string>(store, 'rescheduled'), () => undefined);
+    await started();
+    expect(runs[0]).toMatchObject({ data: 'new', attempt: 1 });
   });
 });

@@ -1,4 +1,4 @@
-/** One queue with the workers and producers of today and of two releases, while processes and nodes are killed. */
+/** One queue with the workers and producers of today and of the releases, while processes and nodes are killed. */
 import { fork, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
@@ -7,18 +7,18 @@ import { connect, type Store } from '../../src/client/connect.ts';
 import { findQueues } from '../../src/client/queue/jobs/discovery.ts';
 import { queue } from '../../src/client/queue/queue.ts';
 import { portOf } from '../../src/client/queue/store-port.ts';
-import { startCluster, type ClusterOptions } from '../../src/testing/cluster.ts';
+import { startCluster, type ClusterOptions } from '../start-cluster.ts';
 import { all, gate } from '../client/support/intercepted.ts';
 import { work } from '../client/queue/queue-workers.ts';
 import { seed } from '../seed.ts';
-import { buildOnce, cachedBuild, load, workingTree } from './support/builds.js';
+import { buildOnce, cachedBuild, load, releasesFrom, workingTree } from './support/builds.js';
 
 /** Its queue has no keys, schedules or `cancel`. */
 const oldRelease = '1d702b92';
-const lastRelease = '11f499e6';
+const laterReleases = releasesFrom('11f499e6');
 const patience = { timeout: 120_000, interval: 100 };
 
-beforeAll(() => Promise.all([oldRelease, lastRelease].map(buildOnce)), 600_000);
+beforeAll(() => Promise.all([oldRelease, ...laterReleases].map(buildOnce)), 600_000);
 
 test(
   'jobs commit once or are cancelled, keys keep their order, and a schedule goes on',
@@ -26,7 +26,7 @@ test(
   async () => {
     const { cluster, store } = await start({ partitions: 3 });
     const servers = cluster.nodes.map(({ url }) => url).join(',');
-    const builds = [workingTree, workingTree, cachedBuild(lastRelease), cachedBuild(oldRelease)];
+    const builds = [workingTree, workingTree, ...laterReleases.map(cachedBuild), cachedBuild(oldRelease)];
     const apps = builds.map((build, index) => new Application(`app${index}`, build, servers));
     async function progress(): Promise<void> {
       const before = await Promise.all([store.count('done/'), store.count('done/tick')]);
@@ -93,12 +93,12 @@ test('each version works with the jobs of the other, and the old one leaves thos
   expect(await jobs.counts()).toEqual({ waiting: 1, delayed: 0, active: 0, dead: 1 });
 });
 
-test.each(['released', 'current'])(
-  'the other version manages the results, dead letters and schedules of the %s one',
-  async (writer) => {
+test.each(laterReleases.flatMap((commit) => ['released', 'current'].map((writer) => ({ commit, writer }))))(
+  'beside $commit, the other version manages the results, dead letters and schedules of the $writer one',
+  async ({ commit, writer }) => {
     const { cluster, store } = await start({ nodes: 1, partitions: 2 });
     const options = { attempts: 1, keepFor: '1h' } as const;
-    const released = await releasedQueue(lastRelease, cluster.nodes[0]!.url, options);
+    const released = await releasedQueue(commit, cluster.nodes[0]!.url, options);
     const current = queue<number>(store, 'q', options);
     const [one, other] = writer === 'released' ? [released, current] : [current, released];
 
@@ -129,7 +129,7 @@ async function releasedQueue(commit: string, url: string, options = {}) {
 }
 
 async function start(options: ClusterOptions) {
-  const cluster = await startCluster({ ...options, timeoutMs: 60_000 });
+  const cluster = await startCluster(options);
   onTestFinished(() => cluster.close());
   const store: Store = connect(
     cluster.nodes.map(({ url }) => url),

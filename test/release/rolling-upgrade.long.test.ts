@@ -174,7 +174,7 @@ test.each([
 });
 
 test('the release refuses a directory with its log in LevelDB, and changes nothing', async () => {
-  const cluster = await startCluster({ partitions: 1, settings: { storage: { logStore: 'leveldb' } } });
+  const cluster = await startCluster({ nodes: 1, partitions: 1, settings: { storage: { logStore: 'leveldb' } } });
   onTestFinished(() => cluster.close());
   const stopped = cluster.nodes[0]!;
   await stopped.kill();

@@ -9,10 +9,10 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { connect, type Store } from '../../src/client/connect.ts';
 import type { SplitRecord } from '../../src/cluster/map/split-records.ts';
-import { startCluster, type ClusterOptions } from '../../src/testing/cluster.ts';
+import { startCluster, type ClusterOptions } from '../start-cluster.ts';
 import { all } from '../client/support/intercepted.ts';
 import { MiB, smallDisks } from '../process/support/small-disks.ts';
-import { launch, recordedFile, workingTree } from './support/builds.js';
+import { launch, recordedFile, releasesFrom, workingTree } from './support/builds.js';
 import { sendInSession } from './support/record-level-2.js';
 import { describeItem } from './support/record-level-3.js';
 import { stops } from './support/record-splits.js';
@@ -37,7 +37,7 @@ const irreversible = stops.slice(reversible.length);
 const patience = { timeout: 100_000, interval: 200 };
 const entriesOf = async (store: Store) => (await all(store.scan({ metadata: true }))).map(describeItem);
 
-describe.each(['11f499e6'])('%s', { timeout: 300_000 }, (commit) => {
+describe.each(releasesFrom('11f499e6'))('%s', { timeout: 300_000 }, (commit) => {
   const release = useRelease(commit);
   let directory: string;
   let recorded: RecordedSplits;
@@ -111,7 +111,7 @@ describe.each(['11f499e6'])('%s', { timeout: 300_000 }, (commit) => {
     testContents();
 
     test('a backup that was taken during the splits restores every key without a lease', async () => {
-      const cluster = await startCluster({ nodes: 1, partitions: 2, timeoutMs: 60_000 });
+      const cluster = await startCluster({ nodes: 1, partitions: 2 });
       onTestFinished(() => cluster.close());
       const target = connect(cluster.nodes[0]!.url, { timeoutMs: 60_000 });
       onTestFinished(() => target.close());
@@ -123,54 +123,57 @@ describe.each(['11f499e6'])('%s', { timeout: 300_000 }, (commit) => {
     });
   });
 
-  describe('a cancel', () => {
-    let splits: ReturnType<typeof stoppableSplits>;
-    useRecording();
-    // A copy would start again with `begin`, so every split stays as it was recorded.
-    const nextStep = (stop: string) => (reversible.includes(stop) ? 'begin' : stop.replace('second ', ''));
-    beforeAll(async () => void (splits = await runUntil(stops.map((stop) => [stop, nextStep(stop)]))));
+  // These two cover the step to level 6, which can end a split that began without it.
+  if (commit === '11f499e6')
+    describe('a cancel', () => {
+      let splits: ReturnType<typeof stoppableSplits>;
+      useRecording();
+      // A copy would start again with `begin`, so every split stays as it was recorded.
+      const nextStep = (stop: string) => (reversible.includes(stop) ? 'begin' : stop.replace('second ', ''));
+      beforeAll(async () => void (splits = await runUntil(stops.map((stop) => [stop, nextStep(stop)]))));
 
-    test('is refused until the upgrade is finalized', async () => {
-      await expect(store.cluster.cancelSplits()).rejects.toMatchObject({ code: 'feature_not_enabled' });
-      await finalize(store);
+      test('is refused until the upgrade is finalized', async () => {
+        await expect(store.cluster.cancelSplits()).rejects.toMatchObject({ code: 'feature_not_enabled' });
+        await finalize(store);
+      });
+
+      test.each(reversible)('ends a split that stopped before "%s"', async (stop) => {
+        const partition = parents[stop]!;
+        expect(await store.cluster.cancelSplits({ partition })).toMatchObject({ splits: [{ partition }] });
+        splits.resume(partition);
+        await expectParts(stop, 1);
+      });
+
+      test.each(irreversible)('is too late for a split that stopped before "%s", which finishes', async (stop) => {
+        const partition = parents[stop]!;
+        await expect(store.cluster.cancelSplits({ partition })).rejects.toMatchObject({ code: 'change_refused' });
+        splits.resume(partition);
+        await expectParts(stop, 2);
+      });
+
+      test('leaves a partition that can be split again', async () => {
+        await store.cluster.splitPartition(parents['narrow']!);
+        await expectParts('narrow', 2);
+      });
+
+      testContents();
     });
 
-    test.each(reversible)('ends a split that stopped before "%s"', async (stop) => {
-      const partition = parents[stop]!;
-      expect(await store.cluster.cancelSplits({ partition })).toMatchObject({ splits: [{ partition }] });
-      splits.resume(partition);
-      await expectParts(stop, 1);
+  if (commit === '11f499e6')
+    describe('an upgrade on disks that are below their reserve', () => {
+      useRecording();
+
+      test('the splits past "narrow" finish, and the others are abandoned after finalizing', async (context) => {
+        const disks = smallDisks(context, 700 * MiB);
+        onTestFinished(killAll);
+        await runOn(workingTree, disks.environment);
+        for (const stop of irreversible) await expectParts(stop, 2);
+        await finalize(store);
+        for (const stop of reversible) await expectParts(stop, 1);
+        expect((await partitioning()).abandoned).toMatchObject(reversible.map(() => ({ cause: 'disk' })));
+        expect(await entriesOf(store)).toEqual(recorded.entries);
+      });
     });
-
-    test.each(irreversible)('is too late for a split that stopped before "%s", which finishes', async (stop) => {
-      const partition = parents[stop]!;
-      await expect(store.cluster.cancelSplits({ partition })).rejects.toMatchObject({ code: 'change_refused' });
-      splits.resume(partition);
-      await expectParts(stop, 2);
-    });
-
-    test('leaves a partition that can be split again', async () => {
-      await store.cluster.splitPartition(parents['narrow']!);
-      await expectParts('narrow', 2);
-    });
-
-    testContents();
-  });
-
-  describe('an upgrade on disks that are below their reserve', () => {
-    useRecording();
-
-    test('the splits past "narrow" finish, and the others are abandoned after finalizing', async (context) => {
-      const disks = smallDisks(context, 700 * MiB);
-      onTestFinished(killAll);
-      await runOn(workingTree, disks.environment);
-      for (const stop of irreversible) await expectParts(stop, 2);
-      await finalize(store);
-      for (const stop of reversible) await expectParts(stop, 1);
-      expect((await partitioning()).abandoned).toMatchObject(reversible.map(() => ({ cause: 'disk' })));
-      expect(await entriesOf(store)).toEqual(recorded.entries);
-    });
-  });
 
   describe('a rollback', () => {
     useRecording();

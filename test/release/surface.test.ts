@@ -1,19 +1,19 @@
 /** Everything that a program written against a release can use is still there. */
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { recordedFile, releases, workingTree } from './support/builds.js';
-import { surfaces } from './support/surface.js';
-import { changesSince, typeChanges } from './support/type-changes.ts';
+import { releases, workingTree } from './support/builds.js';
+import { recordedFacts, surfaces } from './support/surface.js';
+import { typeChanges } from './support/type-changes.ts';
+
+/** The first recording has no list of defaults, and the newest list of the HTTP API contains all earlier ones. */
+const recordedBy: Record<string, string[]> = { defaults: releases.slice(1), openapi: releases.slice(-1) };
 
 test.each(Object.entries(surfaces))('nothing released is missing: %s', async (name, describe) => {
   const current = new Set(await describe(workingTree));
-  // The first recording has no list of defaults.
-  for (const commit of releases.slice(name === 'defaults' ? 1 : 0)) {
-    const released = readFileSync(recordedFile(commit, `${name}.txt`), 'utf8')
-      .trimEnd()
-      .split('\n');
+  for (const commit of recordedBy[name] ?? releases) {
+    const released = recordedFacts(commit, name);
     expect(released.length).toBeGreaterThan(10);
     expect(
       released.filter((fact) => !current.has(fact)),
@@ -22,11 +22,7 @@ test.each(Object.entries(surfaces))('nothing released is missing: %s', async (na
   }
 });
 
-/** `client-package.long.test.ts` checks both packages as they are installed. */
-test('the types are compatible with those of every release', () => {
-  expect(changesSince(releases, 'flotilla', workingTree)).toEqual([]);
-});
-
+/** `client-package.long.test.ts` compares both packages with every release. */
 test('the comparison of types reports each kind of break, and no addition', () => {
   const root = mkdtempSync(join(tmpdir(), 'flotilla-types-'));
   onTestFinished(() => rmSync(root, { recursive: true }));

@@ -23,4 +23,13 @@ if (name === 'guest') await mail.add({ to: 'waiting' }, { id: 'waiting/{%}' });
 if (name === 'host') await chained.schedule('tick', { every: '1s', data: 'tick' });
 else for (const id of ['first', 'second']) await chained.add(id, { id, key: 'key' });
 await startOneJob(chained);
+
+// Since version 0.5, a schedule names the job that was running when it was removed.
+if (name === 'host') {
+  const rescheduled = queue(store, 'rescheduled');
+  await rescheduled.schedule('tick', { every: '1s', data: 'old' });
+  await startOneJob(rescheduled);
+  await rescheduled.unschedule('tick');
+  await rescheduled.schedule('tick', { every: '1s', data: 'new' });
+}
 process.send('holding');

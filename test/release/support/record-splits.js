@@ -80,7 +80,7 @@ export async function recordSplits(build, out) {
 }
 
 /** A third of the keys have a TTL, and a third the lease. Returns the request, which the data test repeats. */
-async function writeKeys(store, lease) {
+export async function writeKeys(store, lease) {
   const kinds = [{ contentType: 'text/plain' }, { ttl: '24h' }, { lease }];
   const operations = Array.from({ length: keyCount }, (_, n) => ({
     op: 'put',
@@ -93,7 +93,7 @@ async function writeKeys(store, lease) {
 }
 
 /** Outdates the rows that a stopped copy has loaded, and those that a parent has yet to drop. Returns the events. */
-async function changeKeys(store, lease) {
+export async function changeKeys(store, lease) {
   const kinds = [
     { op: 'delete' },
     { op: 'put', value: 'lasting' },

@@ -1,8 +1,8 @@
 /**
  * Pins a release: `node test/release/support/record.js BUILD OUT`, where BUILD is a built checkout of the released
  * commit. Writes its public surface and types, the data directories of a cluster it ran, what that cluster
- * acknowledged, a backup and an export of it, and the directories of embedded stores and of unfinished splits. Run it
- * once per release; a recorded release never changes.
+ * acknowledged, a backup and an export of it, an archive, and the directories of embedded stores and of unfinished and
+ * abandoned splits. Run it once per release; a recorded release never changes.
  */
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -11,25 +11,25 @@ import { join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { writeThroughAdapters } from './adapters.js';
 import { launch, load } from './builds.js';
+import { recordAbandoned } from './record-abandoned.js';
+import { recordArchive } from './record-archive.js';
 import * as level2 from './record-level-2.js';
 import * as level3 from './record-level-3.js';
 import * as level4 from './record-level-4.js';
 import { recordSplits } from './record-splits.js';
+import { recordSurface } from './record-surface.js';
 import { openAccounts, stallableCopy, stallTransactions } from './record-transactions.js';
 import { recordTypes } from './record-types.js';
-import { surfaces } from './surface.js';
 
 const [build, out] = process.argv.slice(2).map((path) => resolve(path));
 mkdirSync(out, { recursive: true });
-for (const [name, describe] of Object.entries(surfaces)) {
-  // The first two recordings also spell out each type. `types.tar.gz` allows a comparison by meaning instead.
-  const facts = (await describe(build)).filter((fact) => name !== 'exports' || !fact.includes(': '));
-  writeFileSync(join(out, `${name}.txt`), `${[...new Set(facts)].sort().join('\n')}\n`);
-}
+await recordSurface(build, out);
 recordTypes(build, out);
 const embedded = await level3.recordEmbedded(build, out);
 await level4.recordShared(build, out);
 await recordSplits(build, out);
+await recordAbandoned(build, out);
+await recordArchive(build, out);
 
 // Addresses are stored with the data. These ports lie below the range from which test clusters choose.
 const member = (n) => ({ nodeId: `n${n}`, http: `http://127.0.0.1:${14710 + n}`, peer: `127.0.0.1:${14810 + n}` });

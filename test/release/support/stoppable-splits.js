@@ -30,7 +30,7 @@ export function stoppableSplits(build, directory) {
 
 /** Runs in each node. */
 export function patchSplits({ Parent, Copy, SplitHost }, file) {
-  const { propose, send } = Parent.prototype;
+  const { propose, send, sendAll } = Parent.prototype;
   const { approach } = Copy.prototype;
   const { status } = SplitHost.prototype;
   const parentsByChild = new Map();
@@ -49,6 +49,8 @@ export function patchSplits({ Parent, Copy, SplitHost }, file) {
   }
 
   Parent.prototype.propose = async function (step) {
+    // A small partition then needs several rounds, between which its split can stop.
+    this.ports.limits.pagesPerRead = 1;
     await reach(this, step.step);
     return propose.call(this, step);
   };
@@ -56,6 +58,10 @@ export function patchSplits({ Parent, Copy, SplitHost }, file) {
     parentsByChild.set(child, this);
     await reach(this, step.step);
     return send.call(this, child, step);
+  };
+  Parent.prototype.sendAll = async function (child, steps) {
+    await reach(this, steps[0].step);
+    return sendAll.call(this, child, steps);
   };
   // This is the last call before writes are paused for `narrow`.
   Copy.prototype.approach = async function () {

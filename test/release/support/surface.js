@@ -5,10 +5,16 @@
 import { readFileSync } from 'node:fs';
 import { join, sep } from 'node:path';
 import ts from 'typescript';
-import { load } from './builds.js';
+import { load, recordedFile } from './builds.js';
 
 /** @type {Record<string, (build: string) => Promise<string[]>>} */
 export const surfaces = { openapi, errors, exports: packageExports, commands, settings, defaults, metrics };
+
+/** @type {(commit: string, name: string) => string[]} */
+export const recordedFacts = (commit, name) =>
+  readFileSync(recordedFile(commit, `${name}.txt`), 'utf8')
+    .trimEnd()
+    .split('\n');
 
 async function openapi(build) {
   const document = (await load(build, 'api/openapi/document.js')).openApiDocument();

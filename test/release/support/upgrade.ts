@@ -7,7 +7,11 @@ import type { connect, Store } from '../../../src/client/connect.ts';
 import type { ClusterOptions, startCluster, TestCluster, TestNode } from '../../../src/testing/cluster.ts';
 import type { NodeProcess } from '../../../src/testing/node-process.ts';
 import { loadResumed, pauseLoadUntilListening } from '../../process/support/load-pause.ts';
+import { startTimeoutMs } from '../../start-cluster.ts';
 import { buildOnce, cachedBuild, launch, load } from './builds.js';
+
+/** At full speed, the writers would take the CPU time of the restart or the split for which a test waits. */
+const writerRestMs = 50;
 
 /** Builds a release for the tests of the calling suite, and returns its directory, which they must not change. */
 export function useRelease(commit: string) {
@@ -16,15 +20,13 @@ export function useRelease(commit: string) {
 }
 
 /**
- * Every write is conditional, so one that is lost or applied twice fails. A watch collects the counter's values. The
- * writer rests for `restMs` before each round.
+ * Every write is conditional, so one that is lost or applied twice fails. A watch collects the counter's values.
  */
 export function startWriter(store: Store, name: string) {
   const writer = {
     store,
     name,
     rounds: 0,
-    restMs: 0,
     watched: [] as number[],
     stopped: false,
     errors: [] as unknown[],
@@ -32,7 +34,7 @@ export function startWriter(store: Store, name: string) {
   const write = async () => {
     let { etag } = await store.set(name, '0');
     for (; !writer.stopped; writer.rounds += 1) {
-      if (writer.restMs > 0) await sleep(writer.restMs);
+      await sleep(writerRestMs);
       await loadResumed();
       ({ etag } = await store.set(name, String(writer.rounds + 1), { ifMatch: etag }));
       const put = { op: 'put', value: name, ifNoneMatch: '*', ttl: '1h' } as const;
@@ -56,7 +58,7 @@ export function startWriter(store: Store, name: string) {
 export async function startReleased(release: string, partitions = 3, options: ClusterOptions = {}) {
   const testing = (await load(release, 'testing/cluster.js')) as { startCluster: typeof startCluster };
   const client = (await load(release, 'client/connect.js')) as { connect: typeof connect };
-  const cluster = await testing.startCluster({ timeoutMs: 60_000, ...options, partitions });
+  const cluster = await testing.startCluster({ timeoutMs: startTimeoutMs, ...options, partitions });
   onTestFinished(() => cluster.close());
   return { cluster, client, urls: cluster.nodes.map(({ url }) => url) };
 }

@@ -1,18 +1,17 @@
 /**
- * A cluster of each release from feature level 2 on is upgraded one node at a time, while its client and the current
+ * A cluster of a release from feature level 2 on is upgraded one node at a time, while its client and the current
  * one use the features of its level.
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { describe, expect, onTestFinished, test } from 'vitest';
-import { supportedLevel } from '../../src/base/feature-levels.ts';
-import { connect, type Content, type Store } from '../../src/client/connect.ts';
-import type { TestNode } from '../../src/testing/cluster.ts';
-import { ClientWorkload } from '../process/support/client-workload.ts';
-import { loadResumed } from '../process/support/load-pause.ts';
-import { checkThroughAdapters, writeThroughAdapters } from './support/adapters.js';
-import { workingTree } from './support/builds.js';
-import { replacer, splitAll, splitAt, startReleased, startWriter, useRelease } from './support/upgrade.ts';
+import { expect, onTestFinished, test } from 'vitest';
+import { supportedLevel } from '../../../src/base/feature-levels.ts';
+import { connect, type Content, type Store } from '../../../src/client/connect.ts';
+import type { TestNode } from '../../../src/testing/cluster.ts';
+import { ClientWorkload } from '../../process/support/client-workload.ts';
+import { loadResumed } from '../../process/support/load-pause.ts';
+import { workingTree } from './builds.js';
+import { replacer, splitAll, splitAt, startReleased, startWriter, useRelease } from './upgrade.ts';
 
 const { version } = JSON.parse(readFileSync(join(workingTree, 'package.json'), 'utf8')) as { version: string };
 const accounts = ['bank/a', 'bank/b', 'bank/c', 'bank/d'];
@@ -66,12 +65,17 @@ function startUser(store: Store, name: string, level: number) {
   return Object.assign(user, { done: run().catch((error: unknown) => user.errors.push(error)) });
 }
 
-describe.each([
-  { commit: 'ead60f5', releasedVersion: '0.1.0', level: 2 },
-  { commit: '996b77d4', releasedVersion: '0.2.0', level: 3 },
-  { commit: '1d702b92', releasedVersion: '0.3.0', level: 4, partitions: 12 },
-  { commit: '11f499e6', releasedVersion: '0.4.0', level: 5 },
-])('$commit', ({ commit, releasedVersion, level, partitions }) => {
+const startingPoints: Record<string, { releasedVersion: string; level: number; partitions?: number }> = {
+  ead60f5: { releasedVersion: '0.1.0', level: 2 },
+  '996b77d4': { releasedVersion: '0.2.0', level: 3 },
+  '1d702b92': { releasedVersion: '0.3.0', level: 4, partitions: 12 },
+  '11f499e6': { releasedVersion: '0.4.0', level: 5 },
+  '2c9f3268': { releasedVersion: '0.5.0', level: 6 },
+};
+
+/** Declares the tests of one release. */
+export function testUpgradeFrom(commit: string) {
+  const { releasedVersion, level, partitions } = startingPoints[commit]!;
   const release = useRelease(commit);
   const raisesLevel = level < supportedLevel;
 
@@ -90,14 +94,11 @@ describe.each([
       await store.set(`kept/${name}`, '', { lease: leases[index]! });
 
     const keepWriting = async () => {
-      // A writer's round is far shorter than a user's. At full speed, the writers would be most of the load in this wait.
-      for (const writer of writers) writer.restMs = 100;
       const goals = [...writers, ...users].map((worker) => ({ worker, goal: worker.rounds + 3 }));
       for (const { worker, goal } of goals) {
         await expect.poll(() => worker.rounds >= goal || worker.errors.length > 0, { timeout: 60_000 }).toBe(true);
         expect(worker.errors).toEqual([]);
       }
-      for (const writer of writers) writer.restMs = 0;
     };
     const replace = replacer(cluster, keepWriting);
     const [first, second, third] = cluster.nodes as [TestNode, TestNode, TestNode];
@@ -173,32 +174,23 @@ describe.each([
     for (const node of cluster.nodes) expect(node.stderr()).not.toMatch(/"level":60|quarantin|set aside|corrupt/i);
   }, 600_000);
 
-  if (level >= 3)
-    test('the released adapters read what the current ones write to released nodes', async () => {
-      const { urls } = await startReleased(release);
-      await writeThroughAdapters(workingTree, urls[0]);
-      await checkThroughAdapters(release, urls[0]);
-    });
+  test('concurrent calls of both clients are linearizable on a released, mixed and upgraded cluster', async () => {
+    const { cluster, client, urls } = await startReleased(release);
+    // Each client also retries the other's writes with their idempotency keys.
+    const shared = { callers: 24, increments: true, aborts: true };
+    const workloads = [
+      new ClientWorkload({ ...shared, prefix: 'old/', store: client.connect(urls), otherStore: connect(urls) }),
+      new ClientWorkload({ ...shared, prefix: 'new/', store: connect(urls), otherStore: client.connect(urls) }),
+    ];
+    for (const workload of workloads) onTestFinished(() => workload.stop());
+    const keepWriting = () => Promise.all(workloads.map((workload) => workload.progress(300)));
+    const replace = replacer(cluster, keepWriting);
 
-  // This takes long, and later clients share requests in the same way as that of 996b77d4.
-  if (level < 4)
-    test('concurrent calls of both clients are linearizable on a released, mixed and upgraded cluster', async () => {
-      const { cluster, client, urls } = await startReleased(release);
-      // Each client also retries the other's writes with their idempotency keys.
-      const shared = { callers: 24, increments: true, aborts: true };
-      const workloads = [
-        new ClientWorkload({ ...shared, prefix: 'old/', store: client.connect(urls), otherStore: connect(urls) }),
-        new ClientWorkload({ ...shared, prefix: 'new/', store: connect(urls), otherStore: client.connect(urls) }),
-      ];
-      for (const workload of workloads) onTestFinished(() => workload.stop());
-      const keepWriting = () => Promise.all(workloads.map((workload) => workload.progress(300)));
-      const replace = replacer(cluster, keepWriting);
-
-      await keepWriting();
-      for (const member of cluster.nodes) await replace(member, workingTree);
-      for (const workload of workloads) {
-        await workload.finish();
-        expect(workload.seen.retriedElsewhere).toBeGreaterThan(0);
-      }
-    }, 600_000);
-});
+    await keepWriting();
+    for (const member of cluster.nodes) await replace(member, workingTree);
+    for (const workload of workloads) {
+      await workload.finish();
+      expect(workload.seen.retriedElsewhere).toBeGreaterThan(0);
+    }
+  }, 600_000);
+}
