@@ -1,10 +1,10 @@
-/** The seed of random tests, and `npm run test:soak`. */
+/** The seed of random tests, `npm run test:soak`, and the summary with which CI ends. */
 import { spawnSync } from 'node:child_process';
 import { cpSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { randomTests } from '../config/test/random-tests.js';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
@@ -60,6 +60,20 @@ test('a soak without a failure ends after its time', () => {
   expect(status).toBe(0);
 });
 
+test('the summary of several runs has their failures, unfinished files, slowest files and totals', () => {
+  const killedTest = "import { test } from 'vitest'; test('dies', () => process.kill(process.pid, 'SIGKILL'));";
+  writeFileSync(join(project, 'test/killed.test.ts'), killedTest);
+  onTestFinished(() => rmSync(join(project, 'test/killed.test.ts')));
+  for (const files of ['fails passes', 'killed']) {
+    shell(`TEST_LOG=log node_modules/.bin/vitest run --config config/vitest.config.ts ${files}`);
+  }
+  const { output } = shell('node config/test/print-log.js log');
+  expect(output).toMatch(/FAILED test\/fails.test.ts .*\ndraws\ndrew .*\n +at .*fails.test.ts/);
+  expect(output).toMatch(/FAILED test\/killed.test.ts .*\nIt did not finish/);
+  expect(output).toContain('FAILED Unhandled errors');
+  expect(output).toMatch(/The ten slowest files:\n( +\d+ s {2}test\/.*\n){2}\n1 passed, 3 failed, 0 skipped\n$/);
+});
+
 test.each([
   ['node config/test/soak.js --minutes soon', 'Expected a positive number'],
   ['node config/test/soak.js nothing', 'no random test matches nothing'],
@@ -73,9 +87,14 @@ test.each([
 test('the soak covers each kind of random test, also where only a support file draws', () => {
   const files = randomTests(root);
   const kinds = ['api/ttl', 'process/fuzz/fuzz.long', 'process/failover/chaos.long', 'process/client/history.long'];
-  const others = ['testing/sim/random-runs.long', 'storage/damage-campaign.long', 'storage/wal/write-ahead-log.long'];
+  const others = [
+    'testing/sim/random-runs.long-simulated',
+    'storage/damage-campaign.long',
+    'storage/wal/write-ahead-log.long',
+  ];
   for (const name of [...kinds, ...others]) {
     expect(files).toContain(`test/${name}.test.ts`);
   }
+  expect(files).toContain('test/release/stuck-splits.soak.test.ts');
   expect(files).not.toContain('test/docs.test.ts');
 });

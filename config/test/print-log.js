@@ -34,7 +34,10 @@ console.log(`\n${total('passed')} passed, ${failed} failed, ${total('skipped')} 
  * @param {number} count
  */
 function printSlowest(heading, candidates, count) {
-  const slowest = candidates.toSorted((one, other) => other.durationMs - one.durationMs).slice(0, count);
+  const slowest = candidates
+    .filter(({ durationMs }) => durationMs > 0)
+    .toSorted((one, other) => other.durationMs - one.durationMs)
+    .slice(0, count);
   if (slowest.length > 0) console.log(`\n${heading}`);
   for (const { name, durationMs } of slowest) console.log(`${(durationMs / 1000).toFixed(0).padStart(6)} s  ${name}`);
 }
