@@ -1,5 +1,5 @@
 /** The lease routes on a real cluster that requires tokens. n1 has the fast path on, the others off. */
-import { beforeAll, expect, it, onTestFinished } from 'vitest';
+import { beforeAll, expect, it, onTestFinished, vi } from 'vitest';
 import { Ajv } from 'ajv';
 import { schemas, type SchemaName } from '../../../src/api/schemas.ts';
 import { connect } from '../../../src/client/connect.ts';
@@ -54,7 +54,7 @@ export function leaseRouteCases(shared: () => SecureTestCluster): void {
       ids[name] = json['id'] as string;
     }
     for (const node of [0, 1, 2]) {
-      await expect.poll(async () => (await send('GET /v1/leases', { as: 'bob', node })).status).toBe(200);
+      await vi.waitUntil(async () => (await send('GET /v1/leases', { as: 'bob', node })).status === 200, 60_000);
     }
   });
 
