@@ -5,6 +5,7 @@ import type { GetOutput, Operation, PutOutput } from '../../../src/testing/histo
 import { linearizableHistory, seeded } from './generator.ts';
 
 const histories = 150;
+const validHistories = new Map<string, readonly Operation[]>();
 
 type Mutation = (operations: readonly Operation[], random: () => number) => readonly [Operation, Operation] | undefined;
 
@@ -69,21 +70,8 @@ const mutations: Readonly<Record<string, Mutation>> = {
 test.each(Object.entries(mutations))('%s', (name, mutate) => {
   let refused = 0;
   for (let seed = 1; seed <= histories; seed += 1) {
-    const random = seeded(seed);
-    const operations = linearizableHistory(
-      {
-        operations: 200,
-        clients: 1 + (seed % 8),
-        keys: 1,
-        unknownShare: (seed % 4) * 0.05,
-        failedShare: 0.03,
-        deleteShare: 0,
-        revisionShare: seed % 3 === 0 && !name.includes('revision') ? 0 : 1,
-      },
-      random,
-    );
-    expect(checkHistory(operations).type, `seed ${seed} before`).toBe('linearizable');
-    const mutation = mutate(operations, random);
+    const operations = validHistory(seed, seed % 3 === 0 && !name.includes('revision') ? 0 : 1);
+    const mutation = mutate(operations, seeded(histories + seed));
     if (mutation === undefined) continue;
     const mutated = operations.map((operation) => (operation === mutation[0] ? mutation[1] : operation));
     expect(checkHistory(mutated).type, `seed ${seed}: ${JSON.stringify(mutation)}`).toBe('violation');
@@ -91,6 +79,28 @@ test.each(Object.entries(mutations))('%s', (name, mutate) => {
   }
   expect(refused).toBeGreaterThan(histories / 3);
 });
+
+/** Generated and checked once for all mutations. */
+function validHistory(seed: number, revisionShare: number): readonly Operation[] {
+  const id = `${seed} ${revisionShare}`;
+  const known = validHistories.get(id);
+  if (known !== undefined) return known;
+  const operations = linearizableHistory(
+    {
+      operations: 200,
+      clients: 1 + (seed % 8),
+      keys: 1,
+      unknownShare: (seed % 4) * 0.05,
+      failedShare: 0.03,
+      deleteShare: 0,
+      revisionShare,
+    },
+    seeded(seed),
+  );
+  expect(checkHistory(operations).type, `seed ${seed} before`).toBe('linearizable');
+  validHistories.set(id, operations);
+  return operations;
+}
 
 function isFound({ op, output }: Operation): boolean {
   return op === 'get' && output !== null;

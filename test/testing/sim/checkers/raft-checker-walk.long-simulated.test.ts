@@ -6,7 +6,6 @@ import { Violation } from '../../../../src/testing/sim/violation.ts';
 
 const seeds = Array.from({ length: 12 }, (_, i) => i + 1);
 
-// CPU-bound: usually ten seconds, and more than thirty on a slow, shared machine.
 describe('real replicas', () => {
   it('break no rule', async () => {
     let [elections, committed, crashes] = [0, 0, 0];
@@ -22,24 +21,22 @@ describe('real replicas', () => {
   });
 
   it('are caught when their disk reports writes as durable too early', async () => {
-    expect(await rulesBroken('announces_early')).toContain('spoke too early');
+    expect(await someSeedBreaks('spoke too early', 'announces_early')).toBe(true);
   });
 
   it('are caught when their disk rolls back', async () => {
-    expect(await rulesBroken('forgets')).toContain('durable log');
+    expect(await someSeedBreaks('durable log', 'forgets')).toBe(true);
   });
 });
 
-/** Summed over all seeds. */
-async function rulesBroken(fault: DiskFault): Promise<readonly string[]> {
-  const rules: string[] = [];
+async function someSeedBreaks(rule: string, fault: DiskFault): Promise<boolean> {
   for (const seed of seeds) {
     try {
       await CheckedReplicas.walk({ seed, steps: 4000, fault });
     } catch (error) {
       if (!(error instanceof Violation)) throw error;
-      rules.push(error.rule);
+      if (error.rule === rule) return true;
     }
   }
-  return rules;
+  return false;
 }
