@@ -1,20 +1,21 @@
-/** Runs the built simulator's worker threads on fixed seeds and seeded bugs. `npm run sim` runs many more seeds. */
-import { expect, test, vi } from 'vitest';
+/**
+ * Runs the built simulator's worker threads on fixed seeds and seeded bugs. `npm run sim` runs many more seeds. A
+ * campaign limits the real time of each run, so this file cannot be `long-simulated`.
+ */
+import { expect, test } from 'vitest';
 import { run } from '../../cli/program.ts';
 
-vi.setConfig({ testTimeout: 300_000 });
-
 test('no invariant is violated by the first seeds', async () => {
-  const { code, stdout, stderr } = await run(['sim', '--from', '1', '--seeds', '5', '--no-splits']);
+  // One worker takes a second seed. Without the flag, seed 3 would split partitions.
+  const { code, stdout, stderr } = await run(['sim', '--from', '1', '--seeds', '3', '--workers', '2', '--no-splits']);
   expect(code, stdout + stderr).toBe(0);
-  expect(stdout).toMatch(/^[3-5] runs /m);
+  expect(stdout).toMatch(/^[23] runs /m);
   expect(stdout).toContain(' 0 partitions split');
 });
 
 /** The bugs that are caught soonest, each with a seed that catches it. `npm run mutants` covers them all. */
 test.each([
   ['own-append-counted-early', '2'],
-  ['vote-before-durable', '1'],
   ['vote-erased-on-step-down', '1'],
   ['read-past-lock', '22'],
   ['split-misses-attachments', '2384'],

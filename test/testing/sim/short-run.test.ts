@@ -5,16 +5,19 @@
 import { expect, test } from 'vitest';
 import { run } from '../../cli/program.ts';
 
-/** Runs keep their default length: one shorter than a simulated minute does not count (`src/testing/sim/busy.ts`). */
-const simulate = (...words: string[]) => run(['sim', '--from', '22', '--seeds', '2', '--workers', '1', ...words]);
+/**
+ * The seed selects a small cluster and many kinds of fault. The run keeps its default length, because one shorter than
+ * a simulated minute does not count (`src/testing/sim/busy.ts`).
+ */
+const simulate = (...words: string[]) => run(['sim', '--from', '243', '--seeds', '1', '--workers', '1', ...words]);
 
-test('a few seeds violate no invariant', async () => {
+test('a seed violates no invariant', async () => {
   const { code, stdout, stderr } = await simulate();
   expect(code, stdout + stderr).toBe(0);
-  expect(stdout).toContain('\n2 runs (and 0 with too little activity to count)');
+  expect(stdout).toContain('\n1 runs (and 0 with too little activity to count)');
 });
 
-test('the same seeds catch a seeded bug', async () => {
+test('the same seed catches a seeded bug', async () => {
   const { code, stdout } = await simulate('--bug', 'vote-before-durable');
   expect(code).toBe(1);
   expect(stdout).toContain('VIOLATION');

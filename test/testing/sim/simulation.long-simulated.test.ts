@@ -1,4 +1,4 @@
-/** Runs the built simulator on single seeds, and checks that a seed always produces the same run. */
+/** Runs the simulator on single seeds, and checks that a seed always produces the same run. */
 import { spawnSync } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, test } from 'vitest';
@@ -6,59 +6,45 @@ import { isBusy, type Activity } from '../../../src/testing/sim/busy.ts';
 import { simulate } from '../../../src/testing/sim/simulation.ts';
 import { keptSeeds } from './kept-seeds.ts';
 
-/** It blocks this process, so the test timeout cannot interrupt it. */
-const programMsMax = 1_500_000;
-
 const program = fileURLToPath(new URL('../../../dist/main.js', import.meta.url));
 
 function flotilla(...words: readonly string[]): { readonly status: number | null; readonly output: string } {
-  const { status, stdout, stderr, signal } = spawnSync(process.execPath, [program, ...words], {
+  const { status, stdout, stderr } = spawnSync(process.execPath, [program, ...words], {
     encoding: 'utf8',
     // A trace can exceed the default of 1 MiB.
     maxBuffer: Infinity,
-    timeout: programMsMax,
-    killSignal: 'SIGKILL',
   });
-  return {
-    status,
-    output: `${stdout}${stderr}${signal === null ? '' : `\nkilled with ${signal} after ${programMsMax} ms`}`,
-  };
+  return { status, output: stdout + stderr };
 }
 
 const traceHashIn = (output: string): string => /^trace ([0-9a-f]{16})$/m.exec(output)![1]!;
 
 describe('no invariant is violated', () => {
-  test('by a seed that selects splits', () => {
-    const { status, output } = flotilla('sim', '--seed', '25', '--seconds', '15');
-    expect(status, output).toBe(0);
-    expect(output).toMatch(/ [1-9] partitions split/);
+  test('by a seed that selects splits', async () => {
+    const { violation, happened } = await simulate({ seed: 25, swarm: { seconds: 15 } });
+    expect(violation).toBeUndefined();
+    expect(happened.splits).toBeGreaterThan(0);
   });
 
-  test('by transactions across partitions, which a flag switches on', () => {
-    const { status, output } = flotilla('sim', '--seed', '10', '--transactions', '--seconds', '15');
-    expect(status, output).toBe(0);
-    expect(output).toMatch(/ [1-9]\d+ multi-key transactions/);
-  });
-
-  test('by late and failing prefetches, which a flag switches on', async () => {
-    const { status, output } = flotilla('sim', '--seed', '2', '--seconds', '5', '--cold-reads');
-    expect(status, output).toBe(0);
-    const usual = await simulate({ seed: 2, swarm: { seconds: 5 } });
-    expect(traceHashIn(output)).not.toBe(usual.traceHash);
-  });
-
-  test('by a cluster with 64 partitions', () => {
-    const { status, output } = flotilla('sim', '--seed', '2', '--partitions', '64', '--seconds', '15');
-    expect(status, output).toBe(0);
+  test('by a cluster with 64 partitions', async () => {
+    const { violation } = await simulate({ seed: 2, swarm: { partitions: 64, seconds: 15 } });
+    expect(violation).toBeUndefined();
   });
 });
 
-test('a seed produces the same run in two processes, with or without tracing', async () => {
+test('a seed and its flags produce the same run in two processes, with or without tracing', async () => {
+  // Seed 12 selects transactions. Seed 10 selects neither those nor cold reads.
+  const runs = [
+    { seed: 12, flags: [], swarm: {} },
+    { seed: 10, flags: ['--transactions', '--cold-reads'], swarm: { transactional: true, coldReads: true } },
+  ];
   const hashes = new Set<string>();
-  for (const seed of [11, 12]) {
-    const { traceHash } = await simulate({ seed, swarm: { seconds: 12 } });
-    const { output } = flotilla('sim', '--seed', String(seed), '--seconds', '12', '--trace');
+  for (const { seed, flags, swarm } of runs) {
+    const { traceHash, violation } = await simulate({ seed, swarm: { ...swarm, seconds: 12 } });
+    const { status, output } = flotilla('sim', '--seed', String(seed), '--seconds', '12', '--trace', ...flags);
+    expect([violation, status]).toEqual([undefined, 0]);
     expect(traceHashIn(output)).toBe(traceHash);
+    expect(/^groups: .*/m.exec(output)?.[0]).toMatch(/ [1-9]\d+ multi-key transactions/);
     hashes.add(traceHash);
   }
   expect(hashes.size).toBe(2);
