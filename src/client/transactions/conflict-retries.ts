@@ -62,6 +62,9 @@ export class ConflictRetries {
   #waiting: Promise<void> | undefined;
   #isRunning = false;
   #reading = 0;
+  #readWithoutTicket: string[] = [];
+  /** It queued after reading something that the calls ahead of it write, so a loss says nothing about other clients. */
+  #hasQueuedLate = false;
   #written: readonly string[] = [];
   #writeAtMs: number | undefined;
 
@@ -77,6 +80,7 @@ export class ConflictRetries {
     const busy = [...new Set(names)].filter((name) => this.#options.turns.isBusy(name));
     if (busy.length === 0) return;
     this.#obstacle ??= { suspects: busy };
+    this.#hasQueuedLate = this.#readWithoutTicket.some((name) => this.#options.turns.isBusy(name));
     this.#waiting = this.#waitForTurn(busy, false);
     // The reads report its failure, if the function gets as far as making one.
     this.#waiting.catch(() => undefined);
@@ -84,6 +88,7 @@ export class ConflictRetries {
 
   async read<Result>(name: string, send: (limits: CallLimits) => Promise<Result>): Promise<Result> {
     this.willRead([name]);
+    if (this.#ticket === undefined) this.#readWithoutTicket.push(name);
     this.#reading += 1;
     try {
       if (this.#waiting !== undefined) await this.#waiting;
@@ -126,7 +131,7 @@ export class ConflictRetries {
     this.#conflicts += 1;
     this.#obstacle = conflict;
     this.#shortestAttemptMs = Math.min(this.#shortestAttemptMs, tookMs);
-    if (this.#writeAtMs !== undefined) await this.#backOff(this.#writeAtMs);
+    if (this.#writeAtMs !== undefined && !this.#hasQueuedLate) await this.#backOff(this.#writeAtMs);
 
     const [lost, written] = [this.#ticket, this.#written];
     // A key that calls only read needs no queue.
@@ -134,6 +139,8 @@ export class ConflictRetries {
     const names = [...new Set([...written, ...queued, ...(conflict.shared ?? [])])];
     this.#ticket = this.#waiting = this.#writeAtMs = undefined;
     this.#written = [];
+    this.#readWithoutTicket = [];
+    this.#hasQueuedLate = false;
     // Joining before leaving keeps a queue, and its count of losses, alive.
     const waiting = this.#waitForTurn(names, true);
     if (lost !== undefined) turns.finish(lost, { tookMs, written, succeeded: false });

@@ -92,6 +92,27 @@ it.each([
   expect(cluster.scans).toBeLessThan(4000);
 });
 
+it('callers that queue between two pages lose to their own store, and do not back off while they hold the turn', async () => {
+  const cluster = new Cluster();
+  const store = cluster.store();
+  let endedAtMs = 0;
+  const calls = Array.from({ length: 60 }, async (_, n) => {
+    let runs = 0;
+    await store(async (tx) => {
+      runs += 1;
+      await scan(tx, 'log/z');
+      // The first callers have begun to commit by the time that the others read on.
+      if (runs === 1 && n >= 10) await sleep(700);
+      await scan(tx, 'log/z');
+      tx.set(`log/${n}`, '');
+    });
+    endedAtMs = clock.now();
+  });
+  expect([await errorsOf(calls), cluster.appended]).toEqual([[], 60]);
+  // Each caller makes at most six requests, of 60 ms each.
+  expect(endedAtMs).toBeLessThan(60 * 6 * 60);
+});
+
 it('callers that write elsewhere run again together after one change to their range', async () => {
   const cluster = new Cluster();
   const store = cluster.store();
