@@ -52,8 +52,8 @@ function unloadWithImporters(paths: readonly string[]): () => void {
     }
   }
   const originals = [...modules].map((module) => {
-    const { promise, exports, evaluated, meta } = module;
-    return { module, state: { promise, exports, evaluated, meta } };
+    const { promise, evaluated, meta } = module;
+    return { module, state: { promise, exports: module.exports as unknown, evaluated, meta } };
   });
   for (const module of modules) Object.assign(module, { promise: undefined, exports: undefined, evaluated: false });
   return () => {

@@ -11,7 +11,7 @@ import { HttpClient } from '../../../src/testing/http.ts';
 import { freePorts } from '../../../src/testing/ports.ts';
 import { everyPartitionReads } from '../../../src/testing/readiness.ts';
 import { launch, workingTree } from '../../release/support/builds.js';
-import { steadyLeaders } from '../support/steady-leaders.ts';
+import { steadyLeaders } from '../support/steady-settings.ts';
 
 /** Accepts connections and never responds. Returns its port. */
 async function silentListener(): Promise<number> {
