@@ -186,7 +186,9 @@ test.each([
     export const mistyped = () => connect(7001);`;
   for (const file of files) writeFileSync(join(project, file), source);
   const options = ['--strict', '--types', 'node', '--lib', 'es2023', '--ignoreDeprecations', '6.0'];
-  const tsc = join(workingTree, 'node_modules/typescript/lib/tsc.js');
+  // TypeScript 7 is much faster, but lacks this resolution.
+  const compiler = resolution === 'node10' ? 'typescript' : '@typescript/native';
+  const tsc = join(workingTree, 'node_modules', compiler, 'lib/tsc.js');
   await run(project, 'node', tsc, ...options, '--module', module, '--moduleResolution', resolution, ...files);
   for (const file of files) expect(await run(project, 'node', file.replace(/ts$/, 'js'))).toBe('2 FlotillaLevel');
 });

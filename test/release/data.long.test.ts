@@ -30,7 +30,7 @@ import {
   useRecordedCluster,
   type Recording,
 } from './support/recorded-cluster.ts';
-import { openRecorded } from './support/recorded-store.ts';
+import { openRecorded, useRecordedStore } from './support/recorded-store.ts';
 
 describe('d795091', () => {
   const { store, logs } = useRecordedCluster('d795091');
@@ -204,8 +204,10 @@ test.each(releasesFrom('996b77d4'))(
 );
 
 describe.each(releasesFrom('1d702b92'))('the shared directory of %s, whose host and guest were killed', (commit) => {
+  let store: Store;
+  useRecordedStore(commit, (opened) => (store = opened));
+
   test('its collections keep their records and indexes, and an interrupted build finishes', async () => {
-    const store = await openRecorded(commit, 'shared');
     const users = collection(store, 'users', usersDefinition);
     const idsOf = async (items: AsyncIterable<{ id: string }>) => (await all(items)).map(({ id }) => id);
     for (const [id, value] of Object.entries(userRecords)) {
@@ -225,7 +227,6 @@ describe.each(releasesFrom('1d702b92'))('the shared directory of %s, whose host 
   });
 
   test('their locks are free, and a worker continues the jobs from every state', async () => {
-    const store = await openRecorded(commit, 'shared');
     expect(await store.count('locks/')).toBe(0);
     const mail = queue<{ to: string }>(store, 'mail');
     expect(await mail.counts()).toMatchObject({ delayed: 1, dead: 1 });

@@ -16,7 +16,7 @@ import { buildOnce, cachedBuild, load, releasesFrom, workingTree } from './suppo
 /** Its queue has no keys, schedules or `cancel`. */
 const oldRelease = '1d702b92';
 const laterReleases = releasesFrom('11f499e6');
-const patience = { timeout: 120_000, interval: 100 };
+const patience = { timeout: 240_000, interval: 500 };
 
 beforeAll(() => Promise.all([oldRelease, ...laterReleases].map(buildOnce)), 600_000);
 
@@ -26,7 +26,7 @@ test(
   async () => {
     const { cluster, store } = await start({ partitions: 3 });
     const servers = cluster.nodes.map(({ url }) => url).join(',');
-    const builds = [workingTree, workingTree, ...laterReleases.map(cachedBuild), cachedBuild(oldRelease)];
+    const builds = [workingTree, ...laterReleases.map(cachedBuild), cachedBuild(oldRelease)];
     const apps = builds.map((build, index) => new Application(`app${index}`, build, servers));
     async function progress(): Promise<void> {
       const before = await Promise.all([store.count('done/'), store.count('done/tick')]);

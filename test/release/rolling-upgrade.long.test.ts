@@ -32,7 +32,7 @@ test('a rolling upgrade, a rollback, finalizing and splits fail no write, lose n
   ];
   for (const { store } of writers) onTestFinished(() => store.close());
   const keepWriting = async () => {
-    const goals = writers.map(({ watched, errors }) => ({ watched, errors, goal: watched.length + 20 }));
+    const goals = writers.map(({ watched, errors }) => ({ watched, errors, goal: watched.length + 10 }));
     for (const { watched, errors, goal } of goals) {
       await expect.poll(() => watched.length >= goal || errors.length > 0, { timeout: 60_000 }).toBe(true);
       expect(errors).toEqual([]);

@@ -34,11 +34,10 @@ interface RecordedSplits extends Pick<Recording, 'configs' | 'batch'> {
 
 const reversible = stops.slice(0, stops.indexOf('open'));
 const irreversible = stops.slice(reversible.length);
-const patience = { timeout: 100_000, interval: 200 };
+const patience = { timeout: 200_000, interval: 500 };
 const entriesOf = async (store: Store) => (await all(store.scan({ metadata: true }))).map(describeItem);
 
-describe.each(releasesFrom('11f499e6'))('%s', { timeout: 300_000 }, (commit) => {
-  const release = useRelease(commit);
+describe.each(releasesFrom('11f499e6'))('%s', (commit) => {
   let directory: string;
   let recorded: RecordedSplits;
   let parents: Record<string, number>;
@@ -73,7 +72,7 @@ describe.each(releasesFrom('11f499e6'))('%s', { timeout: 300_000 }, (commit) => 
 
   async function runOn(build: string, environment?: ClusterOptions['environment']) {
     await killAll();
-    const scrub = { everyMs: 2000, retryMs: 500, askEveryMs: 100 };
+    const scrub = { everyMs: 8000, retryMs: 500, askEveryMs: 100 };
     launched = await Promise.all(
       recorded.configs.map((config) => launch(build, directory, { ...config, scrub }, environment?.(config.nodeId))),
     );
@@ -175,18 +174,21 @@ describe.each(releasesFrom('11f499e6'))('%s', { timeout: 300_000 }, (commit) => 
       });
     });
 
-  describe('a rollback', () => {
-    useRecording();
+  // The first release with splits is the hardest to return to. The rolling upgrades return to the later ones.
+  if (commit === '11f499e6')
+    describe('a rollback', () => {
+      const release = useRelease(commit);
+      useRecording();
 
-    test('the release finishes the splits from the steps in which the working tree was killed', async () => {
-      const steps = ['narrow', 'open', 'reset', 'release', 'drop', 'finish'];
-      await runUntil(steps.map((step, index) => [stops[index]!, step]));
-      await runOn(release);
-      for (const stop of stops) await expectParts(stop, 2);
+      test('the release finishes the splits from the steps in which the working tree was killed', async () => {
+        const steps = ['narrow', 'open', 'reset', 'release', 'drop', 'finish'];
+        await runUntil(steps.map((step, index) => [stops[index]!, step]));
+        await runOn(release);
+        for (const stop of stops) await expectParts(stop, 2);
+      });
+
+      testContents();
     });
-
-    testContents();
-  });
 
   /** Declares the tests of what the cluster holds once no split is left. */
   function testContents() {

@@ -4,6 +4,7 @@
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
 import { supportedLevel } from '../../../src/base/feature-levels.ts';
 import { connect, type Content, type Store } from '../../../src/client/connect.ts';
@@ -14,6 +15,7 @@ import { workingTree } from './builds.js';
 import { replacer, splitAll, splitAt, startReleased, startWriter, useRelease } from './upgrade.ts';
 
 const { version } = JSON.parse(readFileSync(join(workingTree, 'package.json'), 'utf8')) as { version: string };
+const userRestMs = 200;
 const accounts = ['bank/a', 'bank/b', 'bank/c', 'bank/d'];
 const numberIn = (entry: Content | undefined) => Number(entry?.text() ?? 0);
 
@@ -58,6 +60,7 @@ function startUser(store: Store, name: string, level: number) {
   };
   const run = async () => {
     for (; !user.stopped; user.rounds += 1) {
+      await sleep(userRestMs);
       await loadResumed();
       await Promise.all([transfer(), countUnderLock(), useLease()]);
     }
@@ -93,8 +96,9 @@ export function testUpgradeFrom(commit: string) {
     for (const [index, [name, store]] of stores.entries())
       await store.set(`kept/${name}`, '', { lease: leases[index]! });
 
+    // The second round from now is the first that has not begun.
     const keepWriting = async () => {
-      const goals = [...writers, ...users].map((worker) => ({ worker, goal: worker.rounds + 3 }));
+      const goals = [...writers, ...users].map((worker) => ({ worker, goal: worker.rounds + 2 }));
       for (const { worker, goal } of goals) {
         await expect.poll(() => worker.rounds >= goal || worker.errors.length > 0, { timeout: 60_000 }).toBe(true);
         expect(worker.errors).toEqual([]);

@@ -67,5 +67,5 @@ while (
 );
 while ((await add().catch(tolerate)) !== undefined) {
   if (age === 'new' && random.chance(1 / 3)) await cancelOne().catch(tolerate);
-  await sleep(150);
+  await sleep(600);
 }

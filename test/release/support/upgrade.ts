@@ -11,7 +11,7 @@ import { startTimeoutMs } from '../../start-cluster.ts';
 import { buildOnce, cachedBuild, launch, load } from './builds.js';
 
 /** At full speed, the writers would take the CPU time of the restart or the split for which a test waits. */
-const writerRestMs = 50;
+const writerRestMs = 100;
 
 /** Builds a release for the tests of the calling suite, and returns its directory, which they must not change. */
 export function useRelease(commit: string) {
