@@ -33,10 +33,10 @@ const program = `
     await mail.add({ id });
     await store.increment('registered');
   };
-  let worker, lock;`;
+  let lock;`;
 
 it.each(pairs)(
-  'shares a collection and a queue while the host changes from %s to %s and back',
+  'shares a collection and a queue while the host changes from %s to %s and back, and takes over with replaced files',
   async (one, other) => {
     const directory = scratchDirectory();
     const start = (build: string): Promise<Driven> => startModule(program, directory, { cwd: directoryOf(build) });
@@ -53,48 +53,39 @@ it.each(pairs)(
       expect(await application.ask(`(await store.get('registered')).text()`)).toBe(String(ids.length));
     };
 
-    let host = await start(one);
-    for (const build of [other, one]) {
-      const guest = await start(build);
-      // Only the guest works at first, so it runs the jobs that the other version has added.
-      await guest.ask(`{ worker = work(); lock = await store.lock('${build}', { ttl: '1h' }); }`);
-      await Promise.all([register(host), register(guest)]);
-      await expectDone(host);
-      expect(hostPid(directory)).toBe(host.child.pid);
-      const duplicate = `users.insert('twin', { email: '${ids.at(-1)}@example.com', team: 'red' }).catch((e) => e.code)`;
-      expect(await host.ask(duplicate)).toBe('duplicate');
-      expect(await host.ask(`(await store.tryLock('${build}')) === undefined`)).toBe(true);
+    const [host, guest] = [await start(one), await start(other)];
+    // Only the guest works, so it runs the jobs that the other version has added.
+    await guest.ask(`{ work(); lock = await store.lock('job', { ttl: '1h' }); }`);
+    await Promise.all([register(host), register(guest)]);
+    await expectDone(host);
+    expect(hostPid(directory)).toBe(host.child.pid);
+    const duplicate = `users.insert('twin', { email: '${ids.at(-1)}@example.com', team: 'red' }).catch((e) => e.code)`;
+    expect(await host.ask(duplicate)).toBe('duplicate');
+    expect(await host.ask(`(await store.tryLock('job')) === undefined`)).toBe(true);
 
-      await Promise.all([register(guest), host.ask('{ await worker?.stop(); await store.close(); }')]);
-      await expectDone(guest);
-      expect(hostPid(directory)).toBe(guest.child.pid);
-      expect(await guest.ask('lock.signal.aborted')).toBe(false);
-      host = guest;
-    }
+    await Promise.all([register(guest), host.ask('store.close()')]);
+    await expectDone(guest);
+    expect(hostPid(directory)).toBe(guest.child.pid);
+    expect(await guest.ask('lock.signal.aborted')).toBe(false);
 
     // The journal of a killed host frees its lock for the other version too.
-    const survivor = await start(other);
-    await host.kill();
-    expect(await survivor.ask(`(await store.tryLock('${one}')) !== undefined`)).toBe(true);
+    const survivor = await start(one);
+    await guest.kill();
+    expect(await survivor.ask(`(await store.tryLock('job')) !== undefined`)).toBe(true);
     await expectDone(survivor);
-  },
-  300_000,
-);
 
-it.each(pairs)(
-  'takes over in a process of the %s version, whose files the %s one has replaced',
-  async (loaded, installed) => {
-    const [directory, cwd] = [scratchDirectory(), installCopy()];
+    // A process has loaded one version, and the other replaces its files before it takes over.
+    const cwd = installCopy();
     const install = (build: string): void => {
       rmSync(join(cwd, 'dist'), { recursive: true });
       cpSync(join(directoryOf(build), 'dist'), join(cwd, 'dist'), { recursive: true });
     };
-    install(loaded);
-    const [host, guest] = [await startShared(directory), await startShared(directory, { cwd })];
-    await guest.ask(`store.increment('count')`);
-    install(installed);
-    await host.kill();
-    expect(await guest.ask(`(await store.increment('count')).value`)).toBe('2');
-    expect(hostPid(directory)).toBe(guest.child.pid);
+    install(one);
+    const heir = await startShared(directory, { cwd });
+    await heir.ask(`store.increment('count')`);
+    install(other);
+    await survivor.kill();
+    expect(await heir.ask(`(await store.increment('count')).value`)).toBe('2');
+    expect(hostPid(directory)).toBe(heir.child.pid);
   },
 );
