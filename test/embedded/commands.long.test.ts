@@ -1,7 +1,6 @@
 /** `flotilla … --data`, with and without a running application. */
 import { execFileSync } from 'node:child_process';
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { claimDirectory } from '../../src/embedded/directory.ts';
@@ -27,6 +26,13 @@ async function opened(directory: string): Promise<Store> {
   return store;
 }
 
+/** Leaves what an interrupted restore does. */
+async function leaveLocks(directory: string): Promise<void> {
+  await (await claimDirectory(directory)).release();
+  const unlock = await lockDirectory(directory);
+  await unlock();
+}
+
 it.each(['running', 'stopped'])('reads, writes, copies and checks the store of a %s application', async (state) => {
   const [directory, files] = [scratchDirectory(), scratchDirectory()];
   const store = await opened(directory);
@@ -39,11 +45,19 @@ it.each(['running', 'stopped'])('reads, writes, copies and checks the store of a
   expect(await output(...data, 'get', 'from/application')).toBe('one');
   expect(await output('scan', 'from/', ...data)).toBe('from/application\nfrom/command\n');
   expect(await output('doctor', ...data)).toMatch(/^ok +reachability/);
+  // No address is open, so the status shows none.
+  if (state === 'running') expect(await output('status', ...data)).toMatch(/n1 +up +embedded /);
   await output('backup', backup, ...data);
   await output('export', '--output', exported, ...data);
   for (const [command, file] of Object.entries({ restore: backup, import: exported })) {
     const copy = scratchDirectory();
     if (state === 'running') await opened(copy);
+    else if (command === 'restore') await leaveLocks(copy);
+    else {
+      const summary = await output('import', file, '--dry-run', '--data', copy, '--timeout', '30s');
+      expect(summary).toBe('would import 2 keys: 2 new, 0 replaced\n');
+      expect(readdirSync(copy)).toEqual([]);
+    }
     await output(command, file, '--data', copy, '--timeout', '30s');
     expect(await output('get', 'from/command', '--data', copy, '--timeout', '30s')).toBe('two');
   }
@@ -68,34 +82,6 @@ it('creates nothing where there is no store', async () => {
     code: 2,
     stderr: 'flotilla: use either --data or --server, not both\n',
   });
-});
-
-it('creates no store for a dry run', async () => {
-  const [directory, file] = [scratchDirectory(), join(scratchDirectory(), 'export.jsonl')];
-  const source = scratchDirectory();
-  await (await opened(source)).set('key', 'value');
-  await output('export', '--output', file, '--data', source, '--timeout', '30s');
-  const summary = await output('import', file, '--dry-run', '--data', directory, '--timeout', '30s');
-  expect(summary).toBe('would import 1 key: 1 new, 0 replaced\n');
-  expect(readdirSync(directory)).toEqual([]);
-});
-
-it('restores into a directory in which an interrupted restore has left its locks', async () => {
-  const [directory, file] = [scratchDirectory(), join(scratchDirectory(), 'backup.gz')];
-  const source = await opened(scratchDirectory());
-  await source.set('key', 'value');
-  await writeFile(file, source.backup());
-  await (await claimDirectory(directory)).release();
-  const unlock = await lockDirectory(directory);
-  await unlock();
-  await output('restore', file, '--data', directory, '--timeout', '30s');
-  expect(await output('get', 'key', '--data', directory, '--timeout', '30s')).toBe('value');
-});
-
-it('shows no address in the status, because none is open', async () => {
-  const directory = scratchDirectory();
-  await opened(directory);
-  expect(await output('status', '--data', directory, '--timeout', '30s')).toMatch(/n1 +up +embedded /);
 });
 
 it('finalizes no upgrade, unlike an application', async () => {

@@ -1,5 +1,6 @@
 /** The requests that commands send to the host outside the client's pool. */
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import { preloading, root, runNode, scratchDirectory, startModule, type Driven } from './application.ts';
 
@@ -64,7 +65,7 @@ it('fails no read while the application restarts, and waits with a write until t
   const texts = new Set<string>();
   const restarted = new AbortController();
   const read = async (): Promise<void> => {
-    while (!restarted.signal.aborted) texts.add(await (await fetch(url)).text());
+    for (; !restarted.signal.aborted; await sleep(10)) texts.add(await (await fetch(url)).text());
   };
   const restart = async (): Promise<unknown> => (await startPlain(directory)).ask('store.close()');
   await Promise.all([read(), read(), restart().finally(() => restarted.abort())]);

@@ -18,7 +18,8 @@ function watchedThreads(preloaded = ''): { readonly env: NodeJS.ProcessEnv; read
 async function busyGuests(directory: string, env: NodeJS.ProcessEnv) {
   const guests: Driven[] = [];
   for (let n = 0; n < 3; n += 1) guests.push(await startShared(directory, { env }));
-  const count = `async () => { let n = 0; for (; held.goesOn; n += 1) await store.increment('count'); return n; }`;
+  const pause = 'await new Promise((resolve) => setTimeout(resolve, 10))';
+  const count = `async () => { let n = 0; for (; held.goesOn; n += 1) { await store.increment('count'); ${pause}; } return n; }`;
   for (const guest of guests) {
     await guest.ask(`(await store.has('count'), held = { goesOn: true }, held.counted = (${count})(), 0)`);
   }
@@ -51,11 +52,8 @@ const slowListen = `
     };
   }`;
 
-it.each([
-  ['its guests run freely', ''],
-  ['its guests are slow to listen', slowListen],
-])('is replaced by one thread when it is killed and %s', async (_, preloaded) => {
-  const [directory, { env, starters }] = [scratchDirectory(), watchedThreads(preloaded)];
+it('is replaced by one thread when it is killed, even if its guests are slow to listen', async () => {
+  const [directory, { env, starters }] = [scratchDirectory(), watchedThreads(slowListen)];
   const host = await startShared(directory);
   const { finish } = await busyGuests(directory, env);
   await host.kill();

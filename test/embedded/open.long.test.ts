@@ -57,9 +57,10 @@ describe('a directory', () => {
     expect((await store.set('still', 'open')).created).toBe(true);
   });
 
-  it('that is unusable or corrupt is reported, and left in place', async () => {
+  it('is left in place with temporary: true, and when it is reported as unusable or corrupt', async () => {
     const directory = scratchDirectory();
-    await (await open(directory)).close();
+    await (await open(directory, { temporary: true })).close();
+    expect(readdirSync(directory)).toContain('identity.json');
     const identity = join(directory, 'identity.json');
     await expect(open(join(identity, 'below'))).rejects.toMatchObject({ code: 'storage_failed' });
     writeFileSync(identity, 'garbage');
@@ -106,10 +107,7 @@ it.each([
   if (warns) expect(await runModule(program, directory).exited).toEqual(quiet(''));
 });
 
-it('never deletes a directory that it was given, and needs one with temporary: false', async () => {
-  const directory = scratchDirectory();
-  await (await open(directory, { temporary: true })).close();
-  expect(readdirSync(directory)).toContain('identity.json');
+it('needs a directory with temporary: false', async () => {
   await expect(open(undefined, { temporary: false })).rejects.toMatchObject({ code: 'invalid_argument' });
 });
 

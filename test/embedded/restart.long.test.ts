@@ -25,14 +25,17 @@ async function untilHostIs(directory: string, pids: readonly unknown[]): Promise
   await expect.poll(() => pids.includes(hostPid(directory)) && readHost(directory)?.isReady).toBe(true);
 }
 
-it.each(ends)('reopens after a %s beside a guest that has read once', async (_, end) => {
+it('reopens after a close and after a kill beside a guest that has read once', async () => {
   const directory = scratchDirectory();
-  const [first, guest] = [await startPlain(directory), await startShared(directory)];
+  let application = await startPlain(directory);
+  const guest = await startShared(directory);
   await guest.ask(`store.has('key')`);
-  await end(first);
-  const second = await startPlain(directory);
-  await second.ask(`store.set('key', '')`);
-  expect(await guest.ask(`store.has('key')`)).toBe(true);
+  for (const [name, end] of ends) {
+    await end(application);
+    application = await startPlain(directory);
+    await application.ask(`store.set('${name}', '')`);
+    expect(await guest.ask(`store.has('${name}')`)).toBe(true);
+  }
 });
 
 it('gets the directory back from guests that watch and hold locks, which carry on', async () => {

@@ -62,7 +62,7 @@ it('takes over without a call if it holds a lease', async () => {
   await expect.poll(() => hostPid(directory)).toBe(process.pid);
 });
 
-it('leaves the directory to a frozen host, and names it', async () => {
+it('leaves the directory to a frozen host, and names it in errors, not an address at which nothing listens', async () => {
   const directory = scratchDirectory();
   const host = await startShared(directory);
   host.child.kill('SIGSTOP');
@@ -72,12 +72,7 @@ it('leaves the directory to a frozen host, and names it', async () => {
   expect(hostPid(directory)).toBe(host.child.pid);
   host.child.kill('SIGCONT');
   expect(await store.has('key')).toBe(false);
-});
 
-it('names the host in errors, and not an address at which nothing listens', async () => {
-  const directory = scratchDirectory();
-  const host = await startShared(directory);
-  const store = await shared(directory);
   await store.set('key', '');
   host.child.kill('SIGSTOP');
   const options = { timeoutMs: 500 };
@@ -96,15 +91,6 @@ it.runIf(spawnSync('bun', ['--version']).status === 0)('reaches a host that runs
   expect(await host.ask(`(await store.get('seen/key')).text()`)).toBe('value');
   await expect.poll(() => mirror.size).toBe(1);
   expect(hostPid(directory)).toBe(host.child.pid);
-});
-
-it('leaves the directory to a host that has lost its locks by reading them', async () => {
-  const directory = scratchDirectory();
-  const host = await startShared(directory);
-  for (const lock of ['embedded/lock', 'lock', 'state']) {
-    await host.ask(`(await import('node:fs')).readFileSync(directory + '/${lock}/LOCK')`);
-  }
-  await expect(open(directory)).rejects.toMatchObject({ code: 'directory_in_use' });
 });
 
 it('does not take over a directory that was deleted', async () => {

@@ -2,6 +2,7 @@
 import fs from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
+import { open } from '../../src/embedded/open.ts';
 import { hostPid, installCopy, preloading, scratchDirectory, startShared, type Driven } from './application.ts';
 
 /** The code of the error, or the new count. */
@@ -90,12 +91,13 @@ it('takes over once the process has descriptors again', async () => {
   expect(await increment(guest)).toBe('1');
 });
 
-it('does not take a host that it cannot look up for none, even if that host has lost its locks', async () => {
+it('leaves the directory to a host that has lost its locks by reading them, even if it cannot look that host up', async () => {
   const directory = scratchDirectory();
   const host = await startShared(directory);
   for (const lock of ['embedded/lock', 'lock', 'state']) {
     await host.ask(`(await import('node:fs')).readFileSync(directory + '/${lock}/LOCK').length`);
   }
+  await expect(open(directory)).rejects.toMatchObject({ code: 'directory_in_use' });
   const env = preloading(`
     const fs = require('fs');
     const read = fs.readFileSync;

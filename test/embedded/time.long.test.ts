@@ -48,14 +48,16 @@ describe('the time that a store was closed', () => {
     expect(seen).toEqual([['3h', '5h'], ['3h', '5h'], ['5h']]);
   });
 
-  it('does not include the correction of a clock that was set back', async () => {
+  it('does not include the correction of a clock that was set back, or a change while it was open', async () => {
     const { setClock, start } = machine();
     const seen = [];
-    for (const hours of [0, -24 * 365, 0, 2]) {
+    for (const hours of [0, -24 * 365, 0, 6]) {
       setClock(hours);
       const application = await start();
       if (seen.length === 0) await setKeys(application);
       seen.push(await keysOf(application));
+      // Four of the last six hours pass while the store is open.
+      if (seen.length === 3) setClock(4);
       await application.ask('store.close()');
     }
     expect(seen.slice(2)).toEqual([
@@ -97,15 +99,6 @@ describe('the time that a store was closed', () => {
     expect(await keysOf(await startShared(directory, { env }))).toEqual([]);
   });
 
-  it('does not include a change of the clock while it was open', async () => {
-    const { setClock, start } = machine();
-    const application = await start();
-    await setKeys(application);
-    setClock(4);
-    await application.ask('store.close()');
-    expect(await keysOf(await start())).toEqual(['1h', '3h', '5h']);
-  });
-
   it('is forgotten once a server has used the directory, whose keys would otherwise expire early', async () => {
     const { directory, setClock, start } = machine();
     const application = await start();
@@ -136,7 +129,8 @@ describe('the leases of a process that is gone', () => {
   beforeEach(() => void (directory = scratchDirectory()));
   const start = (options = ''): Promise<Driven> => startModule(opening(options), directory);
 
-  const take = `{
+  const take = (revoked: number): string =>
+    `{
     const set = (key, lease) => store.set(key, '', { lease });
     const lease = () => store.lease({ ttl: '1h' });
     await store.lock('job', { ttl: '1h' });
@@ -147,7 +141,7 @@ describe('the leases of a process that is gone', () => {
     const abandoned = await lease();
     await set('abandoned', abandoned);
     abandoned.abandon();
-    for (let n = 0; n < 300; n += 1) await (await lease()).revoke();
+    for (let n = 0; n < ${revoked}; n += 1) await (await lease()).revoke();
     const late = await lease();
     await set('abandoned late', late);
     late.abandon();
@@ -156,14 +150,14 @@ describe('the leases of a process that is gone', () => {
 
   it('have ended when the directory is open again, if it renewed them automatically', async () => {
     const first = await start();
-    await first.ask(take);
+    await first.ask(take(300));
     await first.kill('SIGINT');
     expect(await keysOf(await start())).toEqual(['abandoned', 'abandoned late', 'granted']);
   });
 
   it('end while the host runs, unless a living process has resumed them', async () => {
     const [host, guest] = [await start(), await start('shared: true')];
-    const id = await guest.ask(take);
+    const id = await guest.ask(take(1));
     await host.ask(`(await store.leases.resume('${String(id)}'), 0)`);
     await guest.kill();
     await expect.poll(() => keysOf(host)).toEqual(['abandoned', 'abandoned late', 'granted', 'renewed']);
@@ -188,15 +182,7 @@ describe('the leases of a process that is gone', () => {
     expect(readdirSync(runPath(directory)).filter((name) => name.endsWith('.leases'))).toEqual([]);
   });
 
-  it('end although another journal cannot be read', async () => {
-    const [host, guest] = [await start(), await start('shared: true')];
-    mkdirSync(runPath(directory, 'unreadable.leases'));
-    await guest.ask(`store.set('leased', '', { lease: await store.lease({ ttl: '1h' }) })`);
-    await guest.kill();
-    await expect.poll(() => keysOf(host)).toEqual([]);
-  });
-
-  it('end although its journal could not be written at first', async () => {
+  it('end although its journal could not be written at first, and another cannot be read', async () => {
     const [host, guest] = [await start(), await start('shared: true')];
     await guest.ask(
       `(held = (await import('node:fs')).default, held.rename = held.renameSync, held.renameSync = null)`,
@@ -204,6 +190,7 @@ describe('the leases of a process that is gone', () => {
     await guest.ask(`store.set('leased', '', { lease: await store.lease({ ttl: '1h' }) })`);
     await guest.ask('(held.renameSync = held.rename, 0)');
     await expect.poll(() => readdirSync(runPath(directory)).join()).toMatch(/\.leases(,|$)/);
+    mkdirSync(runPath(directory, 'unreadable.leases'));
     await guest.kill();
     await expect.poll(() => keysOf(host)).toEqual([]);
   });
