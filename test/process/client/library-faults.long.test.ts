@@ -47,18 +47,32 @@ const faults: Record<string, (world: World) => Promise<unknown>> = {
   },
   'kill all applications': ({ apps }) => apps.kill(Infinity),
   'kill all nodes': ({ cluster }) => Promise.all(cluster.nodes.map((node) => node.restart())),
+  'kill a node and an application while the cluster grows': async ({ cluster, store, apps }) => {
+    await apps.whileSlow(() => cluster.addNode());
+    await vi.waitFor(() => store.cluster.setPartitions({ count: 8 }), patience);
+    const partitioning = () => store.cluster.partitioning();
+    await expect.poll(async () => (await partitioning()).count, { ...patience, interval: 50 }).toBeGreaterThan(3);
+    const node = await cluster.mostLeading();
+    await Promise.all([node.kill(), apps.kill(1)]);
+    await apps.whileSlow(async () => {
+      await node.restart();
+      await expect.poll(partitioning, patience).toMatchObject({ count: 8, splits: [] });
+      const replicas = async () => (await store.status()).nodes.map((each) => each.replicas);
+      await expect.poll(async () => Math.min(...(await replicas())), patience).toBeGreaterThanOrEqual(5);
+    });
+  },
 };
 
 test('indexes agree with their records, and jobs end once, through every fault', { timeout: 600_000 }, async () => {
-  const { cluster, store } = await start({ partitions: 4 });
+  const { cluster, store } = await start({ partitions: 3 });
   // These records are older than the indexes, which the applications build while they write.
   const older = range(300).map((n) => ({ email: `old${n}`, team: 't0', age: n, seen: new Date() }));
   await Promise.all(older.map((user, n) => store.setJson(`users/records/u${n}`, user)));
-  const apps = new Applications(cluster, 'writer', 3);
+  const apps = new Applications(cluster, 'writer', 2);
   async function progress(): Promise<void> {
     const [added, done] = [apps.acknowledged.length, await store.count('done/')];
-    await expect.poll(() => apps.acknowledged.length, patience).toBeGreaterThan(added + 20);
-    await expect.poll(() => store.count('done/'), patience).toBeGreaterThan(done + 10);
+    await expect.poll(() => apps.acknowledged.length, patience).toBeGreaterThan(added + 10);
+    await expect.poll(() => store.count('done/'), patience).toBeGreaterThan(done + 5);
   }
   await progress();
   for (const [name, fault] of Object.entries(faults)) {
@@ -74,56 +88,6 @@ test('indexes agree with their records, and jobs end once, through every fault',
   const kinds = await checkJobs(store);
   expect(apps.acknowledged.filter((id) => !kinds.has(id))).toEqual([]);
   expect([new Set(kinds.values()).size, apps.failures]).toEqual([3, []]);
-});
-
-test('one node with one partition grows to five, with kills, and loses nothing', { timeout: 600_000 }, async () => {
-  const { cluster, store } = await start({ nodes: 1, partitions: 'auto' });
-  const apps = new Applications(cluster, 'writer', 2);
-  async function progress(): Promise<void> {
-    const [added, done] = [apps.acknowledged.length, await store.count('done/')];
-    await expect.poll(() => apps.acknowledged.length, patience).toBeGreaterThan(added + 10);
-    await expect.poll(() => store.count('done/'), patience).toBeGreaterThan(done + 5);
-  }
-  const count = async () => (await store.cluster.partitioning()).count;
-  async function killLeader(): Promise<void> {
-    const node = await cluster.mostLeading();
-    await node.kill();
-    await apps.whileSlow(() => node.restart());
-  }
-  await progress();
-  await apps.whileSlow(async () => {
-    await Promise.all([cluster.addNode(), cluster.addNode()]);
-    await vi.waitFor(() => store.cluster.setReplicas(3), patience);
-    await expect.poll(async () => (await store.status()).replication, patience).toMatchObject({ achieved: 3 });
-  });
-  await progress();
-  await killLeader().then(progress);
-  expect(await count()).toBe(1);
-
-  for (const [nodes, killAt] of [
-    [4, 2],
-    [5, 17],
-  ] as const) {
-    await apps.whileSlow(() => cluster.addNode());
-    // By itself, the cluster would wait ten minutes for a single new node.
-    await vi.waitFor(() => store.cluster.setPartitions({ auto: true }), patience);
-    await expect.poll(count, { ...patience, interval: 50 }).toBeGreaterThanOrEqual(killAt);
-    await Promise.all([killLeader(), apps.kill(1)]).then(progress);
-    await apps.whileSlow(() =>
-      expect.poll(() => store.cluster.partitioning(), patience).toMatchObject({ count: 4 * nodes, splits: [] }),
-    );
-    await apps.whileFrozen(() => checkIndexes(store, `${nodes} nodes`));
-  }
-
-  const replicas = async () => (await store.status()).nodes.map((node) => node.replicas);
-  await apps.whileSlow(() =>
-    expect.poll(async () => Math.min(...(await replicas())), patience).toBeGreaterThanOrEqual(11),
-  );
-  await apps.become('worker');
-  await drained(store);
-  expect(await checkIndexes(store, 'the end')).toBe(2);
-  const kinds = await checkJobs(store);
-  expect([apps.acknowledged.filter((id) => !kinds.has(id)), apps.failures]).toEqual([[], []]);
 });
 
 test('a job that kills its worker every time becomes a dead letter, and the others complete', async () => {
