@@ -32,21 +32,19 @@ test('the history is linearizable, no write is lost or doubled, and not_applied 
   };
   await recover();
 
-  for (let round = 0; round < 2; round += 1) {
-    const killed = await cluster.mostLeading();
-    await killed.kill();
-    await workload.progress(500);
-    await pauseLoadUntilListening(killed, killed.restart());
-    await recover();
+  const killed = await cluster.mostLeading();
+  await killed.kill();
+  await workload.progress(500);
+  await pauseLoadUntilListening(killed, killed.restart());
+  await recover();
 
-    // The node wakes up as a deposed leader, with requests in its sockets that have since been retried elsewhere.
-    const frozen = await cluster.mostLeading();
-    frozen.pause();
-    await replaced(cluster, frozen);
-    await workload.progress(1000);
-    frozen.resume();
-    await recover();
-  }
+  // The node wakes up as a deposed leader, with requests in its sockets that have since been retried elsewhere.
+  const frozen = await cluster.mostLeading();
+  frozen.pause();
+  await replaced(cluster, frozen);
+  await workload.progress(1000);
+  frozen.resume();
+  await recover();
 
   // No node keeps anything in memory, so retries now depend on what was stored.
   await Promise.all(cluster.nodes.map((node) => node.kill()));

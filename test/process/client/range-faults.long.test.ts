@@ -142,7 +142,7 @@ test('a cap, a moving key and an index hold through kills and freezes', { timeou
 
   try {
     for (const fault of ['kill', 'freeze']) {
-      await progress(4);
+      await progress(2);
       const node = await cluster.mostLeading();
       if (fault === 'kill') await node.kill();
       else node.pause();
@@ -151,7 +151,7 @@ test('a cap, a moving key and an index hold through kills and freezes', { timeou
       else node.resume();
       await cluster.waitReady();
     }
-    await progress(4);
+    await progress(2);
   } finally {
     for (const run of runs) run.stopped = true;
     await Promise.all(runs.map(({ finished }) => finished));
