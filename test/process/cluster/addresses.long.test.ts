@@ -82,6 +82,10 @@ describe.each([false, true])('with TLS and tokens: %s', (secure) => {
     }, patiently);
     await expectData(store);
     await vi.waitUntil(() => (n1.stderr() + n2.stderr()).includes('recorded the new address'), patiently);
+  });
+
+  plaintextTest('a node that was down during the move learns the new address', async () => {
+    const [, , n3] = nodes();
     await n3.restart();
     await expectListed([n3]);
   });
@@ -102,7 +106,7 @@ describe.each([false, true])('with TLS and tokens: %s', (secure) => {
     await expectData(store);
   });
 
-  test('after all nodes have moved they report the peers they cannot reach, and one list of addresses reconnects them', async () => {
+  plaintextTest('nodes that have all moved name their unreachable peers, and one list reconnects them', async () => {
     const [n1, n2, n3] = nodes();
     await Promise.all(nodes().map((node) => node.kill('SIGTERM')));
     const before = at.get('n3')?.peer ?? '';

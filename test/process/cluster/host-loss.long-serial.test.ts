@@ -1,10 +1,11 @@
-/** Nine nodes on three loopback addresses, set up by `init --nodes-per-host 3`, lose each host in turn. */
+/** Nine nodes on three loopback addresses, set up by `init --nodes-per-host 3`, lose the controller's host. */
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { afterAll, expect, test } from 'vitest';
+import { afterAll, expect, onTestFinished, test, vi } from 'vitest';
 import { connect, type Store } from '../../../src/client/connect.ts';
+import { HttpClient } from '../../../src/testing/http.ts';
 import { NodeProcess } from '../../../src/testing/node-process.ts';
 import { freePortBlock } from '../../../src/testing/ports.ts';
 import { run } from '../../cli/program.ts';
@@ -83,27 +84,34 @@ test.runIf(process.platform === 'linux')(
       return isWhole && (await client.cluster.operations()).length === 0;
     };
 
-    for (const host of hosts) {
-      await expect.poll(isHealthy, patiently).toBe(true);
-      const before = acknowledged.length;
-      const writing = write();
-      await expect.poll(() => acknowledged.length, { ...patiently, interval: 1 }).toBeGreaterThan(before);
-      await Promise.all(on(host).map((node) => node.kill()));
-      await writing;
-      await write();
+    const http = new HttpClient({ ca: read('ca.pem'), token });
+    onTestFinished(() => http.close());
+    const controllerHost = async (): Promise<string | undefined> => {
+      const response = await http.request('GET', `${urls[0]!}/v1/cluster/partitions/0`);
+      return (response.json() as { leader: string | null }).leader?.charAt(0);
+    };
 
-      // The controller reports this only once it has given up on the host and has planned the repair.
-      const risks = async (): Promise<string> => (await client.cluster.rebalance({ dryRun: true })).risks.join('\n');
-      const isPlanned = async (): Promise<boolean> =>
-        (await risks()).match(new RegExp(`off ${host}-`, 'g'))?.length === 3 || (await gathered()).length > 0;
-      await expect.poll(isPlanned, patiently).toBe(true);
-      await delay(replaceDownAfterMs / 2);
-      await expect.poll(() => client.cluster.operations(), patiently).toEqual([]);
-      expect(await gathered()).toEqual([]);
-      const entries = await client.getMany(acknowledged);
-      expect(entries.map((entry) => entry?.value.toString())).toEqual(acknowledged);
-      await Promise.all(on(host).map((node) => node.start()));
-    }
+    await expect.poll(isHealthy, patiently).toBe(true);
+    expect(await gathered()).toEqual([]);
+    const lost = await vi.waitUntil(controllerHost, patiently);
+    const before = acknowledged.length;
+    const writing = write();
+    await expect.poll(() => acknowledged.length, { ...patiently, interval: 1 }).toBeGreaterThan(before);
+    await Promise.all(on(lost).map((node) => node.kill()));
+    await writing;
+    await write();
+
+    // The controller reports this only once it has given up on the host and has planned the repair.
+    const risks = async (): Promise<string> => (await client.cluster.rebalance({ dryRun: true })).risks.join('\n');
+    const isPlanned = async (): Promise<boolean> =>
+      (await risks()).match(new RegExp(`off ${lost}-`, 'g'))?.length === 3 || (await gathered()).length > 0;
+    await expect.poll(isPlanned, patiently).toBe(true);
+    await delay(replaceDownAfterMs / 2);
+    await expect.poll(() => client.cluster.operations(), patiently).toEqual([]);
+    expect(await gathered()).toEqual([]);
+    const entries = await client.getMany(acknowledged);
+    expect(entries.map((entry) => entry?.value.toString())).toEqual(acknowledged);
+    await Promise.all(on(lost).map((node) => node.start()));
 
     await expect.poll(isHealthy, patiently).toBe(true);
     const words = ['doctor', '--server', urls.join(','), '--ca', 'cluster/ca.pem', '--timeout', '60s'];

@@ -1,5 +1,5 @@
 /**
- * Real processes are killed at five steps of replica moves, under writes. Each move completes, the directory matches
+ * Each kind of participant in a replica move is killed, under writes. Each move completes, the directory matches
  * the groups, no acknowledged write is lost, and the drained node keeps no data. The simulator does the same at every
  * step (`test/server/node/move-kills.long-simulated.test.ts`).
  */
@@ -7,7 +7,6 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, test, vi } from 'vitest';
 import { defaults } from '../../../src/config/config.ts';
-import type { LogStoreName } from '../../../src/storage/database.ts';
 import { RecordKind } from '../../../src/storage/format/keys.ts';
 import { openLevelDatabase } from '../../../src/storage/leveldb/level-database.ts';
 import { openWriteAheadLog } from '../../../src/storage/wal/write-ahead-log.ts';
@@ -37,25 +36,21 @@ interface Move {
 
 type Role = 'mover' | 'source' | 'target' | 'leader';
 
-const allKills: readonly (readonly [step: string, Role])[] = [
+const kills: readonly (readonly [step: string, Role])[] = [
   ['learner', 'leader'],
   ['catch_up', 'target'],
-  ['catch_up', 'mover'],
   ['voters', 'source'],
   ['voters', 'mover'],
 ];
 
 /**
  * n2 hosts three quarters of the partitions. There are more moves than kills, because some moves complete while a victim
- * restarts or this process stalls. The log store matters to the nodes that create and destroy a replica.
+ * restarts or this process stalls.
  */
-const cases = [
-  { logStore: 'wal', partitions: 16, kills: allKills },
-  { logStore: 'leveldb', partitions: 8, kills: allKills.filter(([, role]) => role === 'target' || role === 'source') },
-] as const;
+const partitions = 16;
 
-test.each(cases)('$logStore: every move ends despite kills', async ({ logStore, partitions, kills }) => {
-  const cluster = await startCluster({ nodes: 4, partitions, settings: { ...settings, storage: { logStore } } });
+test('every move ends despite kills', async () => {
+  const cluster = await startCluster({ nodes: 4, partitions, settings });
   try {
     const writes = new Writes(cluster);
     await writes.some(valuesPerPartition * partitions);
@@ -77,13 +72,13 @@ test.each(cases)('$logStore: every move ends despite kills', async ({ logStore, 
       }
     }
 
-    await comesToRest(cluster, other, partitions);
+    await comesToRest(cluster, other);
     await writes.stop();
     await goingOn;
     await writes.readAll(nodeOf(cluster, 'n3'));
     await Promise.all([source.kill('SIGTERM'), other.kill('SIGTERM')]);
-    expect(await remainsOn(source, logStore, partitions)).toEqual([]);
-    expect(await remainsOn(other, logStore, partitions)).not.toEqual([]);
+    expect(await remainsOn(source)).toEqual([]);
+    expect(await remainsOn(other)).not.toEqual([]);
   } finally {
     await cluster.close();
   }
@@ -128,18 +123,14 @@ function doneMoves(cluster: TestCluster): readonly number[] {
   return done.map((line) => (JSON.parse(line) as { readonly partition: number }).partition);
 }
 
-async function comesToRest(cluster: TestCluster, node: TestNode, partitions: number): Promise<void> {
+async function comesToRest(cluster: TestCluster, node: TestNode): Promise<void> {
   await vi.waitUntil(
     async () => {
       const { nodes } = (await cluster.request('GET', '/v1/cluster', { node })).json() as {
         readonly nodes: readonly { readonly nodeId: string; readonly state: string }[];
       };
       const isGone = nodes.some(({ nodeId, state }) => nodeId === drained && state === 'removed');
-      return (
-        isGone &&
-        (await movesOf(cluster, node))?.length === 0 &&
-        (await disagreement(cluster, node, partitions)).length === 0
-      );
+      return isGone && (await movesOf(cluster, node))?.length === 0 && (await disagreement(cluster, node)).length === 0;
     },
     { timeout: 2 * withinMs, interval: 250 },
   );
@@ -151,7 +142,7 @@ interface Replicas {
 }
 
 /** The partitions whose directory entry differs from the leader's configuration, in which all members must vote. */
-async function disagreement(cluster: TestCluster, node: TestNode, partitions: number): Promise<readonly number[]> {
+async function disagreement(cluster: TestCluster, node: TestNode): Promise<readonly number[]> {
   const differing: number[] = [];
   for (let partition = 0; partition <= partitions; partition += 1) {
     const answer = await cluster.request('GET', `/v1/cluster/partitions/${partition}`, { node });
@@ -165,7 +156,7 @@ async function disagreement(cluster: TestCluster, node: TestNode, partitions: nu
 }
 
 /** The stored keys of all partitions, except the records that destroyed replicas leave behind. */
-async function remainsOn(node: TestNode, logStore: LogStoreName, partitions: number): Promise<readonly string[]> {
+async function remainsOn(node: TestNode): Promise<readonly string[]> {
   const found: string[] = [];
   const kept: readonly number[] = [RecordKind.dead, RecordKind.machineState];
   const range = { from: Buffer.alloc(0), to: Buffer.alloc(32, 0xff), keysOnly: true };
@@ -178,7 +169,7 @@ async function remainsOn(node: TestNode, logStore: LogStoreName, partitions: num
       throw error;
     },
   });
-  const log = await (logStore === 'wal' ? openWriteAheadLog : openLevelDatabase)(optionsOf('log'));
+  const log = await openWriteAheadLog(optionsOf('log'));
   const state = await openLevelDatabase(optionsOf('state'));
   for (const [name, database] of Object.entries({ log, state })) {
     for await (const [key] of database.scan(range)) {

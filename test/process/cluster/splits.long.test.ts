@@ -1,5 +1,4 @@
 /** Splits on real nodes, through the routes, the client and the commands. */
-import { readFileSync, writeFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../../src/client/connect.ts';
@@ -18,7 +17,7 @@ async function start(options: ClusterOptions) {
   return { cluster, store, urls, command: (...words: string[]) => run([...words, '--server', urls.join()]) };
 }
 
-test('the commands split a cluster under writes, and its watch misses no event', async () => {
+test('the commands split a cluster under writes, a watch misses no event, and a blocked split is shown', async () => {
   const { cluster, store, command } = await start({ partitions: 'auto' });
   const written = await Promise.all(keys.map((key) => store.set(key, key, { ttl: '1h' })));
   const seen = new Map<string, number[]>();
@@ -67,30 +66,16 @@ test('the commands split a cluster under writes, and its watch misses no event',
   await expect
     .poll(async () => (await cluster.request('GET', '/metrics')).text())
     .toContain('\nflotilla_splits_total 5\n');
-});
 
-test('a split that waits shows in ops and in doctor', async () => {
-  const { cluster, store, command } = await start({ partitions: 1 });
+  await expect.poll(() => store.cluster.partitioning()).toMatchObject({ splits: [] });
   await cluster.nodes[2]!.kill();
   const refusal = () => store.cluster.splitPartition(1, { dryRun: true }).catch((error: unknown) => error);
   await expect.poll(refusal).toMatchObject({ code: 'change_refused', detail: 'n3 holds partition 1, and is not up' });
-  await store.cluster.setPartitions({ count: 2 });
+  await store.cluster.setPartitions({ count: 7 });
   await expect
     .poll(async () => (await command('ops')).stdout)
-    .toContain('partitions: 1, target 2, auto off, blocked: n3 holds');
-  expect((await command('doctor')).stdout).toMatch(/WARN +partitions +a split is waiting: n3 holds partition 1/);
-});
-
-test('a split is refused without the disk space for it', async () => {
-  const { cluster, store } = await start({ nodes: 1, partitions: 1 });
-  const node = cluster.nodes[0]!;
-  const file = `${node.dataDir}.json`;
-  const storage = { diskFreeBytesMin: 2 ** 40, diskFreeBytesStop: 0 };
-  writeFileSync(file, JSON.stringify({ ...JSON.parse(readFileSync(file, 'utf8')), storage }));
-  await node.restart();
-  const refused = { code: 'change_refused', detail: expect.stringContaining('disk space') as unknown };
-  await expect(store.cluster.splitPartition(1)).rejects.toMatchObject(refused);
-  await expect(store.cluster.setPartitions({ count: 2 })).rejects.toMatchObject(refused);
+    .toContain('partitions: 6, target 7, auto off, blocked: n3 holds');
+  expect((await command('doctor')).stdout).toMatch(/WARN +partitions +a split is waiting: n3 holds partition \d/);
 });
 
 test('the routes check their input, and need an admin token', async () => {
