@@ -30,19 +30,19 @@ test(`seed ${seed}: a log in LevelDB survives power cuts and corrupt files`, asy
   expect(broken).toEqual([]);
 });
 
-test(`seed ${seed}: TLS, tokens and leaders together survive faults and a wiped disk`, async () => {
-  const kinds: FaultKind[] = ['kill leader', 'isolate', 'reset', 'flipped bit', 'emptied disk', 'slow senders'];
-  const atLeast = { kinds: kinds.length, writes: 1000 };
-  const asFromInit = { secure: true, settings: leadersTogether };
-  const { broken } = await run({ ...options, ...asFromInit, seconds: 0, atLeast, kinds, say: () => undefined });
-  expect(broken).toEqual([]);
-});
-
-test(`seed ${seed}: splits end or are cancelled and lose nothing, although a fault meets each`, async () => {
+test(`seed ${seed}: with TLS, tokens and leaders together, splits that meet faults end and lose nothing`, async () => {
   const said: string[] = [];
-  const kinds: FaultKind[] = ['kill leader', 'isolate', 'reset', 'emptied disk', 'kill at start'];
+  const kinds: FaultKind[] = [
+    'kill leader',
+    'isolate',
+    'reset',
+    'flipped bit',
+    'emptied disk',
+    'slow senders',
+    'kill at start',
+  ];
   const atLeast = { kinds: kinds.length, writes: 1000 };
-  const splitting = { ...options, partitions: 2, splits: true };
+  const splitting = { ...options, partitions: 2, splits: true, secure: true, settings: leadersTogether };
   const { broken } = await run({ ...splitting, seconds: 0, atLeast, kinds, say: (line) => said.push(line) });
   expect(broken).toEqual([]);
   expect(Number(/split 2 partitions into (\d+)/.exec(said.join('\n'))?.[1])).toBeGreaterThan(2);

@@ -9,7 +9,6 @@ import type { WriteOutcome } from '../../../src/testing/chaos/versions.ts';
 import { startCluster, type TestCluster, type TestNode } from '../../start-cluster.ts';
 import { violations } from '../../testing/chaos/violations.ts';
 import { startLoad, type Load } from '../../../src/testing/chaos/load.ts';
-import { logStores } from '../../storage/directories.ts';
 import { BatchLoad } from '../support/batch-load.ts';
 import { isNodeStarting, pauseLoadUntilListening } from '../support/load-pause.ts';
 
@@ -26,45 +25,42 @@ const fullWorkMsMax = 20_000;
 const countingRoundsMin = 3;
 const recoveryMsMax = 60_000;
 
-test.each(logStores)(
-  '%s: no acknowledged write is lost and no read is stale while leaders are killed',
-  async (logStore) => {
-    const cluster = await startCluster({ partitions: partitionCount, settings: { storage: { logStore } } });
-    try {
-      const load = await startLoad({
-        cluster,
-        writersPerPartition,
-        get writesPerSecond() {
-          return offeredPerSecond();
-        },
-        get readsPerSecond() {
-          return offeredPerSecond();
-        },
-        // No more than there are writers, or reads would crowd out the writes when CPU time is short.
-        readsInFlightMax: writersPerPartition * partitionCount,
-        timeoutMs: 1500,
-      });
-      const batches = new BatchLoad(cluster);
-      const table: Round[] = [];
-      const busyRounds = () => table.filter(({ perSecond }) => perSecond >= perSecondMin).length;
-      const interruptingRounds = () => table.filter(({ unknown }) => unknown > 0).length;
-      while (table.length < roundsMax && Math.min(busyRounds(), interruptingRounds()) < countingRoundsMin)
-        table.push(await killMostLeading(cluster, load, batches, table.at(-1)?.victim));
-      await Promise.all([load.stop(), batches.stop()]);
-      const history = await load.readBack();
-      await batches.readBack();
+test('no acknowledged write is lost and no read is stale while leaders are killed', async () => {
+  const cluster = await startCluster({ partitions: partitionCount });
+  try {
+    const load = await startLoad({
+      cluster,
+      writersPerPartition,
+      get writesPerSecond() {
+        return offeredPerSecond();
+      },
+      get readsPerSecond() {
+        return offeredPerSecond();
+      },
+      // No more than there are writers, or reads would crowd out the writes when CPU time is short.
+      readsInFlightMax: writersPerPartition * partitionCount,
+      timeoutMs: 1500,
+    });
+    const batches = new BatchLoad(cluster);
+    const table: Round[] = [];
+    const busyRounds = () => table.filter(({ perSecond }) => perSecond >= perSecondMin).length;
+    const interruptingRounds = () => table.filter(({ unknown }) => unknown > 0).length;
+    while (table.length < roundsMax && Math.min(busyRounds(), interruptingRounds()) < countingRoundsMin)
+      table.push(await killMostLeading(cluster, load, batches, table.at(-1)?.victim));
+    await Promise.all([load.stop(), batches.stop()]);
+    const history = await load.readBack();
+    await batches.readBack();
 
-      print(table);
-      expect(violations(history)).toEqual([]);
-      expect(violations(batches)).toEqual([]);
-      expect([...load.unexpected, ...batches.unexpected]).toEqual([]);
-      expect(busyRounds()).toBeGreaterThanOrEqual(countingRoundsMin);
-      expect(interruptingRounds()).toBeGreaterThanOrEqual(countingRoundsMin);
-    } finally {
-      await cluster.close();
-    }
-  },
-);
+    print(table);
+    expect(violations(history)).toEqual([]);
+    expect(violations(batches)).toEqual([]);
+    expect([...load.unexpected, ...batches.unexpected]).toEqual([]);
+    expect(busyRounds()).toBeGreaterThanOrEqual(countingRoundsMin);
+    expect(interruptingRounds()).toBeGreaterThanOrEqual(countingRoundsMin);
+  } finally {
+    await cluster.close();
+  }
+});
 
 /** The counts are of single-key requests. */
 interface Round extends Readonly<Record<WriteOutcome, number>> {

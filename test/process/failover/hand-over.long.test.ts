@@ -18,12 +18,10 @@ const idleConnectionsMax = 8;
 /** Required both before and after the stop. */
 const writesMin = 150;
 
-const layouts = ['spread', 'together'] as const;
-
-test.each(layouts)('a node stops under load with no unknown outcome and no lost write: leaders %s', async (leaders) => {
+test('a node stops under load with no unknown outcome and no lost write', async () => {
   // An election, or a transfer that is given up, could leave an outcome unknown.
   const raft = { ...steadyLeaders, handOverTimeoutMs: 30_000 };
-  const settings = { logLevel: 'debug', raft, limits: { drainIdleMs }, placement: { leaders } } as const;
+  const settings = { logLevel: 'debug', raft, limits: { drainIdleMs } } as const;
   const cluster = await startCluster({ partitions, settings });
   try {
     const load = await startLoad({

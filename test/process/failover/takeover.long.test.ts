@@ -8,10 +8,9 @@ const settings = { raft: { tickMs: 50, electionTicksMin: 6000, electionTicksMax:
 /** A takeover takes about 100 ms on an idle machine. */
 const takeoverMsMax = 60_000;
 
-const layouts = ['spread', 'together'] as const;
-
-test.each(layouts)('another node leads long before an election timeout, and has every write: %s', async (leaders) => {
-  const cluster = await startCluster({ partitions, settings: { ...settings, placement: { leaders } } });
+test('another node leads long before an election timeout, and has every write', async () => {
+  // With the leaders together, every partition needs a takeover.
+  const cluster = await startCluster({ partitions, settings: { ...settings, placement: { leaders: 'together' } } });
   try {
     const keys = Array.from({ length: 12 }, (_, n) => `key-${n}`);
     for (const key of keys) {
