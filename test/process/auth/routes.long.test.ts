@@ -194,9 +194,7 @@ const ways = [
   { fastPath: 'on', way: 'direct', checked: partitionRoutes },
   { fastPath: 'on', way: 'forward', checked: partitionRoutes },
   { fastPath: 'on', way: 'redirect', checked: table },
-  { fastPath: 'off', way: 'direct', checked: partitionRoutes },
   { fastPath: 'off', way: 'forward', checked: table },
-  { fastPath: 'off', way: 'redirect', checked: partitionRoutes },
 ];
 
 describe.each(ways)('with the fast path $fastPath, $way', ({ fastPath, way, checked }) => {

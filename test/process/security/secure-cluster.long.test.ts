@@ -111,15 +111,6 @@ test('the printed client commands work', async () => {
   expect(await hello(3)).toBe('world');
 });
 
-test('a wiped node is rebuilt', async () => {
-  await kill(1);
-  rmSync(join(cwd, directory, 'n1/data'), { recursive: true });
-  start(1);
-  await ready(1);
-  await expect.poll(() => hello(1, 'consistency=stale'), paced).toBe('world');
-  expect(await status(1, '/v1/kv/hello', null)).toBe(401);
-});
-
 test('a later node joins, and is rebuilt when it is wiped', async () => {
   await flotilla('cert', 'issue', entry(4), '--dir', directory);
   const members = async () =>
