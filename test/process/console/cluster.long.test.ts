@@ -1,6 +1,7 @@
 /** The console's overview and operations, in a real browser against a real cluster. The tests run in order. */
 import { gunzipSync } from 'node:zlib';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { connect } from '../../../src/client/connect.ts';
 import { startCluster, type TestCluster } from '../../start-cluster.ts';
 import { browserMissing } from '../support/browser.ts';
 import { ConsoleTab } from '../support/console-tab.ts';
@@ -19,6 +20,16 @@ describe.skipIf(browserMissing() !== undefined)('the console', () => {
     panel('Nodes').locator('tr', { hasText: id }).getByText(state, { exact: true });
   const put = async (key: string, body: string) =>
     (await cluster.request('PUT', `/v1/kv/${key}?route=forward`, { body })).status;
+  const paced = { interval: 500 };
+  const event = (text: string) => panel('Recent events').getByText(text).first().waitFor();
+
+  /** Counts the pixels of the first plot that have the translucent red of an outage. */
+  const shadedPixels = () =>
+    tab.page.evaluate<number>(`{
+      const canvas = document.querySelector('.plot canvas');
+      const { data } = canvas.getContext('2d').getImageData(0, 0, canvas.width, canvas.height);
+      data.filter((red, at) => at % 4 === 0 && red > 150 && data[at + 1] < 70 && data[at + 3] === 46).length;
+    }`);
 
   it('shows health, nodes, plots and partitions, and transfers a leadership by keyboard', async () => {
     await open('/dashboard');
@@ -28,13 +39,10 @@ describe.skipIf(browserMissing() !== undefined)('the console', () => {
       .first()
       .waitFor({ state: 'attached' });
     await expect
-      .poll(
-        async () => {
-          await put('plotted', 'v');
-          return (await tab.page.locator('.plot .figure').allInnerTexts()).join('|');
-        },
-        { interval: 500 },
-      )
+      .poll(async () => {
+        await put('plotted', 'v');
+        return (await tab.page.locator('.plot .figure').allInnerTexts()).join('|');
+      }, paced)
       .toMatch(/^[\d.]+\|[\d.]+ m?s\|[\d.]+ m?s$/);
 
     const { keyboard } = tab.page;
@@ -71,8 +79,15 @@ describe.skipIf(browserMissing() !== undefined)('the console', () => {
     await sees('The backup was interrupted, so no file was saved');
   });
 
-  it('shows a killed node go and return', async () => {
+  it('shows a killed node go and return, also on pages that are opened afterwards', async () => {
     tab.allowFailedRequests('503');
+    await using store = connect(cluster.nodes[0]!.url, { timeoutMs: 30_000 });
+    const latest = async () => (await store.cluster.history()).samples.at(-1);
+    const busy = async () => {
+      await Promise.all(['a', 'b', 'c', 'd', 'e', 'f'].map((key) => store.set(key, 'v')));
+      return (await latest())?.nodes.some(({ id, operationsPerSecond }) => id !== 'n3' && operationsPerSecond > 0);
+    };
+    await expect.poll(busy, paced).toBe(true);
     await open('/');
     await node('n3', 'up').waitFor();
     await cluster.nodes[2]!.kill();
@@ -83,12 +98,41 @@ describe.skipIf(browserMissing() !== undefined)('the console', () => {
     await tab.page.setViewportSize({ width: 390, height: 664 });
     await expect.poll(() => tab.isInSight(node('n3', 'down'))).toBe(true);
     await expect.poll(() => tab.page.title()).toBe('Degraded · Overview · Flotilla');
-    await panel('Recent events').getByText('n3 became unreachable').first().waitFor();
+    await event('n3 became unreachable');
     expect(await tab.page.getByRole('option', { name: 'n3 down' }).count()).toBe(4);
     await tab.expectAccessible();
+
+    await expect.poll(latest, paced).toMatchObject({ unreachable: ['n3'], total: { operationsPerSecond: 0 } });
+    await tab.page.reload();
+    await sees(/^n3 unreachable since \d\d:\d\d:\d\d$/);
+    await event('n3 became unreachable');
+    await expect.poll(shadedPixels, paced).toBeGreaterThan(200);
+    // The cluster has been idle since before the page was opened, so any load in the plot is from the nodes' history.
+    const plot = panel('Operations per second');
+    const area = plot.locator('.u-over');
+    const { width } = (await area.boundingBox())!;
+    let x = 0;
+    // From the right, where the newest samples are.
+    const figureUnderPointer = async () => {
+      x = (x + 5) % (width - 1);
+      await area.hover({ position: { x: width - 1 - x, y: 20 } });
+      return Number(await plot.locator('.figure').innerText());
+    };
+    await expect.poll(figureUnderPointer, { interval: 1 }).toBeGreaterThan(0);
+    await tab.expectAccessible();
+
     await cluster.nodes[2]!.restart();
     await node('n3', 'up').waitFor();
     await health('3 of 3 nodes up');
+
+    // The restarted node remembers nothing itself.
+    await expect.poll(latest, paced).toMatchObject({ unreachable: [], nodes: [{}, {}, { id: 'n3' }] });
+    await tab.page.goto(cluster.nodes[2]!.url);
+    await sees(/^n3 unreachable from \d\d:\d\d:\d\d to \d\d:\d\d:\d\d$/);
+    await event('n3 became unreachable');
+    await event('n3 is reachable again');
+    await expect.poll(shadedPixels, paced).toBeGreaterThan(200);
+    await tab.expectAccessible();
   });
 
   it('shows a banner while its own node is gone, and afterwards what happened meanwhile', async () => {

@@ -16,7 +16,7 @@ describe.skipIf(browserMissing() !== undefined)('the console', () => {
     beforeAll(async () => void (cluster = await startCluster({ partitions: 1, settings: patientStatus })));
     afterAll(() => cluster.close());
 
-    it('shows stale values without a quorum, marked so, and current ones when it is back', async () => {
+    it('shows failures and values marked as stale without a quorum, and current values when it is back', async () => {
       tab.allowFailedRequests('404|503|504');
       const [first, second, third] = cluster.nodes;
       const headers = { 'Content-Type': 'application/json' };
@@ -40,7 +40,20 @@ describe.skipIf(browserMissing() !== undefined)('the console', () => {
       expect([await field('Value').isEditable(), await tab.button('Save').count()]).toEqual([false, 0]);
       await tab.expectAccessible();
 
+      await using store = connect(first!.url, { timeoutMs: 30_000 });
+      const failing = async () => {
+        const options = { node: first!, body: 'v', headers: { 'Flotilla-Timeout-Ms': '200' } };
+        await cluster.request('PUT', '/v1/kv/a?route=forward', options);
+        return (await store.cluster.history()).samples.at(-1)?.total.errorsPerSecond;
+      };
+      await expect.poll(failing, { interval: 500 }).toBeGreaterThan(0);
       await open('');
+      await sees(/^n2 unreachable since/);
+      await sees(/^n3 unreachable since/);
+      await tab.panel('Operations per second').getByText('failed').waitFor();
+      await tab.panel('Recent events').getByText('n2 became unreachable').first().waitFor();
+      await tab.expectAccessible();
+
       await field('Key').fill('absent');
       await press('Get');
       await sees('Stale value.');
