@@ -1,5 +1,5 @@
 /** `flotilla dev` as a new user sees it: the status block, a killed leader, and a clean exit. */
-import { existsSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -123,12 +123,17 @@ describe('flotilla dev', () => {
     await second.prints(/^n1 lost\n +restart it with/m);
   });
 
-  it('keeps its data, and refuses to bootstrap another cluster over it', async () => {
+  it('keeps its data, and refuses to start another cluster on its port or over its data', async () => {
     const words = ['--nodes', '1', '--data', join(temporary, 'data')];
     const first = startDev(words);
     await first.prints(/stop +Ctrl-C\n/);
     const url = `http://127.0.0.1:${port}/v1/kv/hello`;
     expect((await fetch(url, { method: 'PUT', body: 'world' })).status).toBe(201);
+    const taken = await run(['dev', '--ephemeral', '--port', String(port)], { environment: { TMPDIR: temporary } });
+    expect(said(taken.stderr)).toEqual([
+      expect.stringMatching(/^flotilla: .*listener.*: the port is in use; choose another with --port$/),
+    ]);
+    expect(taken).toMatchObject({ code: 1, stdout: '' });
     first.child.kill('SIGINT');
     expect((await first.finished).code).toBe(0);
 
@@ -145,6 +150,7 @@ describe('flotilla dev', () => {
       ),
     ]);
     expect(other.code).toBe(1);
+    expect(readdirSync(temporary)).toEqual(['data']);
   });
 
   it("bootstraps the environment's cluster, recognizes it later, and leaves no node when it is killed", async () => {
@@ -158,19 +164,6 @@ describe('flotilla dev', () => {
       expect((await running.finished).code).toBe(signal === 'SIGINT' ? 0 : null);
       await untilGone(nodes);
     }
-  });
-
-  it('says which port is taken, and leaves no node behind', async () => {
-    const first = startDev(['--nodes', '1', '--partitions', '1', '--ephemeral']);
-    await first.prints(/stop +Ctrl-C\n/);
-    const second = await run(['dev', '--ephemeral', '--port', String(port)], { environment: { TMPDIR: temporary } });
-    expect(said(second.stderr)).toEqual([
-      expect.stringMatching(/^flotilla: .*listener.*: the port is in use; choose another with --port$/),
-    ]);
-    expect(second).toMatchObject({ code: 1, stdout: '' });
-    first.child.kill('SIGINT');
-    expect((await first.finished).code).toBe(0);
-    expect(existsSync(temporary) && readdirSync(temporary)).toEqual([]);
   });
 
   it('refuses settings that it chooses for each node itself', async () => {

@@ -166,10 +166,10 @@ it('an embedded store works with its debug log on a full pipe', async () => {
   await exits(run(words, ['ignore', 'ignore', fullPipe().writer], 'env'), 0);
 });
 
-it('a node serves while it cannot measure its memory, as when it is out of descriptors', async () => {
+it('a node serves and stops while it cannot measure its memory, and a scraper and a browser read nothing', async () => {
   const node = await plan();
   const fail = onSignal(`process.memoryUsage.rss = () => { console.log('read'); throw new Error('EMFILE'); };`);
-  const child = run([...fail, ...node.words], ['ignore', 'pipe', 'ignore']);
+  const child = run([...fail, ...node.words, '--set', 'limits.drainTimeoutMs=200'], ['ignore', 'pipe', 'ignore']);
   let printed = '';
   child.stdout!.on('data', (chunk: Buffer) => (printed += chunk.toString()));
   await node.serves();
@@ -177,23 +177,7 @@ it('a node serves while it cannot measure its memory, as when it is out of descr
   // The history's timer reads it first.
   await expect.poll(() => printed).toContain('read\n');
   for (const path of ['/metrics', '/v1/cluster/stats']) expect((await node.request(path)).status).toBe(200);
-  await stops(child);
-});
 
-it('a node serves when a metrics collector throws', async () => {
-  const node = await plan();
-  const child = run([...onSignal(`process.cpuUsage = () => { throw new Error('broken'); };`), ...node.words], 'ignore');
-  await node.serves();
-  child.kill('SIGUSR2');
-  await expect.poll(async () => (await node.request('/metrics')).status).toBe(500);
-  await node.serves();
-  await stops(child);
-});
-
-it('a node serves and stops while a scraper and a browser read nothing', async () => {
-  const node = await plan();
-  const child = run([...node.words, '--set', 'limits.drainTimeoutMs=200'], 'ignore');
-  await node.serves();
   for (const path of ['/metrics', '/openapi.json']) {
     const socket = connect(node.http, '127.0.0.1').on('error', () => undefined);
     onTestFinished(() => void socket.destroy());
@@ -204,14 +188,14 @@ it('a node serves and stops while a scraper and a browser read nothing', async (
   await stops(child);
 });
 
-it('a node serves with missing or corrupt console files', async () => {
+it('a node serves with missing or corrupt console files, and when a metrics collector throws', async () => {
   const copy = mkdtempSync(join(root, 'package-'));
   for (const part of ['package.json', 'dist/flotilla.js', 'dist/bundle']) {
     cpSync(join(repository, part), join(copy, part), { recursive: true });
   }
   symlinkSync(join(repository, 'node_modules'), join(copy, 'node_modules'));
   const node = await plan(join(copy, 'dist/flotilla.js'));
-  const child = run(node.words, 'ignore');
+  const child = run([...onSignal(`process.cpuUsage = () => { throw new Error('broken'); };`), ...node.words], 'ignore');
   const status = async (): Promise<number> =>
     (await node.request('/', { headers: { 'Accept-Encoding': 'identity' } })).status;
   await node.serves();
@@ -219,6 +203,8 @@ it('a node serves with missing or corrupt console files', async () => {
   cpSync(join(repository, 'dist/assets'), join(copy, 'dist/assets'), { recursive: true });
   writeFileSync(join(copy, 'dist/assets/console.html.gz'), 'not gzip');
   expect(await status()).toBe(500);
+  child.kill('SIGUSR2');
+  await expect.poll(async () => (await node.request('/metrics')).status).toBe(500);
   await node.serves();
   await stops(child);
 });
