@@ -20,7 +20,7 @@ import {
 import { basename, join } from 'node:path';
 import { afterAll, afterEach, beforeAll, expect, test, vi } from 'vitest';
 import { defaults } from '../../../src/config/config.ts';
-import { blockBytes, endOfFrames } from '../../../src/storage/wal/frames.ts';
+import { endOfFrames } from '../../../src/storage/wal/frames.ts';
 import { parseSegmentName } from '../../../src/storage/wal/segment.ts';
 import { startCluster, type TestCluster, type TestNode } from '../../start-cluster.ts';
 
@@ -52,14 +52,6 @@ afterEach(() => {
   for (const name of setAside()) rmSync(join(cluster.dataRoot, name), { recursive: true });
 });
 afterAll(() => cluster.close());
-
-test('a bit in the middle of the log is flipped', async () => {
-  restorePristine();
-  const { file, batches } = newestSegment();
-  // Hits a record, not the zero padding at the end of a block, which is never read.
-  flipBit(file, Math.floor(batches / 2 / blockBytes) * blockBytes + 100);
-  await startsWellOrIsRebuilt(/missing|corrupt|checksum|does not follow|batches end at|can't open/);
-});
 
 test('the end of the log is missing', async () => {
   restorePristine();

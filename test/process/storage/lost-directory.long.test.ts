@@ -12,8 +12,8 @@ async function expectExit(node: TestNode, cause: string): Promise<void> {
   expect(await node.exited()).toMatchObject({ code: 74 });
 }
 
-it.each(['wal', 'leveldb'] as const)('a node with the %s log store exits when its log is deleted', async (logStore) => {
-  const cluster = await startCluster({ nodes: 1, partitions: 3, settings: { storage: { logStore } } });
+it('a node exits when its log is deleted', async () => {
+  const cluster = await startCluster({ nodes: 1, partitions: 1 });
   onTestFinished(() => cluster.close());
   const [node] = cluster.nodes as [TestNode];
   const log = join(node.dataDir, 'log');

@@ -84,8 +84,12 @@ describe('a stale copy of one directory', () => {
   beforeEach(writeKey);
   afterAll(() => cluster.close());
 
-  test('a copy of a running node forms no majority with a lagging node', async () => {
+  test('a copy of a running node forms no majority with a lagging node, even one that once moved to another disk', async () => {
     const [n1, n2, n3] = cluster.nodes as Three;
+    await n3.kill('SIGTERM');
+    backUp(n3)();
+    await start([n3]);
+    await expect.poll(() => get(n3, '/metrics')).toContain('flotilla_peer_connected{peer="n2"} 1');
     await loseWriteOnN2();
     launch([n2, n3]);
     await waitsWith(n2, 'waiting for n1:');
@@ -125,15 +129,34 @@ describe('a stale copy of one directory', () => {
     await isQuarantinedAndRebuilt(n1);
   });
 
-  test('a peer that once moved to another disk does not vouch for a later copy', async () => {
-    const [, n2, n3] = cluster.nodes as Three;
-    await n3.kill('SIGTERM');
-    backUp(n3)();
+  test('a copy of a stopped node is neither served nor deleted, and no acknowledged write is lost', async () => {
+    const [n1, n2, n3] = cluster.nodes as Three;
+    await n2.kill('SIGTERM');
+    const restore = backUp(n2);
+    await start([n2]);
+    await n3.kill();
+    await put('key', 'second');
+    await n2.kill();
     await start([n3]);
-    await expect.poll(() => get(n3, '/metrics')).toContain('flotilla_peer_connected{peer="n2"} 1');
-    await loseWriteOnN2();
-    launch([n2, n3]);
-    await waitsWith(n2, 'waiting for n1:');
+    restore();
+    const logged = n2.stderr().length;
+    await start([n2]);
+    await allHold('second');
+    await expect
+      .poll(() => n2.stderr().slice(logged))
+      .toMatch(/quarantined the stale data directory[^]*rebuild complete/);
+
+    const directories = quarantinedDirectories(n2.dataDir);
+    expect(directories).toEqual([expect.stringContaining(`${n2.dataDir}.old-`)]);
+    const stale = directories[0]!;
+    expect(n2.stderr()).toContain(stale);
+    expect(fs.existsSync(path.join(stale, 'state', 'CURRENT'))).toBe(true);
+    expect(admissionsIn(n2.dataDir)).toBeGreaterThan(admissionsIn(stale));
+
+    // The rebuilt node counts towards quorums again.
+    await n1.kill();
+    await expect.poll(() => get(n2, '/v1/kv/key?route=forward')).toBe('200 second');
+    await put('key', 'third');
   });
 });
 
@@ -230,6 +253,12 @@ function backUp({ dataDir }: TestNode): () => void {
     fs.rmSync(dataDir, { recursive: true });
     fs.renameSync(`${dataDir}.copy`, dataDir);
   };
+}
+
+/** Each readmission raises the incarnation to a higher multiple of 2 ** 20. */
+function admissionsIn(directory: string): number {
+  const text = fs.readFileSync(path.join(directory, 'identity.json'), 'utf8');
+  return Math.floor((JSON.parse(text) as { content: { incarnation: number } }).content.incarnation / 2 ** 20);
 }
 
 async function term(): Promise<number> {
