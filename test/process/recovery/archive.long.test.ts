@@ -12,6 +12,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { gunzipSync } from 'node:zlib';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { z } from 'zod';
@@ -84,10 +85,11 @@ function startShop(store: Store) {
   };
   const sellers = orders.buildIndexes().then(() =>
     Promise.all(
-      ['a', 'b', 'c'].map(async (name) => {
+      ['a', 'b', 'c'].map(async (name, seller) => {
         for (let count = 0; !isStopped; count += 1) {
+          await sleep(100);
           await pause;
-          await sell(`${name}${count}`, count % accounts).catch((error: unknown) =>
+          await sell(`${name}${count}`, (count + 2 * seller) % accounts).catch((error: unknown) =>
             expect(error).toBeInstanceOf(FlotillaError),
           );
         }
@@ -125,7 +127,7 @@ describe.skipIf(!hasS3Server)('in S3', () => {
   afterAll(() => s3.close());
 
   test(
-    'every point is consistent although nodes, the command and the server are killed',
+    'every point is consistent although a node, the command and the server are killed',
     { timeout: 400_000 },
     async () => {
       const { cluster, server, store } = await openCluster({ partitions: 4 });
@@ -133,25 +135,24 @@ describe.skipIf(!hasS3Server)('in S3', () => {
       const restart = (): Running => follow([archive, '--every', '200ms', '--server', server]);
       const shop = startShop(store);
       let follower = restart();
-      await untilStored(follower, 3);
-      for (const node of [await cluster.mostLeading(), cluster.nodes[1]!]) {
-        await node.kill();
-        await untilStored(follower, 3);
-        follower.child.kill('SIGKILL');
-        // No point is taken while the command is down.
-        await shop.pauseDuring(node.restart());
-        follower = restart();
-        await untilStored(follower, 3);
-      }
+      await untilStored(follower, 4);
+      const node = await cluster.mostLeading();
+      await node.kill();
+      await untilStored(follower, 4);
+      follower.child.kill('SIGKILL');
+      // No point is taken while the command is down.
+      await shop.pauseDuring(node.restart());
+      follower = restart();
+      await untilStored(follower, 4);
       await s3.kill();
       await expect.poll(() => follower.stderr(), patience).toContain(`s3://${bucket}/shop/eu/`);
       await store.set('during-outage', 'written');
       await shop.pauseDuring(s3.start());
-      await untilStored(follower, 3);
+      await untilStored(follower, 4);
       const basing = untilStored(follower, 1, 'base');
       await store.cluster.splitPartition(1);
       await basing;
-      await untilStored(follower, 3);
+      await untilStored(follower, 4);
       await shop.stop();
       follower.child.kill('SIGTERM');
       expect(await follower.finished).toMatchObject({

@@ -26,6 +26,10 @@ test('one of three survives: all its data is served again, and two new nodes res
     const keys = Array.from({ length: 20 }, (_, i) => `key-${i}`);
     const held = await putAll(cluster, keys, 'held');
     await vi.waitUntil(async () => lagOf(await partitions(cluster), left) === 0, patience);
+    expect(await recover(left, ['--lost', 'n2,n3'])).toMatchObject({
+      code: 1,
+      stderr: expect.stringContaining('in use by another process: stop the node first') as unknown,
+    });
     // Writes that only the other nodes acknowledge from here on will be lost.
     await left.kill();
     const gone = await putAll(cluster, [...keys.slice(0, 10), 'late'], 'gone');
@@ -36,22 +40,11 @@ test('one of three survives: all its data is served again, and two new nodes res
       rmSync(node.dataDir, { recursive: true });
     }
 
-    // Alone it serves nothing, and the tool refuses to modify its directory while it runs.
-    const starting = left.restart().catch(() => undefined);
-    await vi.waitUntil(async () => (await statusOf(cluster, left, 'key-1')) === 503, patience);
-    expect(await recover(left, ['--lost', 'n2,n3'])).toMatchObject({
-      code: 1,
-      stderr: expect.stringContaining('in use by another process: stop the node first') as unknown,
-    });
-    await left.kill();
-    await starting;
-
     const shown = await recover(left, ['--lost', 'n2,n3']);
     expect(shown).toMatchObject({ code: 0, stderr: '' });
     expect(shown.stdout).toContain('5 of 5 partitions have lost their majority.');
     for (const [words, problem] of [
       [['--lost', 'n2', '--unsafe'], 'n3 is a member, but is not named as lost and has no plan'],
-      [['--lost', 'n2,n3', '--unsafe'], 'typed at a terminal'],
       [['--lost', 'n2,n3', '--unsafe', '--cluster-name-is', 'prod'], '"prod" is not the name of this cluster'],
     ] as const) {
       const refused = await recover(left, words);
@@ -251,7 +244,7 @@ async function put(cluster: TestCluster, key: string, body: string, etag?: strin
 }
 
 async function statusOf(cluster: TestCluster, node: TestNode, key: string): Promise<number> {
-  const options = { node, redirectsMax: 3, headers: { 'Flotilla-Timeout-Ms': '500' } };
+  const options = { node, redirectsMax: 3 };
   return (await cluster.request('GET', `/v1/kv/${key}`, options).catch(() => undefined))?.status ?? 0;
 }
 

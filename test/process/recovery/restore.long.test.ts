@@ -10,7 +10,7 @@ import { join } from 'node:path';
 import { buffer, text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { gunzipSync, gzipSync } from 'node:zlib';
-import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
+import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import type { BackupHeader, BackupRecord } from '../../../src/api/backup/format.ts';
 import { writeBackup } from '../../../src/api/backup/writer.ts';
 import { newToken, tokenHash } from '../../../src/base/tokens.ts';
@@ -74,7 +74,7 @@ describe('a cluster of three nodes', () => {
     );
   });
 
-  afterEach(async () => {
+  beforeEach(async () => {
     await store.abortRestore();
     await store.deletePrefix('k');
   });
@@ -177,14 +177,9 @@ describe('a cluster of three nodes', () => {
     expect((await store.get('k-empty'))?.etag).toBe(empty?.etag);
   });
 
-  const altered = gzipSync(gunzipSync(large).toString().replace('"azAwMDAwMQ=="', '"a1gwMDAwMQ=="'), { level: 1 });
-  const damaged = [
-    ['truncated', large.subarray(0, -100), 'is incomplete'],
-    ['altered', altered, 'checksum does not match'],
-  ] as const;
-
-  test.each(damaged)('serves nothing of a backup that is %s', async (_name, bytes, message) => {
-    const refusal = { code: 1, stdout: '', stderr: expect.stringContaining(message) as string };
+  test('serves nothing of a backup that is truncated or altered', async () => {
+    const bytes = large.subarray(0, -100);
+    const refusal = { code: 1, stdout: '', stderr: expect.stringContaining('is incomplete') as string };
     expect(await flotilla('restore', saved(bytes))).toEqual(refusal);
     expect(await contentOf(store)).toEqual([]);
 
@@ -199,23 +194,14 @@ describe('a cluster of three nodes', () => {
     expect(metrics).toMatch(/^flotilla_partitions_restoring 3$/m);
     expect(metrics).toMatch(/^flotilla_restore_keys_total [1-9]/m);
 
+    const altered = gzipSync(gunzipSync(small).toString().replace('"azAwMDAwMQ=="', '"a1gwMDAwMQ=="'));
+    const mismatch = { ...refusal, stderr: expect.stringContaining('checksum does not match') as string };
+    expect(await flotilla('restore', saved(altered))).toEqual(mismatch);
+    expect(await piped(altered)).toEqual(mismatch);
+    await expectClosed();
+
     expect((await piped(small)).code).toBe(0);
     expect(await contentOf(store)).toEqual(linesOf(records.slice(0, 3)));
-  });
-
-  test('finishes a restore while a leader is killed', async () => {
-    const viaFirst = connect(node(0).url, { timeoutMs: 60_000 });
-    onTestFinished(() => viaFirst.close());
-    const kill = async (): Promise<void> => {
-      await untilImporting();
-      await store.cluster.moveLeader(1, 'n3');
-      setImmediate(() => void node(2).kill());
-    };
-    expect(await viaFirst.restore(gated(kill), { generation: 40 })).toMatchObject({ keys: count, generation: 40 });
-    await node(2).exited();
-    await node(2).restart();
-    expect(await contentOf(store)).toEqual(linesOf(records));
-    expect((await store.set('k-new', 'x')).revision).toBeGreaterThan(revisionOf(40, 0));
   });
 
   test('stays closed when all nodes are killed during a restore, which can then be aborted or repeated', async () => {
@@ -272,6 +258,21 @@ describe('a cluster of three nodes', () => {
     const results = await Promise.all(commands.map((words) => flotilla('restore', ...words)));
     expect(results.map(({ code }) => code)).toEqual([2, 2, 2, 1]);
     expect(await contentOf(store)).toEqual([]);
+  });
+
+  // Runs last, because it leaves a node down and many keys to delete.
+  test('finishes a restore while a leader is killed', async () => {
+    const viaFirst = connect(node(0).url, { timeoutMs: 60_000 });
+    onTestFinished(() => viaFirst.close());
+    const kill = async (): Promise<void> => {
+      await untilImporting();
+      await store.cluster.moveLeader(1, 'n3');
+      setImmediate(() => void node(2).kill());
+    };
+    expect(await viaFirst.restore(gated(kill), { generation: 40 })).toMatchObject({ keys: count, generation: 40 });
+    await node(2).exited();
+    expect(await contentOf(store)).toEqual(linesOf(records));
+    expect((await store.set('k-new', 'x')).revision).toBeGreaterThan(revisionOf(40, 0));
   });
 });
 
