@@ -184,16 +184,21 @@ describe('a follower that differs from a majority is notified', () => {
     );
   });
 
-  test('when an older value with a valid checksum is back', async () => {
+  // With the same length, the counters of keys and bytes still match.
+  test.each([
+    ['another', 29],
+    ['the same', 100],
+  ])('when an older value of %s length is back, with a valid checksum', async (_, length) => {
     const world = await start();
     const { nodes } = world;
     const before = older(nodes, 'n2', 'key-7');
-    await put(nodes, 'key-7', 'another, of some other length');
+    await put(nodes, 'key-7', 'x'.repeat(length));
     await nodes.run(500);
     await nodes.restart('n2');
     nodes.rot('n2', 'key-7', () => before);
     await nodes.until(() => nodes.differing.length > 0, roundsMs);
     expect(told(world)).toEqual(['n2']);
+    expect(nodes.differing[0]!.reason.endsWith('which agree')).toBe(length === 100);
   });
 
   test('while writes continue', async () => {

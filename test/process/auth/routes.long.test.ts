@@ -5,6 +5,7 @@ import { newToken } from '../../../src/base/tokens.ts';
 import { routes } from '../../../src/server/http/application.ts';
 import { base64KeyPrefix, keyMethods, keyPrefix } from '../../../src/server/http/routes/handlers.ts';
 import { startCluster, type Response, type SecureTestCluster, type TestNode } from '../../start-cluster.ts';
+import { steadySettings } from '../support/steady-settings.ts';
 
 type Rule = 'public' | 'token' | 'monitor' | 'join' | 'backup' | 'admin';
 /** `read` and `write` are the rule `token` plus that grant on the key. `contend` is both grants on a lock. */
@@ -130,7 +131,7 @@ async function createToken(role: string, ttl?: string): Promise<{ id: string; to
 
 beforeAll(async () => {
   const environment = (nodeId: string) => ({ FLOTILLA_LIMITS_FAST_PATH: String(nodeId === 'n1') });
-  cluster = await startCluster({ secure: true, partitions: 3, environment });
+  cluster = await startCluster({ secure: true, partitions: 3, environment, settings: steadySettings });
   const locks = ['locks/{in-'];
   const grants = {
     read: { read: ['in-', ...locks] },
@@ -204,6 +205,8 @@ describe.each(ways)('with the fast path $fastPath, $way', ({ fastPath, way, chec
   beforeAll(async () => {
     node = cluster.nodes[fastPath === 'on' ? 0 : 1] as TestNode;
     key = await findKey(node, way === 'direct');
+    // This node may not have heard of the new leader yet.
+    await vi.waitUntil(async () => (await cluster.request('GET', '/readyz', { node })).status === 200, 60_000);
   });
 
   function send({ name, path, method }: (typeof table)[number], token: string | null): Promise<Response> {
