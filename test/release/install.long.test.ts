@@ -85,23 +85,16 @@ const example = `
   export const unnamed = () => new FlotillaLevel('localhost:7001', {});
 `;
 
-async function installInto(project: string, source: string) {
-  mkdirSync(project);
-  writeFileSync(join(project, 'package.json'), '{}');
-  await run(project, 'npm', 'install', source);
-}
-
-describe('installed into an empty project', () => {
-  const project = join(root, 'from tarball');
-  beforeAll(() => installInto(project, tarball), installTimeoutMs);
-
-  test('a git URL gives the same files as the tarball', { timeout: installTimeoutMs }, async () => {
-    const fromGit = join(root, 'from git');
-    await installInto(fromGit, `git+file://${clone}`);
-    const packages = [project, fromGit].map((directory) => join(directory, 'node_modules/flotilla'));
-    await expect(run(root, 'git', 'diff', '--no-index', '--stat', ...packages)).resolves.toBe('');
-    expect(await run(root, join(fromGit, 'node_modules/.bin/flotilla'), '--version')).toMatch(/^\d+\.\d+/);
-  });
+describe.each([
+  ['tarball', () => tarball],
+  ['git URL', () => `git+file://${clone}`],
+])('installed into an empty project from a %s', (name, source) => {
+  const project = join(root, name);
+  beforeAll(async () => {
+    mkdirSync(project);
+    writeFileSync(join(project, 'package.json'), '{}');
+    await run(project, 'npm', 'install', source());
+  }, installTimeoutMs);
 
   test('flotilla dev serves writes and reads', () =>
     expectDevClusterServes(join(project, 'node_modules/.bin/flotilla')));
