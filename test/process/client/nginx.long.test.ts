@@ -31,6 +31,7 @@ describe.skipIf(spawnSync('nginx', ['-v']).error !== undefined)('the client behi
     onTestFinished(() => store.close());
     return store;
   };
+  const accessLog = (): string => readFileSync(join(shell.directory, 'access.log'), 'utf8');
   const startNginx = (): void => void (nginx = shell.start('nginx -p "$PWD" -c nginx.conf -e stderr'));
 
   beforeAll(async () => {
@@ -71,14 +72,21 @@ describe.skipIf(spawnSync('nginx', ['-v']).error !== undefined)('the client behi
     await Promise.all(keys.map((key) => store.increment(key)));
     const entries = await Promise.all(keys.map((key) => store.get(key)));
     expect(entries.map((entry) => entry?.text())).toEqual(keys.map((_, n) => (n < 30 ? '2' : '1')));
+    // A shared request that meets a closed connection continues as single ones, so one burst may show none.
+    await vi.waitUntil(
+      async () => {
+        await Promise.all(keys.slice(0, 12).map((key) => store.increment(key)));
+        return accessLog().includes(`200 /${prefix}/v1/batches`);
+      },
+      { timeout: 60_000, interval: 100 },
+    );
     const large = Buffer.alloc(500_000, 'é\r\n0');
     for (const key of keys.slice(0, 12)) await store.set(key, large, { contentType: 'text/plain' });
     expect(large.equals((await store.get(keys[0]!))!.value)).toBe(true);
     await vi.waitFor(() => {
-      const log = readFileSync(join(shell.directory, 'access.log'), 'utf8');
+      const log = accessLog();
       expect(log).toContain(`200 /${prefix}/v1/kv/${keys[0]!} ${framing}`);
       expect(log).toContain(`307 /${prefix}/v1/kv/`);
-      expect(log).toContain(`200 /${prefix}/v1/batches`);
     }, 60_000);
   });
 
