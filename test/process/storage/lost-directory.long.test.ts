@@ -3,6 +3,7 @@ import fs from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { connect } from '../../../src/client/connect.ts';
 import { FaultyDisks } from '../../../src/testing/chaos/disk.ts';
 import { startCluster, type TestCluster, type TestNode } from '../../start-cluster.ts';
 import { runNode } from '../../embedded/application.ts';
@@ -58,7 +59,9 @@ describe('among three nodes', () => {
     const statusOf = async (path: string, asked: TestNode): Promise<number> =>
       (await cluster.request('GET', path, { node: asked })).status;
     disks.set(node.nodeId, { stalled: true });
-    await cluster.request('PUT', '/v1/kv/key', { node: healthy, body: 'value' });
+    // The node notices at its next write. The client finds the leader, which the previous test has moved.
+    await using store = connect(healthy.url, { timeoutMs: 60_000 });
+    const written = store.set('key', 'value');
     await expect
       .poll(async () => (await fetch(`${node.url}/readyz`)).json())
       .toMatchObject({
@@ -74,5 +77,6 @@ describe('among three nodes', () => {
     );
     disks.set(node.nodeId, {});
     await expect.poll(() => statusOf('/readyz', node)).toBe(200);
+    await written;
   });
 });
