@@ -90,8 +90,8 @@ test('writes that would wait too long for the disk are refused, and nothing else
 
 /** Stalls all disks until some writes are queued. Each write has its own connection, so that none waits for another. */
 test('writes that arrive during a brief disk stall wait for it to end', async () => {
-  // A busy machine takes longer to send them all.
-  const settings = { ...steadySettings, limits: { stallWaitMs: 60_000, requestTimeoutMsDefault: 60_000 } };
+  // A busy machine takes longer to send them all. A write waits only if its timeout exceeds `stallWaitMs`.
+  const settings = { ...steadySettings, limits: { stallWaitMs: 30_000, requestTimeoutMsDefault: 60_000 } };
   cluster = await startCluster({ partitions: 3, settings, environment: (nodeId) => disks.environment(nodeId) });
   await Promise.all(Array.from({ length: 50 }, (_, number) => put(`before-${number}`, value)));
   for (const { nodeId } of cluster.nodes) disks.set(nodeId, { stalled: true });
