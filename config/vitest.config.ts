@@ -57,9 +57,10 @@ function projectOf(file: string): string {
  * miss the modules that an earlier file loaded. A file that imports other test files would find them loaded already.
  */
 function needsOwnProcess(file: string): boolean {
-  return /useFakeTimers|stubGlobal\('setTimeout'|spyOn\(globalThis|vi\.(mock|doMock)\(|importWithBug|import\(.*\.test\.ts/.test(
-    readFileSync(join(root, 'test', file), 'utf8'),
-  );
+  const text = readFileSync(join(root, 'test', file), 'utf8');
+  const replacesTimers = /useFakeTimers|stubGlobal\('setTimeout'|spyOn\(globalThis/.test(text);
+  const replacesModules = /vi\.(mock|doMock)\(|importWithBug/.test(text);
+  return replacesTimers || replacesModules || /import\(.*\.test\.ts/.test(text);
 }
 
 /**
