@@ -41,6 +41,8 @@ export interface Transport {
   request(to: NodeId, kind: string, payload: unknown, timeoutMs: number, lane?: Lane): Promise<unknown>;
   /** Whether the main lane to the peer is established. */
   connected(to: NodeId): boolean;
+  /** The shortest recent round trip on the main lane. Undefined while the peer is not connected. */
+  roundTripMs(to: NodeId): number | undefined;
 }
 
 export interface TransportHandlers {

@@ -1,6 +1,7 @@
 /** The lifecycle of one outbound connection to a peer, on either lane. */
 import type { Socket } from 'node:net';
 import { hostNames } from '../../base/host-names.ts';
+import { RoundTrip } from '../../base/round-trips.ts';
 import { dial, dialTls, type Address } from '../sockets/dial.ts';
 import type { OnBytes } from '../sockets/read-in-place.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
@@ -47,6 +48,9 @@ export class Outbound {
   readonly #options: OutboundOptions;
   readonly #connection: Connection;
   readonly #requests: RequestTable;
+  readonly #roundTrip = new RoundTrip();
+  /** When the hello, or the oldest ping since the last pong, was sent. */
+  #probedAt: number | undefined;
   #phase: 'connecting' | 'securing' | 'shaking_hands' | 'up' | 'ended' = 'connecting';
   #carriesRaft = false;
   #connectedTo: string | undefined;
@@ -77,6 +81,7 @@ export class Outbound {
       this.#phase = 'shaking_hands';
       const revoked = revocation(socket, context.exclusions);
       if (revoked !== undefined) return this.#refused(revoked);
+      this.#probedAt = clock.monotonicMs();
       this.#connection.sendHello(helloTo(context.self(), { to: address.nodeId, lane }));
     };
     socket.once('connect', () => {
@@ -104,6 +109,10 @@ export class Outbound {
 
   get queuedBytes(): number {
     return this.#connection.queuedBytes;
+  }
+
+  get roundTripMs(): number | undefined {
+    return this.#roundTrip.ms;
   }
 
   get requestsWaiting(): number {
@@ -139,6 +148,7 @@ export class Outbound {
   /** Once every `pingIntervalMs`. */
   beat(): void {
     if (!this.up) return;
+    this.#probedAt ??= this.#options.context.clock.monotonicMs();
     this.#connection.sendPing();
     this.flush();
     this.#connection.beat();
@@ -166,7 +176,7 @@ export class Outbound {
     if (!this.up) return;
     switch (frame.type) {
       case 'pong':
-        return;
+        return this.#sampleRoundTrip();
       case 'response':
         return this.#requests.settle(frame.id, frame.payload);
       case 'failure':
@@ -184,7 +194,15 @@ export class Outbound {
     }
   }
 
+  /** Pongs have no number, so a round trip above `pingIntervalMs` may be measured too short. */
+  #sampleRoundTrip(): void {
+    if (this.#probedAt === undefined) return;
+    this.#roundTrip.add(this.#options.context.clock.monotonicMs() - this.#probedAt);
+    this.#probedAt = undefined;
+  }
+
   #finishHandshake(hello: Hello): void {
+    this.#sampleRoundTrip();
     const { address, lane, context, handlers } = this.#options;
     const refusal = this.#helloMismatch(hello) ?? refusalOf(hello, context);
     if (refusal !== undefined) return this.#refused(refusal);

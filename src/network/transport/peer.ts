@@ -72,6 +72,10 @@ export class Peer {
     return this.#established !== undefined;
   }
 
+  get roundTripMs(): number | undefined {
+    return this.#established?.roundTripMs;
+  }
+
   get queuedBytes(): number {
     return this.#established?.queuedBytes ?? 0;
   }

@@ -166,6 +166,10 @@ class TcpNodeTransport implements TcpTransport {
     return this.#peers.get(to)?.up ?? false;
   }
 
+  roundTripMs(to: NodeId): number | undefined {
+    return this.#peers.get(to)?.roundTripMs;
+  }
+
   statistics(): readonly PeerStatistics[] {
     const inbound = this.#listener.callers();
     return [...this.#peers].map(([nodeId, { up, queuedBytes, bulk, droppedMessages, dialFailures }]) => ({

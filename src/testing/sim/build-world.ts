@@ -36,6 +36,7 @@ import { Network } from './world/network.ts';
 import { Scheduler } from './world/scheduler.ts';
 import { SimNode } from './world/sim-node.ts';
 import type { World } from './world/world.ts';
+import { distanceMs } from './zones.ts';
 
 export interface SimulationOptions {
   readonly seed: number;
@@ -98,6 +99,7 @@ export function buildWorld({ seed, swarm: overrides = {}, print }: SimulationOpt
       random: (stream) => new Random(seed, stream),
       config: config.transport,
       quality: swarm.quality,
+      distanceMs: (from, to) => distanceMs(swarm, from, to),
       encoded: swarm.encoded,
     }),
     raftChecker: buildRaftChecker(map, swarm),
@@ -221,7 +223,9 @@ function buildRaftChecker(map: PartitionMap, swarm: Swarm): RaftChecker {
 
 function buildLogClockChecker({ network }: World, swarm: Swarm, nodes: readonly SimNode[]): LogClockChecker {
   const { delayMsMax, stragglerChance, stragglerMs } = swarm.quality;
-  const oneWayMsMax = (): number => delayMsMax + (stragglerChance > 0 ? stragglerMs : 0) + network.longestClogMs;
+  const farthestMs = Math.max(0, ...Object.values(swarm.zoneRoundTripsMs)) / 2;
+  const oneWayMsMax = (): number =>
+    farthestMs + delayMsMax + (stragglerChance > 0 ? stragglerMs : 0) + network.longestClogMs;
   const restarted = (): boolean => nodes.some(({ starts }) => starts > 1);
   return new LogClockChecker(swarm.clockDrift, oneWayMsMax, restarted);
 }

@@ -3,6 +3,7 @@ import type { NodeId } from '../../core/ports/ids.ts';
 import type { Swarm } from './swarm.ts';
 import { heavyFrameBytes } from './workload/heavy-writers.ts';
 import type { World } from './world/world.ts';
+import { labelsOf } from './zones.ts';
 
 type SimConfig = World['config'] & { readonly bootstrap: NonNullable<Config['bootstrap']> };
 
@@ -82,6 +83,7 @@ export function simConfig(swarm: Swarm): SimConfig {
         nodeId,
         http: `http://${nodeId}:${index + 1}`,
         peer: `${nodeId}:${index + 1}`,
+        labels: labelsOf(swarm, nodeId),
       })),
     },
   };

@@ -9,8 +9,9 @@ import { faultKinds, type FaultKind } from './faults/faults.ts';
 import type { DiskFaults } from './world/disk.ts';
 import type { LinkQuality } from './world/network.ts';
 import { Random } from './random.ts';
+import { noZones, type ZoneLayout } from './zones.ts';
 
-export interface Swarm {
+export interface Swarm extends ZoneLayout {
   readonly nodes: number;
   readonly replicationFactor: number;
   readonly partitions: number;
@@ -197,6 +198,7 @@ export function drawSwarm(seed: number, overrides: Partial<Swarm> = {}): Swarm {
     heavyWriters: 0,
     imports: false,
     ...(splits && overrides.heavyWriters !== 0 && drawHeavyWriters(new Random(seed, 'heavy writers'))),
+    ...noZones,
     ...overrides,
   };
   return {

@@ -77,6 +77,7 @@ export class MemoryNetwork {
         return link.request({ kind, payload, timeoutMs, lane });
       },
       connected: (to) => links.get(to)?.connected ?? false,
+      roundTripMs: (to) => (links.get(to)?.connected === true ? 0 : undefined),
       close: () => this.#leave(nodeId, links),
     };
   }

@@ -77,7 +77,7 @@ export function transportBinding(base: NodeBase, listeners: () => PeerListeners 
 export function memberTransport(
   { parts: { identity }, transport }: ConnectedBase,
   host: GroupHost,
-): Pick<Transport, 'request' | 'connected'> {
+): Pick<Transport, 'request' | 'connected' | 'roundTripMs'> {
   // Safety: a wiped initial member does not know yet whether its cluster requires tokens, so it forwards nothing.
   let hasFormed = false;
   const isMember = (): boolean => (hasFormed ||= identity.identity().formation.phase === 'formed');
@@ -86,6 +86,7 @@ export function memberTransport(
       // oxlint-disable-next-line typescript/prefer-promise-reject-errors -- The transport's contract.
       isMember() ? transport.request(to, kind, payload, timeoutMs, lane) : Promise.reject(notAMember),
     connected: (peer) => isMember() && transport.connected(peer) && !host.peers.leaving.has(peer),
+    roundTripMs: (peer) => transport.roundTripMs(peer),
   };
 }
 

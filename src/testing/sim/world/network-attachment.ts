@@ -33,6 +33,8 @@ export class Attachment {
         return link.request({ kind, payload, timeoutMs, lane });
       },
       connected: (to) => this.#links.get(to)?.connected ?? false,
+      roundTripMs: (to) =>
+        this.#links.get(to)?.connected === true ? this.#network.leastRoundTripMs(this.endpoint.nodeId, to) : undefined,
       setClusterId: (clusterId) => {
         if (this.clusterId === clusterId) return;
         this.clusterId = clusterId;

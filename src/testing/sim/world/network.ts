@@ -32,6 +32,8 @@ export interface NetworkOptions {
   readonly trace: Trace;
   readonly config: TransportConfig;
   readonly quality: LinkQuality;
+  /** Added to the delay of every frame between two nodes. Default: none. */
+  readonly distanceMs?: (from: NodeId, to: NodeId) => number;
   /** Encodes and decodes every message as on TCP. This is slower, but finds fields that the codec loses. */
   readonly encoded: boolean;
 }
@@ -169,7 +171,16 @@ export class Network {
   roundTripMs(from: NodeId, to: NodeId): number {
     const { delayMsMin, delayMsMax } = this.quality;
     const oneWay = (link: string): number => this.#dials.between(delayMsMin, delayMsMax) + (this.#clogs.get(link) ?? 0);
-    return oneWay(`${from}>${to}`) + oneWay(`${to}>${from}`);
+    return oneWay(`${from}>${to}`) + oneWay(`${to}>${from}`) + 2 * this.#distanceMs(from, to);
+  }
+
+  /** What the real transport would measure with its pings. */
+  leastRoundTripMs(from: NodeId, to: NodeId): number {
+    return 2 * (this.quality.delayMsMin + this.#distanceMs(from, to));
+  }
+
+  #distanceMs(from: NodeId, to: NodeId): number {
+    return this.options.distanceMs?.(from, to) ?? 0;
   }
 
   redialDelayMs(): number {
@@ -193,6 +204,7 @@ export class Network {
       const straggles = random.chance(quality.stragglerChance);
       const delayMs =
         random.between(quality.delayMsMin, quality.delayMsMax) +
+        this.#distanceMs(from, to) +
         (straggles ? random.between(0, quality.stragglerMs) : 0) +
         (this.#clogs.get(`${from}>${to}`) ?? 0);
       scheduler.after(delayMs, () => {

@@ -3,6 +3,7 @@ import type { ClusterChange } from '../../../../cluster/admin/change-types.ts';
 import type { NodeId } from '../../../../core/ports/ids.ts';
 import type { Happened } from '../../report.ts';
 import type { Fault, FaultContext, FaultHooks } from '../fault.ts';
+import { labelsOf } from '../../zones.ts';
 
 const changeTimeoutMs = 5000;
 
@@ -69,7 +70,7 @@ class ClusterChanges implements FaultHooks {
         nodeId,
         http: `http://${nodeId}:1`,
         peer: `${nodeId}:1`,
-        labels: {},
+        labels: labelsOf(swarm, nodeId),
         weight: random.pick([1, 1, 2]),
       };
       return { type: 'add_node', node };

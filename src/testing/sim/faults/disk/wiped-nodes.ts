@@ -10,6 +10,7 @@ import type { NodeId } from '../../../../core/ports/ids.ts';
 import type { Happened } from '../../report.ts';
 import type { SimNode } from '../../world/sim-node.ts';
 import type { Fault, FaultContext, FaultHooks } from '../fault.ts';
+import { labelsOf } from '../../zones.ts';
 
 const askEveryMs = 1000;
 const changeTimeoutMs = 5000;
@@ -91,9 +92,10 @@ class WipedNodes implements FaultHooks {
     if (contact === undefined || admin === undefined) return;
     const known = world.map.node(nodeId);
     const { http, peer } = known ?? { http: `http://${nodeId}:1`, peer: `${nodeId}:1` };
+    const labels = labelsOf(this.#context.swarm, nodeId);
     contact.run(() => {
       const options = { dryRun: false, deadlineAt: admin.nowMs() + changeTimeoutMs };
-      const change = { type: 'add_node', node: { nodeId, http, peer, labels: {}, weight: 1 } } as const;
+      const change = { type: 'add_node', node: { nodeId, http, peer, labels, weight: 1 } } as const;
       contact.counted(admin.changeCluster(change, options)).then(
         (outcome) => {
           const detail = 'detail' in outcome ? outcome.detail : '';

@@ -1,0 +1,28 @@
+/** The zones of a simulated cluster, and the distances between them. */
+import type { NodeId } from '../../core/ports/ids.ts';
+
+export interface ZoneLayout {
+  /** The zones of `n1`, `n2` and so on, repeated for further nodes. If it is empty, nodes have no labels. */
+  readonly zones: readonly string[];
+  /** A round trip between two zones takes the larger of their values. A zone that is omitted has 0. */
+  readonly zoneRoundTripsMs: Readonly<Record<string, number>>;
+}
+
+export const noZones: ZoneLayout = { zones: [], zoneRoundTripsMs: {} };
+
+export function zoneOf({ zones }: ZoneLayout, nodeId: NodeId): string | undefined {
+  return zones.length === 0 ? undefined : zones[(Number(nodeId.slice(1)) - 1) % zones.length];
+}
+
+export function labelsOf(layout: ZoneLayout, nodeId: NodeId): Readonly<Record<string, string>> {
+  const zone = zoneOf(layout, nodeId);
+  return zone === undefined ? {} : { zone };
+}
+
+/** The delay in one direction. */
+export function distanceMs(layout: ZoneLayout, from: NodeId, to: NodeId): number {
+  const here = zoneOf(layout, from);
+  const there = zoneOf(layout, to);
+  if (here === undefined || there === undefined || here === there) return 0;
+  return Math.max(layout.zoneRoundTripsMs[here] ?? 0, layout.zoneRoundTripsMs[there] ?? 0) / 2;
+}
