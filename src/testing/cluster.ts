@@ -54,6 +54,10 @@ export interface ClusterOptions {
   readonly environment?: (nodeId: string) => Readonly<Record<string, string>>;
   /** Puts a proxy in front of a node's peer port. Must return the proxy's port on 127.0.0.1. */
   readonly peerFront?: (nodeId: string, port: number) => Promise<number>;
+  /** Like `peerFront`, for both ports of every node, including added ones. */
+  readonly relay?: (nodeId: string, port: number) => Promise<number>;
+  /** Returns a node's labels, such as its `zone`. */
+  readonly labels?: (nodeId: string) => Readonly<Record<string, string>>;
 }
 
 export interface TestNode {
@@ -139,59 +143,54 @@ async function prepare(options: ClusterOptions): Promise<RunningCluster> {
   const dataRoot = options.dataRoot ?? mkdtempSync(join(tmpdir(), 'flotilla-'));
   mkdirSync(dataRoot, { recursive: true });
   const security = options.secure === true ? await createSecurity(dataRoot) : undefined;
-  const initialMembers: { readonly nodeId: string; readonly http: string; readonly peer: string }[] = [];
+  const placed: PlacedNode[] = [];
   for (let index = 0; index < count; index += 1) {
-    const nodeId = `n${index + 1}`;
-    const [http = 0, peer = 0] = ports.slice(2 * index);
-    const advertisedPort = (await options.peerFront?.(nodeId, peer)) ?? peer;
-    initialMembers.push({ nodeId, http: urlOf(http, security), peer: `127.0.0.1:${advertisedPort}` });
+    placed.push(await placeNode(`n${index + 1}`, ports.slice(2 * index), options));
   }
   const bootstrap = {
     partitions: options.partitions ?? 12,
     replicationFactor: options.replicationFactor ?? count - (1 - (count % 2)),
-    nodes: initialMembers,
+    nodes: placed.map(({ member }) => member),
   };
   const client = new HttpClient({ ca: security?.ca, token: security?.token });
-  const settings = options.settings ?? {};
-  const environment = options.environment ?? ((): Readonly<Record<string, string>> => ({}));
-  const nodes = await Promise.all(
-    initialMembers.map(({ nodeId, peer: advertise }, index) => {
-      const at: [number, number] = [ports[2 * index] ?? 0, ports[2 * index + 1] ?? 0];
-      const config = { ...settings, bootstrap };
-      return prepareNode({
-        nodeId,
-        dataRoot,
-        ports: at,
-        advertise,
-        config,
-        security,
-        environment: environment(nodeId),
-      });
-    }),
-  );
+  const config = { ...options.settings, bootstrap };
+  const nodes = await Promise.all(placed.map((node) => prepareNode({ ...node, dataRoot, config, security })));
   const removeData = !(options.keepData ?? options.dataRoot !== undefined);
-  return new RunningCluster({ nodes, client, dataRoot, removeData, settings, security, environment });
+  return new RunningCluster({ nodes, client, dataRoot, removeData, security, given: options });
 }
 
-function urlOf(port: number, security: Security | undefined): string {
-  return `${security === undefined ? 'http' : 'https'}://127.0.0.1:${port}`;
-}
-
-interface NodePlan {
-  readonly nodeId: string;
-  readonly dataRoot: string;
-  /** The HTTP port and the peer port. */
-  readonly ports: readonly [number, number];
-  /** The peer address that other nodes use, if it differs from the node's own port. */
-  readonly advertise?: string;
-  readonly config: ClusterSettings;
-  readonly security: Security | undefined;
+interface PlacedNode {
+  /** The node as other nodes and clients know it. */
+  readonly member: NonNullable<Config['bootstrap']>['nodes'][number];
+  readonly listeners: { readonly http: Partial<Config['http']>; readonly peer: Partial<Config['peer']> };
   readonly environment: Readonly<Record<string, string>>;
 }
 
+async function placeNode(nodeId: string, ports: readonly number[], options: ClusterOptions): Promise<PlacedNode> {
+  const { relay, peerFront = relay, labels, secure, environment } = options;
+  const [httpPort = 0, peerPort = 0] = ports;
+  const host = '127.0.0.1';
+  const http = `${secure === true ? 'https' : 'http'}://${host}:${(await relay?.(nodeId, httpPort)) ?? httpPort}`;
+  const peer = `${host}:${(await peerFront?.(nodeId, peerPort)) ?? peerPort}`;
+  return {
+    member: { nodeId, http, peer, ...(labels && { labels: labels(nodeId) }) },
+    listeners: {
+      http: { host, port: httpPort, ...(relay && { advertise: http }) },
+      peer: { host, port: peerPort, advertise: peer },
+    },
+    environment: environment?.(nodeId) ?? {},
+  };
+}
+
+interface NodePlan extends PlacedNode {
+  readonly dataRoot: string;
+  readonly config: ClusterSettings;
+  readonly security: Security | undefined;
+}
+
 async function prepareNode(plan: NodePlan): Promise<ClusterNode> {
-  const { nodeId, dataRoot, ports, advertise, config, security, environment } = plan;
-  const [http, peer] = ports;
+  const { member, listeners, dataRoot, config, security, environment } = plan;
+  const { nodeId, labels } = member;
   const secure = await security?.settingsFor(nodeId);
   const dataDir = join(dataRoot, nodeId);
   const configFile = join(dataRoot, `${nodeId}.json`);
@@ -200,15 +199,14 @@ async function prepareNode(plan: NodePlan): Promise<ClusterNode> {
     ...(secure && { tls: { ...secure.tls, ...config.tls }, auth: { ...secure.auth, ...config.auth } }),
     nodeId,
     dataDir,
-    http: { host: '127.0.0.1', port: http },
-    peer: { host: '127.0.0.1', port: peer, ...(advertise === undefined ? {} : { advertise }) },
+    ...listeners,
+    ...(labels && { labels }),
   };
   writeFileSync(configFile, `${JSON.stringify(nodeConfig, undefined, 2)}\n`);
   const logFile = join(dataRoot, `${nodeId}.log`);
-  const [url, peerAddress] = [urlOf(http, security), advertise ?? `127.0.0.1:${peer}`];
   return new ClusterNode({
-    url,
-    peer: peerAddress,
+    url: member.http,
+    peer: member.peer,
     dataDir,
     process: new NodeProcess({ nodeId, configFile, logFile, environment }),
   });
@@ -277,9 +275,8 @@ interface RunningClusterOptions {
   readonly client: HttpClient;
   readonly dataRoot: string;
   readonly removeData: boolean;
-  readonly settings: ClusterSettings;
   readonly security: Security | undefined;
-  readonly environment: (nodeId: string) => Readonly<Record<string, string>>;
+  readonly given: ClusterOptions;
 }
 
 class RunningCluster implements TestCluster {
@@ -287,9 +284,8 @@ class RunningCluster implements TestCluster {
   readonly dataRoot: string;
   readonly ca: string | undefined;
   readonly token: string | undefined;
-  readonly #settings: ClusterSettings;
+  readonly #given: ClusterOptions;
   readonly #security: Security | undefined;
-  readonly #environment: (nodeId: string) => Readonly<Record<string, string>>;
   readonly #client: HttpClient;
   readonly #removeData: boolean;
   #idsAssigned: number;
@@ -302,9 +298,8 @@ class RunningCluster implements TestCluster {
     this.#idsAssigned = this.nodes.length;
     this.ca = options.security?.ca;
     this.token = options.security?.token;
-    this.#settings = options.settings;
+    this.#given = options.given;
     this.#security = options.security;
-    this.#environment = options.environment;
     this.dataRoot = options.dataRoot;
     this.#client = options.client;
     this.#removeData = options.removeData;
@@ -338,16 +333,10 @@ class RunningCluster implements TestCluster {
     // Take the id before any await, because calls may overlap.
     this.#idsAssigned += 1;
     const nodeId = `n${this.#idsAssigned}`;
-    const [http = 0, peer = 0] = await freePorts(2);
-    const config = { ...this.#settings, join: members };
-    const node = await prepareNode({
-      nodeId,
-      dataRoot: this.dataRoot,
-      ports: [http, peer],
-      config,
-      security: this.#security,
-      environment: this.#environment(nodeId),
-    });
+    const { peerFront: _forInitialMembers, ...options } = this.#given;
+    const placed = await placeNode(nodeId, await freePorts(2), options);
+    const config = { ...options.settings, join: members };
+    const node = await prepareNode({ ...placed, dataRoot: this.dataRoot, config, security: this.#security });
     this.nodes.push(node);
     await within(this.#readyTimeoutMs, node.process.start(), () => this.#lastLogLines());
     return node;

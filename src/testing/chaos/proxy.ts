@@ -14,7 +14,7 @@ export interface PeerProxyOptions {
   /** The port on 127.0.0.1 on which the node itself listens. */
   readonly target: number;
   readonly links: Links;
-  readonly sources?: SourceAddresses | undefined;
+  readonly sources?: Pick<SourceAddresses, 'nodeAt'> | undefined;
 }
 
 interface Relay {
@@ -29,6 +29,8 @@ const helloBytesMax = 1024;
 export class PeerProxy {
   readonly #options: PeerProxyOptions;
   readonly #relays = new Set<Relay>();
+  /** Connections that have not named their dialer yet. */
+  readonly #unidentified = new Set<Socket>();
   #server: Server | undefined;
   #port = 0;
 
@@ -55,6 +57,7 @@ export class PeerProxy {
     if (server === undefined) return;
     const closed = new Promise<void>((resolve) => server.close(() => resolve()));
     for (const relay of this.#relays) relay.close();
+    for (const socket of this.#unidentified) socket.destroy();
     await closed;
   }
 
@@ -65,6 +68,8 @@ export class PeerProxy {
 
   #accept(socket: Socket): void {
     socket.on('error', () => undefined);
+    this.#unidentified.add(socket);
+    socket.on('close', () => this.#unidentified.delete(socket));
     const source = this.#options.sources?.nodeAt(socket.remoteAddress);
     const chunks: Buffer[] = [];
     const onData = (chunk: Buffer): void => {
@@ -73,6 +78,7 @@ export class PeerProxy {
       const dialer: Dialer = source === undefined ? dialerOf(bytes) : { type: 'known', nodeId: source };
       if (dialer.type === 'unfinished') return;
       socket.off('data', onData);
+      this.#unidentified.delete(socket);
       if (dialer.type === 'known') this.#relay(socket, dialer.nodeId, bytes);
       else socket.destroy();
     };
