@@ -25,6 +25,14 @@ export function isNearer(oneMs: number | undefined, otherMs: number | undefined)
   return oneMs !== undefined && otherMs !== undefined && oneMs + marginMs < otherMs;
 }
 
+/** The `nearest` candidates, then the nearest of the rest, and so on. */
+export function nearestFirst<T>(candidates: readonly T[], roundTripMs: (candidate: T) => number | undefined): T[] {
+  const near = nearest(candidates, roundTripMs);
+  if (near.length === candidates.length) return near;
+  const rest = candidates.filter((candidate) => !near.includes(candidate));
+  return [...near, ...nearestFirst(rest, roundTripMs)];
+}
+
 /** The candidates that no other is clearly nearer than, in their given order. */
 export function nearest<T>(candidates: readonly T[], roundTripMs: (candidate: T) => number | undefined): T[] {
   const leastMs = Math.min(...candidates.map((candidate) => roundTripMs(candidate) ?? Infinity));

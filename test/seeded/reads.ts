@@ -17,6 +17,13 @@ export const stories: readonly Story[] = [
     planted: 'old',
   },
   {
+    bug: 'forwarded-stamp-unchecked',
+    title: 'a get through a follower returns an overwritten value from its deposed leader',
+    run: () => readPastDeposedLeader('n2', 'get'),
+    without: 'no_leader',
+    planted: 'old',
+  },
+  {
     bug: 'overlapping-collections',
     title: 'an atomic read sees half of a transaction',
     run: readAroundWrite,

@@ -42,7 +42,7 @@ export interface TransferPorts extends LeaderSources {
     LimitsConfig,
     'leaderWaitMsMax' | 'leaderRetryDelayMs' | 'forwardReturnMs' | 'deadlineSweepMs' | 'requestTimeoutMsMax'
   >;
-  readonly transport: Pick<Transport, 'request' | 'connected'>;
+  readonly transport: Pick<Transport, 'request' | 'connected' | 'roundTripMs'>;
 }
 
 interface Transfer extends LeaderSearch {

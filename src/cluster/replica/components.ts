@@ -218,6 +218,7 @@ export function createComponents(options: ReplicaOptions, wake: () => void): Com
     raft,
     limits,
     stamps: termStamps,
+    roundTripMs: (peer) => options.transport.roundTripMs(peer),
     leads: () => leadership.leads,
     appliedIndex: () => applier.state.appliedIndex,
     wake,

@@ -53,7 +53,10 @@ export interface ReplicaOptions {
   /** All members, including `self`. */
   readonly members: readonly ReplicaDescriptor[];
   readonly storage: Storage;
-  readonly transport: { send(to: NodeId, partition: PartitionId, message: Message): void };
+  readonly transport: {
+    send(to: NodeId, partition: PartitionId, message: Message): void;
+    roundTripMs(to: NodeId): number | undefined;
+  };
   readonly clock: Clock;
   /** Uniform in [0, 1). */
   readonly random: () => number;

@@ -75,7 +75,8 @@ export class PrefetchGate {
     const cancelTimer = clock.after(Math.max(0, Math.ceil(read.deadlineAt - clock.monotonicMs())), () => {
       if (this.#reads.delete(held)) read.answer(notLeader);
     });
-    const held: Held = { deadlineAt: read.deadlineAt, answer: read.answer, admit: () => reads.add(read), cancelTimer };
+    const admit = (): void => reads.add(read, stamp);
+    const held: Held = { deadlineAt: read.deadlineAt, answer: read.answer, admit, cancelTimer };
     this.#reads.add(held);
   }
 

@@ -1,4 +1,5 @@
 /** Picks the most likely leader of a partition, and the nodes to ask if no leader is known. */
+import { nearestFirst } from '../../base/round-trips.ts';
 import type { LeaderHint, NodeId } from '../../core/ports/ids.ts';
 import type { Transport } from '../../core/ports/transport.ts';
 import type { LeaderHints } from './hints.ts';
@@ -15,7 +16,7 @@ export interface LeaderSources {
   readonly map: PartitionMap;
   readonly hints: LeaderHints;
   readonly replicas: LocalReplicas;
-  readonly transport: Pick<Transport, 'connected'>;
+  readonly transport: Pick<Transport, 'connected' | 'roundTripMs'>;
 }
 
 /**
@@ -40,14 +41,16 @@ export function guessLeader(sources: LeaderSources, partition: PartitionDescript
   return { nodeId: first ?? partition.preferredLeader, term: noTerm };
 }
 
-/** The partition's other replicas: connected ones first, and among equals the preferred leader first. */
+/** The partition's other replicas: connected ones first, then by distance, and among equals the preferred leader first. */
 export function askingOrder(
   { transport, nodeId }: LeaderSources,
   { replicas, preferredLeader }: PartitionDescriptor,
 ): readonly NodeId[] {
-  const rank = (id: NodeId): number => (transport.connected(id) ? 0 : 2) + (id === preferredLeader ? 0 : 1);
-  return replicas
+  const others = replicas
     .map((replica) => replica.nodeId)
     .filter((id) => id !== nodeId)
-    .toSorted((a, b) => rank(a) - rank(b));
+    .toSorted((a, b) => Number(b === preferredLeader) - Number(a === preferredLeader));
+  const connected = others.filter((id) => transport.connected(id));
+  const disconnected = others.filter((id) => !connected.includes(id));
+  return [...nearestFirst(connected, (id) => transport.roundTripMs(id)), ...disconnected];
 }

@@ -34,6 +34,8 @@ export interface ForwardedRequest {
    * receiver never chooses another, because the sender may have prepared that one.
    */
   readonly child?: PartitionId | undefined;
+  /** The sender's term stamp, sampled after the read began. It can confirm the leader. Older versions ignore it. */
+  readonly termStamp?: number | undefined;
 }
 
 /** Spread it into a forwarded request. */
@@ -71,9 +73,10 @@ export function forwardRpc(map: Pick<PartitionMap, 'partitionOf' | 'partition'>)
 }
 
 export function encodeForward(forwarded: ForwardedRequest): Fields {
-  const { request, child } = forwarded;
+  const { request, child, termStamp } = forwarded;
   let fields = encodeRequest(forwarded);
   if (child !== undefined) fields = { child, ...fields };
+  if (termStamp !== undefined) fields = { termStamp, ...fields };
   if ('splits' in request && request.splits !== undefined) fields = { splits: request.splits, ...fields };
   return 'failOnStall' in request && request.failOnStall === true ? { failOnStall: true, ...fields } : fields;
 }
@@ -102,12 +105,12 @@ function encodeRequest({ request, hops, remainingMs }: ForwardedRequest): Fields
 
 function decodeForward(payload: unknown, roots: Roots): ForwardedRequest | undefined {
   if (!isFields(payload)) return undefined;
-  const { hops, remainingMs, failOnStall, child, splits } = payload;
+  const { hops, remainingMs, failOnStall, child, splits, termStamp } = payload;
   if (!isCount(hops) || hops === 0 || !isCount(remainingMs)) return undefined;
   const decoded = decodeRequest(payload, roots);
   if (decoded === undefined || (child !== undefined && !isPartitionId(child))) return undefined;
   const request = withFailOnStall(withSplits(decoded, splits), failOnStall);
-  return child === undefined ? { request, hops, remainingMs } : { request, hops, remainingMs, child };
+  return { request, hops, remainingMs, child, termStamp: isCount(termStamp) ? termStamp : undefined };
 }
 
 function withSplits(request: KvRequest, splits: unknown): KvRequest {

@@ -21,7 +21,7 @@ export interface LeaderCallsPorts extends LeaderSources {
     LimitsConfig,
     'leaderRetryDelayMs' | 'forwardReturnMs' | 'deadlineSweepMs' | 'requestTimeoutMsMax'
   >;
-  readonly transport: Pick<Transport, 'request' | 'connected'>;
+  readonly transport: Pick<Transport, 'request' | 'connected' | 'roundTripMs'>;
 }
 
 /** Defines a call: its name, its decoders, and its handler on the leader. */

@@ -5,6 +5,7 @@ import type { UnchangedQuery, Verdict } from '../../core/kv/range-comparisons.ts
 import type { CommandResult, KeyRange, RangePage, ValueRecord } from '../../core/kv/types.ts';
 import type { LeaderHint, NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { Term } from '../../core/raft/types.ts';
+import type { PeerStamp } from '../replica/read/confirmers.ts';
 import type { ChangePoint } from '../replica/change-log.ts';
 import type { Lineage, WholeRange } from '../replica/lineage.ts';
 import type { PointQuery } from '../replica/pending.ts';
@@ -51,6 +52,8 @@ export interface RequestOptions {
   readonly partition?: PartitionId | undefined;
   /** A peer has forwarded the request, and handles a split itself. */
   readonly isFromPeer?: true;
+  /** The term stamp with which that peer forwarded a read. */
+  readonly stamp?: PeerStamp | undefined;
 }
 
 /** The replica that served a request. */

@@ -34,7 +34,7 @@ import { LeaderWatch } from './leader-watch.ts';
 import { StaleReads } from './stale-reads.ts';
 import { DeferredResponses } from './deferred-responses.ts';
 import type { PartitionDescriptor } from '../map/descriptors.ts';
-import type { LocalOutcome, RoutedReplicas } from './local-replicas.ts';
+import type { LocalOutcome, RoutedReplicas, StampedReplicas } from './local-replicas.ts';
 import {
   isMoved,
   type KvOutcome,
@@ -59,12 +59,14 @@ export type RouterLimits = Pick<
 >;
 
 export interface RouterPorts extends LeaderSources {
-  readonly replicas: RoutedReplicas;
+  readonly replicas: RoutedReplicas & Pick<StampedReplicas, 'read'>;
   readonly clock: Clock;
   readonly limits: RouterLimits;
+  /** This node's current term stamp. */
+  readonly termStamp: () => number;
   /** See `LiveMap.learnSplits`. */
   readonly learnSplits: (children: Lineage['children']) => void;
-  readonly transport: Pick<Transport, 'request' | 'connected'>;
+  readonly transport: Pick<Transport, 'request' | 'connected' | 'roundTripMs'>;
 }
 
 export class Router {
@@ -107,18 +109,24 @@ export class Router {
     const onError = (error: unknown): void => {
       if (this.#deadlines.end(wait)) fail(error);
     };
-    const { nodeId, clock } = this.#ports;
+    const { nodeId, clock, replicas } = this.#ports;
     const hint = bestHint(this.#ports, state);
     if (hint?.nodeId !== nodeId || clock.monotonicMs() >= options.deadlineAt) {
       this.#route(state, 'again').then(settle, onError);
       return;
     }
+    const onOutcome = (outcome: LocalOutcome): void => {
+      const next = this.#onLocalOutcome(state, hint, outcome);
+      if (typeof next === 'string') this.#route(state, next).then(settle, onError);
+      else this.#deferred.add(settle, next);
+    };
+    const { deadlineAt, stamp } = options;
     try {
-      this.#ports.replicas.perform(partition.id, forReplica(state), options.deadlineAt, (outcome) => {
-        const next = this.#onLocalOutcome(state, hint, outcome);
-        if (typeof next === 'string') this.#route(state, next).then(settle, onError);
-        else this.#deferred.add(settle, next);
-      });
+      if (stamp === undefined || request.type === 'write') {
+        replicas.perform(partition.id, forReplica(state), deadlineAt, onOutcome);
+      } else {
+        replicas.read(partition.id, request, { deadlineAt, stamp }, onOutcome);
+      }
     } catch (error) {
       onError(error);
     }
@@ -126,9 +134,10 @@ export class Router {
 
   register(server: RpcRegistry): void {
     const { clock, limits } = this.#ports;
-    server.register(this.#forwardRpc, ({ request, hops, remainingMs, child }) => {
+    server.register(this.#forwardRpc, ({ request, hops, remainingMs, child, termStamp }, from) => {
       const deadlineAt = clock.monotonicMs() + Math.min(remainingMs, limits.requestTimeoutMsMax);
-      return this.execute(request, { route: 'forward', deadlineAt, hops, partition: child, isFromPeer: true });
+      const stamp = termStamp === undefined ? undefined : { nodeId: from, termStamp };
+      return this.execute(request, { route: 'forward', deadlineAt, hops, partition: child, isFromPeer: true, stamp });
     });
   }
 
@@ -253,13 +262,16 @@ export class Router {
 
   async #forwardTo(state: RoutingState, hint: LeaderHint): Promise<KvOutcome | Next> {
     const { request, options } = state;
-    const { clock, limits, transport } = this.#ports;
+    const { clock, limits, transport, replicas } = this.#ports;
     const leftMs = Math.ceil(options.deadlineAt - clock.monotonicMs());
     const remainingMs = Math.max(1, leftMs - limits.forwardReturnMs);
     state.mayApply = request.type === 'write';
+    // A follower's stamp saves the leader its round. Safety: it is sampled after the read began, and serves no other.
+    const canConfirm = request.type !== 'write' && replicas.hosts(state.partition.id);
+    const termStamp = canConfirm ? this.#ports.termStamp() : undefined;
     let outcome: KvOutcome | undefined;
     try {
-      const forwarded = { request, hops: options.hops + 1, remainingMs, ...addressOf(state.partition) };
+      const forwarded = { request, hops: options.hops + 1, remainingMs, termStamp, ...addressOf(state.partition) };
       outcome = await call(transport, hint.nodeId, this.#forwardRpc, forwarded, leftMs);
     } catch (failure) {
       // Safety: `refusal` is reported only for a request that cannot have been applied (see `giveUp`).

@@ -39,7 +39,7 @@ export interface SharedReadsPorts extends LeaderSources {
   readonly replicas: StampedReplicas;
   readonly clock: Clock;
   readonly limits: Pick<LimitsConfig, 'forwardReturnMs' | 'deadlineSweepMs' | 'requestTimeoutMsMax'>;
-  readonly transport: Pick<Transport, 'request' | 'connected'>;
+  readonly transport: Pick<Transport, 'request' | 'connected' | 'roundTripMs'>;
   readonly frameBytesMax: number;
   /** This node's current term stamp. */
   readonly termStamp: () => number;
@@ -80,7 +80,7 @@ export class SharedReads {
     reads: readonly ReadRequest[],
     { deadlineAt, bytesEach = Infinity }: SharedReadOptions,
   ): Promise<SharedOutcomes> {
-    const { nodeId, clock } = this.#ports;
+    const { nodeId, clock, transport } = this.#ports;
     const nowMs = clock.monotonicMs();
     if (nowMs >= deadlineAt) return Promise.resolve([]);
     const byNode = this.#byLeader(reads);
@@ -89,7 +89,8 @@ export class SharedReads {
     byNode.delete(nodeId);
     const limits = { bytesMax: held.length * bytesEach, frameBytesMax: Infinity };
     const results = new ReadResults(this.#deadlines, { reads: reads.length, expected, deadlineAt, ...limits });
-    const asked = new Set(byNode.keys());
+    // The stamp of a distant peer would come too late, so local reads do not wait for it.
+    const asked = new Set([...byNode.keys()].filter((peer) => (transport.roundTripMs(peer) ?? 0) < stampWaitMs));
     /** Starts the local reads that `stamp` may confirm, and those that no outstanding response can. */
     const startLocal = (stamp?: PeerStamp): void => {
       held = held.filter((item) => {

@@ -21,7 +21,7 @@ import { call } from '../../network/rpc/rpc.ts';
 export interface StaleReadsPorts extends LeaderSources {
   readonly clock: Clock;
   readonly limits: Pick<LimitsConfig, 'hopsMax' | 'forwardReturnMs' | 'staleReadTimeoutMs'>;
-  readonly transport: Pick<Transport, 'request' | 'connected'>;
+  readonly transport: Pick<Transport, 'request' | 'connected' | 'roundTripMs'>;
 }
 
 type StaleRequest = Extract<KvRequest, { type: 'stale' }>;

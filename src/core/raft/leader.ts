@@ -159,8 +159,9 @@ export function flushLeader(member: Member, role: Leader): void {
 
 /**
  * With three voters, one follower completes the quorum, and asking both was a seventh of the cost of a get. The round
- * goes to the next voter by id, which spreads the load as evenly as the leaderships, unless the other voter has
- * acknowledged a later round. If no response arrives, the next heartbeat starts a new round with all peers.
+ * goes to the nearer one. Among equals that is the next voter by id, which spreads the load as evenly as the
+ * leaderships. The other voter is asked instead if it has acknowledged a later round. If no response arrives, the next
+ * heartbeat starts a new round with all peers.
  */
 function readRoundTargets({ membership, replicaId }: Member, role: Leader): readonly ReplicaId[] {
   const { voterPeers, configuration } = membership;
@@ -169,8 +170,9 @@ function readRoundTargets({ membership, replicaId }: Member, role: Leader): read
   if (!hasThreeVoters || voterPeers.length !== 2) return voterPeers;
   const [lower, higher] = [Math.min(...voterPeers) as ReplicaId, Math.max(...voterPeers) as ReplicaId];
   const [next, other] = lower < replicaId && higher > replicaId ? [higher, lower] : [lower, higher];
-  const nextLags = progressOf(role, next).acknowledgedRound < progressOf(role, other).acknowledgedRound;
-  return [nextLags ? other : next];
+  const [first, second] = role.reads.distant.includes(next) ? [other, next] : [next, other];
+  const firstLags = progressOf(role, first).acknowledgedRound < progressOf(role, second).acknowledgedRound;
+  return [firstLags ? second : first];
 }
 
 /** Starts a new round with all voters for the pending reads. Returns false if there are none. */

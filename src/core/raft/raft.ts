@@ -119,9 +119,10 @@ export class Raft implements RaftCore {
     return result;
   }
 
-  readIndex(context: number): boolean {
+  readIndex(context: number, distant: readonly ReplicaId[] = []): boolean {
     const { role } = this.#member;
     if (role.name !== 'leader') return false;
+    role.reads.distant = distant;
     readIndex(this.#member, role, context);
     wake(this.#member);
     return true;

@@ -6,7 +6,7 @@
  * leader had committed anything by then. Round numbers only increase within a term.
  */
 import { appended, emptyList } from '../../base/lists.ts';
-import type { LogIndex, ReadState } from './types.ts';
+import type { LogIndex, ReadState, ReplicaId } from './types.ts';
 
 interface Round {
   readonly number: number;
@@ -14,6 +14,8 @@ interface Round {
 }
 
 export class ReadRounds {
+  /** The followers to avoid if another one will do. Any quorum confirms a round, so this affects only its duration. */
+  distant: readonly ReplicaId[] = [];
   /** Reads that arrived before the term's no-op was committed, when the commit index may be stale. */
   #early: number[] = emptyList();
   /** Reads that have an index but no round yet. */

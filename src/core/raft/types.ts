@@ -360,8 +360,11 @@ export interface RaftCore {
   /** Starts a (pre-)election at once instead of waiting for the timeout. Does nothing on a leader. */
   campaign(): void;
   propose(kind: EntryKind, body: Uint8Array): ProposeResult;
-  /** Requests a read index. Returns false and does nothing on a non-leader. `context` must increase with each call. */
-  readIndex(context: number): boolean;
+  /**
+   * Requests a read index. Returns false and does nothing on a non-leader. `context` must increase with each call. A
+   * round that needs only one follower avoids those that are `distant`.
+   */
+  readIndex(context: number, distant?: readonly ReplicaId[]): boolean;
   /**
    * On a leader, the index for a read that only `replica` has to confirm, by showing that it is still in this term.
    * Undefined if the two are not a quorum, or if the term's no-op is not committed yet.

@@ -78,6 +78,7 @@ export class TransferWorld {
       replica.hosted = nodeId !== 'n4';
       const transport = {
         connected: (to: NodeId) => !this.down.has(to),
+        roundTripMs: () => 0,
         request: (to: NodeId, kind: string, payload: unknown) => this.#carry(nodeId, to, kind, payload),
       };
       const { map, clock } = this;

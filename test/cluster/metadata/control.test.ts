@@ -64,6 +64,7 @@ class World {
       };
       const transport = {
         connected: () => true,
+        roundTripMs: () => 0,
         request: (to: NodeId, kind: string, payload: unknown) => this.#carry(to, kind, payload),
       };
       const { clock } = this;

@@ -114,6 +114,7 @@ export class QuestionsWorld {
     const groups = new FakeGroups();
     const transport = {
       connected: (to: NodeId) => !this.down.has(to),
+      roundTripMs: () => 0,
       request: (to: NodeId, kind: string, payload: unknown) => this.#carry(nodeId, to, kind, payload),
     };
     const questions = new LeaderCalls({ nodeId, map, hints, replicas: replica, transport, clock, limits });

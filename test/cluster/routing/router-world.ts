@@ -74,6 +74,10 @@ export class FakeReplica implements RoutedReplicas {
     void this.execute(id, request).then(answer);
   }
 
+  read(id: PartitionId, request: KvRequest, _options: unknown, answer: (outcome: LocalOutcome) => void): void {
+    void this.execute(id, request).then(answer);
+  }
+
   async execute(id: PartitionId, request: KvRequest): Promise<LocalOutcome> {
     this.executed.push(request);
     if (this.answer !== undefined) return this.answer(request);
@@ -116,6 +120,7 @@ export class World {
   readonly map: PartitionMap = onePartition();
   readonly down = new Set<string>();
   readonly asked: string[] = [];
+  roundTripsMs: Record<string, number> = {};
   fault: Fault = (deliver) => deliver();
   readonly #nodes = new Map<string, WorldNode>();
 
@@ -125,10 +130,11 @@ export class World {
       const replica = new FakeReplica(nodeId);
       const transport = {
         connected: (to: NodeId) => !this.down.has(to),
+        roundTripMs: (to: NodeId) => this.roundTripsMs[to],
         request: (to: NodeId, kind: string, payload: unknown) => this.#carry(nodeId, to, kind, payload),
       };
       const ports = { nodeId, map: this.map, hints, replicas: replica, transport, clock: this.clock };
-      const router = new Router({ ...ports, limits: { ...limits, ...changes } });
+      const router = new Router({ ...ports, termStamp: () => 1, limits: { ...limits, ...changes } });
       this.#nodes.set(nodeId, { router, hints, replica });
     }
   }

@@ -70,7 +70,11 @@ class World {
     };
     const ports = { nodeId, map, hints: new LeaderHints(), replicas, clock: this.clock, limits, frameBytesMax };
     const termStamp = (): number => this.termStamps[name]!;
-    const shared = new SharedReads({ ...ports, termStamp, transport: { request, connected: () => true } });
+    const shared = new SharedReads({
+      ...ports,
+      termStamp,
+      transport: { request, connected: () => true, roundTripMs: () => 0 },
+    });
     this.servers.set(name, new RpcServer());
     shared.register(this.servers.get(name)!);
     return shared;

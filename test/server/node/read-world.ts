@@ -30,6 +30,16 @@ export async function list(nodes: Nodes, at: string, prefix: string, more: Parti
   return outcome.items.map(({ record, folder }) => Buffer.from(folder ?? record.value).toString()).join(' ');
 }
 
+/** The key's value, or why the get failed. */
+export async function readKey(nodes: Nodes, at: string, key: string, timeoutMs = 5000): Promise<string> {
+  const { backend, clock } = nodes.node(at).servicePorts()!;
+  const options = { route: 'forward', hops: 0, deadlineAt: clock.monotonicMs() + timeoutMs } as const;
+  const { outcome } = await nodes.done(
+    started(nodes, at, backend.execute({ type: 'read', key: Buffer.from(key) }, options)),
+  );
+  return outcome.type === 'value' ? Buffer.from(outcome.record?.value ?? []).toString() : outcome.type;
+}
+
 /** The requests of `work`, and the messages that could confirm its reads. The metadata group never quiesces. */
 export async function costOf(nodes: Nodes, work: () => Promise<unknown>) {
   const [asked, sent] = [nodes.asked.length, nodes.sent.length];
@@ -49,7 +59,7 @@ export async function warmUp(nodes: Nodes): Promise<void> {
  * n1 leads partition 1 and is replaced without noticing, because it gets no Raft message of that group. It stays
  * connected. The successor overwrites a key, which is then read through `at`.
  */
-export async function readPastDeposedLeader(at: 'n1' | 'n2', how: 'listing' | 'atomic read'): Promise<string> {
+export async function readPastDeposedLeader(at: 'n1' | 'n2', how: 'get' | 'listing' | 'atomic read'): Promise<string> {
   const nodes = await twoLeaders({ settings: { raft: { quiesceTicks: 1 } } });
   const key = keyIn(nodes, 1, 'k');
   await write(nodes, 'n1', put(key, 'old'));
@@ -63,6 +73,7 @@ export async function readPastDeposedLeader(at: 'n1' | 'n2', how: 'listing' | 'a
   await write(nodes, 'n3', put(key, 'new'));
   // As if its replica had voted and not yet heard from the winner, and its hint were out of date.
   if (at === 'n2') Object.assign(nodes.node('n2').replica(p1)!, { leader: () => ({ ...leader, term: 99 }) });
+  if (how === 'get') return readKey(nodes, at, key, 300);
   if (how === 'listing') return list(nodes, at, 'k');
   return valuesOf(nodes, transact(nodes, at, { then: [key, keyIn(nodes, 2, 'k')].map(get) }, clientContext(300)));
 }

@@ -1,4 +1,5 @@
 /** The followers whose nodes can confirm a leader's reads by term stamp. See `server/node/groups/term-stamps.ts`. */
+import { isNearer, nearest, nearestFirst } from '../../../base/round-trips.ts';
 import type { ReplicaId } from '../../../core/raft/types.ts';
 import type { NodeId } from '../../../core/ports/ids.ts';
 
@@ -17,15 +18,31 @@ export interface Confirmer {
 
 export class Confirmers {
   readonly #self: NodeId;
+  readonly #roundTripMs: (confirmer: Confirmer) => number;
   #inOrder: readonly Confirmer[] = [];
 
-  constructor(self: NodeId) {
+  constructor(self: NodeId, roundTripMs: (nodeId: NodeId) => number | undefined) {
     this.#self = self;
+    this.#roundTripMs = ({ nodeId }) => roundTripMs(nodeId) ?? Infinity;
   }
 
   /** Starts at the next node by name. All groups led here thus ask the same peer, and all nodes are asked equally. */
   get inOrder(): readonly Confirmer[] {
     return this.#inOrder;
+  }
+
+  /** Keeps that order among equals. It runs for every read, so it copies nothing if the first is the nearest. */
+  byDistance(): readonly Confirmer[] {
+    const [first] = this.#inOrder;
+    const firstMs = first && this.#roundTripMs(first);
+    const hasNearer = this.#inOrder.some((other) => other !== first && isNearer(this.#roundTripMs(other), firstMs));
+    return hasNearer ? nearestFirst(this.#inOrder, this.#roundTripMs) : this.#inOrder;
+  }
+
+  /** The followers that are clearly farther away than another, or disconnected. */
+  distant(): readonly ReplicaId[] {
+    const near = nearest(this.#inOrder, this.#roundTripMs);
+    return this.#inOrder.filter((one) => !near.includes(one)).map(({ replicaId }) => replicaId);
   }
 
   /** A replica never moves, so all its stamps come from one node. A stamp of 0 means none. */

@@ -17,6 +17,7 @@ export interface LinearizableReadsOptions {
   readonly raft: Pick<Raft, 'readIndex' | 'readIndexWith'>;
   readonly limits: Pick<ReplicaLimits, 'pendingRequestsMax'>;
   readonly stamps: TermStampService | undefined;
+  readonly roundTripMs: (nodeId: NodeId) => number | undefined;
   readonly leads: () => boolean;
   readonly appliedIndex: () => number;
   readonly wake: () => void;
@@ -36,7 +37,7 @@ export class LinearizableReads {
 
   constructor(options: LinearizableReadsOptions) {
     this.#options = options;
-    this.#confirmers = new Confirmers(options.self);
+    this.#confirmers = new Confirmers(options.self, options.roundTripMs);
   }
 
   /** Reads that await a response. */
@@ -102,7 +103,7 @@ export class LinearizableReads {
   /** Starts confirming the read by term stamp. Returns false if no follower qualifies. */
   #maybeConfirmByStamp(read: WaitingRead<ReplicaOutcome>): boolean {
     const { raft, stamps } = this.#options;
-    for (const { replicaId, nodeId, termStamp } of this.#confirmers.inOrder) {
+    for (const { replicaId, nodeId, termStamp } of this.#confirmers.byDistance()) {
       const index = raft.readIndexWith(replicaId);
       if (index === undefined) continue;
       const settle = (isSame: boolean): void => this.#settleByStamp(read, { index, isSame });
@@ -141,7 +142,8 @@ export class LinearizableReads {
   /** Starts the round that all reads of this turn share. */
   seal(): void {
     const context = this.#pending.seal();
-    if (context !== undefined && !this.#options.raft.readIndex(context)) this.#refuse(context);
+    if (context === undefined) return;
+    if (!this.#options.raft.readIndex(context, this.#confirmers.distant())) this.#refuse(context);
   }
 
   /** Takes the results of earlier rounds. */

@@ -128,7 +128,8 @@ export class GroupHost {
     const termStamps: TermStamps = new TermStamps({
       incarnation,
       transport,
-      responseTicksMax: config.raft.heartbeatTicks,
+      responseTicksMax: (peer) =>
+        config.raft.heartbeatTicks + Math.round((transport.roundTripMs(peer) ?? 0) / config.raft.tickMs),
       wake: () => wake(termStamps),
     });
     this.#termStamps = termStamps;

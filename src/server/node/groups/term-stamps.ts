@@ -27,7 +27,7 @@ export interface TermStampsOptions {
   readonly incarnation: number;
   readonly transport: Pick<Transport, 'send' | 'flush' | 'connected'>;
   /** Reads fall back to their own group's round if no response arrives within this many ticks. */
-  readonly responseTicksMax: number;
+  readonly responseTicksMax: (nodeId: NodeId) => number;
   /** Requests a `drive`. */
   readonly wake: () => void;
 }
@@ -123,7 +123,7 @@ export class TermStamps implements TermStampService, Driven {
   tick(): void {
     for (const [nodeId, peer] of this.#peers) {
       for (const round of peer.rounds) round.ticks += 1;
-      if ((peer.rounds[0]?.ticks ?? 0) > this.#options.responseTicksMax) {
+      if ((peer.rounds[0]?.ticks ?? 0) > this.#options.responseTicksMax(nodeId)) {
         peer.isLate = true;
         this.#giveUp(peer);
       }

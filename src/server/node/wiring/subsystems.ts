@@ -112,9 +112,10 @@ export function buildRouting(groups: Groups) {
   const { config, clock, identity } = groups.parts;
   const reachable = memberTransport(groups, host);
   const ports = { nodeId, map, hints, replicas: host.replicas, transport: reachable, clock, limits: config.limits };
-  const router = new Router({ ...ports, learnSplits: (children) => map.learnSplits(children) });
+  const termStamp = (): number => host.termStamp;
+  const router = new Router({ ...ports, termStamp, learnSplits: (children) => map.learnSplits(children) });
   const { frameBytesMax } = config.transport;
-  const sharedReads = new SharedReads({ ...ports, frameBytesMax, termStamp: () => host.termStamp });
+  const sharedReads = new SharedReads({ ...ports, frameBytesMax, termStamp });
   const changes = new ChangeSource({ ...ports, limits: config.watch, local: host.replicas });
   const watches = new WatchHub({
     map,

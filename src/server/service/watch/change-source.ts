@@ -22,7 +22,7 @@ export interface LocalChanges {
 
 export interface ChangeSourcePorts extends LeaderSources {
   readonly clock: Clock;
-  readonly transport: Pick<Transport, 'request' | 'connected'>;
+  readonly transport: Pick<Transport, 'request' | 'connected' | 'roundTripMs'>;
   readonly local: LocalChanges;
   readonly limits: Pick<WatchConfig, 'pageBytesMax' | 'pollMs' | 'pollReturnMs'>;
 }

@@ -17,6 +17,16 @@ export const readMutants = {
       },
     ],
   },
+  'forwarded-stamp-unchecked': {
+    description: 'A read from a follower confirms its leader, although that follower has entered a later term.',
+    edits: [
+      {
+        file: 'cluster/replica/read/linearizable-reads',
+        find: 'one.nodeId === nodeId && one.termStamp === termStamp',
+        replace: 'one.nodeId === nodeId',
+      },
+    ],
+  },
   'lease-marks-read-later': {
     description: 'A page reads its keys again to mark their leases, so it misses a key that was renamed meanwhile.',
     edits: [
@@ -62,8 +72,8 @@ export const readMutants = {
     edits: [
       {
         file: 'cluster/replica/prefetch-gate',
-        find: 'admit: () => reads.add(read)',
-        replace: 'admit: () => this.serve(read)',
+        find: '=> reads.add(read, stamp)',
+        replace: '=> this.serve(read)',
       },
       {
         file: 'cluster/replica/components',

@@ -33,6 +33,7 @@ class Leader {
         return true;
       },
     },
+    roundTripMs: () => 0,
     leads: () => this.leads,
     appliedIndex: () => this.appliedIndex,
     wake: () => this.reads.seal(),

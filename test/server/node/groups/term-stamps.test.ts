@@ -25,7 +25,7 @@ class Start {
         flush: () => (this.flushed += 1),
         connected: (to) => !this.lost.has(to),
       },
-      responseTicksMax: answerTicksMax,
+      responseTicksMax: () => answerTicksMax,
       wake: () => (this.isAwake = true),
     });
   }
