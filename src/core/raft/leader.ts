@@ -172,7 +172,9 @@ function readRoundTargets({ membership, replicaId }: Member, role: Leader): read
   const [next, other] = lower < replicaId && higher > replicaId ? [higher, lower] : [lower, higher];
   const [first, second] = role.reads.distant.includes(next) ? [other, next] : [next, other];
   const firstLags = progressOf(role, first).acknowledgedRound < progressOf(role, second).acknowledgedRound;
-  return [firstLags ? second : first];
+  if (!firstLags) return [first];
+  // The near voter must get the chance to catch up, or one lost message would send all later rounds to the distant one.
+  return role.reads.distant.includes(second) ? voterPeers : [second];
 }
 
 /** Starts a new round with all voters for the pending reads. Returns false if there are none. */
