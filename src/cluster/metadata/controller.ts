@@ -375,7 +375,7 @@ export class Controller {
     await this.#moves.step();
     if (this.#ports.state.moves.size > 0) return;
     // Moves that wait for a split do not hold up the leaders.
-    if (!this.#splits.areInFlight && this.#plans.targets(this.#cluster()).length > 0) return;
+    if (!this.#splits.areInFlight && this.#moveStarter.pending(this.#cluster()).length > 0) return;
     if (this.#plans.needsRebalance(this.#cluster())) await this.#startRebalance(this.#deadline());
     else await this.#balanceLeaders();
   }

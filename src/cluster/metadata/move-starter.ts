@@ -5,7 +5,7 @@
 import type { Clock } from '../../base/clock.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { Config } from '../../config/config.ts';
-import type { NodeId } from '../../core/ports/ids.ts';
+import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { MoveRecord } from '../map/records.ts';
 import { allPartitions, destinationsOf, mayRedirect, placementOf, type Cluster, type Target } from './placements.ts';
 import type { Plans } from './plans.ts';
@@ -25,22 +25,38 @@ export interface MoveStarterPorts extends SurveyPorts {
 /** Every split shifts the quotas a little. Meanwhile only a node with less than this part of its quota gets replicas. */
 const underfilledShare = 3 / 4;
 
+/** How long a repair that did not fit on a disk waits before the disks are measured again. */
+const spaceRecheckMs = 30_000;
+
 export class MoveStarter {
   readonly #ports: MoveStarterPorts;
   /** After a move did not fit beside a split, the disks are not measured again before this monotonic time. */
   #surveyAt = 0;
+  /** The partitions whose separation did not fit on a disk, and the monotonic time of the next attempt. */
+  readonly #postponedUntil = new Map<PartitionId, number>();
 
   constructor(ports: MoveStarterPorts) {
     this.#ports = ports;
   }
 
+  /** The planned moves, except repairs that wait for disk space. Those may wait for ever, so they hold up nothing. */
+  pending(cluster: Cluster): readonly Target[] {
+    const { plans, clock } = this.#ports;
+    return plans.targets(cluster).filter((target) => {
+      const isPostponed = clock.monotonicMs() < (this.#postponedUntil.get(target.partition) ?? -Infinity);
+      return !(isPostponed && isSeparation(cluster, target));
+    });
+  }
+
   /** Also redirects moves in flight. Returns a required move that is waiting or in flight, if there is one. */
   async startRequired(cluster: Cluster, deadlineAt: number): Promise<Target | undefined> {
-    const { plans, state } = this.#ports;
-    const targets = plans.targets(cluster);
+    const { state } = this.#ports;
+    const targets = this.pending(cluster);
     const changed = targets.filter((target) => state.moves.has(target.partition) && mayRedirect(cluster, target));
     const fresh = targets.filter((target) => !state.moves.has(target.partition) && isRequired(target));
-    for (const target of [...changed, ...fresh.slice(0, this.#freeSlots())]) await this.#begin(target, deadlineAt);
+    const urgent = fresh.filter((target) => !isSeparation(cluster, target));
+    for (const target of [...changed, ...urgent.slice(0, this.#freeSlots())]) await this.#begin(target, deadlineAt);
+    if (urgent.length < fresh.length) await this.#startSeparations(cluster);
     return fresh[0] ?? [...state.moves.values()].map(({ record }) => record).find(isRequired);
   }
 
@@ -58,6 +74,35 @@ export class MoveStarter {
         slots -= 1;
         await this.#begin(target, deadlineAt);
       }
+    }
+  }
+
+  /** These ignore quotas, so they could fill the only node of a zone, which would then block its groups' writes. */
+  async #startSeparations(cluster: Cluster): Promise<void> {
+    const { state, clock, config, logger } = this.#ports;
+    if (this.#freeSlots() === 0) return;
+    const survey = await SplitSurvey.take(this.#ports);
+    // A slow node may have delayed the survey beyond the caller's deadline.
+    const deadlineAt = clock.monotonicMs() + config.placement.stepTimeoutMs;
+    let slots = this.#freeSlots();
+    for (const target of this.pending(cluster)) {
+      const { partition } = target;
+      if (slots === 0) return;
+      if (state.moves.has(partition) || !isSeparation(cluster, target)) continue;
+      const nodes = survey.overfilledBy(target);
+      if (nodes.length === 0) {
+        this.#postponedUntil.delete(partition);
+        slots -= 1;
+        await this.#begin(target, deadlineAt);
+        continue;
+      }
+      if (!this.#postponedUntil.has(partition)) {
+        logger.warn(
+          { partition, nodes },
+          'a partition depends on one zone or host until these nodes have more disk space',
+        );
+      }
+      this.#postponedUntil.set(partition, clock.monotonicMs() + spaceRecheckMs);
     }
   }
 
@@ -91,6 +136,11 @@ export class MoveStarter {
 
 function isRequired({ reason }: Target): boolean {
   return reason !== 'balance' && reason !== 'join';
+}
+
+/** A repair of a group that has all its replicas, but too many in one zone or on one host. */
+function isSeparation(cluster: Cluster, { partition, target, reason }: Target): boolean {
+  return reason === 'repair' && target.length === placementOf(cluster, partition).length;
 }
 
 function underfilledNodes(cluster: Cluster): readonly NodeId[] {

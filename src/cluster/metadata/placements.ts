@@ -69,9 +69,24 @@ function hostsToSeparate(nodes: readonly MapNode[], factor: number): ReadonlyMap
 /** Whether some host has too many replicas of a partition, although the members span enough hosts. */
 export function hasCrowdedHost(cluster: Cluster): boolean {
   const hosts = hostsToSeparate(members(cluster), cluster.replicationFactor);
-  if (hosts === undefined) return false;
+  return hosts !== undefined && exceedsMinority(cluster, hosts);
+}
+
+/** Whether some zone has a majority of a partition, although the members span enough zones. */
+export function hasCrowdedZone(cluster: Cluster): boolean {
+  const nodes = members(cluster);
+  const zones = new Map(
+    nodes.map(({ nodeId, labels: { zone } }) => [nodeId, zone === undefined ? nodeId : `zone ${zone}`]),
+  );
+  const names = [...zones.values()];
+  const isShared = new Set(names).size < nodes.length;
+  return isShared && spansEnoughHosts(names, cluster.replicationFactor) && exceedsMinority(cluster, zones);
+}
+
+/** `domains` has the host or the zone of each node. */
+function exceedsMinority(cluster: Cluster, domains: ReadonlyMap<string, string>): boolean {
   return allPartitions(cluster).some((id) => {
-    const used = placementOf(cluster, id).map((nodeId) => hosts.get(nodeId) ?? nodeId);
+    const used = placementOf(cluster, id).map((nodeId) => domains.get(nodeId) ?? nodeId);
     return replicasThatFit(used, minority(cluster.replicationFactor)) < used.length;
   });
 }

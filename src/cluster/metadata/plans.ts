@@ -4,6 +4,7 @@ import type { PartitionMap } from '../map/partition-map.ts';
 import {
   allPartitions,
   hasCrowdedHost,
+  hasCrowdedZone,
   placementOf,
   planFor,
   targetsOf,
@@ -36,7 +37,9 @@ export class Plans {
     if (nodes.size + partitions.size === 0) return false;
     // Quotas shift while a node restarts or is low on disk space. That alone must not move replicas back and forth.
     const healthy: Cluster = { ...cluster, isUp: (nodeId) => !cluster.isLost(nodeId), isLow: () => false };
-    return this.#plan('ideal', healthy).length > 0 && this.#plan('balance', cluster).length > 0;
+    // A repair needs no rebalance, and may be waiting for a node or for disk space.
+    const balances = ({ reason }: Target): boolean => reason === 'balance';
+    return this.#plan('ideal', healthy).some(balances) && this.#plan('balance', cluster).some(balances);
   }
 
   #needsRepair(cluster: Cluster): boolean {
@@ -49,7 +52,7 @@ export class Plans {
       const placement = placementOf(cluster, id);
       return placement.length !== cluster.replicationFactor || placement.some(isLeaving);
     });
-    return hasGap || hasCrowdedHost(cluster);
+    return hasGap || hasCrowdedHost(cluster) || hasCrowdedZone(cluster);
   }
 
   #plan(kind: PlanKind, cluster: Cluster): readonly Target[] {

@@ -73,10 +73,14 @@ export class SplitSurvey {
 
   /** Whether the move would take space that a split in flight needs. */
   crowdsSplit(move: Target): boolean {
-    return destinationsOf(this.#ports, move).some((nodeId) => {
-      const splitBytes = this.#claimedBySplits(nodeId);
+    return this.overfilledBy(move).some((nodeId) => this.#claimedBySplits(nodeId) > 0);
+  }
+
+  /** The destinations that lack the space for the move, beside the splits and moves in flight. */
+  overfilledBy(move: Target): readonly NodeId[] {
+    return destinationsOf(this.#ports, move).filter((nodeId) => {
       const moveBytes = this.#claimedByMoves(nodeId) + this.#spaceToCopy(move.partition);
-      return splitBytes > 0 && splitBytes + moveBytes > this.#spareOn(nodeId);
+      return this.#claimedBySplits(nodeId) + moveBytes > this.#spareOn(nodeId);
     });
   }
 

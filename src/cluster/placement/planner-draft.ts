@@ -1,6 +1,6 @@
 /** The mutable placement during planning, with the loads, quotas, labels and ring proposals that choices depend on. */
 import { assert } from '../../base/assert.ts';
-import { countsByHost, replicasThatFit } from '../../base/hosts.ts';
+import { countsByHost, minority, replicasThatFit } from '../../base/hosts.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import { textHash } from '../../base/key-hash.ts';
 import type { PlanNode, PlanPartition, PlanRequest } from './planner.ts';
@@ -164,6 +164,18 @@ export class Draft {
     return this.perHostMax !== Infinity && this.sharing(partition, node) >= crowdWeight;
   }
 
+  /** Whether one zone has more of these nodes than a partition can lose. A node without the label is in no zone. */
+  dependsOnZone(nodes: readonly NodeIndex[]): boolean {
+    const perZoneMax = minority(this.replicationFactor);
+    if (perZoneMax === 0) return false;
+    const zones = nodes.map((node) => this.#zones[node]);
+    return zones.some((zone) => zone !== unlabelled && zones.filter((other) => other === zone).length > perZoneMax);
+  }
+
+  sharesHost(one: NodeIndex, other: NodeIndex): boolean {
+    return this.#hosts[one] !== unlabelled && this.#hosts[one] === this.#hosts[other];
+  }
+
   /** A node without the label has a host of its own. */
   hostOf(nodeId: NodeId): string {
     const label = this.#hostLabels.get(nodeId);
@@ -218,6 +230,11 @@ export class Draft {
   move(partition: DraftPartition, { from, to }: Step): void {
     this.drop(partition, from);
     this.add(partition, to);
+  }
+
+  place(partition: DraftPartition, holders: readonly NodeIndex[]): void {
+    for (const from of partition.holders.filter((node) => !holders.includes(node))) this.drop(partition, from);
+    for (const to of holders.filter((node) => !partition.holders.includes(node))) this.add(partition, to);
   }
 
   #groupByLabels(): readonly (readonly NodeIndex[])[] {

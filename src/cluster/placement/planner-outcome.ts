@@ -12,9 +12,10 @@ export function changesOf(draft: Draft, partition: DraftPartition): readonly Pla
   const drained = leaving.filter((nodeId) => !kept.includes(nodeId));
   const departing = [...drained, ...draft.namesOf(before.filter((node) => !holders.includes(node)))];
   const wasCrowded = arriving.length > 0 && draft.mostOnOneHost(draft.namesOf(before)) > draft.perHostMax;
+  const spreadsZones = draft.dependsOnZone(before) && !draft.dependsOnZone(holders);
   return Array.from({ length: Math.max(arriving.length, departing.length) }, (_, i) => {
     const [from, to] = [departing[i], arriving[i]];
-    const isRepair = from === undefined || to === undefined || wasCrowded;
+    const isRepair = from === undefined || to === undefined || wasCrowded || spreadsZones;
     return { partition: id, from, to, reason: i < drained.length ? 'drain' : isRepair ? 'repair' : 'balance' };
   });
 }

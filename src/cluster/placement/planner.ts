@@ -13,6 +13,7 @@ import { Links } from './planner-links.ts';
 import { changesOf, isArrival, leastArrivals } from './planner-outcome.ts';
 import { placeRequired } from './planner-placing.ts';
 import { problemsOf } from './planner-problems.ts';
+import { spreadOverZones } from './planner-zones.ts';
 
 export interface PlanNode {
   readonly nodeId: NodeId;
@@ -72,6 +73,7 @@ export interface Plan {
 /**
  * - Replicas of leaving nodes are moved, missing ones are added and surplus ones dropped. The choices minimize shared
  *   zones, then shared hosts, then imbalance. A replica that no node can receive stays where it is.
+ * - No zone keeps a majority of a partition if the `takes` nodes allow that, whatever their quotas.
  * - With `balance`, replicas then move as long as that separates zones or hosts, or brings loads closer to the quotas,
  *   which divide the replicas of the `takes` nodes by weight. No such move increases a partition's label sharing. If
  *   all nodes are `takes` and have no labels, every load ends less than one from its quota.
@@ -83,6 +85,7 @@ export interface Plan {
 export function planMoves(request: PlanRequest): Plan {
   const draft = new Draft(request);
   placeRequired(draft);
+  spreadOverZones(draft);
   // Redirect the required moves to the nodes where they improve the balance most.
   balanceLoads(draft, new Links(draft, 'free'));
   if (request.balance) balance(draft);

@@ -21,6 +21,7 @@ export class ControllerWorld extends MetadataWorld {
   readonly lagging = new Set<string>();
   /** What the leader of each parent reports. By default its copy comes no further. */
   splitStatus = (): Promise<SplitStatus> => Promise.resolve({ phase: 'copy', progress: 0, blockedBy: null });
+  spareBytes = Infinity;
   mostMoves = 0;
   readonly controller = new Controller({
     ...this.ports(),
@@ -29,7 +30,7 @@ export class ControllerWorld extends MetadataWorld {
     splitHost: {
       status: () => this.splitStatus(),
       cancel: () => this.splitStatus(),
-      spareBytes: () => Promise.resolve(Infinity),
+      spareBytes: () => Promise.resolve(this.spareBytes),
     },
     reports: () => Promise.resolve(this.#reports()),
     onFailure: (error) => void this.failures.push(error),

@@ -3,12 +3,19 @@ import { expect, test } from 'vitest';
 import { textHash } from '../../../src/base/key-hash.ts';
 import { planMoves, type PlanNode, type PlanPartition } from '../../../src/cluster/placement/planner.ts';
 import { buildRing, replicasFor } from '../../../src/cluster/placement/ring.ts';
-import { after, loads, node, nodes, partitions, request, settled, sharing, standing, worse } from './planner-world.ts';
-
-/** `a1` is a node in zone `a`. */
-function zoned(...names: readonly string[]): PlanNode[] {
-  return names.map((name) => node(name, { labels: { zone: name.slice(0, 1) } }));
-}
+import {
+  after,
+  loads,
+  node,
+  nodes,
+  partitions,
+  request,
+  settled,
+  sharing,
+  standing,
+  worse,
+  zoned,
+} from './planner-world.ts';
 
 function shared(members: readonly PlanNode[], held: readonly PlanPartition[]): { zones: number; hosts: number } {
   const each = held.map((partition) => sharing(members, partition));
@@ -29,11 +36,11 @@ test('new zones receive replicas of partitions that were entirely in one zone', 
   const held = settled(zoned('a1', 'a2', 'a3'), 10);
   const asked = request(zoned('a1', 'a2', 'a3', 'b1', 'c1'), held);
   const made = after(asked, planMoves(asked));
-  expect(loads(asked.nodes, made)).toEqual([6, 6, 6, 6, 6]);
+  expect(loads(asked.nodes, made)).toEqual([4, 3, 3, 10, 10]);
   expect(worse(asked.nodes, held, made)).toEqual([]);
   // Each partition has three pairs in zone a. The first replica to leave removes two pairs, and the second the last.
   expect(shared(asked.nodes, held).zones).toBe(30);
-  expect(shared(asked.nodes, made).zones).toBeLessThanOrEqual(30 - 2 * 10);
+  expect(shared(asked.nodes, made).zones).toBe(0);
 });
 
 test('with balanced loads, partitions that are each in one zone exchange replicas', () => {
@@ -58,7 +65,7 @@ test('a shared host is separated, but never by sharing a zone', () => {
   expect(planMoves(bound).moves).toEqual([]);
 });
 
-test('separation respects quotas, so the only node of a zone is not overloaded', () => {
+test('a separation that ends no majority respects quotas, so the only node of a zone is not overloaded', () => {
   const members = zoned('a1', 'a2', 'a3', 'a4', 'b1');
   const asked = request(members, settled(members.slice(0, 4), 20));
   const plan = planMoves(asked);
@@ -105,8 +112,12 @@ test('a zone outweighs a host', () => {
 });
 
 test('scarce capacity goes to the partition that gains most', () => {
-  const members = [...zoned('a1', 'a2', 'a3', 'b1'), node('c1', { labels: { zone: 'c' }, weight: 0.25 })];
-  const plan = planMoves(request(standing(members, { b1: 'keeps' }), partitions('a1 a2 b1', 'a1 a2 a3')));
+  const members = [...zoned('a1', 'a2', 'a3', 'a4', 'a5', 'b1'), node('c1', { labels: { zone: 'c' }, weight: 0.25 })];
+  const plan = planMoves(
+    request(standing(members, { b1: 'keeps' }), partitions('a1 a2 a3 a4 b1', 'a1 a2 a3 a4 a5'), {
+      replicationFactor: 5,
+    }),
+  );
   expect(plan.moves.filter(({ to }) => to === 'c1').map(({ partition }) => partition)).toEqual([2]);
 });
 

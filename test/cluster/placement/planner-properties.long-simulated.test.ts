@@ -8,7 +8,7 @@ import {
   type PlanRequest,
 } from '../../../src/cluster/placement/planner.ts';
 import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
-import { after, loads, node, nodes, request, settled, spread, standing, worse } from './planner-world.ts';
+import { after, loads, node, nodes, request, settled, sharing, spread, standing, worse } from './planner-world.ts';
 
 const runs = { numRuns: 300 };
 
@@ -53,11 +53,20 @@ function staying({ nodes: members }: PlanRequest, { replicas }: PlanPartition): 
   return members.filter((member) => member.standing !== 'leaves' && replicas.includes(member.nodeId));
 }
 
+/** The partitions that the loss of a zone no longer stops. With 3 or 4 replicas, they now share no zone. */
+function spreadOverZones(asked: PlanRequest, made: readonly PlanPartition[]): readonly PartitionId[] {
+  if (asked.replicationFactor < 3) return [];
+  const sharesZone = (partition: PlanPartition): boolean => sharing(staying(asked, partition), partition).zones > 0;
+  return made
+    .filter((now, i) => sharesZone(asked.partitions[i] as PlanPartition) && !sharesZone(now))
+    .map(({ id }) => id);
+}
+
 test('every move is valid, only `takes` nodes receive replicas, and `keeps` nodes lose only a surplus', () => {
   fc.assert(
     fc.property(anyRequest, (asked) => {
       const plan = planMoves(asked);
-      after(asked, plan);
+      const repaired = spreadOverZones(asked, after(asked, plan));
       const of = (kind: PlanNode['standing']): readonly NodeId[] =>
         asked.nodes.filter((member) => member.standing === kind).map(({ nodeId }) => nodeId);
       for (const { partition, from, to, reason } of plan.moves) {
@@ -66,7 +75,8 @@ test('every move is valid, only `takes` nodes receive replicas, and `keeps` node
         const old = asked.partitions.find(({ id }) => id === partition) as PlanPartition;
         if (keeps) expect(staying(asked, old).length).toBeGreaterThan(asked.replicationFactor);
         const leaves = from !== undefined && !keeps && !of('takes').includes(from);
-        expect(reason).toBe(leaves ? 'drain' : from === undefined || to === undefined ? 'repair' : 'balance');
+        const isRepair = from === undefined || to === undefined || repaired.includes(partition);
+        expect(reason).toBe(leaves ? 'drain' : isRepair ? 'repair' : 'balance');
       }
       if (!asked.balance) expect(plan.moves.filter(({ reason }) => reason === 'balance')).toEqual([]);
     }),
@@ -151,7 +161,10 @@ test('rebalancing moves never make a partition share more zones, then hosts', ()
         .filter(({ replicas }) => replicas.length === replicationFactor);
       const asked = request(members, held, { replicationFactor });
       const plan = planMoves(asked);
-      expect(plan.moves.filter(({ reason }) => reason !== 'balance')).toEqual([]);
+      const repaired = spreadOverZones(asked, after(asked, plan));
+      expect(
+        plan.moves.filter(({ partition, reason }) => reason !== 'balance' && !repaired.includes(partition)),
+      ).toEqual([]);
       expect(worse(members, held, after(asked, plan))).toEqual([]);
     }),
     runs,

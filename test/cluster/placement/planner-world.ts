@@ -19,6 +19,11 @@ export function nodes(count: number, labels: (i: number) => Readonly<Record<stri
   return Array.from({ length: count }, (_, i) => node(`n${i + 1}`, { labels: labels(i) }));
 }
 
+/** `a1` is a node in zone `a`. */
+export function zoned(...names: readonly string[]): PlanNode[] {
+  return names.map((name) => node(name, { labels: { zone: name.slice(0, 1) } }));
+}
+
 /** The same nodes, some with another standing. */
 export function standing(members: readonly PlanNode[], changed: Record<string, PlanNode['standing']>): PlanNode[] {
   return members.map((member) => ({ ...member, standing: changed[member.nodeId] ?? member.standing }));

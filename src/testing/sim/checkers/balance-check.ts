@@ -27,27 +27,57 @@ export function findImbalance({ map, config }: World, nodes: readonly SimNode[])
     return decoded?.type === 'node' ? [decoded.record] : [];
   });
   const weights = new Map<string, number>();
-  for (const { nodeId, standing, weight } of [...map.nodes, ...records]) {
+  const zones = new Map<string, string | undefined>();
+  for (const { nodeId, standing, weight, labels } of [...map.nodes, ...records]) {
+    zones.set(nodeId, labels['zone']);
     if (standing === 'up') weights.set(nodeId, weight);
     else weights.delete(nodeId);
   }
   // Until membership changes, the bootstrap placement stands; it does not count the metadata group.
-  const replicas = records.length === 0 ? undefined : replicaImbalance(groups, weights);
+  const replicas = records.length === 0 ? undefined : replicaImbalance(groups, weights, zones);
   const holdAll = groups.every(({ id, hosts }) => id === metadataPartition || hosts.length === weights.size);
   return replicas ?? (config.placement.leaders === 'together' && holdAll ? leadersApart : leaderImbalance)(groups);
 }
 
-/** Every member must be less than one replica away from its weighted share. Simulated nodes have no labels. */
+/**
+ * Every member must be less than one replica away from its weighted share. Zones may prevent that, and then no single
+ * move may be left that improves the balance without putting more of a group into one zone.
+ */
 export function replicaImbalance(
   groups: readonly GroupLayout[],
   weights: ReadonlyMap<string, number>,
+  zones: ReadonlyMap<string, string | undefined> = new Map(),
 ): string | undefined {
   const replicas = groups.flatMap(({ hosts }) => hosts);
   const shares = quotasOf({ weights: [...weights.values()], total: replicas.length, each: groups.length });
+  const hasZones = [...zones.values()].some((zone) => zone !== undefined);
+  const excesses = new Map<string, number>();
   for (const [index, nodeId] of [...weights.keys()].entries()) {
     const count = replicas.filter((host) => host === nodeId).length;
     const share = shares[index] ?? 0;
-    if (Math.abs(count - share) >= 1) return `${nodeId} holds ${count} replicas, but its share is ${share.toFixed(2)}`;
+    excesses.set(nodeId, count - share);
+    if (!hasZones && Math.abs(count - share) >= 1)
+      return `${nodeId} holds ${count} replicas, but its share is ${share.toFixed(2)}`;
+  }
+  return hasZones ? missedMove(groups, excesses, zones) : undefined;
+}
+
+function missedMove(
+  groups: readonly GroupLayout[],
+  excesses: ReadonlyMap<string, number>,
+  zones: ReadonlyMap<string, string | undefined>,
+): string | undefined {
+  for (const { id, hosts } of groups) {
+    for (const from of hosts) {
+      const staying = hosts.filter((host) => host !== from).flatMap((host) => zones.get(host) ?? []);
+      const sharing = (nodeId: string): number => staying.filter((zone) => zone === zones.get(nodeId)).length;
+      for (const [to, excess] of excesses) {
+        const improves = (excesses.get(from) ?? 0) - excess > 1.001;
+        if (improves && !hosts.includes(to) && sharing(to) <= sharing(from)) {
+          return `moving partition ${id} from ${from} to ${to} would improve the balance`;
+        }
+      }
+    }
   }
   return undefined;
 }

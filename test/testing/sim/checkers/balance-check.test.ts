@@ -30,3 +30,10 @@ test('leaders of data partitions must be spread over their replicas', () => {
   expect(leaderImbalance(groups('abc', 'abc', 'bac'))).toBeUndefined();
   expect(leaderImbalance(groups('cab', 'abc', 'abc', 'bac'))).toBe('a leads 2 partitions, but c leads 0');
 });
+
+test('zones excuse an imbalance only if they forbid every move that would reduce it', () => {
+  const zones = new Map(Object.entries({ a: 'x', b: 'y', c: 'z', d: 'z' }));
+  const weights = new Map([...zones.keys()].map((nodeId) => [nodeId, 1]));
+  expect(replicaImbalance(groups('abc', 'abc', 'abd', 'abd'), weights, zones)).toBeUndefined();
+  expect(replicaImbalance(groups('abc', 'abc', 'abc', 'abd'), weights, zones)).toMatch(/from c to d would improve/);
+});
