@@ -10,6 +10,7 @@ import type { LeaderTransfers } from '../admin/leader-transfer.ts';
 import { planLeaderTransfers } from '../placement/planner-leaders.ts';
 import { partitionStatuses } from '../admin/status.ts';
 import { chooseLeaderHost, keepsLeadersTogether, type LeaderHostPorts } from './leader-host.ts';
+import { preferredNodes } from './leader-zones.ts';
 
 export interface LeaderBalancerPorts extends LeaderHostPorts {
   readonly transfers: LeaderTransfers;
@@ -81,9 +82,12 @@ export class LeaderBalancer {
     const eligible = map.nodes.flatMap(({ nodeId, standing }) => (standing === 'up' && isUp(nodeId) ? [nodeId] : []));
     // Without its report, a node's partitions would look leaderless and be transferred away from it.
     if (!eligible.every((nodeId) => reports.has(nodeId))) return 'blocked';
+    const inZones = preferredNodes(map, config.placement.leaderZones);
+    const preferred = eligible.filter((nodeId) => inZones.has(nodeId));
+    const hosts = preferred.length > 0 ? preferred : eligible;
     if (!this.#keepsTogether()) this.#host = undefined;
-    else if (this.#host === undefined || !eligible.includes(this.#host)) {
-      this.#host = await chooseLeaderHost(this.#ports, eligible, reports);
+    else if (this.#host === undefined || !hosts.includes(this.#host)) {
+      this.#host = await chooseLeaderHost(this.#ports, hosts, reports);
       if (this.#host === undefined) return 'blocked';
     }
     const mayLead = new Set(this.#host === undefined ? eligible : [this.#host]);
@@ -92,7 +96,9 @@ export class LeaderBalancer {
       if (map.forming.some(({ parent }) => parent === id)) {
         return { id, replicas: leader === null ? [] : [leader], leader: leader ?? undefined };
       }
-      return { id, replicas: replicas.map(({ nodeId }) => nodeId), leader: leader ?? undefined };
+      const holders = replicas.map(({ nodeId }) => nodeId);
+      const wanted = holders.filter((nodeId) => preferred.includes(nodeId));
+      return { id, replicas: wanted.length > 0 ? wanted : holders, leader: leader ?? undefined };
     });
     const planned = [...planLeaderTransfers({ partitions, mayLead })];
     const next = planned[this.#failures % Math.max(1, planned.length)];

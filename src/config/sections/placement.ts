@@ -10,11 +10,20 @@ import {
   oneOf,
   positiveNumber,
   section,
+  setting,
+  type Format,
 } from '../declaration.ts';
 
 const description =
   'Placement of replicas as nodes join and leave. The controller runs on the leader of the metadata group and uses ' +
   "that node's settings.";
+
+const zones: Format = {
+  reads: 'list',
+  rangeText: 'zones',
+  expected: 'a list of zone names, like ["a", "b"]',
+  check: { type: 'array', items: { type: 'string', minLength: 1 } },
+};
 
 export const placement = section(description, {
   weight: positiveNumber({
@@ -41,6 +50,13 @@ export const placement = section(description, {
     description:
       'With `together`, one node leads all partitions as long as every node holds them all. Calls cost less, but one ' +
       'core does all leader work, and its crash pauses every partition. Use the same value on all nodes.',
+  }),
+  leaderZones: setting<readonly string[]>(zones, {
+    default: [],
+    public: true,
+    description:
+      'Leaders run on nodes whose `zone` label is in this list, while those nodes can lead. The order does not ' +
+      'matter. Use the same value on all nodes.',
   }),
   evenLeadersAfterMs: milliseconds({
     // The balance is checked again every five such periods.

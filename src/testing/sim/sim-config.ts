@@ -47,6 +47,7 @@ export function simConfig(swarm: Swarm): SimConfig {
     placement: {
       ...defaults.placement,
       leaders: swarm.leaders,
+      leaderZones: swarm.leaderZones,
       moveBytesPerSecondMax: swarm.snapshotBytesPerSecondMax,
       // Short where the run waits for balance or gathers leaders. Automatic transfers then also happen between faults.
       ...((swarm.clusterChangeEveryMs > 0 || swarm.leaders === 'together') && { evenLeadersAfterMs: 2000 }),

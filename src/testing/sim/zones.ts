@@ -6,9 +6,11 @@ export interface ZoneLayout {
   readonly zones: readonly string[];
   /** A round trip between two zones takes the larger of their values. A zone that is omitted has 0. */
   readonly zoneRoundTripsMs: Readonly<Record<string, number>>;
+  /** `placement.leaderZones` of every node. */
+  readonly leaderZones: readonly string[];
 }
 
-export const noZones: ZoneLayout = { zones: [], zoneRoundTripsMs: {} };
+export const noZones: ZoneLayout = { zones: [], zoneRoundTripsMs: {}, leaderZones: [] };
 
 export function zoneOf({ zones }: ZoneLayout, nodeId: NodeId): string | undefined {
   return zones.length === 0 ? undefined : zones[(Number(nodeId.slice(1)) - 1) % zones.length];
