@@ -30,6 +30,21 @@ export interface ConnectionEnd {
   readonly reason: string;
 }
 
+/** Totals that all connections of a transport add to. */
+export interface SentTotals {
+  /** Raft messages, requests, responses, pings and pongs. */
+  messages: number;
+  /** Socket writes. Each is one packet, unless TCP has to divide it. */
+  writes: number;
+  /** With frame headers, and before encryption. */
+  bytes: number;
+}
+
+export interface ConnectionContext {
+  readonly config: TransportConfig;
+  readonly sent: SentTotals;
+}
+
 export type SendResult = 'queued' | 'queue_full' | 'too_large' | 'closed';
 
 /** For the large frames of all connections, which are needed only until they are decoded or written. */
@@ -38,6 +53,7 @@ const spare = new FrameMemory(2 * 1024 * 1024);
 export class Connection {
   readonly socket: Socket;
   readonly #config: TransportConfig;
+  readonly #sent: SentTotals;
   readonly #handlers: ConnectionHandlers;
   readonly #inbox: FrameInbox;
   readonly #outbox: FrameOutbox;
@@ -47,8 +63,9 @@ export class Connection {
   #silentBeats = 0;
 
   /** `open` creates or adopts the socket, and passes its input to `onBytes`: see `../sockets/read-in-place.ts`. */
-  constructor(open: (onBytes: OnBytes) => Socket, config: TransportConfig, handlers: ConnectionHandlers) {
+  constructor(open: (onBytes: OnBytes) => Socket, { config, sent }: ConnectionContext, handlers: ConnectionHandlers) {
     this.#config = config;
+    this.#sent = sent;
     this.#handlers = handlers;
     this.#inbox = new FrameInbox(config.helloBytesMax, spare);
     this.#outbox = new FrameOutbox(Math.min(config.coalesceBytesMax, config.frameBytesMax), spare);
@@ -94,7 +111,9 @@ export class Connection {
     const length = messageBytes(message);
     const isControl = message.type !== 'AppendEntriesRequest' || message.entries.length === 0;
     const result = this.#checkCapacity(length, isControl);
-    if (result === 'queued') this.#outbox.addMessage(partition, message, length);
+    if (result !== 'queued') return result;
+    this.#outbox.addMessage(partition, message, length);
+    this.#sent.messages++;
     return result;
   }
 
@@ -143,6 +162,8 @@ export class Connection {
   /** Passes all queued frames to the socket in one write. Returns whether there were any. */
   flush(): boolean {
     if (this.#outbox.bytes === 0 || this.#phase === 'closed') return false;
+    this.#sent.writes++;
+    this.#sent.bytes += this.#outbox.bytes;
     const chunks = this.#outbox.take();
     if (chunks.length === 1) {
       this.#write(chunks[0] as Buffer);
@@ -215,7 +236,9 @@ export class Connection {
     { isControl = false, tail }: { readonly isControl?: boolean; readonly tail?: Uint8Array } = {},
   ): SendResult {
     const result = this.#checkCapacity(length + (tail?.length ?? 0), isControl);
-    if (result === 'queued') this.#outbox.addFrame(type, length, write, tail);
+    if (result !== 'queued') return result;
+    this.#outbox.addFrame(type, length, write, tail);
+    this.#sent.messages++;
     return result;
   }
 

@@ -1,9 +1,9 @@
 /** State shared by a transport's inbound and outbound connections: the node's identity, limits and handlers. */
-import type { TransportConfig } from '../../config/config.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
 import type { Exclusions, Hello, Lane, TransportHandlers } from '../../core/ports/transport.ts';
+import type { ConnectionContext } from './connection.ts';
 import type { LimitedLog } from './limited-log.ts';
 import type { PeerTls } from './peer-tls.ts';
 
@@ -18,9 +18,8 @@ export interface TransportSelf {
   readonly clusterId: string | undefined;
 }
 
-export interface TransportContext {
+export interface TransportContext extends ConnectionContext {
   readonly self: () => TransportSelf;
-  readonly config: TransportConfig;
   readonly tls?: PeerTls | undefined;
   readonly handlers: TransportHandlers;
   readonly verifyHello: (hello: Hello) => string | undefined;

@@ -142,7 +142,7 @@ export class Listener {
     }
     let inbound: Inbound | undefined;
     const cancelTimeout = clock.after(config.handshakeTimeoutMs, () => connection.close('handshake timeout'));
-    const connection = new Connection((onBytes) => readInPlace(accepted, onBytes), config, {
+    const connection = new Connection((onBytes) => readInPlace(accepted, onBytes), this.#context, {
       onFrame: (frame, body) => {
         if (inbound !== undefined) return this.#onFrame(inbound, frame, body);
         cancelTimeout();

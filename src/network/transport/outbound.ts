@@ -66,7 +66,7 @@ export class Outbound {
     const target = { ...address, fallbackIp: () => context.inboundAddress(address.nodeId) };
     const open = (onBytes: OnBytes): Socket =>
       dialsTls(tls) ? dialTls(target, tls.certificates.current.context, onBytes) : dial(target, onBytes);
-    this.#connection = new Connection(open, config, {
+    this.#connection = new Connection(open, context, {
       onFrame: (frame) => this.#onFrame(frame),
       onClosed: (end) => {
         cancelTimeout();

@@ -4,6 +4,7 @@ import type { Logger } from '../../base/logger.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { Exclusions, Hello, Lane, PeerMessage, Transport, TransportHandlers } from '../../core/ports/transport.ts';
+import type { SentTotals } from './connection.ts';
 import type { TransportContext, TransportSelf } from './context.ts';
 import { LimitedLog } from './limited-log.ts';
 import { Listener } from './listener.ts';
@@ -62,6 +63,8 @@ export interface TcpTransport extends Transport {
   /** Closes the connections that `exclusions` would refuse now. `setPeers` closes those dialed to a removed node. */
   dropExcluded(): void;
   statistics(): readonly PeerStatistics[];
+  /** To all peers, since the start. */
+  sent(): SentTotals;
   /** Fails pending requests and stops calling handlers. Resolves once all sockets are closed. */
   close(): Promise<void>;
 }
@@ -92,6 +95,7 @@ class TcpNodeTransport implements TcpTransport {
     this.#context = {
       self: () => this.#self,
       config,
+      sent: { messages: 0, writes: 0, bytes: 0 },
       tls,
       handlers,
       verifyHello,
@@ -182,6 +186,10 @@ class TcpNodeTransport implements TcpTransport {
       bulkQueuedBytes: bulk.queuedBytes,
       droppedMessages,
     }));
+  }
+
+  sent(): SentTotals {
+    return { ...this.#context.sent };
   }
 
   async close(): Promise<void> {

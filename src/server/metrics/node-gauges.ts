@@ -116,6 +116,21 @@ export class NodeGauges {
       authGauges(registry),
       backupGauges(registry),
       peers(registry),
+      total(
+        'peer_sent_messages',
+        'messages: Raft messages, requests, responses and pings sent to other nodes.',
+        ({ sentToPeers }) => sentToPeers.messages,
+      ),
+      total(
+        'peer_socket_writes',
+        'writes: to the sockets of other nodes. Several messages can share one.',
+        ({ sentToPeers }) => sentToPeers.writes,
+      ),
+      total(
+        'peer_sent_bytes',
+        'bytes: sent to other nodes, before encryption.',
+        ({ sentToPeers }) => sentToPeers.bytes,
+      ),
     ];
   }
 

@@ -135,6 +135,7 @@ export interface NodeReadings {
     readonly isContinuousRequested: boolean;
     readonly open: number;
   };
+  readonly sentToPeers: { readonly messages: number; readonly writes: number; readonly bytes: number };
   readonly peers: readonly PeerReading[];
 }
 

@@ -27,6 +27,7 @@ import type { PartitionId } from '../../core/ports/ids.ts';
 import type { DiskSpace, KnownTokensStore, QuarantineStore, Storage } from '../../core/ports/storage.ts';
 import type { Exclusions, Hello, Transport, TransportHandlers } from '../../core/ports/transport.ts';
 import { RpcServer } from '../../network/rpc/server.ts';
+import type { SentTotals } from '../../network/transport/connection.ts';
 import type { PeerStatistics } from '../../network/transport/tcp-transport.ts';
 import type { NodeReadings } from '../metrics/ports.ts';
 import type { Admin } from '../service/admin.ts';
@@ -64,6 +65,7 @@ export interface NodeTransport extends Transport {
   dropExcluded?(): void;
   close(): Promise<void>;
   statistics?(): readonly PeerStatistics[];
+  sent?(): SentTotals;
 }
 
 export interface TransportBinding {

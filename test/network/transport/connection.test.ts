@@ -15,7 +15,8 @@ it.each<readonly [string, Error, ConnectionEnd]>([
 ])('%s', (_, error, end) => {
   const ends: ConnectionEnd[] = [];
   const socket = new Socket();
-  new Connection(() => socket, quickConfig, { onFrame: () => undefined, onClosed: (closed) => ends.push(closed) });
+  const context = { config: quickConfig, sent: { messages: 0, writes: 0, bytes: 0 } };
+  new Connection(() => socket, context, { onFrame: () => undefined, onClosed: (closed) => ends.push(closed) });
   socket.emit('error', error);
   expect(ends).toEqual([end]);
 });

@@ -3,7 +3,7 @@ import type { Socket } from 'node:net';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { messageBytes } from '../../../src/network/transport/messages.ts';
 import type { TcpTransport } from '../../../src/network/transport/tcp-transport.ts';
-import { FrameType } from '../../../src/network/transport/wire.ts';
+import { frameOverheadBytes, FrameType } from '../../../src/network/transport/wire.ts';
 import { failureOf } from './contract.ts';
 import { RawPeer, welcomes } from './raw-peer.ts';
 import { TestBed } from './test-bed.ts';
@@ -123,6 +123,19 @@ describe('sending', () => {
     await until('arrival', () => listener.peers[0]?.frames.some((frame) => frame.type === 'raft') ?? false);
     const raft = listener.peers[0]?.frames.flatMap((frame) => (frame.type === 'raft' ? [frame.envelopes.length] : []));
     expect(raft).toEqual([500]);
+  });
+
+  it('counts messages, socket writes and bytes, also on the side that responds', async () => {
+    const config = { ...quickConfig, pingIntervalMs: 60_000, silenceTimeoutMs: 600_000 };
+    const [a, b] = await bed.startPair({ config }, { config });
+    const before = a.sent();
+    for (let round = 1; round <= 5; round++) a.send(nodeB, group, heartbeat(round));
+    a.flush();
+    a.flush();
+    const bytes = before.bytes + frameOverheadBytes + 5 * messageBytes(heartbeat(1));
+    expect(a.sent()).toEqual({ messages: 5, writes: before.writes + 1, bytes });
+    await a.request(nodeB, 'x', 1, 10_000);
+    expect([a.sent().messages, b.sent().messages]).toEqual([6, 1]);
   });
 
   it('keeps large entries intact, although their frames share buffers and some wait in the socket', async () => {

@@ -159,6 +159,9 @@ describe('a scrape', () => {
     expect(valueOf(families, 'flotilla_partitions_left_out')).toBe(0);
     expect(valueOf(families, 'flotilla_elections_won_total')).toBe(3);
     expect(valueOf(families, 'flotilla_peer_queued_bytes', { peer: 'n2' })).toBe(17);
+    expect(valueOf(families, 'flotilla_peer_sent_messages_total')).toBe(5);
+    expect(valueOf(families, 'flotilla_peer_socket_writes_total')).toBe(2);
+    expect(valueOf(families, 'flotilla_peer_sent_bytes_total')).toBe(300);
     readings = nodeWith([2]);
     const fewer = await scrape();
     expect(valueOf(fewer, 'flotilla_partition_term', { partition: '1' })).toBeUndefined();
@@ -256,6 +259,7 @@ function nodeWith(partitions: readonly number[]): NodeReadings {
     replication: { target: 3, achieved: 1 },
     backups: { succeededAt: 0, storedAt: 0, isContinuousRequested: false, open: 0 },
     featureLevels: { active: 1, supported: 2 },
+    sentToPeers: { messages: 5, writes: 2, bytes: 300 },
     peers: [{ nodeId: 'n2', connected: true, queuedBytes: 17, droppedMessages: 0 }],
   };
 }

@@ -47,6 +47,7 @@ export function nodeReadings(subsystems: Subsystems, { services, admin, reaper }
       requests: services.access.requests,
       auditSuppressed: audit.suppressed,
     },
+    sentToPeers: transport.sent?.() ?? { messages: 0, writes: 0, bytes: 0 },
     peers: (transport.statistics?.() ?? []).map((peer) => ({
       ...peer,
       queuedBytes: peer.queuedBytes + peer.bulkQueuedBytes,
