@@ -1,7 +1,7 @@
 /**
- * Measures scaling with connections, value size, key count, partitions, nodes, batch size and log store.
+ * Measures scaling with connections, value size, key count, partitions, batch size and log store.
  *
- *   npm run bench -- curves [--curves connections,values,keys,partitions,nodes,batch,log-store]
+ *   npm run bench -- curves [--curves connections,values,keys,partitions,batch,log-store]
  *       [--seconds 8] [--points 1,64,1024] [--turns 1] [--operations put,get] [--connections 64]
  *       [--keys 100000] [--value-bytes 256] [--warm-up 10] [--settings JSON] [--keep-clusters]
  *       [--generator wrk|autocannon] [--out FILE]
@@ -13,6 +13,8 @@
  * A point that needs its own cluster gets a new one in each turn. --keep-clusters keeps them all running and
  * alternates between them, which cancels out changes in machine speed. Use turns of at least 8 s, because groups send
  * extra heartbeats when they leave quiescence.
+ *
+ * `npm run bench -- scale` measures more nodes. `--curves nodes` runs it after any other curves, with its own defaults.
  */
 import { bulkLoad } from './lib/bulk-load.js';
 import { lineChart, short } from './lib/charts.js';
@@ -22,6 +24,7 @@ import { waitAtRest } from './lib/processes.js';
 import { median, parseFlags, Table, writeReport } from './lib/report.js';
 import { startFlotilla } from './lib/targets.js';
 import { chooseGenerator } from './lib/wrk.js';
+import { scale } from './scale.js';
 
 /** Points 1 and 2 of the curve `log-store`. */
 const logStores = ['wal', 'leveldb'];
@@ -45,12 +48,6 @@ const curves = {
   },
   keys: { title: 'Keys stored', points: [10_000, 100_000, 1_000_000, 5_000_000], run: (keys) => ({ keys }) },
   partitions: { title: 'Partitions', points: [3, 12, 48, 128, 256], cluster: (partitions) => ({ partitions }) },
-  nodes: {
-    title: 'Nodes',
-    about: 'The replication factor is 3.',
-    points: [3, 5, 7],
-    cluster: (nodes) => ({ nodes }),
-  },
   batch: {
     title: 'Batch size',
     points: [1, 10, 100, 1000],
@@ -92,8 +89,16 @@ export async function runCurves(args) {
     'keep-clusters': false,
     generator: 'wrk if there',
   });
+  const chosen = flags.curves.split(',');
+  const names = chosen.filter((name) => name !== 'nodes');
+  if (names.length > 0) await runNamed(names, flags);
+  if (!chosen.includes('nodes')) return;
+  console.log('`npm run bench -- scale` has replaced the curve "nodes". Running it with its own defaults.');
+  await scale(names.length === 0 && flags.out !== undefined ? ['--out', flags.out] : []);
+}
+
+async function runNamed(names, flags) {
   const generator = chooseGenerator(flags.generator);
-  const names = flags.curves.split(',');
   const unknown = names.find((name) => !Object.hasOwn(curves, name));
   if (unknown !== undefined) throw new Error(`--curves accepts ${Object.keys(curves).join(', ')}, not "${unknown}"`);
   if (flags.points !== '' && names.length > 1)
@@ -275,7 +280,7 @@ function describeBend(operation, bend, text = short) {
   return `${operation}: knee at ${text(bend.at)}, ${bend.times.toFixed(1)} times the straight line between the endpoints`;
 }
 
-function sectionOf({ title, about, text }, { rows, bends, said }) {
+function sectionOf({ title, text }, { rows, bends, said }) {
   const series = Object.keys(bends);
   const plot = (name, unit, ...figures) => {
     const lines = series.flatMap((operation) =>
@@ -290,7 +295,7 @@ function sectionOf({ title, about, text }, { rows, bends, said }) {
   };
   return {
     title,
-    note: [about, `${said.join('. ')}.`].filter((each) => each !== undefined).join(' '),
+    note: `${said.join('. ')}.`,
     plots: [
       plot('Throughput', 'operations per second; a ring marks the knee', ['perSecond']),
       plot('Latency', 'ms; line: median, dashes: 99th percentile', ['p50Ms'], ['p99Ms', 'p99']),

@@ -24,6 +24,7 @@ const benches = {
   everyday: async () => (await import('./everyday.js')).everyday(args),
   fleet: async () => (await import('./fleet.js')).fleet(args),
   curves: async () => (await import('./curves.js')).runCurves(args),
+  scale: async () => (await import('./scale.js')).scale(args),
   sustained: async () => (await import('./sustained.js')).sustained(args),
   capacity: async () => (await import('./capacity.js')).capacity(args),
   failover: async () => (await import('./failover.js')).failover(args),
