@@ -25,6 +25,7 @@ const benches = {
   fleet: async () => (await import('./fleet.js')).fleet(args),
   curves: async () => (await import('./curves.js')).runCurves(args),
   scale: async () => (await import('./scale.js')).scale(args),
+  traffic: async () => (await import('./traffic.js')).traffic(args),
   sustained: async () => (await import('./sustained.js')).sustained(args),
   capacity: async () => (await import('./capacity.js')).capacity(args),
   failover: async () => (await import('./failover.js')).failover(args),

@@ -1,52 +1,33 @@
 /**
- * Measures the traffic of an idle cluster once all groups have quiesced, which must not grow with the number of
- * partitions. It runs on virtual time without faults. It has no checkers and keeps no history, so that a hundred nodes
- * with thousands of partitions fit in one process.
+ * A cluster with default settings whose traffic is counted. It runs on virtual time without faults. It has no checkers
+ * and keeps no history, so that a hundred nodes with thousands of partitions fit in one process.
  */
-import { encodeBootstrapList } from '../../cluster/bootstrap/bootstrap-list.ts';
+import { encodeBootstrapList } from '../../../cluster/bootstrap/bootstrap-list.ts';
 import {
   encodeRecord,
   keyOfRecord,
   metadataPartition,
   type MetadataRecord,
   type PartitionRecord,
-} from '../../cluster/map/records.ts';
-import { buildPartitionMap, type PartitionMap } from '../../cluster/map/partition-map.ts';
-import { defaults, type BootstrapConfig } from '../../config/config.ts';
-import { encodeCommand } from '../../core/kv/command.ts';
-import { unconditional } from '../../core/kv/types.ts';
-import { silentLogger } from '../../base/logger.ts';
-import { composeNode, type ComposedNode } from '../../server/node/composition.ts';
-import { WriteAdmission } from '../../server/node/admission/write-admission.ts';
-import type { NodeId } from '../../core/ports/ids.ts';
-import { openMemoryStorage } from './memory-storage.ts';
-import { SimQuarantineStore } from './world/disk-quarantine.ts';
-import { newIdentity, SimIdentity } from './world/disk-identity.ts';
-import { raftKind, totalOf, TrafficMeter, type Load } from './idle-traffic.ts';
-import { Network } from './world/network.ts';
-import { Random } from './random.ts';
-import { Scheduler } from './world/scheduler.ts';
-import { SimClock } from './world/sim-clock.ts';
-import { Trace } from './trace.ts';
-import { supportedLevel } from '../../base/feature-levels.ts';
-
-export interface IdleOptions {
-  readonly nodes: number;
-  readonly partitions: number;
-  /** The simulated duration of the measurement, which starts when all groups have quiesced. */
-  readonly seconds: number;
-}
-
-/** Per second of simulated time. */
-export interface IdleFigures {
-  /** The simulated time from the start until the last Raft message. */
-  readonly silentAfterMs: number;
-  readonly mean: Load;
-  /** The highest rates of any node. */
-  readonly most: Load;
-  /** Mean messages of each kind. */
-  readonly kinds: Readonly<Record<string, number>>;
-}
+} from '../../../cluster/map/records.ts';
+import { buildPartitionMap, type PartitionMap } from '../../../cluster/map/partition-map.ts';
+import { defaults, type BootstrapConfig } from '../../../config/config.ts';
+import { encodeCommand } from '../../../core/kv/command.ts';
+import { unconditional } from '../../../core/kv/types.ts';
+import { silentLogger } from '../../../base/logger.ts';
+import { composeNode, type ComposedNode } from '../../../server/node/composition.ts';
+import { WriteAdmission } from '../../../server/node/admission/write-admission.ts';
+import type { NodeId } from '../../../core/ports/ids.ts';
+import { openMemoryStorage } from '../memory-storage.ts';
+import { SimQuarantineStore } from '../world/disk-quarantine.ts';
+import { newIdentity, SimIdentity } from '../world/disk-identity.ts';
+import { raftPrefix, TrafficMeter, type LoadByKind } from './meter.ts';
+import { Network } from '../world/network.ts';
+import { Random } from '../random.ts';
+import { Scheduler } from '../world/scheduler.ts';
+import { SimClock } from '../world/sim-clock.ts';
+import { Trace } from '../trace.ts';
+import { supportedLevel } from '../../../base/feature-levels.ts';
 
 const seed = 1;
 const goodQuality = {
@@ -61,19 +42,16 @@ const turnMs = 0.05;
 const clusterId = '1'.repeat(32);
 /** The cluster is quiesced after this long without a Raft message, many times the interval of an active group. */
 const quiescedAfterMs = 3000;
-const giveUpAfterMs = 120_000;
+const giveUpAfterMs = 600_000;
 const recordsAtOnce = 512;
+/** Nodes begin an activity at different times within this span, so that their timers do not fire in step. */
+const beginWithinMs = 2500;
 
-/** Throws when the cluster does not come up, or a node fails. */
-export async function measureIdle({ nodes, partitions, seconds }: IdleOptions): Promise<IdleFigures> {
-  const world = new IdleWorld(nodes, partitions);
-  await world.start();
-  await world.recordAll();
-  const silentAfterMs = await world.awaitQuiescence();
-  return world.measure(seconds, silentAfterMs);
-}
-
-class IdleWorld {
+/** Its methods throw if the cluster does not settle, or if a node or a client fails. */
+export class TrafficWorld {
+  /** The events that watches have received since the last measurement began. */
+  watchEvents = 0;
+  readonly #phases = new Random(seed, 'phases');
   readonly #scheduler = new Scheduler();
   readonly #meter = new TrafficMeter();
   readonly #network: Network;
@@ -82,7 +60,7 @@ class IdleWorld {
   readonly #nodes = new Map<NodeId, ComposedNode>();
   #failure: unknown;
 
-  constructor(nodes: number, partitions: number) {
+  constructor({ nodes, partitions }: { readonly nodes: number; readonly partitions: number }) {
     this.#bootstrap = {
       partitions,
       replicationFactor: 3,
@@ -119,40 +97,73 @@ class IdleWorld {
     for (let at = 0; at < records.length; at += recordsAtOnce) await this.#write(records.slice(at, at + recordsAtOnce));
   }
 
-  /** Waits until all groups have quiesced, and returns the time at which they did. */
-  async awaitQuiescence(): Promise<number> {
+  /** Activates all features, and moves replicas and leaders to where the controller wants them. */
+  async settle(): Promise<void> {
+    const [{ admin }] = [...this.#nodes.values()] as [ComposedNode];
+    await this.awaitQuiescence();
+    const options = { dryRun: false, deadlineAt: admin.nowMs() + defaults.limits.requestTimeoutMsDefault };
+    await this.#await(admin.finalizeUpgrade(options.deadlineAt));
+    const outcome = await this.#await(admin.changeCluster({ type: 'rebalance' }, options));
+    if (outcome.type !== 'accepted') throw new Error(`the rebalance failed: ${outcome.detail}`);
+    await this.awaitQuiescence();
+  }
+
+  async awaitQuiescence(): Promise<void> {
     let lastMessageAt = this.#scheduler.now();
     await this.#until(() => {
-      if (this.#sent().some((kinds) => kinds.has(raftKind))) lastMessageAt = this.#scheduler.now();
+      const kinds = this.#rates(1).flatMap((rates) => Object.keys(rates));
+      if (kinds.some((kind) => kind.startsWith(raftPrefix))) lastMessageAt = this.#scheduler.now();
       this.#meter.reset();
       return this.#scheduler.now() - lastMessageAt >= quiescedAfterMs;
     });
-    return lastMessageAt;
   }
 
-  async measure(seconds: number, silentAfterMs: number): Promise<IdleFigures> {
+  /** Begins one of `activities.ts` on every node. */
+  async begin(activity: (world: TrafficWorld, node: ComposedNode) => Promise<void>): Promise<void> {
+    const begun = [...this.#nodes.values()].map(async (node) => {
+      await new Promise<void>((resolve) => this.#soon(this.#phases.between(0, beginWithinMs), resolve));
+      await activity(this, node);
+    });
+    await this.#await(Promise.all(begun));
+  }
+
+  /** Runs for `seconds`, and returns each node's traffic per second. */
+  async measure(seconds: number): Promise<readonly LoadByKind[]> {
     this.#meter.reset();
+    this.watchEvents = 0;
     await this.#run(seconds * 1000);
-    const totals = this.#sent().map(totalOf);
-    const mean = (pick: (load: Load) => number): number =>
-      totals.reduce((sum, load) => sum + pick(load), 0) / totals.length / seconds;
-    const most = (pick: (load: Load) => number): number => Math.max(...totals.map(pick)) / seconds;
-    const kinds = new Map<string, number>();
-    for (const sent of this.#sent()) {
-      for (const [kind, { messages }] of sent) {
-        kinds.set(kind, (kinds.get(kind) ?? 0) + messages / totals.length / seconds);
-      }
-    }
-    return {
-      silentAfterMs,
-      mean: { messages: mean(({ messages }) => messages), bytes: mean(({ bytes }) => bytes) },
-      most: { messages: most(({ messages }) => messages), bytes: most(({ bytes }) => bytes) },
-      kinds: Object.fromEntries(kinds),
-    };
+    return this.#rates(seconds);
   }
 
-  #sent(): ReturnType<TrafficMeter['sent']>[] {
-    return [...this.#nodes.keys()].map((nodeId) => this.#meter.sent(nodeId));
+  /** Repeats a client's call, from a random time within the first interval. */
+  every(intervalMs: number, call: (turn: number) => Promise<unknown>): void {
+    const repeat = (turn: number): void => {
+      call(turn).catch((error: unknown) => this.fail(error));
+      this.#soon(intervalMs, () => repeat(turn + 1));
+    };
+    this.#soon(this.#phases.between(0, intervalMs), () => repeat(0));
+  }
+
+  leaderOf(key: Uint8Array): ComposedNode {
+    const leader = [...this.#nodes.values()].find(({ admin }) => admin.locate(key).leader === admin.nodeId);
+    if (leader === undefined) throw new Error('a partition has no leader');
+    return leader;
+  }
+
+  fail(error: unknown): void {
+    this.#failure ??= error;
+  }
+
+  #rates(seconds: number): readonly LoadByKind[] {
+    return [...this.#nodes.keys()].map((nodeId) => this.#meter.perSecond(nodeId, seconds));
+  }
+
+  async #await<Result>(work: Promise<Result>): Promise<Result> {
+    let isSettled = false;
+    const settle = (): void => void (isSettled = true);
+    work.then(settle, settle);
+    await this.#until(() => isSettled);
+    return work;
   }
 
   async #write(records: readonly MetadataRecord[]): Promise<void> {
@@ -179,7 +190,7 @@ class IdleWorld {
   async #compose(nodeId: NodeId, number: number): Promise<ComposedNode> {
     const random = new Random(seed, `node ${nodeId}`);
     const clock = new SimClock(this.#scheduler, { rate: 1, wallOffsetMs: 0 }, (event) => event());
-    const onFailure = (error: unknown): void => void (this.#failure ??= error);
+    const onFailure = (error: unknown): void => this.fail(error);
     const founding = encodeBootstrapList(this.#bootstrap);
     const identity = new SimIdentity({
       self: { nodeId, clusterName: defaults.clusterName, nonce: random.hex(32) },
@@ -232,7 +243,7 @@ class IdleWorld {
   async #until(condition: () => boolean): Promise<void> {
     const from = this.#scheduler.now();
     while (!condition()) {
-      if (this.#scheduler.now() - from >= giveUpAfterMs) throw new Error('the idle cluster does not settle');
+      if (this.#scheduler.now() - from >= giveUpAfterMs) throw new Error('the cluster does not settle');
       await this.#run(100);
     }
   }
