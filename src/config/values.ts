@@ -21,10 +21,16 @@ export function readValue({ reads }: Format, given: string): unknown {
       if (/^(true|yes|on|1)$/i.test(text)) return true;
       return /^(false|no|off|0)$/i.test(text) ? false : undefined;
     case 'list':
-      return text.startsWith('[') ? parseJson(text) : text.split(',').map((item) => item.trim());
+      return text.startsWith('[') ? parseJson(text) : parseItems(text);
     case 'json':
       return parseJson(text);
   }
+}
+
+/** Empty text is an empty list, and a trailing comma adds nothing. */
+function parseItems(text: string): string[] {
+  const items = text.split(',').map((item) => item.trim());
+  return items.filter((item) => item !== '');
 }
 
 /** Templates may render a large integer with an exponent. */

@@ -120,7 +120,7 @@ export class Controller {
     });
     this.#plans = new Plans(ports);
     this.#moveStarter = new MoveStarter({ ...ports, plans: this.#plans, splits: this.#splits });
-    this.#leaders = new LeaderBalancer({ ...ports, isAuto: () => this.#goal.record.auto });
+    this.#leaders = new LeaderBalancer({ ...ports, isAuto: () => this.isAuto() });
   }
 
   /** Call when the leader of the metadata group changes, or when the group has applied a write. */
@@ -143,6 +143,11 @@ export class Controller {
   leads(): boolean {
     const { replicas, nodeId } = this.#ports;
     return replicas.leader(metadataPartition)?.nodeId === nodeId;
+  }
+
+  /** Whether the cluster chooses its own partition count. */
+  isAuto(): boolean {
+    return this.#goal.record.auto;
   }
 
   /** Why an embedded store, whose only node is the controller, should not copy a partition of this size yet. */

@@ -2,14 +2,17 @@
  * Spreads leaderships evenly over the nodes, or gathers them on one, one transfer at a time. This is the last phase of
  * a rebalance, and it also runs automatically once the cluster has been stable for `placement.evenLeadersAfterMs`.
  *
- * The metadata group's leader is never moved. It serves no keys, and its successor might have another setting.
+ * It never moves the metadata group's leader, which serves no keys. Nor does it move a leader out of
+ * `placement.leaderZones`, or into them, which `LeaderReturn` does once a node there has caught up.
  */
+import { sleep } from '../../base/clock.ts';
 import type { Config } from '../../config/config.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
 import type { LeaderTransfers } from '../admin/leader-transfer.ts';
 import { planLeaderTransfers } from '../placement/planner-leaders.ts';
-import { partitionStatuses } from '../admin/status.ts';
-import { chooseLeaderHost, keepsLeadersTogether, type LeaderHostPorts } from './leader-host.ts';
+import { partitionStatuses, type StatusReports } from '../admin/status.ts';
+import { catchUpMsMax, chooseLeaderHost, keepsLeadersTogether, type LeaderHostPorts } from './leader-host.ts';
+import { hasCaughtUp, surveyOf } from './leader-return-plan.ts';
 import { preferredNodes } from './leader-zones.ts';
 
 export interface LeaderBalancerPorts extends LeaderHostPorts {
@@ -35,6 +38,8 @@ export class LeaderBalancer {
   #isBalancing = false;
   /** Rotates through the planned transfers, so that one that keeps failing does not block the others. */
   #failures = 0;
+  /** Preferred nodes that failed to take over. They get no further transfer until they have caught up. */
+  readonly #suspects = new Set<NodeId>();
   /** The node on which leaders are being gathered. It is chosen once, so that a moment's lag does not reverse that. */
   #host: NodeId | undefined;
 
@@ -92,22 +97,33 @@ export class LeaderBalancer {
     }
     const mayLead = new Set(this.#host === undefined ? eligible : [this.#host]);
     const partitions = partitionStatuses(map, reports).map(({ id, replicas, leader }) => {
-      // A copy starts again whenever its parent's leader changes.
-      if (map.forming.some(({ parent }) => parent === id)) {
-        return { id, replicas: leader === null ? [] : [leader], leader: leader ?? undefined };
-      }
       const holders = replicas.map(({ nodeId }) => nodeId);
       const wanted = holders.filter((nodeId) => preferred.includes(nodeId));
+      const awaitsReturn = wanted.length > 0 && !wanted.some((nodeId) => nodeId === leader);
+      // A copy starts again whenever its parent's leader changes.
+      if (awaitsReturn || map.forming.some(({ parent }) => parent === id)) {
+        return { id, replicas: leader === null ? [] : [leader], leader: leader ?? undefined };
+      }
       return { id, replicas: wanted.length > 0 ? wanted : holders, leader: leader ?? undefined };
     });
     const planned = [...planLeaderTransfers({ partitions, mayLead })];
     const next = planned[this.#failures % Math.max(1, planned.length)];
     if (next === undefined) return 'balanced';
     const [partition, to] = next;
-    const deadlineAt = clock.monotonicMs() + config.placement.stepTimeoutMs;
-    if ((await transfers.transfer({ partition, to, deadlineAt })).type === 'done') return 'transferred';
+    if (!this.#suspects.has(to) || (await this.#catchesUp(to, reports))) {
+      this.#suspects.delete(to);
+      const deadlineAt = clock.monotonicMs() + config.placement.stepTimeoutMs;
+      if ((await transfers.transfer({ partition, to, deadlineAt })).type === 'done') return 'transferred';
+    }
+    if (inZones.has(to)) this.#suspects.add(to);
     this.#failures += 1;
     return 'blocked';
+  }
+
+  async #catchesUp(nodeId: NodeId, before: StatusReports): Promise<boolean> {
+    const { map, clock, reports } = this.#ports;
+    await sleep(clock, catchUpMsMax);
+    return hasCaughtUp(nodeId, { first: surveyOf(map, before), latest: surveyOf(map, await reports()) });
   }
 
   /** With `auto`, a split by size then costs no call another hop. */

@@ -15,7 +15,7 @@ export interface LeaderHostPorts {
 }
 
 /** A node is slow if it takes longer than this to store and apply what its leaders have committed. */
-const catchUpMsMax = 1000;
+export const catchUpMsMax = 1000;
 
 /**
  * Leaders are together only while every node holds every partition. Otherwise an added node would add no capacity.

@@ -12,6 +12,7 @@ import type { Configuration, ConfigurationChange, ReplicaId } from '../../core/r
 import type { NodeId } from '../../core/ports/ids.ts';
 import type { GroupView } from '../admin/group-members.ts';
 import type { MoveStep } from '../admin/change-types.ts';
+import { chooseTransferee } from '../replica/transferee.ts';
 
 export interface StepContext {
   /** A learner may become a voter when it lacks no more entries than this. */
@@ -90,13 +91,15 @@ function countLive(view: GroupView, voters: readonly ReplicaId[], context: StepC
 export function transfereeOf(
   { configuration, leader, progress }: GroupView,
   target: readonly NodeId[],
+  preferred?: ReadonlySet<NodeId>,
 ): NodeId | undefined {
   const { hosts, voters } = configuration;
   const hostOf = (id: ReplicaId): NodeId => (hosts.get(id) ?? '') as NodeId;
   if (target.includes(hostOf(leader))) return undefined;
   const staying = progress.filter(({ replicaId }) => voters.includes(replicaId) && target.includes(hostOf(replicaId)));
-  const [best] = staying.filter((one) => one.recentlyActive).toSorted((a, b) => b.matchIndex - a.matchIndex);
-  return best === undefined ? undefined : hostOf(best.replicaId);
+  const active = staying.filter(({ recentlyActive }) => recentlyActive);
+  const candidates = active.map(({ replicaId, matchIndex }) => ({ nodeId: hostOf(replicaId), matchIndex }));
+  return chooseTransferee(candidates, preferred);
 }
 
 function hostsOf({ hosts }: Configuration, ids: readonly ReplicaId[]): ReadonlyMap<ReplicaId, NodeId> {

@@ -15,6 +15,7 @@ import { isUnanswered } from '../routing/leader-calls.ts';
 import type { LeaderTransfers } from '../admin/leader-transfer.ts';
 import type { PartitionMap } from '../map/partition-map.ts';
 import type { MoveStep, OperationStatus } from '../admin/change-types.ts';
+import { preferredNodes } from './leader-zones.ts';
 import { nextStep, transfereeOf, type NextStep } from './move.ts';
 import { replicasOf, type MoveRecord, type PartitionRecord, type Revised } from '../map/records.ts';
 import type { MetadataState } from './state.ts';
@@ -27,7 +28,7 @@ export interface MovesPorts {
   readonly members: GroupMembers;
   readonly transfers: LeaderTransfers;
   readonly clock: Clock;
-  readonly limits: Pick<PlacementConfig, 'stepTimeoutMs'> & Pick<RaftConfig, 'promotionLagMax'>;
+  readonly limits: Pick<PlacementConfig, 'stepTimeoutMs' | 'leaderZones'> & Pick<RaftConfig, 'promotionLagMax'>;
   /** Resolves with whether this node leads the metadata group, confirmed after the call. */
   readonly confirm: () => Promise<boolean>;
   readonly isLow: (nodeId: NodeId) => boolean;
@@ -108,9 +109,13 @@ export class Moves {
       deadlineAt,
     }: { readonly view: GroupView; readonly target: readonly NodeId[]; readonly deadlineAt: number },
   ): Promise<void> {
-    const { members, transfers, logger } = this.#ports;
+    const { map, members, transfers, limits, logger } = this.#ports;
+    const last = this.#progress.get(id);
+    // A preferred node that cannot take over must not block the move.
+    const hasFailed = last?.step === step && last.blockedBy !== undefined;
+    const preferred = hasFailed ? undefined : preferredNodes(map, limits.leaderZones);
     // A removed leader steps down only after the change, leaving the group briefly leaderless. Transfer first.
-    const transferee = change.type === 'changeVoters' ? transfereeOf(view, target) : undefined;
+    const transferee = change.type === 'changeVoters' ? transfereeOf(view, target, preferred) : undefined;
     if (transferee !== undefined) {
       const moved = await transfers.transfer({ partition: id, to: transferee, deadlineAt });
       return this.#setProgress(

@@ -4,6 +4,7 @@ import type { Raft } from '../../core/raft/raft.ts';
 import { type Leadership, noReplica, type RoleName, type Term, type TransferResult } from '../../core/raft/types.ts';
 import type { MemberHosts } from './member-hosts.ts';
 import type { TransferState } from './options.ts';
+import { chooseTransferee } from './transferee.ts';
 
 export interface ReplicaLeadershipOptions {
   readonly partition: PartitionId;
@@ -79,8 +80,8 @@ export class ReplicaLeadership {
     return members.some((to) => raft.hasSentTimeoutNow(to)) ? 'uncertain' : 'abandoned';
   }
 
-  /** The best transferee outside `excluded`: the responsive voter with the longest replicated log. */
-  successor(excluded: ReadonlySet<NodeId>): Successor {
+  /** The best transferee among the responsive voters outside `excluded`. */
+  successor(excluded: ReadonlySet<NodeId>, preferred?: ReadonlySet<NodeId>): Successor {
     const { raft, hosts } = this.#options;
     const { progress, configuration } = raft.status();
     const eligible = progress.flatMap(({ replicaId, recentlyActive, matchIndex }) => {
@@ -90,7 +91,7 @@ export class ReplicaLeadership {
     });
     if (eligible.length === 0) return { type: 'none' };
     const active = eligible.filter(({ recentlyActive }) => recentlyActive);
-    const [best] = active.toSorted((one, other) => other.matchIndex - one.matchIndex);
-    return best === undefined ? { type: 'none_active' } : { type: 'found', nodeId: best.nodeId };
+    const nodeId = chooseTransferee(active, preferred);
+    return nodeId === undefined ? { type: 'none_active' } : { type: 'found', nodeId };
   }
 }

@@ -14,6 +14,7 @@ import { storedMap } from '../../cluster/map/stored-map.ts';
 import { Control } from '../../cluster/metadata/control.ts';
 import { Controller } from '../../cluster/metadata/controller.ts';
 import { LargeTags } from '../../cluster/metadata/large-tags.ts';
+import { LeaderReturn } from '../../cluster/metadata/leader-return.ts';
 import type { SplitDelay } from '../../cluster/metadata/partitioning.ts';
 import { mayReturn, metadataPartition } from '../../cluster/map/records.ts';
 import { Revocations } from '../../cluster/metadata/revocations.ts';
@@ -77,6 +78,7 @@ export class MetadataHost {
   readonly #leaderCalls: LeaderCalls;
   readonly #members: GroupMembers;
   readonly #controller: Controller;
+  readonly #leaderReturn: LeaderReturn;
   readonly #largeTags: LargeTags;
   readonly #exchange: MapExchange;
   readonly #levelExchange: LevelExchange;
@@ -132,6 +134,8 @@ export class MetadataHost {
         founding: options.founding,
       },
     });
+    const isAuto = (): boolean => this.#controller.isAuto();
+    this.#leaderReturn = new LeaderReturn({ ...options, nodeId, transport, replicas, isAuto });
     this.control = new Control(this.#leaderCalls, this.#controller);
     this.upgrade = new Upgrade({ levels, levelExchange, questions: this.#leaderCalls, controller: this.#controller });
     this.auth = new AuthHost({ ...options, questions: this.#leaderCalls });
@@ -153,6 +157,7 @@ export class MetadataHost {
     this.#maybeSaveEssentials();
     this.#exchange.start();
     this.auth.cache.start();
+    this.#leaderReturn.start();
   }
 
   stop(): void {
@@ -161,6 +166,7 @@ export class MetadataHost {
     this.#levelExchange.stop();
     this.auth.cache.stop();
     this.#controller.stop();
+    this.#leaderReturn.stop();
     this.splits.stop();
     this.#largeTags.stop();
   }
@@ -189,6 +195,7 @@ export class MetadataHost {
     this.auth.register(server);
     this.#members.register(server);
     this.control.register(server);
+    this.#leaderReturn.register(server);
     this.splits.register(server);
     this.#largeTags.register(server);
     this.revocations.register(server);

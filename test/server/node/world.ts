@@ -30,6 +30,7 @@ export interface NodesOptions {
   readonly nodes?: number;
   /** Instead of n1, n2, …: by their names the ring gives them what they hold. */
   readonly names?: readonly string[];
+  readonly labelsOf?: (nodeId: NodeId) => Readonly<Record<string, string>>;
   readonly replicationFactor?: number;
   /** Default 1. The helpers below that name no partition use the first. */
   readonly partitions?: number | 'auto';
@@ -37,6 +38,8 @@ export interface NodesOptions {
   readonly splits?: boolean;
   /** Nodes that start with an older build, and its feature level. */
   readonly supportedLevels?: Readonly<Record<string, number>>;
+  /** The delay in one direction. Default: none. */
+  readonly distanceMs?: (from: NodeId, to: NodeId) => number;
   readonly settings?: {
     readonly [
       Part in 'raft' | 'state' | 'snapshots' | 'placement' | 'scrub' | 'limits' | 'auth' | 'watch' | 'transport'
@@ -82,7 +85,7 @@ export class Nodes {
   }
 
   private constructor({ nodes = 3, names, replicationFactor = nodes, partitions = 1, ...options }: NodesOptions) {
-    const { settings = {} } = options;
+    const { settings = {}, distanceMs = () => 0 } = options;
     const scheduler = new Scheduler();
     const trace = new Trace(() => scheduler.now());
     const founders = (names ?? Array.from({ length: nodes }, (_, index) => `n${index + 1}`)) as NodeId[];
@@ -90,7 +93,12 @@ export class Nodes {
     const bootstrap = {
       partitions,
       replicationFactor,
-      nodes: founders.map((nodeId) => ({ nodeId, http: `http://${nodeId}:1`, peer: `${nodeId}:1` })),
+      nodes: founders.map((nodeId) => ({
+        nodeId,
+        http: `http://${nodeId}:1`,
+        peer: `${nodeId}:1`,
+        ...(options.labelsOf && { labels: options.labelsOf(nodeId) }),
+      })),
     };
     const config = {
       ...defaults,
@@ -115,7 +123,15 @@ export class Nodes {
     const initial = buildPartitionMap(bootstrap);
     const splits = options.splits === true ? new SplitChecker(initial, [watches]) : undefined;
     const map = splits?.map ?? initial;
-    this.network = new Network({ scheduler, trace, random, config: config.transport, quality, encoded: false });
+    this.network = new Network({
+      scheduler,
+      trace,
+      random,
+      config: config.transport,
+      quality,
+      distanceMs,
+      encoded: false,
+    });
     this.#listen();
     this.world = {
       seed,

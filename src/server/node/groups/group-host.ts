@@ -3,6 +3,7 @@ import type { Logger } from '../../../base/logger.ts';
 import type { ReplicaStatus } from '../../../cluster/admin/status-types.ts';
 import type { LiveMap } from '../../../cluster/map/live-map.ts';
 import { keepsLeadersTogether } from '../../../cluster/metadata/leader-host.ts';
+import { preferredNodes } from '../../../cluster/metadata/leader-zones.ts';
 import type { Config } from '../../../config/config.ts';
 import type { NodeReadings } from '../../metrics/ports.ts';
 import type { Clock } from '../../../base/clock.ts';
@@ -240,7 +241,7 @@ export class GroupHost {
 
   /** Transfers this node's leaderships before it stops. `nonce` identifies this start of the node. */
   handOver(nonce: string): Promise<void> {
-    const { nodeId, transport, clock, config } = this.#options;
+    const { nodeId, map, transport, clock, config } = this.#options;
     const { raft } = config;
     for (const replica of this.replicas.all()) replica.prepareShutdown();
     return handOver({
@@ -250,6 +251,7 @@ export class GroupHost {
       nonce,
       leading: () => this.replicas.all().filter((replica) => replica.leader()?.nodeId === nodeId),
       leaving: this.peers.leaving,
+      preferred: preferredNodes(map, config.placement.leaderZones),
       timeoutMs: raft.handOverTimeoutMs,
       attemptMs: raft.electionTicksMin * raft.tickMs,
     });

@@ -27,6 +27,8 @@ export interface HandOverOptions {
   readonly leading: () => readonly LeadingReplica[];
   /** Other nodes that are shutting down. */
   readonly leaving: ReadonlySet<NodeId>;
+  /** The nodes in `placement.leaderZones`. */
+  readonly preferred?: ReadonlySet<NodeId>;
   readonly timeoutMs: number;
   /** A transfer that takes longer is retried with another node. */
   readonly attemptMs: number;
@@ -63,7 +65,9 @@ function maybeMove(replica: LeadingReplica, attempts: Map<PartitionId, Attempt>,
   const last = attempts.get(replica.partition);
   if (last !== undefined && now - last.startedAt < attemptMs && !leaving.has(last.to)) return true;
   const failed = new Set(last === undefined ? [] : [...last.failed, last.to]);
-  const untried = replica.leadership.successor(new Set([...leaving, ...failed]));
+  // There may be time for only one more attempt, so it goes to the most advanced voter.
+  const preferred = last === undefined ? options.preferred : undefined;
+  const untried = replica.leadership.successor(new Set([...leaving, ...failed]), preferred);
   const successor = untried.type === 'found' ? untried : replica.leadership.successor(leaving);
   if (successor.type !== 'found') return successor.type === 'none_active';
   attempts.set(replica.partition, { to: successor.nodeId, startedAt: now, failed });

@@ -36,7 +36,14 @@ export function findImbalance({ map, config }: World, nodes: readonly SimNode[])
   // Until membership changes, the bootstrap placement stands; it does not count the metadata group.
   const replicas = records.length === 0 ? undefined : replicaImbalance(groups, weights, zones);
   const holdAll = groups.every(({ id, hosts }) => id === metadataPartition || hosts.length === weights.size);
-  return replicas ?? (config.placement.leaders === 'together' && holdAll ? leadersApart : leaderImbalance)(groups);
+  const isPreferred = (nodeId: string): boolean =>
+    config.placement.leaderZones.some((zone) => zone === zones.get(nodeId));
+  const choices = groups.map((group) => {
+    return group.hosts.some(isPreferred) ? { ...group, hosts: group.hosts.filter(isPreferred) } : group;
+  });
+  const misplaced = choices.find(({ leader, hosts }) => hosts.some(isPreferred) && !isPreferred(leader));
+  if (misplaced !== undefined) return `${misplaced.leader} leads partition ${misplaced.id} outside the leader zones`;
+  return replicas ?? (config.placement.leaders === 'together' && holdAll ? leadersApart : leaderImbalance)(choices);
 }
 
 /**
