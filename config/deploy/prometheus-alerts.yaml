@@ -61,6 +61,18 @@ groups:
           description: Their keys are unavailable. Bring back a majority of their nodes.
           runbook: docs/operations/recovery.md#a-partition-has-no-leader
 
+      # The best view counts, because a node that is cut off sees all others as down. A single zone causes no alert.
+      - alert: FlotillaZoneLossNotTolerated
+        expr: >-
+          max by (job, lost_zone) (flotilla_zone_loss_tolerated) == 0
+          and on (job) count by (job, instance) (flotilla_zone_loss_tolerated) > 1
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.job }} would not survive the loss of zone {{ $labels.lost_zone }}.'
+          description: Run "flotilla doctor", which names the cause.
+          runbook: docs/operations/monitoring.md#fault-tolerance
+
       - alert: FlotillaReplicaQuarantined
         expr: flotilla_replicas{state="in_doubt"} > 0
         for: 1m

@@ -53,6 +53,26 @@ const replication = object({
   pending: { ...count, description: 'Partitions, including partition 0, with more or fewer replicas than the target.' },
 });
 
+const zoneSurvival = object({
+  zone: text,
+  down: { ...flag, description: 'All of its nodes are down already.' },
+  mayFail: flag,
+  stops: {
+    ...object({ partitions: count, metadata: flag }),
+    description: 'The groups that have no quorum without it.',
+  },
+});
+
+const survival = object({
+  nodes: {
+    type: 'integer',
+    minimum: -1,
+    description: 'How many more nodes may fail, whichever they are. -1 if a quorum is already lost.',
+  },
+  zones: { ...list(zoneSurvival), description: 'The effect of losing each single zone. Empty without `zone` labels.' },
+  summary: { ...text, description: 'The same in words, which may change.' },
+});
+
 const revokeCertificate = object(
   {
     serial: {
@@ -84,7 +104,13 @@ const cluster = object(
     replication,
     epoch: count,
   },
-  { metadata: { ...partition, description: 'The metadata group, which is partition 0.' } },
+  {
+    metadata: { ...partition, description: 'The metadata group, which is partition 0.' },
+    survival: {
+      ...survival,
+      description: 'The failures that every partition and the metadata group would survive now.',
+    },
+  },
 );
 
 const share = { type: 'number', minimum: 0, maximum: 1 } as const;
@@ -106,6 +132,10 @@ const plan = object({
       splits: {
         ...list(object({ partition: count, child: count, bytes: count })),
         description: 'For a change of the partitions: each split, with the new partition and an estimate of its size.',
+      },
+      survival: {
+        ...survival,
+        description: 'The failures that the cluster will survive once the moves have finished.',
       },
     },
   ),

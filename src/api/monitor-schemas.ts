@@ -24,6 +24,11 @@ const nodeStats = object(
       description: 'The keys prefetched since the start, and the data device’s read-ahead. Absent if that is unknown.',
     },
     disk: { ...object({ freeBytes: count, totalBytes: count }), description: 'The data directory’s file system.' },
+    roundTripsMs: {
+      type: 'object',
+      additionalProperties: { type: 'number', minimum: 0 },
+      description: 'The shortest recent round trip to each connected peer, by node id.',
+    },
     descriptors: {
       ...object({ open: count, limit: count }),
       description: 'File descriptors, up to 5 seconds old. Absent if the system reports no limit.',

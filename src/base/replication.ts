@@ -7,3 +7,8 @@ export function isReplicationFactor(value: unknown): value is number {
 
 /** More partitions would make a node host thousands of groups. Marks and cursors are sized for this many. */
 export const partitionsMax = 4096;
+
+/** Names a Raft group in a message. The API lists the metadata group as partition 0. */
+export function nameGroup(partition: number): string {
+  return partition === 0 ? 'the metadata group' : `partition ${partition}`;
+}

@@ -11,6 +11,7 @@ export interface LayoutNode {
   readonly nodeId: string;
   readonly labels: Readonly<Record<string, string>>;
   readonly isDown?: boolean;
+  readonly isDraining?: boolean;
 }
 
 /** The node ids of one Raft group. */
@@ -41,6 +42,11 @@ export interface ZoneSurvival {
   readonly stops: Outage;
 }
 
+/** As the API returns it. */
+export interface SurvivalReport extends Survival {
+  readonly summary: string;
+}
+
 export function survivalOf(layout: Layout): Survival {
   const { nodes, partitions, metadata } = layout;
   const groups = metadata === undefined ? partitions : [...partitions, metadata];
@@ -52,6 +58,18 @@ export function survivalOf(layout: Layout): Survival {
     return { zone, down, mayFail: stops.partitions === 0 && !stops.metadata, stops };
   });
   return { nodes: Math.max(-1, Math.min(nodes.length, ...groups.map(spareVoters))), zones };
+}
+
+export function reportSurvival(layout: Layout): SurvivalReport {
+  const survival = survivalOf(layout);
+  const unknown = survival.zones.length === 0 ? 0 : nodesWithoutZone(layout).length;
+  const caveat = unknown === 0 ? '' : `; ${unknown} ${unknown === 1 ? 'node has' : 'nodes have'} no zone`;
+  return { ...survival, summary: describeSurvival(survival, layout.partitions.length) + caveat };
+}
+
+/** They count as outside every zone, although they may in fact fail with one. */
+export function nodesWithoutZone({ nodes }: Layout): string[] {
+  return nodes.filter(({ labels }) => labels['zone'] === undefined).map(({ nodeId }) => nodeId);
 }
 
 /** The number of healthy voters beyond a majority. Negative without a quorum. */

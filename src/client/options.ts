@@ -420,6 +420,25 @@ export interface ReplicationStatus {
   readonly pending: number;
 }
 
+/** The failures after which every partition and the metadata group still have a quorum. */
+export interface Survival {
+  /** How many more nodes may fail, whichever they are. -1 if a quorum is already lost. */
+  readonly nodes: number;
+  /** The effect of losing each single zone. Empty without `zone` labels. */
+  readonly zones: readonly ZoneSurvival[];
+  /** The same in words, which may change. */
+  readonly summary: string;
+}
+
+export interface ZoneSurvival {
+  readonly zone: string;
+  /** All of its nodes are down already. */
+  readonly down: boolean;
+  readonly mayFail: boolean;
+  /** The groups that have no quorum without the zone. */
+  readonly stops: { readonly partitions: number; readonly metadata: boolean };
+}
+
 /** One node's view of the cluster. */
 export interface StoreStatus {
   readonly clusterId: string;
@@ -430,6 +449,8 @@ export interface StoreStatus {
   readonly replication?: ReplicationStatus;
   /** The metadata group, which is partition 0. Absent if the responding node runs an older version. */
   readonly metadata?: PartitionStatus;
+  /** Absent if the responding node runs an older version. */
+  readonly survival?: Survival;
 }
 
 export interface BackupOptions extends CallOptions {

@@ -151,6 +151,7 @@ describe('status', () => {
     expect(code).toBe(0);
     const lines = stdout.trimEnd().split('\n');
     expect(lines[0]).toMatch(/^cluster \S+: 3 of 3 nodes up, 6 partitions$/);
+    expect(lines.pop()).toBe('fault tolerance: 1 node may fail');
     expect(lines.slice(2).map((line) => line.trim().split(/ +/).slice(0, 3))).toEqual(
       cluster.nodes.map(({ nodeId, url }) => [nodeId, 'up', url]),
     );

@@ -451,3 +451,23 @@ tests:
               summary: A transaction on n1 has been unresolved for 2m 0s.
               description: Its keys may be locked. It resolves once all its partitions are available.
               runbook: docs/operations/recovery.md#a-partition-has-no-leader
+
+  - name: zone a gains a majority, n2 is cut off, and another cluster has only one zone
+    interval: 1m
+    input_series:
+      - { series: 'flotilla_zone_loss_tolerated{job="flotilla",instance="n1",lost_zone="a"}', values: 1 1 0x20 }
+      - { series: 'flotilla_zone_loss_tolerated{job="flotilla",instance="n1",lost_zone="b"}', values: 1x22 }
+      - { series: 'flotilla_zone_loss_tolerated{job="flotilla",instance="n2",lost_zone="a"}', values: 0x22 }
+      - { series: 'flotilla_zone_loss_tolerated{job="flotilla",instance="n2",lost_zone="b"}', values: 0x22 }
+      - { series: 'flotilla_zone_loss_tolerated{job="flotilla-2",instance="n1",lost_zone="a"}', values: 0x22 }
+      - { series: 'flotilla_zone_loss_tolerated{job="flotilla-2",instance="n2",lost_zone="a"}', values: 0x22 }
+    alert_rule_test:
+      - { alertname: FlotillaZoneLossNotTolerated, eval_time: 16m, exp_alerts: [] }
+      - alertname: FlotillaZoneLossNotTolerated
+        eval_time: 17m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: flotilla, lost_zone: a }
+            exp_annotations:
+              summary: flotilla would not survive the loss of zone a.
+              description: Run "flotilla doctor", which names the cause.
+              runbook: docs/operations/monitoring.md#fault-tolerance

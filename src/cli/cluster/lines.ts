@@ -1,5 +1,7 @@
 /** Formats nodes, partitions, plans and replica moves for the terminal. */
+import { nameGroup } from '../../base/replication.ts';
 import type { ClusterEvent, NodeStatus, Operation, PartitionStatus, Plan, PlannedMove } from '../../client/connect.ts';
+import { escapeField } from '../terminal/escape.ts';
 import { table } from '../terminal/table.ts';
 import { lacksVoter } from './groups.ts';
 
@@ -47,7 +49,7 @@ function describeReplica({ nodeId, role, state, matchIndex, lag }: PartitionStat
   return notes.length === 0 ? nodeId : `${nodeId} (${notes.join(', ')})`;
 }
 
-export function planLines({ moves, replicas, bytes, fraction, ideal, risks }: Plan): string[] {
+export function planLines({ moves, replicas, bytes, fraction, ideal, risks, survival }: Plan): string[] {
   const shown = moves.slice(0, shownMovesMax).map(moveLine);
   const more = moves.length - shown.length;
   const sum = `${replicas === 1 ? '1 replica moves' : `${replicas} replicas move`}, ${shownBytes(bytes)}`;
@@ -57,7 +59,8 @@ export function planLines({ moves, replicas, bytes, fraction, ideal, risks }: Pl
     replicas === 0
       ? withoutCopies(moves.length)
       : `${sum}: ${percent(fraction)} of all replicas; the minimum is ${percent(ideal)}.`,
-    ...risks.map((risk) => `risk: ${risk}`),
+    ...(survival === undefined ? [] : [`Afterwards, ${escapeField(survival.summary)}.`]),
+    ...risks.map((risk) => `risk: ${escapeField(risk)}`),
   ];
 }
 
@@ -67,10 +70,11 @@ function withoutCopies(removals: number): string {
 }
 
 function moveLine({ partition, from, to, bytes }: PlannedMove): string {
+  const group = nameGroup(partition);
   const size = shownBytes(bytes);
-  if (from === null) return `partition ${partition}: add a replica on ${to ?? 'no node'}, ${size}`;
-  if (to === null) return `partition ${partition}: remove the replica on ${from}`;
-  return `partition ${partition}: ${from} -> ${to}, ${size}`;
+  if (from === null) return `${group}: add a replica on ${to ?? 'no node'}, ${size}`;
+  if (to === null) return `${group}: remove the replica on ${from}`;
+  return `${group}: ${from} -> ${to}, ${size}`;
 }
 
 export function operationLines(operations: readonly Operation[]): string[] {

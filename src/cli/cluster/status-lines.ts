@@ -1,32 +1,48 @@
 /** Formats the output of `flotilla status`. */
-import type { ReplicationStatus, StoreStatus } from '../../client/connect.ts';
+import { summarizeRoundTrips } from '../../base/round-trip-text.ts';
+import type { NodeStatus, ReplicationStatus, StoreStatus } from '../../client/connect.ts';
+import { escapeField } from '../terminal/escape.ts';
 import { table } from '../terminal/table.ts';
 import { metadataLines, replicaCount } from './lines.ts';
 
-export function statusLines(status: StoreStatus): string[] {
-  const { name, nodes, partitions, metadata, replication } = status;
+export interface MeasuredStatus extends StoreStatus {
+  readonly nodes: readonly (NodeStatus & { readonly roundTripsMs?: Readonly<Record<string, number>> | undefined })[];
+}
+
+export function statusLines(status: MeasuredStatus): string[] {
+  const { name, nodes, partitions, metadata, replication, survival } = status;
   const up = nodes.filter(({ state }) => state === 'up').length;
   // Removed nodes are listed but not counted.
   const members = nodes.filter(({ state }) => state !== 'removed').length;
   const leaderless = partitions.filter(({ leader }) => leader === null).map(({ id }) => id);
   const restoring = partitions.filter((partition) => partition.restoring === true);
-  const rows = nodes.map(({ nodeId, state, http, embedded, leads, replicas, holdsMetadata }) => [
+  return [
+    `cluster ${name}: ${up} of ${members} nodes up, ${partitions.length} ${partitions.length === 1 ? 'partition' : 'partitions'}`,
+    ...nodeTable(status).map((line) => `  ${line}`),
+    ...(leaderless.length === 0 ? [] : [`without a leader: partitions ${leaderless.join(', ')}`]),
+    ...missingNodes(partitions),
+    ...metadataLines(metadata),
+    ...(survival === undefined ? [] : [`fault tolerance: ${escapeField(survival.summary)}`]),
+    ...(replication === undefined || replication.pending === 0 ? [] : [replicationLine(replication)]),
+    ...singleCopyWarning(status),
+    ...(restoring.length === 0 ? [] : restoreLines(restoring)),
+  ];
+}
+
+function nodeTable({ nodes }: MeasuredStatus): string[] {
+  const hasZones = nodes.some(({ labels }) => labels['zone'] !== undefined);
+  const hasRoundTrips = nodes.some(({ roundTripsMs }) => roundTripsMs !== undefined);
+  const rows = nodes.map(({ nodeId, state, http, embedded, leads, replicas, holdsMetadata, labels, roundTripsMs }) => [
     nodeId,
     state,
     embedded === true ? 'embedded' : http,
     String(leads),
     replicaCount(replicas, holdsMetadata),
+    ...(hasZones ? [labels['zone'] ?? '-'] : []),
+    summarizeRoundTrips(roundTripsMs ?? {}, nodes).join(', '),
   ]);
-  return [
-    `cluster ${name}: ${up} of ${members} nodes up, ${partitions.length} ${partitions.length === 1 ? 'partition' : 'partitions'}`,
-    ...table([['node', 'state', 'API', 'leads', 'replicas'], ...rows]).map((line) => `  ${line}`),
-    ...(leaderless.length === 0 ? [] : [`without a leader: partitions ${leaderless.join(', ')}`]),
-    ...missingNodes(partitions),
-    ...metadataLines(metadata),
-    ...(replication === undefined || replication.pending === 0 ? [] : [replicationLine(replication)]),
-    ...singleCopyWarning(status),
-    ...(restoring.length === 0 ? [] : restoreLines(restoring)),
-  ];
+  const optional = [...(hasZones ? ['zone'] : []), ...(hasRoundTrips ? ['round trips'] : [])];
+  return table([['node', 'state', 'API', 'leads', 'replicas', ...optional], ...rows]);
 }
 
 /** Names the nodes that the partitions without a leader wait for. Returns no line if there are none. */

@@ -1,6 +1,8 @@
 /** The checks on the cluster as a whole. Except for versions, they work with every release and any token. */
+import { votersOf } from '../../base/status-layout.ts';
+import { spareVoters } from '../../base/survival.ts';
 import { FlotillaError, type NodeStatus } from '../../client/connect.ts';
-import { describeGroups, groupsOf, lacksVoter, spareVoters, votersOf } from '../cluster/groups.ts';
+import { describeGroups, groupsOf, lacksVoter } from '../cluster/groups.ts';
 import { missingNodes } from '../cluster/status-lines.ts';
 import { countOf } from '../terminal/report.ts';
 import { fail, orOk, skip, warn, type Check, type Finding } from './finding.ts';
@@ -63,10 +65,12 @@ function nodeProblem(node: NodeStatus, probe: Probe, isSeenByPeers: boolean): Fi
 export const redundancy: Check = ({ status }) => {
   const { nodes, partitions, metadata, replication } = status;
   const groups = groupsOf(status);
-  const copies = Math.min(...partitions.map((partition) => votersOf(partition).length));
-  const tolerated = Math.min(...groups.map(spareVoters));
-  const atRisk = partitions.some((partition) => spareVoters(partition) <= 0) ? 'service' : 'the metadata group';
-  const hasOneMetadataCopy = metadata !== undefined && votersOf(metadata).length === 1;
+  const copies = Math.min(...partitions.map((partition) => votersOf(partition).voters.length));
+  const tolerated = Math.min(...groups.map(votersOf).map(spareVoters));
+  const atRisk = partitions.some((partition) => spareVoters(votersOf(partition)) <= 0)
+    ? 'service'
+    : 'the metadata group';
+  const hasOneMetadataCopy = metadata !== undefined && votersOf(metadata).voters.length === 1;
   const leaderless = describeGroups(status, ({ leader }) => leader === null);
   const degraded = describeGroups(status, (group) => group.leader !== null && lacksVoter(group));
   const lagging = describeGroups(status, ({ replicas }) =>

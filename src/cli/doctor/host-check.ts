@@ -1,8 +1,9 @@
 /** Whether the cluster survives the loss of a whole machine. */
 import { countsByHost, hostsOf, spansEnoughHosts } from '../../base/hosts.ts';
+import { votersOf } from '../../base/status-layout.ts';
+import { spareVoters } from '../../base/survival.ts';
 import { isLoopback } from '../../client/http/addresses.ts';
-import type { ReplicaStatus } from '../../client/connect.ts';
-import { describeGroups, groupsOf, healthyVotersOf, spareVoters, votersOf } from '../cluster/groups.ts';
+import { describeGroups, groupsOf } from '../cluster/groups.ts';
 import { countOf } from '../terminal/report.ts';
 import { ok, warn, type Check } from './finding.ts';
 
@@ -13,10 +14,10 @@ export const hosts: Check = ({ status }) => {
   if (hostCount === 1 && (nodes.length === 1 || nodes.every(({ http }) => isLoopback(http)))) {
     return [ok('everything runs on one host, which must not fail')];
   }
-  const perHost = (replicas: readonly ReplicaStatus[]): number[] =>
-    countsByHost(replicas.map(({ nodeId }) => hostOf.get(nodeId) ?? nodeId));
+  const perHost = (nodeIds: readonly string[]): number[] =>
+    countsByHost(nodeIds.map((nodeId) => hostOf.get(nodeId) ?? nodeId));
   const exposed = describeGroups(status, (group) => {
-    const voters = votersOf(group);
+    const { voters } = votersOf(group);
     // The redundancy check reports groups that have too few replicas.
     return voters.length > 1 && 2 * (perHost(voters)[0] ?? 0) > voters.length;
   });
@@ -32,8 +33,9 @@ export const hosts: Check = ({ status }) => {
     ];
   }
   const tolerated = groupsOf(status).map((group) => {
-    let spare = spareVoters(group);
-    return perHost(healthyVotersOf(group)).filter((count) => (spare -= count) >= 0).length;
+    const voters = votersOf(group);
+    let spare = spareVoters(voters);
+    return perHost(voters.healthy).filter((count) => (spare -= count) >= 0).length;
   });
   return [ok(`${Math.min(hostCount - 1, ...tolerated)} of ${countOf(hostCount, 'host')} may fail`)];
 };

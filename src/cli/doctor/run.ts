@@ -15,6 +15,7 @@ import { queues } from './queue-check.ts';
 import { readAhead } from './read-ahead-check.ts';
 import { tokens } from './token-check.ts';
 import { observeDirectories, withTrust } from './trust-checks.ts';
+import { zones } from './zone-check.ts';
 
 export interface DoctorFlags extends ClientFlags {
   readonly strict?: boolean;
@@ -26,6 +27,7 @@ const checks = {
   reachability,
   redundancy,
   hosts,
+  zones,
   leaders,
   partitions,
   versions,

@@ -255,7 +255,7 @@ export async function clusterStatus(caller: Caller, limits: CallLimits): Promise
   const [cluster, partitions] = await Promise.all([read('/v1/cluster'), read('/v1/cluster/partitions')]);
   const { clusterId, name, nodes } = cluster as ClusterBody;
   // Older nodes omit these fields.
-  const { replication, metadata } = cluster as Partial<ClusterBody>;
+  const { replication, metadata, survival } = cluster as Partial<ClusterBody>;
   return {
     clusterId,
     name,
@@ -263,6 +263,7 @@ export async function clusterStatus(caller: Caller, limits: CallLimits): Promise
     partitions: partitions as PartitionsBody,
     ...(replication && { replication }),
     ...(metadata && { metadata }),
+    ...(survival && { survival }),
   };
 }
 

@@ -1,5 +1,5 @@
 /** Option and result types of `store.cluster`. */
-import type { CallOptions } from '../options.ts';
+import type { CallOptions, Survival } from '../options.ts';
 
 export interface ChangeOptions extends CallOptions {
   /** Returns the plan without changing anything. Default false. */
@@ -39,6 +39,8 @@ export interface Plan {
   readonly risks: readonly string[];
   /** Only for a change of the partitions. For `cancelSplits`, the splits that are cancelled. */
   readonly splits?: readonly PlannedSplit[];
+  /** Once the moves have finished. Only for a change that places replicas, and older versions omit it. */
+  readonly survival?: Survival;
 }
 
 export interface PlannedSplit {
@@ -178,6 +180,8 @@ export interface NodeStats {
   /** The keys prefetched since the start, and the data device's read-ahead. Absent if that is unknown. */
   readonly diskReads?: { readonly prefetches: number; readonly readAheadBytes: number };
   readonly disk?: { readonly freeBytes: number; readonly totalBytes: number };
+  /** The shortest recent round trip to each connected peer, by node id. */
+  readonly roundTripsMs?: Readonly<Record<string, number>>;
   readonly descriptors?: { readonly open: number; readonly limit: number };
   /** When the node's certificate or one of its issuers expires, whichever is first. Absent without TLS. */
   readonly certificate?: { readonly expiresAt: Date };

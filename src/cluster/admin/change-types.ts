@@ -1,5 +1,6 @@
 /** Changes of the cluster's membership, and the replica moves that they cause. */
 import type { ResponseBody } from '../../api/schemas.ts';
+import type { SurvivalReport } from '../../base/survival.ts';
 import type { AbandonCause } from '../../core/kv/range-record.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { NodeDescriptor } from '../map/descriptors.ts';
@@ -85,6 +86,8 @@ export interface PlanSummary {
   readonly ideal: number;
   /** Warnings for the operator about reduced safety during or after the change. */
   readonly risks: readonly string[];
+  /** Once the moves have finished. Only for a change that places replicas. */
+  readonly survival?: SurvivalReport;
 }
 
 export type ClusterChangeOutcome =

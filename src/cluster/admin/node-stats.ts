@@ -2,7 +2,7 @@
 import type { OutgoingBody } from '../../api/schemas.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
 import type { Rpc } from '../../network/rpc/rpc.ts';
-import { fieldsOf, isCount } from '../../base/shapes.ts';
+import { fieldsOf, isCount, isFields } from '../../base/shapes.ts';
 
 /** The fields that `GET /v1/cluster/stats` returns unchanged take their types from its schema. */
 type Reported = OutgoingBody<'clusterStats'>['nodes'][number];
@@ -17,7 +17,7 @@ export interface NodeMeasurements
   extends
     Counters,
     Present<'version' | 'uptimeMs' | 'timeMs' | 'memoryBytes'>,
-    Pick<Reported, 'leaders' | 'disk' | 'diskReads' | 'descriptors' | 'storage' | 'transactions'> {
+    Pick<Reported, 'leaders' | 'disk' | 'diskReads' | 'descriptors' | 'storage' | 'transactions' | 'roundTripsMs'> {
   readonly certificateExpiresAtMs?: number | undefined;
   readonly tls?: TlsStats | undefined;
   readonly auth?: AuthStats | undefined;
@@ -63,12 +63,18 @@ function decodeMeasurements(payload: unknown): NodeMeasurements | undefined {
     descriptors: decodeCounts(fields['descriptors'], 'open', 'limit'),
     storage: decodeCounts(fields['storage'], 'cachedKeysMax', 'tables', 'openTablesMax'),
     transactions: decodeCounts(fields['transactions'], 'conflicts', 'unresolved', 'oldestMs'),
+    roundTripsMs: decodeRoundTrips(fields['roundTripsMs']),
     certificateExpiresAtMs: isWallMs(certificateExpiresAtMs) ? certificateExpiresAtMs : undefined,
     tls: decodeTls(fields['tls']),
     auth: decodeAuth(fields['auth']),
     requests: { ...requests, seconds: requestSeconds },
     fsync: { seconds: fsyncSeconds },
   };
+}
+
+function decodeRoundTrips(payload: unknown): Record<string, number> | undefined {
+  const isMs = (ms: unknown): boolean => typeof ms === 'number' && ms >= 0 && ms < Infinity;
+  return isFields(payload) && Object.values(payload).every(isMs) ? (payload as Record<string, number>) : undefined;
 }
 
 function decodeTls(payload: unknown): TlsStats | undefined {

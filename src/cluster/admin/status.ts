@@ -4,6 +4,8 @@ import type { Transport } from '../../core/ports/transport.ts';
 import { keyHash } from '../../base/key-hash.ts';
 import { memberNodes, type MapNode, type PartitionMap } from '../map/partition-map.ts';
 import { decodeAll, isCount, isFields, isListOf } from '../../base/shapes.ts';
+import { layoutOf } from '../../base/status-layout.ts';
+import { reportSurvival } from '../../base/survival.ts';
 import { isNodeId, isPartitionId } from '../../network/rpc/shapes.ts';
 import type {
   ClusterStatus,
@@ -196,6 +198,7 @@ export function clusterStatus(
     replication: replicationStatus(map),
     nodes,
     metadata,
+    survival: reportSurvival(layoutOf({ nodes, partitions, metadata })),
   };
 }
 

@@ -8,6 +8,7 @@
  * a replica with an id issued until then, even if a deposed leader still addresses one. Its new incarnations exceed all
  * those of its previous membership, so peers cannot mistake the wiped node for a stale copy, or the reverse.
  */
+import { nameGroup } from '../../base/replication.ts';
 import type { Logger } from '../../base/logger.ts';
 import { removalNotice } from '../../base/removal-notice.ts';
 import { isSameAddress } from '../../base/url-scheme.ts';
@@ -109,7 +110,7 @@ export class Admission {
       if (only === undefined) return { state, revision, levelRevision: records.level?.revision ?? 0 };
       const advice = 'start it with its data directory, or run "flotilla recover" on the other nodes';
       return {
-        refused: `${nodeId} has no data, but held the only copy of partition ${only}: ${advice}`,
+        refused: `${nodeId} has no data, but held the only copy of ${nameGroup(only)}: ${advice}`,
         mayPass: true,
       };
     } finally {

@@ -29,6 +29,7 @@ import {
 import { metadataPartition } from '../map/records.ts';
 import type { RpcRegistry } from '../../network/rpc/server.ts';
 import { decodePartitioning, decodePartitioningChange, decodePlannedSplits } from './split-messages.ts';
+import { decodeSurvival } from './plan-survival.ts';
 
 interface ChangeRequest extends Fields {
   readonly change: ClusterChange;
@@ -161,6 +162,7 @@ function decodePlan({
   ideal,
   risks,
   splits: planned,
+  survival: reported,
 }: Fields): PlanSummary | undefined {
   if (!Array.isArray(moves) || !Array.isArray(risks) || !risks.every((risk) => typeof risk === 'string'))
     return undefined;
@@ -168,8 +170,18 @@ function decodePlan({
     return undefined;
   const decoded = moves.map(decodeMove);
   const splits = decodePlannedSplits(planned);
+  const survival = decodeSurvival(reported);
   return decoded.every((move) => move !== undefined)
-    ? { moves: decoded, replicas, bytes, fraction, ideal, risks, ...(splits && { splits }) }
+    ? {
+        moves: decoded,
+        replicas,
+        bytes,
+        fraction,
+        ideal,
+        risks,
+        ...(splits && { splits }),
+        ...(survival && { survival }),
+      }
     : undefined;
 }
 

@@ -20,6 +20,7 @@ import type {
   ClusterChangeOutcome,
   NodeAddition,
   Operations,
+  PlanSummary,
 } from '../admin/change-types.ts';
 import type { LocalReplicas } from '../routing/local-replicas.ts';
 import { Admission, type AdmissionPorts } from './admission.ts';
@@ -38,7 +39,9 @@ import {
   singleCopyRisks,
   summaryOf,
   type Cluster,
+  type PlanOptions,
 } from './placements.ts';
+import { withSurvival } from './plan-survival.ts';
 import { Plans } from './plans.ts';
 import { notWritten, withoutMoves } from './outcomes.ts';
 import type { Revocations } from './revocations.ts';
@@ -236,7 +239,7 @@ export class Controller {
       return { type: 'refused', detail, ...(mayPass && { mayPass }) };
     }
     const joining = { ...node, standing: 'up' as const };
-    const moves = summaryOf(this.#cluster(), planFor(this.#cluster(), { balance: true, joining }));
+    const moves = this.#plan({ balance: true, joining });
     const plan = {
       ...moves,
       risks: [
@@ -259,7 +262,7 @@ export class Controller {
     }
     const refused = node.standing === 'joining' ? undefined : refusalToRemove(this.#cluster(), nodeId);
     if (refused !== undefined) return { type: 'refused', detail: refused };
-    const plan = summaryOf(this.#cluster(), planFor(this.#cluster(), { balance: false, leaving: nodeId }));
+    const plan = this.#plan({ balance: false, leaving: nodeId });
     if (dryRun || node.standing === 'draining') return { type: 'accepted', plan };
     const { http, peer, labels, weight } = node;
     const standing = node.standing === 'joining' ? 'removed' : 'draining';
@@ -302,7 +305,7 @@ export class Controller {
     const cluster = this.#cluster();
     const refused = refusalToSetFactor(cluster, factor);
     if (refused !== undefined) return { type: 'refused', detail: refused };
-    const moves = planForFactor(cluster, factor);
+    const moves = withSurvival({ ...cluster, replicationFactor: factor }, planForFactor(cluster, factor));
     const splitRisks = this.#partitioning.risksOf({ ...cluster, replicationFactor: factor });
     const plan = { ...moves, risks: [...moves.risks, ...splitRisks] };
     if (dryRun) return { type: 'accepted', plan };
@@ -319,9 +322,14 @@ export class Controller {
 
   async #rebalance({ dryRun, deadlineAt }: ChangeOptions): Promise<ClusterChangeOutcome> {
     const { state } = this.#ports;
-    const plan = summaryOf(this.#cluster(), planFor(this.#cluster(), { balance: true }));
+    const plan = this.#plan({ balance: true });
     if (dryRun || state.balance !== undefined) return { type: 'accepted', plan };
     return (await this.#startRebalance(deadlineAt)) === 'written' ? { type: 'accepted', plan } : notWritten;
+  }
+
+  #plan(options: PlanOptions): PlanSummary {
+    const cluster = this.#cluster();
+    return withSurvival(cluster, summaryOf(cluster, planFor(cluster, options)), options);
   }
 
   #startRebalance(deadlineAt: number): Promise<Written> {

@@ -2,6 +2,7 @@
  * Starts the splits that bring the cluster to the number of partitions that it should have: the count that an operator
  * has set, and with `auto` what its nodes and the size of its data call for. Partitions are never merged.
  */
+import { nameGroup } from '../../base/replication.ts';
 import { featureLevels } from '../../base/feature-levels.ts';
 import type { Config } from '../../config/config.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
@@ -259,7 +260,7 @@ export class Partitioning {
     const own = this.#ports.splits.obstacle(partition, cluster);
     if (own !== undefined) return own;
     if (requiredMove !== undefined)
-      return `a replica of partition ${requiredMove.partition} must be moved or rebuilt first`;
+      return `a replica of ${nameGroup(requiredMove.partition)} must be moved or rebuilt first`;
     // Its repair can be planned only once the wiped node has rejoined.
     const isAdmitting = cluster.map.nodes.some(({ standing }) => standing === 'joining');
     const lacksReplica = partition.replicas.length < cluster.replicationFactor;

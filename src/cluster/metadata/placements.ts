@@ -1,5 +1,6 @@
 /** Derives the moves that are still needed from the map, the moves in flight and node reachability. Pure. */
 import { hostsOf, minority, replicasThatFit, spansEnoughHosts } from '../../base/hosts.ts';
+import { nameGroup } from '../../base/replication.ts';
 import type { Configuration } from '../../core/raft/types.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import { allGroups, type MapNode, type PartitionMap } from '../map/partition-map.ts';
@@ -268,7 +269,7 @@ function missingMajority(cluster: Cluster): string | undefined {
     const holders = placementOf(cluster, id);
     const up = holders.filter((holder) => cluster.isUp(holder));
     if (up.length >= majority(holders.length)) continue;
-    return `partition ${id} has no majority now (${up.length} of ${holders.length} nodes are up): bring its nodes back first`;
+    return `${nameGroup(id)} has no majority now (${up.length} of ${holders.length} nodes are up): bring its nodes back first`;
   }
   return undefined;
 }

@@ -1,4 +1,5 @@
 /** Sums up the cluster's state in one line. */
+import { layoutOf } from '../../base/status-layout.ts';
 import type { Member, NodeStats, Partition, Replica } from '../api/types.ts';
 import { formatBytes, formatCount, formatDuration, formatNames, plural } from '../format.ts';
 import { describeTolerance } from './tolerance.ts';
@@ -77,7 +78,9 @@ export function healthOf(input: HealthInput): Health {
     return { tone: 'bad', label: 'Unavailable', reason, advice: outageAdvice(downNodes(nodes)) };
   }
   if (problems.length > 0) {
-    const advice = hasFailure(input) ? `${describeTolerance(input)} ${failureAdvice(downNodes(nodes))}` : undefined;
+    const advice = hasFailure(input)
+      ? `${describeTolerance(layoutOf(input))} ${failureAdvice(downNodes(nodes))}`
+      : undefined;
     return { tone: 'warn', label: 'Degraded', reason: [...problems, members].join('; '), advice };
   }
   return { tone: 'good', label: 'Healthy', reason: `${members}; every partition has a leader` };

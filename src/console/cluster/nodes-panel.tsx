@@ -1,4 +1,5 @@
 import type { ComponentChildren } from 'preact';
+import { summarizeRoundTrips } from '../../base/round-trip-text.ts';
 import type { Member, NodeStats } from '../api/types.ts';
 import { formatBytes, formatCount, formatDuration, plural } from '../format.ts';
 import { useAccess } from '../session/access.ts';
@@ -6,6 +7,7 @@ import { Panel, Status, Table, type Tone } from '../ui/parts.tsx';
 import { useCluster } from './cluster-state.ts';
 import { diskFreeBytesLow } from './health.ts';
 import { NodeLink } from './node-link.tsx';
+import { RoundTrips, SurvivalLine } from './zone-parts.tsx';
 
 const tones: Record<Member['state'], Tone> = {
   up: 'good',
@@ -22,6 +24,7 @@ interface NodesPanelProps {
 export function NodesPanel({ rowAction }: NodesPanelProps) {
   const { cluster, stats } = useCluster();
   const { isMonitor } = useAccess();
+  const hasRoundTrips = stats.some(({ roundTripsMs = {} }) => Object.keys(roundTripsMs).length > 0);
   const resources = [
     ['Disk', 'wide'],
     ['Memory', 'number wide'],
@@ -34,9 +37,17 @@ export function NodesPanel({ rowAction }: NodesPanelProps) {
   ] as const;
   return (
     <Panel title="Nodes" class="nodes">
+      <SurvivalLine />
       <Table
         label="Nodes"
-        columns={['Node', 'State', ...counts, ...(isMonitor ? resources : []), !!rowAction && 'Actions']}
+        columns={[
+          'Node',
+          'State',
+          ...counts,
+          hasRoundTrips && ['Round trips', 'wide'],
+          ...(isMonitor ? resources : []),
+          !!rowAction && 'Actions',
+        ]}
       >
         {cluster?.nodes.map((node) => {
           const own = stats.find(({ id }) => id === node.nodeId);
@@ -59,6 +70,13 @@ export function NodesPanel({ rowAction }: NodesPanelProps) {
                 {formatCount(node.replicas)}
                 {node.holdsMetadata === true && <small class="nowrap"> + metadata</small>}
               </td>
+              {hasRoundTrips && (
+                <td class="wide">
+                  <small>
+                    <RoundTrips items={summarizeRoundTrips(own?.roundTripsMs ?? {}, cluster.nodes)} />
+                  </small>
+                </td>
+              )}
               {isMonitor && <ResourceCells stats={own} />}
               {rowAction && <td class="actions">{rowAction(node)}</td>}
             </tr>

@@ -52,6 +52,7 @@ export function PlanDialog({ change, onStarted, onClose }: PlanDialogProps) {
       </p>
       <ErrorNote error={dryRun.error} />
       <p role="status">{dryRun.error === undefined && (plan === undefined ? 'Planning…' : summary(plan))}</p>
+      {plan?.survival && <p>Afterwards, {plan.survival.summary}.</p>}
       {plan?.risks.map((risk) => (
         <Note key={risk} tone="warn">
           {risk}

@@ -5,6 +5,7 @@ import { backupGauges } from './backup-gauges.ts';
 import type { NodeReadings } from './ports.ts';
 import { restoreMetrics } from './restore-metrics.ts';
 import { transactionGauges } from './transaction-gauges.ts';
+import { zoneGauges } from './zone-gauges.ts';
 
 export class NodeGauges {
   readonly #updaters: readonly ((readings: NodeReadings) => void)[];
@@ -131,6 +132,7 @@ export class NodeGauges {
         'bytes: sent to other nodes, before encryption.',
         ({ sentToPeers }) => sentToPeers.bytes,
       ),
+      zoneGauges(registry),
     ];
   }
 

@@ -2,6 +2,7 @@
  * The types through which other modules report to `/metrics` without depending on Prometheus. Every label value comes
  * from a fixed set or from the cluster's membership.
  */
+import type { Survival } from '../../base/survival.ts';
 import type { PartitionCounts } from '../../cluster/admin/history-buffer.ts';
 import type { ReplicaStatus } from '../../cluster/admin/status-types.ts';
 import type { SnapshotReadings } from '../../core/ports/meters.ts';
@@ -125,6 +126,9 @@ export interface NodeReadings {
   readonly quotaRefusals: Readonly<Record<string, number>>;
   readonly featureLevels: { readonly active: number; readonly supported: number };
   readonly replication: { readonly target: number; readonly achieved: number };
+  readonly survival: Survival;
+  /** By the id of each connected peer. */
+  readonly roundTripsMs: Readonly<Record<string, number>>;
   readonly restoredKeys: number;
   readonly revokedCertificates: number;
   readonly auth: AuthReadings;

@@ -222,7 +222,7 @@ describe('removing a node', () => {
   test('is refused while a partition or the metadata group has no majority', () => {
     const detail = 'has no majority now (1 of 3 nodes are up): bring its nodes back first';
     expect(refusal(cluster({ 2: ['n1', 'n2', 'n4'] }, { down: ['n2', 'n4'] }))).toBe(`partition 2 ${detail}`);
-    expect(refusal(cluster({ 0: ['n1', 'n2', 'n4'] }, { down: ['n2', 'n4'] }))).toBe(`partition 0 ${detail}`);
+    expect(refusal(cluster({ 0: ['n1', 'n2', 'n4'] }, { down: ['n2', 'n4'] }))).toBe(`the metadata group ${detail}`);
     const four = cluster({ 2: ['n1', 'n2', 'n4', 'n5'] }, { down: ['n4', 'n5'] });
     expect(refusal(four)).toBe('partition 2 has no majority now (2 of 4 nodes are up): bring its nodes back first');
   });

@@ -145,6 +145,16 @@ describe.skipIf(browserMissing() !== undefined)('the console', () => {
     await tab.panel('Replica moves').waitFor({ state: 'detached' });
   });
 
+  it('names the zones that must not fail, as text', async () => {
+    const status = await front.node.clusterStatus();
+    const nodes = status.nodes.map((node) => ({ ...node, labels: { zone: `<b>${node.nodeId}` } }));
+    front.node.clusterStatus = () => Promise.resolve({ ...status, nodes });
+    await open('');
+    await sees('losing zone "<b>n1" or "<b>n2" would stop 1 of 1 partition');
+    await sees('Add a node in another zone.');
+    await tab.expectAccessible();
+  });
+
   it('does not blame a proxy when the node’s error is cut off', async () => {
     await tab.page.addInitScript(`{
       const real = fetch;

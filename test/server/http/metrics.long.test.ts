@@ -257,6 +257,11 @@ function nodeWith(partitions: readonly number[]): NodeReadings {
       auditSuppressed: { forbidden: 0 },
     },
     replication: { target: 3, achieved: 1 },
+    survival: {
+      nodes: 1,
+      zones: [{ zone: 'a', down: false, mayFail: false, stops: { partitions: 1, metadata: true } }],
+    },
+    roundTripsMs: { n2: 80 },
     backups: { succeededAt: 0, storedAt: 0, isContinuousRequested: false, open: 0 },
     featureLevels: { active: 1, supported: 2 },
     sentToPeers: { messages: 5, writes: 2, bytes: 300 },

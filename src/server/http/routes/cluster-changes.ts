@@ -115,11 +115,11 @@ async function changeNode(request: PlannedRequest, type: 'remove_node' | 'readmi
   return change(request, { type, nodeId: nodeId as NodeId });
 }
 
-function planInJson({ moves, replicas, bytes, fraction, ideal, risks, splits }: PlanSummary) {
+function planInJson({ moves, replicas, bytes, fraction, ideal, risks, splits, survival }: PlanSummary) {
   const movesInJson = moves.map((move) => {
     return { partition: move.partition, from: move.from ?? null, to: move.to ?? null, bytes: move.bytes };
   });
-  return { moves: movesInJson, replicas, bytes, fraction, ideal, risks, splits };
+  return { moves: movesInJson, replicas, bytes, fraction, ideal, risks, splits, survival };
 }
 
 function changeFailure(outcome: Exclude<ClusterChangeOutcome, { type: 'accepted' }>, dryRun: boolean): Failure {

@@ -1,4 +1,5 @@
 /** Collects a node's current readings for its metrics. */
+import { localSurvival, peerRoundTrips } from '../../../cluster/admin/local-view.ts';
 import { replicationStatus } from '../../../cluster/admin/status.ts';
 import type { NodeReadings } from '../../metrics/ports.ts';
 import type { WiredServices } from './services.ts';
@@ -39,6 +40,8 @@ export function nodeReadings(subsystems: Subsystems, { services, admin, reaper }
     },
     featureLevels: levels.report(),
     replication: replicationStatus(map),
+    survival: localSurvival(subsystems),
+    roundTripsMs: peerRoundTrips(subsystems),
     restoredKeys: services.restores.importedKeys,
     revokedCertificates: map.revoked.length,
     auth: {

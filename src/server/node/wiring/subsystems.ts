@@ -4,6 +4,7 @@ import { Announcements } from '../../../cluster/addresses/announcements.ts';
 import type { EventLog } from '../../../cluster/admin/event-log.ts';
 import { HistoryBuffer } from '../../../cluster/admin/history-buffer.ts';
 import { LeaderTransfers } from '../../../cluster/admin/leader-transfer.ts';
+import { peerRoundTrips } from '../../../cluster/admin/local-view.ts';
 import { ClusterMonitor } from '../../../cluster/admin/monitor.ts';
 import type { NodeMeasurements } from '../../../cluster/admin/node-stats.ts';
 import { collectStatus, type StatusReports } from '../../../cluster/admin/status.ts';
@@ -148,9 +149,12 @@ export function buildControl(base: Routing) {
     collectStatus({ nodeId, map, transport: ports.transport, statusTimeoutMs, local: () => host.statuses() });
   const figures = (): NodeMeasurements | undefined => {
     const measured = parts.figures?.();
+    const roundTripsMs = peerRoundTrips(base);
     const transactions = { conflicts: host.lockWaits, ...host.replicas.unresolvedTransactions() };
     const { leaders } = config.placement;
-    return measured && { ...measured, leaders, disk: disks.space, transactions, auth: metadata.auth.figures() };
+    return (
+      measured && { ...measured, leaders, disk: disks.space, transactions, roundTripsMs, auth: metadata.auth.figures() }
+    );
   };
   const { activity } = parts;
   const samples =
