@@ -27,6 +27,7 @@ import type { PartitionId } from '../../core/ports/ids.ts';
 import type { DiskSpace, KnownTokensStore, QuarantineStore, Storage } from '../../core/ports/storage.ts';
 import type { Exclusions, Hello, Transport, TransportHandlers } from '../../core/ports/transport.ts';
 import { RpcServer } from '../../network/rpc/server.ts';
+import { registerTable } from '../../network/rpc/tables.ts';
 import type { SentTotals } from '../../network/transport/connection.ts';
 import type { PeerStatistics } from '../../network/transport/tcp-transport.ts';
 import type { NodeReadings } from '../metrics/ports.ts';
@@ -238,7 +239,7 @@ function serveSubsystems(subsystems: Subsystems): RpcServer {
   }
   monitor.register(server);
   announcements?.register(server);
-  server.register(statusRpc, () => host.statuses());
+  registerTable(server, statusRpc, () => host.statuses());
   registerLeaving(server, parts.identity, (peer) => host.peers.markLeaving(peer));
   return server;
 }

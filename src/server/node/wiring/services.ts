@@ -1,4 +1,5 @@
 /** Builds the services that the HTTP server calls, on top of a node's subsystems. */
+import { shareReports } from '../../../cluster/admin/shared-reports.ts';
 import { limitAdvice } from '../../../base/feature-levels.ts';
 import type { RpcServer } from '../../../network/rpc/server.ts';
 import { createAdmin, type Admin } from '../../service/admin.ts';
@@ -75,6 +76,7 @@ export function buildServices(
   });
   const admin = createAdmin({
     ...subsystems,
+    reports: shareReports({ ...subsystems, clock }),
     deployment,
     identity,
     clock,

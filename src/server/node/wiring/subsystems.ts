@@ -18,6 +18,7 @@ import { LeaderHints } from '../../../cluster/routing/hints.ts';
 import { Router } from '../../../cluster/routing/router.ts';
 import { SharedReads } from '../../../cluster/routing/shared-reads.ts';
 import type { NodeId } from '../../../core/ports/ids.ts';
+import { requestingTables } from '../../../network/rpc/tables.ts';
 import { AuditLog } from '../../service/auth/audit-log.ts';
 import { BackupCoordinator } from '../../service/backup/coordinator.ts';
 import { CutSource } from '../../service/backup/source.ts';
@@ -145,8 +146,9 @@ export function buildControl(base: Routing) {
   const { disks, records, host, ports, router, transfers } = base;
   const { config, logger, clock, identity, supportedLevel, onFailure } = parts;
   const { statusTimeoutMs } = config.limits;
+  const tables = requestingTables(ports.transport);
   const reports = (): Promise<StatusReports> =>
-    collectStatus({ nodeId, map, transport: ports.transport, statusTimeoutMs, local: () => host.statuses() });
+    collectStatus({ nodeId, map, transport: tables, statusTimeoutMs, local: () => host.statuses() });
   const figures = (): NodeMeasurements | undefined => {
     const measured = parts.figures?.();
     const roundTripsMs = peerRoundTrips(base);

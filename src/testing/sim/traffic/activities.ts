@@ -40,7 +40,7 @@ export const activities = {
       const { key, leader } = routeOf(turn);
       return callKey('value', (caller) => leader.kv.get(key, linearizable, context, caller));
     });
-    const lease = await node.kv.leases.grant({ ttlMs: leaseTtlMs }, context);
+    const lease = await node.kv.leases.grant({ ttlMs: leaseTtlMs, near: keys[0] }, context);
     if (isRefusal(lease)) throw failure(lease);
     world.every(leaseTtlMs / 3, async () => {
       const refused = [await node.kv.leases.keepAlive([lease.id], context)].flat().find(isRefusal);
