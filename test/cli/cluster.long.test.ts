@@ -195,10 +195,10 @@ describe('the lists', () => {
 
 it('a removed node is listed, but not counted as a member', async () => {
   const gone = { ...nodes[1], nodeId: 'n3', state: 'removed', replicas: 0 };
-  const status: Script = ({ url }) =>
-    ['/v1/cluster/operations', '/v1/cluster/stats'].includes(url.pathname)
-      ? ok({ operations: [], nodes: [] })
-      : ok(url.pathname === '/v1/cluster' ? { clusterId: 'c', name: 'x', nodes: [...nodes, gone] } : partitions);
+  const status: Script = ({ url }) => {
+    if (url.pathname === '/v1/cluster') return ok({ clusterId: 'c', name: 'x', nodes: [...nodes, gone] });
+    return url.pathname === '/v1/cluster/partitions' ? ok(partitions) : refusal('route_not_found');
+  };
   const { stdout } = await flotilla(['status'], status);
   expect(stdout.split('\n')[0]).toBe('cluster x: 1 of 2 nodes up, 2 partitions');
   expect(stdout).toMatch(/^ {2}n3 +removed /m);

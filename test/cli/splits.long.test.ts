@@ -24,6 +24,7 @@ function reporting(...states: object[]): Script {
     if (method !== 'GET') return ok({ plan });
     if (pathname === '/v1/cluster') return ok({ name: 'shop', nodes: [] });
     if (pathname === '/v1/cluster/partitions') return ok([{ id: 1, leader: 'n1', keys: 0 }]);
+    if (pathname !== '/v1/cluster/operations') return refusal('route_not_found');
     const state = states.shift();
     if (state === leaderless) return leaderless;
     return state === undefined ? refusal('forbidden') : ok({ operations: [], partitioning: { ...idle, ...state } });

@@ -41,9 +41,10 @@ it.each<[string, Parameters<typeof statusOf>, RegExp]>([
 
 describe('status through a node that does not report what it survives', () => {
   async function status(groups: string[], { isMonitor = true, json = false } = {}) {
-    const cluster = statusOf(groups);
+    const { metadata, ...cluster } = statusOf(groups);
     const bodies: Record<string, object> = {
       '/v1/cluster': cluster,
+      '/v1/cluster/partitions/0': metadata,
       '/v1/cluster/partitions': cluster.partitions.map((one) => (isMonitor ? { ...one, keys: 0 } : one)),
       '/v1/cluster/stats': {
         nodes: [{ id: 'a1', reachable: true, roundTripsMs: { a2: 0.31, b1: 12, b2: 2, c1: 80.4 } }],

@@ -1,7 +1,8 @@
 /** Runs `flotilla status`. */
 import { layoutOf } from '../../base/status-layout.ts';
 import { reportSurvival } from '../../base/survival.ts';
-import { FlotillaError, type StoreStatus } from '../../client/connect.ts';
+import { ClusterCalls } from '../../client/admin/cluster.ts';
+import { FlotillaError, type Store, type StoreStatus, type Survival } from '../../client/connect.ts';
 import { printLines, withStore, type ClientFlags } from '../session/session.ts';
 import { growthSummary } from './split-lines.ts';
 import { statusLines } from './status-lines.ts';
@@ -11,10 +12,11 @@ const partitioningTimeoutMs = 1000;
 
 export async function runStatus(flags: ClientFlags): Promise<void> {
   await withStore(flags, async (store) => {
-    const status = withSurvival(await store.status());
+    const status = await store.status();
     // Without any key count, no partition has a leader, or the token lacks `monitor` and a refusal would be audited.
     const mayMonitor = status.partitions.some(({ keys }) => keys !== undefined);
-    const [stats, partitioning] = await Promise.all([
+    const [survival, stats, partitioning] = await Promise.all([
+      status.survival ?? (mayMonitor ? computeSurvival(store, status) : undefined),
       mayMonitor && status.nodes.length > 1 ? ifKnown(store.cluster.stats()) : undefined,
       mayMonitor && flags.json !== true
         ? ifKnown(store.cluster.partitioning({ timeoutMs: partitioningTimeoutMs }))
@@ -23,15 +25,15 @@ export async function runStatus(flags: ClientFlags): Promise<void> {
     const nodes = status.nodes.map((node) => {
       return { ...node, roundTripsMs: stats?.find(({ id }) => id === node.nodeId)?.roundTripsMs };
     });
-    const measured = { ...status, nodes };
+    const measured = { ...status, nodes, ...(survival && { survival }) };
     return printLines(flags, measured, [...statusLines(measured), ...growthSummary(partitioning)]);
   });
 }
 
-/** An older node does not report it. The oldest omit the metadata group too, without which it cannot be known. */
-function withSurvival(status: StoreStatus): StoreStatus {
-  if (status.survival !== undefined || status.metadata === undefined) return status;
-  return { ...status, survival: reportSurvival(layoutOf(status)) };
+/** An older node does not report it, and shows the metadata group only in a separate call that needs `monitor`. */
+async function computeSurvival(store: Store, status: StoreStatus): Promise<Survival | undefined> {
+  const metadata = await ifKnown(ClusterCalls.metadataOf(store.cluster));
+  return metadata && reportSurvival(layoutOf({ ...status, metadata }));
 }
 
 async function ifKnown<T>(response: Promise<T>): Promise<T | undefined> {

@@ -1,5 +1,4 @@
 import type { ComponentChildren } from 'preact';
-import { summarizeRoundTrips } from '../../base/round-trip-text.ts';
 import type { Member, NodeStats } from '../api/types.ts';
 import { formatBytes, formatCount, formatDuration, plural } from '../format.ts';
 import { useAccess } from '../session/access.ts';
@@ -7,7 +6,7 @@ import { Panel, Status, Table, type Tone } from '../ui/parts.tsx';
 import { useCluster } from './cluster-state.ts';
 import { diskFreeBytesLow } from './health.ts';
 import { NodeLink } from './node-link.tsx';
-import { RoundTrips, SurvivalLine } from './zone-parts.tsx';
+import { RoundTripCell, SurvivalLine } from './zone-parts.tsx';
 
 const tones: Record<Member['state'], Tone> = {
   up: 'good',
@@ -44,7 +43,7 @@ export function NodesPanel({ rowAction }: NodesPanelProps) {
           'Node',
           'State',
           ...counts,
-          hasRoundTrips && ['Round trips', 'wide'],
+          hasRoundTrips && ['Round trips', 'number wide'],
           ...(isMonitor ? resources : []),
           !!rowAction && 'Actions',
         ]}
@@ -70,13 +69,7 @@ export function NodesPanel({ rowAction }: NodesPanelProps) {
                 {formatCount(node.replicas)}
                 {node.holdsMetadata === true && <small class="nowrap"> + metadata</small>}
               </td>
-              {hasRoundTrips && (
-                <td class="wide">
-                  <small>
-                    <RoundTrips items={summarizeRoundTrips(own?.roundTripsMs ?? {}, cluster.nodes)} />
-                  </small>
-                </td>
-              )}
+              {hasRoundTrips && <RoundTripCell stats={own} />}
               {isMonitor && <ResourceCells stats={own} />}
               {rowAction && <td class="actions">{rowAction(node)}</td>}
             </tr>

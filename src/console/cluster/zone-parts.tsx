@@ -1,7 +1,9 @@
 /** Shows which failures the cluster survives, and how far apart its nodes are. */
+import { formatRoundTrip, summarizeRoundTrips } from '../../base/round-trip-text.ts';
 import { layoutOf } from '../../base/status-layout.ts';
 import { reportSurvival } from '../../base/survival.ts';
 import { criticalZones, spansZones, zoneAdvice } from '../../base/zone-advice.ts';
+import type { NodeStats } from '../api/types.ts';
 import { sentence } from '../format.ts';
 import { useCluster } from './cluster-state.ts';
 
@@ -19,16 +21,31 @@ export function SurvivalLine() {
   );
 }
 
-/** Wraps between the items, but not within one. */
-export function RoundTrips({ items }: { readonly items: readonly string[] }) {
+/** From the nearest peer to the farthest. The title has them by zone. */
+export function RoundTripCell({ stats }: { readonly stats: NodeStats | undefined }) {
+  const nodes = useCluster().cluster?.nodes ?? [];
+  const roundTripsMs = stats?.roundTripsMs ?? {};
+  const all = Object.values(roundTripsMs);
+  const ends = new Set([Math.min(...all), Math.max(...all)].map(formatRoundTrip));
   return (
-    <span class="round-trips">
-      {items.length === 0 && '–'}
-      {items.map((item) => (
-        <span key={item} class="nowrap">
-          {item}{' '}
-        </span>
-      ))}
-    </span>
+    <td class="number wide" title={summarizeRoundTrips(roundTripsMs, nodes).join(', ')}>
+      {all.length === 0 ? '–' : [...ends].join(' – ')}
+    </td>
+  );
+}
+
+/** The nearest peer comes first. */
+export function PeerRoundTrips({ stats }: { readonly stats: NodeStats | undefined }) {
+  const peers = Object.entries(stats?.roundTripsMs ?? {}).sort(([, oneMs], [, otherMs]) => oneMs - otherMs);
+  if (peers.length === 0) return null;
+  return (
+    <p class="peers">
+      <small>Round trips</small>
+      <span class="round-trips">
+        {peers.map(([peer, ms]) => (
+          <span key={peer}>{`${peer}: ${formatRoundTrip(ms)}`}</span>
+        ))}
+      </span>
+    </p>
   );
 }

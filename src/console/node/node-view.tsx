@@ -1,11 +1,10 @@
 /** One node. The node that serves the page reports on it, so the page also works while this node is down. */
-import { formatRoundTrip } from '../../base/round-trip-text.ts';
 import type { Member, NodeStats } from '../api/types.ts';
 import { useCluster } from '../cluster/cluster-state.ts';
 import { isUnavailable } from '../cluster/health.ts';
 import { NodeLinks } from '../cluster/node-link.tsx';
 import { Disk, NodeState } from '../cluster/nodes-panel.tsx';
-import { RoundTrips } from '../cluster/zone-parts.tsx';
+import { PeerRoundTrips } from '../cluster/zone-parts.tsx';
 import { formatBytes, formatCount, formatDuration, plural } from '../format.ts';
 import { EventsPanel } from '../overview/events-panel.tsx';
 import { Plots } from '../overview/plots.tsx';
@@ -57,18 +56,6 @@ export function NodeView({ id }: { readonly id: string }) {
         </>
       )}
     </>
-  );
-}
-
-/** The nearest peer comes first. */
-function PeerRoundTrips({ stats }: { readonly stats: NodeStats | undefined }) {
-  const peers = Object.entries(stats?.roundTripsMs ?? {}).sort(([, oneMs], [, otherMs]) => oneMs - otherMs);
-  if (peers.length === 0) return null;
-  return (
-    <p class="peers">
-      <small>Round trips</small>
-      <RoundTrips items={peers.map(([peer, ms]) => `${peer}: ${formatRoundTrip(ms)}`)} />
-    </p>
   );
 }
 
