@@ -45,7 +45,7 @@ await runCommandLine(process.argv.slice(2), (start) => {
 });
 
 /** Runs until the process is asked to stop or the node cannot continue. */
-async function runNode({ config, advertiseOrigins, notices }: NodeStart): Promise<void> {
+async function runNode({ config, advertiseOrigins, setsLabels, notices }: NodeStart): Promise<void> {
   const nodeModule = import('./server/node/node.ts');
   const joinModule = import('./cli/cluster/join.ts');
   const ask =
@@ -60,6 +60,7 @@ async function runNode({ config, advertiseOrigins, notices }: NodeStart): Promis
       (await nodeModule).startNode({
         config,
         advertiseOrigins,
+        setsLabels,
         certificates,
         logger,
         auditLogger,

@@ -25,6 +25,7 @@ import { version } from '../base/version.ts';
 export interface NodeStart {
   readonly config: Config;
   readonly advertiseOrigins: AdvertiseOrigins;
+  readonly setsLabels: boolean;
   readonly notices: readonly string[];
 }
 

@@ -4,7 +4,6 @@
  */
 import { hostPortPattern } from '../api/member-fields.ts';
 import { dirname, resolve } from 'node:path';
-import { isDeepStrictEqual } from 'node:util';
 import { formatAddress, isWildcard } from '../base/addresses.ts';
 import { isSameAddress, withScheme } from '../base/url-scheme.ts';
 import type { AdvertiseOrigins, Config } from './config.ts';
@@ -40,6 +39,8 @@ export type ConfigurationResult =
       readonly config: Config;
       readonly settings: readonly Setting[];
       readonly advertiseOrigins: AdvertiseOrigins;
+      /** Whether `labels` was given, rather than being the default. */
+      readonly setsLabels: boolean;
       /** Warnings that do not prevent a start, one line each. */
       readonly notices: readonly string[];
     }
@@ -55,7 +56,7 @@ export function loadConfiguration(input: ConfigurationInput): ConfigurationResul
   const environment = readEnvironment(input.environment);
   draft.notices.push(...environment.notices);
   for (const [path, text] of environment.values) addValue(draft, { path, given: text, source: environmentName(path) });
-  for (const flag of input.flags) addFlag(draft, flag);
+  for (const flag of [...environment.labels, ...input.flags]) addFlag(draft, flag);
   normalizeOrigins(draft);
   derive(draft, input.file);
   refuseAccidentalStore(draft, environment.empty);
@@ -69,8 +70,9 @@ export function loadConfiguration(input: ConfigurationInput): ConfigurationResul
   for (const problem of checkTogether(config)) draft.add(problem);
   if (draft.hasProblems()) return bad(draft);
   const advertiseOrigins = { http: advertiseOrigin(draft, 'http'), peer: advertiseOrigin(draft, 'peer') };
-  const notices = [...draft.notices, ...bootstrapMismatches(config), ...ignoredLabels(config)];
-  return { type: 'ok', config, settings: draft.settings(), advertiseOrigins, notices };
+  const notices = [...draft.notices, ...bootstrapMismatches(config)];
+  const setsLabels = draft.sourceOf('labels') !== 'default';
+  return { type: 'ok', config, settings: draft.settings(), advertiseOrigins, setsLabels, notices };
 }
 
 function advertiseOrigin(draft: Draft, listener: 'http' | 'peer'): AdvertiseOrigins['http'] {
@@ -89,17 +91,6 @@ function bootstrapMismatches(config: Config): string[] {
     if (listed === undefined || isSameAddress(listed[listener], advertise)) return [];
     return `${listener}.advertise is ${advertise}, but bootstrap.nodes lists ${listed[listener]}: they should differ only if this node has moved`;
   });
-}
-
-/** Every initial member must compute the same placement, so only the labels in the shared list count. */
-function ignoredLabels({ nodeId, labels, bootstrap }: Config): string[] {
-  const listed = bootstrap?.nodes.find((member) => member.nodeId === nodeId);
-  if (listed === undefined || Object.keys(labels).length === 0) return [];
-  if (isDeepStrictEqual({ ...labels }, { ...listed.labels })) return [];
-  return [
-    `labels is ${JSON.stringify(labels)}, but bootstrap.nodes lists ${JSON.stringify(listed.labels ?? {})} for ` +
-      `${nodeId}, and placement uses that: give an initial member its labels in bootstrap.nodes, before the first start`,
-  ];
 }
 
 function bad(draft: Draft): ConfigurationResult {

@@ -7,9 +7,17 @@ export type Environment = Readonly<Record<string, string | undefined>>;
 export interface EnvironmentSettings {
   /** The text of each setting, by dotted path. */
   readonly values: ReadonlyMap<string, string>;
+  /** Variables that set one label: `FLOTILLA_LABELS_ZONE` acts like `--set labels.zone`. */
+  readonly labels: readonly LabelVariable[];
   /** Paths of the settings whose variable is defined but empty. */
   readonly empty: readonly string[];
   readonly notices: readonly string[];
+}
+
+interface LabelVariable {
+  readonly name: string;
+  readonly path: string;
+  readonly text: string;
 }
 
 /** Read or set by the client commands, not by a node. */
@@ -35,14 +43,19 @@ const pathsByVariable = new Map([...configKeys.keys()].map((path) => [environmen
 
 export function readEnvironment(environment: Environment): EnvironmentSettings {
   const values = new Map<string, string>();
+  const labels: LabelVariable[] = [];
   const empty: string[] = [];
   const links: string[] = [];
   const notices: string[] = [];
   for (const [name, text] of Object.entries(environment)) {
     if (text === undefined || !name.startsWith('FLOTILLA_') || clientVariables.has(name)) continue;
     const path = pathsByVariable.get(name);
+    const label = /^FLOTILLA_LABELS_([A-Z0-9]\w{0,63})$/.exec(name)?.[1]?.toLowerCase();
     if (isServiceLink(name, text)) links.push(name);
-    else if (path === undefined) {
+    else if (label !== undefined) {
+      // Kubernetes passes an empty zone where it knows none, which deserves no warning.
+      if (text.trim() !== '') labels.push({ name, path: `labels.${label}`, text: text.trim() });
+    } else if (path === undefined) {
       notices.push(`ignoring unknown environment variable ${name}${suggestion(name)}`);
     } else if (text.trim() === '') empty.push(path);
     else values.set(path, text);
@@ -52,7 +65,7 @@ export function readEnvironment(environment: Environment): EnvironmentSettings {
     const advice = 'set enableServiceLinks: false in the pod spec to remove them';
     notices.push(`ignoring Kubernetes Service variables (${advice}): ${links.join(', ')}`);
   }
-  return { values, empty, notices };
+  return { values, labels, empty, notices };
 }
 
 /**

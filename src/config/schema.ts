@@ -66,7 +66,15 @@ export const configSchema = section('The settings of a node.', {
   labels: setting<Readonly<Record<string, string>>>(labels, {
     default: {},
     public: true,
-    description: 'Location of this node. Replicas are spread over different `zone` and `host` values where possible.',
+    description:
+      'Location of this node. Replicas are spread over different `zone` and `host` values where possible. ' +
+      'A [change](../operations/deployment.md#change-labels) applies after a restart.',
+  }),
+  applyLabels: boolean({
+    default: false,
+    public: true,
+    description:
+      'Applies `labels` even if they already differed from the recorded ones at an upgrade or at the first start.',
   }),
   bootstrap,
   join: setting<readonly string[]>(memberUrls, {

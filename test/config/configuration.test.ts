@@ -415,16 +415,13 @@ describe('the environment', () => {
   });
 });
 
-it('warns of labels that differ from the bootstrap entry, which is what placement uses', () => {
-  const noticesOf = (labels: object, listed?: object) => {
-    const nodes = good.bootstrap.nodes.map((node) => ({ ...node, labels: listed }));
-    const loaded = load({ file: writeFile({ ...good, labels, bootstrap: { ...good.bootstrap, nodes } }) });
-    return loaded.type === 'ok' ? loaded.notices : loaded.problems;
-  };
-  expect(noticesOf({ host: 'a' })).toEqual([expect.stringContaining('{"host":"a"}, but bootstrap.nodes lists {} for')]);
-  expect(noticesOf({ host: 'a' }, { host: 'b' })).toHaveLength(1);
-  expect(noticesOf({ host: 'a', zone: 'z' }, { zone: 'z', host: 'a' })).toEqual([]);
-  expect(noticesOf({}, { host: 'b' })).toEqual([]);
+it('takes single labels from the environment, and ignores an empty one without a notice', () => {
+  const file = writeFile({ ...good, labels: { host: 'h', zone: 'file' } });
+  const environment = { FLOTILLA_LABELS_ZONE: 'a', FLOTILLA_LABELS_HOST: '', FLOTILLA_LABELS_RACK: 'r' };
+  const flags = [{ name: '--set', path: 'labels.rack', text: 'flag' }];
+  const labels = { host: 'h', zone: 'a', rack: 'flag' };
+  expect(load({ file, environment, flags })).toMatchObject({ config: { labels }, setsLabels: true, notices: [] });
+  expect(load({ environment: { FLOTILLA_LABELS_ZONE: '' } })).toMatchObject({ setsLabels: false });
 });
 
 it('accepts an advertised address that the bootstrap list does not have, with a notice', () => {

@@ -1,7 +1,8 @@
 /**
  * Lets a member restart at a new address. Every node announces its addresses on each connection that it makes, and the
  * receiver uses them at once: the metadata group may need that very node for its quorum. The controller then makes the
- * change durable (`record-addresses.ts`).
+ * change durable (`record-addresses.ts`). Changed labels travel the same way, but count only once they are recorded
+ * (`label-recorder.ts`).
  *
  * Safety: an announcement counts only while it comes from the newest start of its node that a handshake has verified.
  * A stale copy of a data directory therefore cannot divert traffic, and neither can a delayed message. Addresses are
@@ -16,12 +17,13 @@ import type { Transport } from '../../core/ports/transport.ts';
 import { tryCall, type Rpc } from '../../network/rpc/rpc.ts';
 import type { RpcRegistry } from '../../network/rpc/server.ts';
 import { fieldsOf, isCount } from '../../base/shapes.ts';
-import type { NodeAddresses } from '../map/descriptors.ts';
+import type { Announced } from '../map/descriptors.ts';
 import { haveSameAddresses, type LiveMap } from '../map/live-map.ts';
 import { membershipOf } from '../map/records.ts';
+import { isLabelEdits } from './label-edits.ts';
 
 export interface AnnouncementsPorts {
-  readonly advertised: NodeAddresses;
+  readonly advertised: Announced;
   readonly map: LiveMap;
   readonly identity: Pick<IdentityStore, 'identity' | 'peer'>;
   readonly transport: Pick<Transport, 'request' | 'connected'>;
@@ -29,7 +31,7 @@ export interface AnnouncementsPorts {
   readonly logger: Pick<Logger, 'info'>;
 }
 
-type Announcement = NodeAddresses & PeerIncarnation;
+type Announcement = Announced & PeerIncarnation;
 
 const [peerShape, httpShape] = [new RegExp(hostPortPattern), new RegExp(httpUrlPattern)];
 
@@ -37,10 +39,10 @@ const [peerShape, httpShape] = [new RegExp(hostPortPattern), new RegExp(httpUrlP
 export const announceRpc: Rpc<Announcement, boolean> = {
   name: 'member.address',
   decodeRequest(payload) {
-    const { http, peer, incarnation, nonce } = fieldsOf(payload);
+    const { http, peer, incarnation, nonce, labelEdits = {} } = fieldsOf(payload);
     if (typeof http !== 'string' || typeof peer !== 'string' || typeof nonce !== 'string') return undefined;
-    const isValid = httpShape.test(http) && peerShape.test(peer) && isCount(incarnation);
-    return isValid ? { http, peer, incarnation, nonce } : undefined;
+    const isValid = httpShape.test(http) && peerShape.test(peer) && isCount(incarnation) && isLabelEdits(labelEdits);
+    return isValid ? { http, peer, incarnation, nonce, labelEdits } : undefined;
   },
   decodeResponse: (payload) => (typeof payload === 'boolean' ? payload : undefined),
   malformedReply: false,
@@ -60,6 +62,7 @@ export class Announcements {
     const { map, identity, advertised } = ports;
     map.setAnnounced(identity.identity().nodeId, advertised);
     map.onChange(() => this.dropOutdated());
+    this.#logLabelChanges();
   }
 
   register(server: RpcRegistry): void {
@@ -72,7 +75,7 @@ export class Announcements {
         logger.info({ peer: from, http, peerAddress: peer }, 'peer announced a new address');
       }
       this.#received.set(from, announcement);
-      map.setAnnounced(from, { http, peer });
+      map.setAnnounced(from, announcement);
       return true;
     });
   }
@@ -93,6 +96,18 @@ export class Announcements {
   stop(): void {
     this.#stopped = true;
     for (const cancel of this.#cancelRetry.values()) cancel();
+  }
+
+  #logLabelChanges(): void {
+    const { map, identity, logger } = this.#ports;
+    const { nodeId } = identity.identity();
+    let before = JSON.stringify(map.node(nodeId)?.labels);
+    map.onChange(() => {
+      const labels = map.node(nodeId)?.labels;
+      if (JSON.stringify(labels) === before) return;
+      before = JSON.stringify(labels);
+      logger.info({ labels }, 'the new labels of this node are in effect');
+    });
   }
 
   /** A node that rejoins without its data has a later membership, and its admission records its address. */

@@ -2,7 +2,7 @@
 import type { Logger } from '../../base/logger.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
 import { haveSameAddresses, type LiveMap } from '../map/live-map.ts';
-import type { NodeRecord } from '../map/records.ts';
+import type { NodeRecord, Revised } from '../map/records.ts';
 import type { MetadataState } from '../metadata/state.ts';
 import type { MetadataWriter } from '../metadata/writer.ts';
 
@@ -21,15 +21,25 @@ export async function recordAddresses(
 ): Promise<void> {
   for (const { nodeId } of map.nodes) {
     // Read for each node, because the map may change during a write.
-    const [node, recorded] = [map.node(nodeId), map.recorded(nodeId)];
-    if (node === undefined || recorded === undefined || haveSameAddresses(node, recorded) || !isUp(nodeId)) continue;
+    const node = map.announced(nodeId);
+    const known = admittedRecord({ map, state }, nodeId);
+    if (node === undefined || known === undefined || haveSameAddresses(node, known.record) || !isUp(nodeId)) continue;
     const { http, peer } = node;
-    const known = state.nodes.get(nodeId);
     // The membership does not change: the node has kept its data and its votes.
-    const record: NodeRecord = { ...(known?.record ?? { ...recorded, stay: 0, nonce: '' }), http, peer };
-    if (record.standing === 'joining' || record.standing === 'removed') continue;
-    const put = { type: 'put', record: { type: 'node', record }, revision: known?.revision ?? 0 } as const;
+    const record: NodeRecord = { ...known.record, http, peer };
+    const put = { type: 'put', record: { type: 'node', record }, revision: known.revision } as const;
     if ((await writer.write([put], deadlineAt)) !== 'written') return;
     logger.info({ peer: nodeId, http, peerAddress: peer }, 'recorded the new address of a member');
   }
+}
+
+/** Undefined for a joining or removed node. An initial member that has no record yet gets one with revision 0. */
+export function admittedRecord(
+  { map, state }: Pick<RecordAddressesPorts, 'map' | 'state'>,
+  nodeId: NodeId,
+): Revised<NodeRecord> | undefined {
+  const node = map.recorded(nodeId);
+  if (node === undefined) return undefined;
+  const known = state.nodes.get(nodeId) ?? { record: { ...node, stay: 0, nonce: '' }, revision: 0 };
+  return known.record.standing === 'joining' || known.record.standing === 'removed' ? undefined : known;
 }

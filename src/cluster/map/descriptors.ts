@@ -28,6 +28,12 @@ export interface NodeAddresses {
   readonly peer: string;
 }
 
+/** The location that a running member announces. */
+export interface Announced extends NodeAddresses {
+  /** See `addresses/label-edits.ts`. Earlier versions neither send nor read this field. */
+  readonly labelEdits?: NodeDescriptor['labels'];
+}
+
 export interface NodeDescriptor extends NodeAddresses {
   readonly nodeId: NodeId;
   readonly labels: Readonly<Record<string, string>>;

@@ -14,7 +14,7 @@ import type {
 } from './records.ts';
 import { createPartitionMap, type MapNode, type PartitionMap } from './partition-map.ts';
 import { compareText } from '../placement/ring.ts';
-import type { NodeAddresses, PartitionDescriptor } from './descriptors.ts';
+import type { Announced, NodeAddresses, PartitionDescriptor } from './descriptors.ts';
 import { childOf, narrowed, type SplitRecord } from './split-records.ts';
 
 export class LiveMap implements PartitionMap {
@@ -25,7 +25,7 @@ export class LiveMap implements PartitionMap {
   readonly #splits = new Map<PartitionId, Revised<SplitRecord>>();
   /** The children that are known to own their range, from their parents' logs. Their records may not say so yet. */
   readonly #handedOver = new Set<PartitionId>();
-  readonly #announced = new Map<NodeId, NodeAddresses>();
+  readonly #announced = new Map<NodeId, Announced>();
   readonly #listeners: (() => void)[] = [];
   readonly #addressListeners: (() => void)[] = [];
   #replication: Revised<ReplicationRecord> | undefined;
@@ -124,14 +124,14 @@ export class LiveMap implements PartitionMap {
     return this.#nodes.get(nodeId);
   }
 
-  announced(nodeId: NodeId): NodeAddresses | undefined {
+  announced(nodeId: NodeId): Announced | undefined {
     return this.#announced.get(nodeId);
   }
 
-  /** Announced addresses are kept in memory only, and are not passed on: see `addresses/announcements.ts`. */
-  setAnnounced(nodeId: NodeId, addresses: NodeAddresses | undefined): void {
-    if (addresses === undefined) this.#announced.delete(nodeId);
-    else this.#announced.set(nodeId, addresses);
+  /** Announcements are kept in memory only, and are not passed on: see `addresses/announcements.ts`. */
+  setAnnounced(nodeId: NodeId, announced: Announced | undefined): void {
+    if (announced === undefined) this.#announced.delete(nodeId);
+    else this.#announced.set(nodeId, announced);
     this.#current = this.#build(this.epoch);
     for (const listener of this.#addressListeners) listener();
   }
@@ -204,7 +204,8 @@ export class LiveMap implements PartitionMap {
     const nodes = [...nodeIds].toSorted(compareText).flatMap((nodeId): MapNode[] => {
       const [node, announced] = [this.recorded(nodeId), this.#announced.get(nodeId)];
       if (node === undefined) return [];
-      return [announced === undefined || haveSameAddresses(node, announced) ? node : { ...node, ...announced }];
+      if (announced === undefined || haveSameAddresses(node, announced)) return [node];
+      return [{ ...node, http: announced.http, peer: announced.peer }];
     });
     const current = (partition: PartitionDescriptor): PartitionDescriptor => {
       const record = this.#partitions.get(partition.id)?.record;

@@ -11,6 +11,8 @@
 import { sleep } from '../../base/clock.ts';
 import type { Config } from '../../config/config.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
+import { labelsAtAdmission } from '../addresses/label-edits.ts';
+import { LabelRecorder } from '../addresses/label-recorder.ts';
 import { recordAddresses } from '../addresses/record-addresses.ts';
 import { memberNodes } from '../map/partition-map.ts';
 import type { StatusReports } from '../admin/status.ts';
@@ -83,6 +85,7 @@ export class Controller {
   readonly #splits: Splits;
   readonly #partitioning: Partitioning;
   readonly #admission: Admission;
+  readonly #labels: LabelRecorder;
   readonly #levelRaiser: LevelRaiser;
   readonly #plans: Plans;
   readonly #leaders: LeaderBalancer;
@@ -114,6 +117,7 @@ export class Controller {
     this.#goal = new PartitioningGoal(ports);
     this.#splits = new Splits({ ...ports, goal: this.#goal });
     this.#admission = new Admission({ ...ports, limits: config.placement });
+    this.#labels = new LabelRecorder(ports);
     this.#levelRaiser = new LevelRaiser({ ...ports, confirm: (deadlineAt) => this.#confirm(deadlineAt) });
     this.#partitioning = new Partitioning({
       ...ports,
@@ -232,7 +236,8 @@ export class Controller {
     return done;
   }
 
-  async #add(node: NodeAddition, { dryRun, deadlineAt }: ChangeOptions): Promise<ClusterChangeOutcome> {
+  async #add(given: NodeAddition, { dryRun, deadlineAt }: ChangeOptions): Promise<ClusterChangeOutcome> {
+    const node = { ...given, labels: labelsAtAdmission(given, this.#ports.map.node(given.nodeId)) };
     const found = await this.#admission.check(node, deadlineAt);
     if ('refused' in found) {
       const { refused: detail, mayPass } = found;
@@ -377,6 +382,7 @@ export class Controller {
     this.#observeNodes();
     await this.#admission.step();
     await recordAddresses(this.#ports, this.#cluster().isUp, this.#deadline());
+    await this.#labels.step(this.#deadline());
     await this.#removeDrained();
     await this.#levelRaiser.step(this.#deadline());
     this.#splits.step(this.#deadline());
@@ -406,6 +412,7 @@ export class Controller {
       this.#confirmedTerm = term;
       // A node that was down in an earlier term may have been up since.
       this.#downSince.clear();
+      this.#labels.reset();
       this.#partitioning.reset();
       this.#leaders.postpone();
       if (term === 1) this.#leaders.bootstrapped();

@@ -15,7 +15,7 @@ import { statusRpc } from '../../cluster/admin/status.ts';
 import type { FormationResult } from '../../cluster/bootstrap/formation.ts';
 import { encodeBootstrapList, parseBootstrapList } from '../../cluster/bootstrap/bootstrap-list.ts';
 import { NodeLevels } from '../../cluster/features/node-levels.ts';
-import type { NodeAddresses } from '../../cluster/map/descriptors.ts';
+import type { Announced } from '../../cluster/map/descriptors.ts';
 import { LiveMap } from '../../cluster/map/live-map.ts';
 import { buildPartitionMap } from '../../cluster/map/partition-map.ts';
 import { decodeMapChange } from '../../cluster/map/records.ts';
@@ -85,7 +85,7 @@ export class EmptiedDirectory extends Error {
 export interface NodeParts {
   readonly config: Config;
   /** Undefined in the simulator, whose network has no addresses. */
-  readonly advertised?: NodeAddresses;
+  readonly advertised?: Announced;
   readonly logger: Logger;
   /** Default: `logger`. */
   readonly auditLogger?: Logger | undefined;

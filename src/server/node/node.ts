@@ -48,6 +48,7 @@ import {
 import { advertisedAddresses, withListeners, type Advertised } from './lifecycle/advertised.ts';
 import { createFailure } from './lifecycle/failure.ts';
 import { isRemoved } from './lifecycle/exclusions.ts';
+import { reviewLabels } from './lifecycle/own-labels.ts';
 import { canRebuild, findStaleCopy } from './lifecycle/stale-copy.ts';
 import { checkStandalone, noPeers } from './lifecycle/standalone.ts';
 import { logRecoveries } from './lifecycle/recoveries.ts';
@@ -59,6 +60,8 @@ import { asError } from '../../base/errors.ts';
 export interface NodeOptions {
   readonly config: Config;
   readonly advertiseOrigins: AdvertiseOrigins;
+  /** Whether `config.labels` was given, rather than being the default. */
+  readonly setsLabels?: boolean;
   readonly logger: Logger;
   /** Takes the audit log, which `logLevel` does not filter. */
   readonly auditLogger: Logger;
@@ -148,7 +151,7 @@ async function startOrQuarantine(options: NodeOptions, inherited: Inherited): Pr
 }
 
 async function startOn(options: NodeOptions, inherited: Inherited): Promise<RunningNode> {
-  const { config, logger, joinAt } = options;
+  const { config, logger, joinAt, setsLabels = false } = options;
   const clock = systemClock;
   const random = Math.random;
   const opened: { identity?: OpenIdentity; storage?: Storage } = {};
@@ -172,13 +175,14 @@ async function startOn(options: NodeOptions, inherited: Inherited): Promise<Runn
     });
     opened.identity = identity;
     if (options.isStandalone) checkStandalone(config.dataDir, identity);
+    const isNew = identity.identity().formation.phase !== 'formed';
     // Before it is a member, a node may have tried ports that were never its own.
-    const earlier = identity.identity().formation.phase === 'formed' ? identity.listeners() : inherited.listeners;
+    const earlier = isNew ? inherited.listeners : identity.listeners();
     inherited.listeners = withListeners(earlier, config);
     logRecoveries(config.dataDir, logger, identity.authPromised());
     const marked = readQuarantineMarker(config.dataDir);
     if (marked !== undefined) throw quarantineError(marked);
-    if (identity.identity().formation.phase === 'formed') expectDatabases(config.dataDir);
+    if (!isNew) expectDatabases(config.dataDir);
     identity.saveListeners(inherited.listeners);
     const quarantineStore = openQuarantineStore(config.dataDir, () => identity.checkFilesSync());
     const opening = openLevelStorage({
@@ -211,7 +215,9 @@ async function startOn(options: NodeOptions, inherited: Inherited): Promise<Runn
     warnIfOnlyInitialMember(config, identity, logger);
     const { addresses: advertised, warnings } = advertisedOf(options, identity);
     for (const warning of warnings) logger.warn(warning);
-    identity.markRunning();
+    const map = storedMap(identity);
+    const labels = reviewLabels({ config, setsLabels, isNew, stored: identity.labels(), map, logger });
+    identity.markRunning(labels);
     const elections = new ElectionLog({ logger, clock });
     const alias = options.dataDirAlias === undefined ? undefined : new PinnedFile(options.dataDirAlias);
     const checkFiles = async (): Promise<void> => {
@@ -223,7 +229,7 @@ async function startOn(options: NodeOptions, inherited: Inherited): Promise<Runn
     const isInPlace = (): boolean => lossOf(identity) === undefined;
     const node = await composeNode({
       config,
-      advertised,
+      advertised: { ...advertised, labelEdits: labels.edits },
       logger,
       auditLogger: options.auditLogger,
       clock,

@@ -51,6 +51,8 @@ interface IdentityContent extends NodeIdentity {
   readonly lastRun?: PeerIncarnation | undefined;
   /** Where the node has listened, oldest first. Earlier versions neither write nor keep this field. */
   readonly listeners?: readonly Listeners[] | undefined;
+  /** Earlier versions neither write nor keep this field. */
+  readonly labels?: StoredLabels | undefined;
   /** Kept only by an embedded store. Any other start drops it, because its log clocks do not follow the mark. */
   readonly clockMark?: ClockMark | undefined;
 }
@@ -76,6 +78,14 @@ export interface Listeners {
   readonly peer: string;
 }
 
+/** See `server/node/lifecycle/own-labels.ts`. */
+export interface StoredLabels {
+  /** The `labels` setting, as it was last given. */
+  readonly configured: Readonly<Record<string, string>>;
+  /** The labels that the node wants in its record. An empty value removes one. */
+  readonly edits: Readonly<Record<string, string>>;
+}
+
 interface SeenPeer extends PeerIncarnation {
   /** This node's directory has been copied since it last connected to the peer. */
   readonly beforeCopy?: true;
@@ -89,10 +99,11 @@ export interface OpenIdentity extends IdentityStore {
   lastRun(): PeerIncarnation | undefined;
   listeners(): readonly Listeners[];
   saveListeners(listeners: readonly Listeners[]): void;
+  labels(): StoredLabels | undefined;
   clockMark(): ClockMark | undefined;
   saveClockMark(mark: ClockMark): void;
-  /** Call before connecting to any peer as a member. */
-  markRunning(): void;
+  /** Call before connecting to any peer as a member. Stores the labels, if given, in the same write. */
+  markRunning(labels?: StoredLabels): void;
   /** Declares that the directory holds everything that the node ever acknowledged. */
   markStopped(): void;
   /** Rejects with a FileLost if a restart would not find the directory, or the identity as it was last written. */
@@ -150,6 +161,7 @@ export async function openIdentity(options: IdentityOptions): Promise<OpenIdenti
       run: isLiveCopy(directory) ? 'copied' : stored?.run,
       lastRun: stored?.lastRun,
       listeners: stored?.listeners,
+      labels: stored?.labels,
       clockMark: options.keepsClockMark === true ? stored?.clockMark : undefined,
       anchor: ensureAnchor(directory),
     });
@@ -225,6 +237,10 @@ class StoredIdentity implements OpenIdentity {
     if (listeners !== this.#content.listeners) this.#save({ ...this.#content, listeners });
   }
 
+  labels(): StoredLabels | undefined {
+    return this.#content.labels;
+  }
+
   clockMark(): ClockMark | undefined {
     return this.#content.clockMark;
   }
@@ -233,9 +249,9 @@ class StoredIdentity implements OpenIdentity {
     this.#save({ ...this.#content, clockMark });
   }
 
-  markRunning(): void {
+  markRunning(labels = this.labels()): void {
     const { incarnation, nonce } = this.#content;
-    this.#save({ ...this.#content, run: 'running', lastRun: { incarnation, nonce } });
+    this.#save({ ...this.#content, run: 'running', lastRun: { incarnation, nonce }, labels });
   }
 
   markStopped(): void {

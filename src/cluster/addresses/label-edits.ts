@@ -1,0 +1,36 @@
+/** How a member's labels change. An edit names only some labels, so those that were recorded otherwise stay. */
+import { isFields } from '../../base/shapes.ts';
+import type { NodeDescriptor } from '../map/descriptors.ts';
+import type { MapNode } from '../map/partition-map.ts';
+
+export type Labels = NodeDescriptor['labels'];
+
+/** Changed labels are recorded after this long without a further change. A rolling restart takes less per node. */
+export const labelsSettleMs = 60_000;
+
+/** An empty value stands for a missing label. */
+export function labelOf(labels: Labels, name: string): string {
+  return Object.hasOwn(labels, name) ? (labels[name] ?? '') : '';
+}
+
+export function filterLabels(labels: Labels, keeps: (name: string, value: string) => boolean): Labels {
+  return Object.fromEntries(Object.entries(labels).filter(([name, value]) => keeps(name, value)));
+}
+
+/** Undefined if the edits change nothing. An empty value removes its label. */
+export function editedLabels(labels: Labels, edits: Labels = {}): Labels | undefined {
+  const changes = filterLabels(edits, (name, value) => labelOf(labels, name) !== value);
+  if (Object.keys(changes).length === 0) return undefined;
+  return filterLabels({ ...labels, ...changes }, (name) => changes[name] !== '');
+}
+
+/** A wiped member keeps the labels that its request omits. A removed one does so only at the same address. */
+export function labelsAtAdmission(node: NodeDescriptor, known: MapNode | undefined): Labels {
+  const isReturning = known !== undefined && (known.standing !== 'removed' || known.peer === node.peer);
+  const labels = { ...(isReturning && known.labels), ...node.labels };
+  return filterLabels(labels, (name, value) => value !== '' || (name !== 'zone' && name !== 'host'));
+}
+
+export function isLabelEdits(value: unknown): value is Labels {
+  return isFields(value) && Object.values(value).every((label) => typeof label === 'string');
+}

@@ -1,0 +1,98 @@
+/**
+ * Decides which changes to its labels a member announces.
+ *
+ * Earlier versions ignored `labels` after the first start, so a difference from the member's record may be years old,
+ * and must not move data at an upgrade. The data directory therefore remembers the setting, and only a change of it
+ * counts. The resulting edits are announced at every start, so they outlast restarts and a forced recovery.
+ */
+import { isDeepStrictEqual } from 'node:util';
+import type { Logger } from '../../../base/logger.ts';
+import {
+  editedLabels,
+  filterLabels,
+  labelOf,
+  labelsSettleMs,
+  type Labels,
+} from '../../../cluster/addresses/label-edits.ts';
+import type { LiveMap } from '../../../cluster/map/live-map.ts';
+import type { Config } from '../../../config/config.ts';
+import type { NodeId } from '../../../core/ports/ids.ts';
+import type { StoredLabels } from '../../../storage/directory/identity.ts';
+
+export interface OwnLabelsInput {
+  readonly config: Pick<Config, 'nodeId' | 'labels' | 'applyLabels' | 'bootstrap'>;
+  /** Whether `labels` is set at all. `{}` removes labels, but a start without the setting changes none. */
+  readonly setsLabels: boolean;
+  /** The node was not a member before this start. */
+  readonly isNew: boolean;
+  /** Undefined if an earlier version ran last. */
+  readonly stored: StoredLabels | undefined;
+  /** Undefined before the bootstrap. */
+  readonly map: LiveMap | undefined;
+  readonly logger: Pick<Logger, 'info' | 'warn'>;
+}
+
+/** Returns the state to store. Logs every difference between the configuration and the record, and what follows. */
+export function reviewLabels(input: OwnLabelsInput): StoredLabels {
+  const { config, map } = input;
+  const listed = config.bootstrap?.nodes.find(({ nodeId }) => nodeId === config.nodeId);
+  const recorded = (map?.recorded(config.nodeId as NodeId) ?? listed)?.labels ?? {};
+  const next = nextLabels(input, recorded);
+  logDifferences(input, recorded, next);
+  warnOfEditedList(input);
+  return next;
+}
+
+function nextLabels({ config, setsLabels, isNew, stored }: OwnLabelsInput, recorded: Labels): StoredLabels {
+  const { labels: configured, applyLabels } = config;
+  if (isNew || stored === undefined) {
+    // A new member adds to the labels from `bootstrap.nodes` or `flotilla node add`, and does not override them.
+    const added = isNew ? filterLabels(configured, (name) => labelOf(recorded, name) === '') : {};
+    return { configured, edits: applyLabels ? configured : added };
+  }
+  if (!setsLabels || (!applyLabels && isDeepStrictEqual(configured, stored.configured))) return stored;
+  // A `labels` object that only means to add a zone replaces the whole setting, so omitting `host` does not remove it.
+  const inEffect = { ...recorded, ...stored.edits };
+  const removable = filterLabels(stored.configured, (name, value) => name !== 'host' && inEffect[name] === value);
+  const removals = Object.fromEntries(Object.keys(removable).map((name) => [name, '']));
+  return { configured, edits: { ...stored.edits, ...removals, ...configured } };
+}
+
+function logDifferences({ config, setsLabels, logger }: OwnLabelsInput, recorded: Labels, next: StoredLabels): void {
+  const edited = editedLabels(recorded, next.edits);
+  if (edited !== undefined) {
+    logger.info(
+      { labels: edited, recorded },
+      `the labels of this node have changed. They apply about ${labelsSettleMs / 1000} s after the last change on any ` +
+        'member, provided that the leader of the metadata group has been upgraded',
+    );
+  }
+  const labels = edited ?? recorded;
+  if (editedLabels(labels, config.labels) !== undefined) {
+    logger.warn(
+      { labels: config.labels, recorded: labels },
+      'labels differs from what bootstrap.nodes or the join recorded, and placement uses the record. To apply the ' +
+        'setting, which may move replicas, restart once with --set applyLabels=true or FLOTILLA_APPLY_LABELS=true',
+    );
+  }
+  const kept = filterLabels(labels, (name, value) => value !== '' && !Object.hasOwn(config.labels, name));
+  if (Object.keys(kept).length > 0 && (setsLabels || Object.keys(next.configured).length > 0)) {
+    logger.warn(
+      { kept },
+      'this node keeps recorded labels that its configuration omits. Add them to labels, with the value "" to remove one',
+    );
+  }
+}
+
+function warnOfEditedList({ config, map, logger }: OwnLabelsInput): void {
+  const edited = (config.bootstrap?.nodes ?? []).flatMap(({ nodeId, labels = {} }) => {
+    const initial = map?.initial.node(nodeId as NodeId);
+    return initial === undefined || isDeepStrictEqual(labels, initial.labels) ? [] : nodeId;
+  });
+  if (edited.length === 0) return;
+  logger.warn(
+    { nodes: edited },
+    'labels in bootstrap.nodes were edited, but count only at the first start. Undo that edit, and change the ' +
+      "top-level setting labels in each node's own configuration instead",
+  );
+}

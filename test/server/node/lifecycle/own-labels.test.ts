@@ -1,0 +1,75 @@
+/** Which labels a member asks for over several starts, and what it logs. */
+import { expect, test } from 'vitest';
+import { editedLabels, type Labels } from '../../../../src/cluster/addresses/label-edits.ts';
+import { LiveMap } from '../../../../src/cluster/map/live-map.ts';
+import { buildPartitionMap } from '../../../../src/cluster/map/partition-map.ts';
+import { reviewLabels } from '../../../../src/server/node/lifecycle/own-labels.ts';
+import type { StoredLabels } from '../../../../src/storage/directory/identity.ts';
+import { founders } from '../quarantine/identities.ts';
+
+const listWith = (labels: Labels) => ({ ...founders, nodes: founders.nodes.map((node) => ({ ...node, labels })) });
+const [changed, differs, keeps, editedList] = [/have changed/, /applyLabels=true/, /keeps recorded/, /Undo/].map(
+  (pattern): unknown => expect.stringMatching(pattern),
+);
+
+/** Returns a function that starts the member. Its record never changes, as if nothing had settled yet. */
+function member(recorded: Labels) {
+  const map = new LiveMap(buildPartitionMap(listWith(recorded)));
+  let stored: StoredLabels | undefined;
+  return (labels?: Labels, { isNew = false, applyLabels = false, listed = recorded } = {}) => {
+    const messages: unknown[] = [];
+    const log = (_fields: unknown, message?: unknown) => void messages.push(message);
+    const config = { nodeId: 'n1', labels: labels ?? {}, applyLabels, bootstrap: listWith(listed) };
+    const logger = { info: log, warn: log };
+    stored = reviewLabels({ config, setsLabels: labels !== undefined, isNew, stored, map, logger });
+    return [editedLabels(recorded, stored.edits) ?? recorded, ...messages];
+  };
+}
+
+test('a label is added, changed and removed, and each change outlasts another restart', () => {
+  const start = member({ rack: 'r' });
+  expect(start({ rack: 'r' })).toEqual([{ rack: 'r' }]);
+  for (const labels of [{ rack: 'r', zone: 'a' }, { zone: 'b' }, {}]) {
+    expect(start(labels)).toEqual([labels, changed]);
+    expect(start(labels)).toEqual([labels, changed]);
+  }
+});
+
+test('a difference at an upgrade only warns, until one start has applyLabels', () => {
+  const start = member({ zone: 'a' });
+  expect(start({ zone: 'b' })).toEqual([{ zone: 'a' }, differs]);
+  expect(start({ zone: 'b' })).toEqual([{ zone: 'a' }, differs]);
+  expect(start({ zone: 'b' }, { applyLabels: true })).toEqual([{ zone: 'b' }, changed]);
+  expect(start({ zone: 'b' })).toEqual([{ zone: 'b' }, changed]);
+  expect(member({})({ zone: 'b' })).toEqual([{}, differs]);
+  expect(member({})({ zone: 'b' }, { applyLabels: true })).toEqual([{ zone: 'b' }, changed]);
+});
+
+test('deleting a label that never applied leaves the recorded one', () => {
+  const start = member({ zone: 'a' });
+  start({ zone: 'b' });
+  expect(start({})).toEqual([{ zone: 'a' }, keeps]);
+});
+
+test('a start without the setting keeps the recorded labels', () => {
+  const start = member({ zone: 'a' });
+  expect(start()).toEqual([{ zone: 'a' }]);
+  start({ zone: 'a' });
+  expect(start()).toEqual([{ zone: 'a' }, keeps]);
+});
+
+test('only an empty value removes the host', () => {
+  const start = member({ host: 'h' });
+  start({ host: 'h' });
+  expect(start({ zone: 'a' })).toEqual([{ host: 'h', zone: 'a' }, changed, keeps]);
+  expect(start({ zone: 'a', host: '' })).toEqual([{ zone: 'a' }, changed]);
+});
+
+test('a new member adds labels to its record, but overrides none', () => {
+  const first = member({ host: 'h' })({ host: 'other', zone: 'a' }, { isNew: true });
+  expect(first).toEqual([{ host: 'h', zone: 'a' }, changed, differs]);
+});
+
+test('an edit of bootstrap.nodes is reported', () => {
+  expect(member({})(undefined, { listed: { zone: 'a' } })).toEqual([{}, editedList]);
+});
