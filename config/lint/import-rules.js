@@ -141,6 +141,7 @@ const modules = {
   /** Issues certificates. A running node never loads it. */
   'network/pki': {
     values: ['base', 'api/member-fields', 'config/file'],
+    types: ['config/config'],
     packages: ['node:', '@peculiar/x509', 'reflect-metadata'],
   },
 
@@ -206,6 +207,8 @@ const modules = {
     values: [
       ...['api', 'api/backup', 'client', 'client/import-export', 'config', 'network/sockets/dial', 'network/pki'],
       ...['client/queue', 'client/library/arguments', 'archive'],
+      // `init` computes the bootstrap placement, to say which failures it survives.
+      'cluster/map/partition-map',
       ...['embedded/tool', 'server/recovery', 'testing', 'testing/history', 'testing/sim', 'testing/chaos', ...shared],
     ],
     packages: ['node:', 'commander'],

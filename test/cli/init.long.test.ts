@@ -75,6 +75,27 @@ test('leaders are together if every node holds every partition, also on a node t
   expect([config('n1').placement, config('n4').placement]).toEqual(Array(2).fill({ leaders: 'together' }));
 });
 
+test('zones and leader zones reach every node, also one that joins later', async () => {
+  await flotilla('init --nodes x=h1@a,y=h2:8001:9001@b,z=h3@c --nodes-per-host 2 --leader-zones a,b --out c');
+  const placement = { leaderZones: ['a', 'b'] };
+  expect(config('y-2')).toMatchObject({ labels: { host: 'h2', zone: 'b' }, placement });
+  expect(config('y-2').bootstrap.nodes[0]?.labels).toEqual({ host: 'h1', zone: 'a' });
+  expect(await flotilla('config --config c/y-2/config.json')).toMatchObject({ code: 0, stderr: '' });
+  await flotilla('cert forget x-1 x-2 --dir c');
+  await flotilla('cert renew y-1 --dir c');
+  expect((await flotilla('cert issue v=h4@d w=h5 --dir c')).stdout).toContain('no zone for w,');
+  expect(config('v')).toMatchObject({ labels: { zone: 'd' }, placement });
+  expect(read('c/inventory.json')).toContain('"y-1=h2:8001:9001@b"');
+});
+
+test.each([
+  ['n1=h1,n2=h2,n3=h3', /tolerance: 1 node may fail\.\nKeep/],
+  ['n1=h1@a,n2=h2@a,n3=h3@b,n4=h4@b,n5=h5@c', /1 node may fail, or any one of zones a, b and c\.\nKeep/],
+  ['n1=h1@a,n2=h2@a,n3=h3@b', /zone a would stop .*partitions and the metadata group\.\nWarning: .* three zones/],
+])('init says what %s survives', async (nodes, expected) => {
+  expect((await flotilla(`init --nodes ${nodes} --out c`)).stdout).toMatch(expected);
+});
+
 test('a repeated host counts as one, also under the names of loopback', async () => {
   const { stdout } = await flotilla('init --nodes n1=localhost,n2=127.0.0.1,n3=H --out c');
   expect(stdout).toContain('The nodes are on two hosts');
@@ -122,6 +143,8 @@ test.each([
   ['init --nodes a=h:7001:7002 --out c --nodes-per-host 2', /a-2 cannot use h:7002/],
   ['init --nodes a=h:65535:7002 --out c --nodes-per-host 2', /Ports range/],
   ['init --nodes n1=a --out c --cluster-name a/b', /invalid cluster name/],
+  ['init --nodes n1=h@a --out c --leader-zones a,A', /"A", but no node is in that zone. Choose from a\./],
+  ['init --nodes n1=h --out c --leader-zones ,', /is empty. Give each node a zone/],
   ['cert issue n4=d --dir c', /directory that "flotilla init" created/],
   [`init --nodes flt_${'a'.repeat(43)} --out c`, /invalid node "flt_\[redacted\]"/],
 ])('%j is a usage error', async (line, message) => {

@@ -4,7 +4,7 @@ import { addRevocationCommands } from '../cluster/commands.ts';
 import { partitionsOrAuto } from '../cluster/partition-count.ts';
 import type { CertOptions, InitOptions, IssueOptions } from './run.ts';
 
-const nodesHelp = 'ID=HOST or ID=HOST:HTTPPORT:PEERPORT, separated by commas';
+const nodesHelp = 'ID=HOST or ID=HOST:HTTPPORT:PEERPORT, each with an optional @ZONE, separated by commas';
 
 export function addInitCommands(program: Command): void {
   program
@@ -25,6 +25,7 @@ export function addInitCommands(program: Command): void {
         'replicas per partition (default: 3, or 1 with fewer than three nodes)',
       ).choices(['1', '3', '5', '7']),
     )
+    .option('--leader-zones <list>', 'zones in which leaders run while they can (default: any)', list)
     .option('--alt-names <list>', "further host names for every certificate, such as a load balancer's", list)
     .addOption(daysOption())
     .action(async (options: InitOptions) => (await import('./run.ts')).runInit(options));

@@ -11,12 +11,20 @@ import {
   renewNodes,
   type Issued,
 } from '../../network/pki/cluster-directory.ts';
-import { nodeFiles, sharedDiskReserves, urlOf } from '../../network/pki/node-config.ts';
-import { hostLabel, onHostOf, parseHost, parseNodes, repeatPerHost } from '../../network/pki/node-list.ts';
+import { initialMember, nodeFiles, sharedDiskReserves, urlOf } from '../../network/pki/node-config.ts';
+import {
+  hostLabel,
+  onHostOf,
+  parseHost,
+  parseNodes,
+  repeatPerHost,
+  type NodeAddress,
+} from '../../network/pki/node-list.ts';
 import { SetupError } from '../../network/pki/setup-error.ts';
 import { commandName } from '../installation.ts';
 import { usageExitCode } from '../terminal/report.ts';
 import { escapeField } from '../terminal/escape.ts';
+import { missingZones, survivalLines } from './zone-lines.ts';
 
 export interface InitOptions {
   readonly nodes: readonly string[];
@@ -25,6 +33,7 @@ export interface InitOptions {
   readonly nodesPerHost?: number;
   readonly partitions?: number | 'auto';
   readonly replicationFactor?: string;
+  readonly leaderZones?: readonly string[];
   readonly altNames?: readonly string[];
   readonly days?: number;
 }
@@ -64,11 +73,14 @@ export function runInit(options: InitOptions): Promise<void> {
     }
     const nodes = parseNodes(repeatPerHost(options.nodes, nodesPerHost));
     const leaders = replicationFactor === count ? ('together' as const) : undefined;
-    const inventory = { clusterName, altNames: altNames.map(parseHost), nodes, leaders };
+    const leaderZones = options.leaderZones && checkLeaderZones(options.leaderZones, nodes);
+    const inventory = { clusterName, altNames: altNames.map(parseHost), nodes, leaders, leaderZones };
     const issued = await createCluster({ directory, days }, inventory, { partitions, replicationFactor });
     return [
       `Created cluster ${clusterName} in ${directory} (partitions: ${partitions}, replicas of each: ${replicationFactor}).`,
       ...(replicationFactor === 1 ? ['Data is not replicated until you add nodes and run: flotilla replicas 3'] : []),
+      ...survivalLines({ partitions, replicationFactor, nodes: nodes.map(initialMember) }),
+      ...missingZones(issued),
       ...tooFewHosts(issued, replicationFactor),
       `Keep ${clusterFiles.caKey} and ${clusterFiles.adminToken} secret, and back them up. The nodes need neither.`,
       expiry(issued, directory),
@@ -87,6 +99,7 @@ export function runIssue(entries: readonly string[], options: IssueOptions): Pro
     const issued = await addNodes({ directory, days }, repeatPerHost(entries, nodesPerHost));
     return [
       `Created ${names(issued)} in ${directory}. A node joins the cluster when it starts.`,
+      ...missingZones(issued),
       ...outdatedReserves(issued),
       expiry(issued, directory),
       '',
@@ -116,6 +129,16 @@ export function runForget(nodeIds: readonly string[], { dir: directory }: CertOp
       `Delete what is left in ${nodeIds.map((nodeId) => join(directory, nodeId)).join(', ')}: it includes a private key.`,
     ];
   });
+}
+
+/** Returns the names without repetitions, or throws a `SetupError`. */
+function checkLeaderZones(given: readonly string[], nodes: readonly NodeAddress[]): string[] {
+  const zones = [...new Set(nodes.flatMap(({ zone }) => zone ?? []))];
+  const advice = zones.length > 0 ? `Choose from ${zones.join(', ')}.` : 'Give each node a zone, like n1=10.0.0.1@a.';
+  if (given.length === 0) throw new SetupError(`--leader-zones is empty. ${advice}`);
+  const unknown = given.find((zone) => !zones.includes(zone));
+  if (unknown === undefined) return [...new Set(given)];
+  throw new SetupError(`--leader-zones names ${JSON.stringify(unknown)}, but no node is in that zone. ${advice}`);
 }
 
 /** On one or two hosts, one of them holds a majority of each partition, whatever the replication factor. */

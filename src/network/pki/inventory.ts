@@ -10,10 +10,13 @@ export interface Inventory {
   readonly nodes: readonly NodeAddress[];
   /** `placement.leaders` of every node, including those that join later. */
   readonly leaders?: 'spread' | 'together' | undefined;
+  /** `placement.leaderZones`, likewise. */
+  readonly leaderZones?: readonly string[] | undefined;
 }
 
-export function formatInventory({ clusterName, altNames, nodes, leaders }: Inventory): string {
-  return `${JSON.stringify({ clusterName, altNames, nodes: nodes.map(formatNode), leaders }, undefined, 2)}\n`;
+export function formatInventory({ clusterName, altNames, nodes, leaders, leaderZones }: Inventory): string {
+  const fields = { clusterName, altNames, nodes: nodes.map(formatNode), leaders, leaderZones };
+  return `${JSON.stringify(fields, undefined, 2)}\n`;
 }
 
 /** The nodes in the format of Prometheus's `file_sd_configs`. */
@@ -27,14 +30,23 @@ export function formatPrometheusTargets({ nodes }: Inventory): string {
 
 /** Operators may edit the file, so it passes the same checks as the command line. */
 export function parseInventory(fields: Readonly<Record<string, unknown>>): Inventory {
-  const { clusterName, altNames = [], nodes, leaders } = fields;
+  const { clusterName, altNames = [], nodes, leaders, leaderZones } = fields;
   if (typeof clusterName !== 'string' || !isStrings(altNames) || !isStrings(nodes) || nodes.length === 0) {
     throw new SetupError('expected { "clusterName": "NAME", "altNames": ["HOST"], "nodes": ["ID=HOST:7001:7101"] }.');
   }
   if (leaders !== undefined && leaders !== 'spread' && leaders !== 'together') {
     throw new SetupError('expected "leaders" to be "spread" or "together".');
   }
-  return checkInventory({ clusterName, altNames: altNames.map(parseHost), nodes: parseNodes(nodes), leaders });
+  if (leaderZones !== undefined && (!isStrings(leaderZones) || leaderZones.includes(''))) {
+    throw new SetupError('expected "leaderZones" to be a list of zones, like ["a", "b"].');
+  }
+  return checkInventory({
+    clusterName,
+    altNames: altNames.map(parseHost),
+    nodes: parseNodes(nodes),
+    leaders,
+    leaderZones,
+  });
 }
 
 /** Returns its argument, or throws a `SetupError`. */

@@ -1,5 +1,6 @@
 /** The configuration file of a node that requires TLS and tokens. */
 import { isIP } from 'node:net';
+import type { InitialMemberConfig } from '../../config/config.ts';
 import type { Inventory } from './inventory.ts';
 import { hostLabel, hostPort, onHostOf, type NodeAddress } from './node-list.ts';
 
@@ -31,7 +32,7 @@ const diskReserves = { diskFreeBytesMin: 1024, diskFreeBytesMargin: 256, diskFre
 
 /** Every path is relative to the file, so that the directory can be copied anywhere. */
 export function nodeConfig(inventory: Inventory, node: NodeAddress, membership: Membership): string {
-  const { clusterName, nodes, leaders } = inventory;
+  const { clusterName, nodes, leaders, leaderZones } = inventory;
   const host = bindAddress(node.host);
   const auth = { required: true, joinTokenFile: nodeFiles.joinToken };
   const nodesOnHost = onHostOf(node, nodes).length;
@@ -43,7 +44,7 @@ export function nodeConfig(inventory: Inventory, node: NodeAddress, membership: 
     peer: { host, port: node.peerPort, advertise: peerOf(node) },
     labels: labelsOf(node),
     ...(nodesOnHost > 1 && { storage: sharedDiskReserves(nodesOnHost) }),
-    ...(leaders !== undefined && { placement: { leaders } }),
+    ...((leaders !== undefined || leaderZones !== undefined) && { placement: { leaders, leaderZones } }),
     tls: { certFile: nodeFiles.cert, keyFile: nodeFiles.key, caFile: nodeFiles.ca },
     ...(membership.type === 'join'
       ? { auth, join: membership.nodes.slice(0, joinUrlsMax).map(urlOf) }
@@ -56,12 +57,7 @@ export function nodeConfig(inventory: Inventory, node: NodeAddress, membership: 
           bootstrap: {
             partitions: membership.partitions,
             replicationFactor: membership.replicationFactor,
-            nodes: membership.nodes.map((one) => ({
-              nodeId: one.nodeId,
-              http: urlOf(one),
-              peer: peerOf(one),
-              labels: labelsOf(one),
-            })),
+            nodes: membership.nodes.map(initialMember),
           },
         }),
   };
@@ -73,9 +69,13 @@ export function sharedDiskReserves(nodesOnHost: number): Record<string, number> 
   return Object.fromEntries(Object.entries(diskReserves).map(([name, MiB]) => [name, nodesOnHost * MiB * 1024 ** 2]));
 }
 
-/** Placement keeps a partition's replicas on different hosts. For an initial member it reads the bootstrap list. */
-function labelsOf(node: NodeAddress): { readonly host: string } {
-  return { host: hostLabel(node) };
+/** The node's entry in `bootstrap.nodes`. */
+export function initialMember(node: NodeAddress): InitialMemberConfig {
+  return { nodeId: node.nodeId, http: urlOf(node), peer: peerOf(node), labels: labelsOf(node) };
+}
+
+function labelsOf(node: NodeAddress): Readonly<Record<string, string>> {
+  return { host: hostLabel(node), ...(node.zone !== undefined && { zone: node.zone }) };
 }
 
 export function urlOf({ host, httpPort }: NodeAddress): string {

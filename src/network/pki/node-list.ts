@@ -10,15 +10,16 @@ export interface NodeAddress {
   readonly host: string;
   readonly httpPort: number;
   readonly peerPort: number;
+  readonly zone?: string | undefined;
 }
 
 const firstHttpPort = 7001;
 const peerPortOffset = 100;
-const forms = 'ID=HOST or ID=HOST:HTTPPORT:PEERPORT, with an IPv6 address in brackets';
+const forms = 'ID=HOST or ID=HOST:HTTPPORT:PEERPORT, with an IPv6 address in brackets, and optionally @ZONE at the end';
 
 /**
- * Parses entries of the form `ID=HOST[:HTTPPORT:PEERPORT]`. A node without ports gets 7001 and 7101, or the next pair
- * that is free on its host. Throws a `SetupError` if an entry is invalid or conflicts with another or with `existing`.
+ * Parses entries of the form `ID=HOST[:HTTPPORT:PEERPORT][@ZONE]`. A node without ports gets 7001 and 7101, or the next
+ * pair that is free on its host. Throws a `SetupError` if an entry is invalid, or conflicts with another or `existing`.
  */
 export function parseNodes(entries: readonly string[], existing: readonly NodeAddress[] = []): NodeAddress[] {
   const parsed = entries.map(parseEntry);
@@ -45,12 +46,13 @@ export function parseNodes(entries: readonly string[], existing: readonly NodeAd
     ids.add(nodeId.toLowerCase());
     for (const port of [httpPort, peerPort]) if (port !== undefined) claim(nodeId, host, port);
   }
-  return parsed.map(({ nodeId, host, httpPort, peerPort }) => {
-    if (httpPort !== undefined && peerPort !== undefined) return { nodeId, host, httpPort, peerPort };
+  return parsed.map((node) => {
+    const { nodeId, host, httpPort, peerPort } = node;
+    if (httpPort !== undefined && peerPort !== undefined) return { ...node, httpPort, peerPort };
     let port = firstHttpPort;
     while (owners.has(socket(host, port)) || owners.has(socket(host, port + peerPortOffset))) port += 1;
     for (const free of [port, port + peerPortOffset]) claim(nodeId, host, free);
-    return { nodeId, host, httpPort: port, peerPort: port + peerPortOffset };
+    return { ...node, httpPort: port, peerPort: port + peerPortOffset };
   });
 }
 
@@ -60,11 +62,11 @@ export function parseNodes(entries: readonly string[], existing: readonly NodeAd
  */
 export function repeatPerHost(entries: readonly string[], count: number): readonly string[] {
   if (count === 1) return entries;
-  return entries.map(parseEntry).flatMap(({ nodeId, host, httpPort, peerPort }) =>
+  return entries.map(parseEntry).flatMap(({ nodeId, host, httpPort, peerPort, zone }) =>
     Array.from({ length: count }, (_, index) => {
       const id = `${nodeId}-${index + 1}`;
-      if (httpPort === undefined || peerPort === undefined) return `${id}=${bracketed(host)}`;
-      return formatNode({ nodeId: id, host, httpPort: httpPort + index, peerPort: peerPort + index });
+      if (httpPort === undefined || peerPort === undefined) return withZone(`${id}=${bracketed(host)}`, zone);
+      return formatNode({ nodeId: id, host, httpPort: httpPort + index, peerPort: peerPort + index, zone });
     }),
   );
 }
@@ -80,8 +82,12 @@ export function onHostOf(node: NodeAddress, nodes: readonly NodeAddress[]): Node
 }
 
 /** The inverse of `parseNodes`. */
-export function formatNode({ nodeId, host, httpPort, peerPort }: NodeAddress): string {
-  return `${nodeId}=${hostPort(host, httpPort)}:${peerPort}`;
+export function formatNode({ nodeId, host, httpPort, peerPort, zone }: NodeAddress): string {
+  return withZone(`${nodeId}=${hostPort(host, httpPort)}:${peerPort}`, zone);
+}
+
+function withZone(entry: string, zone: string | undefined): string {
+  return zone === undefined ? entry : `${entry}@${zone}`;
 }
 
 export function hostPort(host: string, port: number): string {
@@ -116,7 +122,23 @@ function dnsName(text: string): string | undefined {
   return isValid && isIP(name) === 0 ? name : undefined;
 }
 
-function parseEntry(entry: string): Pick<NodeAddress, 'nodeId' | 'host'> & Partial<NodeAddress> {
+type NodeEntry = Pick<NodeAddress, 'nodeId' | 'host'> & Partial<NodeAddress>;
+
+function parseEntry(entry: string): NodeEntry {
+  const at = entry.indexOf('@');
+  if (at === -1) return parseAddress(entry);
+  const zone = entry.slice(at + 1).trim();
+  // An address or a port after the @ means that the entry was written like user@host, or in the wrong order.
+  if (!/^[\p{L}\p{M}\p{N} ._/-]{1,64}$/u.test(zone) || isIP(zone) !== 0) {
+    throw new SetupError(
+      `invalid zone in ${JSON.stringify(entry)}. End the entry with a name of 1 to 64 letters, digits, spaces ` +
+        'and . _ / -, like n1=10.0.0.1@eu-west-1a.',
+    );
+  }
+  return { ...parseAddress(entry.slice(0, at)), zone };
+}
+
+function parseAddress(entry: string): NodeEntry {
   const malformed = new SetupError(`invalid node ${JSON.stringify(entry)}. Write ${forms}.`);
   const [nodeId, address, ...rest] = entry.split('=').map((part) => part.trim());
   if (nodeId === undefined || address === undefined || rest.length > 0) throw malformed;
