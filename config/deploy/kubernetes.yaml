@@ -81,12 +81,22 @@ spec:
           nodeTaintsPolicy: Honor
           labelSelector:
             matchLabels: { app.kubernetes.io/name: flotilla }
+        # Only a preference: DoNotSchedule would exclude machines without a zone, and strand a pod whose volume is
+        # already in a crowded zone.
+        - maxSkew: 1
+          topologyKey: topology.kubernetes.io/zone
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: { app.kubernetes.io/name: flotilla }
       containers:
         - name: flotilla
           image: flotilla:0.6.0
           args: [start, --config, /etc/flotilla/$(POD)/config.json]
           env:
             - { name: POD, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
+            # Kubernetes 1.35 and later copy this label from the machine to the pod. Elsewhere it is empty, and ignored.
+            - name: FLOTILLA_LABELS_ZONE
+              valueFrom: { fieldRef: { fieldPath: "metadata.labels['topology.kubernetes.io/zone']" } }
             # Forwarding also works through `kubectl port-forward` and an ingress; redirects do not.
             - { name: FLOTILLA_ROUTING, value: forward }
           ports:

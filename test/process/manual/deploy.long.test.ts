@@ -73,7 +73,10 @@ function kubernetes(): Deployed[] {
   const [{ args, env, volumeMounts, startupProbe, livenessProbe, readinessProbe }] = spec.template.spec.containers;
   return Array.from({ length: spec.replicas }, (_, ordinal) => {
     const pod = `${metadata.name}-${ordinal}`;
-    const fields: Record<string, string> = { 'metadata.name': pod };
+    const fields: Record<string, string> = {
+      'metadata.name': pod,
+      "metadata.labels['topology.kubernetes.io/zone']": `zone-${ordinal}`,
+    };
     const environment = { ...imageEnvironment };
     for (const { name, value, valueFrom } of env) environment[name] = value ?? fields[valueFrom.fieldRef.fieldPath]!;
     const probes = [startupProbe, livenessProbe, readinessProbe].map(({ httpGet }) => httpGet);
@@ -163,6 +166,11 @@ test.each(platforms)('%s: the cluster starts, serves and stops', async (name, re
     expect(await anonymous('/v1/kv/hello')).toBe(401);
     for (const path of probes) await expect.poll(() => anonymous(path)).toBe(200);
     if (healthCheck !== undefined) execFileSync(healthCheck[0]!, healthCheck.slice(1));
+  }
+  if (read === kubernetes) {
+    const members = async () => (await client.request('GET', `${nodes[0]!.url}/v1/cluster`)).json();
+    const labelled = deployed.map(({ host }, ordinal) => ({ labels: { host, zone: `zone-${ordinal}` } }));
+    await expect.poll(members, { timeout: 30_000 }).toMatchObject({ nodes: labelled });
   }
   nodes[0]!.running.child.kill('SIGTERM');
   expect((await nodes[0]!.running.finished).code).toBe(0);
