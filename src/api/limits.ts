@@ -7,7 +7,7 @@ export const operationsMax = 1000;
 export const rangesMax = 100;
 
 export const backupLimits = {
-  /** The time for which one attempt at a cut may pause writes. */
+  /** The time for which one attempt at a cut may pause writes. The default grows with the nodes' distance. */
   pauseMsDefault: 200,
   pauseMsMin: 10,
   pauseMsMax: 2000,

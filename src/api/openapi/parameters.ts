@@ -219,7 +219,11 @@ export const parameters = {
     default: false,
   }),
   maxPause: {
-    ...inQuery('max_pause', 'The longest time for which one attempt may pause writes: 10ms to 2s. Default: 200ms.'),
+    ...inQuery(
+      'max_pause',
+      'The longest time for which one attempt may pause writes: 10ms to 2s. ' +
+        'Default: 200ms, and more if the nodes are far apart.',
+    ),
     example: '500ms',
   },
   removedPrefix: {

@@ -18,12 +18,16 @@ const modesOf = {
   cluster: ['list', 'verify'],
 } as const;
 
+/** Leaves time for an election and several attempts at a cut. */
+const timeoutMsDefault = 15_000;
+
 export function addBackupCommand(program: Command): void {
   const verify = new Option('--verify', 'check an existing file or archive instead, without contacting a cluster');
   const list = new Option('--list', 'list the points of an archive instead, with their puts and deletes');
   const command = clientCommand(program, 'backup');
-  // Leaves time for an election and several attempts at a cut.
-  command.options.find((option) => option.long === '--timeout')?.default(15_000, '15s');
+  command.options.find((option) => option.long === '--timeout')?.default(timeoutMsDefault, '15s');
+  // The command copied the old default when the option was added.
+  command.setOptionValueWithSource('timeout', timeoutMsDefault, 'default');
   command
     .description('write a consistent backup of all keys, or keep an archive current')
     .argument(
@@ -31,7 +35,11 @@ export function addBackupCommand(program: Command): void {
       'the backup file, - for standard output or input, or an archive: a directory or s3://bucket/path',
     )
     .option('--credentials', 'include the roles and the hashes of the tokens')
-    .option('--max-pause <time>', 'longest pause of writes per attempt, 10ms to 2s (default: 200ms)', pause)
+    .option(
+      '--max-pause <time>',
+      'longest pause of writes per attempt, 10ms to 2s (default: 200ms, more for distant nodes)',
+      pause,
+    )
     .option('--follow', 'keep an archive current until the command is stopped')
     .option('--every <time>', 'with --follow: the interval between points, 100ms to 1h (default: 10s)', every)
     .option('--keep <time>', 'with --follow: how far back points are kept (default: 7d)', keep)

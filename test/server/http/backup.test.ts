@@ -54,7 +54,7 @@ describe('a backup', () => {
     expect(audit).toMatchObject(
       ['started', 'done'].map((outcome) => ({ action: 'backup', target: header.id, outcome })),
     );
-    expect([cuts.open.size, cuts.successes, cuts.requests[0]?.pauseMs]).toEqual([0, 1, 200]);
+    expect([cuts.open.size, cuts.successes, cuts.requests[0]?.pauseMs]).toEqual([0, 1, undefined]);
   });
 
   it('takes its options from the client', async () => {

@@ -102,9 +102,10 @@ function parseHold(sent: string | undefined): number | undefined | Failure {
   return failure('invalid_request', `hold must be a duration of up to ${backupLimits.holdMsMax / 3_600_000}h.`);
 }
 
-function parsePause(sent: string | undefined): number | Failure {
-  const { pauseMsDefault, pauseMsMin, pauseMsMax } = backupLimits;
-  const pauseMs = sent === undefined ? pauseMsDefault : parseTtl(sent);
+function parsePause(sent: string | undefined): number | undefined | Failure {
+  if (sent === undefined) return undefined;
+  const { pauseMsMin, pauseMsMax } = backupLimits;
+  const pauseMs = parseTtl(sent);
   if (pauseMs !== undefined && pauseMs >= pauseMsMin && pauseMs <= pauseMsMax) return pauseMs;
   return failure('invalid_request', `max_pause must be a duration from ${pauseMsMin}ms to ${pauseMsMax}ms.`);
 }

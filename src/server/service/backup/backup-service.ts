@@ -15,8 +15,8 @@ import type { ChangeCount, Page, PartitionCut } from './messages.ts';
 import { RunningBackup, type RunningBackupOptions } from './running-backup.ts';
 
 export interface CutRequest {
-  /** The longest time for which one attempt may pause writes. */
-  readonly pauseMs: number;
+  /** The longest time for which one attempt may pause writes. The default follows the members' distance. */
+  readonly pauseMs?: number | undefined;
   /** On the monotonic clock. No attempt starts after it. */
   readonly deadlineAt: number;
   /** Ends the retries once it returns false. */

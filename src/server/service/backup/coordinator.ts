@@ -1,5 +1,7 @@
 /** Takes cuts for the backups that this node serves, with retries, and announces successful backups to the members. */
 import type { PartitionMark } from '../../../api/backup/position.ts';
+import { backupLimits } from '../../../api/limits.ts';
+import { farthestMs, type DistancePorts } from '../../../cluster/map/distance.ts';
 import { memberNodes, type PartitionMap } from '../../../cluster/map/partition-map.ts';
 import type { Router } from '../../../cluster/routing/router.ts';
 import { sleep, type Clock } from '../../../base/clock.ts';
@@ -18,7 +20,7 @@ export interface CoordinatorPorts {
   readonly nodeId: NodeId;
   readonly map: PartitionMap;
   readonly router: Pick<Router, 'execute'>;
-  readonly transport: Caller;
+  readonly transport: Caller & DistancePorts['transport'];
   readonly source: CutSource;
   /** Makes the replicas keep their logs after these indexes for `historyLeaseMs`. */
   readonly keepHistory: (indexes: ReadonlyMap<PartitionId, number>) => void;
@@ -29,6 +31,11 @@ export interface CoordinatorPorts {
   readonly drawId: () => string;
 }
 
+/**
+ * A pause spans one round trip to the farthest leader, a commit and a ReadIndex round. Those two count double, because a
+ * leader can be twice as far from its followers as this node is from either.
+ */
+const pauseRoundTrips = 5;
 const announceTimeoutMs = 5000;
 /** Further holds of the log are not renewed, which bounds the timers. */
 const renewedHoldsMax = 64;
@@ -79,13 +86,17 @@ export class BackupCoordinator implements BackupBackend {
     });
   }
 
-  async takeCut({ pauseMs, deadlineAt, isWanted }: CutRequest): Promise<TakenCut | Refusal> {
+  async takeCut({ pauseMs: askedMs, deadlineAt, isWanted }: CutRequest): Promise<TakenCut | Refusal> {
     const { clock, random, drawId } = this.#ports;
+    const { pauseMsDefault, pauseMsMax } = backupLimits;
     for (;;) {
       const leaders = await this.#findLeaders(deadlineAt);
       if (isRefusal(leaders)) return leaders;
       const id = drawId();
       const cut = new Cut({ id, leaders, transport: this.#transport, clock });
+      const roundTripMs = farthestMs(this.#ports);
+      const pauseMs = askedMs ?? Math.min(pauseMsMax, pauseMsDefault + pauseRoundTrips * roundTripMs);
+      const startedAt = clock.monotonicMs();
       const failure = await cut.take(pauseMs);
       if (failure === undefined) {
         return {
@@ -98,9 +109,11 @@ export class BackupCoordinator implements BackupBackend {
         };
       }
       cut.release();
+      // An attempt that fails early uses little of a long default, and resting for all of it would leave no retry.
+      const pausedMs = askedMs ?? Math.min(pauseMs, Math.max(pauseMsDefault, clock.monotonicMs() - startedAt));
       // Leaves writes at least two thirds of the time. The jitter separates backups that keep colliding.
-      const waitMs = pauseMs * (2 + random());
-      if (failure.code !== 'backup_failed' || clock.monotonicMs() + waitMs + pauseMs >= deadlineAt) return failure;
+      const waitMs = pausedMs * (2 + random());
+      if (failure.code !== 'backup_failed' || clock.monotonicMs() + waitMs + pausedMs >= deadlineAt) return failure;
       await sleep(clock, waitMs);
       if (!isWanted()) return failure;
     }

@@ -162,7 +162,7 @@ export class BackupClients {
 export async function readBackupAt(
   node: SimNode,
   backups: BackupService,
-  { pauseMs, timeoutMs }: { readonly pauseMs: number; readonly timeoutMs: number },
+  { pauseMs, timeoutMs }: { readonly pauseMs?: number; readonly timeoutMs: number },
 ): Promise<readonly BackupRecord[] | string> {
   const deadlineAt = (node.admin()?.nowMs() ?? 0) + timeoutMs;
   const backup = await backups.start(anonymous, { credentials: false, pauseMs, deadlineAt, isWanted: () => true });
