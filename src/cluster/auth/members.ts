@@ -7,6 +7,7 @@ import type { Transport } from '../../core/ports/transport.ts';
 import { tryCall, type Rpc } from '../../network/rpc/rpc.ts';
 import type { RpcRegistry } from '../../network/rpc/server.ts';
 import { fieldsOf } from '../../base/shapes.ts';
+import { farthestMs } from '../map/distance.ts';
 import { memberNodes, type PartitionMap } from '../map/partition-map.ts';
 import type { PolicyCache } from './policy-cache.ts';
 import { areTexts } from './policy.ts';
@@ -28,7 +29,7 @@ export interface AuthMembersPorts {
   readonly identity: Pick<IdentityStore, 'identity' | 'authPromised'>;
   readonly cache: Pick<PolicyCache, 'required' | 'refresh'>;
   readonly plaintext: readonly string[];
-  readonly transport: Pick<Transport, 'request' | 'connected'>;
+  readonly transport: Pick<Transport, 'request' | 'connected' | 'roundTripMs'>;
   readonly clock: Clock;
   readonly limits: Pick<LimitsConfig, 'statusTimeoutMs'>;
 }
@@ -43,6 +44,9 @@ const authSyncRpc: Rpc<null, MemberReport | null> = {
   },
 };
 
+/** A refresh asks the metadata leader, which asks a follower that may be twice as far away. */
+const refreshRoundTrips = 3;
+
 export class AuthMembers {
   readonly #ports: AuthMembersPorts;
 
@@ -56,22 +60,26 @@ export class AuthMembers {
     server.register(authSyncRpc, () => (isMember() ? this.#refreshAndReport() : null));
   }
 
-  /** Makes every connected member refresh. Takes at most twice `limits.statusTimeoutMs`. */
+  /** Makes every connected member refresh. Takes at most twice the time limit of a refresh. */
   async sync(): Promise<MemberReports> {
     const members = memberNodes(this.#ports.map).map(({ nodeId }) => nodeId);
     return new Map(await Promise.all(members.map(async (nodeId) => [nodeId, await this.syncOne(nodeId)] as const)));
   }
 
   async syncOne(nodeId: NodeId): Promise<MemberReport | undefined> {
-    const { nodeId: self, transport, limits } = this.#ports;
+    const { nodeId: self, transport } = this.#ports;
     if (nodeId === self) return this.#refreshAndReport();
     if (!transport.connected(nodeId)) return undefined;
-    return (await tryCall(transport, nodeId, authSyncRpc, null, 2 * limits.statusTimeoutMs)) ?? undefined;
+    return (await tryCall(transport, nodeId, authSyncRpc, null, 2 * this.#refreshTimeoutMs())) ?? undefined;
   }
 
   async #refreshAndReport(): Promise<MemberReport> {
-    const { cache, identity, plaintext, clock, limits } = this.#ports;
-    await cache.refresh(clock.monotonicMs() + limits.statusTimeoutMs);
+    const { cache, identity, plaintext, clock } = this.#ports;
+    await cache.refresh(clock.monotonicMs() + this.#refreshTimeoutMs());
     return { required: cache.required, promised: identity.authPromised(), plaintext };
+  }
+
+  #refreshTimeoutMs(): number {
+    return this.#ports.limits.statusTimeoutMs + refreshRoundTrips * farthestMs(this.#ports);
   }
 }

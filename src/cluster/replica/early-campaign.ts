@@ -18,6 +18,8 @@ export interface EarlyCampaignOptions {
   readonly clock: Clock;
   /** The delay between the campaigns of consecutive voters. */
   readonly delayMs: number;
+  /** Added to the delay. A campaign takes two round trips, and one that starts sooner would cut it short. */
+  readonly farthestMs?: (() => number) | undefined;
   readonly wake: () => void;
 }
 
@@ -45,10 +47,11 @@ export class EarlyCampaign {
 
   /** The process that hosted `members` is gone. Plans a campaign if one of them was the leader. */
   leaderGone(members: readonly ReplicaId[]): void {
-    const { raft, delayMs } = this.#options;
+    const { raft, farthestMs } = this.#options;
     const leader = members.find((id) => raft.leaderGone(id));
     if (leader === undefined || this.#planned?.term === raft.status().term) return;
     this.cancel();
+    const delayMs = this.#options.delayMs + (farthestMs?.() ?? 0);
     const { rank, voters } = this.#rankWithout(leader);
     this.#plan({ term: raft.status().term, attempt: 1, retryMs: (voters + rank) * 2 * delayMs }, rank * delayMs);
   }

@@ -57,6 +57,8 @@ export interface ReplicaOptions {
     send(to: NodeId, partition: PartitionId, message: Message): void;
     roundTripMs(to: NodeId): number | undefined;
   };
+  /** See `map/distance.ts`. Without it, all nodes count as near. */
+  readonly farthestMs?: (() => number) | undefined;
   readonly clock: Clock;
   /** Uniform in [0, 1). */
   readonly random: () => number;

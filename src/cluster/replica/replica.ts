@@ -85,6 +85,7 @@ export class Replica implements Driven {
       self: self.replicaId,
       clock,
       delayMs: limits.earlyCampaignDelayMs,
+      farthestMs: options.farthestMs,
       wake: () => this.#wakeForEvent(),
     });
   }

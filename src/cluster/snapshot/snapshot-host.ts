@@ -23,7 +23,7 @@ export interface SnapshotHostOptions {
   /** The partitions as they were created, with their initial voters. */
   readonly map: Pick<PartitionMap, 'partition'>;
   readonly storage: Storage;
-  readonly transport: Pick<Transport, 'request'>;
+  readonly transport: Pick<Transport, 'request' | 'roundTripMs'>;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly replica: (partition: PartitionId) => Replica | undefined;
@@ -54,6 +54,7 @@ export class SnapshotHost {
       clock,
       limits: { ...config.snapshots, bytesPerSecondMax: config.placement.moveBytesPerSecondMax, frameBytesMax },
       request: (...request) => transport.request(...request),
+      roundTripMs: (to) => transport.roundTripMs(to),
       openSnapshot: (partition) => storage.openSnapshot(partition),
       bootstrapConfiguration: (partition) =>
         encodeConfiguration(bootstrapConfiguration(map.partition(partition)?.replicas ?? [])),

@@ -6,7 +6,7 @@ import type { LogIndex, ReplicaId, Term } from '../../core/raft/types.ts';
 import type { ByteRate } from '../../base/byte-rate.ts';
 import type { HeldSnapshot } from './held-snapshot.ts';
 import type { Clock } from '../../base/clock.ts';
-import type { PartitionId, ReplicaDescriptor } from '../../core/ports/ids.ts';
+import type { NodeId, PartitionId, ReplicaDescriptor } from '../../core/ports/ids.ts';
 import type { SnapshotId } from '../../core/ports/snapshot.ts';
 import {
   snapshotBeginRpc,
@@ -49,6 +49,7 @@ export interface TransferPorts extends Caller {
     /** The size of one peer message. Default: unlimited. */
     readonly frameBytesMax?: number;
   };
+  readonly roundTripMs: (to: NodeId) => number | undefined;
   readonly rate: ByteRate;
   /** The group's encoded bootstrap configuration, which a new member cannot know. */
   readonly bootstrapConfiguration: (partition: PartitionId) => Uint8Array;
@@ -175,7 +176,9 @@ export class SnapshotTransfer {
     this.#held.bytesSent += records.length;
     onStaged(records.length);
     this.#held.stagedAt = clock.monotonicMs();
-    this.#pauseMs = Math.min(limits.pauseFactor * (this.#held.stagedAt - begunAt), limits.chunkTimeoutMs);
+    const distanceMs = this.#ports.roundTripMs(this.#target.to.nodeId) ?? 0;
+    const busyMs = Math.max(0, this.#held.stagedAt - begunAt - distanceMs);
+    this.#pauseMs = Math.min(limits.pauseFactor * busyMs, limits.chunkTimeoutMs);
     return { type: 'next', next: { sequence: sequence + 1, after: last, done, total } };
   }
 
@@ -200,7 +203,8 @@ export class SnapshotTransfer {
 
   /**
    * Leaves time for other work on both nodes. A chunk takes longer on busy nodes, and the pause is proportional to
-   * that, so a transfer yields under load like a delay-based scavenger protocol (LEDBAT, RFC 6817).
+   * that, so a transfer yields under load like a delay-based scavenger protocol (LEDBAT, RFC 6817). The round trip
+   * of an idle link is no sign of load, and does not count.
    */
   async #pause(): Promise<void> {
     if (this.#pauseMs === 0) return;

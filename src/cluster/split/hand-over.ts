@@ -14,6 +14,18 @@ import { AttemptFailed, type Parent } from './parent.ts';
 const pauseMsMin = 200;
 const pauseMsMax = 1600;
 
+/** Between distant nodes, a pause also gets the round trips of a commit and of two loads into the child. */
+const pauseRoundTrips = 5;
+/** The wait before it gets those of a transaction, or of a lease's cleanup in other partitions. */
+const workRoundTrips = 12;
+
+interface HandOverLimits {
+  /** For the transactions and cleanups in progress. */
+  readonly workMs: number;
+  readonly pauseMs: number;
+  readonly isLongest: boolean;
+}
+
 /** After a failure, writes run this many times as long as they were paused. */
 const restFactor = 4;
 
@@ -22,24 +34,29 @@ const stalledPollMs = 200;
 
 /** Resolves once the parent has applied the entry. */
 export async function handOver(parent: Parent, copy: Copy): Promise<void> {
-  for (let pauseMs = pauseMsMin; ; pauseMs = Math.min(pauseMsMax, 2 * pauseMs)) {
+  for (let baseMs = pauseMsMin; ; baseMs = Math.min(pauseMsMax, 2 * baseMs)) {
     await copy.approach();
-    if (await maybeNarrow(parent, copy, pauseMs)) return;
+    const roundTripMs = parent.ports.farthestMs();
+    const limits = {
+      workMs: baseMs + workRoundTrips * roundTripMs,
+      pauseMs: baseMs + pauseRoundTrips * roundTripMs,
+      isLongest: baseMs === pauseMsMax,
+    };
+    if (await maybeNarrow(parent, copy, limits)) return;
     copy.meter.turnOff();
-    await rest(parent, copy, pauseMs);
+    await rest(parent, copy, limits);
     // The writes in flight may be what outlasted the pause. They drain during the approach.
     copy.meter.allow(0);
   }
 }
 
 /** Work that has outlasted a pause is probably stalled, and until it ends another pause would only delay clients. */
-async function rest(parent: Parent, copy: Copy, pauseMs: number): Promise<void> {
+async function rest(parent: Parent, copy: Copy, { pauseMs, isLongest }: HandOverLimits): Promise<void> {
   const { split } = parent.leadership.replica;
   const { clock } = parent.ports;
   const stalled = new Set(split.unfinished(copy.child));
   const endsAt = clock.monotonicMs() + restFactor * pauseMs;
-  const tooSlow =
-    pauseMs === pauseMsMax ? `the last writes were not copied within a pause of ${pauseMs} ms` : undefined;
+  const tooSlow = isLongest ? `the last writes were not copied within a pause of ${pauseMs} ms` : undefined;
   for (;;) {
     const awaited = split.unfinished(copy.child).find((work) => stalled.has(work));
     parent.status.setObstacle('step', awaited === undefined ? tooSlow : `waiting for ${awaited}`);
@@ -49,13 +66,13 @@ async function rest(parent: Parent, copy: Copy, pauseMs: number): Promise<void> 
   }
 }
 
-async function maybeNarrow(parent: Parent, copy: Copy, pauseMs: number): Promise<boolean> {
+async function maybeNarrow(parent: Parent, copy: Copy, { workMs, pauseMs }: HandOverLimits): Promise<boolean> {
   const { replica } = parent.leadership;
   const { clock } = parent.ports;
   const undefer = replica.split.defer(copy.child);
   let pause: Pause | undefined;
   try {
-    const endsAt = clock.monotonicMs() + pauseMs;
+    const endsAt = clock.monotonicMs() + workMs;
     while (replica.split.unfinished(copy.child).length > 0) {
       if (clock.monotonicMs() >= endsAt) return false;
       await parent.wait(pollMs);

@@ -26,6 +26,8 @@ export interface ParentPorts {
   readonly config: Pick<Config, 'raft' | 'storage'>;
   readonly logger: Logger;
   readonly clock: Clock;
+  /** See `map/distance.ts`. */
+  readonly farthestMs: () => number;
   /** Paces the reads of all splits on this node. */
   readonly rate: ByteRate;
   readonly limits: {

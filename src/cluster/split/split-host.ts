@@ -8,6 +8,7 @@ import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { RpcRegistry } from '../../network/rpc/server.ts';
 import { isPartitionId } from '../../network/rpc/shapes.ts';
 import type { PartitionDescriptor } from '../map/descriptors.ts';
+import { farthestMs, type DistancePorts } from '../map/distance.ts';
 import type { LiveMap } from '../map/live-map.ts';
 import { metadataPartition } from '../map/records.ts';
 import { isSplitPhase, type SplitPhase, type SplitRecord } from '../map/split-records.ts';
@@ -22,6 +23,7 @@ import { hasSplitWork, runSplits } from './splitter.ts';
 export interface SplitHostPorts
   extends LeadershipPorts, SpareSpacePorts, Pick<ParentPorts, 'members' | 'levels' | 'copyDelay' | 'logger'> {
   readonly map: LiveMap;
+  readonly transport: SpareSpacePorts['transport'] & DistancePorts['transport'];
   readonly calls: LeaderCalls;
   readonly config: Pick<Config, 'placement' | 'raft' | 'snapshots' | 'storage' | 'transport'>;
 }
@@ -68,6 +70,7 @@ export class SplitHost {
       ...ports,
       children: new ChildCalls(calls, this.#leaderships, entryBytes),
       space: this.#space,
+      farthestMs: () => farthestMs(ports),
       rate: new ByteRate(clock, { bytesPerSecondMax, burstBytes: bytesPerSecondMax / 10 }),
       limits: {
         stepTimeoutMs,

@@ -101,7 +101,8 @@ export const raft = section(description, {
     // The first candidate then usually wins.
     default: 25,
     range: [0, 10_000],
-    description: 'Interval at which voters campaign in turn once the leader is known to be dead.',
+    description:
+      'Interval at which voters campaign in turn once the leader is known to be dead. Distant nodes add a round trip.',
   }),
   logKeepEntries: integer({
     default: 10_000,

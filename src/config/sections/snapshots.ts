@@ -12,7 +12,8 @@ export const snapshots = section(description, {
   pauseFactor: integer({
     default: 2,
     range: [0, 100],
-    description: 'Pause after each chunk, as a multiple of the time it took, so that busy machines transfer slowly.',
+    description:
+      'Pause after each chunk, as a multiple of its time beyond the round trip, so that busy machines transfer slowly.',
   }),
   transfersMax: integer({
     default: 2,

@@ -55,6 +55,8 @@ export interface ServicePorts {
   readonly clusterId: () => string | undefined;
   /** The limit on a response from another node. */
   readonly frameBytesMax: number;
+  /** See `cluster/map/distance.ts`. Without it, all nodes count as near. */
+  readonly farthestMs?: () => number;
   /** Without it, tokens have no quotas. */
   readonly quotas?: Quotas | undefined;
   /** How to raise the state machine's limits, while the feature level keeps them low. */

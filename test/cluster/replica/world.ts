@@ -238,6 +238,7 @@ export class World {
         clock,
         limits,
         request: (to, kind, payload) => this.#request({ from: nodeId, to }, kind, payload),
+        roundTripMs: () => undefined,
         openSnapshot: (id) => storage.openSnapshot(id),
         bootstrapConfiguration: () => encodeConfiguration(bootstrapConfiguration(this.members)),
       }),

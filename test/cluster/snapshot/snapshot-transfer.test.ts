@@ -37,9 +37,10 @@ describe('a snapshot transfer', () => {
   });
 
   it('pauses between chunks, in proportion to the time that a chunk took', async () => {
-    const pausesAt = async (messageMs: number): Promise<number[]> => {
+    const pausesAt = async (messageMs: number, roundTripMs?: number): Promise<number[]> => {
       const world = new World({ pauseFactor: 2, bytesPerSecondMax: 1e9 });
       world.source();
+      world.roundTripMs = roundTripMs;
       world.fate = () => ({ lateMs: messageMs });
       world.send();
       await world.clock.advance(2000);
@@ -50,6 +51,8 @@ describe('a snapshot transfer', () => {
     const [quick, slow] = [await pausesAt(1), await pausesAt(41)];
     // With its pause, each chunk takes three times its own duration, which is 40 ms longer on the slow link.
     for (const [chunk, ms] of slow.entries()) expect(ms - (quick[chunk] ?? 0)).toBe(3 * 40);
+    // A link that is slow by its distance adds no pause.
+    expect(await pausesAt(41, 40)).toEqual(quick.map((ms) => ms + 40));
   });
 
   it('carries an empty state', async () => {

@@ -101,6 +101,8 @@ export class World {
   readonly sources = new Map<PartitionId, Source>();
   readonly sent: Sent[] = [];
   fate: (sent: Sent) => Fate = () => 'arrives';
+  /** What the sender's transport has measured. */
+  roundTripMs: number | undefined;
   /** Unacknowledged chunks by receiver: the current number and the peak. */
   chunksUnderWay = 0;
   chunksUnderWayMax = 0;
@@ -118,6 +120,7 @@ export class World {
       limits: { ...limits, ...overrides },
       request: (to, kind, payload, timeoutMs) =>
         this.#request(node, { to, kind, payload: payload as Sent['payload'] }, timeoutMs),
+      roundTripMs: () => this.roundTripMs,
       openSnapshot: (partition) => this.source(partition).open(),
       bootstrapConfiguration: () => founding,
     });

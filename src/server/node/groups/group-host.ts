@@ -1,4 +1,5 @@
 /** Runs all Raft groups of a node: builds their shared services, starts and stops them, and dispatches messages. */
+import { farthestMs } from '../../../cluster/map/distance.ts';
 import type { Logger } from '../../../base/logger.ts';
 import type { ReplicaStatus } from '../../../cluster/admin/status-types.ts';
 import type { LiveMap } from '../../../cluster/map/live-map.ts';
@@ -179,6 +180,7 @@ export class GroupHost {
       shared: {
         storage,
         transport,
+        farthestMs: () => farthestMs({ map, transport }),
         clock,
         random,
         wake,

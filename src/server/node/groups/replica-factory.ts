@@ -12,6 +12,7 @@ type SharedOptions = Pick<
   ReplicaOptions,
   | 'storage'
   | 'transport'
+  | 'farthestMs'
   | 'clock'
   | 'random'
   | 'wake'
@@ -66,6 +67,7 @@ export class ReplicaFactory {
       limits: this.#options.limits,
       storage,
       transport,
+      farthestMs: shared.farthestMs,
       clock,
       random,
       wake,

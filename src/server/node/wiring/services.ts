@@ -1,5 +1,6 @@
 /** Builds the services that the HTTP server calls, on top of a node's subsystems. */
 import { shareReports } from '../../../cluster/admin/shared-reports.ts';
+import { farthestMs } from '../../../cluster/map/distance.ts';
 import { limitAdvice } from '../../../base/feature-levels.ts';
 import type { RpcServer } from '../../../network/rpc/server.ts';
 import { createAdmin, type Admin } from '../../service/admin.ts';
@@ -60,6 +61,7 @@ export function buildServices(
     clusterId,
     limits: config.limits,
     frameBytesMax,
+    farthestMs: () => farthestMs(ports),
     quotas,
     limitAdvice: () => (stampedFactor() < limitFactor ? limitAdvice(deployment) : undefined),
   };

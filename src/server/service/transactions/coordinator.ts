@@ -48,6 +48,8 @@ import { attemptTwoRounds, openTwoRounds } from './two-rounds.ts';
 
 /** Bounds how long a dead coordinator keeps keys locked. An attempt that outlives it is followed by a longer one. */
 const firstTimeoutMs = 2000;
+/** Between distant nodes, each share adds the round trips to its leader and to a follower. */
+const shareRoundTrips = 2;
 const retryDelayMs = 10;
 
 export class Coordinator {
@@ -64,9 +66,9 @@ export class Coordinator {
 
   /** Returns the same kinds of outcome as a single-partition transaction. */
   async run(transaction: SpanningTransaction): Promise<KvOutcome> {
-    const { backend, clock } = this.#ports;
+    const { backend, clock, farthestMs } = this.#ports;
     const { deadlineAt, failOnStall } = transaction;
-    let timeoutMs = firstTimeoutMs;
+    let timeoutMs = firstTimeoutMs + shareRoundTrips * transaction.shares.length * (farthestMs?.() ?? 0);
     let issued = openTwoRounds(this.#ports, transaction);
     for (let isParallel = issued !== undefined || transaction.shares.length > 2; ; isParallel = false) {
       const startedAt = clock.monotonicMs();

@@ -45,6 +45,8 @@ export type RangesOutcome =
  * waiting for one of its keys.
  */
 const contendedMsMax = 250;
+/** Between distant nodes, the others also need the round trips of their check and their decision. */
+const contendedRoundTrips = 4;
 const recheckDelayMsMin = 2;
 /** An upper bound for what a range takes in a request, besides its keys. */
 const positionBytes = 64;
@@ -120,9 +122,10 @@ export class RangeValidator {
 
   /** Removes the partitions that pass from `queries`. */
   async #checkAll(queries: Map<PartitionId, ComparedRange[]>, validation: Check): Promise<Verdict | KvOutcome> {
-    const { clock } = this.#ports;
+    const { clock, farthestMs } = this.#ports;
+    const contendedMs = contendedMsMax + contendedRoundTrips * (farthestMs?.() ?? 0);
     const startedAt = clock.monotonicMs();
-    const rechecksUntil = startedAt + Math.min(contendedMsMax, (validation.deadlineAt - startedAt) / 4);
+    const rechecksUntil = startedAt + Math.min(contendedMs, (validation.deadlineAt - startedAt) / 4);
     for (let delayMs = recheckDelayMsMin; ; delayMs *= 2) {
       const result = await this.#checkOnce(queries, validation);
       if (result !== 'contended' || clock.monotonicMs() + delayMs > rechecksUntil) return result;
