@@ -105,6 +105,7 @@ const cluster = object(
     epoch: count,
   },
   {
+    leaderZones: { ...list(text), description: 'The responding node’s `placement.leaderZones`, unless it is empty.' },
     metadata: { ...partition, description: 'The metadata group, which is partition 0.' },
     survival: {
       ...survival,

@@ -15,6 +15,7 @@ const nodeStats = object(
     timeMs: { ...count, description: 'The node’s clock, in milliseconds since the Unix epoch.' },
     memoryBytes: { ...count, description: 'The resident memory of the process.' },
     leaders: { enum: ['spread', 'together'], description: 'The node’s setting `placement.leaders`.' },
+    leaderZones: { ...list(text), description: 'The node’s setting `placement.leaderZones`, unless it is empty.' },
     storage: {
       ...object({ cachedKeysMax: count, tables: count, openTablesMax: count }),
       description: 'The node’s LevelDB tables, and the numbers of keys and tables beyond which requests slow down.',

@@ -447,6 +447,8 @@ export interface StoreStatus {
   readonly partitions: readonly PartitionStatus[];
   /** Absent if the responding node runs an older version. */
   readonly replication?: ReplicationStatus;
+  /** The responding node's setting `placement.leaderZones`, unless it is empty. */
+  readonly leaderZones?: readonly string[];
   /** The metadata group, which is partition 0. Absent if the responding node runs an older version. */
   readonly metadata?: PartitionStatus;
   /** Absent if the responding node runs an older version. */

@@ -10,7 +10,7 @@ export interface MeasuredStatus extends StoreStatus {
 }
 
 export function statusLines(status: MeasuredStatus): string[] {
-  const { name, nodes, partitions, metadata, replication, survival } = status;
+  const { name, nodes, partitions, metadata, replication, survival, leaderZones } = status;
   const up = nodes.filter(({ state }) => state === 'up').length;
   // Removed nodes are listed but not counted.
   const members = nodes.filter(({ state }) => state !== 'removed').length;
@@ -21,6 +21,7 @@ export function statusLines(status: MeasuredStatus): string[] {
     ...nodeTable(status).map((line) => `  ${line}`),
     ...(leaderless.length === 0 ? [] : [`without a leader: partitions ${leaderless.join(', ')}`]),
     ...missingNodes(partitions),
+    ...(leaderZones === undefined ? [] : [`leader zones: ${escapeField(leaderZones.join(', '))}`]),
     ...metadataLines(metadata),
     ...(survival === undefined ? [] : [`fault tolerance: ${escapeField(survival.summary)}`]),
     ...(replication === undefined || replication.pending === 0 ? [] : [replicationLine(replication)]),

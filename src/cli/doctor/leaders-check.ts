@@ -1,14 +1,18 @@
 /** Whether the nodes agree on `placement.leaders`, and whether one core is enough for leaders that are together. */
 import { FlotillaError } from '../../client/connect.ts';
 import { statsMissing } from './cluster-checks.ts';
-import { ok, warn, type Check } from './finding.ts';
+import { ok, warn, type Check, type Finding } from './finding.ts';
+import { hasOnePreferredNode, leaderZoneFindings } from './leader-zones-check.ts';
 import type { Observation } from './observe.ts';
 
 export const utilizationMax = 0.9;
 /** A shorter history, as after a start, says nothing about sustained load. */
 const historyMsMin = 60_000;
 
-export const leaders: Check = ({ status: { partitions }, stats, history, partitioning }) => {
+export const leaders: Check = (observed) => [...layoutFindings(observed), ...leaderZoneFindings(observed)];
+
+function layoutFindings({ status, stats, history, partitioning }: Observation): Finding[] {
+  const { partitions } = status;
   if (stats instanceof FlotillaError) return [statsMissing(stats)];
   // A node of a release without the setting spreads leaders. One that reports nothing at all may be joining.
   const reporting = stats.filter(({ version }) => version !== undefined);
@@ -38,9 +42,10 @@ export const leaders: Check = ({ status: { partitions }, stats, history, partiti
   const message = `${layout}, and its core is ${Math.round(100 * mean)}% busy`;
   const canSpread = partitions.length > 1 && partitions.some(({ replicas }) => replicas.length > 1);
   if (mean < utilizationMax || !canSpread) return [ok(message)];
-  const advice = 'Set placement.leaders to "spread" on all nodes, and restart them one at a time.';
+  const widen = hasOnePreferredNode(status) ? ' and add a zone to placement.leaderZones' : '';
+  const advice = `Set placement.leaders to "spread"${widen} on all nodes, and restart them one at a time.`;
   return [warn(message, `${advice} See docs/operations/cluster.md#leader-placement.`)];
-};
+}
 
 /** The share of the time in which the node's event loop was busy. Undefined without enough history. */
 export function meanUtilization(history: Observation['history'], nodeId: string): number | undefined {

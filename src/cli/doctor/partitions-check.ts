@@ -3,6 +3,7 @@ import { abandonedForDisk } from '../../base/split-holdups.ts';
 import type { Partitioning } from '../../client/connect.ts';
 import { FlotillaError } from '../../client/flotilla-error.ts';
 import { orOk, warn, type Check, type Finding } from './finding.ts';
+import { hasOnePreferredNode } from './leader-zones-check.ts';
 import { meanUtilization, utilizationMax } from './leaders-check.ts';
 import type { Observation } from './observe.ts';
 
@@ -51,6 +52,7 @@ function splitAdvice({ status, stats, history }: Observation, nodeId: string, is
   const count = 4 * nodes;
   const isTogether = !(stats instanceof FlotillaError) && stats.some(({ leaders }) => leaders === 'together');
   const steps = [
+    ...(hasOnePreferredNode(status) ? ['add a zone to placement.leaderZones'] : []),
     ...(isHeldTogether ? ['run "flotilla partition auto off"'] : []),
     ...(isHeldTogether && isTogether ? ['set placement.leaders to "spread"'] : []),
     ...(status.partitions.length < count ? [`run "flotilla partition count ${count}"`] : []),

@@ -253,7 +253,7 @@ export async function clusterStatus(caller: Caller, limits: CallLimits): Promise
   const read = async (path: string): Promise<unknown> =>
     jsonOf(await caller.call({ method: 'GET', path, ...limits }), 'not_applied');
   const [cluster, partitions] = await Promise.all([read('/v1/cluster'), read('/v1/cluster/partitions')]);
-  const { clusterId, name, nodes } = cluster as ClusterBody;
+  const { clusterId, name, nodes, leaderZones } = cluster as ClusterBody;
   // Older nodes omit these fields.
   const { replication, metadata, survival } = cluster as Partial<ClusterBody>;
   return {
@@ -261,6 +261,7 @@ export async function clusterStatus(caller: Caller, limits: CallLimits): Promise
     name,
     nodes,
     partitions: partitions as PartitionsBody,
+    ...(leaderZones && { leaderZones }),
     ...(replication && { replication }),
     ...(metadata && { metadata }),
     ...(survival && { survival }),

@@ -175,6 +175,8 @@ export interface NodeStats {
   readonly memoryBytes?: number;
   /** The node's setting `placement.leaders`. */
   readonly leaders?: 'spread' | 'together';
+  /** The node's setting `placement.leaderZones`, unless it is empty. */
+  readonly leaderZones?: readonly string[];
   /** The node's LevelDB tables, and the numbers of keys and tables beyond which requests slow down. */
   readonly storage?: { readonly cachedKeysMax: number; readonly tables: number; readonly openTablesMax: number };
   /** The keys prefetched since the start, and the data device's read-ahead. Absent if that is unknown. */

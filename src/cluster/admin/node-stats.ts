@@ -2,7 +2,7 @@
 import type { OutgoingBody } from '../../api/schemas.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
 import type { Rpc } from '../../network/rpc/rpc.ts';
-import { fieldsOf, isCount, isFields } from '../../base/shapes.ts';
+import { fieldsOf, isCount, isFields, isListOf } from '../../base/shapes.ts';
 
 /** The fields that `GET /v1/cluster/stats` returns unchanged take their types from its schema. */
 type Reported = OutgoingBody<'clusterStats'>['nodes'][number];
@@ -17,7 +17,10 @@ export interface NodeMeasurements
   extends
     Counters,
     Present<'version' | 'uptimeMs' | 'timeMs' | 'memoryBytes'>,
-    Pick<Reported, 'leaders' | 'disk' | 'diskReads' | 'descriptors' | 'storage' | 'transactions' | 'roundTripsMs'> {
+    Pick<
+      Reported,
+      'leaders' | 'leaderZones' | 'disk' | 'diskReads' | 'descriptors' | 'storage' | 'transactions' | 'roundTripsMs'
+    > {
   readonly certificateExpiresAtMs?: number | undefined;
   readonly tls?: TlsStats | undefined;
   readonly auth?: AuthStats | undefined;
@@ -48,7 +51,7 @@ export const statsRpc: Rpc<null, NodeMeasurements | null> = {
 
 function decodeMeasurements(payload: unknown): NodeMeasurements | undefined {
   const fields = fieldsOf(payload);
-  const { version, leaders, certificateExpiresAtMs } = fields;
+  const { version, leaders, leaderZones, certificateExpiresAtMs } = fields;
   const process = decodeCounts(fields, 'uptimeMs', 'timeMs', 'memoryBytes');
   const requests = decodeCounts(fields['requests'], 'total', 'errors');
   const requestSeconds = decodeHistogram(fieldsOf(fields['requests'])['seconds']);
@@ -58,6 +61,7 @@ function decodeMeasurements(payload: unknown): NodeMeasurements | undefined {
     version,
     ...process,
     leaders: leaders === 'spread' || leaders === 'together' ? leaders : undefined,
+    leaderZones: isListOf(leaderZones, (zone) => typeof zone === 'string') ? leaderZones : undefined,
     disk: decodeCounts(fields['disk'], 'freeBytes', 'totalBytes'),
     diskReads: decodeCounts(fields['diskReads'], 'prefetches', 'readAheadBytes'),
     descriptors: decodeCounts(fields['descriptors'], 'open', 'limit'),

@@ -170,10 +170,11 @@ function ownProgress(report: ReplicaStatus | undefined, commitIndex: number): Pr
 export interface ClusterIdentity {
   readonly clusterId: string;
   readonly name: string;
+  readonly leaderZones?: readonly string[];
 }
 
 export function clusterStatus(
-  { clusterId, name }: ClusterIdentity,
+  { clusterId, name, leaderZones = [] }: ClusterIdentity,
   map: PartitionMap,
   reports: StatusReports,
 ): ClusterStatus {
@@ -193,6 +194,7 @@ export function clusterStatus(
   return {
     clusterId,
     name,
+    ...(leaderZones.length > 0 && { leaderZones }),
     epoch: map.epoch,
     partitions: partitions.length,
     replication: replicationStatus(map),

@@ -32,6 +32,7 @@ export interface AdminParts {
   readonly reports: () => Promise<StatusReports>;
   readonly identity: IdentityStore;
   readonly clock: Clock;
+  readonly leaderZones: readonly string[];
   readonly leaderOf: (partition: PartitionId) => NodeId | undefined;
   readonly health: { readiness(): Readiness; readonly isShutDown: boolean };
 }
@@ -40,7 +41,7 @@ export interface AdminParts {
 export type Admin = Readonly<ReturnType<typeof createAdmin>>;
 
 export function createAdmin(parts: AdminParts) {
-  const { map, transfers, metadata, monitor, levels, reports, identity, clock, health } = parts;
+  const { map, transfers, metadata, monitor, levels, reports, identity, clock, health, leaderZones } = parts;
   let formedId: string | undefined;
   /** Undefined until the node has bootstrapped or joined a cluster; constant afterwards. */
   const clusterId = (): string | undefined => {
@@ -59,7 +60,11 @@ export function createAdmin(parts: AdminParts) {
 
     locate: (key: Uint8Array) => locateKey(map, key, parts.leaderOf),
     clusterStatus: async () =>
-      clusterStatus({ clusterId: clusterId() ?? '', name: identity.identity().clusterName }, map, await reports()),
+      clusterStatus(
+        { clusterId: clusterId() ?? '', name: identity.identity().clusterName, leaderZones },
+        map,
+        await reports(),
+      ),
     partitionStatus: async (): Promise<readonly PartitionStatus[]> => partitionStatuses(map, await reports()),
     /** The metadata group, which is not among the partitions. */
     metadataStatus: async () => metadataStatus(map, await reports()),

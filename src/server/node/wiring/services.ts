@@ -83,6 +83,7 @@ export function buildServices(
     identity,
     clock,
     health,
+    leaderZones: config.placement.leaderZones,
     leaderOf: (partition) => (host.replicas.leader(partition) ?? hints.get(partition))?.nodeId,
   });
   const backup = { backend: backups, limits: config.backup };

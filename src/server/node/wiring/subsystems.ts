@@ -153,9 +153,17 @@ export function buildControl(base: Routing) {
     const measured = parts.figures?.();
     const roundTripsMs = peerRoundTrips(base);
     const transactions = { conflicts: host.lockWaits, ...host.replicas.unresolvedTransactions() };
-    const { leaders } = config.placement;
+    const { leaders, leaderZones } = config.placement;
+    const placement = { leaders, ...(leaderZones.length > 0 && { leaderZones }) };
     return (
-      measured && { ...measured, leaders, disk: disks.space, transactions, roundTripsMs, auth: metadata.auth.figures() }
+      measured && {
+        ...measured,
+        ...placement,
+        disk: disks.space,
+        transactions,
+        roundTripsMs,
+        auth: metadata.auth.figures(),
+      }
     );
   };
   const { activity } = parts;
