@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { Moves } from '../../../src/cluster/metadata/moves.ts';
 import type { MetadataRecord } from '../../../src/cluster/map/records.ts';
 import { MetadataWorld } from './metadata-world.ts';
-import { id, moveRecord, partitionRecord } from './samples.ts';
+import { id, moveRecord, nodeRecord, partitionRecord } from './samples.ts';
 
 /** Partition 1 is moving from n3 to n4. */
 class World extends MetadataWorld {
@@ -12,6 +12,7 @@ class World extends MetadataWorld {
   onAsked: () => void | Promise<void> = () => undefined;
   readonly moves = new Moves({
     ...this.ports(),
+    limits: { ...this.ports().limits, leaderZones: ['near'] },
     isUp: () => true,
     confirm: async () => {
       await this.onAsked();
@@ -104,6 +105,17 @@ describe('a move', () => {
     await world.step();
     expect([group.voters.size, world.transferred.length]).toEqual([3, 2]);
     expect(world.status()).toMatchObject({ blockedBy: `the leadership transfer to ${staying[0]} has not succeeded` });
+  });
+
+  test('transfers to a node in the leader zones, and to another if that fails', async () => {
+    const world = new World();
+    world.transfersWork = false;
+    const [, far = '', near = ''] = [...world.group(1).voters.values()];
+    await world.record({ type: 'node', record: { ...nodeRecord(near), standing: 'up', labels: { zone: 'near' } } });
+    await world.moveTo(far, near);
+    await world.step();
+    await world.step();
+    expect(world.transferred).toEqual([`1>${near}`, `1>${far}`]);
   });
 
   test('runs concurrently with others, and blocks none if it is stuck', async () => {
