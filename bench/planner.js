@@ -39,13 +39,20 @@ function plansFor(labelsOf, partitionCount) {
     Array.from({ length }, (_, i) => ({ nodeId: `n${i + 1}`, labels: labelsOf(i), weight: 1, standing: 'takes' }));
   const members = nodes(99);
   const partitions = Array.from({ length: partitionCount }, (_, i) => ({ id: i + 1, replicas: [], bytes: 1 }));
-  const planFor = (planned) =>
-    planMoves({ nodes: planned, partitions, replicationFactor: 3, virtualNodes: 64, balance: true });
+  const planFor = (planned, held = partitions) =>
+    planMoves({ nodes: planned, partitions: held, replicationFactor: 3, virtualNodes: 64, balance: true, teams: true });
   for (const { partition, to } of planFor(members).moves) partitions[partition - 1].replicas.push(to);
+
+  const scattered = structuredClone(partitions);
+  for (const { partition, from, to } of planFor(members).moves) {
+    const { replicas } = partitions[partition - 1];
+    replicas[replicas.indexOf(from)] = to;
+  }
 
   const unevenlyLed = partitions.map(({ id, replicas }) => ({ id, replicas, leader: replicas.toSorted()[0] }));
   const mayLead = new Set(members.map(({ nodeId }) => nodeId));
   return {
+    'teams are formed': () => planFor(members, scattered),
     'one node joins': () => planFor(nodes(100)),
     '50 nodes join': () => planFor(nodes(149)),
     'one node is drained': () => planFor(members.with(1, { ...members[1], standing: 'leaves' })),

@@ -72,6 +72,7 @@ export class Formation {
   readonly #nodeId: NodeId;
   readonly #others: readonly NodeId[];
   readonly #coordinator: NodeId;
+  #hasBootstrapped = false;
   #stopped = false;
   #endPause: () => void = () => undefined;
   #lastWaiting = '';
@@ -94,6 +95,11 @@ export class Formation {
       if (result === 'wait') await this.#pause();
     }
     return { type: 'stopped' };
+  }
+
+  /** Whether the cluster was formed during this run of the node. */
+  get hasBootstrapped(): boolean {
+    return this.#hasBootstrapped;
   }
 
   stop(): void {
@@ -155,6 +161,7 @@ export class Formation {
       case 'prepare':
         return this.#prepareAll(decision);
       case 'form':
+        this.#hasBootstrapped = true;
         store.saveFormation(
           { phase: 'formed', clusterId: decision.clusterId, founding: decision.founding },
           { promised: own.promised, active: initialLevel(own, others) },

@@ -42,6 +42,8 @@ export interface PartitioningRecord {
   readonly autoBytes?: number | undefined;
   /** Written from feature level 6 on. */
   readonly pause?: SplitPause | undefined;
+  /** Replicas are kept in teams. Written at any feature level: older versions ignore it, and may drop it. */
+  readonly teams?: boolean;
 }
 
 /** After a split was abandoned, the cluster starts none by itself for a while. */
@@ -59,6 +61,7 @@ export function toPartitioningRecord({
   autoCount,
   autoBytes,
   pause,
+  teams,
 }: Fields): PartitioningRecord | undefined {
   if (!isCount(count) || typeof auto !== 'boolean') return undefined;
   const { cause, sinceMs } = fieldsOf(pause);
@@ -68,6 +71,7 @@ export function toPartitioningRecord({
     ...(isCount(autoCount) && { autoCount }),
     ...(isCount(autoBytes) && { autoBytes }),
     ...(isAbandonCause(cause) && isCount(sinceMs) && { pause: { cause, sinceMs } }),
+    ...(teams === true && { teams }),
   };
 }
 

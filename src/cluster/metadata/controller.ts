@@ -50,14 +50,16 @@ import type { Revocations } from './revocations.ts';
 import { anyStart, mayReturn, metadataPartition, type NodeRecord, type Revised } from '../map/records.ts';
 import { cancelSplits } from './split-cancel.ts';
 import { Splits, type SplitsPorts } from './splits.ts';
+import { TeamsGoal, type TeamsGoalPorts } from './teams-goal.ts';
 import { removeUnlistedMember } from './unlisted-learners.ts';
-import type { Written } from './writer.ts';
+import type { RecordChange } from './writer.ts';
 import { LevelRaiser, type LevelRaiserPorts } from '../features/level-raiser.ts';
 
 export interface ControllerPorts
   extends
     Omit<AdmissionPorts, 'limits'>,
     Omit<MovesPorts, 'limits' | 'confirm' | 'isUp' | 'map'>,
+    Pick<TeamsGoalPorts, 'hasBootstrapped'>,
     Pick<PartitioningPorts, 'largeTags' | 'splitDelay'> {
   readonly config: Pick<Config, 'placement' | 'raft' | 'storage'>;
   readonly splitHost: SplitsPorts['splitHost'] & PartitioningPorts['splitHost'];
@@ -82,6 +84,7 @@ export class Controller {
   readonly #moves: Moves;
   readonly #moveStarter: MoveStarter;
   readonly #goal: PartitioningGoal;
+  readonly #teams: TeamsGoal;
   readonly #splits: Splits;
   readonly #partitioning: Partitioning;
   readonly #admission: Admission;
@@ -115,6 +118,7 @@ export class Controller {
       confirm: () => this.#confirm(),
     });
     this.#goal = new PartitioningGoal(ports);
+    this.#teams = new TeamsGoal(ports, this.#goal);
     this.#splits = new Splits({ ...ports, goal: this.#goal });
     this.#admission = new Admission({ ...ports, limits: config.placement });
     this.#labels = new LabelRecorder(ports);
@@ -327,19 +331,21 @@ export class Controller {
 
   async #rebalance({ dryRun, deadlineAt }: ChangeOptions): Promise<ClusterChangeOutcome> {
     const { state } = this.#ports;
-    const plan = this.#plan({ balance: true });
-    if (dryRun || state.balance !== undefined) return { type: 'accepted', plan };
-    return (await this.#startRebalance(deadlineAt)) === 'written' ? { type: 'accepted', plan } : notWritten;
+    const plan = this.#plan({ balance: true }, { ...this.#cluster(), teams: true });
+    const changes = [...this.#teams.adoption(), ...(state.balance === undefined ? [this.#rebalanceStart()] : [])];
+    if (dryRun || changes.length === 0) return { type: 'accepted', plan };
+    return (await this.#ports.writer.write(changes, deadlineAt)) === 'written'
+      ? { type: 'accepted', plan }
+      : notWritten;
   }
 
-  #plan(options: PlanOptions): PlanSummary {
-    const cluster = this.#cluster();
+  #plan(options: PlanOptions, cluster = this.#cluster()): PlanSummary {
     return withSurvival(cluster, summaryOf(cluster, planFor(cluster, options)), options);
   }
 
-  #startRebalance(deadlineAt: number): Promise<Written> {
+  #rebalanceStart(): RecordChange {
     const record = { type: 'balance', record: { sinceMs: this.#now() } } as const;
-    return this.#ports.writer.write([{ type: 'put', record, revision: 0 }], deadlineAt);
+    return { type: 'put', record, revision: 0 };
   }
 
   #schedule(delayMs: number): void {
@@ -380,6 +386,7 @@ export class Controller {
   async #pass(): Promise<void> {
     if (!(await this.#isConfirmedLeader(this.#deadline()))) return;
     this.#observeNodes();
+    await this.#teams.step(this.#deadline());
     await this.#admission.step();
     await recordAddresses(this.#ports, this.#cluster().isUp, this.#deadline());
     await this.#labels.step(this.#deadline());
@@ -395,7 +402,8 @@ export class Controller {
     if (this.#ports.state.moves.size > 0) return;
     // Moves that wait for a split do not hold up the leaders.
     if (!this.#splits.areInFlight && this.#moveStarter.pending(this.#cluster()).length > 0) return;
-    if (this.#plans.needsRebalance(this.#cluster())) await this.#startRebalance(this.#deadline());
+    if (this.#plans.needsRebalance(this.#cluster()))
+      await this.#ports.writer.write([this.#rebalanceStart()], this.#deadline());
     else await this.#balanceLeaders();
   }
 
@@ -500,6 +508,7 @@ export class Controller {
       isLow,
       replicationFactor: map.replicationFactor,
       virtualNodes,
+      teams: this.#teams.isWanted,
       bytesOf: (partition) => this.#bytes.get(partition) ?? 0,
     };
   }

@@ -7,7 +7,15 @@ import type { Logger } from '../../base/logger.ts';
 import type { Config } from '../../config/config.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { MoveRecord } from '../map/records.ts';
-import { allPartitions, destinationsOf, mayRedirect, placementOf, type Cluster, type Target } from './placements.ts';
+import {
+  allPartitions,
+  destinationsOf,
+  isRequired,
+  mayRedirect,
+  placementOf,
+  type Cluster,
+  type Target,
+} from './placements.ts';
 import type { Plans } from './plans.ts';
 import { SplitSurvey, type SurveyPorts } from './split-survey.ts';
 import type { Splits } from './splits.ts';
@@ -132,10 +140,6 @@ export class MoveStarter {
     logger.info({ partition, target, reason }, 'starting a replica move');
     await writer.write([{ type: 'put', record: { type: 'move', record }, revision }], deadlineAt);
   }
-}
-
-function isRequired({ reason }: Target): boolean {
-  return reason !== 'balance' && reason !== 'join';
 }
 
 /** A repair of a group that has all its replicas, but too many in one zone or on one host. */

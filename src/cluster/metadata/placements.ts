@@ -19,6 +19,8 @@ export interface Cluster {
   readonly isLow: (nodeId: NodeId) => boolean;
   readonly replicationFactor: number;
   readonly virtualNodes: number;
+  /** Rebalancing also forms teams, if there are enough nodes. */
+  readonly teams?: boolean;
   /** The size of the partition's keys and values, as last reported. */
   readonly bytesOf: (partition: PartitionId) => number;
 }
@@ -54,7 +56,13 @@ export function planFor(cluster: Cluster, { balance, leaving, joining }: PlanOpt
     replicationFactor,
     virtualNodes,
     balance,
+    // The planner takes moves in flight as finished, and must not redirect a repair for the sake of teams.
+    teams: cluster.teams === true && ![...cluster.moves.values()].some(({ record }) => isRequired(record)),
   });
+}
+
+export function isRequired({ reason }: Target): boolean {
+  return reason !== 'balance' && reason !== 'join';
 }
 
 /**

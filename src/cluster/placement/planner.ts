@@ -13,6 +13,7 @@ import { Links } from './planner-links.ts';
 import { changesOf, isArrival, leastArrivals } from './planner-outcome.ts';
 import { placeRequired } from './planner-placing.ts';
 import { problemsOf } from './planner-problems.ts';
+import { allowsTeams, formTeams } from './planner-teams.ts';
 import { spreadOverZones } from './planner-zones.ts';
 
 export interface PlanNode {
@@ -45,6 +46,8 @@ export interface PlanRequest {
   readonly virtualNodes: number;
   /** Also rebalance, beyond the required moves. */
   readonly balance: boolean;
+  /** With `balance`, also regroup the replicas into few distinct sets. */
+  readonly teams?: boolean;
 }
 
 /** The move of one replica. Without `from` it adds a replica, and without `to` it removes one. */
@@ -63,7 +66,7 @@ export interface Plan {
   /**
    * A lower bound on `fraction`. It counts the leaving and missing replicas that can be placed and, with `balance`, how
    * far nodes are outside their rounded quotas. If labels keep a node from its quota, its planned load is used instead.
-   * Moves that only separate zones and hosts are not counted.
+   * Moves that only separate zones and hosts, or form teams, are not counted.
    */
   readonly ideal: number;
   /** Describes what could not be placed, and why. */
@@ -81,6 +84,7 @@ export interface Plan {
  *   factor. One that has more loses those on unavailable nodes first.
  * - With `perHostMax`, no replica goes to a host that is full, even if it must then stay on a lost node, and replicas
  *   leave a host that has too many. No plan gives a host a majority of a partition that had none on any host.
+ * - With `teams`, a healthy cluster is then regrouped. Its balance and its total label sharing get no worse.
  */
 export function planMoves(request: PlanRequest): Plan {
   const draft = new Draft(request);
@@ -88,7 +92,9 @@ export function planMoves(request: PlanRequest): Plan {
   spreadOverZones(draft);
   // Redirect the required moves to the nodes where they improve the balance most.
   balanceLoads(draft, new Links(draft, 'free'));
+  const regroups = mayRegroup(request, draft);
   if (request.balance) balance(draft);
+  if (regroups) formTeams(draft);
   const moves = draft.partitions.flatMap((partition) => changesOf(draft, partition));
   const replicas = Math.max(1, draft.partitions.length * draft.replicationFactor);
   return {
@@ -97,4 +103,17 @@ export function planMoves(request: PlanRequest): Plan {
     ideal: leastArrivals(draft, request.balance) / replicas,
     problems: problemsOf(draft),
   };
+}
+
+/** A repair must not wait for copies that only serve teams, and the team of a lost node is kept for its return. */
+function mayRegroup(request: PlanRequest, draft: Draft): boolean {
+  const factor = request.replicationFactor;
+  if (!request.balance || request.teams !== true || !allowsTeams({ nodes: draft.takers.length, factor })) return false;
+  if (request.nodes.some(({ standing }) => standing === 'leaves')) return false;
+  return draft.partitions.every(
+    ({ before, holders, leaving }) =>
+      leaving.length === 0 &&
+      before.length === factor &&
+      before.every((node) => draft.takes(node) && holders.includes(node)),
+  );
 }

@@ -62,6 +62,7 @@ export interface MetadataHostOptions {
   /** On this node's disk, if the system reports it. */
   readonly freeBytes: () => number | undefined;
   readonly isLow: (nodeId: NodeId) => boolean;
+  readonly hasBootstrapped: () => boolean;
   /** The serial number of the certificate that this node presents to peers. */
   readonly ownSerial: () => string | undefined;
   /** Connects to a node that is not in the map yet. An undefined address drops that contact. */

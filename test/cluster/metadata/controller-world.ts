@@ -22,9 +22,11 @@ export class ControllerWorld extends MetadataWorld {
   /** What the leader of each parent reports. By default its copy comes no further. */
   splitStatus = (): Promise<SplitStatus> => Promise.resolve({ phase: 'copy', progress: 0, blockedBy: null });
   spareBytes = Infinity;
+  hasBootstrapped = false;
   mostMoves = 0;
   readonly controller = new Controller({
     ...this.ports(),
+    hasBootstrapped: () => this.hasBootstrapped,
     levelExchange: { raiseAll: () => expect.unreachable('no raise was begun') },
     revocations: { revoke: () => expect.unreachable('nothing is revoked') },
     splitHost: {
@@ -36,8 +38,8 @@ export class ControllerWorld extends MetadataWorld {
     onFailure: (error) => void this.failures.push(error),
   });
 
-  constructor(partitions = 4) {
-    super(partitions);
+  constructor(partitions = 4, nodes = 3) {
+    super(partitions, nodes);
     for (const group of this.groups.values()) group.quick = true;
     this.state.onApplied(() => {
       this.mostMoves = Math.max(this.mostMoves, this.state.moves.size);

@@ -108,8 +108,9 @@ export class MetadataWorld {
   /** The settings of the controller's node. */
   readonly placement = { ...defaults.placement };
 
-  constructor(partitions = 2) {
-    const founding = buildPartitionMap({ ...bootstrap(3), partitions });
+  constructor(partitions = 2, nodes = 3) {
+    const founding = buildPartitionMap({ ...bootstrap(nodes), partitions });
+    for (const { nodeId } of founding.nodes) this.up.add(nodeId);
     this.map = new LiveMap(founding);
     for (const partition of [founding.metadata, ...founding.partitions]) {
       this.groups.set(partition.id, new FakeGroup(partition.replicas.map(({ nodeId }) => nodeId)));

@@ -4,7 +4,18 @@ import { planMoves, type Plan, type PlanRequest } from '../../../src/cluster/pla
 import { planLeaderTransfers } from '../../../src/cluster/placement/planner-leaders.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
 import { countSteps } from './planner-work.ts';
-import { after, loads, nodes, request, settled, spread, standing, unplaced, worse } from './planner-world.ts';
+import {
+  after,
+  loads,
+  mostPeers,
+  nodes,
+  request,
+  settled,
+  spread,
+  standing,
+  unplaced,
+  worse,
+} from './planner-world.ts';
 
 /** About a second on a slow core. `npm run bench -- planner` measures the time. */
 const stepsMax = 20_000_000;
@@ -54,6 +65,14 @@ test.each([
   expect(plan.fraction).toBeLessThanOrEqual(1.2 * plan.ideal);
   planWithinBudget(request(standing(nodes(100, labels), { n2: 'leaves' }), after(joined, plan)));
   planWithinBudget(request(nodes(149, labels), held));
+});
+
+test('99 nodes form teams within the budget, and one more moves at most twice its share', () => {
+  const scattered = request(nodes(99), settled(nodes(99), count), { teams: true });
+  const joined = request(nodes(100), after(scattered, planWithinBudget(scattered)), { teams: true });
+  const plan = planWithinBudget(joined);
+  expect([mostPeers(joined.partitions), mostPeers(after(joined, plan))]).toEqual([2, 3]);
+  expect(plan.fraction).toBeLessThanOrEqual(2 / 100);
 });
 
 test('the leaders of 4,096 partitions are balanced within the budget from the worst case', () => {

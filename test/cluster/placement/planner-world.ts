@@ -111,3 +111,10 @@ export function worse(
     })
     .map(({ id }) => id);
 }
+
+/** The most nodes with which one node shares a partition. */
+export function mostPeers(held: readonly { readonly replicas: readonly string[] }[]): number {
+  const sets = held.map(({ replicas }) => replicas);
+  const peersOf = (nodeId: string): number => new Set(sets.filter((set) => set.includes(nodeId)).flat()).size - 1;
+  return Math.max(...[...new Set(sets.flat())].map(peersOf));
+}

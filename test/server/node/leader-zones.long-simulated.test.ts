@@ -128,7 +128,12 @@ test('256 idle partitions return within seconds, and then cost nothing', async (
 
 test('a manual transfer is undone where the controller has no replica, beside a dead node and stuck moves', async () => {
   const nodes = await start('aabbcc', 12);
-  const { partitions } = nodes.world.map;
+  // Six new nodes first regroup into teams.
+  await nodes.run(60_000);
+  const partitions = nodes.world.map.partitions.map(({ id }) => ({
+    id,
+    replicas: nodes.all.filter((node) => node.replica(id) !== undefined),
+  }));
   const unseen = partitions.find(({ replicas }) => replicas.every(({ nodeId }) => nodeId !== names(nodes)[0]))!;
   const [home, outside, inC] = unseen.replicas.map(({ nodeId }) => nodeId as string).toSorted();
   nodes.hung.add(inC!);
