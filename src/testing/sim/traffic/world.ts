@@ -106,6 +106,10 @@ export class TrafficWorld {
     const outcome = await this.#await(admin.changeCluster({ type: 'rebalance' }, options));
     if (outcome.type !== 'accepted') throw new Error(`the rebalance failed: ${outcome.detail}`);
     await this.awaitQuiescence();
+    const left = await this.#await(admin.operations(admin.nowMs() + defaults.limits.requestTimeoutMsDefault));
+    if (left.type !== 'operations' || left.operations.length > 0) {
+      throw new Error(`the rebalance has stalled: ${JSON.stringify(left)}`);
+    }
   }
 
   async awaitQuiescence(): Promise<void> {
