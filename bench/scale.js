@@ -125,22 +125,24 @@ async function compareNine(names, flags, record) {
   }
 }
 
-/** Bytes per call hardly vary, so one turn without a warm-up suffices. */
+/** Each side gets a new cluster and one turn after an equal warm-up, because batches grow as nodes warm up. */
 async function compareSix({ callers, seconds }, record) {
-  const six = new ScaleSide();
+  const load = { operation: 'set', callersPerNode: callers, seconds };
   const bytesBeside = async (side, mirrors) => {
-    await six.mirror(mirrors);
-    const run = await six.run({ operation: 'set', callersPerNode: callers, seconds });
-    record({ turn: 1, row: 'six', side, ...run });
-    return run.bytes;
+    const six = new ScaleSide();
+    try {
+      await six.start([6]);
+      await six.mirror(mirrors);
+      await six.run(load);
+      const run = await six.run(load);
+      record({ turn: 1, row: 'six', side, ...run });
+      return run.bytes;
+    } finally {
+      await six.stop();
+    }
   };
-  try {
-    await six.start([6]);
-    const plain = await bytesBeside('plain', 0);
-    return (await bytesBeside('watched', mirrorsPerNode)) / plain;
-  } finally {
-    await six.stop();
-  }
+  const plain = await bytesBeside('plain', 0);
+  return (await bytesBeside('watched', mirrorsPerNode)) / plain;
 }
 
 function summarize(row, runs) {
