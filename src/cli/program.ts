@@ -172,6 +172,7 @@ function addSim(program: Command): void {
     .option('--transactions', 'run transactions across partitions in every seed (default: in a third of them)')
     .option('--increments', 'check increments against full backups in every seed (default: in a quarter of them)')
     .option('--cold-reads', 'make prefetches late or fail in every seed (default: in a quarter of them)')
+    .option('--zoned', 'put nodes in distant zones, and lose zones, in every seed (default: in a quarter of them)')
     .option('--splits', 'split partitions in every seed (default: in a quarter of them)')
     .option('--no-splits', 'split no partition')
     .option('--workers <count>', 'worker threads (default: one per core)', countNumber)

@@ -34,6 +34,7 @@ export interface SimFlags {
   readonly faults?: readonly FaultKind[];
   readonly transactions?: boolean;
   readonly coldReads?: boolean;
+  readonly zoned?: boolean;
   readonly increments?: boolean;
   readonly splits?: boolean;
   readonly workers?: number;
@@ -192,6 +193,7 @@ function swarmOf(flags: SimFlags): Partial<Swarm> {
     ...(flags.transactions === true ? { transactional: true } : {}),
     ...(flags.increments === true ? { archived: true } : {}),
     ...(flags.coldReads === true ? { coldReads: true } : {}),
+    ...(flags.zoned === true ? { zoned: true } : {}),
     ...(flags.splits === undefined ? {} : { splits: flags.splits }),
   };
 }
@@ -208,6 +210,7 @@ function commandFor(seed: number, flags: SimFlags): string {
   if (flags.transactions === true) options.push('--transactions');
   if (flags.increments === true) options.push('--increments');
   if (flags.coldReads === true) options.push('--cold-reads');
+  if (flags.zoned === true) options.push('--zoned');
   if (flags.splits !== undefined) options.push(flags.splits ? '--splits' : '--no-splits');
   return [commandName(), 'sim', `--seed ${seed}`, ...options].join(' ');
 }

@@ -36,7 +36,7 @@ import { Network } from './world/network.ts';
 import { Scheduler } from './world/scheduler.ts';
 import { SimNode } from './world/sim-node.ts';
 import type { World } from './world/world.ts';
-import { distanceMs } from './zones.ts';
+import { distanceMs, longestRoundTripMs } from './zones.ts';
 
 export interface SimulationOptions {
   readonly seed: number;
@@ -223,7 +223,7 @@ function buildRaftChecker(map: PartitionMap, swarm: Swarm): RaftChecker {
 
 function buildLogClockChecker({ network }: World, swarm: Swarm, nodes: readonly SimNode[]): LogClockChecker {
   const { delayMsMax, stragglerChance, stragglerMs } = swarm.quality;
-  const farthestMs = Math.max(0, ...Object.values(swarm.zoneRoundTripsMs)) / 2;
+  const farthestMs = longestRoundTripMs(swarm) / 2;
   const oneWayMsMax = (): number =>
     farthestMs + delayMsMax + (stragglerChance > 0 ? stragglerMs : 0) + network.longestClogMs;
   const restarted = (): boolean => nodes.some(({ starts }) => starts > 1);

@@ -4,6 +4,7 @@ import type { Simulation } from './build-world.ts';
 import { livenessBoundMs } from './checkers/liveness-bound.ts';
 import { leaderStatus } from './checkers/settled-check.ts';
 import { lowestFactor } from './faults/cluster/factor-changes.ts';
+import { longestRoundTripMs } from './zones.ts';
 
 /** Without transfers: a move takes about ten steps, and each may meet stragglers or an election. */
 export const settledWithinMs = 180_000;
@@ -12,6 +13,8 @@ export const settledWithinMs = 180_000;
 const recordBytes = 250;
 /** The round trip of a snapshot chunk, without the fsync. */
 const chunkMs = 20;
+/** A handshake, a few campaigns, a transfer to a leader zone and the write. */
+const recoveryTrips = 20;
 
 /** The time in which every partition must accept a write, unless it needs a snapshot first. */
 export function availableWithinMs({ world: { config }, swarm, nodes, injector }: Simulation): number {
@@ -22,6 +25,7 @@ export function availableWithinMs({ world: { config }, swarm, nodes, injector }:
   const diskNoticeMs = lowDisks > 0 ? diskToldMs + diskCheckMs : 0;
   return (
     diskNoticeMs +
+    Math.ceil(recoveryTrips * longestRoundTripMs(swarm)) +
     livenessBoundMs({
       quality: swarm.quality,
       // A group that has removed a wiped node and not yet replaced it has one voter less.
@@ -37,7 +41,10 @@ export function availableWithinMs({ world: { config }, swarm, nodes, injector }:
 export function slowestTransferMs({ swarm, workload }: Simulation): number {
   const records = swarm.hotKeys + swarm.coldKeys + workload.operations.length;
   const chunks = records / Math.max(1, swarm.snapshotChunkBytes / recordBytes);
-  return (1000 * recordBytes * records) / swarm.snapshotBytesPerSecondMax + chunks * (swarm.disk.fsyncMsMax + chunkMs);
+  return (
+    (1000 * recordBytes * records) / swarm.snapshotBytesPerSecondMax +
+    chunks * (swarm.disk.fsyncMsMax + chunkMs + longestRoundTripMs(swarm))
+  );
 }
 
 /**

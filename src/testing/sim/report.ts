@@ -38,6 +38,7 @@ export const counterLabels = {
   destructions: 'replicas destroyed',
   returns: 'replicas re-added',
   emptied: 'nodes wiped',
+  zoneLosses: 'zones lost',
   splits: 'partitions split',
   cancelledSplits: 'splits cancelled',
   lateCancels: 'cancels overtaken by their split',

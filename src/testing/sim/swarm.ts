@@ -9,7 +9,7 @@ import { faultKinds, type FaultKind } from './faults/faults.ts';
 import type { DiskFaults } from './world/disk.ts';
 import type { LinkQuality } from './world/network.ts';
 import { Random } from './random.ts';
-import { noZones, type ZoneLayout } from './zones.ts';
+import { drawZones, longestRoundTripMs, noZones, type ZoneLayout } from './zones.ts';
 
 export interface Swarm extends ZoneLayout {
   readonly nodes: number;
@@ -17,6 +17,8 @@ export interface Swarm extends ZoneLayout {
   readonly partitions: number;
   /** `together` takes effect only while every node holds every partition. */
   readonly leaders: PlacementConfig['leaders'];
+  /** Whether nodes are in zones, which are sometimes lost. */
+  readonly zoned: boolean;
   readonly clients: number;
   /** The mean pause of a client between operations. */
   readonly thinkMs: number;
@@ -115,6 +117,9 @@ export interface DataShares {
   readonly scanEveryMs: number;
 }
 
+/** With the simulator's small limits, one request can take this many round trips. */
+const tripsPerRequestMax = 20;
+
 export function drawSwarm(seed: number, overrides: Partial<Swarm> = {}): Swarm {
   const random = new Random(seed, 'swarm');
   const nodes = random.pick([3, 3, 3, 5, 5, 5, 7]);
@@ -140,6 +145,8 @@ export function drawSwarm(seed: number, overrides: Partial<Swarm> = {}): Swarm {
   };
   const elastic = random.chance(0.3);
   const splits = overrides.splits ?? random.stream('partition splits').chance(0.25);
+  // Only an elastic cluster rebuilds the replicas of a lost zone.
+  const zoned = overrides.zoned ?? random.stream('zoned').chance(elastic ? 0.5 : 0.15);
   const swarm: Swarm = {
     nodes,
     replicationFactor: nodes >= 5 ? random.pick(nodes >= 7 ? [3, 5, 7] : [3, 5]) : 3,
@@ -198,11 +205,14 @@ export function drawSwarm(seed: number, overrides: Partial<Swarm> = {}): Swarm {
     heavyWriters: 0,
     imports: false,
     ...(splits && overrides.heavyWriters !== 0 && drawHeavyWriters(new Random(seed, 'heavy writers'))),
-    ...noZones,
+    zoned,
+    ...(zoned ? drawZones(new Random(seed, 'zones')) : noZones),
     ...overrides,
   };
   return {
     ...swarm,
+    requestTimeoutMs:
+      overrides.requestTimeoutMs ?? swarm.requestTimeoutMs + tripsPerRequestMax * longestRoundTripMs(swarm),
     // Always with one partition: only a node that leads all partitions could finish a backup cut while isolated.
     backedUp: overrides.backedUp ?? (swarm.backedUp || swarm.partitions === 1),
     // A rotten value changes without a log entry.

@@ -11,6 +11,7 @@ export const plain = {
   leaders: 'spread',
   backedUp: false,
   archived: false,
+  zoned: false,
   transactional: false,
   expiringSessions: false,
   outlivesSession: false,
@@ -21,6 +22,7 @@ export const plain = {
 export const plainSplits = {
   splits: true,
   archived: false,
+  zoned: false,
   heavyWriters: 0,
   cancelsSplits: false,
   fillsSplitDisks: false,
@@ -34,16 +36,16 @@ export const keptSeeds: readonly KeptSeed[] = [
   {
     title: 'a split outruns writers that saturate the disk',
     seed: 5,
-    swarm: { archived: false, splits: true, seconds: 3 },
+    swarm: { zoned: false, archived: false, splits: true, seconds: 3 },
   },
   {
     title: 'the last read of a counter waits for an increment in flight',
     seed: 9164,
-    swarm: { archived: false, splits: true },
+    swarm: { zoned: false, archived: false, splits: true },
   },
   {
     title: 'a session is used just before a split, and retries after it',
     seed: 159,
-    swarm: { archived: true, splits: true, seconds: 10 },
+    swarm: { zoned: false, archived: true, splits: true, seconds: 10 },
   },
 ];

@@ -4,6 +4,7 @@ import { quotasOf } from '../../../cluster/placement/planner-quotas.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
 import type { SimNode } from '../world/sim-node.ts';
 import type { World } from '../world/world.ts';
+import { findZoneMajority } from './zone-check.ts';
 
 export interface GroupLayout {
   readonly id: PartitionId;
@@ -33,6 +34,8 @@ export function findImbalance({ map, config }: World, nodes: readonly SimNode[])
     if (standing === 'up') weights.set(nodeId, weight);
     else weights.delete(nodeId);
   }
+  const exposed = findZoneMajority(groups, new Map([...zones].filter(([nodeId]) => weights.has(nodeId))));
+  if (exposed !== undefined) return exposed;
   // Until membership changes, the bootstrap placement stands; it does not count the metadata group.
   const replicas = records.length === 0 ? undefined : replicaImbalance(groups, weights, zones);
   const holdAll = groups.every(({ id, hosts }) => id === metadataPartition || hosts.length === weights.size);

@@ -5,6 +5,7 @@ import { partitionSplits } from './cluster/partition-splits.ts';
 import { splitBursts } from './cluster/split-bursts.ts';
 import { splitCancels } from './cluster/split-cancels.ts';
 import { transfer } from './cluster/transfer.ts';
+import { zoneLosses } from './cluster/zone-losses.ts';
 import { corruption } from './disk/corruption.ts';
 import { diskError } from './disk/disk-error.ts';
 import { diskStall } from './disk/disk-stall.ts';
@@ -66,6 +67,7 @@ export const faults = {
   'split bursts': splitBursts,
   'split cancels': splitCancels,
   'split disks': splitDisks,
+  'zone losses': zoneLosses,
 } satisfies Record<string, Fault>;
 
 export type FaultKind = keyof typeof faults;

@@ -1,4 +1,5 @@
 import { decodeRecord, metadataPartition } from '../../../cluster/map/records.ts';
+import { defaults } from '../../../config/config.ts';
 import type { MachineState, StateWrite } from '../../../core/kv/types.ts';
 import { noReplica } from '../../../core/raft/types.ts';
 import type { NodeId, PartitionId, ReplicaDescriptor } from '../../../core/ports/ids.ts';
@@ -9,7 +10,7 @@ import type { SimDisk } from './disk.ts';
 import type { World } from './world.ts';
 
 /** Passes an applied directory record to the checkers. */
-function checkRecord({ raftChecker, splits }: World, write: StateWrite, index: number): void {
+function checkRecord({ config, raftChecker, splits }: World, write: StateWrite, index: number): void {
   if (write.type !== 'put') return;
   const decoded = decodeRecord(write.key, write.record.value);
   if (decoded?.type === 'split') splits?.recorded(decoded.record);
@@ -17,7 +18,9 @@ function checkRecord({ raftChecker, splits }: World, write: StateWrite, index: n
   if (decoded?.type === 'partitioning') splits?.requested(decoded.record, index);
   if (decoded?.type === 'partition') raftChecker.listed(decoded.record.id, decoded.record.replicas);
   if (decoded?.type === 'move') raftChecker.planned(decoded.record.partition, decoded.record.target, index);
-  if (decoded?.type === 'node' && decoded.record.standing === 'removed')
+  // A drained node that counts as lost is removed with its data. Faults last that long only where the wait is shortened.
+  const mayBeLost = config.placement.replaceDownAfterMs < defaults.placement.replaceDownAfterMs;
+  if (decoded?.type === 'node' && decoded.record.standing === 'removed' && !mayBeLost)
     raftChecker.retired(decoded.record.nodeId, index);
 }
 
