@@ -112,6 +112,7 @@ export function createComponents(options: ReplicaOptions, wake: () => void): Com
     now,
     leads: () => leadership.leads,
     limits,
+    farthestMs: () => options.farthestMs?.() ?? 0,
     onWait: options.onLockWait,
     propose: (body, deadlineAt, answer) => proposals.admit(body, deadlineAt, answer),
   });

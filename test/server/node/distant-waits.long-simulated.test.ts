@@ -128,4 +128,12 @@ describe('at 300 ms', () => {
     );
     expect((await client.done(Promise.all(inserts))).filter((outcome) => outcome !== false)).toEqual([true]);
   });
+
+  test('later transactions do not starve a scan of their keys', async () => {
+    const { nodes, client } = await start(3);
+    client.takesThreeRounds = true;
+    every(nodes, 200, (round) => client.txn({ then: client.keys(`t${round}/`).map((key) => increment(key)) }));
+    await nodes.run(3000);
+    expect((await scan(client, 't')).keys).toEqual(expect.arrayContaining(client.keys('t9/')));
+  });
 });

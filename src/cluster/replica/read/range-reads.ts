@@ -17,7 +17,7 @@ import type { WaitingRead } from '../pending.ts';
 import type { Clock } from '../../../base/clock.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
 import type { Storage } from '../../../core/ports/storage.ts';
-import { stalledMs, type LockQueue } from '../write/lock-queue.ts';
+import type { LockQueue } from '../write/lock-queue.ts';
 import { removeExpired, type Propose } from './expired-keys.ts';
 import { readLeases } from './lease-reads.ts';
 import { ReadSlots } from './read-slots.ts';
@@ -123,7 +123,7 @@ export class RangeReads {
     const whole = query.range;
     const owned = this.#options.range();
     if (!coversRange(owned, query)) return moved;
-    const lockedAt = this.#firstLock(whole, stalledMs);
+    const lockedAt = this.#firstLock(whole, this.#options.locks.scanStalledMs());
     const range = lockedAt === undefined ? whole : before(whole, lockedAt);
     if (this.#firstLock(range, -Infinity) !== undefined) return { type: 'locked', range, isStalled: false };
     // Safety: a position taken after the snapshot could include a change that is neither in the page nor checked later.

@@ -26,6 +26,7 @@ export interface LockQueueOptions {
   readonly now: () => number;
   readonly leads: () => boolean;
   readonly limits: Pick<ReplicaLimits, 'tickMs' | 'limitFactor'>;
+  readonly farthestMs: () => number;
   readonly onWait: () => void;
   readonly propose: (body: Buffer, deadlineAt: number, answer: (outcome: ReplicaOutcome) => void) => void;
 }
@@ -87,6 +88,8 @@ interface Entry extends WaitLimits {
 
 /** A transaction that has held its locks this long counts as stalled, and this long after its timeout as stuck. */
 export const stalledMs = 500;
+/** Between distant nodes, a healthy transaction holds its locks for three steps of two round trips. */
+const heldRoundTrips = 6;
 /** A stuck transaction may last for hours, and each waiter also occupies an HTTP and a peer request slot. */
 const stuckSlotsMax = 256;
 
@@ -108,6 +111,14 @@ export class LockQueue {
   constructor(options: LockQueueOptions) {
     this.#options = options;
     this.#queues = new KeyQueues(options.limits.limitFactor);
+  }
+
+  /**
+   * `stalledMs` for a scan, which later transactions overtake once it has lost its claim. The scan itself must use the
+   * same value, or it would retry without end at a lock that only this queue counts as stalled.
+   */
+  scanStalledMs(): number {
+    return stalledMs + heldRoundTrips * this.#options.farthestMs();
   }
 
   /** Proposes a write, and proposes it again for as long as it finds its keys locked. */
@@ -323,8 +334,9 @@ export class LockQueue {
     return waiter.failOnStall === true && this.#waitsForStalled(waiter);
   }
 
-  #waitsForStalled({ lock }: Waiter): boolean {
-    return lock !== undefined && this.#options.now() - lock[1].at >= stalledMs;
+  #waitsForStalled({ lock, range }: Waiter): boolean {
+    if (lock === undefined) return false;
+    return this.#options.now() - lock[1].at >= (range === undefined ? stalledMs : this.scanStalledMs());
   }
 
   #waitsForStuck({ lock }: Waiter): boolean {
