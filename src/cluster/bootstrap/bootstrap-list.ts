@@ -152,12 +152,12 @@ export function bootstrapListDifference(ours: string, theirs: string): string | 
   return `initial member ${extra?.nodeId ?? '?'} is listed there but not here`;
 }
 
-/** Whether two lists agree apart from http:// and https://, which an operator may have changed when moving to TLS. */
-export function isSameApartFromScheme(ours: string, theirs: string): boolean {
+/** Whether two lists agree apart from labels and URL schemes, which an operator may have changed for zones or TLS. */
+export function describesSameCluster(ours: string, theirs: string): boolean {
   const [mine, other] = [ours, theirs].map((text) => {
     const parsed = parseBootstrapList(text);
     if (parsed.type === 'unreadable') return text;
-    const nodes = parsed.bootstrap.nodes.map((node) => ({ ...node, http: withScheme(node.http, 'https') }));
+    const nodes = parsed.bootstrap.nodes.map((node) => ({ ...node, http: withScheme(node.http, 'https'), labels: {} }));
     return encodeBootstrapList({ ...parsed.bootstrap, nodes });
   });
   return mine === other;

@@ -2,7 +2,7 @@
 import type { FormationState } from '../../core/ports/identity.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
 import type { InitialMemberState } from './formation-messages.ts';
-import { bootstrapListDifference, isSameApartFromScheme } from './bootstrap-list.ts';
+import { bootstrapListDifference, describesSameCluster } from './bootstrap-list.ts';
 import type { LevelReport } from '../features/level-report.ts';
 
 export type BootstrapDecision =
@@ -43,8 +43,8 @@ export function decideBootstrapStep(view: BootstrapView): BootstrapDecision {
     const difference = bootstrapListDifference(founding, state.founding);
     if (dataLoss !== undefined) {
       // A different list may mean a different cluster, which an operator must resolve. A node that joins takes the
-      // cluster's list, so the schemes in its own do not matter.
-      const isSameCluster = isSameApartFromScheme(founding, state.founding);
+      // cluster's list, so the schemes and labels in its own do not matter.
+      const isSameCluster = describesSameCluster(founding, state.founding);
       const mayJoin = own.phase === 'unformed' && state.phase === 'formed' && isSameCluster;
       return { type: 'quarantine', message: difference ? `${dataLoss} (and ${difference})` : dataLoss, mayJoin };
     }

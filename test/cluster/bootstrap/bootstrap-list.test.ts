@@ -2,6 +2,7 @@
 import { expect, test } from 'vitest';
 import {
   bootstrapProblems,
+  describesSameCluster,
   encodeBootstrapList,
   bootstrapListDifference,
   parseBootstrapList,
@@ -105,4 +106,13 @@ test('a difference between two lists is described', () => {
   expect(bootstrapListDifference(encodeBootstrapList(ours), 'junk')).toContain(
     "the peer's bootstrap member list is invalid",
   );
+});
+
+test('a wiped member recognizes its cluster after its labels in the list were edited', () => {
+  const listWith = (changes: object) => {
+    const nodes = [{ nodeId: 'n1', http: 'http://a:1', peer: 'a:2', ...changes }];
+    return encodeBootstrapList({ partitions: 1, replicationFactor: 1, nodes });
+  };
+  expect(describesSameCluster(listWith({}), listWith({ labels: { zone: 'a' } }))).toBe(true);
+  expect(describesSameCluster(listWith({}), listWith({ peer: 'b:2' }))).toBe(false);
 });
