@@ -8,7 +8,7 @@ import { growthSummary } from './split-lines.ts';
 import { statusLines } from './status-lines.ts';
 
 /** Only the splits need the metadata group. The command must work while that has no leader. */
-const partitioningTimeoutMs = 1000;
+const partitioningTimeoutMs = 2000;
 
 export async function runStatus(flags: ClientFlags): Promise<void> {
   await withStore(flags, async (store) => {

@@ -52,7 +52,7 @@ export interface ProbeOptions {
 }
 
 /** Only this call needs the metadata group, which may have no leader. */
-const partitioningTimeoutMs = 1000;
+const partitioningTimeoutMs = 2000;
 const probeCharactersMax = 1024 * 1024;
 
 /** Throws a FlotillaError if no node reports the cluster's status. */

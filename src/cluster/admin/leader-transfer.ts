@@ -34,6 +34,7 @@ import type { LocalLeaderships, TransferOutcome } from './transfer-types.ts';
 import type { LocalReplicas } from '../routing/local-replicas.ts';
 import { call } from '../../network/rpc/rpc.ts';
 import type { RpcRegistry } from '../../network/rpc/server.ts';
+import { remainingAtPeer } from '../routing/peer-deadline.ts';
 
 export interface TransferPorts extends LeaderSources {
   readonly replicas: LocalReplicas & LocalLeaderships;
@@ -194,10 +195,10 @@ export class LeaderTransfers {
   }
 
   async #forward(move: Transfer, hint: LeaderHint): Promise<TransferOutcome | Next> {
-    const { clock, limits, transport, hints } = this.#ports;
+    const { clock, transport, hints } = this.#ports;
     const { id } = move.partition;
     const leftMs = Math.ceil(move.deadlineAt - clock.monotonicMs());
-    const remainingMs = Math.max(1, leftMs - limits.forwardReturnMs);
+    const remainingMs = remainingAtPeer(this.#ports, hint.nodeId, leftMs);
     move.started = true;
     let response: TransferResponse | undefined;
     try {

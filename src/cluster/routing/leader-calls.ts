@@ -14,6 +14,7 @@ import { fieldsOf, isCount, isFields, type Fields } from '../../base/shapes.ts';
 import { decodeLeaderHint, isPartitionId } from '../../network/rpc/shapes.ts';
 import { tryCall, type Rpc } from '../../network/rpc/rpc.ts';
 import type { RpcRegistry } from '../../network/rpc/server.ts';
+import { remainingAtPeer } from './peer-deadline.ts';
 
 export interface LeaderCallsPorts extends LeaderSources {
   readonly clock: Clock;
@@ -141,9 +142,9 @@ export class LeaderCalls {
     { partition, payload, deadlineAt }: LeaderCallArgs<Payload>,
     { search, hint }: { readonly search: Search; readonly hint: LeaderHint },
   ): Promise<Result | Next> {
-    const { clock, limits, transport, hints } = this.#ports;
+    const { clock, transport, hints } = this.#ports;
     const leftMs = Math.ceil(deadlineAt - clock.monotonicMs());
-    const remainingMs = Math.max(1, leftMs - limits.forwardReturnMs);
+    const remainingMs = remainingAtPeer(this.#ports, hint.nodeId, leftMs);
     search.mayHaveRun = true;
     const response = await tryCall(transport, hint.nodeId, rpcOf(call), { partition, payload, remainingMs }, leftMs);
     if (response === undefined) {

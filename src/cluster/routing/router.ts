@@ -46,6 +46,7 @@ import {
 } from './requests.ts';
 import { call, type Rpc } from '../../network/rpc/rpc.ts';
 import type { RpcRegistry } from '../../network/rpc/server.ts';
+import { remainingAtPeer } from './peer-deadline.ts';
 
 export type RouterLimits = Pick<
   LimitsConfig,
@@ -262,9 +263,9 @@ export class Router {
 
   async #forwardTo(state: RoutingState, hint: LeaderHint): Promise<KvOutcome | Next> {
     const { request, options } = state;
-    const { clock, limits, transport, replicas } = this.#ports;
+    const { clock, transport, replicas } = this.#ports;
     const leftMs = Math.ceil(options.deadlineAt - clock.monotonicMs());
-    const remainingMs = Math.max(1, leftMs - limits.forwardReturnMs);
+    const remainingMs = remainingAtPeer(this.#ports, hint.nodeId, leftMs);
     state.mayApply = request.type === 'write';
     // A follower's stamp saves the leader its round. Safety: it is sampled after the read began, and serves no other.
     const canConfirm = request.type !== 'write' && replicas.hosts(state.partition.id);

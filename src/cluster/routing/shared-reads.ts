@@ -34,6 +34,7 @@ import {
   type SharedRequest,
   type SharedResponse,
 } from './shared-read-messages.ts';
+import { remainingAtPeer } from './peer-deadline.ts';
 
 export interface SharedReadsPorts extends LeaderSources {
   readonly replicas: StampedReplicas;
@@ -178,12 +179,12 @@ export class SharedReads {
     items: readonly Item[],
     { deadlineAt, bytesEach }: Required<SharedReadOptions>,
   ): Promise<SharedResponse | undefined> {
-    const { clock, limits, transport, frameBytesMax } = this.#ports;
+    const { clock, transport, frameBytesMax } = this.#ports;
     const leftMs = Math.ceil(deadlineAt - clock.monotonicMs());
     const request = {
       reads: items.map(({ read }) => read),
       termStamp: this.#ports.termStamp(),
-      remainingMs: Math.max(1, leftMs - limits.forwardReturnMs),
+      remainingMs: remainingAtPeer(this.#ports, peer, leftMs),
       bytesMax: Math.min(frameBytesMax, items.length * bytesEach),
     };
     try {

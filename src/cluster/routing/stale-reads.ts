@@ -17,6 +17,7 @@ import {
   type StaleValue,
 } from './requests.ts';
 import { call } from '../../network/rpc/rpc.ts';
+import { remainingAtPeer } from './peer-deadline.ts';
 
 export interface StaleReadsPorts extends LeaderSources {
   readonly clock: Clock;
@@ -72,12 +73,12 @@ export class StaleReads {
     }: { readonly hops: number; readonly leftMs: number; readonly partition: PartitionDescriptor },
   ): Promise<StaleValue | Restoring | Moved | 'congested' | undefined> {
     const { map, transport, limits } = this.#ports;
-    const timeoutMs = Math.min(leftMs, limits.staleReadTimeoutMs);
+    const timeoutMs = Math.min(leftMs, limits.staleReadTimeoutMs + Math.floor(transport.roundTripMs(nodeId) ?? 0));
     // Accept any age: a result that is too stale may still be the freshest, which the error reports.
     const forwarded = {
       request: { ...request, stalenessMsMax: Infinity },
       hops: hops + 1,
-      remainingMs: Math.max(1, timeoutMs - limits.forwardReturnMs),
+      remainingMs: remainingAtPeer(this.#ports, nodeId, timeoutMs),
       ...addressOf(partition),
     };
     try {

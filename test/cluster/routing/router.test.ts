@@ -374,6 +374,9 @@ describe('deadlines', () => {
     };
     await world.run('n1', read, { timeoutMs: 1000 });
     expect(carried).toMatchObject({ hops: 1, remainingMs: 950 });
+    world.roundTripsMs = { n2: 150 };
+    await world.run('n1', read, { timeoutMs: 1000 });
+    expect(carried).toMatchObject({ remainingMs: 800 });
   });
 
   test('nothing is attempted after the deadline', async () => {
