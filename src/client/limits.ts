@@ -10,6 +10,8 @@ export const clientLimits = {
   tcpKeepAliveMs: 1000,
   /** A call waits this long for the first lookup of a name before it prefers a node whose address is known. */
   nameWaitMs: 100,
+  /** A node whose round trips all take longer than this is distant, and not merely busy. */
+  farMs: 15,
   /** If an address has not identified itself by then, up to `rivalsMax` others are asked too, and may take its calls. */
   headStartMs: 250,
   rivalsMax: 4,

@@ -171,7 +171,8 @@ export class Batcher {
     lane.window = Math.min(lane.window, callsInFlightMax(routing.leaders.partitionCount));
     let capacity = lane.window - lane.callsInFlight;
     if (lane.requestsInFlight >= lane.requestsMax || capacity <= 0 || lane.waiting.peek() === undefined) return 'done';
-    const { node } = routing.choose(lane.partition);
+    const reads = lane.waiting.peek()?.operation.op === 'get';
+    const { node } = reads ? routing.forRead(lane.partition) : routing.choose(lane.partition);
     const gate = `${lane.kind} ${node}`;
     if ((this.#recent.get(gate) ?? 0) >= recentRequestsMax) return 'blocked';
     const load = loads.get(gate) ?? { node, shares: new Map<Lane, Pending[]>(), calls: 0, operations: 0, bytes: 0 };

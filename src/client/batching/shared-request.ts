@@ -120,6 +120,7 @@ export class SharedRequest {
     const json = line.results?.[position];
     const error = line.error ?? (operation.op === 'txn' ? undefined : json?.error);
     if (error !== undefined && !isDecided(error.code)) {
+      this.#parts.caller.nodes.refused(this.#node, error.code);
       const isExpired = error.code === 'session_expired';
       if (isExpired) this.#parts.sessions.suspend();
       // This is the first attempt, so an expired session cannot hide an earlier one.

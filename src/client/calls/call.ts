@@ -43,6 +43,8 @@ export interface Call extends CallPolicy {
   readonly upload?: AsyncIterable<Uint8Array>;
   /** Routes the call to the leader of this key's partition. Without it, the call may go to any node. */
   readonly key?: Uint8Array;
+  /** The call is a linearizable read of `key`, which a much nearer follower may forward. */
+  readonly viaFollower?: boolean;
   /** Routes a call for many keys to the node that leads most of their partitions. All the keys start with this. */
   readonly prefix?: Uint8Array;
   /** Routes a call that any node would forward to the leader of this partition. */
@@ -50,7 +52,7 @@ export interface Call extends CallPolicy {
   /** Older nodes lack the route, so `route_not_found` is final only when no other node is left to try. */
   readonly newRoute?: true;
   /** Finds an error inside a successful response, to be retried like an error response. */
-  readonly problemIn?: (response: NodeResponse) => Problem | undefined;
+  readonly problemIn?: (response: NodeResponse, node: string) => Problem | undefined;
   /** How long a node may hold the request on purpose. It is added to the timeout of the call and of each attempt. */
   readonly waitMs?: number;
   /** Bypasses flow control, and uses none of the `connectionsPerNode`. */

@@ -190,6 +190,7 @@ export class Caller {
     const nodeMs = Math.min(times.silenceMs, deadlineAtMs - performance.now());
     const headers = { 'Content-Type': 'application/json', ...waitHeaders(nodeMs), ...single.headers };
     const { connectTimeoutMs } = clientLimits;
+    this.#onRequest(node);
     const response = await this.pin.send({
       method: 'POST',
       node,
@@ -243,16 +244,30 @@ export class Caller {
       last: call.earlier,
       isStalled: call.earlier?.stalled === true,
     };
-    if (call.avoid !== undefined) state.refusedBy.add(call.avoid);
+    if (call.avoid !== undefined) {
+      state.refusedBy.add(call.avoid);
+      this.#nodes.distances.suspect(call.avoid);
+    }
     state.target = this.#choose(state);
     return state;
   }
 
   #choose({ call, refusedBy }: CallState): Target {
     const { routing } = this;
-    if (call.key !== undefined) return routing.choose(routing.leaders.partitionOf(call.key), refusedBy);
+    if (call.key !== undefined) {
+      const partition = routing.leaders.partitionOf(call.key);
+      return call.viaFollower === true ? routing.forRead(partition, refusedBy) : routing.choose(partition, refusedBy);
+    }
     if (call.partition !== undefined) return routing.forPartition(call.partition, refusedBy);
-    return call.prefix === undefined ? routing.anyNode(refusedBy) : routing.forPrefix(call.prefix, refusedBy);
+    if (call.prefix === undefined) return routing.anyNode(refusedBy);
+    // A delete of many keys or leases takes several steps with each leader.
+    if (call.method === 'DELETE') return routing.forPrefix(call.prefix, refusedBy);
+    return routing.nearPrefix(call.prefix, refusedBy);
+  }
+
+  /** An embedded store has one node, so it measures no distances. */
+  #onRequest(node: string): void {
+    if (this.embedded === undefined) this.routing.prober.onRequest(node);
   }
 
   async #waitForKey(state: CallState): Promise<void> {
@@ -310,6 +325,7 @@ export class Caller {
     const { method, path, body, upload, unqueued } = call;
     call.onAttempt?.(target.node);
     call.trace?.countAttempt(target.node);
+    this.#onRequest(target.node);
     return this.pin.send({
       method,
       node: target.node,
@@ -321,6 +337,7 @@ export class Caller {
       silenceMs,
       connectTimeoutMs,
       unqueued,
+      reroutable: true,
       abandonable: !isOnlyAttempt && unqueued !== true && !hasLargeBody(call),
     });
   }
@@ -338,6 +355,7 @@ export class Caller {
       const code = timedOut ? 'deadline_exceeded' : 'unreachable';
       throw this.#error(state, { code, detail, outcome: 'unknown', retryable: false, cause });
     }
+    if (failure.overtaken === true) state.target = this.#choose(state);
     if (failure.blameless === true) return { type: 'follow' };
     if (onReusedConnection && !state.retriedReusedConnection) {
       state.retriedReusedConnection = true;
@@ -348,6 +366,7 @@ export class Caller {
     const couldNotConnect = neverSent && leftMs >= clientLimits.connectTimeoutMs;
     if (cutShort && (state.last !== undefined || !couldNotConnect)) return { type: 'reroute', waitMs: 0 };
     this.#nodes.failed(node, reason, failure.tlsFailed);
+    if (timedOut) this.#nodes.distances.suspect(node);
     this.routing.leaders.dropNode(node);
     if (this.#nodes.blockedByTls()) throw this.#error(state, tlsRefusal(this.#nodes.describe(), cause));
     const code = timedOut && !neverSent ? 'deadline_exceeded' : 'unreachable';
@@ -368,6 +387,7 @@ export class Caller {
     this.routing.checkPartitionCount(node, headers);
     if (verdict.type === 'result') return 'result';
     const { refusal, again } = verdict;
+    this.#nodes.refused(node, refusal.code);
     const isOldNode = state.call.newRoute === true && refusal.code === 'route_not_found';
     if (isOldNode && this.#nodes.hasAvailable(new Set([...state.refusedBy, node])))
       return { type: 'reroute', waitMs: 0 };
@@ -439,7 +459,7 @@ export class Caller {
 }
 
 function verdictOf({ call, target }: CallState, response: NodeResponse): Verdict {
-  const problem = response.status === 200 ? call.problemIn?.(response) : undefined;
+  const problem = response.status === 200 ? call.problemIn?.(response, target.node) : undefined;
   return problem === undefined ? classifyResponse(response, target.node) : refusedWith(problem);
 }
 

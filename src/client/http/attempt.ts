@@ -25,6 +25,8 @@ export class Attempt {
   /** The headers of the response have arrived. */
   responded = false;
   startedAtMs = performance.now();
+  /** When the request was written, which is after the handshakes. */
+  sentAtMs = 0;
   readonly #onSuspect: ((attempt: Attempt) => void) | undefined;
   readonly #timers: NodeJS.Timeout[] = [];
   #abandoned = false;
@@ -50,6 +52,7 @@ export class Attempt {
     const send = (): void => {
       if (this.#ended) return;
       this.sent = true;
+      this.sentAtMs = performance.now();
       write?.();
     };
     if (!socket.connecting) {

@@ -21,6 +21,8 @@ export interface HttpRequest {
   readonly background?: true | undefined;
   /** The request can be repeated on another node, so `abandon` may end it. */
   readonly abandonable?: boolean | undefined;
+  /** The sender chooses a node again if the request fails as `overtaken`. */
+  readonly reroutable?: true | undefined;
   /** Receives each line of a successful response as it arrives, instead of the response's body. */
   readonly onLine?: ((line: string) => void) | undefined;
 }
@@ -52,6 +54,8 @@ export interface HttpFailure {
   readonly wasSilent?: boolean;
   /** The time ran out through no fault of the node: this process stalled, or the cluster is not pinned yet. */
   readonly blameless?: boolean;
+  /** The request was not sent, because other addresses responded to a new store first. It is also `blameless`. */
+  readonly overtaken?: boolean;
   /** `abandon` ended the request. It also counts as timed out. */
   readonly abandoned?: boolean;
   readonly cause: Error;

@@ -1,5 +1,6 @@
 /** Sends a store's requests, except for streams, and owns its connections. */
 import type { Agent } from 'node:http';
+import { performance } from 'node:perf_hooks';
 import { suitsFastPath } from '../../api/fast-path.ts';
 import { setImmediate } from '../../base/real-timers.ts';
 import { Attempt } from './attempt.ts';
@@ -20,6 +21,8 @@ export class HttpExchanger {
   readonly stalls = new LoopStalls();
   /** Called when an abandonable request has had no response for `suspectSilenceMs`. */
   onSuspect: ((node: string) => void) | undefined;
+  /** Called at the end of each request. For a response, `ms` is the time since the request was written. */
+  onResult: ((request: HttpRequest, result: NodeResponse | HttpFailure, ms: number) => void) | undefined;
   readonly #open = new Set<Attempt>();
   #closed = false;
 
@@ -68,6 +71,7 @@ export class HttpExchanger {
       let attempt: Attempt;
       const finish = (result: NodeResponse | HttpFailure): void => {
         if (!this.#open.delete(attempt)) return;
+        this.onResult?.(request, result, performance.now() - attempt.sentAtMs);
         resolve(result);
         if (result.type === 'failure') this.#failed(attempt, result, givesBack);
         else if (givesBack) this.connections.giveBack(node);

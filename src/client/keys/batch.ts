@@ -46,10 +46,12 @@ export async function runBatch(
 ): Promise<BatchResult[]> {
   const body = Buffer.from(JSON.stringify({ ops: operations.map(operationInJson) }));
   let results: readonly JsonResult[] = [];
-  const problemIn = (response: NodeResponse): Problem | undefined => {
+  const problemIn = (response: NodeResponse, node: string): Problem | undefined => {
     if (response.headers['flotilla-node'] === undefined) return undefined;
     const latest = (parseJson(response.body) as Partial<BatchBody> | undefined)?.results;
     results = latest?.map((result, i) => combined(results[i], result)) ?? results;
+    const failed = latest?.find(({ error }) => error !== undefined && !isDecided(error.code))?.error;
+    if (failed !== undefined) caller.nodes.refused(node, failed.code);
     return latest?.find(({ error }) => error?.stalled === true)?.error;
   };
   let resent: boolean;

@@ -56,8 +56,10 @@ export async function readKey(
   policy: CallPolicy,
 ): Promise<Entry | undefined> {
   const call: Call = { method: 'GET', path: keyPath(key) + readQuery(options), ...policy };
+  // A follower that is cut off would fall back to a stale value, although the client can reach the leader.
+  const viaFollower = options.fallback === undefined;
   // A stale read needs no leader: any node serves it, or asks a node that has a replica.
-  const response = await unlessAbsent(caller, options.consistency === 'stale' ? call : { key, ...call });
+  const response = await unlessAbsent(caller, options.consistency === 'stale' ? call : { key, viaFollower, ...call });
   return response === undefined ? undefined : entryOf(response);
 }
 

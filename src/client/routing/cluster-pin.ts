@@ -22,6 +22,7 @@ import type { HttpExchanger } from '../http/exchanger.ts';
 import type { LoopStalls } from '../http/loop-stalls.ts';
 import { clientLimits } from '../limits.ts';
 import type { FlotillaError } from '../flotilla-error.ts';
+import { FirstContact } from './first-contact.ts';
 import type { Nodes } from './nodes.ts';
 import { detectReplacement } from './replaced-cluster.ts';
 import { openLines, type LineStream } from '../http/stream-exchange.ts';
@@ -54,6 +55,7 @@ export class ClusterPin {
   #clusterId: string | undefined;
   #hasMetOtherCluster = false;
   #vote: Promise<string> | undefined;
+  readonly #firstContact: FirstContact;
   readonly #checks = new Map<string, Check>();
   /** Configured addresses that have never identified themselves: they may be proxies that expose only some routes. */
   readonly #possibleProxies: Set<string>;
@@ -67,6 +69,12 @@ export class ClusterPin {
     this.#clusterId = clusterId;
     // A token goes only to an address that has identified itself.
     this.#possibleProxies = new Set(guard.hasToken ? [] : nodes.named);
+    this.#firstContact = new FirstContact({
+      named: nodes.named,
+      clusterId,
+      identify: (node) => this.#identify(node, identifyTimeoutMs),
+      pin: (found) => (this.#clusterId ??= found),
+    });
     exchanger.onSuspect = (node) => this.#suspect(node);
   }
 
@@ -160,8 +168,9 @@ export class ClusterPin {
     await Promise.resolve();
     const deadlineAtMs = performance.now() + timeoutMs;
     if (request.background !== true) this.#race(node, check);
-    const rejection = await within(check.result, { timeoutMs, background: request.background }, signal);
-    if (rejection?.type === 'failure') {
+    const result = request.reroutable === true ? this.#firstContact.unlessOvertaken(node, check) : check.result;
+    const rejection = await within(result, { timeoutMs, background: request.background }, signal);
+    if (rejection?.type === 'failure' && rejection.overtaken !== true) {
       const awaitsVote = rejection.timedOut && !check.isPending && this.#checks.get(node) === check;
       return this.#failed(node, { ...rejection, noEffect: true, blameless: awaitsVote });
     }
@@ -229,6 +238,7 @@ export class ClusterPin {
       this.#possibleProxies.delete(node);
       if (this.#clusterId === undefined) await this.#pinByVote({ node, clusterId: identity.clusterId, timeoutMs });
       if (identity.clusterId !== this.#clusterId) return this.#wrongCluster(identity.clusterId);
+      this.#firstContact.made();
     }
     if (session !== undefined) session.verified = true;
     return undefined;

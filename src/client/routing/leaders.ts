@@ -24,6 +24,7 @@ export class Leaders {
   /** Sorted by `from`. Empty until the map is loaded. */
   #ranges: readonly Range[] = [];
   readonly #hints = new Map<number, LeaderHint>();
+  #voters: ReadonlyMap<number, readonly string[]> = new Map();
   #nodeUrls: ReadonlyMap<string, string> = new Map();
 
   get hasMap(): boolean {
@@ -55,6 +56,11 @@ export class Leaders {
 
   leaderOf(partition: number): string | undefined {
     return this.#hints.get(partition)?.node;
+  }
+
+  /** The nodes that voted in the partition when the map was fetched, including its leader. */
+  votersOf(partition: number): readonly string[] {
+    return this.#voters.get(partition) ?? [];
   }
 
   leaderOfKey(key: Uint8Array): string | undefined {
@@ -90,6 +96,7 @@ export class Leaders {
     this.#ranges = partitions
       .map(({ id, range }) => ({ from: range[0], partition: id }))
       .toSorted((one, other) => one.from - other.from);
+    this.#voters = new Map(partitions.map((partition) => [partition.id, voterUrls(partition, nodeUrls)]));
     const ids = new Set(partitions.map(({ id }) => id));
     for (const partition of this.#hints.keys()) if (!ids.has(partition)) this.#hints.delete(partition);
     for (const { id, leader, term } of partitions) {
@@ -119,4 +126,8 @@ export class Leaders {
   dropNode(node: string): void {
     for (const partition of this.#hints.keys()) this.drop(partition, node);
   }
+}
+
+function voterUrls({ replicas = [] }: Partial<PartitionStatus>, nodeUrls: ReadonlyMap<string, string>): string[] {
+  return replicas.flatMap(({ nodeId, role }) => (role === 'learner' ? [] : (nodeUrls.get(nodeId) ?? [])));
 }

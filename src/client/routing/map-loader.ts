@@ -20,6 +20,9 @@ interface Parts {
 
 /** A retry follows an identity check, whose connection it reuses, so it can fail in the same way. */
 const retriesMax = 3;
+/** The map makes its node query every other one, so a refresh that no response has asked for is rare. */
+const refreshIntervalMs = 300_000;
+const refreshRetryMs = 10_000;
 
 export class MapLoader {
   readonly #parts: Parts;
@@ -36,6 +39,12 @@ export class MapLoader {
     if (this.#loading !== undefined || nowMs - this.#beganAtMs < clientLimits.mapIntervalMs) return this.#loading;
     this.#beganAtMs = nowMs;
     return (this.#loading = this.#load(node).finally(() => (this.#loading = undefined)));
+  }
+
+  /** Loads a map that is missing or old. With far leaders, it pays to learn of a new node or replica nearby. */
+  maybeRefresh(node: string): void {
+    const intervalMs = this.#parts.leaders.hasMap ? refreshIntervalMs : refreshRetryMs;
+    if (this.#parts.nowMs() - this.#beganAtMs >= intervalMs) void this.maybeLoad(node);
   }
 
   async #load(node: string): Promise<void> {

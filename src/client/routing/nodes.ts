@@ -1,7 +1,9 @@
 /** Tracks the known nodes, configured or discovered, and their recent failures. */
+import type { ErrorCode } from '../../api/errors.ts';
 import { hostNames } from '../../base/host-names.ts';
 import { hostOf, usesTls, withTls } from '../http/addresses.ts';
 import { clientLimits } from '../limits.ts';
+import { Distances, narrow } from './distances.ts';
 
 interface Health {
   readonly host: string;
@@ -17,9 +19,18 @@ interface Health {
   unresolved?: boolean;
 }
 
+/** The errors of a node that is cut off from the majority. */
+const signsOfIsolation: ReadonlySet<string> = new Set<ErrorCode>([
+  'no_leader',
+  'auth_unavailable',
+  'outcome_unknown',
+  'too_stale',
+]);
+
 export class Nodes {
   /** The addresses given to `connect`. */
   readonly named: readonly string[];
+  readonly distances: Distances;
   readonly #nowMs: () => number;
   readonly #nameOf: (url: string) => string;
   /** By URL, with the configured addresses first. */
@@ -33,6 +44,7 @@ export class Nodes {
     nameOf = (url: string) => url.replace(/^https?:\/\//, ''),
   ) {
     this.named = named;
+    this.distances = new Distances(nowMs);
     this.#nowMs = nowMs;
     this.#nameOf = nameOf;
     for (const url of named) this.add(url);
@@ -50,12 +62,17 @@ export class Nodes {
     if (this.#health.has(url)) return;
     const works = this.named.includes(url);
     this.#health.set(url, { host: hostOf(url), consecutiveFailures: 0, coolUntilMs: 0, reason: '', works });
+    this.distances.add(url);
   }
 
   /** Replaces the discovered addresses. The configured ones stay, because they may be aliases of members. */
   replaceLearned(urls: readonly string[]): void {
     const wanted = new Set([...this.named, ...urls]);
-    for (const url of this.#health.keys()) if (!wanted.has(url)) this.#health.delete(url);
+    for (const url of this.#health.keys()) {
+      if (wanted.has(url)) continue;
+      this.#health.delete(url);
+      this.distances.delete(url);
+    }
     for (const url of wanted) this.add(url);
   }
 
@@ -68,23 +85,30 @@ export class Nodes {
     return this.#health.size;
   }
 
-  /** The node to use when the leader is unknown. It stays the same until it fails, so that connections are reused. */
+  /** A near node, for when the leader is unknown. It stays the same until it fails, so that connections are reused. */
   any(except: ReadonlySet<string>): string {
-    return this.#preferred(except)[0] ?? this.#soonest();
+    return this.distances.nearest(this.#preferred(except))[0] ?? this.#soonest();
   }
 
-  /** Chooses nodes round-robin, for requests that any node can coordinate. */
+  /** Chooses near nodes round-robin, for requests that any node can coordinate. */
   next(except: ReadonlySet<string>): string {
-    const preferred = this.#preferred(except);
+    const preferred = this.distances.nearest(this.#preferred(except));
     this.#turn += 1;
     return preferred[this.#turn % Math.max(1, preferred.length)] ?? this.#soonest();
+  }
+
+  /** Whether a node that works is much nearer than `leader`. */
+  hasShortcutTo(leader: string, except: ReadonlySet<string>): boolean {
+    if (!this.distances.isFar(leader)) return false;
+    const node = this.any(except);
+    return this.isUsable(node) && this.distances.isShortcut(node, leader);
   }
 
   randomizeTurn(): void {
     this.#turn = Math.floor(Math.random() * this.count);
   }
 
-  /** The nodes that `any` could choose in place of `url`. */
+  /** The nodes that could take the place of `url`, at any distance. */
   alternativesTo(url: string): string[] {
     return this.#preferred(new Set([url]));
   }
@@ -164,6 +188,11 @@ export class Nodes {
     health.unresolved = !hostNames.hasAddress(health.host);
   }
 
+  /** The node has responded with this error, to a request or to a part of one. */
+  refused(url: string, code: string): void {
+    if (signsOfIsolation.has(code)) this.distances.suspect(url);
+  }
+
   /** Avoids a node for `ms` at its own request. This does not count as a failure. */
   coolDownFor(url: string, ms: number): void {
     const health = this.#health.get(url);
@@ -201,10 +230,4 @@ export class Nodes {
     if (first === undefined) throw new Error('the client has no known nodes');
     return others.reduce((best, one) => (one[1].coolUntilMs < best[1].coolUntilMs ? one : best), first)[0];
   }
-}
-
-/** The URLs that pass the test, or all if none does. */
-function narrow(urls: string[], test: (url: string) => boolean): string[] {
-  const passed = urls.filter(test);
-  return passed.length > 0 ? passed : urls;
 }

@@ -7,14 +7,14 @@
  */
 import type { IncomingHttpHeaders } from 'node:http';
 import { performance } from 'node:perf_hooks';
+import { throughTag } from '../../base/key-hash.ts';
 import { numberHeader } from '../http/response-parts.ts';
 import type { ClusterPin } from './cluster-pin.ts';
-import { foreignReason } from '../http/foreign-response.ts';
 import type { HttpExchanger } from '../http/exchanger.ts';
 import { Leaders } from './leaders.ts';
-import { clientLimits } from '../limits.ts';
 import { MapLoader } from './map-loader.ts';
 import type { Nodes } from './nodes.ts';
+import { Prober } from './prober.ts';
 import type { TokenGuard } from '../http/token-guard.ts';
 
 export interface Target {
@@ -40,13 +40,14 @@ const unconfirmedCallsPerMap = 1024;
 export class Routing {
   readonly leaders = new Leaders();
   readonly loader: MapLoader;
+  readonly prober: Prober;
   readonly #parts: Parts;
-  readonly #probing = new Set<string>();
   #unconfirmedCallsLeft = unconfirmedCallsBeforeMap;
 
   constructor(parts: Parts) {
     this.#parts = parts;
     this.loader = new MapLoader({ ...parts, leaders: this.leaders, nowMs: () => performance.now() });
+    this.prober = new Prober({ ...parts, loader: this.loader });
   }
 
   /** For a request that any node can serve. */
@@ -65,6 +66,27 @@ export class Routing {
     return this.#prefer(this.leaders.leaderOfPrefix(prefix), except);
   }
 
+  /**
+   * Like `forPrefix`, for a call that asks each leader once. A much nearer node then crosses the distance no more often
+   * than the client would, and saves the leaders their round as in `forRead`.
+   */
+  nearPrefix(prefix: Uint8Array, except: ReadonlySet<string>): Target {
+    const leader = this.leaders.leaderOfPrefix(prefix);
+    if (leader === undefined || !this.#parts.nodes.hasShortcutTo(leader, except)) return this.#prefer(leader, except);
+    const tagged = throughTag(prefix);
+    if (tagged === undefined) return this.#prefer(undefined, except);
+    return this.#prefer(this.#nearFollower(this.leaders.partitionOf(tagged), except) ?? leader, except);
+  }
+
+  /**
+   * For a linearizable read of a key. A far leader would confirm it with a follower, which may be a second long trip. A
+   * read that a follower forwards carries that confirmation, so a much nearer follower is asked instead.
+   */
+  forRead(partition: number | undefined, except = none): Target {
+    const node = this.#nearFollower(partition, except);
+    return node === undefined ? this.choose(partition, except) : { node, forward: true };
+  }
+
   /** For a call that any node can serve, and the partition's leader without asking a peer. */
   forPartition(partition: number, except: ReadonlySet<string>): Target {
     return this.#prefer(this.leaders.leaderOf(partition), except);
@@ -79,7 +101,7 @@ export class Routing {
       return { node: nodes.any(except), forward: false, leaderless: true };
     if (nodes.isUsable(leader)) return { node: leader, forward: false };
     const node = nodes.any(except);
-    if (node !== leader) this.#probe(leader);
+    if (node !== leader) this.prober.maybeCheck(leader);
     return { node, forward: node !== leader };
   }
 
@@ -97,7 +119,7 @@ export class Routing {
     const term = numberHeader(headers, 'flotilla-term') ?? 0;
     if (partition !== undefined) this.leaders.learn(partition, { node: leader, term });
     if (nodes.isUsable(leader)) return { node: leader, forward: false };
-    this.#probe(leader);
+    this.prober.maybeCheck(leader);
     return { node: asked, forward: true };
   }
 
@@ -128,13 +150,28 @@ export class Routing {
   /** Whether `node` is known to work. If not, it is probed for a later call. */
   isUsableOrProbe(node: string): boolean {
     if (this.#parts.nodes.isUsable(node)) return true;
-    this.#probe(node);
+    this.prober.maybeCheck(node);
     return false;
   }
 
   /** Probes the addresses that are not known to work. */
   probeAll(): void {
-    for (const node of this.#parts.nodes.toProbe()) this.#probe(node);
+    for (const node of this.#parts.nodes.toProbe()) this.prober.maybeCheck(node);
+  }
+
+  #nearFollower(partition: number | undefined, except: ReadonlySet<string>): string | undefined {
+    if (partition === undefined) return undefined;
+    const { nodes } = this.#parts;
+    const leader = this.leaders.leaderOf(partition);
+    if (leader === undefined || !nodes.distances.isFar(leader)) return undefined;
+    const followers = this.leaders
+      .votersOf(partition)
+      .filter((node) => !except.has(node) && this.isUsableOrProbe(node) && nodes.distances.isShortcut(node, leader));
+    const nearest = nodes.distances.nearest(followers);
+    const follower = nearest[partition % Math.max(1, nearest.length)];
+    // No response would show that the replica has moved.
+    if (follower !== undefined) this.loader.maybeRefresh(follower);
+    return follower;
   }
 
   #prefer(leader: string | undefined, except: ReadonlySet<string>): Target {
@@ -150,19 +187,5 @@ export class Routing {
     if (this.#unconfirmedCallsLeft > 0) return;
     this.#unconfirmedCallsLeft = unconfirmedCallsPerMap;
     void this.loader.maybeLoad(node);
-  }
-
-  #probe(node: string): void {
-    const { nodes, pin, exchanger } = this.#parts;
-    if (this.#probing.has(node) || nodes.isCooling(node) || !exchanger.connections.maybeTake(node)) return;
-    this.#probing.add(node);
-    const { probeTimeoutMs: timeoutMs, connectTimeoutMs } = clientLimits;
-    const request = { method: 'GET', node, path: '/livez', headers: {}, body: undefined, timeoutMs, connectTimeoutMs };
-    void pin.send({ ...request, background: true }).then((response) => {
-      this.#probing.delete(node);
-      if (response.type === 'failure') nodes.failed(node, response.reason, response.tlsFailed);
-      else if (response.headers['flotilla-node'] !== undefined) nodes.responded(node);
-      else nodes.failed(node, foreignReason(response.status));
-    });
   }
 }

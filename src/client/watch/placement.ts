@@ -1,6 +1,6 @@
 /**
  * Chooses the node for a watch. The leader of its keys is preferred, because a follower learns of a commit one message
- * later. Once a leader reports that it serves many watches, the nodes take turns instead.
+ * later. Once a leader reports that it serves many watches, or if it is far, the near nodes take turns instead.
  *
  * Everything here is a hint: any node can serve any watch.
  */
@@ -35,9 +35,11 @@ export class WatchPlacement {
   choose({ type, bytes }: WatchedKeys, except: ReadonlySet<string>): WatchChoice {
     const { leaders } = this.#routing;
     const leader = type === 'key' ? leaders.leaderOfKey(bytes) : leaders.leaderOfPrefix(bytes);
-    if (leader !== undefined && !except.has(leader) && this.#mayPrefer(leader))
+    if (leader !== undefined && !except.has(leader) && this.#mayPrefer(leader, except))
       return { node: leader, isPreferred: true };
-    return { node: this.#nodes.next(except), isPreferred: false };
+    const node = this.#nodes.next(except);
+    if (this.#nodes.count > 1) this.#routing.prober.onRequest(node);
+    return { node, isPreferred: false };
   }
 
   /** The address to which a watch at `current` should move, now that `current` has named another node as the leader. */
@@ -54,7 +56,8 @@ export class WatchPlacement {
     this.#routing.probeAll();
   }
 
-  #mayPrefer(leader: string): boolean {
+  #mayPrefer(leader: string, except: ReadonlySet<string> = new Set()): boolean {
+    if (this.#nodes.hasShortcutTo(leader, except)) return false;
     return !this.#isAvoided(leader) && this.#routing.isUsableOrProbe(leader);
   }
 

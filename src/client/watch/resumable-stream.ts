@@ -179,7 +179,7 @@ export class ResumableStream {
     if (this.#cursor !== undefined) headers['Last-Event-ID'] = this.#cursor;
     const request = { method: 'GET', node, path, headers, body: undefined, timeoutMs, connectTimeoutMs };
     this.#request.trace?.countAttempt(node);
-    const response = await this.#parts.pin.openLines(request, this.#signal);
+    const response = await this.#parts.pin.openLines({ ...request, reroutable: true }, this.#signal);
     if (response.type === 'failure') return response;
     const head =
       response.type === 'answer' ? response : { ...response, type: 'answer' as const, body: Buffer.alloc(0) };
@@ -208,6 +208,7 @@ export class ResumableStream {
     if (verdict.type === 'refused' && !verdict.again) throw new FlotillaError(verdict.refusal);
     const { refusal } = verdict;
     this.#last = moreInformative(this.#last, refusal);
+    nodes.refused(node, refusal.code);
     if (refusal.code === 'shutting_down') nodes.coolDownFor(node, refusal.retryAfterMs ?? 0);
     return { type: 'refused', retryAfterMs: refusal.retryAfterMs ?? 0 };
   }
@@ -277,6 +278,7 @@ export class ResumableStream {
   #ended(node: string, problem: Problem): void {
     if (!problem.retryable) throw new FlotillaError(refusalOf(problem));
     this.#last = refusalOf(problem);
+    this.#parts.nodes.refused(node, problem.code);
     if (problem.code === 'shutting_down') this.#parts.nodes.coolDownFor(node, clientLimits.coolDownMsMin);
   }
 
@@ -288,6 +290,7 @@ export class ResumableStream {
     if (cutShort && this.#last !== undefined) return;
     const { nodes } = this.#parts;
     nodes.failed(node, reason, tlsFailed);
+    if (timedOut) nodes.distances.suspect(node);
     // A running watch outlasts an expired certificate, as it does any other outage.
     if (!this.#begun && nodes.blockedByTls()) throw new FlotillaError(tlsRefusal(nodes.describe(), cause));
     const code = timedOut && !neverSent ? 'deadline_exceeded' : 'unreachable';
